@@ -1,8 +1,6 @@
 package control
 
 import (
-	"fmt"
-	"sync"
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
@@ -16,11 +14,6 @@ const (
 	// maxQueues is for how many owners this node measures how fast their tasks leave the
 	// queue.
 	maxQueues = 10_000
-	// This node refuses new tasks if it has tried to commit at least manyUncommitted others
-	// for maxBehind: it then gets more than the cluster can commit, and without a limit all
-	// callers would wait until their time is over. An election is shorter than maxBehind.
-	maxBehind       = 3 * time.Second
-	manyUncommitted = 100
 	// maxSilence is how old this node's state may be if it decides that the queue is full.
 	maxSilence = time.Second
 )
@@ -79,8 +72,7 @@ func index(retries bool) int {
 func (s *Server) RetryAfter(owner string, code task.Code) time.Duration {
 	sn, now := s.store.Snapshot(), time.Now()
 	if code == task.CodeBusy {
-		n, _ := s.intake.backlog.behind(now)
-		return s.intake.backlog.times.Next(owner, n, now)
+		return s.intake.backlog.retryAfter(owner, now)
 	}
 	if code == task.CodeQuota {
 		w := sn.WaitingOf(owner)
@@ -101,8 +93,8 @@ func (s *Server) RetryAfter(owner string, code task.Code) time.Duration {
 // could cause thousands a second. The log decides on all other tasks. key is the
 // idempotency key of the request: one that was used before gets its task.
 func (s *Server) Refuse(owner, key string, quota int) error {
-	if n, behind := s.intake.backlog.behind(time.Now()); n >= manyUncommitted && behind > maxBehind {
-		return &task.Error{Code: task.CodeBusy, Message: fmt.Sprintf("more tasks arrive than the cluster can store: %d wait for it on this node", n)}
+	if s.intake.backlog.full(time.Now()) {
+		return errBacklog
 	}
 	if s.replica.LastContact() > maxSilence || !s.CaughtUp() {
 		return nil
@@ -112,42 +104,4 @@ func (s *Server) Refuse(owner, key string, quota int) error {
 		return nil
 	}
 	return err
-}
-
-// backlog are the tasks that this node tries to commit. The zero value is ready for use.
-type backlog struct {
-	mu    sync.Mutex
-	tasks int
-	// reached is when the latest task arrived that is committed, or the first one after
-	// there were none.
-	reached time.Time
-	times   limit.RetryTimes
-}
-
-// enter counts a task until done is called.
-func (b *backlog) enter() (done func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	arrived := time.Now()
-	if b.tasks == 0 {
-		b.reached = arrived
-	}
-	b.tasks++
-	return func() {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		b.tasks--
-		if arrived.After(b.reached) {
-			b.reached = arrived
-		}
-		b.times.Freed(1, time.Now())
-	}
-}
-
-// behind returns how many tasks are not committed, and how long ago the next of them
-// arrived.
-func (b *backlog) behind(now time.Time) (tasks int, since time.Duration) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.tasks, now.Sub(b.reached)
 }

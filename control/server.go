@@ -245,7 +245,7 @@ func (s *Server) servePublic(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	watching.Go(func() { _ = handler.EndLapsed(ctx) }) // returns only when ctx ends
-	err = s.serveHTTP(ctx, s.cfg.HTTP, s.cfg.TLS, handler, func(h *http.Server) { s.endPublic(h, handler) })
+	err = s.serveHTTP(ctx, handler.Paced(s.cfg.HTTP), s.cfg.TLS, handler, func(h *http.Server) { s.endPublic(h, handler) })
 	handler.Close() // needed if the server failed by itself
 	return err
 }

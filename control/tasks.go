@@ -27,7 +27,7 @@ func (s *Server) Submit(ctx context.Context, t *task.Task, quota int) (*task.Tas
 	if err := s.possible(ctx, t); err != nil {
 		return nil, false, err
 	}
-	defer s.intake.backlog.enter()()
+	defer s.intake.backlog.leave(s.intake.backlog.enter(time.Now()))
 	d, err := s.settle(ctx, state.Submit{Task: t, Quota: quota})
 	if err != nil {
 		return nil, false, fmt.Errorf("submit task %s: %w", t.ID, err)

@@ -287,6 +287,7 @@ type Handler struct {
 	limiters *limiters
 	stats    stats
 	audit    auditor
+	pressure backpressure
 
 	refusals *refusalSampler // lines of the log
 
@@ -322,6 +323,7 @@ func New(cfg Config) *Handler {
 		limiters: newLimiters(cfg.Limits),
 		stats:    stats{sink: cfg.Stats},
 		audit:    newAuditor(&cfg),
+		pressure: backpressure{resume: make(chan struct{})},
 
 		refusals: newRefusalSampler(),
 	}

@@ -39,6 +39,7 @@ type exchange struct {
 	task       task.ID // that the request submitted, or found with its idempotency key
 	route      string  // the pattern of the route, for metrics
 	secure     bool    // the request came over TLS
+	pause      bool    // its connection waits after the answer, see backpressure
 	status     int
 	code       api.Code    // of the error in the answer
 	auditAttrs []slog.Attr // additional attributes for the audit record
@@ -120,6 +121,9 @@ func (h *Handler) finish(rec *recorder, r *http.Request) {
 	h.logRequest(r, x, took, aborted)
 	if panicked != nil && (aborted || begun) {
 		panic(http.ErrAbortHandler) // the answer is incomplete, so close the connection
+	}
+	if x.pause {
+		h.pressure.pause(rec, r, h.attached.closing)
 	}
 }
 

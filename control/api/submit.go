@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -32,7 +33,7 @@ func (h *Handler) submit(w http.ResponseWriter, r *http.Request, _ httprouter.Pa
 	if err != nil {
 		return err
 	}
-	if err := h.refuseEarly(r); err != nil {
+	if err := h.refuseEarly(w, r); err != nil {
 		return err
 	}
 	req, err := h.parse.v2(body)
@@ -65,7 +66,7 @@ func (h *Handler) submit(w http.ResponseWriter, r *http.Request, _ httprouter.Pa
 
 // refuseEarly refuses a new task if there is no room for it. It comes before everything else
 // that costs time, so that the service can refuse many more tasks than it can run.
-func (h *Handler) refuseEarly(r *http.Request) error {
+func (h *Handler) refuseEarly(w http.ResponseWriter, r *http.Request) error {
 	if h.cfg.Queue == nil {
 		return nil
 	}
@@ -74,7 +75,11 @@ func (h *Handler) refuseEarly(r *http.Request) error {
 		return err
 	}
 	x := exchangeOf(r)
-	return h.cfg.Queue.Refuse(x.owner, key, h.quota(x))
+	err = h.cfg.Queue.Refuse(x.owner, key, h.quota(x))
+	if refused, ok := errors.AsType[*task.Error](err); ok && refused.Code == task.CodeBusy {
+		x.pause = h.pressure.refuse(w)
+	}
+	return err
 }
 
 // quota is how many tasks of the caller may wait; 0: no limit.
@@ -114,6 +119,7 @@ func (h *Handler) accept(r *http.Request, req request, waiting bool) (*task.Task
 		return nil, nil, err
 	}
 	x.task = committed.ID
+	h.pressure.accept()
 	if waiting {
 		h.audit.started(r, x)
 	}

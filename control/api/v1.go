@@ -32,7 +32,7 @@ func (h *Handler) run(separate bool) handle {
 		if err != nil {
 			return err
 		}
-		if err := h.refuseEarly(r); err != nil {
+		if err := h.refuseEarly(w, r); err != nil {
 			return err
 		}
 		req, err := h.parse.v1(body, separate)

@@ -154,6 +154,9 @@ func (e *endpoint) send(ctx context.Context, request []byte) (*http.Response, []
 		conn.Close()
 		return nil, nil, fmt.Errorf("ask %s: %w", e.addr, err)
 	}
+	if resp.Close {
+		return resp, text, conn.Close()
+	}
 	select {
 	case e.idle <- conn:
 	default:
@@ -193,9 +196,6 @@ func (c *connection) exchange(request []byte) (resp *http.Response, body []byte,
 	}
 	defer resp.Body.Close()
 	body, err = io.ReadAll(resp.Body)
-	if err == nil && resp.Close {
-		err = errors.New("the server closes the connection")
-	}
 	return resp, body, err
 }
 

@@ -73,6 +73,11 @@ type cpuTimes struct {
 	Callers   float64 `json:"callers"`
 }
 
+// String returns the times for people.
+func (c cpuTimes) String() string {
+	return fmt.Sprintf("leader %.3f, followers %.3f, agents %.3f, callers %.3f", c.Leader, c.Followers, c.Agents, c.Callers)
+}
+
 // cpuMeter reads the CPU time of the processes that work on tasks.
 type cpuMeter struct {
 	status *devcluster.Status
@@ -317,6 +322,5 @@ func (c *controlPlane) print(w *strings.Builder) {
 		}
 		fmt.Fprintln(w)
 	}
-	fmt.Fprintf(w, "CPU a task, ms: leader %.3f, followers %.3f, agents %.3f, callers %.3f\n\n",
-		c.CPU.Leader, c.CPU.Followers, c.CPU.Agents, c.CPU.Callers)
+	fmt.Fprintf(w, "CPU a task, ms: %s\n\n", c.CPU)
 }

@@ -40,6 +40,7 @@ type options struct {
 	batch    int // maximum number of tasks in one throughput run
 	profiles string
 	quick    bool
+	bound    string // selects the overloads
 
 	doorRounds, doorRequests int            // of each attack, with and without it
 	attacks                  *regexp.Regexp // selects the attacks
@@ -84,6 +85,7 @@ func parse(args []string) (options, error) {
 	f.DurationVar(&o.idleFor, "idle", 20*time.Second, "`DURATION` for which idle processes are measured")
 	f.IntVar(&o.agents, "agents", 200, "`NUMBER` of agents for the control nodes alone")
 	f.StringVar(&o.profiles, "profiles", "", "`DIRECTORY` for profiles of the control nodes alone and under attack")
+	f.StringVar(&o.bound, "bound", "", "measure overload only where this `PART` is the bound: agents or control; both by default")
 	attacks := f.String("attacks", "", "regular `EXPRESSION` that selects the attacks; all by default")
 	_ = f.Parse(args) // it exits on errors
 	if *quick {

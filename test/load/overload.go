@@ -8,15 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"ecs/internal/devcluster"
 	"ecs/proto/api"
@@ -51,6 +48,8 @@ type overload struct {
 	Codes    map[string]int `json:"refused_by_code"`
 	// Unanswered requests had no answer: the connection was closed, or not made.
 	Unanswered int `json:"unanswered"`
+	// NotSent are the tasks whose time came while all connections waited for an answer.
+	NotSent int `json:"not_sent"`
 	// Times of answers: to callers that wait for the result, to those that do not, and of
 	// refusals.
 	Waited   spread `json:"waited"`
@@ -58,6 +57,9 @@ type overload struct {
 	Refusals spread `json:"refusals"`
 	// RetryAfter are the lowest and the highest Retry-After, in seconds.
 	RetryAfter [2]int `json:"retry_after_s"`
+	// The processor time for each finished task, at the best rate and under the load.
+	BestCPU   cpuTimes `json:"best_cpu_ms_a_task"`
+	LoadedCPU cpuTimes `json:"loaded_cpu_ms_a_task"`
 }
 
 // overloads are the tasks for which one or the other part of the service is the bound.
@@ -75,14 +77,16 @@ func measureOverload(ctx context.Context, o options) ([]overload, error) {
 		return nil, err
 	}
 	defer p.stop()
-	if err := p.preferAgents(); err != nil {
+	undo, err := p.separate()
+	if err != nil {
 		return nil, err
 	}
+	defer undo()
 	defer devcluster.WaitTurns()()
 	var all []overload
 	for _, kind := range overloads() {
-		if o.quick && len(all) > 0 {
-			break // the bound of a real cluster is enough
+		if !strings.HasPrefix(kind.bound, o.bound) {
+			continue
 		}
 		r, err := p.overload(ctx, o, kind.bound, kind.body)
 		if err != nil {
@@ -93,40 +97,17 @@ func measureOverload(ctx context.Context, o options) ([]overload, error) {
 	return all, nil
 }
 
-// preferAgents gives the control nodes a lower priority than the agents, which have their own
-// machines in reality. Here all of them are one program, and without their heartbeats it would be
-// the bound.
-func (p *plane) preferAgents() error {
-	for _, n := range p.status.Nodes {
-		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", n.PID))
-		if err != nil {
-			return err
-		}
-		for _, dir := range threads { // later threads have the priority of the one that starts them
-			thread, err := strconv.Atoi(filepath.Base(dir))
-			if err != nil {
-				return err
-			}
-			now, err := unix.Getpriority(unix.PRIO_PROCESS, thread)
-			if err != nil {
-				continue // the thread has ended
-			}
-			if err := unix.Setpriority(unix.PRIO_PROCESS, thread, 20-now+5); err != nil && !errors.Is(err, unix.ESRCH) { // see getpriority(2) for the 20
-				return fmt.Errorf("lower the priority of %s: %w", n.Name, err)
-			}
-		}
-	}
-	return nil
-}
-
 // overload finds the best rate and then offers more. The best rate is measured before and
 // afterwards, because the speed of a machine changes.
 func (p *plane) overload(ctx context.Context, o options, bound, body string) (*overload, error) {
 	r := &overload{Bound: bound, InFlight: 2 * o.agents}
 	caller := newCaller(p.status.Endpoints, p.status.Key, p.status.Secret, body)
 	defer caller.close()
+	meter := cpuMeter{status: p.status, agents: p.agents}
 	best := func() (float64, error) {
+		used := meter.read()
 		times, took, err := caller.closed(ctx, r.InFlight, o.span)
+		r.BestCPU = meter.since(used, len(times))
 		return float64(len(times)) / took.Seconds(), err
 	}
 	if _, _, err := caller.closed(ctx, r.InFlight, o.warmup); err != nil {
@@ -144,9 +125,11 @@ func (p *plane) overload(ctx context.Context, o options, bound, body string) (*o
 	if err := o.profile(p.status).take(ctx, func(span time.Duration) error { return crowd.offer(ctx, overloadTimes*before, span) }); err != nil {
 		return nil, err
 	}
+	used := meter.read()
 	if err := crowd.offer(ctx, overloadTimes*before, 2*o.span); err != nil {
 		return nil, err
 	}
+	r.LoadedCPU = meter.since(used, crowd.accepted())
 	if err := crowd.count(ctx, r); err != nil {
 		return nil, err
 	}
@@ -209,14 +192,25 @@ func (c *crowd) close() {
 	}
 }
 
-// offer submits tasks at a constant rate, every other one with ?wait.
+var errNotSent = errors.New("all connections wait for an answer")
+
+// offer submits tasks at a constant rate, every other one with ?wait, over up to mostOpen connections.
 func (c *crowd) offer(ctx context.Context, perSec float64, span time.Duration) error {
 	c.results = make([]result, int(perSec*span.Seconds()))
 	c.began = time.Now()
+	var open atomic.Int64
 	var all sync.WaitGroup
 	for i := range c.results {
 		time.Sleep(time.Until(c.began.Add(time.Duration(float64(i) / perSec * float64(time.Second)))))
-		all.Go(func() { c.results[i] = c.submit(ctx, i) })
+		if open.Load() >= mostOpen {
+			c.results[i].failure = errNotSent
+			continue
+		}
+		open.Add(1)
+		all.Go(func() {
+			defer open.Add(-1)
+			c.results[i] = c.submit(ctx, i)
+		})
 	}
 	c.ended = time.Now()
 	all.Wait()
@@ -230,9 +224,9 @@ func (c *crowd) submit(ctx context.Context, i int) result {
 	if r.waited {
 		path += "?wait=60s"
 	}
-	request := fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: %s\r\nAuthorization: Basic %s\r\nIdempotency-Key: %d\r\n"+
+	request := fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: %s\r\nAuthorization: Basic %s\r\nIdempotency-Key: %d-%d\r\n"+
 		"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
-		path, e.addr, base64.StdEncoding.EncodeToString([]byte(key.ID+":"+key.Secret)), i, len(c.body), c.body)
+		path, e.addr, base64.StdEncoding.EncodeToString([]byte(key.ID+":"+key.Secret)), c.began.UnixNano(), i, len(c.body), c.body)
 	began := time.Now()
 	resp, text, err := e.send(ctx, request)
 	r.ms = millis(began)
@@ -249,6 +243,16 @@ func (c *crowd) submit(ctx context.Context, i int) result {
 	return r
 }
 
+// accepted returns the number of accepted tasks.
+func (c *crowd) accepted() (n int) {
+	for _, got := range c.results {
+		if got.failure == nil && got.status < 300 {
+			n++
+		}
+	}
+	return n
+}
+
 // count looks at every answer, and waits for every accepted task.
 func (c *crowd) count(ctx context.Context, r *overload) error {
 	span := c.ended.Sub(c.began)
@@ -258,6 +262,8 @@ func (c *crowd) count(ctx context.Context, r *overload) error {
 	var accepted []result
 	for _, got := range c.results {
 		switch {
+		case errors.Is(got.failure, errNotSent):
+			r.NotSent++
 		case got.failure != nil:
 			r.Unanswered++
 		case got.status < 300:
@@ -330,6 +336,10 @@ func printOverload(w *strings.Builder, all []overload) {
 	}
 	t.end()
 	for _, r := range all {
+		fmt.Fprintf(w, "%s: CPU a task, ms, at the best rate: %s; under the load: %s\n", r.Bound, r.BestCPU, r.LoadedCPU)
+		if r.NotSent > 0 {
+			fmt.Fprintf(w, "%s: %d not sent, because %d requests waited for an answer\n", r.Bound, r.NotSent, mostOpen)
+		}
 		if r.Unanswered > 0 {
 			fmt.Fprintf(w, "%s: %d without an answer\n", r.Bound, r.Unanswered)
 		}
