@@ -10,7 +10,12 @@ import (
 // the terminal's size, which the caller also sends when it attaches, and the announcement of a
 // reader.
 func checkOptions(s *task.Spec, rules uint32) error {
-	if rules >= 5 {
+	switch {
+	case rules < state.RulesLabels && len(s.Placement.Constraints) > 0:
+		return state.ErrRulesPending("placement.constraints")
+	case rules < state.RulesLabels && s.Isolation != "":
+		return state.ErrRulesPending("isolation")
+	case rules >= 5:
 		return nil
 	}
 	s.TTYSize, s.AwaitReader = task.TTYSize{}, false

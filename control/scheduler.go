@@ -13,8 +13,8 @@ import (
 const maxPlaced = 500
 
 // After a search in vain, the scheduler does not search again for searchPause times as long only
-// because more tasks wait. With 100,000 tasks of a thousand keys a search takes milliseconds, and
-// each new task would cause one.
+// because more tasks wait. With 100,000 tasks of a thousand keys a search of all of them takes
+// milliseconds, and each new task may cause one.
 const searchPause = 9
 
 // schedule places pending tasks while this node leads. It places all of them in one

@@ -50,7 +50,7 @@ func (s *Server) possible(ctx context.Context, t *task.Task) error {
 		if t.Key != "" && sn.ByKey(t.Owner, t.Key) != nil {
 			return true, ""
 		}
-		return place.Possible(sn, t.Spec)
+		return place.Possible(sn, t)
 	}
 	if ok, _ := fits(); ok {
 		return nil

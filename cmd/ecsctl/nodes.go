@@ -66,6 +66,8 @@ func printLacks(w io.Writer, nodes []api.Node) error {
 	for _, n := range nodes {
 		add(n, "No tasks for", n.Unfit)
 		add(n, "No network on", n.Attributes[task.AttributeEgressWhy])
+		add(n, "No gVisor on", n.Attributes[task.AttributeGVisorWhy])
+		add(n, "No direct starts on", n.Attributes[task.AttributeDirectWhy])
 	}
 	for _, l := range lacks {
 		if _, err := fmt.Fprintf(w, "\n%s %s: %s\n", l.what, strings.Join(names[l], ", "), cell(l.why)); err != nil {
@@ -90,15 +92,51 @@ func printUnregistered(w io.Writer, members []api.Member) error {
 }
 
 func nodeTable(nodes []api.Node) *table {
-	t := &table{header: []string{"NAME", "ZONE", "STATUS", "TASKS", "CPU FREE", "MEMORY FREE", "NETWORK", "ENGINE", "VERSION", "ID"}}
+	t := &table{header: []string{"NAME", "ZONE", "STATUS", "TASKS", "CPU FREE", "MEMORY FREE", "NETWORK", "RUNTIME", "ENGINE", "VERSION", "ID"}}
 	byName := slices.SortedFunc(slices.Values(nodes), func(a, b api.Node) int { return strings.Compare(a.Name, b.Name) })
 	for _, n := range byName {
 		t.add(n.Name, n.Zone, nodeStatus(n), strconv.Itoa(n.Attempts),
 			n.Free.CPU.String()+" of "+n.Capacity.CPU.String(),
 			bytesText(int64(n.Free.Memory))+" of "+bytesText(int64(n.Capacity.Memory)),
-			nodeNetwork(n), engineName(n.Engine), n.Version, n.ID)
+			nodeNetwork(n), nodeRuntime(n), engineName(n.Engine), n.Version, n.ID)
+	}
+	// Most clusters have nothing to show in these.
+	for _, column := range []struct {
+		name string
+		of   func(api.Node) string
+	}{{"ISOLATION", nodeIsolation}, {"TEAM", func(n api.Node) string { return n.Team }}, {"LABELS", nodeLabels}} {
+		if slices.ContainsFunc(nodes, func(n api.Node) bool { return column.of(n) != "" }) {
+			t.header = append(t.header, column.name)
+			for i, n := range byName {
+				t.rows[i] = append(t.rows[i], column.of(n))
+			}
+		}
 	}
 	return t
+}
+
+// nodeRuntime returns what starts a node's tasks without network.
+func nodeRuntime(n api.Node) string {
+	if program := n.Attributes[task.AttributeDirect]; program != "" {
+		return "direct/" + program
+	}
+	return "docker"
+}
+
+// nodeIsolation returns the isolation that a node offers beside the default.
+func nodeIsolation(n api.Node) string {
+	if n.Attributes[task.AttributeGVisor] == "true" {
+		return api.IsolationGVisor
+	}
+	return ""
+}
+
+func nodeLabels(n api.Node) string {
+	var all []string
+	for _, name := range slices.Sorted(maps.Keys(n.Labels)) {
+		all = append(all, name+"="+n.Labels[name])
+	}
+	return strings.Join(all, ",")
 }
 
 // engineName returns the start of an engine's description: its version and image store.
@@ -153,6 +191,8 @@ func showNode(w io.Writer, n *api.Node, now time.Time) error {
 	s.line("Node", n.Name)
 	s.line("Id", n.ID)
 	s.line("Zone", n.Zone)
+	s.line("Labels", nodeLabels(*n))
+	s.line("Reserved for the team", n.Team)
 	s.line("Status", nodeStatus(*n))
 	s.line("Accepts no tasks because", n.Unfit)
 	s.line("Tasks", strconv.Itoa(n.Attempts))

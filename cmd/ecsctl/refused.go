@@ -13,6 +13,7 @@ var memberFlags = map[string]string{
 	"/image": "IMAGE", "/command": "COMMAND", "/entrypoint": "--entrypoint", "/env": "--env", "/secret_env": "--secret-env",
 	"/workdir": "--workdir", "/user": "--user", "/files": "--file", "/outputs": "--output", "/network": "--network",
 	"/resources/cpu": "--cpus", "/resources/cpu_limit": "--cpus", "/resources/memory": "--memory", "/resources/pids": "--pids-limit", "/resources/shm": "--shm-size", "/resources/disk": "--disk",
+	"/placement/constraints": "--constraint", "/isolation": "--isolation",
 	"/ulimits": "--ulimit", "/cap_add": "--cap-add", "/capabilities": "--cap-add", "/labels": "--label", "/placement/zones": "--zone", "/priority": "--priority",
 	"/timeouts/run": "--timeout", "/timeouts/queue": "--queue-timeout", "/timeouts/pull": "--pull-timeout", "/timeouts/total": "--total-timeout",
 	"/timeouts/grace": "--stop-timeout", "/stop_signal": "--stop-signal", "/lease": "--lease", "/max_output": "--max-output",

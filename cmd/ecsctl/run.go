@@ -28,6 +28,8 @@ type runFlags struct {
 	ulimits                    []string
 	network, pull, key         string
 	labels, zones, capAdd      []string
+	constraints                []string
+	isolation                  string
 	retry, retryProgram        int
 	priority                   int
 	retryOn                    []int
@@ -132,6 +134,8 @@ func (f *runFlags) declare(c *cobra.Command) {
 	flags.StringSliceVar(&f.capAdd, "cap-add", nil, "add `CAPABILITIES` such as CHOWN,KILL; default: those that docker run gives; ALL: all that tasks may have")
 	flags.StringArrayVarP(&f.labels, "label", "l", nil, "`NAME=value` for finding the task")
 	flags.StringArrayVar(&f.zones, "zone", nil, "`ZONE` where the task may run (default: any)")
+	flags.StringArrayVar(&f.constraints, "constraint", nil, "`CONDITION` on the labels of the node: disk==ssd, disk!=hdd, 'arch in (a,b)', gpu, '!spot'")
+	flags.StringVar(&f.isolation, "isolation", "", "`KIND` of container: default, or gvisor for one with a kernel of its own")
 	flags.IntVar(&f.priority, "priority", 0, "order of your waiting tasks: those with the highest `NUMBER` first, from -100 to 100")
 	flags.IntVar(&f.retry, "retry", 0, "repeat an attempt that the cluster lost up to `N` times (default 3)")
 	flags.IntVar(&f.retryProgram, "retry-program", 0, "run the program again up to `N` times if it exits with a code other than 0")
@@ -167,7 +171,8 @@ func (f *runFlags) request(args []string, given func(string) bool, env func(stri
 	r := api.TaskRequest{
 		Image: withTag(args[0]), Command: args[1:], Ulimits: f.ulimits, Workdir: f.workdir, User: f.user, Network: f.network,
 		Env: fromHere(f.env, env), SecretEnv: fromHere(f.secretEnv, env), Labels: f.labelMap(),
-		Placement: api.Placement{Zones: f.zones}, Priority: f.priority, Lease: api.Duration(f.lease), OpenStdin: f.interactive, TTY: f.tty, StopSignal: f.stopSignal,
+		Placement: api.Placement{Zones: f.zones, Constraints: f.constraints}, Isolation: strings.ToLower(f.isolation),
+		Priority: f.priority, Lease: api.Duration(f.lease), OpenStdin: f.interactive, TTY: f.tty, StopSignal: f.stopSignal,
 		Timeouts: api.Timeouts{Queue: api.Duration(f.queue), Pull: api.Duration(f.pullWithin),
 			Run: api.Duration(f.timeout), Total: api.Duration(f.total)},
 	}

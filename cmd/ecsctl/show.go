@@ -89,6 +89,8 @@ func showSpec(s sheet, spec api.Spec) {
 	s.line("Capabilities", strings.Join(caps, ", "))
 	s.line("User", spec.User)
 	s.line("Working directory", spec.Workdir)
+	s.line("Isolation", spec.Isolation)
+	s.line("Constraints", strings.Join(spec.Placement.Constraints, "; "))
 	s.line("Zones", strings.Join(spec.Placement.Zones, ", "))
 	timeouts := fmt.Sprintf("queue %s, pull %s, run %s", spec.Timeouts.Queue, spec.Timeouts.Pull, spec.Timeouts.Run)
 	if spec.Timeouts.Total > 0 {

@@ -129,6 +129,9 @@ func (a *auditor) taskAttrs(s *task.Spec) []slog.Attr {
 		return nil
 	}
 	attrs := []slog.Attr{slog.String("image", s.Image), slog.String("network", string(s.Network)), slog.String("user", s.User)}
+	if s.Isolation != "" {
+		attrs = append(attrs, slog.String("isolation", string(s.Isolation)))
+	}
 	if s.DefaultCaps {
 		attrs = append(attrs, slog.String("capabilities", capabilitySet(s)))
 	}

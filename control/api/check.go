@@ -146,6 +146,22 @@ func (g *grammar) checkZones(f *strictjson.Faults, pointer string, zones []strin
 	}
 }
 
+// constraints parses the conditions on a node's labels.
+func constraints(f *strictjson.Faults, pointer string, asked []string) (all []task.Constraint) {
+	if len(asked) > task.MaxConstraints {
+		f.Add(pointer, "", "must have at most %d constraints", task.MaxConstraints)
+		return nil
+	}
+	for i, text := range asked {
+		c, err := task.ParseConstraint(text)
+		if err != nil {
+			f.Add(at(pointer, i), "", "%v", err)
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
 // ulimits parses the limits of processes and sorts them.
 func ulimits(f *strictjson.Faults, pointer string, asked []string) []task.Ulimit {
 	var all []task.Ulimit

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -134,14 +135,14 @@ func renderSpec(s *task.Spec) api.Spec {
 		StdinBytes: s.StdinSize, OpenStdin: s.OpenStdin, TTY: s.TTY, Files: files, AwaitFiles: s.AwaitFiles, Outputs: s.Outputs,
 		Resources: api.Resources{CPU: api.CPU(s.Resources.MilliCPU), CPULimit: api.CPU(s.Resources.MilliCPULimit),
 			Memory: api.Size(s.Resources.Memory), Pids: s.Resources.Pids, Shm: api.Size(s.Resources.Shm), Disk: api.Size(s.Resources.Disk)},
-		Ulimits: renderUlimits(s.Ulimits), Capabilities: capabilitySet(s), CapAdd: s.CapAdd, Network: string(s.Network),
+		Ulimits: texts(s.Ulimits), Capabilities: capabilitySet(s), CapAdd: s.CapAdd, Network: string(s.Network),
 		Timeouts: api.Timeouts{Queue: api.Duration(s.Timeouts.Queue), Pull: api.Duration(s.Timeouts.Pull),
 			Run: api.Duration(s.Timeouts.Run), Total: api.Duration(s.Timeouts.Total), Grace: &grace},
-		StopSignal: s.StopSignal,
+		StopSignal: s.StopSignal, Isolation: string(s.Isolation),
 		Retry: api.Retry{Infrastructure: &retries, Program: s.ProgramRetries, OnExitCodes: s.RetryExitCodes,
 			Backoff: api.Duration(s.RetryBackoff)},
 		Delivery: string(s.Delivery), Lease: api.Duration(s.Lease),
-		Placement: api.Placement{Zones: s.Placement.Zones, Spread: string(s.Placement.Spread)}, Priority: s.Priority,
+		Placement: api.Placement{Zones: s.Placement.Zones, Spread: string(s.Placement.Spread), Constraints: texts(s.Placement.Constraints)}, Priority: s.Priority,
 		HasRegistryAuth: s.HasAuth, MaxOutput: api.Size(s.MaxOutput), Labels: s.Labels, Retention: api.Duration(s.Retention),
 	}
 }
@@ -153,20 +154,27 @@ func capabilitySet(s *task.Spec) string {
 	return ""
 }
 
-func renderUlimits(all []task.Ulimit) []string {
-	var texts []string
-	for _, u := range all {
-		texts = append(texts, u.String())
+func texts[T fmt.Stringer](all []T) (out []string) {
+	for _, v := range all {
+		out = append(out, v.String())
 	}
-	return texts
+	return out
 }
 
 func renderNode(n *task.Node) api.Node {
 	free := n.Free()
+	labels, attributes := make(map[string]string), make(map[string]string)
+	for name, value := range n.Attributes {
+		if label, ok := strings.CutPrefix(name, task.AttributeLabel); ok {
+			labels[label] = value
+		} else if name != task.AttributeTeam {
+			attributes[name] = value
+		}
+	}
 	return api.Node{
 		ID: string(n.ID), Name: n.Name, Zone: n.Zone, Status: string(n.Status), Drain: n.Drain, Unfit: n.Unfit,
 		Capacity: renderCapacity(n.Capacity), Reserved: renderCapacity(n.Reserved), Free: renderCapacity(free),
-		Attempts: n.Attempts, Attributes: n.Attributes, Engine: n.Engine, Version: n.Version, Epoch: n.Epoch,
+		Attempts: n.Attempts, Labels: labels, Team: n.Team(), Attributes: attributes, Engine: n.Engine, Version: n.Version, Epoch: n.Epoch,
 		RegisteredAt: n.RegisteredAt,
 	}
 }

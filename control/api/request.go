@@ -14,13 +14,14 @@ import (
 
 // Limits of API v2.
 const (
-	maxRetention = 7 * 24 * time.Hour
-	minMilliCPU  = 1
-	minLimitCPU  = 10      // the engine accepts no limit below 0.01 cores
-	maxMilliCPU  = 1 << 20 // about a thousand cores; whether a node has that many is checked later
-	maxMemory    = math.MaxInt64 / 4
-	minShm       = 4 << 10 // a page
-	minDisk      = 1 << 20 // a program that writes nothing needs some files of the engine too
+	maxRetention    = 7 * 24 * time.Hour
+	minMilliCPU     = 1
+	minLimitCPU     = 10      // the engine accepts no limit below 0.01 cores
+	maxMilliCPU     = 1 << 20 // about a thousand cores; whether a node has that many is checked later
+	maxMemory       = math.MaxInt64 / 4
+	minShm          = 4 << 10 // a page
+	minDisk         = 1 << 20 // a program that writes nothing needs some files of the engine too
+	minGVisorMemory = 64 << 20
 )
 
 // request is a parsed body.
@@ -57,6 +58,9 @@ func (p *parser) v2(body []byte) (request, error) {
 	p.input(o, &r.spec)
 	r.spec.Outputs = outputPaths(o)
 	p.resources(o, &r.spec)
+	if m := r.spec.Resources.Memory; r.spec.Isolation == task.IsolationGVisor && m != 0 && m < minGVisorMemory {
+		f.Add(o.At("resources")+"/memory", "", "must be at least %s with gVisor, which needs some of it", api.Size(minGVisorMemory))
+	}
 	if nested := o.Object("timeouts"); nested != nil {
 		r.spec.Timeouts = timeouts(nested)
 	}
@@ -109,6 +113,9 @@ func (p *parser) program(o *strictjson.Fields, r *request) {
 	s.DefaultCaps = strictjson.Choice(o, "capabilities", api.CapabilitiesNone, api.CapabilitiesDocker) == api.CapabilitiesDocker
 	s.CapAdd = capabilities(o.Faults, o.At("cap_add"), o.Texts("cap_add"), p.capAdd)
 	s.Network = strictjson.Choice(o, "network", task.NetworkNone, task.NetworkEgress)
+	if strictjson.Choice(o, "isolation", api.IsolationDefault, api.IsolationGVisor) == api.IsolationGVisor {
+		s.Isolation = task.IsolationGVisor
+	}
 	if text := o.Text("stop_signal"); text != "" {
 		signal, ok := signals.Parse(text)
 		if !ok {
@@ -145,7 +152,7 @@ func (p *parser) placement(o *strictjson.Fields, s *task.Spec) {
 	if n == nil {
 		return
 	}
-	n.NotYet("constraints")
+	s.Placement.Constraints = constraints(n.Faults, n.At("constraints"), n.Texts("constraints"))
 	s.Placement.Zones = n.Texts("zones")
 	p.grammar.checkZones(n.Faults, n.At("zones"), s.Placement.Zones)
 	s.Placement.Spread = strictjson.Choice(n, "spread", task.SpreadNodes, task.BinPack)

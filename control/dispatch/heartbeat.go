@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"time"
 
@@ -83,7 +84,7 @@ func (s *session) answerHeartbeats(ctx context.Context) error {
 			return err
 		}
 		s.heartbeatAnswered()
-		if err := s.commitFitness(ctx, h.GetUnfit()); err != nil {
+		if err := errors.Join(s.commitFitness(ctx, h.GetUnfit()), s.describe(ctx)); err != nil {
 			return err
 		}
 	}

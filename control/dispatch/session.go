@@ -28,14 +28,15 @@ const endWithin = 500 * time.Millisecond
 // session is an agent's connection in one epoch.
 type session struct {
 	*leadership
-	stream rpc.Sessions_SessionServer
-	node   task.NodeID
-	epoch  uint64
-	rules  uint32 // the newest that the agent knows
-	cancel context.CancelCauseFunc
-	out    chan *ecsv1.ControlMessage
-	beats  chan heartbeat      // one slot, for the newest
-	sent   map[task.Token]bool // attempts that the agent has; used only by write
+	stream      rpc.Sessions_SessionServer
+	node        task.NodeID
+	epoch       uint64
+	rules       uint32     // the newest that the agent knows
+	description *task.Node // from its Hello, until describe has compared it
+	cancel      context.CancelCauseFunc
+	out         chan *ecsv1.ControlMessage
+	beats       chan heartbeat      // one slot, for the newest
+	sent        map[task.Token]bool // attempts that the agent has; used only by write
 
 	// guarded by leadership.mu
 	images        map[string]bool
@@ -142,7 +143,11 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 				welcome.Forget = append(welcome.Forget, taskwire.FromToken(tok))
 			}
 		}
-		return welcome, nil
+		if n := sn.Node(s.node); n != nil {
+			s.unfit = n.Unfit // it may have changed between two sessions
+		}
+		s.description = taskwire.ToNode(hello.GetNode())
+		return welcome, s.describe(ctx)
 	}
 
 	s.expire(s.node)
@@ -271,20 +276,6 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.Token]time.Duration)
 	return failed, nil
 }
 
-// lacking returns what a task needs and an agent of these rules would ignore, or "". Another one may
-// run it.
-func lacking(s *task.Spec, rules uint32) string {
-	switch {
-	case rules >= 5:
-		return ""
-	case s.AwaitFiles:
-		return "receive files for a task (await_files)"
-	case s.Resources.Disk > 0:
-		return "limit what a task writes (resources.disk)"
-	}
-	return ""
-}
-
 // fail ends an attempt that was never sent to the agent.
 func (s *session) fail(ctx context.Context, tok task.Token, result task.Result) error {
 	_, err := s.cfg.Log.Propose(ctx, state.Finish{Token: tok, Node: s.node, Result: result})
@@ -378,36 +369,4 @@ func (s *session) report(ctx context.Context, st *ecsv1.AttemptStatus, received 
 	s.cfg.Metrics.AddSample([]string{"dispatch", "report_ms"}, float32(time.Since(received).Seconds()*1000))
 	return s.send(ctx, &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Status{Status: &ecsv1.StatusAnswer{
 		Token: st.GetToken(), Final: final || stale, Stale: stale}}})
-}
-
-// AskToLeave asks an agent to leave the cluster. It returns false if the agent has no
-// session on this node.
-func (s *Server) AskToLeave(ctx context.Context, node task.NodeID) bool {
-	t := s.acquire()
-	if t == nil {
-		return false
-	}
-	defer t.active.Done()
-	t.mu.Lock()
-	session := t.mu.sessions[node]
-	t.mu.Unlock()
-	if session == nil {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, endWithin)
-	defer cancel()
-	return session.send(ctx, &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Leave{Leave: &ecsv1.Leave{}}}) == nil
-}
-
-// leave ends the lease of an agent that has ended all its attempts.
-func (s *session) leave(ctx context.Context) error {
-	s.expire(s.node)
-	out, err := s.cfg.Log.Propose(ctx, state.LoseNode{Node: s.node, Epoch: s.epoch, Left: true, Lease: task.MaxLease})
-	if err != nil {
-		return fmt.Errorf("record that node %s leaves: %w", s.node, err)
-	}
-	if out.Err == nil {
-		s.cfg.Logger.Info("agent left", "node", s.node, "epoch", s.epoch, "term", s.term)
-	}
-	return context.Canceled
 }

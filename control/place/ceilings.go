@@ -44,7 +44,7 @@ func explainCeiling(sn *state.Snapshot, h Hints, t *task.Task) string {
 	name, before := state.Reached(c, held.Running, held.Reserved, t.Spec.Resources), ""
 	if name == "" {
 		first := sn.First(t.Owner)
-		if first == nil || tooLarge(c, first) || tallyNodes(sn, h, &first.Spec).able == 0 {
+		if first == nil || tooLarge(c, first) || tallyNodes(sn, h, first).able == 0 {
 			return ""
 		}
 		if name = state.Reached(c, held.Running, held.Reserved, first.Spec.Resources); name == "" {

@@ -14,7 +14,8 @@ const demandTasks, demandSizes = 10_000, 500
 
 // Demand returns how many more agents the cluster needs so that no task waits for room. The
 // new agents are assumed to be as large as most present ones. Tasks that don't fit on such an
-// agent are ignored. Without any agent it is 1 as soon as a task waits. Of a long queue only the
+// agent are ignored, like reserved nodes and tasks that ask for labels or an isolation that not all other
+// agents have. Without any agent it is 1 as soon as a task waits. Of a long queue only the
 // first 10,000 tasks count, and of those the first 500 sizes. More agents may be needed when
 // these tasks run.
 //
@@ -45,7 +46,7 @@ type bin struct {
 func room(sn *state.Snapshot) (usual task.Capacity, bins []bin) {
 	sizes, free := make(map[task.Capacity]int), make(map[task.Capacity]int)
 	for n := range sn.Nodes() {
-		if n.Status == task.Left {
+		if n.Status == task.Left || n.Team() != "" {
 			continue
 		}
 		size := task.Capacity{MilliCPU: n.Capacity.MilliCPU, Memory: n.Capacity.Memory}
@@ -78,11 +79,12 @@ type wanted struct {
 // need the largest part of it first.
 func waiting(sn *state.Snapshot, usual task.Capacity) []wanted {
 	counts, seen, room := make(map[task.Capacity]int), 0, make(headroom)
+	common := make(common)
 	for t := range sn.Pending() {
 		if seen++; seen > demandTasks {
 			break
 		}
-		if !room.take(sn, t) {
+		if !common.has(sn, t) || !room.take(sn, t) {
 			continue
 		}
 		each := task.Capacity{MilliCPU: t.Spec.Resources.MilliCPU, Memory: t.Spec.Resources.Memory}
@@ -99,6 +101,25 @@ func waiting(sn *state.Snapshot, usual task.Capacity) []wanted {
 	}
 	slices.SortFunc(all, func(a, b wanted) int { return cmp.Or(cmp.Compare(part(b), part(a)), bigger(b.each, a.each)) })
 	return all
+}
+
+// common remembers which constraints and isolations all agents offer that are not reserved.
+type common map[string]bool
+
+// has reports whether a new agent, if it is like the others, has what a task asks for.
+func (c common) has(sn *state.Snapshot, t *task.Task) bool {
+	key := t.Spec.Placement.ConstraintsKey() + string(t.Spec.Isolation)
+	if all, known := c[key]; key == "" || known || len(c) >= maxMisses {
+		return all || key == ""
+	}
+	c[key] = false
+	for n := range sn.Nodes() {
+		if n.Status != task.Left && n.Team() == "" && (!n.Offers(t.Spec.Isolation) || n.Unmet(t.Spec.Placement.Constraints) != nil) {
+			return false
+		}
+	}
+	c[key] = true
+	return true
 }
 
 // pack puts the tasks into the first bins with room, and into new agents when there are none.

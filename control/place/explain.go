@@ -23,7 +23,7 @@ func Explain(sn *state.Snapshot, h Hints, id task.ID) (because string, position 
 	if because = explainCeiling(sn, h, t); because != "" {
 		return because, sn.Position(t)
 	}
-	return tallyNodes(sn, h, &t.Spec).sentence(&t.Spec), sn.Position(t)
+	return tallyNodes(sn, h, t).sentence(&t.Spec), sn.Position(t)
 }
 
 // backoff describes how the last attempt ended and when the next one may start: "attempt
@@ -55,14 +55,14 @@ func retries(n int) string {
 // Possible reports whether any node of the cluster could run the task if it were empty
 // and accepted tasks, and if not, why. Nodes that have left are ignored. If there are no
 // nodes, it returns true, because one may join.
-func Possible(sn *state.Snapshot, s task.Spec) (ok bool, because string) {
-	found := tally{}
+func Possible(sn *state.Snapshot, t *task.Task) (ok bool, because string) {
+	found := tally{constraints: t.Spec.Placement.Constraints}
 	for n := range sn.Nodes() {
 		if n.Status == task.Left {
 			continue
 		}
 		found.nodes++
-		switch v := permanentObstacle(n, &s); v {
+		switch v := permanentObstacle(n, t); v {
 		case "":
 			return true, ""
 		default:
@@ -72,7 +72,7 @@ func Possible(sn *state.Snapshot, s task.Spec) (ok bool, because string) {
 	if found.nodes == 0 {
 		return true, ""
 	}
-	return false, found.sentence(&s)
+	return false, found.sentence(&t.Spec)
 }
 
 // obstacle is why a node can't run a task; empty if it can.
@@ -87,15 +87,24 @@ const (
 	suspected obstacle = "suspect"
 	wrongZone obstacle = "zoned"
 	noEgress  obstacle = "closed"
+	reserved  obstacle = "reserved"
+	unmet     obstacle = "constraint"
+	noGVisor  obstacle = "gvisor"
 	tooSmall  obstacle = "small"
 	full      obstacle = "full"
 	crowded   obstacle = "crowded"
 )
 
 // permanentObstacle returns an obstacle that does not change with time.
-func permanentObstacle(n *task.Node, s *task.Spec) obstacle {
-	zones := s.Placement.Zones
+func permanentObstacle(n *task.Node, t *task.Task) obstacle {
+	s, zones := &t.Spec, t.Spec.Placement.Zones
 	switch {
+	case !state.OpenTo(n, t.Owner):
+		return reserved
+	case n.Unmet(s.Placement.Constraints) != nil:
+		return unmet
+	case !n.Offers(s.Isolation):
+		return noGVisor
 	case len(zones) > 0 && !slices.Contains(zones, n.Zone):
 		return wrongZone
 	case s.Network == task.NetworkEgress && !hasEgress(n):
@@ -107,8 +116,9 @@ func permanentObstacle(n *task.Node, s *task.Spec) obstacle {
 }
 
 // currentObstacle returns why a node can't run a task now.
-func currentObstacle(n *task.Node, h Hints, s *task.Spec) obstacle {
-	if v := permanentObstacle(n, s); v != "" {
+func currentObstacle(n *task.Node, h Hints, t *task.Task) obstacle {
+	s := &t.Spec
+	if v := permanentObstacle(n, t); v != "" {
 		return v
 	}
 	switch {
@@ -134,16 +144,18 @@ type tally struct {
 	counts      map[obstacle]int
 	most        map[obstacle]task.Capacity // the most room on a node with that obstacle
 	reason      string                     // why the first unfit node is unfit
+	constraints []task.Constraint          // of the task
+	unmet       []string                   // those that excluded a node
 }
 
-func tallyNodes(sn *state.Snapshot, h Hints, s *task.Spec) *tally {
-	found := &tally{}
+func tallyNodes(sn *state.Snapshot, h Hints, t *task.Task) *tally {
+	found := &tally{constraints: t.Spec.Placement.Constraints}
 	for n := range sn.Nodes() {
 		if n.Status == task.Left {
 			continue
 		}
 		found.nodes++
-		v := currentObstacle(n, h, s)
+		v := currentObstacle(n, h, t)
 		switch v {
 		case "":
 			found.able++
@@ -164,6 +176,11 @@ func (f *tally) count(v obstacle, room task.Capacity, n *task.Node) {
 	most, seen := f.most[v]
 	if !seen || room.MilliCPU > most.MilliCPU || room.MilliCPU == most.MilliCPU && room.Memory > most.Memory {
 		f.most[v] = room
+	}
+	if v == unmet {
+		if c := n.Unmet(f.constraints).String(); !slices.Contains(f.unmet, c) {
+			f.unmet = append(f.unmet, c)
+		}
 	}
 	if v == unfit && f.reason == "" {
 		f.reason = n.Unfit
@@ -197,6 +214,9 @@ func (f *tally) sentence(s *task.Spec) string {
 	say(suspected, "is out of contact", "are out of contact", "")
 	say(unfit, "can't run tasks", "can't run tasks", fmt.Sprintf(" (%s)", f.reason))
 	say(noEgress, "has no egress network", "have no egress network", "")
+	say(noGVisor, "has no gVisor", "have no gVisor", "")
+	say(unmet, "does not meet its constraints", "do not meet its constraints", " ("+strings.Join(f.unmet, "; ")+")")
+	say(reserved, "is reserved for another team", "are reserved for other teams", "")
 	say(wrongZone, "is in another zone", "are in other zones", fmt.Sprintf(" (it asks for %s)", strings.Join(s.Placement.Zones, ", ")))
 	return head + ": " + strings.Join(parts, ", ")
 }

@@ -193,7 +193,7 @@ func TestPossible(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			w := newWorld(t)
 			tt.setup(w)
-			ok, got := place.Possible(w.sn(), aTask("t", tt.edit).Spec)
+			ok, got := place.Possible(w.sn(), aTask("t", tt.edit))
 			if ok != (tt.want == "") || got != tt.want {
 				t.Errorf("got  %v, %q\nwant %q", ok, got, tt.want)
 			}

@@ -16,12 +16,30 @@ type queue struct {
 	held     state.Waiting    // what its running tasks reserve
 	ceilings *access.Ceilings // nil: none
 	share    float64          // of the cluster, see Planner.share
-	first    *task.Task       // the next task to decide on
+	first    uint64           // Seq of the next task to decide on, which is read only when its turn comes; 0: none
 	// heads has, for each need for which there may be room, the first waiting task, in the order
 	// in which they are placed. It is read only after a task has found no room (split). Before
 	// that, the tasks are taken one after the other.
-	heads []*task.Task
-	split bool
+	heads  []*task.Task
+	split  bool
+	misses misses
+}
+
+// maxMisses is how many kinds of tasks with constraints of one owner may find no node in one call of
+// Place. Each may have been compared with every node, so the owner's further ones wait behind them.
+const maxMisses = 256
+
+// misses counts those tasks.
+type misses int
+
+func (m *misses) count(t *task.Task) {
+	if len(t.Spec.Placement.Constraints) > 0 {
+		*m++
+	}
+}
+
+func (m *misses) tooMany(t *task.Task) bool {
+	return *m >= maxMisses && len(t.Spec.Placement.Constraints) > 0
 }
 
 // turns orders the queues: the owner with the smallest share of the cluster comes first,
@@ -30,7 +48,7 @@ type turns []*queue
 
 func (q turns) Len() int { return len(q) }
 func (q turns) Less(i, j int) bool {
-	return cmp.Or(cmp.Compare(q[i].share, q[j].share), cmp.Compare(q[i].first.Seq, q[j].first.Seq)) < 0
+	return cmp.Or(cmp.Compare(q[i].share, q[j].share), cmp.Compare(q[i].first, q[j].first)) < 0
 }
 func (q turns) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
 func (q *turns) Push(x any)   { *q = append(*q, x.(*queue)) }
@@ -44,8 +62,8 @@ func (q *turns) Pop() any {
 func (p *Planner) turns() *turns {
 	var all turns
 	for owner, counts := range p.sn.Owners() {
-		if t := p.sn.First(owner); t != nil {
-			q := &queue{owner: owner, held: counts, ceilings: p.sn.CeilingsOf(owner), first: t}
+		if seq := p.sn.FirstSeq(owner); seq != 0 {
+			q := &queue{owner: owner, held: counts, ceilings: p.sn.CeilingsOf(owner), first: seq}
 			q.share = p.share(q)
 			all = append(all, q)
 		}
@@ -59,7 +77,8 @@ func (p *Planner) turns() *turns {
 // decisions that the snapshot does not contain yet.
 func (p *Planner) share(q *queue) float64 {
 	held, more := q.held.Reserved, p.deciding[q.owner]
-	part := max(share(held.MilliCPU+more.MilliCPU, p.c.total.MilliCPU), share(held.Memory+more.Memory, p.c.total.Memory))
+	part := max(share(held.MilliCPU+more.MilliCPU, p.c.total.MilliCPU), share(held.Memory+more.Memory, p.c.total.Memory),
+		share(held.Pids+more.Pids, p.c.total.Pids))
 	if q.ceilings != nil && q.ceilings.Weight > 1 {
 		part /= float64(q.ceilings.Weight)
 	}
@@ -69,11 +88,15 @@ func (p *Planner) share(q *queue) float64 {
 // next decides on the owner's first task that fits on a node, and removes it from the
 // queue. It returns nil if none does.
 func (p *Planner) next(q *queue) (*task.Task, state.Decision) {
-	for q.first != nil {
-		t := q.first
+	for q.first != 0 {
+		t := p.sn.PendingBySeq(q.first)
 		if _, decided := p.unsettled[t.ID]; decided || p.hold != nil && p.hold(t) {
 			p.roomMatters = true
-			q.advance(p.sn)
+			q.advance(p.sn, t)
+			continue
+		}
+		if q.misses.tooMany(t) {
+			q.skipNeed(p.sn, t)
 			continue
 		}
 		if name := p.reached(q.ceilings, q.held, t); name != "" {
@@ -81,29 +104,29 @@ func (p *Planner) next(q *queue) (*task.Task, state.Decision) {
 				return nil, state.Decision{} // later ones wait too, or a large task would wait for ever
 			}
 			p.roomMatters = true
-			q.skipNeed(p.sn)
+			q.skipNeed(p.sn, t)
 			continue
 		}
 		if d, ok := p.decide(t, false); ok {
-			q.advance(p.sn)
+			q.advance(p.sn, t)
 			return t, d
 		}
 		if p.takeOver(t) {
 			continue
 		}
 		p.noRoom, p.roomMatters = append(p.noRoom, t), true
-		q.skipNeed(p.sn)
+		q.skipNeed(p.sn, t)
 	}
 	return nil, state.Decision{}
 }
 
 // advance goes on to the next task.
-func (q *queue) advance(sn *state.Snapshot) {
+func (q *queue) advance(sn *state.Snapshot, first *task.Task) {
 	if !q.split {
-		q.first = sn.Next(q.first)
+		q.first = sn.NextSeq(first)
 		return
 	}
-	next := sn.After(q.first)
+	next := sn.After(first)
 	q.heads = q.heads[1:]
 	if next != nil {
 		at, _ := slices.BinarySearchFunc(q.heads, next, byTurn)
@@ -114,13 +137,14 @@ func (q *queue) advance(sn *state.Snapshot) {
 
 // skipNeed goes on to the next task with another need than the first, for which there is no
 // room.
-func (q *queue) skipNeed(sn *state.Snapshot) {
+func (q *queue) skipNeed(sn *state.Snapshot, first *task.Task) {
+	q.misses.count(first)
 	if q.split {
 		q.heads = q.heads[1:]
 		q.takeHead()
 		return
 	}
-	full := q.first.Spec.Need()
+	full := first.Spec.Need()
 	for t := range sn.Heads(q.owner) {
 		if t.Spec.Need() != full {
 			q.heads = append(q.heads, t)
@@ -132,9 +156,9 @@ func (q *queue) skipNeed(sn *state.Snapshot) {
 }
 
 func (q *queue) takeHead() {
-	q.first = nil
+	q.first = 0
 	if len(q.heads) > 0 {
-		q.first = q.heads[0]
+		q.first = q.heads[0].Seq
 	}
 }
 

@@ -10,20 +10,34 @@ import (
 
 // host is a node and the resources reserved on it.
 type host struct {
-	node    *task.Node
-	zone    *zone
-	rank    int // position among the zone's nodes, by ID
-	egress  bool
-	images  map[string]bool // on its engine
-	warm    map[uint64]int  // see Hints
-	decided task.Capacity   // reserved by decisions that the node's record does not contain yet
-	free    task.Capacity   // Pids: math.MaxInt64 if the node reports none
-	share   float64         // reserved part of the capacity, of the scarcer resource
-	entries []treeEntry     // in every tree that contains it
-	keptFor task.ID         // the only task that may use it; see keeper
+	node     *task.Node
+	zone     *zone
+	rank     int // position among the zone's nodes, by ID
+	features features
+	pool     int32           // the same for the nodes that are reserved for one team; 0: not reserved
+	images   map[string]bool // on its engine
+	warm     map[uint64]int  // see Hints
+	decided  task.Capacity   // reserved by decisions that the node's record does not contain yet
+	free     task.Capacity   // Pids: math.MaxInt64 if the node reports none
+	share    float64         // reserved part of the capacity, of the scarcer resource
+	entries  []treeEntry     // in every tree that contains it
+	keptFor  task.ID         // the only task that may use it; see keeper
 	// If the reservations have changed since the last call of Place, offered was free then.
 	changed bool
 	offered task.Capacity
+}
+
+// features is what only some nodes offer, one bit each.
+type features uint8
+
+func featuresOf(egress, gvisor bool) (f features) {
+	if egress {
+		f |= 1
+	}
+	if gvisor {
+		f |= 2
+	}
+	return f
 }
 
 // treeEntry is a host's position in a tree.
@@ -64,6 +78,9 @@ type query struct {
 	pack  bool          // prefer the fullest node to the emptiest
 	shape uint64        // hash of the task's shape; 0: there are no warm containers
 	avoid []task.NodeID // few
+	// meet are the constraints. They are checked for one host with room after the other, because
+	// callers could ask for more combinations than there is memory for trees.
+	meet []task.Constraint
 }
 
 // hostTree finds the best host with room in logarithmic time. It is a segment tree whose
@@ -77,9 +94,10 @@ type hostTree struct {
 
 // bound is the best that the hosts below a tree node can offer.
 type bound struct {
-	cpu, memory, pids int64 // the most that is free
-	emptiest, fullest score // the best ones, with or without room
-	egress            bool
+	cpu, memory, pids   int64    // the most that is free
+	emptiest, fullest   score    // the best ones, with or without room
+	features            features // that any of them has
+	firstPool, lastPool int32
 }
 
 // score orders hosts for a search; the smallest is the best. share is the reserved part,
@@ -94,7 +112,7 @@ func (a score) less(b score) bool { return a.share < b.share || a.share == b.sha
 // emptyBound is the bound of no hosts.
 func emptyBound() bound {
 	worst := score{share: math.Inf(1), rank: math.MaxInt}
-	return bound{cpu: math.MinInt64, memory: math.MinInt64, pids: math.MinInt64, emptiest: worst, fullest: worst}
+	return bound{cpu: math.MinInt64, memory: math.MinInt64, pids: math.MinInt64, emptiest: worst, fullest: worst, firstPool: math.MaxInt32}
 }
 
 // newHostTree returns a tree of hosts of one zone. Similar hosts are next to each other,
@@ -121,13 +139,9 @@ func newHostTree(spots []*host, steps *int) *hostTree {
 }
 
 func compareHosts(a, b *host) int {
-	if a.egress != b.egress {
-		if a.egress {
-			return 1
-		}
-		return -1
-	}
 	return cmp.Or(
+		cmp.Compare(a.pool, b.pool),
+		cmp.Compare(a.features, b.features),
 		cmp.Compare(a.node.Capacity.MilliCPU, b.node.Capacity.MilliCPU),
 		cmp.Compare(a.node.Capacity.Memory, b.node.Capacity.Memory),
 		cmp.Compare(a.rank, b.rank),
@@ -139,23 +153,27 @@ func boundOf(s *host) bound {
 		return emptyBound()
 	}
 	return bound{
-		cpu:      s.free.MilliCPU,
-		memory:   s.free.Memory,
-		pids:     s.free.Pids,
-		emptiest: score{share: s.share, rank: s.rank},
-		fullest:  score{share: -s.share, rank: s.rank},
-		egress:   s.egress,
+		cpu:       s.free.MilliCPU,
+		memory:    s.free.Memory,
+		pids:      s.free.Pids,
+		emptiest:  score{share: s.share, rank: s.rank},
+		fullest:   score{share: -s.share, rank: s.rank},
+		features:  s.features,
+		firstPool: s.pool,
+		lastPool:  s.pool,
 	}
 }
 
 func join(a, b *bound) bound {
 	both := bound{
-		cpu:      max(a.cpu, b.cpu),
-		memory:   max(a.memory, b.memory),
-		pids:     max(a.pids, b.pids),
-		emptiest: a.emptiest,
-		fullest:  a.fullest,
-		egress:   a.egress || b.egress,
+		cpu:       max(a.cpu, b.cpu),
+		memory:    max(a.memory, b.memory),
+		pids:      max(a.pids, b.pids),
+		emptiest:  a.emptiest,
+		fullest:   a.fullest,
+		features:  a.features | b.features,
+		firstPool: min(a.firstPool, b.firstPool),
+		lastPool:  max(a.lastPool, b.lastPool),
 	}
 	if b.emptiest.less(a.emptiest) {
 		both.emptiest = b.emptiest
@@ -193,16 +211,16 @@ func (b *hostTree) set(leaf int, to bound) {
 }
 
 // best returns the best host with room, or nil.
-func (b *hostTree) best(q query) *host { return b.search(1, q, nil) }
+func (b *hostTree) best(q query) *host { return b.search(1, &q, nil) }
 
 // search returns the better of best and the best host below tree[i].
-func (b *hostTree) search(i int, q query, best *host) *host {
+func (b *hostTree) search(i int, q *query, best *host) *host {
 	*b.steps++
 	if !b.tree[i].canImprove(q, best) {
 		return best
 	}
 	if i >= b.first {
-		if s := b.hosts[i-b.first]; !slices.Contains(q.avoid, s.node.ID) {
+		if s := b.hosts[i-b.first]; !slices.Contains(q.avoid, s.node.ID) && s.node.Unmet(q.meet) == nil {
 			return s
 		}
 		return best
@@ -215,22 +233,22 @@ func (b *hostTree) search(i int, q query, best *host) *host {
 }
 
 // canImprove reports whether there may be a better host than best below. For a leaf the
-// answer is exact.
-func (b *bound) canImprove(q query, best *host) bool {
-	if b.cpu < q.cpu || b.memory < q.memory || b.pids < q.pids || q.egress && !b.egress {
+// answer is exact, apart from constraints.
+func (b *bound) canImprove(q *query, best *host) bool {
+	if b.cpu < q.cpu || b.memory < q.memory || b.pids < q.pids || q.features&^b.features != 0 || q.pool < b.firstPool || q.pool > b.lastPool {
 		return false
 	}
 	return best == nil || b.score(q).less(best.score(q))
 }
 
-func (b *bound) score(q query) score {
+func (b *bound) score(q *query) score {
 	if q.pack {
 		return b.fullest
 	}
 	return b.emptiest
 }
 
-func (s *host) score(q query) score {
+func (s *host) score(q *query) score {
 	if q.pack {
 		return score{share: -s.share, rank: s.rank}
 	}

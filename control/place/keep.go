@@ -69,7 +69,7 @@ func (p *Planner) keepNode(t *task.Task) bool {
 	}
 	for _, z := range p.c.zones {
 		for _, s := range z.nodes.hosts {
-			if s.keptFor != "" || permanentObstacle(s.node, &t.Spec) != "" {
+			if s.keptFor != "" || permanentObstacle(s.node, t) != "" {
 				continue
 			}
 			better := best == nil || lack(s) < lack(best) || lack(s) == lack(best) && s.node.ID < best.node.ID
@@ -149,7 +149,7 @@ func (p *Planner) reviewKept() {
 	for id, node := range p.keeper.kept { // the order does not matter
 		t, s := p.sn.Task(id), p.c.hosts[node]
 		switch {
-		case t == nil || t.State != task.Pending || t.BackingOff || s == nil || len(s.entries) == 0 || permanentObstacle(s.node, &t.Spec) != "",
+		case t == nil || t.State != task.Pending || t.BackingOff || s == nil || len(s.entries) == 0 || permanentObstacle(s.node, t) != "",
 			p.reached(p.sn.CeilingsOf(t.Owner), p.sn.WaitingOf(t.Owner), t) != "":
 			p.stopKeeping(id)
 		case s.keptFor != id:

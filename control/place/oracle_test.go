@@ -1,6 +1,7 @@
 package place_test
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -28,11 +29,15 @@ func draw(t testing.TB, seed uint64) (*world, place.Hints) {
 				if rng.IntN(3) == 0 {
 					n.Attributes = nil
 				}
+				if seed%3 == 0 {
+					n.Attributes = map[string]string{task.AttributeEgress: "true", "label.disk": oneOf(rng, "", "ssd", "hdd"),
+						task.AttributeTeam: oneOf(rng, "", "", "x", "y"), task.AttributeGVisor: oneOf(rng, "", "true")}
+				}
 			})
 		h.Images[id] = map[string]bool{"i0": rng.IntN(2) == 0, "i1": rng.IntN(8) == 0}
 		h.Avoid[id] = rng.IntN(10) == 0
 	}
-	owner := func(t *task.Task) { t.Owner = fmt.Sprint("o", rng.IntN(3)) }
+	owner := func(t *task.Task) { t.Owner = oneOf(rng, "o0", "o1", "o2", "team:x") }
 	edit := func(s *task.Spec) {
 		s.Resources.MilliCPU = int64(1+rng.IntN(6)) * 250
 		s.Resources.Memory = int64(1+rng.IntN(6)) << 28
@@ -43,6 +48,10 @@ func draw(t testing.TB, seed uint64) (*world, place.Hints) {
 		}
 		if rng.IntN(3) == 0 {
 			s.Network = task.NetworkEgress
+		}
+		if seed%3 == 0 && rng.IntN(2) == 0 {
+			s.Isolation = oneOf(rng, "", "", task.IsolationGVisor)
+			s.Placement.Constraints = []task.Constraint{{Label: "disk", Values: oneOf(rng, nil, []string{"ssd"}), Not: rng.IntN(2) == 0}}
 		}
 		for z := range inZones {
 			if rng.IntN(4) == 0 {
@@ -86,6 +95,8 @@ func draw(t testing.TB, seed uint64) (*world, place.Hints) {
 	}
 	return w, h
 }
+
+func oneOf[T any](rng *rand.Rand, all ...T) T { return all[rng.IntN(len(all))] }
 
 // drawCeilings returns ceilings, often none. The lowest exceed no task of draw, or few.
 func drawCeilings(rng *rand.Rand) (c access.Ceilings) {
@@ -183,6 +194,7 @@ func newLine(sn *state.Snapshot) *line {
 		if n.Status != task.Lost && n.Status != task.Left {
 			l.total.MilliCPU += n.Capacity.MilliCPU
 			l.total.Memory += n.Capacity.Memory
+			l.total.Pids += cmp.Or(n.Capacity.Pids, 1<<22)
 		}
 	}
 	for t := range sn.Unfinished() {
@@ -208,6 +220,7 @@ func (l *line) hold(t *task.Task) {
 	held := l.held[t.Owner]
 	held.MilliCPU += t.Spec.Resources.MilliCPU
 	held.Memory += t.Spec.Resources.Memory
+	held.Pids += t.Spec.Resources.Pids
 	l.held[t.Owner] = held
 	l.running[t.Owner]++
 }
@@ -219,7 +232,8 @@ func (l *line) next() *task.Task {
 		if len(waiting) == 0 {
 			continue
 		}
-		share := max(float64(l.held[owner].MilliCPU)/float64(l.total.MilliCPU), float64(l.held[owner].Memory)/float64(l.total.Memory))
+		share := max(float64(l.held[owner].MilliCPU)/float64(l.total.MilliCPU), float64(l.held[owner].Memory)/float64(l.total.Memory),
+			float64(l.held[owner].Pids)/float64(l.total.Pids))
 		if l.total == (task.Capacity{}) {
 			share = 1
 		}
@@ -251,6 +265,7 @@ func (l *line) placed(t *task.Task) {
 func takes(n *task.Node, h place.Hints, t *task.Task) bool {
 	zones := t.Spec.Placement.Zones
 	return n.AcceptsTasks() && !h.Avoid[n.ID] && n.HasRoom(t.Spec.Resources) &&
+		(n.Team() == "" || "team:"+n.Team() == t.Owner) && n.Offers(t.Spec.Isolation) && n.Unmet(t.Spec.Placement.Constraints) == nil &&
 		(len(zones) == 0 || slices.Contains(zones, n.Zone)) &&
 		(t.Spec.Network != task.NetworkEgress || n.Attributes[task.AttributeEgress] == "true")
 }
@@ -284,7 +299,7 @@ func rankOf(nodes []*task.Node, n *task.Node, h place.Hints, t *task.Task, ready
 	if t.Spec.Placement.Spread == task.BinPack {
 		share = -share
 	}
-	return []float64{shunned, float64(live), missing, share}
+	return []float64{shunned, -float64(len(n.Team())), float64(live), missing, share}
 }
 
 func TestPlaceFollowsItsRules(t *testing.T) {
@@ -326,7 +341,7 @@ func TestZonesStayBalanced(t *testing.T) {
 				t.Fatalf("seed %d: %s was placed in zone %s, which has no room", seed, d.Task, zone)
 			}
 			for other := range running {
-				if len(waiting.Attempts) == 0 && room[other] && running[other] < running[zone] {
+				if len(waiting.Attempts) == 0 && w.sn().Node(d.Node).Team() == "" && room[other] && running[other] < running[zone] {
 					t.Fatalf("seed %d: %s was placed in zone %s with %d live attempts, but zone %s has room and %d",
 						seed, d.Task, zone, running[zone], other, running[other])
 				}
@@ -372,48 +387,4 @@ func TestTheSameSnapshotGivesTheSameDecisions(t *testing.T) {
 			}
 		}
 	}
-}
-
-func BenchmarkPlace(b *testing.B) {
-	for _, nodes := range []int{100, 1_000, 10_000} {
-		for _, spread := range []task.Spread{task.SpreadNodes, task.BinPack} {
-			b.Run(fmt.Sprintf("%d nodes, 1000 tasks, %s", nodes, spread), func(b *testing.B) {
-				w, h := large(b, nodes, 1000, spread)
-				b.ReportAllocs()
-				b.ResetTimer()
-				for range b.N {
-					place.Place(w.sn(), h, 0)
-				}
-			})
-		}
-	}
-	b.Run("10000 nodes, 10000 tasks without room", func(b *testing.B) {
-		w, h := large(b, 10_000, 10_000, task.SpreadNodes)
-		for n := range w.sn().Nodes() {
-			h.Avoid[n.ID] = n.Zone != "z0"
-		}
-		b.ResetTimer()
-		for range b.N {
-			place.Place(w.sn(), h, 0)
-		}
-	})
-}
-
-func large(b *testing.B, nodes, tasks int, spread task.Spread) (*world, place.Hints) {
-	rng := rand.New(rand.NewPCG(1, 1))
-	w := newWorld(b)
-	h := place.Hints{Images: make(map[task.NodeID]map[string]bool), Avoid: make(map[task.NodeID]bool)}
-	for i := range nodes {
-		id := task.NodeID(fmt.Sprintf("node%05d", i))
-		w.node(id, fmt.Sprint("z", i%6), capacity(int64(1+rng.IntN(4))*1000, int64(1+rng.IntN(8))<<30))
-		h.Images[id] = make(map[string]bool)
-		for j := range 10 {
-			h.Images[id][fmt.Sprint("i", j)] = rng.IntN(3) == 0
-		}
-	}
-	for i := range tasks {
-		w.submit(task.ID(fmt.Sprint("t", i)), size(int64(1+rng.IntN(8))*125, int64(1+rng.IntN(8))<<27),
-			image(fmt.Sprint("i", rng.IntN(20))), func(s *task.Spec) { s.Placement.Spread = spread })
-	}
-	return w, h
 }

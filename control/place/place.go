@@ -13,20 +13,24 @@
 // The rules for its node, in this order:
 //
 //  1. The node must accept tasks, must not be suspected by gossip, must be in one of the
-//     task's zones, must have the network that the task needs, and must have room.
+//     task's zones, must have the network and isolation that the task needs, must meet its
+//     constraints, must not be reserved for another team, and must have room.
 //  2. Nodes where an attempt of the task was lost or failed are used last. Other nodes in
 //     a zone where a node was lost during an attempt come second to last.
-//  3. Among the remaining nodes, the zone with the fewest live attempts is chosen.
+//  3. Among the remaining nodes, those that are reserved for the task's team come first.
+//     Then the zone with the fewest live attempts is chosen.
 //  4. In that zone, and among equal zones: a node with a suitable warm container, then
 //     one that has the image, then the emptiest node (or the fullest, if the task asks
 //     for that), then the lowest ID.
 package place
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"ecs/control/state"
+	"ecs/internal/access"
 	"ecs/internal/task"
 )
 
@@ -50,16 +54,20 @@ func Place(sn *state.Snapshot, h Hints, max int) []state.Decision {
 	return NewPlanner(sn, h).Place(max)
 }
 
+// mostPids counts as the process ids of a node that reports none. It is Linux's PID_MAX_LIMIT.
+const mostPids = 1 << 22
+
 // cluster is the snapshot's nodes, with reservations that the snapshot does not contain
 // yet.
 type cluster struct {
 	zones    []*zone // by live attempts, then name
 	hosts    map[task.NodeID]*host
 	usedWarm usedWarm
-	total    task.Capacity // of the nodes that are not lost and have not left
-	released bool          // there may be more room than at the last call of Place
-	changed  []*host       // since that call
-	steps    *int          // see Planner.Steps
+	pools    map[string]int32 // a number from 1 on for each owner that has reserved nodes
+	total    task.Capacity    // of the nodes that are not lost and have not left
+	released bool             // there may be more room than at the last call of Place
+	changed  []*host          // since that call
+	steps    *int             // see Planner.Steps
 }
 
 // moreRoom reports whether any node may have more room than at the last call of Place.
@@ -95,23 +103,36 @@ type zone struct {
 	full map[need]bool
 }
 
+// maxFull limits zone.full, because callers choose the needs.
+const maxFull = 1 << 14
+
 // need is what a task needs of a node.
 type need struct {
 	cpu, memory, pids int64
-	egress            bool
+	features          features
+	pool              int32 // see host.pool
+	constraints       string
 }
 
 func needOf(s *task.Spec) need {
-	return need{
-		cpu:    s.Resources.MilliCPU,
-		memory: s.Resources.Memory,
-		pids:   s.Resources.Pids,
-		egress: s.Network == task.NetworkEgress,
+	return need{cpu: s.Resources.MilliCPU, memory: s.Resources.Memory, pids: s.Resources.Pids,
+		features: featuresOf(s.Network == task.NetworkEgress, s.Isolation == task.IsolationGVisor), constraints: s.Placement.ConstraintsKey()}
+}
+
+// poolOf returns host.pool for a node.
+func (c *cluster) poolOf(n *task.Node) int32 {
+	if n.Team() == "" {
+		return 0
 	}
+	owner := access.TeamOwner(n.Team())
+	if c.pools[owner] == 0 {
+		c.pools[owner] = int32(len(c.pools)) + 1
+	}
+	return c.pools[owner]
 }
 
 func newCluster(sn *state.Snapshot, h Hints, steps *int) *cluster {
-	c := &cluster{hosts: make(map[task.NodeID]*host), released: true, steps: steps}
+	c := &cluster{hosts: make(map[task.NodeID]*host), pools: make(map[string]int32), released: true, steps: steps}
 	byName := make(map[string]*zone)
 	spots := make(map[*zone][]*host)
 	for n := range sn.Nodes() {
@@ -122,12 +143,14 @@ func newCluster(sn *state.Snapshot, h Hints, steps *int) *cluster {
 			c.zones = append(c.zones, z)
 		}
 		z.live += n.Attempts
-		s := &host{node: n, zone: z, rank: len(spots[z]), egress: hasEgress(n), images: h.Images[n.ID]}
+		s := &host{node: n, zone: z, rank: len(spots[z]), pool: c.poolOf(n),
+			features: featuresOf(hasEgress(n), n.Offers(task.IsolationGVisor)), images: h.Images[n.ID]}
 		s.update()
 		c.hosts[n.ID] = s
 		if n.Status != task.Lost && n.Status != task.Left {
 			c.total.MilliCPU += n.Capacity.MilliCPU
 			c.total.Memory += n.Capacity.Memory
+			c.total.Pids += cmp.Or(n.Capacity.Pids, mostPids)
 		}
 		if n.AcceptsTasks() && !h.Avoid[n.ID] {
 			spots[z] = append(spots[z], s)
@@ -152,7 +175,7 @@ func hasEgress(n *task.Node) bool { return n.Attributes[task.AttributeEgress] ==
 
 // choose returns the best node for a task of a shape, or nil.
 func (c *cluster) choose(t *task.Task, shape uint64) *host {
-	q := query{need: needOf(&t.Spec), pack: t.Spec.Placement.Spread == task.BinPack, shape: shape}
+	q := query{need: needOf(&t.Spec), pack: t.Spec.Placement.Spread == task.BinPack, shape: shape, meet: t.Spec.Placement.Constraints}
 	zones, nodes := previousPlaces(t)
 	if len(nodes) == 0 {
 		return c.search(t, q, nil)
@@ -183,6 +206,17 @@ func previousPlaces(t *task.Task) (zones []string, nodes []task.NodeID) {
 
 // search returns the best node outside the zones to avoid, or nil.
 func (c *cluster) search(t *task.Task, q query, avoid []string) *host {
+	if q.pool = c.pools[t.Owner]; q.pool != 0 {
+		if s := c.searchPool(t, q, avoid); s != nil {
+			return s
+		}
+		q.pool = 0
+	}
+	return c.searchPool(t, q, avoid)
+}
+
+// searchPool is search for the nodes of q.pool.
+func (c *cluster) searchPool(t *task.Task, q query, avoid []string) *host {
 	allowed := t.Spec.Placement.Zones
 	var best candidate
 	for _, z := range c.zones {
@@ -236,6 +270,9 @@ func (z *zone) search(image string, q query, left usedWarm) candidate {
 	}
 	s := z.nodes.best(q)
 	if s == nil && len(q.avoid) == 0 {
+		if len(z.full) >= maxFull {
+			clear(z.full)
+		}
 		z.full[q.need] = true
 	}
 	return candidate{host: s}

@@ -2,6 +2,8 @@ package place
 
 import (
 	"container/heap"
+	"maps"
+	"slices"
 
 	"ecs/control/state"
 	"ecs/internal/task"
@@ -27,8 +29,10 @@ type Planner struct {
 	// roomMatters: the last call of Place left a task that may fit when there is more room. Those
 	// that wait only for their owner's ceiling do not count.
 	roomMatters bool
-	hold        func(*task.Task) bool // see HoldBack
-	steps       int
+	// stuck is the snapshot in which no waiting task could be placed, if nothing was decided since.
+	stuck *state.Snapshot
+	hold  func(*task.Task) bool // see HoldBack
+	steps int
 }
 
 // unsettledDecision is a decision that the snapshot may not contain yet.
@@ -113,7 +117,7 @@ func (p *Planner) Update(sn *state.Snapshot) {
 // sameButReserved reports whether nothing but the reservations of a node changed.
 func sameButReserved(a, b *task.Node) bool {
 	return a.Epoch == b.Epoch && a.Status == b.Status && a.Drain == b.Drain && a.Unfit == b.Unfit &&
-		a.Zone == b.Zone && a.Capacity == b.Capacity && hasEgress(a) == hasEgress(b)
+		a.Zone == b.Zone && a.Capacity == b.Capacity && maps.Equal(a.Attributes, b.Attributes)
 }
 
 // reload reads every node again. Unlike SetHints it keeps the count of used warm
@@ -142,8 +146,8 @@ func (p *Planner) rebuild() {
 // is in the snapshot.
 func (p *Planner) settleVisible() {
 	for id, h := range p.unsettled {
-		t := p.sn.Task(id)
-		if t == nil && !h.submitted || t != nil && (h.submitted || len(t.Attempts) >= h.attempt || t.State != task.Pending) {
+		t := p.sn.UnfinishedTask(id)
+		if t == nil && (!h.submitted || p.sn.Task(id) != nil) || t != nil && (h.submitted || len(t.Attempts) >= h.attempt || t.State != task.Pending) {
 			p.Settle(id)
 		}
 	}
@@ -171,6 +175,7 @@ func (p *Planner) countDeciding(h unsettledDecision, sign int64) {
 	sum := p.deciding[h.owner]
 	sum.MilliCPU += sign * h.resources.MilliCPU
 	sum.Memory += sign * h.resources.Memory
+	sum.Pids += sign * h.resources.Pids
 	sum.tasks += int(sign)
 	if sum == (decided{}) {
 		delete(p.deciding, h.owner)
@@ -181,6 +186,10 @@ func (p *Planner) countDeciding(h unsettledDecision, sign int64) {
 
 // Place is the function of that name for pending tasks without an unsettled decision.
 func (p *Planner) Place(max int) []state.Decision {
+	if p.stillStuck() {
+		p.served, p.stuck = p.sn.Index(), p.sn
+		return nil
+	}
 	var decisions []state.Decision
 	var decided []uint64 // their Seqs
 	p.served, p.roomMatters = 0, false
@@ -194,7 +203,7 @@ func (p *Planner) Place(max int) []state.Decision {
 		}
 		decisions, decided = append(decisions, d), append(decided, t.Seq)
 		p.roomMatters = true // it stays in the queue if the decision is refused
-		if q.first == nil {
+		if q.first == 0 {
 			heap.Pop(turns)
 			continue
 		}
@@ -205,8 +214,36 @@ func (p *Planner) Place(max int) []state.Decision {
 		p.served = p.sn.Index()
 	}
 	p.c.offerAll()
+	kept := len(p.keeper.kept)
 	p.countPassed(decided, turns.Len() == 0)
+	if p.stuck = nil; len(p.unsettled) == 0 && len(p.keeper.kept) == kept {
+		p.stuck = p.sn
+	}
 	return decisions
+}
+
+// stillStuck reports whether it is certain that no waiting task can be placed. It reads only the queues
+// that have changed, so that a submission to a full cluster does not cost time for every owner.
+func (p *Planner) stillStuck() bool {
+	if p.stuck == nil || p.hold != nil || p.c.released || len(p.c.changed) > 0 {
+		return false
+	}
+	owners, known := p.sn.OwnersSince(p.stuck)
+	if !known {
+		return false
+	}
+	slices.Sort(owners)
+	for _, owner := range slices.Compact(owners) {
+		var misses misses
+		for t := range p.sn.Heads(owner) {
+			if misses.tooMany(t) || p.keptFor(t) != nil || p.c.choose(t, 0) != nil {
+				return false
+			}
+			misses.count(t)
+			p.roomMatters = true
+		}
+	}
+	return true
 }
 
 // Served reports whether no waiting task fits on a node now, so that a submitted task takes
@@ -239,6 +276,7 @@ func (p *Planner) decide(t *task.Task, submitted bool) (state.Decision, bool) {
 	if s == nil {
 		return state.Decision{}, false
 	}
+	p.stuck = nil
 	p.stopKeeping(t.ID)
 	p.c.reserve(s, t.Spec.Resources)
 	p.c.useWarm(s, shape)

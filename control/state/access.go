@@ -45,8 +45,7 @@ func (c *change) countWaiting(t *task.Task, sign int) {
 	if sign < 0 {
 		c.depart(t)
 	}
-	owner := []byte(t.Owner)
-	w, _ := c.waiting.Get(owner)
+	w := c.changeWaiting(t.Owner)
 	if t.BackingOff {
 		w.BackingOff += sign
 		w.BackingOffBytes += int64(sign) * Size(t)
@@ -58,15 +57,36 @@ func (c *change) countWaiting(t *task.Task, sign int) {
 		w.Tasks += sign
 		w.Bytes += int64(sign) * Size(t)
 	}
-	c.storeWaiting(owner, w)
 }
 
-func (c *change) storeWaiting(owner []byte, w Waiting) {
-	if w == (Waiting{}) {
-		c.waiting.Delete(owner)
-		return
+// waitingOf returns the counts of an owner.
+func (c *change) waitingOf(owner string) Waiting {
+	if w := c.recounted[owner]; w != nil {
+		return *w
 	}
-	c.waiting.Insert(owner, w)
+	w, _ := c.waiting.Get([]byte(owner))
+	return w
+}
+
+// changeWaiting returns the counts of an owner for changing them. They are stored once for a whole log entry.
+func (c *change) changeWaiting(owner string) *Waiting {
+	w := c.recounted[owner]
+	if w == nil {
+		w = new(c.waitingOf(owner))
+		c.recounted[owner] = w
+	}
+	return w
+}
+
+func (c *change) storeWaiting() {
+	for owner, w := range c.recounted { // the order does not matter
+		c.noteOwner(owner)
+		if *w == (Waiting{}) {
+			c.waiting.Delete([]byte(owner))
+		} else {
+			c.waiting.Insert([]byte(owner), *w)
+		}
+	}
 }
 
 // accessRecord is the part of a snapshot about API keys, join tokens and revocations.

@@ -96,7 +96,7 @@ func (c *change) ceilingReached(t *task.Task) string {
 	if !ok {
 		return ""
 	}
-	w, _ := c.waiting.Get([]byte(t.Owner))
+	w := c.waitingOf(t.Owner)
 	return Reached(ceilings, w.Running, w.Reserved, t.Spec.Resources)
 }
 

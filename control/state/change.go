@@ -29,6 +29,7 @@ type change struct {
 	counts       Counts
 	justFinished []*task.Task // by this entry, like departed
 	departed     []Departures
+	recounted    map[string]*Waiting // see changeWaiting
 
 	cluster     string
 	incarnation uint64
@@ -36,6 +37,7 @@ type change struct {
 	recoveredAt uint64
 	inUse       rulesInUse
 	lastQueued  uint64
+	recent      *ownerChange
 
 	tasks    *iradix.Txn[*task.Task]
 	pending  *iradix.Txn[*task.Task]
@@ -50,10 +52,11 @@ type change struct {
 
 func newChange(before *Snapshot, x *indexes, lim Limits, index uint64) *change {
 	return &change{
-		before: before,
-		limits: lim,
-		index:  index,
-		counts: before.counts,
+		before:    before,
+		limits:    lim,
+		index:     index,
+		counts:    before.counts,
+		recounted: make(map[string]*Waiting),
 
 		cluster:     before.cluster,
 		incarnation: before.incarnation,
@@ -61,11 +64,12 @@ func newChange(before *Snapshot, x *indexes, lim Limits, index uint64) *change {
 		recoveredAt: before.recoveredAt,
 		inUse:       before.inUse,
 		lastQueued:  before.queues.lastQueued,
+		recent:      before.queues.recent,
 
 		tasks:    tracked(before.tasks),
-		pending:  tracked(before.pending),
+		pending:  before.pending.Txn(),
 		on:       tracked(before.on),
-		nodes:    tracked(before.nodes),
+		nodes:    before.nodes.Txn(),
 		prewarms: before.prewarms,
 		waiting:  before.waiting.Txn(),
 		access:   before.accessRecord.change(),
@@ -83,6 +87,7 @@ func tracked[T any](tree *iradix.Tree[T]) *iradix.Txn[T] {
 // commit returns the next snapshot, and a function that wakes the watchers of the
 // previous one. Call that function after publishing the snapshot.
 func (c *change) commit() (*Snapshot, func()) {
+	c.storeWaiting()
 	sn := &Snapshot{
 		index:  c.index,
 		counts: c.counts,
@@ -107,12 +112,14 @@ func (c *change) commit() (*Snapshot, func()) {
 		gossipRecord: c.gossip.commit(),
 	}
 	sn.publish(c.indexes)
-	sn.queues.lastQueued = c.lastQueued
+	sn.queues.lastQueued, sn.queues.recent = c.lastQueued, c.recent
+	wakePending := sn.pendingChanged.follow(c.before.pendingChanged, sn.pending.Root() != c.before.pending.Root())
+	wakeNodes := sn.nodesChanged.follow(c.before.nodesChanged, sn.nodes.Root() != c.before.nodes.Root())
 	return sn, func() {
 		c.tasks.Notify()
-		c.pending.Notify()
+		wakePending()
 		c.on.Notify()
-		c.nodes.Notify()
+		wakeNodes()
 		c.access.notify()
 		c.gossip.notify()
 	}
@@ -372,6 +379,9 @@ func Size(t *task.Task) int64 {
 		for _, v := range list {
 			n += 16 + len(v)
 		}
+	}
+	for _, c := range s.Placement.Constraints {
+		n += 48 + 16*len(c.Values) + len(c.String())
 	}
 	for k, v := range s.Labels { // the order does not matter to a sum
 		n += 48 + len(k) + len(v)

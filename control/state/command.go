@@ -98,8 +98,12 @@ type LoseAttempt struct {
 }
 
 // SetNode sets whether a node is drained (by an operator) and why it is unfit (by its
-// agent); nil changes nothing. Epoch is checked for Unfit only.
+// agent); nil changes nothing. Epoch is checked for what the agent sets.
 type SetNode struct {
+	// Description has the attributes, version and engine of an agent that has restarted and kept
+	// its registration.
+	Description *task.Node
+
 	Node  task.NodeID
 	Drain *bool
 	Unfit *string

@@ -17,7 +17,7 @@ type occupied struct {
 }
 
 func (c *change) occupied(owner string) occupied {
-	own, _ := c.waiting.Get([]byte(owner))
+	own := c.waitingOf(owner)
 	return occupied{Counts: c.counts, owner: owner, own: own, limits: c.limits, rules: c.rules}
 }
 

@@ -201,6 +201,9 @@ func (m *model) setNode() state.Command {
 	if m.rng.IntN(2) == 0 {
 		c.Unfit = new(pick(m, "", "", "", "disk full"))
 	}
+	if c.Drain == nil && c.Unfit == nil {
+		c.Description = &task.Node{Attributes: map[string]string{"label.disk": "ssd"}, Version: "v2"}
+	}
 	return c
 }
 

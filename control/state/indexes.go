@@ -111,7 +111,7 @@ func newIndexes() *indexes {
 		ended:    newIndex(timeEntry.less),
 		spooled:  newIndex(timeEntry.less),
 		due:      newIndex(timeEntry.less),
-		byNeed:   newIndex(queueEntry.less),
+		byNeed:   newIndexOf(queueDegree, queueEntry.less),
 		lines:    newLines(),
 		touched:  newIndex(nodeEntry.less),
 		touches:  make(map[task.NodeID]uint64),
@@ -128,7 +128,9 @@ type index[T any] struct {
 // A degree of 16 makes the B-tree nodes that a change copies about 1 KiB large.
 const degree = 16
 
-func newIndex[T any](less btree.LessFunc[T]) index[T] {
+func newIndex[T any](less btree.LessFunc[T]) index[T] { return newIndexOf(degree, less) }
+
+func newIndexOf[T any](degree int, less btree.LessFunc[T]) index[T] {
 	work := btree.NewG(degree, less)
 	return index[T]{work: work, published: work.Clone()}
 }

@@ -57,8 +57,11 @@ type lines struct {
 	dirty           bool
 }
 
+// queueDegree is small, because with many owners each placement copies a leaf of its own.
+const queueDegree = 6
+
 func newLines() lines {
-	work := counted.NewBTreeGOptions(queueEntry.less, counted.Options{NoLocks: true, Degree: degree})
+	work := counted.NewBTreeGOptions(queueEntry.less, counted.Options{NoLocks: true, Degree: queueDegree})
 	return lines{work: work, published: work.Copy()}
 }
 
@@ -73,9 +76,8 @@ func (l *lines) publish() *counted.BTreeG[queueEntry] {
 	return l.published
 }
 
-// rank returns the number of entries before e.
-func rank(in *counted.BTreeG[queueEntry], e queueEntry) int {
-	low, high := 0, in.Len()
+// rank returns the number of entries before e, which is known to be from low to high.
+func rank(in *counted.BTreeG[queueEntry], e queueEntry, low, high int) int {
 	for low < high {
 		middle := (low + high) / 2
 		if at, ok := in.GetAt(middle); ok && at.less(e) {
@@ -93,6 +95,7 @@ type queues struct {
 	lines  *counted.BTreeG[queueEntry]
 	// lastQueued is the log entry that last made a task wait.
 	lastQueued uint64
+	recent     *ownerChange // the latest one
 }
 
 // LastQueued is the index of the log entry that last made a task wait for a node.
@@ -112,23 +115,26 @@ func (sn *Snapshot) Owners() iter.Seq2[string, Waiting] {
 
 // First returns the waiting task of an owner that comes first: the oldest of those with the
 // highest priority. It returns nil if there is none.
-func (sn *Snapshot) First(owner string) *task.Task { return sn.lineFrom(firstOf(owner)) }
+func (sn *Snapshot) First(owner string) *task.Task { return sn.PendingBySeq(sn.FirstSeq(owner)) }
 
-// Next returns the waiting task of the same owner that comes next, or nil.
-func (sn *Snapshot) Next(t *task.Task) *task.Task {
+// NextSeq returns the Seq of the waiting task of the same owner that comes next, or 0.
+func (sn *Snapshot) NextSeq(t *task.Task) uint64 {
 	at := inLine(t)
 	at.seq++
-	return sn.lineFrom(at)
+	return sn.seqFrom(at)
 }
 
-func (sn *Snapshot) lineFrom(from queueEntry) (t *task.Task) {
+// FirstSeq returns the Seq of the task that First returns, or 0, without reading the task.
+func (sn *Snapshot) FirstSeq(owner string) uint64 { return sn.seqFrom(firstOf(owner)) }
+
+func (sn *Snapshot) seqFrom(from queueEntry) (seq uint64) {
 	sn.queues.lines.Ascend(from, func(e queueEntry) bool {
 		if e.owner == from.owner {
-			t = sn.waitingTask(e.seq)
+			seq = e.seq
 		}
 		return false
 	})
-	return t
+	return seq
 }
 
 // Heads iterates over the waiting tasks of an owner, but only over the first one of those
@@ -138,7 +144,7 @@ func (sn *Snapshot) Heads(owner string) iter.Seq[*task.Task] {
 		from := firstOf(owner)
 		for {
 			next, ok := sn.queueFrom(from)
-			if !ok || next.owner != from.owner || !yield(sn.waitingTask(next.seq)) || next.need == ^uint64(0) {
+			if !ok || next.owner != from.owner || !yield(sn.PendingBySeq(next.seq)) || next.need == ^uint64(0) {
 				return
 			}
 			from.need = next.need + 1
@@ -151,7 +157,7 @@ func (sn *Snapshot) After(t *task.Task) *task.Task {
 	at := queued(t)
 	at.seq++
 	if next, ok := sn.queueFrom(at); ok && next.owner == at.owner && next.need == at.need {
-		return sn.waitingTask(next.seq)
+		return sn.PendingBySeq(next.seq)
 	}
 	return nil
 }
@@ -165,26 +171,40 @@ func (sn *Snapshot) queueFrom(from queueEntry) (next queueEntry, ok bool) {
 	return next, ok
 }
 
-func (sn *Snapshot) waitingTask(seq uint64) *task.Task {
+// PendingBySeq returns the task with that Seq if it waits for a node, or nil.
+func (sn *Snapshot) PendingBySeq(seq uint64) *task.Task {
 	t, _ := sn.pending.Get(seqKey(seq))
 	return t
 }
 
 // Position returns the place of a waiting task among those of its owner; 1 is the first.
 func (sn *Snapshot) Position(t *task.Task) int {
-	return rank(sn.queues.lines, inLine(t)) - rank(sn.queues.lines, firstOf(t.Owner)) + 1
+	lines, at, own := sn.queues.lines, inLine(t), sn.WaitingOf(t.Owner).Tasks
+	// Callers mostly ask about a task that they have just submitted, which is near the end.
+	behind, counted := 0, true
+	lines.Ascend(at, func(e queueEntry) bool {
+		if e.owner != at.owner {
+			return false
+		}
+		behind++
+		counted = behind < 4*degree
+		return counted
+	})
+	if counted {
+		return own - behind + 1
+	}
+	first := rank(lines, firstOf(t.Owner), 0, lines.Len()-own)
+	return rank(lines, at, first, first+own) - first + 1
 }
 
 // countRunning counts what a running attempt reserves for its owner (sign 1), or no
 // longer does (sign -1).
 func (c *change) countRunning(t *task.Task, sign int64) {
-	owner := []byte(t.Owner)
-	w, _ := c.waiting.Get(owner)
+	w := c.changeWaiting(t.Owner)
 	w.Running += int(sign)
 	w.Reserved.MilliCPU += sign * t.Spec.Resources.MilliCPU
 	w.Reserved.Memory += sign * t.Spec.Resources.Memory
 	w.Reserved.Pids += sign * t.Spec.Resources.Pids
-	c.storeWaiting(owner, w)
 }
 
 // enqueue adds a waiting task to the orders of the placement.

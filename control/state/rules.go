@@ -24,6 +24,9 @@ const (
 	rulesTeams         = 5
 )
 
+// RulesLabels are the first rules with constraints, isolation and SetNode.Description.
+const RulesLabels = 6
+
 // UseRules switches the cluster to newer rules, for good. The proposer has checked that
 // every control node supports them. Older rules change nothing.
 type UseRules struct {

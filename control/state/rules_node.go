@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 
+	"ecs/internal/access"
 	"ecs/internal/task"
 )
 
@@ -84,12 +85,15 @@ func (cmd SetNode) apply(c *change) Outcome {
 		return refuse(task.CodeNotFound, "no such node")
 	}
 	n := *old
+	if (cmd.Unfit != nil || cmd.Description != nil) && cmd.Epoch != n.Epoch {
+		out := refuse(task.CodeStale, fmt.Sprintf("epoch %d of node %s is over", cmd.Epoch, cmd.Node))
+		out.Node = old
+		return out
+	}
+	if d := cmd.Description; d != nil && c.rules >= RulesLabels {
+		n.Attributes, n.Version, n.Engine = d.Attributes, d.Version, d.Engine
+	}
 	if cmd.Unfit != nil {
-		if cmd.Epoch != n.Epoch {
-			out := refuse(task.CodeStale, fmt.Sprintf("epoch %d of node %s is over", cmd.Epoch, cmd.Node))
-			out.Node = old
-			return out
-		}
 		n.Unfit = *cmd.Unfit
 	}
 	if cmd.Drain != nil {
@@ -100,4 +104,10 @@ func (cmd SetNode) apply(c *change) Outcome {
 	}
 	c.putNode(&n)
 	return Outcome{Node: &n}
+}
+
+// OpenTo reports whether a node runs tasks of an owner: it is reserved for nobody, or for that team.
+func OpenTo(n *task.Node, owner string) bool {
+	team := n.Team()
+	return team == "" || access.TeamOwner(team) == owner
 }

@@ -93,6 +93,9 @@ func (c *change) decisionValid(d Decision, t *task.Task, n *task.Node) bool {
 	if c.rules >= rulesPids {
 		room = n.HasRoom(t.Spec.Resources)
 	}
+	if c.rules >= RulesLabels && (!OpenTo(n, t.Owner) || !n.Offers(t.Spec.Isolation) || n.Unmet(t.Spec.Placement.Constraints) != nil) {
+		return false
+	}
 	return t.State == task.Pending && !t.BackingOff && t.StopAs == "" && d.Attempt == len(t.Attempts)+1 &&
 		n.AcceptsTasks() && n.Epoch == d.Epoch && room && c.ceilingReached(t) == ""
 }

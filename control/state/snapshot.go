@@ -13,6 +13,8 @@ import (
 // Snapshot is the whole replicated state at one index of the log. It never changes and
 // may be read by any number of goroutines.
 type Snapshot struct {
+	pendingChanged, nodesChanged treeWatch
+
 	index        uint64
 	counts       Counts
 	justFinished []*task.Task
@@ -65,6 +67,9 @@ func emptySnapshot(x *indexes) *Snapshot {
 		waiting:      iradix.New[Waiting](),
 		accessRecord: emptyAccess(),
 		gossipRecord: emptyGossip(),
+
+		pendingChanged: make(treeWatch),
+		nodesChanged:   make(treeWatch),
 	}
 	sn.publish(x)
 	return sn
@@ -203,12 +208,19 @@ func (sn *Snapshot) NewestOf(owner string, before uint64) iter.Seq[*task.Task] {
 // Unfinished iterates over the tasks that have not finished, in no particular order.
 func (sn *Snapshot) Unfinished() iter.Seq[*task.Task] { return values(sn.tasks, nil) }
 
+// UnfinishedTask is Task, but returns nil for a finished one, which would have to be decoded.
+func (sn *Snapshot) UnfinishedTask(id task.ID) *task.Task {
+	key := toFixedID(id)
+	t, _ := sn.tasks.Get(key[:])
+	return t
+}
+
 // Pending iterates over the tasks that wait for a node, first accepted first. Those that
 // back off are not among them.
 func (sn *Snapshot) Pending() iter.Seq[*task.Task] { return values(sn.pending, nil) }
 
 // WatchPending returns a channel that closes when the set of pending tasks changes.
-func (sn *Snapshot) WatchPending() <-chan struct{} { return watchPrefix(sn.pending, nil) }
+func (sn *Snapshot) WatchPending() <-chan struct{} { return sn.pendingChanged }
 
 // Ended iterates over the finished tasks, first finished first.
 func (sn *Snapshot) Ended() iter.Seq[*task.Task] {
@@ -257,7 +269,7 @@ func (sn *Snapshot) NodesSince(index uint64) iter.Seq[*task.Node] {
 
 // WatchNodes returns a channel that closes when any node changes, including its reserved
 // resources.
-func (sn *Snapshot) WatchNodes() <-chan struct{} { return watchPrefix(sn.nodes, nil) }
+func (sn *Snapshot) WatchNodes() <-chan struct{} { return sn.nodesChanged }
 
 // On iterates over the tasks whose live attempt is on the node, by ID.
 func (sn *Snapshot) On(node task.NodeID) iter.Seq[*task.Task] {
@@ -291,4 +303,17 @@ func values[T any](tree *iradix.Tree[T], prefix []byte) iter.Seq[T] {
 
 func watchPrefix[T any](tree *iradix.Tree[T], prefix []byte) <-chan struct{} {
 	return tree.Root().Iterator().SeekPrefixWatch(prefix)
+}
+
+// treeWatch is closed when a tree changes that is only watched as a whole. The tree itself would close a channel
+// for each of its changed nodes.
+type treeWatch chan struct{}
+
+// follow sets the watch of the next snapshot, and returns what wakes the watchers of the one before.
+func (w *treeWatch) follow(before treeWatch, changed bool) (wake func()) {
+	if *w = before; !changed {
+		return func() {}
+	}
+	*w = make(treeWatch)
+	return func() { close(before) }
 }

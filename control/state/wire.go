@@ -212,6 +212,9 @@ func toDecisions(messages []*ecsv1.Decision) []Decision {
 
 func fromSetNode(c SetNode) *ecsv1.SetNode {
 	m := &ecsv1.SetNode{Node: string(c.Node), Epoch: c.Epoch}
+	if c.Description != nil {
+		m.Description = taskwire.FromNode(c.Description)
+	}
 	if c.Drain != nil {
 		m.HasDrain, m.Drain = true, *c.Drain
 	}
@@ -223,6 +226,9 @@ func fromSetNode(c SetNode) *ecsv1.SetNode {
 
 func toSetNode(m *ecsv1.SetNode) SetNode {
 	c := SetNode{Node: task.NodeID(m.GetNode()), Epoch: m.GetEpoch()}
+	if m.GetDescription() != nil {
+		c.Description = taskwire.ToNode(m.GetDescription())
+	}
 	if m.GetHasDrain() {
 		c.Drain = new(m.GetDrain())
 	}

@@ -31,6 +31,7 @@ func everyCommand() []state.Command {
 		state.SetNode{Node: "n1", Drain: new(false), Unfit: new(""), Epoch: 3},
 		state.SetNode{Node: "n1", Drain: new(true), Unfit: new("disk full"), Epoch: 3},
 		state.SetNode{Node: "n1"},
+		state.SetNode{Node: "n1", Epoch: 3, Description: &task.Node{Attributes: map[string]string{"label.a": "b"}, Version: "v2"}},
 		state.Expire{Tasks: []task.ID{"t1", "t2"}},
 		state.Forget{Tasks: []task.ID{"t1", "t2"}},
 		state.Wish{Spec: task.Spec{Image: "busybox:1"}.WithDefaults(task.V2, true), Count: 3, Owner: "ann"},

@@ -5,19 +5,30 @@ import (
 	"strings"
 )
 
-// Need is everything of a task that decides which nodes can run it. Two tasks with equal
+// Need is everything of a task that decides which nodes can run it. Two tasks of one owner with equal
 // needs fit on the same nodes.
 type Need struct {
 	MilliCPU, Memory, Pids int64
 	Egress                 bool
 	Zones                  string // the allowed zones, sorted and separated by commas; empty: all
+	Isolation              Isolation
+	Constraints            string // see Placement.ConstraintsKey
 }
 
 // Need returns the task's need.
 func (s *Spec) Need() Need {
-	n := Need{MilliCPU: s.Resources.MilliCPU, Memory: s.Resources.Memory, Pids: s.Resources.Pids, Egress: s.Network == NetworkEgress}
+	n := Need{MilliCPU: s.Resources.MilliCPU, Memory: s.Resources.Memory, Pids: s.Resources.Pids, Egress: s.Network == NetworkEgress,
+		Isolation: s.Isolation, Constraints: s.Placement.ConstraintsKey()}
 	if zones := s.Placement.Zones; len(zones) > 0 {
 		n.Zones = strings.Join(slices.Sorted(slices.Values(zones)), ",")
 	}
 	return n
+}
+
+// ConstraintsKey returns a text that is equal for equal constraints, and empty for none.
+func (p *Placement) ConstraintsKey() (key string) {
+	for _, c := range p.Constraints {
+		key += c.String() + ";"
+	}
+	return key
 }

@@ -88,3 +88,21 @@ const AttributeEgress = "egress"
 // AttributeEgressWhy is the registration attribute with the reason, for people, why a
 // node can't give tasks network access. Older agents do not report it.
 const AttributeEgressWhy = "egress_why"
+
+// Further attributes of a registration, since rules 6.
+const (
+	AttributeLabel     = "label."     // followed by the name of one of the operator's labels
+	AttributeTeam      = "team"       // the only team whose tasks the node runs
+	AttributeGVisor    = "gvisor"     // "true" if tasks can have IsolationGVisor
+	AttributeGVisorWhy = "gvisor_why" // why they can't although the engine has gVisor, for people
+	AttributeDirect    = "direct"     // the OCI runtime with which the agent starts containers itself
+	AttributeDirectWhy = "direct_why" // why it does not although it may, for people
+)
+
+// Team returns the team for which the node is reserved, or "".
+func (n *Node) Team() string { return n.Attributes[AttributeTeam] }
+
+// Offers reports whether the node can isolate a task in that way.
+func (n *Node) Offers(i Isolation) bool {
+	return i != IsolationGVisor || n.Attributes[AttributeGVisor] == "true"
+}

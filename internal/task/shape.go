@@ -14,6 +14,7 @@ import (
 type Shape struct {
 	Image     string // the spec's reference; on a node, the engine's id of the image
 	Network   Network
+	Isolation Isolation
 	Resources Resources
 	Ulimits   string // Spec.Ulimits, separated by commas
 	CapAdd    string // names separated by commas, sorted
@@ -27,7 +28,7 @@ func (s *Spec) Shape() Shape {
 	if !slices.IsSorted(caps) {
 		caps = slices.Sorted(slices.Values(caps))
 	}
-	shape := Shape{Image: s.Image, Network: s.Network, Resources: s.Resources, CapAdd: strings.Join(caps, ","), DefaultCaps: s.DefaultCaps}
+	shape := Shape{Image: s.Image, Network: s.Network, Isolation: s.Isolation, Resources: s.Resources, CapAdd: strings.Join(caps, ","), DefaultCaps: s.DefaultCaps}
 	if shape.Resources.Shm == shape.Resources.Memory {
 		shape.Resources.Shm = 0 // means the same
 	}
@@ -79,6 +80,9 @@ func (s Shape) Hash() uint64 {
 	}
 	if s.Resources.Disk != 0 {
 		b = binary.AppendVarint(append(b, 4), s.Resources.Disk)
+	}
+	if s.Isolation != "" {
+		b = append(append(b, 5), s.Isolation...)
 	}
 	if s.Ulimits != "" {
 		b = append(append(b, 3), s.Ulimits...)

@@ -19,6 +19,7 @@ type Spec struct {
 	Ulimits    []Ulimit // sorted by name, each name once
 	CapAdd     []string // names without CAP_, upper case, sorted
 	Network    Network
+	Isolation  Isolation
 	Timeouts   Timeouts
 	// InfrastructureRetries is how often an attempt that was lost to infrastructure is
 	// repeated under AtLeastOnce.
@@ -128,9 +129,17 @@ func (t Timeouts) AfterStop(asked time.Duration) time.Duration {
 
 // Placement restricts where a task runs.
 type Placement struct {
-	Zones  []string // empty: any
-	Spread Spread
+	Zones       []string // empty: any
+	Spread      Spread
+	Constraints []Constraint // a node has to meet all of them
 }
+
+// Isolation is what separates a program from its machine's kernel. Empty: the namespaces and
+// filters of an ordinary container.
+type Isolation string
+
+// IsolationGVisor runs the program on gVisor, a kernel of its own in user space.
+const IsolationGVisor Isolation = "gvisor"
 
 // Spread is how a node is chosen within a zone.
 type Spread string

@@ -35,6 +35,8 @@ func FromSpec(s task.Spec) *ecsv1.Spec {
 		Delivery:              string(s.Delivery),
 		Lease:                 int64(s.Lease),
 		Zones:                 s.Placement.Zones,
+		Constraints:           each(s.Placement.Constraints, fromConstraint),
+		Isolation:             string(s.Isolation),
 		Spread:                string(s.Placement.Spread),
 		MaxOutput:             s.MaxOutput,
 		Labels:                s.Labels,
@@ -91,9 +93,11 @@ func ToSpec(m *ecsv1.Spec) task.Spec {
 		Delivery:              task.Delivery(m.GetDelivery()),
 		Lease:                 time.Duration(m.GetLease()),
 		Placement: task.Placement{
-			Zones:  m.GetZones(),
-			Spread: task.Spread(m.GetSpread()),
+			Zones:       m.GetZones(),
+			Spread:      task.Spread(m.GetSpread()),
+			Constraints: each(m.GetConstraints(), toConstraint),
 		},
+		Isolation:      task.Isolation(m.GetIsolation()),
 		MaxOutput:      m.GetMaxOutput(),
 		Labels:         m.GetLabels(),
 		Retention:      time.Duration(m.GetRetention()),
@@ -124,6 +128,14 @@ func ToSpec(m *ecsv1.Spec) task.Spec {
 
 func fromFile(f task.File) *ecsv1.File {
 	return &ecsv1.File{Path: f.Path, Mode: f.Mode, Content: f.Content, Size: f.Size}
+}
+
+func fromConstraint(c task.Constraint) *ecsv1.Constraint {
+	return &ecsv1.Constraint{Label: c.Label, Values: c.Values, Not: c.Not}
+}
+
+func toConstraint(m *ecsv1.Constraint) task.Constraint {
+	return task.Constraint{Label: m.GetLabel(), Values: m.GetValues(), Not: m.GetNot()}
 }
 
 func fromUlimit(u task.Ulimit) *ecsv1.Ulimit {

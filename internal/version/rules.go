@@ -13,4 +13,5 @@ package version
 //	4  an agent that leaves in order costs its tasks no retries; keys with the role backup
 //	5  tasks have more options, results keep the end of the output and the usage, and process
 //	   ids are reserved
-const Rules = 5
+//	6  constraints, reserved nodes and gVisor; an agent that restarts can change its labels
+const Rules = 6

@@ -21,7 +21,9 @@ type Node struct {
 	Capacity     Capacity          `json:"capacity"`
 	Reserved     Capacity          `json:"reserved"`
 	Free         Capacity          `json:"free"`
-	Attempts     int               `json:"attempts"` // running ones
+	Attempts     int               `json:"attempts"`         // running ones
+	Labels       map[string]string `json:"labels,omitempty"` // for Placement.Constraints
+	Team         string            `json:"team,omitempty"`   // for which it is reserved
 	Attributes   map[string]string `json:"attributes,omitempty"`
 	Engine       string            `json:"engine,omitempty"`
 	Version      string            `json:"version,omitempty"`

@@ -1240,8 +1240,7 @@ components:
       additionalProperties: false
       required: [image]
       description: |
-        These members are reserved and answer 501: `webhook`,
-        `placement.constraints`. A member that is null is treated as absent.
+        The member `webhook` is reserved and answers 501. A member that is null is treated as absent.
       properties:
         image: {type: string, description: 'Repository with tag or digest, never an id. The default tag is `latest`.'}
         command: {type: array, minItems: 1, items: {type: string}, description: 'Replaces the image''s CMD. One argument has at most 131071 bytes.'}
@@ -1308,6 +1307,7 @@ components:
         capabilities: {enum: [none, docker], description: '`docker` gives the program the capabilities that Docker gives every container, if it runs as root; default none.'}
         cap_add: {type: array, items: {type: string}, description: 'Capabilities of their own, such as `NET_RAW`. `ALL` stands for all that tasks may have: those of Docker.'}
         network: {enum: [none, egress], description: 'Default none. With `egress` the program can connect to others.'}
+        isolation: {enum: [default, gvisor], description: 'With `gvisor` the program does not use its machine''s kernel directly. The task needs a node that has gVisor.'}
         timeouts:
           type: object
           additionalProperties: false
@@ -1350,6 +1350,14 @@ components:
           properties:
             zones: {type: array, maxItems: 32, items: {type: string}}
             spread: {enum: [spread, pack], description: 'Whether to prefer the emptiest or the fullest node with enough room; default spread'}
+            constraints:
+              type: array
+              maxItems: 16
+              items: {type: string}
+              description: |
+                Conditions on the labels of the node, all of which must hold: `disk==ssd`, `disk!=hdd`,
+                `arch in (amd64,arm64)`, `arch notin (arm)`, `gpu` (it has the label), `!spot` (it does not).
+                Every node has the labels `node.name` and `node.zone`, and a reserved one `node.team`.
         priority: {type: integer, minimum: -100, maximum: 100, description: 'Orders the waiting tasks of one key, the highest first; default 0. Tasks of other keys are not affected.'}
         registry_auth: {$ref: '#/components/schemas/RegistryAuth'}
         max_output: {$ref: '#/components/schemas/Size', description: 'How much of each stream is kept; default 1MiB, at most 64MiB'}
@@ -1586,6 +1594,7 @@ components:
         capabilities: {enum: [docker]}
         cap_add: {type: array, items: {type: string}}
         network: {enum: [none, egress]}
+        isolation: {enum: [gvisor], description: Absent for the default}
         timeouts:
           type: object
           additionalProperties: {$ref: '#/components/schemas/Duration'}
@@ -1603,6 +1612,7 @@ components:
           properties:
             zones: {type: array, items: {type: string}}
             spread: {enum: [spread, pack]}
+            constraints: {type: array, items: {type: string}}
         priority: {type: integer}
         has_registry_auth: {type: boolean}
         max_output: {$ref: '#/components/schemas/Size'}
@@ -1650,12 +1660,14 @@ components:
         reserved: {$ref: '#/components/schemas/Capacity'}
         free: {$ref: '#/components/schemas/Capacity'}
         attempts: {type: integer, minimum: 0, description: Number of running attempts}
+        labels: {type: object, additionalProperties: {type: string}, description: 'Set by the operator, for `placement.constraints`'}
+        team: {type: string, description: The only team whose tasks it runs}
         attributes:
           type: object
           additionalProperties: {type: string}
           description: |
             Properties that the agent reported when it registered: `egress` is `true` if
-            tasks can have a network, `warm_slots` is how many warm containers it may start.
+            tasks can have a network, `gvisor` if they can have that isolation, and `warm_slots` is how many warm containers it may start.
         engine: {type: string}
         version: {type: string}
         epoch: {type: integer, description: Lease epoch of the current registration}

@@ -37,6 +37,7 @@ type TaskRequest struct {
 	Capabilities string            `json:"capabilities,omitempty"` // none (the default) | docker
 	CapAdd       []string          `json:"cap_add,omitempty"`      // ALL: all that tasks may have
 	Network      string            `json:"network,omitempty"`      // none | egress
+	Isolation    string            `json:"isolation,omitempty"`    // default | gvisor
 	Timeouts     Timeouts          `json:"timeouts,omitzero"`
 	Retry        Retry             `json:"retry,omitzero"`
 	Delivery     string            `json:"delivery,omitempty"` // at_least_once | at_most_once
@@ -123,7 +124,16 @@ type Retry struct {
 type Placement struct {
 	Zones  []string `json:"zones,omitempty"`
 	Spread string   `json:"spread,omitempty"` // spread | pack
+	// Constraints are up to 16 conditions on the labels of the node, all of which must hold:
+	// "disk==ssd", "disk!=hdd", "arch in (amd64,arm64)", "arch notin (arm)", "gpu", "!spot".
+	Constraints []string `json:"constraints,omitempty"`
 }
+
+// The values of TaskRequest.Isolation.
+const (
+	IsolationDefault = "default" // a container that shares its machine's kernel
+	IsolationGVisor  = "gvisor"  // a container in gVisor
+)
 
 // RegistryAuth are the caller's own credentials for the image's registry.
 type RegistryAuth struct {
@@ -153,6 +163,7 @@ type Spec struct {
 	Capabilities    string            `json:"capabilities,omitempty"` // docker, or absent for none
 	CapAdd          []string          `json:"cap_add,omitempty"`
 	Network         string            `json:"network"`
+	Isolation       string            `json:"isolation,omitempty"` // gvisor, or absent for the default
 	Timeouts        Timeouts          `json:"timeouts"`
 	Retry           Retry             `json:"retry"`
 	Delivery        string            `json:"delivery"`

@@ -72,8 +72,9 @@ func (q *Queue) Step() error {
 		return err
 	}
 	submitted := time.Now()
-	if because, _ := place.Explain(q.store.Snapshot(), place.Hints{}, t.ID); because == "" {
-		return fmt.Errorf("task %s does not wait", t.ID)
+	sn := q.store.Snapshot()
+	if _, position := place.Explain(sn, place.Hints{}, t.ID); position != sn.WaitingOf(t.Owner).Tasks {
+		return fmt.Errorf("task %s has the position %d, want the last of its owner", t.ID, position)
 	}
 	explained := time.Now()
 	out, _, err := q.apply(state.Stop{Task: t.ID, Outcome: task.Cancelled, Owner: t.Owner})
