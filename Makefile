@@ -70,6 +70,7 @@ BENCH ?= -json docs/bench.json -svg docs/bench.svg
 bench: build ## measure ECS beside the raw engine and its peers (BENCH='-quick -only ...', PEER_NOMAD=path)
 	@ops/setup/engine.sh up
 	@ops/setup/busybox.sh
+	@ops/setup/crun.sh
 	$(GO) build -o bin/tools/ ./test/load
 	bin/tools/load $(BENCH) $(if $(PEER_NOMAD),-nomad $(PEER_NOMAD))
 	$(GO) run ./test/load/describe docs/bench.json proto/api/openapi.yaml
@@ -81,6 +82,7 @@ SOAK ?= -tasks 20000 -span 1h
 soak: build ## run warm and cold tasks mixed for an hour and look for leaks (SOAK='-tasks 300 -span 1m')
 	@ops/setup/engine.sh up
 	@ops/setup/busybox.sh
+	@ops/setup/crun.sh
 	$(GO) build -o bin/tools/ ./test/load
 	bin/tools/load soak $(SOAK)
 
@@ -105,9 +107,14 @@ test-upgrade: ## upgrade clusters of the first release node by node, in every or
 	@ops/setup/busybox.sh
 	$(GO) test -v -timeout 3h $(UPGRADE) ./test/upgrade -all
 
+.PHONY: test-runtimes
+test-runtimes: ## the long tests of gVisor and of direct starts: conformance, escapes, 100 faults, 10,000 tasks
+	@test/runtimes
+
 .PHONY: sim
 sim: ## place 100,000 tasks on 100, 1,000 and 10,000 simulated nodes
 	$(GO) run ./test/sim/table
+	$(GO) run ./test/sim/table -owners 1000
 
 .PHONY: fuzz
 fuzz: ## run every fuzz target for FUZZTIME (default 15s)

@@ -244,12 +244,15 @@ func (r *runner) await(answered <-chan struct{}, patience time.Duration) bool {
 	return false
 }
 
-// clean removes the container.
-func (r *runner) clean() {
+// clean removes the container, which has used that many bytes of memory.
+func (r *runner) clean(memory int64) {
 	if r.container == nil || r.removed {
 		return
 	}
 	r.endHurry()
+	if r.work.Err() == nil && r.confirmedEnd { // not one that was stopped, for example because it fills the disk
+		r.burst.await(r.base, memory)
+	}
 	ctx, cancel := context.WithTimeout(r.base, removeFor)
 	defer cancel()
 	for pause := firstPause; ctx.Err() == nil; pause = min(2*pause, longestPause) {

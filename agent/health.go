@@ -44,6 +44,7 @@ type health struct {
 	removed func(refs []string) // called with images that were removed; may be nil
 
 	changed chan struct{} // one slot: send a heartbeat now
+	offers  chan struct{} // one slot: the leader has to get a new description of the node
 	missing chan struct{} // one slot: there is an image that is not in the list
 
 	mu struct {
@@ -62,7 +63,7 @@ type health struct {
 
 func newHealth(cfg *Config, j *journal.Journal) *health {
 	h := &health{engine: cfg.Runtime, images: cfg.Images, journal: j, dir: cfg.JournalDir, outer: cfg.Unfit, log: cfg.Log, metrics: cfg.Metrics,
-		changed: make(chan struct{}, 1), missing: make(chan struct{}, 1)}
+		changed: make(chan struct{}, 1), offers: make(chan struct{}, 1), missing: make(chan struct{}, 1)}
 	h.mu.disks = disksOf
 	return h
 }
@@ -118,7 +119,12 @@ func (h *health) probe(ctx context.Context, slow int) int {
 
 func (h *health) fit(engine runtime.Engine) {
 	h.mu.Lock()
+	before := h.mu.engine
 	h.mu.engine = engine
+	if before.Description != "" && (before.GVisor != engine.GVisor || before.Direct != engine.Direct ||
+		before.DirectWhy != engine.DirectWhy || (before.GVisorWhy == "") != (engine.GVisorWhy == "")) {
+		notify(h.offers)
+	}
 	h.mu.Unlock()
 	h.setUnfit("")
 }

@@ -169,6 +169,8 @@ func (l *leaderStream) handleMessages(ctx context.Context, in <-chan *ecsv1.Cont
 			return fmt.Errorf("receive from %s: %w", l.addr, broken(err))
 		case <-quiet.C:
 			return errSilent
+		case <-l.health.offers:
+			return errChanged
 		case <-l.void:
 			return errVoid
 		case <-ctx.Done():

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,6 +61,7 @@ type services struct {
 	removing   chan struct{} // one slot for each removal in progress
 	collecting chan struct{} // one slot for each attempt that collects files
 	starts     pendingStarts
+	burst      burst
 	log        *slog.Logger
 	metrics    *metrics.Metrics
 }
@@ -87,7 +89,7 @@ type runner struct {
 	image     runtime.Image
 	arrival   *arrival // nil: the task does not wait for files
 	tar       string   // path of the files that were sent; empty: none
-	endHurry  func()   // lets the pool start warm containers again
+	endHurry  func()   // lets the pool start warm containers again, and others be removed
 	entry     *spool.Entry
 	securing  sync.WaitGroup                    // calls of entry.Secure
 	container runtime.Container                 // nil until created
@@ -153,7 +155,8 @@ func newRunner(k *services, base context.Context, o order) *runner {
 func (r *runner) run(ended func(*task.Result)) {
 	defer r.abandon(nil) // frees the contexts
 	defer r.securing.Wait()
-	r.endHurry = r.warm.Hurry()
+	calm, started := r.warm.Hurry(), r.burst.enter()
+	r.endHurry = func() { calm(); started() }
 	defer r.endHurry()
 	exit, err := r.execute()
 	result := r.conclude(exit, err)
@@ -161,7 +164,7 @@ func (r *runner) run(ended func(*task.Result)) {
 	if result != nil {
 		r.report(result)
 	}
-	r.clean()
+	r.clean(cmp.Or(exit.Usage.MemoryPeak, r.spec.Resources.Memory))
 }
 
 // execute runs the attempt until its program has ended or it can't continue. The error is
@@ -337,102 +340,4 @@ func (r *runner) start() error {
 		err = fmt.Errorf("%w: %w", errStartTime, err)
 	}
 	return fmt.Errorf("start the container: %w", err)
-}
-
-// waitResult is the result of a container's Wait.
-type waitResult struct {
-	exit runtime.Exit
-	err  error
-}
-
-// wait waits until the program has ended, its time limit is reached, or it is stopped or
-// abandoned.
-func (r *runner) wait() (runtime.Exit, error) {
-	ctx, cancel := context.WithCancel(r.base)
-	defer cancel()
-	ended := make(chan waitResult, 1)
-	go func() { // all code below receives from ended
-		exit, err := r.container.Wait(ctx)
-		ended <- waitResult{exit, err}
-	}()
-	var limit <-chan time.Time
-	if r.spec.Timeouts.Run > 0 {
-		timer := time.NewTimer(r.limitLeft())
-		defer timer.Stop()
-		limit = timer.C
-	}
-	running := time.NewTimer(r.reportAfter())
-	defer running.Stop()
-	for {
-		select {
-		case e := <-ended:
-			return e.exit, r.programEnded(e)
-		case <-running.C:
-			r.endHurry()
-			r.reporter.running(r.token, r.startedAt)
-			r.securing.Go(r.entry.Secure) // in case the agent ends, and then the container
-		case <-limit:
-			if r.entry.Flow() { // the program may have ended long ago, and its last output waited for a reader
-				limit = time.After(limitSlack)
-				continue
-			}
-			return r.endProgram(ended, cancel, errRunTime), errRunTime
-		case <-r.work.Done():
-			why := context.Cause(r.work)
-			return r.endProgram(ended, cancel, why), why
-		}
-	}
-}
-
-// reportAfter is runningAfter, but for a program with input it is 0: control nodes send input
-// only once they know that the program runs, so its user would wait for that.
-func (r *runner) reportAfter() time.Duration {
-	if r.spec.OpenStdin {
-		return 0
-	}
-	return runningAfter
-}
-
-// limitLeft is how long the program may run before the runner ends it, in case init does
-// not do so at the run limit.
-func (r *runner) limitLeft() time.Duration {
-	left := r.spec.Timeouts.Run + r.spec.Timeouts.AfterStop(0) + limitSlack - time.Since(r.startedAt)
-	if r.left != nil {
-		left = max(left, drainTimeout) // an adopted program may have ended long ago
-	}
-	return left
-}
-
-// programEnded handles an end that the runner did not cause.
-func (r *runner) programEnded(e waitResult) error {
-	r.noteTimes(e)
-	if e.err != nil {
-		return fmt.Errorf("wait for the program: %w", e.err)
-	}
-	r.confirmedEnd = e.exit.Interrupted == ""
-	if e.exit.Lapsed {
-		r.lease.lapse(r.token)
-		r.abandon(errLapsed)
-		return errLapsed
-	}
-	return nil
-}
-
-// noteTimes sets the program's part of the bill. The engine may confirm a start only
-// after the program has started, or even ended, and report the end later. No time is
-// counted twice.
-func (r *runner) noteTimes(e waitResult) {
-	asked, now := r.startedAt.Add(-r.bill.Start), time.Now()
-	r.bill.Run, r.bill.Output = e.exit.Run, e.exit.Output
-	if r.bill.Run <= 0 {
-		r.bill.Run = now.Sub(r.startedAt)
-	}
-	r.endedAt = now
-	if began := e.exit.StartedAt; !began.IsZero() {
-		r.startedAt = began
-		if last := began.Add(r.bill.Run + r.bill.Output); last.After(asked) && last.Before(now) {
-			r.endedAt = now.Add(-now.Sub(last))
-		}
-	}
-	r.bill.Start = max(0, min(r.bill.Start, r.endedAt.Sub(asked)-r.bill.Run-r.bill.Output))
 }

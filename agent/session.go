@@ -24,6 +24,7 @@ var (
 	errUnreachable = errors.New("no connection in time")
 	errOldTerm     = errors.New("it belongs to an earlier term")
 	errNewTerm     = errors.New("the term has changed")
+	errChanged     = errors.New("the description of the node in its Hello is outdated")
 	errVoid        = errors.New("the lease lapsed")
 	errExpired     = errors.New("the leader reports that the lease is over")
 	errSaidGoodbye = errors.New("said goodbye")
@@ -133,6 +134,9 @@ func (s *session) handleFailure(addr string, err error) {
 		say("the session with the leader ended")
 		s.targets.again(addr, now)
 		return
+	case errors.Is(err, errChanged):
+		s.targets.again(addr, now)
+		return
 	case errors.Is(err, errUnreachable):
 		say("can't reach a control node")
 		s.targets.fellSilent(addr, now)
@@ -240,6 +244,16 @@ func (s *session) node() *task.Node {
 		attributes[task.AttributeEgress] = "true"
 	} else if engine.EgressWhy != "" {
 		attributes[task.AttributeEgressWhy] = engine.EgressWhy
+	}
+	if engine.GVisor {
+		attributes[task.AttributeGVisor] = "true"
+	} else if engine.GVisorWhy != "" {
+		attributes[task.AttributeGVisorWhy] = engine.GVisorWhy
+	}
+	if engine.Direct != "" {
+		attributes[task.AttributeDirect] = engine.Direct
+	} else if engine.DirectWhy != "" {
+		attributes[task.AttributeDirectWhy] = engine.DirectWhy
 	}
 	attributes[task.AttributeWarmSlots] = strconv.Itoa(warm.Slots(s.cfg.WarmCount, s.cfg.WarmMemory))
 	gossip := ""

@@ -40,7 +40,8 @@ type Runtime interface {
 	// Reap removes every container with this agent's labels for whose attempt keep
 	// returns false, running or not, and returns how many it removed. A warm container
 	// that was bound belongs to its attempt. One that was not is kept until Remove if
-	// this process made it, and removed if an earlier process did.
+	// this process made it, and removed if an earlier process did. A process's first call may
+	// only end the containers if there are many, and leave their removal to the next.
 	Reap(ctx context.Context, keep func(task.Token) bool) (int, error)
 }
 
@@ -55,6 +56,10 @@ type Engine struct {
 	Layers      string // where the containers' own files are, if not in Dir
 	Egress      bool   // tasks can have NetworkEgress, with the hosts blocked
 	EgressWhy   string // why Egress is false
+	GVisor      bool   // tasks can have IsolationGVisor
+	GVisorWhy   string // why GVisor is false although the engine has gVisor
+	Direct      string // the OCI runtime that starts containers without the engine; empty: none does
+	DirectWhy   string // why none does although that was asked for
 }
 
 // Order is the input of Create.

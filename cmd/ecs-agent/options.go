@@ -12,6 +12,7 @@ import (
 	"ecs/agent"
 	"ecs/agent/runtime/docker"
 	"ecs/agent/spool"
+	"ecs/internal/access"
 	"ecs/internal/daemon"
 	"ecs/internal/pki"
 	"ecs/internal/task"
@@ -37,7 +38,9 @@ type given struct {
 	egress                 bool
 	defaultRegistry        string
 	insecure, egressDeny   daemon.List
-	localImages            daemon.Choice
+	labels                 daemon.List
+	team                   string
+	localImages, runtime   daemon.Choice
 	spoolSize, imageCache  daemon.Bytes
 	warmCount              int
 	warmMemory             daemon.Bytes
@@ -47,15 +50,17 @@ type given struct {
 	fenceSocket, init      string
 	cleanEngine            bool
 
-	node      *pki.Node
-	gossipKey []byte
-	capacity  task.Capacity
+	node       *pki.Node
+	gossipKey  []byte
+	capacity   task.Capacity
+	attributes map[string]string
 }
 
 func (o *options) define(fs *flag.FlagSet) {
 	o.given = given{} // they may be read again
 	o.reserve = daemon.Reserve{CPUs: 100, Memory: 256 << 20}
 	o.localImages = daemon.Choice{Value: "allow", Allowed: []string{"allow", "deny"}}
+	o.runtime = daemon.Choice{Value: string(docker.ModeDocker), Allowed: []string{string(docker.ModeDocker), string(docker.ModeDirect), string(docker.ModeAuto)}}
 	o.spoolSize = 2 << 30
 	o.warmMemory = agent.DefaultWarmMemory
 	o.Place.Define(fs, "/var/lib/ecs/agent")
@@ -67,7 +72,10 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.Var(&o.cpus, "cpus", "number `N` of CPUs for tasks (default: those of the machine less --reserve)")
 	fs.Var(&o.memory, "memory", "`SIZE` of memory for tasks (default: that of the machine less --reserve)")
 	fs.Var(&o.reserve, "reserve", "`cpu=N,memory=SIZE` of the machine that tasks don't get; not used for what --cpus and --memory set")
+	fs.Var(&o.labels, "labels", "`NAME=VALUE,...` by which the constraints of tasks choose nodes")
+	fs.StringVar(&o.team, "team", "", "reserve this node for the tasks of the team with this `NAME`")
 	fs.StringVar(&o.dockerHost, "docker-host", "", "`ADDRESS` of the engine (default: DOCKER_HOST, or the local socket)")
+	fs.Var(&o.runtime, "runtime", "`docker|direct|auto`: what starts tasks without network: the engine; the agent itself with crun or runc, which is several times as fast; or the agent where that works")
 	fs.BoolVar(&o.egress, "egress", true, "offer tasks a network for outgoing connections")
 	fs.StringVar(&o.defaultRegistry, "default-registry", "", "`REGISTRY` for images whose name has none (default docker.io)")
 	fs.Var(&o.egressDeny, "egress-deny", "IPv4 `NETWORKS` that tasks with egress can't reach (default: the private subnets that this machine is connected to). Set the cluster's networks if machines have /32 addresses, as on GCE")
@@ -118,6 +126,9 @@ func (o *options) check() error {
 	if o.capacity, err = o.measure(); err != nil {
 		faults = append(faults, err)
 	}
+	if o.attributes, err = attributesOf(o.labels, o.team); err != nil {
+		faults = append(faults, err)
+	}
 	if o.fenceSocket != "" && !filepath.IsAbs(o.fenceSocket) {
 		faults = append(faults, fmt.Errorf("--fence-socket %q: want an absolute path", o.fenceSocket))
 	}
@@ -125,6 +136,31 @@ func (o *options) check() error {
 		faults = append(faults, err)
 	}
 	return errors.Join(faults...)
+}
+
+// attributesOf returns the attributes of the registration for the settings labels and team.
+func attributesOf(labels []string, team string) (map[string]string, error) {
+	if len(labels) > task.MaxNodeLabels {
+		return nil, fmt.Errorf("--labels: there are %d, want at most %d", len(labels), task.MaxNodeLabels)
+	}
+	all := make(map[string]string)
+	for _, text := range labels {
+		name, value, err := task.ParseNodeLabel(text)
+		if err != nil {
+			return nil, fmt.Errorf("--labels: %q %w", text, err)
+		}
+		if other, set := all[task.AttributeLabel+name]; set && other != value {
+			return nil, fmt.Errorf("--labels: %s is both %s and %s: remove one of them", name, other, value)
+		}
+		all[task.AttributeLabel+name] = value
+	}
+	if team != "" {
+		if err := access.CheckTeam(team); err != nil {
+			return nil, fmt.Errorf("--team %q: the name %w", team, err)
+		}
+		all[task.AttributeTeam] = team
+	}
+	return all, nil
 }
 
 // findInit returns the absolute path of ecs-init, which containers need.

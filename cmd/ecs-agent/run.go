@@ -65,7 +65,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	measured, scrape := exported.Sink, exported.Handler()
 	outer := o.outerFence(log)
 	engine := docker.New(docker.Config{Host: o.dockerHost, Cluster: id.Cluster, Node: id.ID, Egress: o.egress, EgressDeny: o.egressDeny,
-		InitBinary: o.init, StateDir: data.Path("containers"), Starts: o.starts, Fence: outer, Log: log, Metrics: measured})
+		Mode: docker.Mode(o.runtime.Value), InitBinary: o.init, StateDir: data.Path("containers"), Starts: o.starts, Fence: outer, Log: log, Metrics: measured})
 	peers, lookup := data.Peers(log), o.Lookup(id.ID, log)
 	gossiping, err := o.gossip(ctx, log, measured, func(ctx context.Context, members []gossip.Member) []string {
 		return slices.Concat(peers, lookup.Rejoin(ctx, members))
@@ -88,7 +88,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	}
 	a := agent.New(agent.Config{
 		ID: task.NodeID(id.ID), Name: o.Name, Zone: o.Zone, Version: version.String(), NotReady: o.notReady(members),
-		Capacity: o.capacity, OutputAddr: outputAddr, Runtime: engine, Spool: outputs, OutputAge: o.spoolAge,
+		Capacity: o.capacity, Attributes: o.attributes, OutputAddr: outputAddr, Runtime: engine, Spool: outputs, OutputAge: o.spoolAge,
 		Images:    pulled,
 		Controls:  func() ([]string, <-chan struct{}) { return controls(members) },
 		Dial:      func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },

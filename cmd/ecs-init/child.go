@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"os"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -27,7 +28,22 @@ type stage struct {
 // pipes are PID 1's ends of the program's standard streams.
 type pipes struct{ stdin, stdout, stderr int }
 
-// launch starts the second stage with all of PID 1's capabilities.
+// launchAsReserved changes PID 1 to its own user and starts the second stage with all of its capabilities.
+func launchAsReserved() (pid int, s *stage, ends pipes, err error) {
+	if inGVisor { // it has no ambient capabilities, so only root can pass them on
+		if pid, s, ends, err = launch(0); err == nil {
+			_, err = becomeReserved()
+		}
+		return pid, s, ends, err
+	}
+	caps, err := becomeReserved()
+	if err != nil {
+		return 0, nil, pipes{}, err
+	}
+	return launch(caps)
+}
+
+// launch starts the second stage with these ambient capabilities.
 func launch(caps uint64) (pid int, s *stage, ends pipes, err error) {
 	var ours, theirs [4]int
 	for i := range 3 {
@@ -43,7 +59,7 @@ func launch(caps uint64) (pid int, s *stage, ends pipes, err error) {
 	attr := &syscall.ProcAttr{
 		Dir: "/",
 		// One thread is enough, and garbage collection is not worth it.
-		Env: []string{"GOMAXPROCS=1", "GOGC=off"},
+		Env: []string{"GOMAXPROCS=1", "GOGC=off", initwire.GVisorEnv + "=" + os.Getenv(initwire.GVisorEnv)},
 		Sys: &syscall.SysProcAttr{},
 	}
 	for _, fd := range theirs {
@@ -67,7 +83,12 @@ func launch(caps uint64) (pid int, s *stage, ends pipes, err error) {
 // it again as /dev/stderr, whatever its user.
 func openPipe(input bool) (ours, theirs int, err error) {
 	var p [2]int
-	if err := unix.Pipe2(p[:], unix.O_CLOEXEC); err != nil {
+	if inGVisor {
+		p, err = namedPipe()
+	} else {
+		err = unix.Pipe2(p[:], unix.O_CLOEXEC)
+	}
+	if err != nil {
 		return 0, 0, fmt.Errorf("make a pipe: %w", err)
 	}
 	ours, theirs = p[0], p[1]

@@ -36,7 +36,7 @@ func (i identity) become(keep uint64) error {
 	if err := onThread(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return &failure{initwire.BadOther, "set no_new_privs", err}
 	}
-	if err := onThread(unix.SYS_PRCTL, unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0); err != nil {
+	if err := onThread(unix.SYS_PRCTL, unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0); err != nil && !inGVisor {
 		return &failure{initwire.BadOther, "clear ambient capabilities", err}
 	}
 	uid := uintptr(i.uid)

@@ -34,6 +34,10 @@ func main() {
 		becomeProgram()
 	case len(os.Args) == 1 && os.Getpid() == 1:
 		os.Exit(supervise())
+	case len(os.Args) == 2 && os.Args[1] == initwire.Hold && os.Getpid() == 1:
+		for {
+			_ = syscall.Pause()
+		}
 	default:
 		complain("ecs-init only runs as PID 1 of a task's container, where an agent starts it as  " + initwire.Path)
 		os.Exit(exitRefuse)
@@ -45,6 +49,11 @@ func supervise() int {
 	nonce := os.Getenv(initwire.NonceEnv)
 	if err := os.Unsetenv(initwire.NonceEnv); err != nil {
 		return fault("remove the nonce from the environment", err)
+	}
+	if inGVisor {
+		if err := hideEnvironment(); err != nil {
+			return fault("hide the environment", err)
+		}
 	}
 	if os.Getenv(initwire.OfflineEnv) != "" {
 		writeHosts() // while this process is root

@@ -56,15 +56,12 @@ type pid1 struct {
 
 func newPID1(nonce string) (*pid1, error) {
 	watch := watchDir()
-	caps, err := becomeReserved()
-	if err != nil {
-		return nil, err
-	}
+	var err error
 	p := &pid1{nonce: nonce, link: link{fd: -1, watch: watch}, lease: firstLease()}
 	if p.alarm, err = newAlarm(); err != nil {
 		return nil, err
 	}
-	pid, stage, ends, err := launch(caps)
+	pid, stage, ends, err := launchAsReserved()
 	if err != nil {
 		return nil, err
 	}
@@ -261,7 +258,7 @@ func (p *pid1) connect(now time.Duration) {
 	p.startedSent, p.resultSent = false, false
 	p.link.dial(initwire.Hello{Version: initwire.Version, Nonce: p.nonce,
 		Ordered: p.order != nil, Started: p.started != nil, Ended: p.ended,
-		Stdout: p.out[0].base, Stderr: p.out[1].base, Stdin: p.in.end})
+		Stdout: p.out[0].base, Stderr: p.out[1].base, Stdin: p.in.end, Clock: ownClock()})
 }
 
 // disconnect keeps everything for the next connection. If this one had worked, init

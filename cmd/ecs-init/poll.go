@@ -78,7 +78,11 @@ func (p *pid1) pollFDs() (fds [pollCount]unix.PollFd) {
 	want(onWatch, p.link.watch, unix.POLLIN, p.link.fd < 0 && p.link.watch >= 0)
 	want(onAlarm, p.alarm.fd, unix.POLLIN, true)
 	want(onReaper, p.reaper.wake, unix.POLLIN, !p.ended)
-	want(onStage, p.stage.fd, 0, p.stage.fd >= 0) // only its end matters here; readMessages reads the rest
+	events = 0 // only its end matters here; readMessages reads the rest
+	if inGVisor {
+		events = unix.POLLIN // otherwise gVisor does not report the end
+	}
+	want(onStage, p.stage.fd, events, p.stage.fd >= 0)
 	for i := range p.out {
 		s := &p.out[i]
 		want(onStdout+i, s.fd, unix.POLLIN, s.fd >= 0 && len(s.room()) > 0)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"io"
 	"os"
 	"strconv"
@@ -79,7 +80,7 @@ type preparation struct {
 // open changes to user 0, which reads the container's own files, and opens what every
 // order needs.
 func (b *preparation) open() error {
-	reserved := syscall.Getuid() // the same as PID 1's, which started this process
+	reserved := cmp.Or(syscall.Getuid(), initwire.ReservedID) // that of PID 1, which in gVisor starts this process as root
 	if err := becomeRoot(); err != nil {
 		return err
 	}

@@ -11,9 +11,11 @@ import (
 
 // flagValues are the values that Tab offers for flags.
 var flagValues = map[string][]string{
-	"state":   {api.StatePending, api.StateAssigned, api.StateRunning, api.StateFinished},
-	"network": {"none", "egress"},
-	"stream":  {api.Stdout, api.Stderr},
+	"state":     {api.StatePending, api.StateAssigned, api.StateRunning, api.StateFinished},
+	"runtime":   {"docker", "direct", "auto"},
+	"isolation": {"default", "gvisor"},
+	"network":   {"none", "egress"},
+	"stream":    {api.Stdout, api.Stderr},
 }
 
 // addCompletions makes Tab offer values and nodes instead of file names.

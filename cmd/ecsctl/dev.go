@@ -33,6 +33,7 @@ func (a *app) devUp() *cobra.Command {
 	flags.IntVar(&o.HTTPPort, "http-port", 8448, "first HTTP `PORT` of the control nodes; the others use the next ones")
 	flags.StringVar(&cpus, "agent-cpus", "", "`N` CPUs of each agent (default: the machine's, divided among the agents, at least 1)")
 	flags.StringVar(&memory, "agent-memory", "", "memory `SIZE` of each agent (default: three quarters of the machine's, divided among the agents)")
+	flags.StringVar(&o.Runtime, "runtime", "", "`RUNTIME` of the agents: docker (default), direct or auto")
 	flags.IntVar(&o.WarmCount, "warm-count", 0, "at most `N` warm containers on each agent")
 	flags.StringVar(&o.DefaultRegistry, "default-registry", "", "`REGISTRY` for images without one in their name (default docker.io)")
 	flags.StringArrayVar(&o.InsecureRegistries, "insecure-registry", nil, "`REGISTRY` to use without TLS")

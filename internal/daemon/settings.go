@@ -132,6 +132,9 @@ func (s *settings) setFromFile(key string, value *yaml.Node, seen map[string]boo
 	}
 	seen[name] = true
 	values := []*yaml.Node{value}
+	if _, list := s.flags.Lookup(name).Value.(*List); list && value.Kind == yaml.MappingNode {
+		return fmt.Errorf("setting %q takes a list, such as [a, b] or [a=1, b=2], not a mapping", key)
+	}
 	if value.Kind == yaml.SequenceNode {
 		if _, list := s.flags.Lookup(name).Value.(*List); !list {
 			return fmt.Errorf("setting %q takes one value, not a list", key)

@@ -68,6 +68,7 @@ type agentSettings struct {
 	CPUs               api.CPU  `json:"cpus"`
 	Memory             api.Size `json:"memory"`
 	WarmCount          int      `json:"warm_count,omitempty"`
+	Runtime            string   `json:"runtime,omitempty"`
 	Starts             int      `json:"starts"`
 	DefaultRegistry    string   `json:"default_registry,omitempty"`
 	InsecureRegistries []string `json:"insecure_registries,omitempty"`
@@ -103,7 +104,7 @@ func plan(o Options) (*cluster, error) {
 	c := &cluster{dir: o.Dir, patience: termWithin, Name: "dev-" + credentials.Key[:8], DockerHost: o.DockerHost,
 		Key: credentials.Key, Secret: credentials.Secret,
 		Fenced: os.Geteuid() == 0, Zones: o.Zones, Limited: o.Limits,
-		Agents: agentSettings{CPUs: o.AgentCPUs, Memory: o.AgentMemory, WarmCount: o.WarmCount,
+		Agents: agentSettings{CPUs: o.AgentCPUs, Memory: o.AgentMemory, WarmCount: o.WarmCount, Runtime: o.Runtime,
 			Starts:          max(1, engineStarts/max(1, o.Agents)),
 			DefaultRegistry: o.DefaultRegistry, InsecureRegistries: o.InsecureRegistries}}
 	for i := range o.Controls {

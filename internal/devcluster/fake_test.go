@@ -235,7 +235,10 @@ func (e *fakeEngine) start(t *testing.T) {
 	e.server = &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("API-Version", "1.41")
 		w.Header().Set("Content-Type", "application/json")
-		if !strings.HasSuffix(r.URL.Path, "/_ping") {
+		switch {
+		case strings.HasSuffix(r.URL.Path, "/info"):
+			fmt.Fprintf(w, `{"DockerRootDir": %q}`, filepath.Dir(e.path))
+		case !strings.HasSuffix(r.URL.Path, "/_ping"):
 			fmt.Fprintln(w, "[]")
 		}
 	})}

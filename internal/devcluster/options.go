@@ -15,10 +15,12 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"ecs/agent/runtime/docker"
 	"ecs/proto/api"
 )
 
@@ -36,6 +38,8 @@ type Options struct {
 	AgentMemory api.Size
 	// WarmCount is the maximum number of warm containers of each agent. Default: none.
 	WarmCount int
+	// Runtime is the setting of that name of the agents: docker (the default), direct or auto.
+	Runtime string
 	// DefaultRegistry and InsecureRegistries are passed to the agents.
 	DefaultRegistry    string
 	InsecureRegistries []string
@@ -135,6 +139,7 @@ func (o Options) validate() error {
 	fault(o.Agents < 0 || o.Agents > 100, "%d agents: want 0 to 100", o.Agents)
 	fault(o.HTTPPort < 1 || o.HTTPPort+o.Controls-1 > 65535,
 		"HTTP port %d: want %d ports from 1 to 65535", o.HTTPPort, o.Controls)
+	fault(!slices.Contains([]docker.Mode{"", docker.ModeDocker, docker.ModeDirect, docker.ModeAuto}, docker.Mode(o.Runtime)), "runtime %q: want docker, direct or auto", o.Runtime)
 	fault(o.WarmCount < 0 || o.WarmCount > maxWarm, "%d warm containers: want 0 to %d", o.WarmCount, maxWarm)
 	fault(o.AgentCPUs < 0, "%s CPUs for each agent: must not be negative", o.AgentCPUs)
 	fault(o.AgentMemory < 0, "%s for each agent: must not be negative", o.AgentMemory)

@@ -61,6 +61,9 @@ func (c *cluster) writeSettings(n node, expect int) error {
 		settings["docker_host"] = c.DockerHost
 		settings["default_registry"] = c.Agents.DefaultRegistry
 		settings["insecure_registry"] = c.Agents.InsecureRegistries
+		if c.Agents.Runtime != "" { // agents of earlier versions don't know it
+			settings["runtime"] = c.Agents.Runtime
+		}
 		settings["grace"] = agentGrace
 		settings["starts"] = max(1, c.Agents.Starts)
 		settings["fence_socket"] = "" // none

@@ -67,10 +67,15 @@ const (
 	// Path is PID 1's argv[0] and whole command line.
 	Path = Dir + "/" + Binary
 
+	// Hold, as its only argument, makes PID 1 do nothing until it is killed.
+	Hold = "hold"
+
 	// NonceEnv is a variable in PID 1's environment. Hello contains its value.
 	NonceEnv = "ECS_INIT_NONCE"
 	// OfflineEnv is set there if the container has no network.
 	OfflineEnv = "ECS_INIT_OFFLINE"
+	// GVisorEnv is set there if the container runs in gVisor.
+	GVisorEnv = "ECS_INIT_GVISOR"
 
 	// MaxOutput is the maximum number of bytes in a Stdout, Stderr or Stdin frame.
 	MaxOutput = 64 << 10

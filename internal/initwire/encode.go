@@ -125,13 +125,21 @@ func (h Hello) append(b []byte) []byte {
 	b = putInt(b, int64(h.Version))
 	b = putBytes(b, h.Nonce)
 	b = putBools(b, h.Ordered, h.Started, h.Ended)
-	return putInt(putInt(putInt(b, h.Stdout), h.Stderr), h.Stdin)
+	b = putInt(putInt(putInt(b, h.Stdout), h.Stderr), h.Stdin)
+	if h.Clock != 0 {
+		b = putInt(b, int64(h.Clock))
+	}
+	return b
 }
 
 func (d *decoder) hello() (h Hello) {
 	h.Version, h.Nonce = int(d.int()), d.string()
 	d.bools(&h.Ordered, &h.Started, &h.Ended)
 	h.Stdout, h.Stderr, h.Stdin = d.offset(), d.offset(), d.offset()
+	if len(d.rest) > 0 {
+		h.Clock = time.Duration(d.int())
+		d.failed = d.failed || h.Clock == 0
+	}
 	return h
 }
 

@@ -19,6 +19,9 @@ type Hello struct {
 	Stdout, Stderr int64
 	// Stdin is the offset up to which init has its input.
 	Stdin int64
+	// Clock is init's CLOCK_BOOTTIME if that is not the machine's (GVisorEnv), and otherwise 0 and not
+	// sent. All times of the connection are by init's clock.
+	Clock time.Duration
 }
 
 // Started reports that the program was executed.

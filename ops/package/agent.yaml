@@ -13,11 +13,21 @@
 # address that the machine finds itself.
 #advertise: 10.0.0.1
 
+# Labels by which tasks choose machines (ecsctl run --constraint disk==ssd).
+#labels: [disk=ssd, licence=cad]
+
+# Run only the tasks of this team (ecsctl keys create --team).
+#team: crawlers
+
 # What tasks may not use: it is for the system, Docker Engine and the agent.
 #reserve: cpu=0.1,memory=256MiB
 
 # How much disk the images may take that the agent pulls; none is removed without it.
 #image_cache: 20GiB
+
+# auto starts tasks without network several times as fast, without Docker Engine. `docker ps`
+# does not show them. `ecsctl nodes ls` says what else the machine needs for it.
+#runtime: docker
 
 # How many containers may be started ahead of tasks, so that tasks start sooner.
 #warm_count: 10

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# current-engine.sh up DIR [--installed] [DOCKERD-FLAG...]
+# current-engine.sh up DIR [--installed] [--gvisor] [DOCKERD-FLAG...]
 #     starts a current Docker Engine with the containerd image store, in a network
 #     namespace of its own beside the installed engine: on Debian that of testing,
 #     elsewhere a second one of the installed version. All its state is in DIR, a
 #     new directory with a short path. Flags go to dockerd, for example
 #     --dns=192.0.2.1. --installed starts the installed version with the image
-#     store that is its default. It prints two lines:
+#     store that is its default. --gvisor gives it the runtime runsc. It prints two lines:
 #
 #         DOCKER_HOST=unix:///tmp/e/docker.sock
 #         /tmp/e/enter
@@ -23,26 +23,29 @@ cd "$(dirname "$0")"
 root=$(cd ../.. && pwd)
 programs=$root/bin/engine
 
-usage() { stop "usage: $0 up DIR [--installed] [DOCKERD-FLAG...] | down DIR"; }
+usage() { stop "usage: $0 up DIR [--installed] [--gvisor] [DOCKERD-FLAG...] | down DIR"; }
 
 # mirror is the one that this machine gets its own release of Debian from; Ubuntu
 # has none.
 mirror() { command -v apt-get >/dev/null && apt-get indextargets --format '$(REPO_URI)' | grep -m 1 '/debian/*$'; }
 
-# download leaves out runc: testing's needs a newer libc than Debian 12 has.
+# download leaves out runc: testing's needs a newer libc than Debian 12 has. gVisor is
+# that of Debian 13, because testing's build (20240729.0-7+b1) panics when a program waits.
 download() {
-	local apt package
+	local apt package release
 	mkdir -p "$1"/{lists/partial,archives/partial,root}
-	echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(mirror) testing main" >"$1/sources.list"
+	for release in testing trixie; do
+		echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(mirror) $release main"
+	done >"$1/sources.list"
 	apt=(apt-get -qq -o Dir::Etc::sourcelist="$1/sources.list" -o Dir::Etc::sourceparts=/dev/null
 		-o Dir::State::lists="$1/lists" -o Dir::State::status=/dev/null -o Dir::Cache="$1"
 		-o Acquire::Languages=none -o Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false
 		-o APT::Sandbox::User=root)
 	"${apt[@]}" update >&2 || return 1
-	(cd "$1" && "${apt[@]}" download docker.io docker-cli containerd >&2) || return 1
+	(cd "$1" && "${apt[@]}" download docker.io docker-cli containerd runsc/trixie >&2) || return 1
 	for package in "$1"/*.deb; do dpkg-deb -x "$package" "$1/root" || return 1; done
 	mkdir "$1/programs"
-	mv "$1"/root/usr/{bin/{containerd,containerd-shim-runc-v2,ctr,docker},sbin/{dockerd,docker-proxy}} "$1/programs"
+	mv "$1"/root/usr/{bin/{containerd,containerd-shim-runc-v2,ctr,docker,runsc},sbin/{dockerd,docker-proxy}} "$1/programs"
 }
 
 fetch() {
@@ -50,7 +53,7 @@ fetch() {
 	mkdir -p "$root/bin"
 	exec {lock}>"$programs.lock"
 	flock "$lock"
-	if [ -z "$(find "$programs" -maxdepth 0 -mtime -1 2>/dev/null)" ]; then
+	if [ ! -e "$programs/runsc" ] || [ -z "$(find "$programs" -maxdepth 0 -mtime -1 2>/dev/null)" ]; then
 		new=$(mktemp -d "$programs.XXXX")
 		say "Downloading the current Docker Engine from Debian testing"
 		if download "$new"; then
@@ -81,9 +84,24 @@ newest() {
 	[ "$version" -ge 24 ] || stop "Docker Engine $version has no containerd image store, and only Debian's mirrors offer another here; install Docker Engine 24 or newer"
 }
 
+# find_gvisor prints the path of runsc. That of Debian 12 is too old.
+find_gvisor() {
+	if mirror >/dev/null; then
+		fetch
+		echo "$programs/runsc"
+	else
+		if ! command -v runsc >/dev/null; then install runsc; fi
+		command -v runsc
+	fi
+}
+
 up() {
-	local installed='' settings='{"features": {"containerd-snapshotter": true}}' deadline
+	local installed='' settings='{"features": {"containerd-snapshotter": true}}' runsc='' deadline
 	if [ "${1:-}" = --installed ]; then installed=yes settings='{}' && shift; fi
+	if [ "${1:-}" = --gvisor ]; then
+		runsc=$(find_gvisor)
+		shift
+	fi
 	[ "$(id -u)" = 0 ] || stop "Only root can start a second Docker Engine; run: sudo $0 up $dir"
 	[ ${#dir} -le 60 ] || stop "$dir is too long for the path of a unix socket; name one with at most 60 characters"
 	if [ -n "$(ls -A "$dir" 2>/dev/null)" ]; then stop "$dir is not empty; run: $0 down $dir"; fi
@@ -100,6 +118,8 @@ up() {
 	END
 	chmod +x "$dir/enter"
 	echo "$settings" >"$dir/daemon.json"
+	# docs/gvisor.md says why Debian's version needs --network=host.
+	if [ -n "$runsc" ]; then "$runsc" install --config_file "$dir/daemon.json" -- --host-uds=open --overlay2=none --network=host >&2; fi
 	# What nobody needs here would write outside of DIR.
 	cat >"$dir/containerd.toml" <<-END
 		version = 2

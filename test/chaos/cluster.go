@@ -41,7 +41,8 @@ type cluster struct {
 	witness                     string // directory for the heartbeats of programs
 	net                         *network
 	nodes                       []*node
-	snapshotEntries             int // a few hundred, so that there are snapshots and truncated logs
+	snapshotEntries             int  // a few hundred, so that there are snapshots and truncated logs
+	direct                      bool // agents start containers themselves
 }
 
 // node is one process and, for an agent with containers, its fence.
@@ -63,9 +64,9 @@ type node struct {
 // newCluster creates the files and the network of a cluster and starts nothing. tag is
 // the cluster's name and the prefix of everything that it creates, so that the janitor
 // finds it.
-func newCluster(dir, tag, bin string, snapshotEntries int, withContainers bool) (*cluster, error) {
+func newCluster(dir, tag, bin string, snapshotEntries int, withContainers, direct bool) (*cluster, error) {
 	credentials := clusterfiles.NewCredentials()
-	c := &cluster{dir: dir, name: tag, key: credentials.Key, secret: credentials.Secret, bin: bin,
+	c := &cluster{direct: direct, dir: dir, name: tag, key: credentials.Key, secret: credentials.Secret, bin: bin,
 		snapshotEntries: snapshotEntries, witness: filepath.Join(dir, "witness")}
 	var err error
 	if c.net, err = newNetwork(tag); err != nil {
@@ -158,6 +159,9 @@ func (n *node) write() error {
 	case n.containers:
 		delete(more, "witness")
 		more["cpus"], more["memory"], more["egress"], more["grace"], more["starts"] = "0.75", "1GiB", false, "1s", 2
+		if n.c.direct {
+			more["runtime"] = "direct"
+		}
 		more["fence_socket"] = filepath.Join(n.dir, "fence.sock")
 		if err := writeYAML(filepath.Join(n.dir, "fence.yaml"), map[string]any{"socket": more["fence_socket"],
 			"state_dir": filepath.Join(n.dir, "fence"), "log_level": "info"}); err != nil {

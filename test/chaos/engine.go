@@ -51,6 +51,10 @@ func (e *engine) start(ctx context.Context) (err error) {
 	if err := errors.Join(os.MkdirAll(e.dir, 0o711), os.WriteFile(in("config.json"), []byte("{}"), 0o600)); err != nil { // no settings of the machine's engine
 		return err
 	}
+	// containerd ends with a killed engine. While it is a zombie, the next engine would wait for it in vain.
+	if err := os.RemoveAll(in("run/containerd/containerd.pid")); err != nil {
+		return err
+	}
 	e.n.daemon, e.n.daemonEnded, err = e.n.launch("engine.log", "dockerd", "--host", e.host(), "--data-root", in("data"), "--exec-root", in("run"),
 		"--pidfile", in("pid"), "--config-file", in("config.json"), "--cgroup-parent", "/"+e.group, "--exec-opt", "native.cgroupdriver=cgroupfs",
 		"--storage-driver", "overlay2", "--bridge", "none", "--iptables=false", "--ip-masq=false")

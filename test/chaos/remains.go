@@ -101,7 +101,7 @@ func (r remains) containers(ctx context.Context) error {
 	if late != nil {
 		return errors.Join(late, failed)
 	}
-	return nil
+	return r.direct(ctx)
 }
 
 func (r remains) network() error {

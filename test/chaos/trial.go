@@ -82,7 +82,11 @@ func (r *trial) history(ctx context.Context, closeAll func() error) (*check.Hist
 		}
 	}
 	for _, w := range seen {
-		side.Go(func() { w.run(watching) })
+		if r.direct {
+			side.Go(func() { w.runDirect(watching) })
+		} else {
+			side.Go(func() { w.run(watching) })
+		}
 	}
 	w.quiet.Store(true)
 	var work sync.WaitGroup

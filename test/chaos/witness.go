@@ -20,6 +20,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/client"
 
+	"ecs/agent/runtime/docker"
 	"ecs/test/chaos/check"
 	"ecs/test/images"
 )
@@ -166,6 +167,9 @@ func (w *containerWitness) watch(ctx context.Context, id string) error {
 	if err != nil {
 		return fmt.Errorf("inspect container %s: %w", id, err)
 	}
+	if c.Config.Labels["ecs.template"] != "" {
+		return nil
+	}
 	attempt, err := strconv.Atoi(c.Config.Labels["ecs.attempt"])
 	if err != nil {
 		return fmt.Errorf("container %s does not belong to an attempt: %w", id, err)
@@ -228,9 +232,13 @@ func (w *containerWitness) left(ctx context.Context) ([]string, error) {
 	list, err := w.engine.ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("label", clusterLabel+"="+w.cluster))})
 	var names []string
 	for _, c := range list {
-		names = append(names, "container "+strings.Join(c.Names, " "))
+		if c.Labels["ecs.template"] == "" { // those stay for some minutes
+			names = append(names, "container "+strings.Join(c.Names, " "))
+		}
 	}
-	return names, err
+	info, unknown := w.engine.Info(ctx)
+	dirs, unread := docker.DirectContainers(info, w.cluster, "*")
+	return append(names, dirs...), errors.Join(err, unknown, unread)
 }
 
 // witnesses are the containerWitnesses of all engines of a run.

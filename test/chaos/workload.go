@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/http/httptrace"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -243,7 +244,7 @@ func (w *workload) call(ctx context.Context, n *node, op check.Op, j *job, do fu
 	first := false
 	j.calls++
 	op.Node, op.Quiet, op.Call = n.name, w.quiet.Load(), daemon.Boottime()
-	t, err := do(within, n.client)
+	t, err := watchSending(within, func(ctx context.Context) (*api.Task, error) { return do(ctx, n.client) })
 	op.Return = daemon.Boottime()
 	op.Quiet = op.Quiet && w.quiet.Load()
 	if op.Result = resultOf(op.Kind, err); op.Result == check.OK {
@@ -259,6 +260,17 @@ func (w *workload) call(ctx context.Context, n *node, op check.Op, j *job, do fu
 		w.told++
 	}
 	return op.Seen.State
+}
+
+// watchSending makes a call, whose error is that of a dial only if nothing was sent. When a connection breaks,
+// net/http repeats a request with an Idempotency-Key by itself, and returns only the last error.
+func watchSending(ctx context.Context, do func(context.Context) (*api.Task, error)) (*api.Task, error) {
+	var sent atomic.Bool
+	t, err := do(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }}))
+	if sent.Load() && errors.As(err, new(*net.OpError)) {
+		err = fmt.Errorf("after the request was sent: %v", err)
+	}
+	return t, err
 }
 
 // notDone are the codes that guarantee that nothing was done. The checks rely on it: with

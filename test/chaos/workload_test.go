@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 
 	"ecs/proto/api"
@@ -35,6 +37,29 @@ func TestOnlyWhatPromisesItIsTakenForNotDone(t *testing.T) {
 	} {
 		if got := resultOf(tt.kind, tt.err); got != tt.want {
 			t.Errorf("%s, %v: got %s, want %s", tt.kind, tt.err, got, tt.want)
+		}
+	}
+}
+
+func TestRequestToANodeThatDiesMayHaveBeenDone(t *testing.T) {
+	node := httptest.NewUnstartedServer(nil)
+	node.Config.Handler = http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/1" {
+			node.Listener.Close()
+			panic(http.ErrAbortHandler)
+		}
+	})
+	node.Start()
+	defer node.Close()
+	for i, want := range []string{check.OK, check.Unknown, check.Failed} {
+		_, err := watchSending(t.Context(), func(ctx context.Context) (*api.Task, error) {
+			r, _ := http.NewRequestWithContext(ctx, http.MethodPost, fmt.Sprint(node.URL, "/", i), nil)
+			r.Header.Set("Idempotency-Key", "k")
+			_, err := node.Client().Do(r) // the answer has no body
+			return nil, err
+		})
+		if got := resultOf(check.Submit, err); got != want {
+			t.Errorf("request %d: got %s (%v), want %s", i, got, err, want)
 		}
 	}
 }

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"ecs/agent/runtime/docker"
+	"ecs/internal/cgroup"
 	"ecs/proto/api"
 	"ecs/test/images"
 )
@@ -162,20 +164,40 @@ func (c *cluster) victimOf(t *testing.T, i int, req api.TaskRequest) victim {
 	task := c.start(t, 0, req)
 	v.task = task.ID
 	within(t, 30*time.Second, "the program runs on "+v.agent.Name, func() bool { return c.task(0, task.ID).State == api.StateRunning })
-	in, err := engine.ContainerInspect(t.Context(), c.containerID(t, task.ID))
+	v.init = c.initOf(t, c.containerID(t, task.ID))
+	layers, err := images.LayersOf(v.init)
+	if err == nil {
+		v.cgroup, err = cgroup.Of(v.init)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	layers, err := images.LayersOf(in.State.Pid)
-	if err != nil {
-		t.Fatal(err)
-	}
-	v.init, v.cgroup, v.file = in.State.Pid, "/sys/fs/cgroup/pids/docker/"+in.ID, filepath.Join(layers.Upper, "hb")
-	if _, err := os.Stat(v.cgroup); err != nil {
-		v.cgroup = "/sys/fs/cgroup/system.slice/docker-" + in.ID + ".scope"
-	}
+	v.file = filepath.Join(layers.Upper, "hb")
 	within(t, 10*time.Second, "it writes heartbeats", func() bool { return fresh(v.file, time.Second) })
 	return v
+}
+
+// initOf returns the process id of a container's init.
+func (c *cluster) initOf(t *testing.T, container string) (pid int) {
+	t.Helper()
+	if os.Getenv("ECS_TEST_RUNTIME") != "direct" {
+		in, err := engine.ContainerInspect(t.Context(), container)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return in.State.Pid
+	}
+	info, err := engine.Info(t.Context())
+	dirs, unread := docker.DirectContainers(info, "*", "*")
+	for _, dir := range dirs {
+		if text, err := os.ReadFile(filepath.Join(dir, "pid")); err == nil && filepath.Base(dir) == container {
+			pid, _ = strconv.Atoi(string(text))
+		}
+	}
+	if pid <= 1 {
+		t.Fatalf("container %s was not started directly: %v", container, errors.Join(err, unread))
+	}
+	return pid
 }
 
 func (c *cluster) containerID(t *testing.T, id string) string {

@@ -174,7 +174,7 @@ func tryDevUp(dir string, flags ...string) (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	args := append([]string{"dev", "up", "--json", "--dir", dir, "--http-port", strconv.Itoa(base)}, flags...)
+	args := append([]string{"dev", "up", "--json", "--dir", dir, "--http-port", strconv.Itoa(base), "--runtime", os.Getenv("ECS_TEST_RUNTIME")}, flags...)
 	cmd := exec.Command(filepath.Join(binaries, "ecsctl"), args...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

@@ -82,14 +82,14 @@ func (c *cluster) recorded(t *testing.T, id string) (found []string) {
 	return found
 }
 
-// inUse returns the number of containers in the engine that are not waiting for a task.
+// inUse returns the number of containers in the engine that are neither templates nor waiting for a task.
 func (c *cluster) inUse(t *testing.T) int {
 	t.Helper()
 	name, err := c.name()
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command("docker", "ps", "-a", "--filter", "label=ecs.cluster="+name, "--format", `{{.Label "ecs.parked"}}x`).Output()
+	out, err := exec.Command("docker", "ps", "-a", "--filter", "label=ecs.cluster="+name, "--format", `{{.Label "ecs.parked"}}{{.Label "ecs.template"}}x`).Output()
 	if err != nil {
 		t.Fatalf("docker ps: %v", err)
 	}

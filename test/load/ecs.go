@@ -7,10 +7,11 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/client"
 
+	"ecs/agent/runtime/docker"
 	"ecs/internal/devcluster"
 	"ecs/test/images"
 )
@@ -23,6 +24,7 @@ type cluster struct {
 	leader, follower *caller
 	all              *caller
 	pool             pool
+	direct           *system.Info // of the engine, if the agents start containers themselves
 }
 
 func up(ctx context.Context, dir string, engine *client.Client, o devcluster.Options) (*cluster, error) {
@@ -30,11 +32,19 @@ func up(ctx context.Context, dir string, engine *client.Client, o devcluster.Opt
 		return nil, err
 	}
 	o.Dir = filepath.Join(dir, "dev")
+	var direct *system.Info
+	if o.Runtime == string(docker.ModeDirect) {
+		info, err := engine.Info(ctx)
+		if err != nil {
+			return nil, err
+		}
+		direct = &info
+	}
 	status, err := devcluster.Up(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{Status: status, engine: engine, all: busybox(status, status.Endpoints...)}
+	c := &cluster{Status: status, engine: engine, direct: direct, all: busybox(status, status.Endpoints...)}
 	for _, n := range status.Nodes {
 		switch {
 		case n.Role == "control" && n.Leader:
@@ -89,8 +99,8 @@ func (c *cluster) removed(ctx context.Context) func() {
 		ctx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
 		for {
-			left, err := c.engine.ContainerList(ctx, container.ListOptions{All: true, Filters: c.ours()})
-			if err == nil && len(left) == 0 || ctx.Err() != nil {
+			parked, others, err := c.look(ctx)
+			if err == nil && len(parked)+others == 0 || ctx.Err() != nil {
 				return
 			}
 			time.Sleep(20 * time.Millisecond)

@@ -19,6 +19,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"ecs/test/images"
 )
 
 // options select what a run measures, and for how long.
@@ -42,12 +44,14 @@ type options struct {
 	quick    bool
 	bound    string // selects the overloads
 
+	burstImage, burstCommand string
+
 	doorRounds, doorRequests int            // of each attack, with and without it
 	attacks                  *regexp.Regexp // selects the attacks
 }
 
 // parts are the parts in the order in which they run.
-var parts = []string{"single", "parked", "throughput", "operations", "idle", "swarm", "nomad", "prototype", "controlplane", "overload", "needs", "door"}
+var parts = []string{"single", "parked", "throughput", "operations", "idle", "swarm", "nomad", "direct", "burst", "controlplane", "overload", "needs", "door"}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -86,6 +90,8 @@ func parse(args []string) (options, error) {
 	f.IntVar(&o.agents, "agents", 200, "`NUMBER` of agents for the control nodes alone")
 	f.StringVar(&o.profiles, "profiles", "", "`DIRECTORY` for profiles of the control nodes alone and under attack")
 	f.StringVar(&o.bound, "bound", "", "measure overload only where this `PART` is the bound: agents or control; both by default")
+	f.StringVar(&o.burstImage, "burst-image", images.Busybox, "`IMAGE` of the tasks of a burst")
+	f.StringVar(&o.burstCommand, "burst-command", "true", "shell `COMMAND` of those tasks")
 	attacks := f.String("attacks", "", "regular `EXPRESSION` that selects the attacks; all by default")
 	_ = f.Parse(args) // it exits on errors
 	if *quick {

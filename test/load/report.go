@@ -36,9 +36,10 @@ type report struct {
 	// Operations are the latencies of each operation of the API, by method and path, as
 	// in openapi.yaml.
 	Operations map[string]latency `json:"operations,omitempty"`
-	// Prototype compares the engine with the runtime that it uses.
-	Prototype           []row        `json:"prototype,omitempty"`
-	PrototypeThroughput []throughput `json:"prototype_throughput,omitempty"`
+	// Direct compares the engine with agents that start containers themselves.
+	Direct           []row        `json:"direct,omitempty"`
+	DirectThroughput []throughput `json:"direct_throughput,omitempty"`
+	Bursts           []burst      `json:"bursts,omitempty"`
 	// Parts has the origin of parts that were measured in a separate run, by name.
 	Parts map[string]origin `json:"parts,omitempty"`
 	// Notes contains the reasons for missing rows.
@@ -120,8 +121,10 @@ func (r *report) replace(part string, by *report) {
 		r.Operations = by.Operations
 	case "idle":
 		r.Idle = by.Idle
-	case "prototype":
-		r.Prototype, r.PrototypeThroughput = by.Prototype, by.PrototypeThroughput
+	case "direct":
+		r.Direct, r.DirectThroughput = by.Direct, by.DirectThroughput
+	case "burst":
+		r.Bursts = by.Bursts
 	case "controlplane":
 		r.ControlPlane = by.ControlPlane
 	case "overload":
@@ -148,9 +151,12 @@ func (r *report) text() string {
 	if len(r.Idle) > 0 {
 		printIdle(w, r.Idle)
 	}
-	if len(r.Prototype) > 0 {
-		printRows(w, r.Prototype)
-		printThroughput(w, r.PrototypeThroughput)
+	if len(r.Direct) > 0 {
+		printRows(w, r.Direct)
+		printThroughput(w, r.DirectThroughput)
+	}
+	if len(r.Bursts) > 0 {
+		printBursts(w, r.Bursts)
 	}
 	if len(r.Operations) > 0 {
 		printOperations(w, r.Operations)

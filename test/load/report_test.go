@@ -44,7 +44,7 @@ func TestPartsOfARunTakeTheirPlaceAmongTheOthers(t *testing.T) {
 	}
 	for _, part := range parts { // all parts are covered
 		whole := &report{Rows: []row{{}}, Parked: &parked{}, Throughput: []throughput{{}}, Idle: []idle{{}}, ControlPlane: &controlPlane{}, Overload: []overload{{}}, Needs: &needs{}, Door: &door{},
-			Operations: map[string]latency{"GET /x": {}}, Prototype: []row{{}}}
+			Operations: map[string]latency{"GET /x": {}}, Direct: []row{{}}, Bursts: []burst{{}}}
 		before, err := json.Marshal(whole)
 		if err != nil {
 			t.Fatal(err)

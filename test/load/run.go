@@ -52,13 +52,13 @@ func run(ctx context.Context, o options) error {
 		}
 		rep.Door = found
 	}
-	if o.wants("single") || o.wants("parked") || o.wants("throughput") || o.wants("operations") || o.wants("idle") || o.wants("swarm") || o.wants("nomad") || o.wants("prototype") {
+	if slices.ContainsFunc([]string{"single", "parked", "throughput", "operations", "idle", "swarm", "nomad", "direct", "burst"}, o.wants) {
 		if err := withEngine(ctx, o, rep); err != nil {
 			return err
 		}
 	}
 	setAgainstRaw(rep.Rows)
-	setAgainstRaw(rep.Prototype)
+	setAgainstRaw(rep.Direct)
 	fmt.Print(rep.text())
 	return rep.write(o)
 }
@@ -98,8 +98,13 @@ func withEngine(ctx context.Context, o options, rep *report) error {
 			return err
 		}
 	}
-	if o.wants("prototype") {
-		return measurePrototype(ctx, o, rep, engine)
+	if o.wants("burst") {
+		if rep.Bursts, err = measureBursts(ctx, o, engine); err != nil {
+			return fmt.Errorf("bursts: %w", err)
+		}
+	}
+	if o.wants("direct") {
+		return measureDirect(ctx, o, rep, engine)
 	}
 	return nil
 }
@@ -169,26 +174,6 @@ func measureSwarm(ctx context.Context, o options, rep *report, engine *client.Cl
 	}
 	defer s.leave(ctx)
 	return rep.peer(ctx, s.way(), o)
-}
-
-// measurePrototype compares the engine with the runtime that it uses.
-func measurePrototype(ctx context.Context, o options, rep *report, engine *client.Client) error {
-	dir, err := os.MkdirTemp("", "ecs-bench-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	p, err := newPrototype(ctx, engine, dir)
-	if err != nil {
-		rep.note("no row of runc: %v", err)
-		return nil
-	}
-	ways := []way{newRaw(engine).way(), newBareRaw(engine).way(), p.way()}
-	if rep.Prototype, err = oneAtATime(ctx, ways, o.warmups, o.rounds/2); err != nil {
-		return err
-	}
-	rep.PrototypeThroughput, err = saturate(ctx, ways, o.batch)
-	return err
 }
 
 // measureNomad measures the given Nomad binary, if there is one.

@@ -34,6 +34,7 @@ type soak struct {
 	tasks    int
 	span     time.Duration
 	parallel int
+	odd      int
 
 	began time.Time
 	next  atomic.Int64
@@ -47,7 +48,9 @@ func runSoak(ctx context.Context, args []string) error {
 	f := flag.NewFlagSet(soakCommand, flag.ExitOnError)
 	bin := f.String("bin", "bin", "`DIRECTORY` of the built binaries")
 	port := f.Int("port", 18548, "first `PORT` for the cluster")
-	f.IntVar(&s.tasks, "tasks", 20_000, "total `NUMBER` of tasks; every sixth has a different shape")
+	f.IntVar(&s.tasks, "tasks", 20_000, "total `NUMBER` of tasks")
+	f.IntVar(&s.odd, "odd", 6, "every `N`th task has a different shape")
+	mode := f.String("runtime", "docker", "`RUNTIME` of the agents: docker or direct")
 	f.DurationVar(&s.span, "span", time.Hour, "`DURATION` of the run, if the machine is fast enough")
 	f.IntVar(&s.parallel, "parallel", 4, "maximum `NUMBER` of concurrent tasks")
 	_ = f.Parse(args) // it exits on errors
@@ -71,7 +74,7 @@ func runSoak(ctx context.Context, args []string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	s.cluster, err = up(ctx, dir, engine, devcluster.Options{HTTPPort: *port, Binaries: where, WarmCount: warmEach, Debug: true})
+	s.cluster, err = up(ctx, dir, engine, devcluster.Options{HTTPPort: *port, Binaries: where, WarmCount: warmEach, Runtime: *mode, Debug: true})
 	if err != nil {
 		return err
 	}
@@ -142,11 +145,11 @@ func (s *soak) until(ctx context.Context, end int) error {
 	return errors.Join(failed...)
 }
 
-// one runs the nth task. Every sixth has a different memory limit, so that no warm
+// one runs the nth task. Every s.odd-th has a different memory limit, so that no warm
 // container fits.
 func (s *soak) one(ctx context.Context, n int) error {
 	memory := 32 << 10
-	if n%6 == 5 {
+	if s.odd > 0 && (n+1)%s.odd == 0 {
 		memory += 1 + n%50_000
 	}
 	body := fmt.Sprintf(`{"image":%q,"command":["sh","-c",%q],"resources":{"cpu":0.1,"memory":"%dKiB"}}`, images.Busybox, soakMark, memory)
@@ -184,11 +187,14 @@ func (s *soak) settled(ctx context.Context) ([]process, error) {
 		if err != nil {
 			return nil, err
 		}
-		if others == 0 {
+		if others == 0 && s.cluster.direct != nil {
+			err = s.cluster.leftDirect()
+		}
+		if others == 0 && err == nil {
 			break
 		}
-		if err := pause(limited, lookAgain); err != nil {
-			return nil, fmt.Errorf("%d containers of tasks that have ended are still there: %w", others, err)
+		if late := pause(limited, lookAgain); late != nil {
+			return nil, fmt.Errorf("%d containers of tasks that have ended are still there: %w", others, errors.Join(late, err))
 		}
 	}
 	var all []process

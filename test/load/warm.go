@@ -29,10 +29,12 @@ type pool struct {
 
 // prime requests the maximum number of warm containers from all agents until the cluster
 // is stopped. Those that tasks cause would be removed while other ways are measured.
-func (c *cluster) prime(ctx context.Context) error {
+func (c *cluster) prime(ctx context.Context) error { return c.primeWith(ctx, images.Busybox, warmEach) }
+
+func (c *cluster) primeWith(ctx context.Context, image string, each int) error {
 	for _, n := range c.Nodes {
 		if n.Role == "agent" {
-			c.pool.size += warmEach
+			c.pool.size += each
 		}
 	}
 	calls, err := c.Client()
@@ -40,7 +42,7 @@ func (c *cluster) prime(ctx context.Context) error {
 		return err
 	}
 	defer calls.Close()
-	if _, err := calls.Warm(ctx, images.Busybox, c.pool.size); err != nil {
+	if _, err := calls.Warm(ctx, image, c.pool.size); err != nil {
 		return fmt.Errorf("wait for warm containers: %w", err)
 	}
 	return c.full(ctx)
@@ -72,6 +74,9 @@ func (c *cluster) filled(ctx context.Context, within time.Duration) error {
 // look returns the warm containers, including those that have already run a task and are
 // not removed yet, and the number of other containers.
 func (c *cluster) look(ctx context.Context) (parked map[string]bool, others int, err error) {
+	if c.direct != nil {
+		return c.lookDirect()
+	}
 	list, err := c.engine.ContainerList(ctx, container.ListOptions{All: true, Filters: c.ours()})
 	if err != nil {
 		return nil, 0, fmt.Errorf("list warm containers: %w", err)

@@ -85,6 +85,7 @@ func TestUnits(t *testing.T) {
 
 	underTask(t, m, func() { upgrade(t, m) })
 	runTask(t, m)
+	startsDirectly(t, m)
 	if said := m.Run("ecs-agent --config /etc/ecs/agent.yaml --check-config"); strings.Contains(said, "warning") {
 		t.Errorf("got %s, want no warning of the certificate that was renewed", said)
 	}

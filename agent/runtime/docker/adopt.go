@@ -5,15 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/docker/api/types/container"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/direct"
 	"ecs/internal/cgroup"
 	"ecs/internal/fence"
 	"ecs/internal/initwire"
+	"ecs/internal/task"
 )
 
 // adoptWithin is how long a container's init may take to reconnect. It connects as soon
@@ -39,7 +41,7 @@ func (r *Runtime) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contai
 	return c, nil
 }
 
-// find looks up the attempt's record and checks that the engine has its container.
+// find looks up the attempt's record and checks that its container exists.
 func (r *Runtime) find(ctx context.Context, a runtime.Adoption) (*attempt, error) {
 	h, rec, err := r.dirs.find(a.Token)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -48,28 +50,47 @@ func (r *Runtime) find(ctx context.Context, a runtime.Adoption) (*attempt, error
 	if err != nil {
 		return nil, fmt.Errorf("read its record: %w", err)
 	}
-	found, err := r.inspect(ctx, rec.Container)
-	if err != nil && !errdefs.IsNotFound(err) {
+	t, imageSignal, ok, err := r.identify(ctx, rec)
+	if err != nil {
 		return nil, err
 	}
-	if err != nil || found.Config == nil || !r.owns(found.Config.Labels) {
-		return nil, errors.Join(runtime.ErrGone, h.remove())
-	}
-	t, ok := tokenOf(found.Config.Labels)
 	if !ok || t != a.Token && !isWarmToken(t) {
 		return nil, errors.Join(runtime.ErrGone, h.remove())
 	}
 	c := newAttempt(r, rec.Container, h)
 	c.assign(runtime.Order{Token: a.Token, Spec: a.Spec, Output: a.Output, Deadline: a.Deadline}, nil)
-	c.nonce, c.cgroup, c.cpuBefore = rec.Nonce, rec.Cgroup, rec.CPU
-	c.stopSignal = stopSignal(a.Spec, found.Config.StopSignal) // the engine has copied its image's
-	if isWarmToken(t) {                                        // the record binds it to the attempt
+	c.nonce, c.cgroup, c.cpuBefore, c.gvisor = rec.Nonce, rec.Cgroup, rec.CPU, rec.GVisor
+	c.stopSignal = stopSignal(a.Spec, imageSignal)
+	if rec.Direct != "" {
+		c.setDirect(directState{direct.At(rec.Direct), rec.Template, rec.StopSignal})
+	}
+	if isWarmToken(t) { // the record binds it to the attempt
 		c.warm = &warmState{token: t}
 		r.warm.bind(t, a.Token)
 	}
 	c.mu.phase = running
 	close(c.startDone)
 	return c, nil
+}
+
+// identify returns the token with which the container of a record was made, and its image's stop signal. ok is
+// false if this agent has no such container.
+func (r *Runtime) identify(ctx context.Context, rec record) (t task.Token, stopSignal string, ok bool, err error) {
+	if rec.Direct != "" {
+		if _, err := os.Stat(rec.Direct); !errors.Is(err, fs.ErrNotExist) {
+			t, ok = tokenOfDir(rec.Container)
+		}
+		return t, rec.StopSignal, ok, nil
+	}
+	found, err := r.inspect(ctx, rec.Container)
+	if errdefs.IsNotFound(err) {
+		return t, "", false, nil
+	}
+	if err != nil || found.Config == nil || !r.owns(found.Config.Labels) {
+		return t, "", false, err
+	}
+	t, ok = tokenOf(found.Config.Labels)
+	return t, found.Config.StopSignal, ok, nil
 }
 
 // resumeAdopted reconnects to init and adds the attempt to the fence. If the container
@@ -80,7 +101,7 @@ func (c *attempt) resumeAdopted(ctx context.Context, from initwire.Position) err
 	if err := c.fence(ctx); err != nil && !errors.Is(err, fence.ErrEnded) && (c.cgroup == "" || !cgroup.Empty(c.cgroup)) {
 		return err
 	}
-	c.spawn(func() { c.watch(container.WaitConditionNotRunning) }) // an engine that hangs must not delay the connection to init
+	c.spawn(c.backend().watch) // an engine that hangs must not delay the connection to init
 	l, err := c.awaitAdoptedInit(ctx, from)
 	switch {
 	case errors.Is(err, errEnded):
@@ -120,7 +141,7 @@ func (c *attempt) awaitAdoptedInit(ctx context.Context, from initwire.Position) 
 	defer d.close()
 	for patience := firstRedial; ; patience = min(2*patience, longestRedial) {
 		short, cancel := context.WithTimeout(ctx, patience)
-		l, _, err := d.accept(short, c.id, c.nonce)
+		l, _, err := d.accept(short, c)
 		cancel()
 		switch {
 		case err == nil:

@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/client"
 
+	"ecs/agent/runtime/direct"
 	"ecs/internal/initwire"
 	"ecs/internal/telemetry"
 )
@@ -27,7 +28,7 @@ func Cleanup(ctx context.Context, c *client.Client, cluster string) (removed int
 	if cluster == "" {
 		return 0, errors.New("clean up: no cluster named")
 	}
-	removed, errContainers := cleanContainers(ctx, c, cluster, clusterFilter(cluster))
+	removed, errContainers := cleanContainers(ctx, c, cluster, "*", clusterFilter(cluster))
 	networks := 0
 	errNetworks := withLock(ctx, networkName(cluster), func() (err error) {
 		networks, err = removeNetworks(ctx, c, cluster)
@@ -64,11 +65,12 @@ func CleanupNode(ctx context.Context, c *client.Client, cluster, node string) (r
 	}
 	only := clusterFilter(cluster)
 	only.Add("label", labelNode+"="+node)
-	return cleanContainers(ctx, c, cluster, only)
+	return cleanContainers(ctx, c, cluster, node, only)
 }
 
-// cleanContainers removes the containers of a cluster that match a filter.
-func cleanContainers(ctx context.Context, c *client.Client, cluster string, only filters.Args) (removed int, err error) {
+// cleanContainers removes the containers of a cluster that match a filter, and those that the nodes
+// matching a pattern have started directly.
+func cleanContainers(ctx context.Context, c *client.Client, cluster, node string, only filters.Args) (removed int, err error) {
 	r := New(Config{Client: c, Cluster: cluster, Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()})
 	found, err := c.ContainerList(ctx, container.ListOptions{All: true, Filters: only})
 	if err != nil {
@@ -80,9 +82,24 @@ func cleanContainers(ctx context.Context, c *client.Client, cluster string, only
 		ids[i] = found[i].ID
 		left = append(left, hostPaths(found[i])...)
 	}
+	directly, errDirect := cleanDirect(ctx, c, cluster, node)
 	removed, err = r.removeAll(ctx, ids)
+	removed, err = removed+directly, errors.Join(errDirect, err)
 	for _, path := range left {
 		err = errors.Join(err, os.RemoveAll(path))
+	}
+	return removed, err
+}
+
+func cleanDirect(ctx context.Context, c *client.Client, cluster, node string) (removed int, err error) {
+	engine, err := c.Info(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("find the engine's directory: %w", err)
+	}
+	dirs, err := filepath.Glob(directDirOf(engine, cluster, node))
+	for _, dir := range dirs {
+		n, failed := direct.RemoveAll(ctx, dir)
+		removed, err = removed+n, errors.Join(err, failed)
 	}
 	return removed, err
 }

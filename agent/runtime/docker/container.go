@@ -40,6 +40,7 @@ type attempt struct {
 	dir        hostDir
 	nonce      string
 	ulimits    bool // the task has limits of its own, which the engine may refuse
+	gvisor     bool // it runs in gVisor
 	sink       runtime.Sink
 	order      *initwire.Order // nil once init has it
 	tar        string          // runtime.Order.Tar
@@ -51,7 +52,8 @@ type attempt struct {
 	// recreate makes the container again if the network of the first one was removed. Nil
 	// if the container can't be replaced.
 	recreate func(context.Context) (id string, err error)
-	warm     *warmState // nil unless it was started as a warm container
+	warm     *warmState  // nil unless it was started as a warm container
+	direct   directState // zero if the engine starts it
 
 	// life ends with Remove or when the Runtime is closed, and ends every goroutine of
 	// this container. tasks counts them.
@@ -259,7 +261,7 @@ func (c *attempt) Remove(ctx context.Context) error {
 	if l := c.connection(); l != nil && c.isDone() && l.send(initwire.Done{}) == nil {
 		c.awaitExitNotice(ctx)
 	}
-	err := c.r.remove(ctx, c.id)
+	err := c.backend().destroy(ctx)
 	c.finish(errRemoved) // ends all goroutines of the container
 	c.tasks.Wait()
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 	"ecs/agent/runtime"
 )
 
-// CopyOut implements runtime.Container. The engine reads the file system within the
+// copyOut has the engine read the file system within the
 // container's root itself, whether or not the container runs.
-func (c *attempt) CopyOut(ctx context.Context, path string) (io.ReadCloser, error) {
+func (c viaEngine) copyOut(ctx context.Context, path string) (io.ReadCloser, error) {
 	content, err := c.r.copyFrom(ctx, c.id, path)
 	if err == nil {
 		return content, nil

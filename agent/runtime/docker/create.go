@@ -12,6 +12,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/direct"
+	"ecs/internal/initwire"
 	"ecs/internal/task"
 )
 
@@ -48,22 +50,55 @@ func (r *Runtime) build(ctx context.Context, t task.Token, s task.Shape) (*attem
 	if err != nil {
 		return nil, fmt.Errorf("create container: %w", err)
 	}
-	offline, err := r.dirs.offlineDir()
-	if err != nil {
-		return nil, fmt.Errorf("create container: %w", err)
+	if !isTemplateToken(t) {
+		r.awaitDirectTrial(ctx, s, engine.Info)
 	}
 	h, err := r.makeDir(t, rootOf(engine.Info))
 	if err != nil {
 		return nil, fmt.Errorf("create container: %w", err)
 	}
 	nonce := rand.Text()
-	name := containerName(t, s.Network)
+	var c *attempt
+	directly := !isTemplateToken(t) && r.startsDirectly(s, engine)
+	if directly {
+		c, err = r.buildDirect(ctx, t, s, h, nonce, engine)
+	}
+	if !directly || errors.As(err, new(direct.Unsupported)) {
+		c, err = r.buildInEngine(ctx, t, s, h, nonce, engine)
+	}
+	if err != nil {
+		r.startTrial(err)
+		return nil, errors.Join(fmt.Errorf("create container %s: %w", containerName(t, s.Network), err), h.remove())
+	}
+	c.nonce, c.ulimits = nonce, s.Ulimits != ""
+	return c, nil
+}
+
+// buildInEngine has the engine make a container with the directory h.
+func (r *Runtime) buildInEngine(ctx context.Context, t task.Token, s task.Shape, h hostDir, nonce string, engine facts) (*attempt, error) {
+	gvisor, err := ociRuntime(engine.Info, s.Isolation)
+	if err != nil {
+		return nil, err
+	}
+	offline, err := r.dirs.offlineDir()
+	if err != nil {
+		return nil, err
+	}
 	make := func(ctx context.Context) (string, error) {
 		network, err := r.network(ctx, s.Network)
 		if err != nil {
 			return "", err
 		}
-		return r.create(ctx, name, r.containerConfig(t, s, nonce), hostConfig(s, network, mounted{home: h.path, offline: offline}, engine))
+		config, host := r.containerConfig(t, s, nonce), hostConfig(s, network, mounted{home: h.path, offline: offline}, engine)
+		if gvisor != "" {
+			if err := r.useGVisor(ctx, gvisor, h, config, host); err != nil {
+				return "", err
+			}
+		}
+		if isTemplateToken(t) {
+			config.Cmd, config.StopSignal = []string{initwire.Hold}, "SIGKILL"
+		}
+		return r.create(ctx, containerName(t, s.Network), config, host)
 	}
 	id, err := make(ctx)
 	if r.egress != nil && networkGone(err) {
@@ -72,11 +107,10 @@ func (r *Runtime) build(ctx context.Context, t task.Token, s task.Shape) (*attem
 		}
 	}
 	if err != nil {
-		r.startTrial(err)
-		return nil, errors.Join(fmt.Errorf("create container %s: %w", name, err), h.remove())
+		return nil, err
 	}
 	c := newAttempt(r, id, h)
-	c.nonce, c.ulimits = nonce, s.Ulimits != ""
+	c.gvisor = gvisor != ""
 	if s.Network == task.NetworkEgress {
 		c.recreate = make
 	}

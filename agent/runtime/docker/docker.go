@@ -1,5 +1,6 @@
 // Package docker runs attempts as containers of a Docker Engine, 20.10 or later. Test
-// helpers apart, it is the only package that imports the engine's client.
+// helpers apart, it is the only package that imports the engine's client. Depending on its Mode
+// it has package direct start those that need no network.
 //
 // Everything it makes on the engine has labels that name the cluster, the node and the
 // attempt. It never touches a container without its own labels.
@@ -63,6 +64,8 @@ type Config struct {
 	// connected to, where the cluster's other nodes are. Set it if the machine's address
 	// does not show its subnet (some clouds assign a /32). Empty: none.
 	EgressDeny []string
+	// Mode says what starts the containers of tasks without network.
+	Mode Mode
 	// InitBinary is the path of ecs-init, which is PID 1 of every container.
 	InitBinary string
 	// StateDir holds the directories and records of attempts, which the agent's next
@@ -93,17 +96,21 @@ var _ Fence = (*fence.Client)(nil)
 // Runtime implements runtime.Runtime and runtime.ImageStore on one engine. It
 // is safe for concurrent use.
 type Runtime struct {
-	cfg        Config
-	client     *client.Client
-	log        *slog.Logger
-	dirs       hostDirs
-	images     imageConfigs
-	lookups    lookups
-	starts     *startQueue
-	warm       warmOwners
-	egress     *egress
-	trial      trial
-	unanswered atomic.Int32 // consecutive calls without an answer in time
+	cfg            Config
+	client         *client.Client
+	log            *slog.Logger
+	dirs           hostDirs
+	images         imageConfigs
+	lookups        lookups
+	starts         *startQueue
+	warm           warmOwners
+	egress         *egress
+	trial          trial
+	gvisor         gvisorTrial
+	direct         directChoice
+	templates      templates
+	unanswered     atomic.Int32 // consecutive calls without an answer in time
+	probed, reaped atomic.Bool  // at least once
 
 	// life ends with Close, which then waits for all goroutines in tasks.
 	life   context.Context
@@ -173,9 +180,10 @@ var errClosed = errors.New("the agent is shutting down")
 // written to any sink after it. Containers keep running: the agent's next process adopts
 // or removes them. The cluster's network stays too, because other agents may use it;
 // Cleanup removes it.
-func (r *Runtime) Close(context.Context) error {
+func (r *Runtime) Close(ctx context.Context) error {
 	r.finish(errClosed)
 	r.tasks.Wait()
+	r.closeDirect(ctx)
 	if r.cfg.Client == nil {
 		return r.client.Close()
 	}
@@ -201,13 +209,6 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 	if err != nil {
 		return runtime.Engine{}, fmt.Errorf("docker engine at %s: %w", r.client.DaemonHost(), err)
 	}
-	if err := checkDefaultRuntime(info.Info); err != nil {
-		r.forget() // the engine may get other settings at any time
-		return runtime.Engine{}, err
-	}
-	if err := r.trial.verdict(); err != nil {
-		return runtime.Engine{}, noStart(err)
-	}
 	e := runtime.Engine{
 		Version:    info.ServerVersion,
 		APIVersion: r.client.ClientVersion(),
@@ -218,6 +219,9 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 		EgressWhy:  "tasks on this node can't have a network: egress is off",
 	}
 	e.Description = fmt.Sprintf("Docker %s, %s, API %s, cgroup v%s", e.Version, imageStore(info.Info), e.APIVersion, info.CgroupVersion)
+	if err := r.probeStarts(ctx, info.Info, &e); err != nil {
+		return runtime.Engine{}, err
+	}
 	if r.egress == nil {
 		return e, nil
 	}
@@ -233,6 +237,23 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 		e.EgressWhy = runtime.Reason(err.Error()) + "; once that is fixed, restart the agent"
 	}
 	return e, nil
+}
+
+// probeStarts finds out in which ways containers start. Trials may take seconds on a busy machine. They are left to the
+// second call if there are attempts to adopt, whose leases are renewed only after the first.
+func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtime.Engine) error {
+	mayTry := r.probed.Swap(true) || !r.dirs.hasAttempts()
+	if !mayTry {
+		r.direct.due.Store(r.wantsDirect())
+	} else if r.wantsDirect() {
+		if err := r.probeDirect(ctx, engine, e); err != nil {
+			return err
+		}
+	}
+	if err := r.trial.verdict(); err != nil {
+		return noStart(err)
+	}
+	return r.probeGVisor(ctx, engine, mayTry, e)
 }
 
 // imageStore names the engine's image store: containerd's, as in new installations of

@@ -15,14 +15,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/client"
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/docker"
-	"ecs/agent/runtime/runtimetest"
 	"ecs/internal/fence"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
@@ -135,7 +133,7 @@ func stateDir(t testing.TB) string {
 			t.Error(err)
 		}
 		for _, e := range left {
-			if !strings.HasPrefix(e.Name(), "init-") && e.Name() != "offline" { // shared by all containers
+			if !strings.HasPrefix(e.Name(), "init-") && !strings.HasPrefix(e.Name(), "template-") && e.Name() != "offline" { // shared by all containers
 				t.Errorf("left in the state directory: %s", e.Name())
 			}
 		}
@@ -170,85 +168,3 @@ func boottime() time.Duration {
 }
 
 func nameOf(tok task.Token) string { return fmt.Sprintf("ecs-%s-%d", tok.Task, tok.Attempt) }
-
-// leave returns the shell script that writes files.
-func leave(sleep string, files []runtimetest.File) string {
-	var script strings.Builder
-	for _, f := range files {
-		switch dir := filepath.Dir(f.Path); {
-		case f.Link != "":
-			fmt.Fprintf(&script, "mkdir -p %s; ln -s %s %s\n", dir, f.Link, f.Path)
-		case f.Content != "":
-			fmt.Fprintf(&script, "mkdir -p %s; printf %%s '%s' >%s\n", dir, f.Content, f.Path)
-		default:
-			fmt.Fprintf(&script, "mkdir -p %s\n", f.Path)
-		}
-	}
-	d, err := time.ParseDuration(sleep)
-	if err != nil {
-		panic(err)
-	}
-	fmt.Fprintf(&script, "printf left; sleep %d", int(d.Seconds()))
-	return script.String()
-}
-
-func TestConformance(t *testing.T) {
-	c := engine(t)
-	runtimetest.Run(t, func(t *testing.T) runtimetest.Harness {
-		cluster := newCluster(t, c)
-		dir := stateDir(t)
-		one := runtimeWith(t, docker.Config{Client: c, Cluster: cluster, Node: "n1", StateDir: dir})
-		return runtimetest.Harness{
-			Runtime: one,
-			Restart: func(t *testing.T) runtime.Runtime {
-				if err := one.Close(t.Context()); err != nil {
-					t.Error(err)
-				}
-				one = runtimeWith(t, docker.Config{Client: c, Cluster: cluster, Node: "n1", StateDir: dir})
-				return one
-			},
-			Now:     boottime,
-			Other:   newRuntime(t, c, cluster, "n2", false),
-			Image:   imageOf(t, c, images.Prog),
-			Program: func(script ...string) []string { return append([]string{"prog"}, script...) },
-			Leave: func(sleep string, files ...runtimetest.File) (runtime.Image, []string) {
-				return imageOf(t, c, images.Busybox), []string{"sh", "-ec", leave(sleep, files)}
-			},
-			Missing: []string{"/no/such/command", "--flag"},
-			Strike: func(t *testing.T, tok task.Token, how runtimetest.Strike) {
-				t.Helper()
-				var err error
-				switch how {
-				case runtimetest.KillIt:
-					err = c.ContainerKill(t.Context(), nameOf(tok), "KILL")
-				case runtimetest.RemoveIt:
-					err = c.ContainerRemove(t.Context(), nameOf(tok), container.RemoveOptions{Force: true})
-				}
-				if err != nil {
-					t.Fatalf("%s: %v", how, err)
-				}
-			},
-			KillWarm: func(t *testing.T) {
-				t.Helper()
-				parked := of(cluster, "n1")
-				parked.Add("label", "ecs.parked=true")
-				found, err := c.ContainerList(t.Context(), container.ListOptions{Filters: parked})
-				if err != nil {
-					t.Fatal(err)
-				}
-				for _, f := range found {
-					if err := c.ContainerKill(t.Context(), f.ID, "KILL"); err != nil {
-						t.Fatal(err)
-					}
-				}
-			},
-			Count: func(t *testing.T) int {
-				list, err := c.ContainerList(t.Context(), container.ListOptions{All: true, Filters: of(cluster, "n1")})
-				if err != nil {
-					t.Fatal(err)
-				}
-				return len(list)
-			},
-		}
-	})
-}

@@ -67,10 +67,10 @@ func (c *attempt) exitReported(ctx context.Context, e initwire.Exit) runtime.Exi
 	case e.Cause != initwire.CauseProgram, c.killedByUs() && e.Signal == int(unix.SIGKILL):
 	case e.Code == killedCode && c.hadOOMKill():
 		exit.OOMKilled, exit.Signal = true, "SIGKILL"
-	case c.endedWithEngine(ctx, e):
+	case c.backend().endedWithEngine(ctx, e):
 		exit.Interrupted = engineLost
 	case e.Code > signalCodes && !c.sentByUs(e.Code-signalCodes):
-		if sig, _ := c.killedFromOutside(ctx, e.Code); sig != 0 {
+		if sig, _ := c.backend().killedFromOutside(ctx, e.Code); sig != 0 {
 			exit.Signal = signals.Name(sig)
 			exit.Interrupted = killedBy(sig)
 		}
@@ -125,7 +125,7 @@ func (c *attempt) exitUnreported(ctx context.Context) (runtime.Exit, error) {
 // interruptionOf says what ended the container from outside, or returns "" if nothing
 // did.
 func (c *attempt) interruptionOf(ctx context.Context) string {
-	sig, err := c.killedFromOutside(ctx, killedCode)
+	sig, err := c.backend().killedFromOutside(ctx, killedCode)
 	switch {
 	case sig != 0:
 		return killedBy(sig)
@@ -143,7 +143,7 @@ func (c *attempt) interruptionOf(ctx context.Context) string {
 // the engine to notice that it has ended.
 func (c *attempt) finalState(ctx context.Context) (*container.State, error) {
 	for deadline := time.Now().Add(finalStateTimeout); ; {
-		state, err := c.state(ctx)
+		state, err := c.backend().state(ctx)
 		if err != nil || !state.Running || time.Now().After(deadline) || !sleep(ctx, finalStatePause) {
 			return state, err
 		}
@@ -153,7 +153,7 @@ func (c *attempt) finalState(ctx context.Context) (*container.State, error) {
 // killedFromOutside asks the engine whether a client had it send a signal that explains
 // the exit code, and returns the signal, or 0. The engine keeps its last few hundred
 // events, and a kill is among the last events of its container.
-func (c *attempt) killedFromOutside(ctx context.Context, code int) (sig unix.Signal, err error) {
+func (c viaEngine) killedFromOutside(ctx context.Context, code int) (sig unix.Signal, err error) {
 	ctx, cancel := context.WithTimeout(ctx, eventsTimeout)
 	defer cancel()
 	// With an end in the past, the engine sends the events that it has and closes the
@@ -187,7 +187,7 @@ func (c *attempt) killedFromOutside(ctx context.Context, code int) (sig unix.Sig
 // program may exit with any code. Without the engine, containers can't resolve names
 // either, which may make a program fail. So only a program that succeeded without a
 // signal ended by itself, and its exit need not wait for an answer of the engine.
-func (c *attempt) endedWithEngine(ctx context.Context, e initwire.Exit) bool {
+func (c viaEngine) endedWithEngine(ctx context.Context, e initwire.Exit) bool {
 	if !e.Passed && e.Code == 0 {
 		return false
 	}

@@ -89,6 +89,7 @@ func (c *attempt) handleFrame(l *initConn, f initwire.Frame) (over bool, err err
 	switch m := m.(type) {
 	case initwire.Started:
 		if c.report.started == nil {
+			m.Boottime += l.behind
 			c.report.started = &m
 			close(c.started)
 		}
@@ -98,6 +99,7 @@ func (c *attempt) handleFrame(l *initConn, f initwire.Frame) (over bool, err err
 		c.report.failed, c.report.at = &m, boottime()
 		return true, nil
 	case initwire.Exit:
+		m.Started, m.Ended = m.Started+l.behind, m.Ended+l.behind
 		c.report.exit, c.report.at = &m, boottime()
 		return true, nil
 	default:
@@ -160,7 +162,7 @@ func (c *attempt) reconnect(have, acked initwire.Position, until time.Duration) 
 	defer d.close()
 	for patience := firstRedial; ; patience = min(2*patience, longestRedial) {
 		ctx, cancel := context.WithTimeout(c.life, patience)
-		l, _, err := d.accept(ctx, c.id, c.nonce)
+		l, _, err := d.accept(ctx, c)
 		cancel()
 		if err == nil {
 			return l, c.resumeConnection(l, have, acked)
@@ -206,7 +208,7 @@ func (c *attempt) lostCause(until time.Duration) error {
 	if c.cgroup == "" {
 		ctx, cancel := context.WithTimeout(c.life, shortCall)
 		defer cancel()
-		if state, err := c.state(ctx); err == nil && !state.Running {
+		if state, err := c.backend().state(ctx); err == nil && !state.Running {
 			return errEnded
 		}
 	}

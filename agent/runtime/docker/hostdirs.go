@@ -3,7 +3,6 @@ package docker
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -168,15 +166,6 @@ type hostDir struct{ path, record string }
 
 func hostDirAt(path string) hostDir { return hostDir{path, path + recordEnd} }
 
-// record is what the agent's next process has to know about an attempt that may have
-// started.
-type record struct {
-	Container string        `json:"container"` // the engine's id
-	Nonce     string        `json:"nonce"`
-	Cgroup    string        `json:"cgroup"`
-	CPU       time.Duration `json:"cpu,omitempty"` // see countCPU
-}
-
 // build makes the directory of an attempt, with a link to the program that is PID 1.
 func (h *hostDirs) build(t task.Token, binary string) (hostDir, error) {
 	if err := h.forget(t); err != nil {
@@ -218,38 +207,6 @@ func (h *hostDirs) related(name string) (found []string) {
 	return found
 }
 
-// owners returns the attempts of containers by container id, as recorded. A record can be
-// unreadable after a power failure. That is an error only if keep returns true for its
-// attempt.
-func (h *hostDirs) owners(keep func(task.Token) bool) (map[string]task.Token, error) {
-	entries, err := os.ReadDir(h.root)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	found := map[string]task.Token{}
-	for _, e := range entries {
-		t, ok := tokenOfDir(e.Name())
-		if !ok || !strings.HasSuffix(e.Name(), recordEnd) || !keep(t) {
-			continue
-		}
-		r, gone := readRecord(filepath.Join(h.root, e.Name()))
-		if gone == nil {
-			found[r.Container] = t
-		} else if !errors.Is(gone, fs.ErrNotExist) {
-			err = errors.Join(err, fmt.Errorf("record %s: %w", e.Name(), gone))
-		}
-	}
-	return found, err
-}
-
-func readRecord(path string) (r record, err error) {
-	text, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(text, &r)
-	}
-	return r, err
-}
-
 // dirPrefix is the prefix of the names of an attempt's record and directory (a warm
 // container's directory keeps its first name). A random number follows, as an attempt can
 // have several containers.
@@ -269,47 +226,6 @@ func tokenOfDir(name string) (t task.Token, ok bool) {
 	attempt, err1 := strconv.Atoi(part[2])
 	epoch, err2 := strconv.ParseUint(part[1], 10, 64)
 	return task.Token{Task: task.ID(name), Attempt: attempt, Epoch: epoch}, err1 == nil && err2 == nil
-}
-
-// find returns the record of an attempt that may have started.
-func (h *hostDirs) find(t task.Token) (hostDir, record, error) {
-	names, err := h.records(t)
-	if err != nil || len(names) == 0 {
-		return hostDir{}, record{}, errors.Join(err, fs.ErrNotExist)
-	}
-	found := hostDir{record: names[0]}
-	for _, path := range h.related(names[0]) {
-		if !strings.HasSuffix(path, recordEnd) {
-			found.path = path
-		}
-	}
-	r, err := readRecord(names[0])
-	return found, r, err
-}
-
-// forget removes the records of earlier containers of the same attempt.
-func (h *hostDirs) forget(t task.Token) error {
-	names, err := h.records(t)
-	for _, name := range names {
-		if gone := os.Remove(name); gone != nil && !errors.Is(gone, fs.ErrNotExist) {
-			err = errors.Join(err, gone)
-		}
-	}
-	return err
-}
-
-func (h *hostDirs) records(t task.Token) ([]string, error) {
-	entries, err := os.ReadDir(h.root)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	var found []string
-	for _, e := range entries {
-		if of, ok := tokenOfDir(e.Name()); ok && of == t && strings.HasSuffix(e.Name(), recordEnd) {
-			found = append(found, filepath.Join(h.root, e.Name()))
-		}
-	}
-	return found, err
 }
 
 // sweep removes the directories and records of all attempts for which keep returns false.
@@ -336,18 +252,6 @@ func (h *hostDirs) sweep(keep func(task.Token) bool) error {
 		}
 	}
 	return err
-}
-
-// write stores the record for the agent's next process.
-func (h hostDir) write(r record) error {
-	text, err := json.Marshal(r)
-	if err == nil {
-		err = writeAtomic(h.record, text, 0o600)
-	}
-	if err != nil {
-		return fmt.Errorf("write the container's record: %w", err)
-	}
-	return nil
 }
 
 // giveTar makes a tar visible in the container, where every user may read it: with

@@ -99,6 +99,11 @@ func (r *Runtime) Remove(ctx context.Context, ref string) error {
 	if err != nil {
 		return fmt.Errorf("remove image: %w", err)
 	}
+	if r.wantsDirect() {
+		if found, err := r.lookUp(ctx, ref); err == nil {
+			r.dropTemplatesOf(ctx, found.ID)
+		}
+	}
 	err = r.call(ctx, "image_remove", removeImage, func(ctx context.Context) error {
 		_, err := r.client.ImageRemove(ctx, name.String(), image.RemoveOptions{PruneChildren: true})
 		return err

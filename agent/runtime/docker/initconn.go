@@ -31,10 +31,13 @@ const _ = uint(ackAfter - task.HeadBytes - 1)
 type initConn struct {
 	conn  *net.UnixConn
 	hello initwire.Hello
-	in    *initwire.Reader
-	out   *initwire.Writer
-	have  initwire.Position // what the sink has; used by the reader only
-	acked initwire.Position // used by the reader only
+	// behind is how far init's clock is behind the machine's. It includes the time that the Hello was on
+	// its way, so init's lease ends that much early, and never late.
+	behind time.Duration
+	in     *initwire.Reader
+	out    *initwire.Writer
+	have   initwire.Position // what the sink has; used by the reader only
+	acked  initwire.Position // used by the reader only
 
 	mu struct {
 		sync.Mutex
@@ -168,7 +171,7 @@ func (l *initConn) write() {
 			}
 		}
 		if err == nil && lease > 0 {
-			err = l.out.Send(initwire.Lease{Deadline: lease})
+			err = l.out.Send(initwire.Lease{Deadline: lease - l.behind})
 		}
 		if err == nil && acks {
 			err = l.out.Ack(ack)

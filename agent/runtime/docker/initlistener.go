@@ -76,7 +76,7 @@ func (d *initListener) close() {
 
 // accept returns the connection of the container's PID 1 after its Hello, and its pid on
 // the host. All other connections are closed.
-func (d *initListener) accept(ctx context.Context, container, nonce string) (*initConn, int, error) {
+func (d *initListener) accept(ctx context.Context, c *attempt) (*initConn, int, error) {
 	listener := d.l // d.l is nil after close
 	unwatch := context.AfterFunc(ctx, func() { listener.SetDeadline(time.Unix(1, 0)) })
 	defer unwatch()
@@ -88,7 +88,7 @@ func (d *initListener) accept(ctx context.Context, container, nonce string) (*in
 			}
 			return nil, 0, err
 		}
-		l, pid, err := verifyPeer(conn, container, nonce)
+		l, pid, err := verifyPeer(conn, c)
 		if err == nil {
 			return l, pid, nil
 		}
@@ -98,12 +98,16 @@ func (d *initListener) accept(ctx context.Context, container, nonce string) (*in
 
 // verifyPeer checks, without the engine, that the connected process is the init of this
 // container.
-func verifyPeer(conn *net.UnixConn, container, nonce string) (*initConn, int, error) {
+func verifyPeer(conn *net.UnixConn, c *attempt) (*initConn, int, error) {
 	pid, err := peerPID(conn)
 	if err != nil {
 		return nil, 0, err
 	}
-	if err := isInit(pid, container); err != nil {
+	check := isInit
+	if c.gvisor {
+		check = isInside // one process of gVisor connects for all of the sandbox, so the nonce decides
+	}
+	if err := check(pid, c.id); err != nil {
 		return nil, 0, err
 	}
 	l := newInitConn(conn)
@@ -119,10 +123,13 @@ func verifyPeer(conn *net.UnixConn, container, nonce string) (*initConn, int, er
 		return nil, 0, err
 	}
 	hello, ok := m.(initwire.Hello)
-	if !ok || hello.Nonce != nonce || hello.Version != initwire.Version {
+	if !ok || hello.Nonce != c.nonce || hello.Version != initwire.Version {
 		return nil, 0, fmt.Errorf("process %d did not send a valid Hello", pid)
 	}
 	l.hello = hello
+	if c.gvisor {
+		l.behind = boottime() - hello.Clock
+	}
 	return l, pid, conn.SetReadDeadline(time.Time{})
 }
 
@@ -141,14 +148,22 @@ func peerPID(conn *net.UnixConn) (int, error) {
 	return int(peer.Pid), nil
 }
 
-// isInit checks that a process is PID 1 of a container.
-func isInit(pid int, container string) error {
+// isInside checks that a process belongs to a container.
+func isInside(pid int, container string) error {
 	groups, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
 	if err != nil {
 		return err
 	}
 	if !strings.Contains(string(groups), container) {
 		return fmt.Errorf("process %d is not in container %s", pid, short(container))
+	}
+	return nil
+}
+
+// isInit checks that a process is PID 1 of a container.
+func isInit(pid int, container string) error {
+	if err := isInside(pid, container); err != nil {
+		return err
 	}
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {

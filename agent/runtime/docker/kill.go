@@ -87,7 +87,7 @@ func (c *attempt) killProgram(ctx context.Context) error {
 // fence first, then the cgroup, then the engine.
 func (c *attempt) killContainer(ctx context.Context) error {
 	if c.cgroup == "" {
-		return c.engineKill(ctx)
+		return c.backend().terminate(ctx)
 	}
 	if c.r.cfg.Fence != nil {
 		soon, cancel := context.WithTimeout(ctx, killTimeout)
@@ -100,12 +100,12 @@ func (c *attempt) killContainer(ctx context.Context) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	return errors.Join(err, c.engineKill(ctx))
+	return errors.Join(err, c.backend().terminate(ctx))
 }
 
-// engineKill has the engine kill the container, until the engine reports that it does not
+// terminate has the engine kill the container, until the engine reports that it does not
 // run.
-func (c *attempt) engineKill(ctx context.Context) error {
+func (c viaEngine) terminate(ctx context.Context) error {
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		err := c.r.call(ctx, "kill", killCall, func(ctx context.Context) error {
 			return c.r.client.ContainerKill(ctx, c.id, "KILL")

@@ -21,6 +21,8 @@ const (
 	// labelParked marks containers that were started as warm containers, for people and
 	// their filters.
 	labelParked = "ecs.parked"
+	// labelTemplate marks templates in the same way.
+	labelTemplate = "ecs.template"
 )
 
 // containerName is the same each time an attempt's container is created, so that a
@@ -44,7 +46,9 @@ func (r *Runtime) labels(t task.Token) map[string]string {
 		labelAttempt: strconv.Itoa(t.Attempt),
 		labelEpoch:   strconv.FormatUint(t.Epoch, 10),
 	}
-	if isWarmToken(t) {
+	if isTemplateToken(t) {
+		labels[labelTemplate] = "true"
+	} else if isWarmToken(t) {
 		labels[labelParked] = "true"
 	}
 	return labels

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -11,6 +14,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"golang.org/x/sys/unix"
 
+	"ecs/agent/runtime/direct"
+	"ecs/internal/cgroup"
 	"ecs/internal/task"
 )
 
@@ -24,6 +29,8 @@ const (
 	exitNoticeTimeout = 5 * time.Second
 	// maxRemovals is how many containers Reap removes at once.
 	maxRemovals = 4
+	// manyRemovals take the engine about a second.
+	manyRemovals = 16
 )
 
 // remove removes a container in any state, with its volumes. It retries until the
@@ -32,6 +39,9 @@ const (
 func (r *Runtime) remove(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, removeWithin)
 	defer cancel()
+	if _, isDirect := tokenOfDir(id); isDirect { // whoever knows such an id has found the directory
+		return r.removeDirect(ctx, direct.At(filepath.Join(*r.direct.used.Load(), id)))
+	}
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		err := r.call(ctx, "remove", longCall, func(ctx context.Context) error {
 			return r.client.ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true})
@@ -48,21 +58,26 @@ func (r *Runtime) remove(ctx context.Context, id string) error {
 
 // Reap implements runtime.Runtime.
 func (r *Runtime) Reap(ctx context.Context, keep func(task.Token) bool) (int, error) {
-	var found []container.Summary
-	err := r.call(ctx, "list", shortCall, func(ctx context.Context) (err error) {
-		found, err = r.client.ContainerList(ctx, container.ListOptions{All: true, Filters: r.ownFilter()})
-		return err
-	})
+	r.dropTemplates(ctx, nil)
+	containers, templates, err := r.list(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("list containers: %w", err)
+		return 0, err
 	}
-	unclaimed, unread := r.unclaimed(found, keep)
+	unclaimed, unread := r.unclaimed(containers, keep)
 	if unread != nil {
 		unread = fmt.Errorf("read the records of warm containers: %w", unread)
 	}
+	needed := r.neededTemplates(keep)
+	if !r.reaped.Swap(true) && r.dirs.hasAttempts() {
+		// The leases of adopted attempts are renewed only after the first call, so it leaves what takes long to the next.
+		unclaimed, needed = r.killIfMany(ctx, unclaimed), func(task.Token) bool { return true }
+	}
 	gone, err := r.removeAll(ctx, unclaimed)
-	err = errors.Join(unread, err)
+	err = errors.Join(unread, err, r.reapTemplates(ctx, templates, needed))
 	if left := r.dirs.sweep(func(t task.Token) bool {
+		if isTemplateToken(t) {
+			return needed(t)
+		}
 		if isWarmToken(t) {
 			_, parked := r.warm.owner(t)
 			return parked
@@ -72,6 +87,49 @@ func (r *Runtime) Reap(ctx context.Context, keep func(task.Token) bool) (int, er
 		err = errors.Join(err, fmt.Errorf("remove directories of attempts: %w", left))
 	}
 	return gone, err
+}
+
+// list returns this agent's containers, however they were started, and its templates.
+func (r *Runtime) list(ctx context.Context) (containers, templates []container.Summary, err error) {
+	var found []container.Summary
+	err = r.call(ctx, "list", shortCall, func(ctx context.Context) (err error) {
+		found, err = r.client.ContainerList(ctx, container.ListOptions{All: true, Filters: r.ownFilter()})
+		return err
+	})
+	if err == nil {
+		containers, err = r.listDirect(ctx)
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("list containers: %w", err)
+	}
+	for _, c := range found {
+		if t, _ := tokenOf(c.Labels); isTemplateToken(t) { // not by labelTemplate, which an image can set
+			templates = append(templates, c)
+		} else {
+			containers = append(containers, c)
+		}
+	}
+	return containers, templates, nil
+}
+
+// killIfMany kills the processes of containers if their removal would take seconds, as after a burst. It returns
+// those that have to be removed now.
+func (r *Runtime) killIfMany(ctx context.Context, ids []string) []string {
+	if len(ids) <= manyRemovals {
+		return ids
+	}
+	groups := map[string]string{} // a container without a readable record is removed
+	_ = r.dirs.eachRecord(func(task.Token) bool { return true }, func(_ task.Token, rec record) { groups[rec.Container] = rec.Cgroup })
+	var all sync.WaitGroup
+	for i, id := range ids {
+		all.Go(func() {
+			if cgroup.Kill(ctx, groups[id]) == nil {
+				ids[i] = ""
+			}
+		})
+	}
+	all.Wait()
+	return slices.DeleteFunc(ids, func(id string) bool { return id == "" })
 }
 
 // unclaimed returns the containers without an attempt for which keep returns true. The
@@ -154,5 +212,11 @@ func boottime() time.Duration {
 	return time.Duration(now.Nano())
 }
 
-// short returns a container's id as the docker command shows it.
-func short(id string) string { return id[:min(12, len(id))] }
+// short returns a container's id as the docker command shows it, and all of the id of one that is
+// started directly.
+func short(id string) string {
+	if strings.Contains(id, ".") {
+		return id
+	}
+	return id[:min(12, len(id))]
+}

@@ -131,7 +131,7 @@ func (r *Runtime) containerConfig(t task.Token, s task.Shape, nonce string) *con
 	return &container.Config{
 		Image:       s.Image,
 		Entrypoint:  []string{initwire.Path},
-		Env:         append([]string{initwire.NonceEnv + "=" + nonce, network}, initEnv...),
+		Env:         append([]string{initwire.NonceEnv + "=" + nonce, network, initwire.GVisorEnv}, initEnv...),
 		WorkingDir:  "/",
 		User:        "0:0",
 		Hostname:    hostname,

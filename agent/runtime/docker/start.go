@@ -82,7 +82,7 @@ func (c *attempt) start(ctx context.Context) (phase, error) {
 		l.conn.Close()
 		return maybeRunning, err
 	}
-	if err := l.begin(ctx, initwire.Position{}, c.finalOrder()); err != nil {
+	if err := l.begin(ctx, initwire.Position{}, c.finalOrder(l)); err != nil {
 		l.close()
 		return running, err
 	}
@@ -125,25 +125,25 @@ func (c *attempt) checkAllowed(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// startContainer has the engine start the container, in which init then waits for its
+// startContainer starts the container, in which init then waits for its
 // order.
 func (c *attempt) startContainer(ctx context.Context, lowPriority bool) (phase, error) {
 	if err := c.r.starts.acquire(ctx, lowPriority); err != nil {
 		return refused, err
 	}
 	defer c.r.starts.release()
-	after, err := c.startContainerOnce(ctx)
+	after, err := c.backend().launch(ctx)
 	if after == refused && c.recreate != nil && networkGone(err) {
 		c.log.Info("the network for tasks was removed, creating it again", "container", short(c.id))
 		if err := c.recreateContainer(ctx); err != nil {
 			return refused, err
 		}
-		after, err = c.startContainerOnce(ctx)
+		after, err = c.backend().launch(ctx)
 	}
 	return after, err
 }
 
-func (c *attempt) startContainerOnce(ctx context.Context) (phase, error) {
+func (c viaEngine) launch(ctx context.Context) (phase, error) {
 	err := c.r.call(ctx, "start", longCall, func(ctx context.Context) error {
 		return c.r.client.ContainerStart(ctx, c.id, container.StartOptions{})
 	})
@@ -189,7 +189,7 @@ func (c *attempt) awaitInit(ctx context.Context, d *initListener) (*initConn, er
 	came := make(chan struct{})
 	defer close(came)
 	c.spawn(func() { // in parallel, so that it does not delay the start
-		c.watch(container.WaitConditionNotRunning)
+		c.backend().watch()
 		select {
 		case n := <-c.exits:
 			c.exits <- n
@@ -198,7 +198,7 @@ func (c *attempt) awaitInit(ctx context.Context, d *initListener) (*initConn, er
 		case <-c.life.Done():
 		}
 	})
-	l, pid, err := d.accept(ctx, c.id, c.nonce)
+	l, pid, err := d.accept(ctx, c)
 	if err != nil {
 		return nil, fmt.Errorf("wait for the container's init: %w", err)
 	}
@@ -218,7 +218,11 @@ func (c *attempt) awaitInit(ctx context.Context, d *initListener) (*initConn, er
 // container with the fence.
 func (c *attempt) recordAndFence(ctx context.Context) error {
 	c.firstLease()
-	if err := c.dir.write(record{Container: c.id, Nonce: c.nonce, Cgroup: c.cgroup, CPU: c.cpuBefore}); err != nil {
+	rec := record{Container: c.id, Nonce: c.nonce, Cgroup: c.cgroup, CPU: c.cpuBefore, GVisor: c.gvisor}
+	if d := c.direct; d.Container != nil {
+		rec.Direct, rec.Template, rec.StopSignal = d.Dir(), d.template, d.stopSignal
+	}
+	if err := c.dir.write(rec); err != nil {
 		return err
 	}
 	return c.fence(ctx)
@@ -235,9 +239,11 @@ func (c *attempt) fence(ctx context.Context) error {
 }
 
 // finalOrder returns the order with the current lease.
-func (c *attempt) finalOrder() initwire.Order {
+func (c *attempt) finalOrder(l *initConn) initwire.Order {
 	c.order.Lease = c.lease() - task.FenceAhead
-	return *c.order
+	order := *c.order
+	order.Lease -= l.behind
+	return order
 }
 
 // awaitProgram waits until init, which has its order, reports that the program runs or

@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/image"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/direct"
 	"ecs/internal/task"
 )
 
@@ -62,12 +63,15 @@ func (t *trial) end(err error) (again bool) {
 
 // startTrial starts trials if the error of a failed start may be the engine's fault.
 func (r *Runtime) startTrial(err error) {
+	if image, _ := r.direct.trying.Load().(string); image != "" {
+		return // that trial goes on to the next OCI runtime
+	}
 	if !isEngineFault(err) || r.life.Err() != nil || !r.trial.begin() {
 		return
 	}
 	r.tasks.Go(func() {
 		for level := slog.LevelWarn; ; level = slog.LevelDebug {
-			err := r.tryStart(r.life)
+			err := r.tryStart(r.life, "")
 			if err != nil && r.life.Err() == nil {
 				r.log.Log(r.life, level, "no container can be started", "err", err)
 			}
@@ -80,23 +84,38 @@ func (r *Runtime) startTrial(err error) {
 
 // tryStart starts a container and removes it. It uses an image of its own, because a
 // task's image may be the reason why its container does not start.
-func (r *Runtime) tryStart(ctx context.Context) error {
+func (r *Runtime) tryStart(ctx context.Context, in task.Isolation) error {
+	return r.withEmptyImage(ctx, func(s task.Shape) error {
+		s.Isolation = in
+		return r.startAndRemove(ctx, s)
+	})
+}
+
+func (r *Runtime) startAndRemove(ctx context.Context, s task.Shape) error {
+	c, err := r.StartWarm(ctx, runtime.WarmSpec{Shape: s})
+	if err != nil {
+		return err
+	}
+	undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), longCall)
+	defer cancel()
+	if left := c.Remove(undo); left != nil {
+		r.log.Warn("a container may be left behind", "image", s.Image, "err", left)
+	}
+	return nil
+}
+
+// withEmptyImage calls do with a shape whose image exists only meanwhile.
+func (r *Runtime) withEmptyImage(ctx context.Context, do func(task.Shape) error) error {
 	id, err := r.importEmpty(ctx)
 	if err != nil {
 		return fmt.Errorf("import an empty image: %w", err)
 	}
-	c, err := r.StartWarm(ctx, runtime.WarmSpec{Shape: task.Shape{Image: id}})
+	err = do(task.Shape{Image: id})
 	undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), longCall)
 	defer cancel()
-	var left error
-	if err == nil {
-		left = c.Remove(undo)
-	}
-	if _, gone := r.client.ImageRemove(undo, id, image.RemoveOptions{}); !errdefs.IsNotFound(gone) {
-		left = errors.Join(left, gone)
-	}
-	if left != nil {
-		r.log.Warn("a container or an image may be left behind", "image", id, "err", left)
+	r.dropTemplatesOf(undo, id)
+	if _, left := r.client.ImageRemove(undo, id, image.RemoveOptions{}); left != nil && !errdefs.IsNotFound(left) {
+		r.log.Warn("an image may be left behind", "image", id, "err", left)
 	}
 	return err
 }
@@ -127,7 +146,8 @@ func isEngineFault(err error) bool {
 		return false
 	}
 	var ended exitNote
-	return isRefusal(err) || errors.As(err, new(errStream)) || errors.Is(err, errSilentInit) || errors.As(err, &ended) && ended.err == nil
+	return isRefusal(err) || errors.As(err, new(errStream)) || errors.As(err, new(direct.Refused)) ||
+		errors.Is(err, errSilentInit) || errors.As(err, &ended) && ended.err == nil
 }
 
 // remedies are instructions for known errors that prevent all containers from starting.
@@ -135,6 +155,9 @@ var remedies = []struct{ text, remedy string }{
 	// daemon.ensureDefaultAppArmorProfile in Engine 20.10 to 29
 	{"AppArmor enabled on system but the docker-default profile could not be loaded",
 		"AppArmor is on and Docker Engine can't load its profile, because the program apparmor_parser is missing: apt-get install apparmor"},
+	// https://github.com/google/gvisor/issues/10704
+	{"cannot run with network enabled in root network namespace",
+		"the network of this gVisor does not work with this kernel: install a later gVisor, or run `runsc install -- --host-uds=open --overlay2=none --network=host && systemctl reload docker`"},
 	{errSilentInit.Error(),
 		"containers run, but can't reach the agent's socket: check whether SELinux or another policy forbids it (ausearch -m avc)"},
 	{exitNote{code: initFault}.Error(),
@@ -145,12 +168,15 @@ var remedies = []struct{ text, remedy string }{
 const initFault = 70
 
 // noStart says why no container starts and what to do.
-func noStart(err error) error {
+func noStart(err error) error { return fmt.Errorf("no container can be started: %s", remedyFor(err)) }
+
+// remedyFor returns what to do about a failed start, or else the engine's message.
+func remedyFor(err error) string {
 	text := engineText(err)
 	for _, r := range remedies {
 		if strings.Contains(err.Error(), r.text) {
 			text = r.remedy
 		}
 	}
-	return fmt.Errorf("no container can be started: %s", runtime.Reason(text))
+	return runtime.Reason(text)
 }

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"ecs/agent/runtime"
@@ -29,9 +30,13 @@ func remapped(t *testing.T) string {
 func TestEngineWithUserNamespaces(t *testing.T) {
 	host := "unix://" + filepath.Join(remapped(t), "docker.sock")
 	c := clientAt(t, host)
-	r := runtimeWith(t, docker.Config{Host: host, Cluster: newCluster(t, c), Node: "n1", StateDir: stateDir(t)})
-	if _, err := r.Probe(t.Context()); err != nil {
-		t.Fatal(err)
+	must := runtimeWith(t, docker.Config{Host: host, Cluster: newCluster(t, c), Node: "n1", Mode: docker.ModeDirect, StateDir: stateDir(t)})
+	if _, err := must.Probe(t.Context()); err == nil || !strings.Contains(err.Error(), "userns-remap") {
+		t.Errorf("with the runtime direct: got %v, want the reason why it can't be used", err)
+	}
+	r := runtimeWith(t, docker.Config{Host: host, Cluster: newCluster(t, c), Node: "n1", Mode: docker.ModeAuto, StateDir: stateDir(t)})
+	if e, err := r.Probe(t.Context()); err != nil || e.Direct != "" || !strings.Contains(e.DirectWhy, "userns-remap") {
+		t.Fatalf("with auto: got %+v, %v; want the engine to start containers", e, err)
 	}
 	busybox := imageOf(t, c, images.Busybox)
 	for user, want := range map[string]string{"": "0 0\n", "1000:100": "1000 100\n"} {

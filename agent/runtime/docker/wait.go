@@ -44,11 +44,9 @@ func (n exitNote) Error() string {
 	return fmt.Sprintf("the container ended with code %d", n.code)
 }
 
-// watch has the engine report the container's end to c.exits. As long as init reports,
-// nothing waits for it.
-func (c *attempt) watch(condition container.WaitCondition) {
+func (c viaEngine) watch() {
 	ctx, cancel := context.WithCancel(c.life)
-	results, errs := c.r.client.ContainerWait(ctx, c.id, condition)
+	results, errs := c.r.client.ContainerWait(ctx, c.id, container.WaitConditionNotRunning)
 	c.spawn(func() {
 		defer cancel()
 		// The client sends either a result or an error, once. When life ends it sends an
@@ -121,8 +119,7 @@ func isPaused(dir string) bool {
 	return err == nil && strings.Contains(string(events), "frozen 1")
 }
 
-// state returns the engine's state of the container. It is not nil if there is no error.
-func (c *attempt) state(ctx context.Context) (*container.State, error) {
+func (c viaEngine) state(ctx context.Context) (*container.State, error) {
 	found, err := c.r.inspect(ctx, c.id)
 	if err == nil && (found.ContainerJSONBase == nil || found.State == nil) {
 		err = errors.New("the engine returned no state")

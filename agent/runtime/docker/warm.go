@@ -300,7 +300,7 @@ func (c *attempt) startWarm(ctx context.Context) (phase, error) {
 		err = c.checkAllowed(ctx)
 	}
 	// Checked last: if init ends after this, the attempt has started.
-	if err == nil && (!l.isAlive() || l.resume(ctx, initwire.Position{}, c.finalOrder()) != nil) {
+	if err == nil && (!l.isAlive() || l.resume(ctx, initwire.Position{}, c.finalOrder(l)) != nil) {
 		err = cmp.Or(context.Cause(ctx), runtime.ErrWarmGone)
 	}
 	if err != nil {

@@ -68,31 +68,6 @@ func TestFilesOfContainersAreWhereTheImageStoreHasThem(t *testing.T) {
 	}
 }
 
-func TestMountsAreParsed(t *testing.T) {
-	all := parseMounts(mounts)
-	if len(all) != 6 {
-		t.Fatalf("got %d mounts, want 6", len(all))
-	}
-	if got := all[4].option("upperdir"); got != "/up,per/diff" {
-		t.Errorf("got %q, want /up,per/diff", got)
-	}
-	if m := all[5]; m.point != "/with space" || m.writable || m.source != "/dev/vda" {
-		t.Errorf("got %+v, want a read-only mount at \"/with space\"", m)
-	}
-}
-
-func FuzzParseMounts(f *testing.F) {
-	f.Add(mounts)
-	f.Add("1 2 3 4 \\04 r - a b c=\\")
-	f.Fuzz(func(t *testing.T, text string) {
-		for _, m := range parseMounts(text) {
-			if len(m.point)+len(m.option("upperdir")) > len(text) {
-				t.Errorf("got more than the text has: %+v", m)
-			}
-		}
-	})
-}
-
 func TestDiskUseCountsWhatFilesOccupy(t *testing.T) {
 	root := t.TempDir()
 	top := filepath.Join(root, "upper")

@@ -13,6 +13,7 @@ description: |-
   Engine.
 depends: [docker.io | docker-ce | moby-engine, iptables, ecsctl]
 recommends: [ca-certificates]
+suggests: [crun, runsc]
 scripts: {postinstall: deb/postinst, preremove: deb/prerm, postremove: deb/postrm}
 contents:
   - {src: usr/bin/ecs-agent, dst: /usr/bin/ecs-agent}
@@ -21,6 +22,7 @@ contents:
   - {src: usr/lib/systemd/system/ecs-agent.service, dst: /usr/lib/systemd/system/ecs-agent.service}
   - {src: usr/lib/systemd/system/ecs-fence.service, dst: /usr/lib/systemd/system/ecs-fence.service}
   - {src: usr/lib/systemd/system/ecsfence.slice, dst: /usr/lib/systemd/system/ecsfence.slice}
+  - {src: usr/share/ecs/direct.conf, dst: /usr/share/ecs/direct.conf}
   # A machine may have both packages, and only one may own a file.
   - {src: etc/ecs/agent.yaml, dst: /etc/ecs/agent.yaml, type: config}
   - {src: usr/share/man/man8/ecs-agent.8.gz, dst: /usr/share/man/man8/ecs-agent.8.gz}

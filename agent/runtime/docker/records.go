@@ -1,0 +1,132 @@
+package docker
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"ecs/internal/task"
+)
+
+// record is what the agent's next process has to know about an attempt that may have
+// started.
+type record struct {
+	Container string        `json:"container"` // the engine's id
+	Nonce     string        `json:"nonce"`
+	Cgroup    string        `json:"cgroup"`
+	CPU       time.Duration `json:"cpu,omitempty"` // see countCPU
+	GVisor    bool          `json:"gvisor,omitempty"`
+	// For a container that was started directly: its directory, and the rest of directState.
+	Direct     string `json:"direct,omitempty"`
+	Template   string `json:"template,omitempty"`
+	StopSignal string `json:"stop_signal,omitempty"`
+}
+
+// owners returns the attempts of containers by container id, as recorded. A record can be
+// unreadable after a power failure. That is an error only if keep returns true for its
+// attempt.
+func (h *hostDirs) owners(keep func(task.Token) bool) (map[string]task.Token, error) {
+	found := map[string]task.Token{}
+	return found, h.eachRecord(keep, func(t task.Token, r record) { found[r.Container] = t })
+}
+
+// templates returns the templates of the attempts for which keep returns true, or nil if they are not all known.
+func (h *hostDirs) templates(keep func(task.Token) bool) map[string]bool {
+	found := map[string]bool{}
+	if h.eachRecord(keep, func(_ task.Token, r record) { found[r.Template] = true }) != nil {
+		return nil
+	}
+	return found
+}
+
+// hasAttempts reports whether there is a record of an attempt.
+func (h *hostDirs) hasAttempts() (some bool) {
+	_ = h.eachRecord(func(t task.Token) bool { some = some || !isWarmToken(t); return false }, nil) // Reap reports errors
+	return some
+}
+
+func (h *hostDirs) eachRecord(keep func(task.Token) bool, do func(task.Token, record)) error {
+	entries, err := os.ReadDir(h.root)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		t, ok := tokenOfDir(e.Name())
+		if !ok || !strings.HasSuffix(e.Name(), recordEnd) || !keep(t) {
+			continue
+		}
+		r, gone := readRecord(filepath.Join(h.root, e.Name()))
+		if gone == nil {
+			do(t, r)
+		} else if !errors.Is(gone, fs.ErrNotExist) {
+			err = errors.Join(err, fmt.Errorf("record %s: %w", e.Name(), gone))
+		}
+	}
+	return err
+}
+
+func readRecord(path string) (r record, err error) {
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(text, &r)
+	}
+	return r, err
+}
+
+// find returns the record of an attempt that may have started.
+func (h *hostDirs) find(t task.Token) (hostDir, record, error) {
+	names, err := h.records(t)
+	if err != nil || len(names) == 0 {
+		return hostDir{}, record{}, errors.Join(err, fs.ErrNotExist)
+	}
+	found := hostDir{record: names[0]}
+	for _, path := range h.related(names[0]) {
+		if !strings.HasSuffix(path, recordEnd) {
+			found.path = path
+		}
+	}
+	r, err := readRecord(names[0])
+	return found, r, err
+}
+
+// forget removes the records of earlier containers of the same attempt.
+func (h *hostDirs) forget(t task.Token) error {
+	names, err := h.records(t)
+	for _, name := range names {
+		if gone := os.Remove(name); gone != nil && !errors.Is(gone, fs.ErrNotExist) {
+			err = errors.Join(err, gone)
+		}
+	}
+	return err
+}
+
+func (h *hostDirs) records(t task.Token) ([]string, error) {
+	entries, err := os.ReadDir(h.root)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var found []string
+	for _, e := range entries {
+		if of, ok := tokenOfDir(e.Name()); ok && of == t && strings.HasSuffix(e.Name(), recordEnd) {
+			found = append(found, filepath.Join(h.root, e.Name()))
+		}
+	}
+	return found, err
+}
+
+// write stores the record for the agent's next process.
+func (h hostDir) write(r record) error {
+	text, err := json.Marshal(r)
+	if err == nil {
+		err = writeAtomic(h.record, text, 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("write the container's record: %w", err)
+	}
+	return nil
+}
