@@ -8,6 +8,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -20,7 +21,9 @@ import (
 type gate struct {
 	host string
 	stop func() // as if the engine had died
-	cut  func() // as if the engine had been restarted
+	// cut ends the request that waits for the first container, as a restart of the engine does. That request
+	// is made beside the start, and may arrive after the program's output.
+	cut func()
 	// fault, if set, receives every request first and reports whether it has handled it.
 	fault atomic.Pointer[func(pass http.Handler, w http.ResponseWriter, r *http.Request) bool]
 }
@@ -45,9 +48,7 @@ func newGate(t *testing.T, c *client.Client) *gate {
 			return (&net.Dialer{}).DialContext(ctx, engine.Scheme, engine.Host+engine.Path)
 		}}
 	ctx, cancel := context.WithCancel(context.Background())
-	var epoch atomic.Pointer[chan struct{}] // closed by stop and cut
-	begin := make(chan struct{})
-	epoch.Store(&begin)
+	waits := make(chan func(), 1) // has what ends the first request that waits for a container
 	server := &http.Server{
 		BaseContext: func(net.Listener) context.Context { return ctx },
 		ErrorLog:    pass.ErrorLog,
@@ -57,24 +58,19 @@ func newGate(t *testing.T, c *client.Client) *gate {
 			}
 			ctx, cancel := context.WithCancel(r.Context())
 			defer cancel()
-			end := *epoch.Load()
-			go func() {
+			if strings.HasSuffix(r.URL.Path, "/wait") {
 				select {
-				case <-end:
-					cancel()
-				case <-ctx.Done():
+				case waits <- func() { cancel(); <-r.Context().Done() }:
+				default:
 				}
-			}()
+			}
 			pass.ServeHTTP(w, r.WithContext(ctx))
 		}),
 	}
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(l) }()
 	g.stop = func() { cancel(); server.Close() }
-	g.cut = func() {
-		next := make(chan struct{})
-		close(*epoch.Swap(&next))
-	}
+	g.cut = func() { (<-waits)() }
 	t.Cleanup(func() { g.stop(); <-served })
 	return g
 }
