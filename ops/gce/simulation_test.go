@@ -321,9 +321,11 @@ func (s *simulation) await(what string, is func() bool) {
 // another one is deleted by somebody.
 func (s *simulation) lose(role string) {
 	s.t.Helper()
-	all := slices.DeleteFunc(s.api.Instances(), func(i *compute.Instance) bool { return i.Labels[labelRole] != role })
+	all := slices.DeleteFunc(s.api.Instances(), func(i *compute.Instance) bool {
+		return i.Labels[labelRole] != role || i.Status != "RUNNING" // one that is being made is not in s.nodes yet
+	})
 	if len(all) == 0 {
-		s.t.Fatalf("there is no instance with the role %s", role)
+		s.t.Fatalf("there is no running instance with the role %s", role)
 	}
 	i := all[0]
 	if role == roleAgent {
