@@ -3,6 +3,11 @@ GO      ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 export VERSION
 
+# Checks, tools and tests are built with the settings of the programs. Go compiles all dependencies again
+# for each other combination, which takes minutes. Only the race detector needs cgo.
+export CGO_ENABLED := 0
+export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null)) -trimpath
+
 .DEFAULT_GOAL := help
 .PHONY: help
 help: ## list the targets
@@ -106,6 +111,11 @@ test-upgrade: ## upgrade clusters of the first release node by node, in every or
 	@ops/setup/engine.sh up
 	@ops/setup/busybox.sh
 	$(GO) test -v -timeout 3h $(UPGRADE) ./test/upgrade -all
+
+.PHONY: test-dist
+test-dist: ## make and check the packages for amd64 and arm64; `make test` does so for this machine's only
+	@ops/setup/go.sh
+	$(GO) test -count 1 -timeout 30m -run '^TestPackages$$' ./test/machine -architectures amd64,arm64
 
 .PHONY: test-runtimes
 test-runtimes: ## the long tests of gVisor and of direct starts: conformance, escapes, 100 faults, 10,000 tasks

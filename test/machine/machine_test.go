@@ -49,11 +49,7 @@ func TestUnits(t *testing.T) {
 	if os.Getenv("ECS_TEST_NO_ENGINE") == "1" {
 		t.Skip("ECS_TEST_NO_ENGINE=1")
 	}
-	here, other := runtime.GOARCH, "arm64"
-	if here == other {
-		other = "amd64"
-	}
-	packages := buildPackages(t, here) // while the machine is made
+	packages := buildPackages(t, runtime.GOARCH) // while the machine is made
 	m := Start(t, "m1")
 	install(t, m, packages())
 	loadBusybox(t, m)
@@ -70,7 +66,6 @@ func TestUnits(t *testing.T) {
 		t.Errorf("the renewed certificate of the control node belongs to %s, want ecs", owner)
 	}
 	runTask(t, m)
-	others := buildPackages(t, other) // while the test waits
 	loadImages(t, m, packages())
 
 	// A fault that lasts longer than 5 starts in 10 s.
@@ -96,7 +91,6 @@ func TestUnits(t *testing.T) {
 	removeAgent(t, m)
 	tellsOfItsEnd(t, m)
 	purge(t, m)
-	others()
 }
 
 // tellsOfItsEnd starts the control node with an expired certificate alone: it runs, to

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"context"
 	"debug/elf"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -28,6 +30,8 @@ var built = struct {
 	byArch map[string]*packages
 }{byArch: map[string]*packages{}}
 
+var architectures = flag.String("architectures", runtime.GOARCH, "the `LIST` of architectures whose packages TestPackages checks")
+
 func TestMain(m *testing.M) {
 	os.Exit(func() int {
 		var err error
@@ -46,6 +50,17 @@ func TestMain(m *testing.M) {
 		}()
 		return m.Run()
 	}())
+}
+
+// TestPackages checks only this machine's architecture by default, because Go needs minutes to compile
+// everything for another one. `make test-dist` checks all.
+func TestPackages(t *testing.T) {
+	if os.Getenv("ECS_TEST_NO_ENGINE") == "1" {
+		t.Skip("ECS_TEST_NO_ENGINE=1")
+	}
+	for arch := range strings.SplitSeq(*architectures, ",") {
+		buildPackages(t, arch)()
+	}
 }
 
 // buildPackages begins to build the packages for an architecture, if no test has done so
