@@ -106,7 +106,7 @@ type Runtime struct {
 	warm           warmOwners
 	egress         *egress
 	trial          trial
-	gvisor         gvisorTrial
+	gvisor         featureTrial
 	direct         directChoice
 	templates      templates
 	unanswered     atomic.Int32 // consecutive calls without an answer in time
@@ -243,9 +243,9 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 // second call if there are attempts to adopt, whose leases are renewed only after the first.
 func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtime.Engine) error {
 	mayTry := r.probed.Swap(true) || !r.dirs.hasAttempts()
-	if !mayTry {
-		r.direct.due.Store(r.wantsDirect())
-	} else if r.wantsDirect() {
+	ctx, cancel := partOf(ctx)
+	defer cancel()
+	if mayTry && r.wantsDirect() {
 		if err := r.probeDirect(ctx, engine, e); err != nil {
 			return err
 		}

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/system"
@@ -78,27 +77,19 @@ func ociRuntime(engine system.Info, asked task.Isolation) (string, error) {
 	return name, err
 }
 
-// gvisorTrial remembers whether a container has started in gVisor, which does not work with every kernel.
-type gvisorTrial struct {
-	sync.Mutex
-	tried bool
-	err   error
-}
-
-// probeGVisor sets whether tasks can have gVisor. It returns an error if all tasks need it and can't have it.
+// probeGVisor sets whether tasks can have gVisor, which does not work with every kernel. It counts as working until
+// a trial has failed, and waits for that until ctx ends. It returns an error if all tasks need it and can't have it.
 func (r *Runtime) probeGVisor(ctx context.Context, engine system.Info, mayTry bool, e *runtime.Engine) error {
 	name, err := gvisorRuntime(engine)
 	always := isGVisor(engine, engine.DefaultRuntime)
-	if t := &r.gvisor; name != "" {
-		t.Lock()
-		defer t.Unlock()
-		if mayTry && !t.tried {
-			t.err = r.tryStart(ctx, task.IsolationGVisor)
-			t.tried = t.err == nil || isEngineFault(t.err) && !always
-		}
-		if t.err != nil {
-			err = fmt.Errorf("no container starts in gVisor: %s", remedyFor(t.err))
-		}
+	if name != "" && mayTry && r.gvisor.needed() {
+		r.runTrial(ctx, &r.gvisor, func(ctx context.Context) *trialResult {
+			err := r.tryStart(ctx, task.IsolationGVisor)
+			return &trialResult{err: err, final: err == nil || isEngineFault(err) && !always}
+		})
+	}
+	if found := r.gvisor.last.Load(); name != "" && found != nil && found.err != nil {
+		err = fmt.Errorf("no container starts in gVisor: %s", remedyFor(found.err))
 	}
 	switch {
 	case err == nil:

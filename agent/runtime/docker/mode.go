@@ -34,13 +34,9 @@ var directPrograms = sync.OnceValues(direct.Prepare)
 type directChoice struct {
 	program atomic.Int32 // index in directPrograms
 	on      atomic.Bool
-	due     atomic.Bool            // the first trial was postponed, and has not ended yet
 	trying  atomic.Value           // the id of the image of a trial that is under way, or ""
 	used    atomic.Pointer[string] // the directory of the containers, once there were some
-
-	mu      sync.Mutex // held during a trial
-	settled bool
-	err     error // of the last trial
+	trial   featureTrial
 }
 
 // current returns the path of the OCI runtime, or "".
@@ -81,54 +77,44 @@ func DirectContainers(engine system.Info, cluster, node string) ([]string, error
 	return filepath.Glob(filepath.Join(directDirOf(engine, cluster, node), "[^.]*"))
 }
 
-// probeDirect sets whether containers are started directly. It returns an error if they must be and can't.
+// probeDirect sets whether containers are started directly. It returns an error if they must be and can't. It
+// waits for a trial until ctx ends.
 func (r *Runtime) probeDirect(ctx context.Context, engine system.Info, e *runtime.Engine) error {
 	direct.CollectOrphans() // those of containers that are not removed soon
 	d := &r.direct
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if !d.settled || d.on.Load() && r.trial.verdict() != nil { // for example after an upgrade of the engine
-		if !r.chooseDirect(ctx, engine) {
-			return d.err
-		}
+	if d.trial.needed() || d.on.Load() && r.trial.verdict() != nil { // for example after an upgrade of the engine
+		r.chooseDirect(ctx, engine)
 	}
-	switch {
-	case d.err == nil:
+	switch found := d.trial.last.Load(); {
+	case found == nil: // see awaitDirectTrial
+	case found.err == nil:
 		e.Direct = filepath.Base(d.current())
-	case d.settled:
-		e.DirectWhy = remedyFor(d.err)
+	case found.final:
+		e.DirectWhy = remedyFor(found.err)
 	default:
-		return fmt.Errorf("containers can't be started directly: %s; or set the agent's runtime to auto", remedyFor(d.err))
+		return fmt.Errorf("containers can't be started directly: %s; or set the agent's runtime to auto", remedyFor(found.err))
 	}
 	return nil
 }
 
-// awaitDirectTrial makes a postponed trial before a new container, which the engine would start otherwise.
+// awaitDirectTrial waits for the first trial before a new container, which the engine would start otherwise.
 // The next Probe reports the result.
 func (r *Runtime) awaitDirectTrial(ctx context.Context, s task.Shape, engine system.Info) {
-	d := &r.direct
-	if !d.due.Load() || d.trying.Load() == s.Image {
-		return
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.due.Load() {
+	if d := &r.direct; r.wantsDirect() && d.trial.last.Load() == nil && d.trying.Load() != s.Image {
 		r.chooseDirect(ctx, engine)
 	}
 }
 
-// chooseDirect makes a trial and keeps its result. It returns false if that was cut off. The caller holds r.direct.mu.
-func (r *Runtime) chooseDirect(ctx context.Context, engine system.Info) bool {
-	d := &r.direct
-	d.err = r.tryDirect(ctx, engine)
-	d.on.Store(d.err == nil)
-	d.settled = false
-	if d.err != nil && (ctx.Err() != nil || r.engineAway(ctx)) {
-		return false
-	}
-	d.settled = d.err == nil || r.cfg.Mode == ModeAuto
-	d.due.Store(false)
-	return true
+// chooseDirect has a trial decide whether containers are started directly, and waits for it until ctx ends.
+func (r *Runtime) chooseDirect(ctx context.Context, engine system.Info) {
+	r.runTrial(ctx, &r.direct.trial, func(ctx context.Context) *trialResult {
+		err := r.tryDirect(ctx, engine)
+		r.direct.on.Store(err == nil)
+		if err != nil && (ctx.Err() != nil || r.engineAway(ctx)) {
+			return nil
+		}
+		return &trialResult{err: err, final: err == nil || r.cfg.Mode == ModeAuto}
+	})
 }
 
 // tryDirect chooses the first OCI runtime that starts a container. An old crun refuses the configuration of a
@@ -142,7 +128,8 @@ func (r *Runtime) tryDirect(ctx context.Context, engine system.Info) error {
 		return errors.New("the engine's default runtime is " + engine.DefaultRuntime)
 	}
 	return r.withEmptyImage(ctx, func(s task.Shape) (err error) {
-		if _, err := r.useTemplate(ctx, s, s.Image); err != nil {
+		// The image can't be removed while its template is being made, which ends with r.life.
+		if _, err := r.useTemplate(context.WithoutCancel(ctx), s, s.Image); err != nil {
 			return err
 		}
 		defer r.templates.release(s.Image)

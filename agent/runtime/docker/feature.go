@@ -1,0 +1,59 @@
+package docker
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// featureTrial finds out whether containers start in one way, such as in gVisor. On a slow or busy machine that
+// takes longer than Probe may, so it runs in the background. The zero value has no result.
+type featureTrial struct {
+	last atomic.Pointer[trialResult] // nil: there is no result yet
+
+	mu   sync.Mutex
+	done chan struct{} // closed at the end of the running trial; nil: none runs
+}
+
+type trialResult struct {
+	err   error
+	final bool // no further trial is needed
+}
+
+// needed reports whether there is no final result.
+func (t *featureTrial) needed() bool {
+	last := t.last.Load()
+	return last == nil || !last.final
+}
+
+// runTrial calls try unless a trial is running already, and waits for the end of that trial or of ctx. try
+// returns nil if it has found out nothing.
+func (r *Runtime) runTrial(ctx context.Context, t *featureTrial, try func(context.Context) *trialResult) {
+	t.mu.Lock()
+	if t.done == nil && r.life.Err() == nil {
+		t.done = make(chan struct{})
+		r.tasks.Go(func() {
+			t.last.Store(try(r.life))
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			close(t.done)
+			t.done = nil
+		})
+	}
+	done := t.done
+	t.mu.Unlock()
+	select {
+	case <-done:
+	case <-ctx.Done():
+	case <-r.life.Done():
+	}
+}
+
+// partOf returns a context that ends after a quarter of the time that ctx has left.
+func partOf(ctx context.Context) (context.Context, context.CancelFunc) {
+	if deadline, ok := ctx.Deadline(); ok {
+		return context.WithTimeout(ctx, time.Until(deadline)/4)
+	}
+	return context.WithCancel(ctx)
+}

@@ -1,0 +1,41 @@
+package docker_test
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ecs/agent/runtime/docker"
+)
+
+// An engine that needs longer for a start than Probe may take gets one trial, and the node takes tasks meanwhile.
+func TestSlowTrialOutlastsProbes(t *testing.T) {
+	c := rootEngine(t)
+	g := newGate(t, c)
+	var trials atomic.Int32
+	slow, proceed := context.WithCancel(t.Context())
+	defer proceed()
+	g.spoil(func(_ http.Handler, _ http.ResponseWriter, r *http.Request) bool {
+		if strings.HasSuffix(r.URL.Path, "/images/create") {
+			trials.Add(1)
+		} else if strings.HasSuffix(r.URL.Path, "/start") {
+			<-slow.Done()
+		}
+		return false
+	})
+	r := runtimeWith(t, docker.Config{Host: g.host, Cluster: newCluster(t, c), Node: "n1", Mode: docker.ModeDirect, StateDir: stateDir(t)})
+	for range 2 {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		if e, err := r.Probe(ctx); err != nil || e.Direct != "" {
+			t.Errorf("during the trial: got %+v, %v; want no result and no error", e, err)
+		}
+	}
+	proceed()
+	if e, err := r.Probe(t.Context()); err != nil || e.Direct == "" || trials.Load() != 1 {
+		t.Errorf("got %+v, %v after %d trials; want direct starts after one", e, err, trials.Load())
+	}
+}
