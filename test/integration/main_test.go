@@ -12,10 +12,12 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	ossignal "os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -47,6 +49,9 @@ func run(m *testing.M) int {
 	if os.Getenv("ECS_TEST_NO_ENGINE") == "1" {
 		fmt.Println("integration: ECS_TEST_NO_ENGINE=1, nothing of this package runs")
 		return 0
+	}
+	if ossignal.Ignored(syscall.SIGHUP) { // Under nohup the agents would ignore it too, but tests restart them with it.
+		ossignal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
 	dir, err := os.MkdirTemp("", "ecs-integration-")
 	if err != nil {
