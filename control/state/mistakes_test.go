@@ -8,6 +8,8 @@ import (
 	"testing"
 )
 
+const defaultSeeds = 8
+
 // TestSeededMistakesAreCaught builds the state machine with a deliberate mistake, and
 // expects the model test to fail. The simulated cluster does not produce the necessary
 // commands in every run.
