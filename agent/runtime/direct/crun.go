@@ -18,8 +18,9 @@ const hybridRoot = cgroup.Root + "/unified"
 // fails, so does the trial, and the agent uses runc.
 func prepareForCrun() {
 	// crun refuses a machine with controllers there ("cgroups in hybrid mode not supported"). All limits are in v1.
+	// It still writes files for that hierarchy, so it gets a file system for them that ends with the namespace.
 	if text, _ := os.ReadFile(hybridRoot + "/cgroup.controllers"); strings.TrimSpace(string(text)) != "" {
-		_ = unix.Unmount(hybridRoot, unix.MNT_DETACH)
+		_ = unix.Mount("tmpfs", hybridRoot, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "mode=755")
 	}
 	// Under a profile of its own, crun adds the container's to it. The engine's profile then forbids signals within
 	// the container, whose label is no longer just its name (containers/crun, issue 1385).
