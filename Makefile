@@ -118,7 +118,7 @@ test-dist: ## make and check the packages for amd64 and arm64; `make test` does 
 	$(GO) test -count 1 -timeout 30m -run '^TestPackages$$' ./test/machine -architectures amd64,arm64
 
 .PHONY: test-runtimes
-test-runtimes: ## the long tests of gVisor and of direct starts: conformance, escapes, 100 faults, 10,000 tasks
+test-runtimes: ## the long tests of gVisor and of direct starts: conformance, escapes, 100 faults, 10,000 tasks, Debian's kernel
 	@test/runtimes
 
 .PHONY: sim
