@@ -73,7 +73,7 @@ type cpuTimes struct {
 	Callers   float64 `json:"callers"`
 }
 
-// String returns the times for people.
+// String formats the times for the report.
 func (c cpuTimes) String() string {
 	return fmt.Sprintf("leader %.3f, followers %.3f, agents %.3f, callers %.3f", c.Leader, c.Followers, c.Agents, c.Callers)
 }

@@ -50,7 +50,8 @@ func (r *Runtime) runTrial(ctx context.Context, t *featureTrial, try func(contex
 	}
 }
 
-// partOf returns a context that ends after a quarter of the time that ctx has left.
+// partOf returns a context that ends after a quarter of the time that ctx has left. A probe waits that long for
+// trials, and needs the rest for its other checks.
 func partOf(ctx context.Context) (context.Context, context.CancelFunc) {
 	if deadline, ok := ctx.Deadline(); ok {
 		return context.WithTimeout(ctx, time.Until(deadline)/4)

@@ -127,7 +127,7 @@ func (r *Runtime) useTemplate(ctx context.Context, s task.Shape, id string) (*te
 		r.tasks.Go(func() {
 			t.err = r.makeTemplate(r.life, t)
 			if errors.As(t.err, new(direct.Unsupported)) {
-				r.log.Info("the engine starts the containers of an image", "image", s.Image, "why", t.err)
+				r.log.Info("containers of this image can't be started directly, so the engine starts them", "image", s.Image, "why", t.err)
 			} else if t.err != nil {
 				r.templates.retire(t)
 			}
