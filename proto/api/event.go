@@ -83,6 +83,8 @@ func (r *eventReader) next() (Event, error) {
 
 func (e *Event) fill(data string) (bool, error) {
 	var into any
+	var large string
+	var cut bool
 	switch e.Type {
 	case EventState:
 		e.Task = new(Task)
@@ -90,14 +92,15 @@ func (e *Event) fill(data string) (bool, error) {
 	case EventOutput:
 		e.Output = new(OutputEvent)
 		into = e.Output
-		if rest, large, ok := cutBase64(data); ok {
-			e.Output.Data, data = large, rest
-		}
+		data, large, cut = cutBase64(data)
 	default:
 		return false, nil
 	}
 	if err := json.Unmarshal([]byte(data), into); err != nil {
 		return false, fmt.Errorf("read event %s: %w", e.ID, err)
+	}
+	if cut { // it was the last member, so it replaces an earlier one with the same name
+		e.Output.Data = large
 	}
 	return true, nil
 }

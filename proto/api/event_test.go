@@ -16,6 +16,7 @@ func FuzzOutputEvent(f *testing.F) {
 	}
 	f.Add(`{"stream":"\"encoding\":\"base64\",\"data\":\"","data":"x"}`)
 	f.Add(`{"encoding":"base64","data":"}`)
+	f.Add(`{"dAtA":"","encoding":"base64","data":"0"}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		want := new(OutputEvent)
 		if json.Unmarshal([]byte(text), want) != nil {
