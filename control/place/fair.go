@@ -48,7 +48,8 @@ type turns []*queue
 
 func (q turns) Len() int { return len(q) }
 func (q turns) Less(i, j int) bool {
-	return cmp.Or(cmp.Compare(q[i].share, q[j].share), cmp.Compare(q[i].first, q[j].first)) < 0
+	a, b := q[i], q[j]
+	return a.share < b.share || a.share == b.share && a.first < b.first
 }
 func (q turns) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
 func (q *turns) Push(x any)   { *q = append(*q, x.(*queue)) }
@@ -62,11 +63,9 @@ func (q *turns) Pop() any {
 func (p *Planner) turns() *turns {
 	var all turns
 	for owner, counts := range p.sn.Owners() {
-		if seq := p.sn.FirstSeq(owner); seq != 0 {
-			q := &queue{owner: owner, held: counts, ceilings: p.sn.CeilingsOf(owner), first: seq}
-			q.share = p.share(q)
-			all = append(all, q)
-		}
+		q := &queue{owner: owner, held: counts, ceilings: p.sn.CeilingsOf(owner), first: counts.First}
+		q.share = p.share(q)
+		all = append(all, q)
 	}
 	heap.Init(&all)
 	return &all

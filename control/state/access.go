@@ -11,83 +11,9 @@ import (
 	"google.golang.org/protobuf/encoding/protodelim"
 
 	"ecs/internal/access"
-	"ecs/internal/task"
 	"ecs/internal/taskwire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
-
-// Waiting counts the unfinished tasks of one owner: those that wait for a node, those that
-// back off before a retry, and the running ones.
-type Waiting struct {
-	Tasks int
-	Bytes int64
-
-	BackingOff      int
-	BackingOffBytes int64
-	// Those that back off because their program failed. Lost attempts are not counted:
-	// the owner did not cause them.
-	Failed      int
-	FailedBytes int64
-
-	Running  int
-	Reserved task.Capacity // by the running ones
-}
-
-// WaitingOf returns the counts of an owner's unfinished tasks.
-func (sn *Snapshot) WaitingOf(owner string) Waiting {
-	w, _ := sn.waiting.Get([]byte(owner))
-	return w
-}
-
-// countWaiting counts a task that begins (sign 1) or stops (sign -1) waiting or backing
-// off.
-func (c *change) countWaiting(t *task.Task, sign int) {
-	if sign < 0 {
-		c.depart(t)
-	}
-	w := c.changeWaiting(t.Owner)
-	if t.BackingOff {
-		w.BackingOff += sign
-		w.BackingOffBytes += int64(sign) * Size(t)
-		if n := len(t.Attempts); n > 0 && !t.Attempts[n-1].Outcome.Infrastructure() {
-			w.Failed += sign
-			w.FailedBytes += int64(sign) * Size(t)
-		}
-	} else {
-		w.Tasks += sign
-		w.Bytes += int64(sign) * Size(t)
-	}
-}
-
-// waitingOf returns the counts of an owner.
-func (c *change) waitingOf(owner string) Waiting {
-	if w := c.recounted[owner]; w != nil {
-		return *w
-	}
-	w, _ := c.waiting.Get([]byte(owner))
-	return w
-}
-
-// changeWaiting returns the counts of an owner for changing them. They are stored once for a whole log entry.
-func (c *change) changeWaiting(owner string) *Waiting {
-	w := c.recounted[owner]
-	if w == nil {
-		w = new(c.waitingOf(owner))
-		c.recounted[owner] = w
-	}
-	return w
-}
-
-func (c *change) storeWaiting() {
-	for owner, w := range c.recounted { // the order does not matter
-		c.noteOwner(owner)
-		if *w == (Waiting{}) {
-			c.waiting.Delete([]byte(owner))
-		} else {
-			c.waiting.Insert([]byte(owner), *w)
-		}
-	}
-}
 
 // accessRecord is the part of a snapshot about API keys, join tokens and revocations.
 type accessRecord struct {

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"encoding/binary"
 	"time"
 
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
@@ -29,7 +28,8 @@ type change struct {
 	counts       Counts
 	justFinished []*task.Task // by this entry, like departed
 	departed     []Departures
-	recounted    map[string]*Waiting // see changeWaiting
+	recounted    map[string]*ownerRecord    // see changeWaiting
+	reserved     map[task.NodeID]*task.Node // see reserve
 
 	cluster     string
 	incarnation uint64
@@ -40,11 +40,8 @@ type change struct {
 	recent      *ownerChange
 
 	tasks    *iradix.Txn[*task.Task]
-	pending  *iradix.Txn[*task.Task]
 	on       *iradix.Txn[*task.Task]
-	nodes    *iradix.Txn[*task.Node]
 	prewarms []Wish
-	waiting  *iradix.Txn[Waiting]
 	access   accessChange
 	gossip   gossipChange
 	*indexes
@@ -56,7 +53,8 @@ func newChange(before *Snapshot, x *indexes, lim Limits, index uint64) *change {
 		limits:    lim,
 		index:     index,
 		counts:    before.counts,
-		recounted: make(map[string]*Waiting),
+		recounted: make(map[string]*ownerRecord),
+		reserved:  make(map[task.NodeID]*task.Node),
 
 		cluster:     before.cluster,
 		incarnation: before.incarnation,
@@ -67,11 +65,8 @@ func newChange(before *Snapshot, x *indexes, lim Limits, index uint64) *change {
 		recent:      before.queues.recent,
 
 		tasks:    tracked(before.tasks),
-		pending:  before.pending.Txn(),
 		on:       tracked(before.on),
-		nodes:    before.nodes.Txn(),
 		prewarms: before.prewarms,
-		waiting:  before.waiting.Txn(),
 		access:   before.accessRecord.change(),
 		gossip:   before.gossipRecord.change(),
 		indexes:  x,
@@ -88,6 +83,7 @@ func tracked[T any](tree *iradix.Tree[T]) *iradix.Txn[T] {
 // previous one. Call that function after publishing the snapshot.
 func (c *change) commit() (*Snapshot, func()) {
 	c.storeWaiting()
+	c.storeReserved()
 	sn := &Snapshot{
 		index:  c.index,
 		counts: c.counts,
@@ -102,19 +98,16 @@ func (c *change) commit() (*Snapshot, func()) {
 		departed:     c.departed,
 
 		tasks:    c.tasks.CommitOnly(),
-		pending:  c.pending.CommitOnly(),
 		on:       c.on.CommitOnly(),
-		nodes:    c.nodes.CommitOnly(),
 		prewarms: c.prewarms,
-		waiting:  c.waiting.CommitOnly(),
 
 		accessRecord: c.access.commit(),
 		gossipRecord: c.gossip.commit(),
 	}
 	sn.publish(c.indexes)
 	sn.queues.lastQueued, sn.queues.recent = c.lastQueued, c.recent
-	wakePending := sn.pendingChanged.follow(c.before.pendingChanged, sn.pending.Root() != c.before.pending.Root())
-	wakeNodes := sn.nodesChanged.follow(c.before.nodesChanged, sn.nodes.Root() != c.before.nodes.Root())
+	wakePending := sn.pendingChanged.follow(c.before.pendingChanged, sn.pending != c.before.pending)
+	wakeNodes := sn.nodesChanged.follow(c.before.nodesChanged, sn.nodes != c.before.nodes)
 	return sn, func() {
 		c.tasks.Notify()
 		wakePending()
@@ -138,11 +131,6 @@ func (c *change) byFixedID(id fixedID) *task.Task {
 		return taskAt(c.arena.blocks, p.at)
 	}
 	return nil
-}
-
-func (c *change) node(id task.NodeID) *task.Node {
-	n, _ := c.nodes.Get([]byte(id))
-	return n
 }
 
 func (c *change) byKey(owner, key string) *task.Task {
@@ -251,7 +239,6 @@ func (c *change) addToIndexes(t *task.Task) {
 		c.counts.Pending++
 		c.counts.PendingBytes += Size(t)
 		c.countWaiting(t, 1)
-		c.pending.Insert(seqKey(t.Seq), t)
 		c.enqueue(t)
 	case t.State == task.Finished:
 		c.counts.Finished++
@@ -284,7 +271,6 @@ func (c *change) removeFromIndexes(t *task.Task) {
 		c.counts.Pending--
 		c.counts.PendingBytes -= Size(t)
 		c.countWaiting(t, -1)
-		c.pending.Delete(seqKey(t.Seq))
 		c.dequeue(t)
 	case t.State == task.Finished:
 		c.counts.Finished--
@@ -320,49 +306,6 @@ func (c *change) moveDeadline(old, t *task.Task) {
 		c.due.insert(timeEntry{at: after.UnixNano(), seq: t.Seq})
 	}
 }
-
-// reserve adds (sign 1) or subtracts (sign -1) the resources of one attempt.
-func (c *change) reserve(id task.NodeID, r task.Resources, sign int64) {
-	n := *c.node(id)
-	n.Reserved.MilliCPU += sign * r.MilliCPU
-	n.Reserved.Memory += sign * r.Memory
-	n.Reserved.Pids += sign * r.Pids
-	n.Attempts += int(sign)
-	c.putNode(&n)
-}
-
-func (c *change) putNode(n *task.Node) {
-	c.nodes.Insert([]byte(n.ID), n)
-	last, known := c.touches[n.ID]
-	if !known {
-		// The node gets an entry of its own in this tree. Without it, watchers of a node
-		// that runs nothing would be woken by tasks of nodes next to it in the tree.
-		c.on.Insert(nodePrefix(n.ID), nil)
-	}
-	if !known || last != c.index {
-		c.touched.remove(nodeEntry{index: last, node: n.ID})
-		c.touched.insert(nodeEntry{index: c.index, node: n.ID})
-		c.touches[n.ID] = c.index
-	}
-}
-
-// dropNode removes a node without live attempts.
-func (c *change) dropNode(id task.NodeID) {
-	c.nodes.Delete([]byte(id))
-	c.on.Delete(nodePrefix(id))
-	if last, known := c.touches[id]; known {
-		c.touched.remove(nodeEntry{index: last, node: id})
-		delete(c.touches, id)
-	}
-}
-
-func seqKey(seq uint64) []byte { return binary.BigEndian.AppendUint64(nil, seq) }
-
-// nodePrefix is the prefix of the keys of a node's live tasks. Node IDs contain no zero
-// byte, so no node's prefix is a prefix of another's.
-func nodePrefix(node task.NodeID) []byte { return append([]byte(node), 0) }
-
-func liveKey(node task.NodeID, id task.ID) []byte { return append(nodePrefix(node), id...) }
 
 // Size estimates the memory that an unfinished task uses, in bytes; a finished one uses
 // less. It need not be exact, but must be the same on every control node and grow with

@@ -23,3 +23,10 @@ func (sn *Snapshot) ArenaBytes() (n int) {
 	}
 	return n
 }
+
+const MaxStale = maxStale
+
+// StaleEntries counts the entries in the longer tree of the queues whose tasks no longer wait.
+func (sn *Snapshot) StaleEntries() int {
+	return max(sn.queues.lines.Len(), sn.queues.byNeed.Len()) - sn.counts.Pending
+}

@@ -2,7 +2,6 @@ package state
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"hash/maphash"
@@ -13,10 +12,10 @@ import (
 	"ecs/internal/task"
 )
 
-// Orders in which tasks are read but not watched are copy-on-write B-trees: an entry
+// Orders whose entries are not watched one by one are copy-on-write B-trees: an entry
 // takes about 50 bytes there, against 450 in a radix tree, which has two channels for
 // each. Finished tasks are in B-trees too; change.removeUnfinished explains how they are
-// watched. No entry for a task contains a pointer; packedTask explains why.
+// watched. No entry for a finished task contains a pointer; packedTask explains why.
 
 // timeEntry is a task's entry in an index by time.
 type timeEntry struct {
@@ -38,6 +37,14 @@ type seqEntry struct {
 }
 
 func (a seqEntry) less(b seqEntry) bool { return a.seq < b.seq }
+
+// pendingEntry is a task that waits for a node.
+type pendingEntry struct {
+	seq  uint64
+	task *task.Task
+}
+
+func (a pendingEntry) less(b pendingEntry) bool { return a.seq < b.seq }
 
 // ownerEntry is a task's entry in the index by owner. owner is a hash that is only valid
 // in this process, and two owners may have the same one.
@@ -73,32 +80,25 @@ func keyOf(owner, key string) keyEntry {
 
 func (a keyEntry) less(b keyEntry) bool { return bytes.Compare(a.sum[:], b.sum[:]) < 0 }
 
-// nodeEntry is the last log entry that changed a node.
-type nodeEntry struct {
-	index uint64
-	node  task.NodeID
-}
-
-func (a nodeEntry) less(b nodeEntry) bool {
-	return cmp.Or(cmp.Compare(a.index, b.index), cmp.Compare(a.node, b.node)) < 0
-}
-
 // indexes are the indexes as the writer sees them. Readers use the published copies in a
 // snapshot.
 type indexes struct {
-	arena    arena                  // the finished tasks
-	scratch  []byte                 // for marshalling one of them
-	packed   index[packedTask]      // finished tasks by ID
-	accepted index[seqEntry]        // by Seq
-	owners   index[ownerEntry]      // by owner and Seq
-	keys     index[keyEntry]        // by owner and idempotency key
-	ended    index[timeEntry]       // finished tasks by FinishedAt
-	spooled  index[timeEntry]       // finished tasks with output on an agent, by FinishedAt
-	due      index[timeEntry]       // by Deadline
-	byNeed   index[queueEntry]      // waiting tasks by owner, need, priority and Seq
-	lines    lines                  // waiting tasks by owner, priority and Seq
-	touched  index[nodeEntry]       // nodes by the log entry that last changed them
-	touches  map[task.NodeID]uint64 // that log entry by node
+	arena    arena                     // the finished tasks
+	scratch  []byte                    // for marshalling one of them
+	packed   index[packedTask]         // finished tasks by ID
+	accepted index[seqEntry]           // by Seq
+	owners   index[ownerEntry]         // by owner and Seq
+	keys     index[keyEntry]           // by owner and idempotency key
+	ended    index[timeEntry]          // finished tasks by FinishedAt
+	spooled  index[timeEntry]          // finished tasks with output on an agent, by FinishedAt
+	due      index[timeEntry]          // by Deadline
+	pending  index[pendingEntry]       // waiting tasks by Seq
+	byNeed   index[queueEntry]         // waiting tasks by owner, need, priority and Seq
+	lines    lines                     // waiting tasks by owner, priority and Seq
+	touched  index[nodeEntry]          // nodes by the log entry that last changed them
+	nodes    index[nodeEntry]          // by ID
+	nodeByID map[task.NodeID]nodeEntry // the same, for quicker reading
+	waiting  index[waitingEntry]       // by owner
 }
 
 func newIndexes() *indexes {
@@ -111,10 +111,13 @@ func newIndexes() *indexes {
 		ended:    newIndex(timeEntry.less),
 		spooled:  newIndex(timeEntry.less),
 		due:      newIndex(timeEntry.less),
-		byNeed:   newIndexOf(queueDegree, queueEntry.less),
+		pending:  newIndex(pendingEntry.less),
+		byNeed:   newIndexOf(smallDegree, queueEntry.less),
 		lines:    newLines(),
-		touched:  newIndex(nodeEntry.less),
-		touches:  make(map[task.NodeID]uint64),
+		touched:  newIndexOf(smallDegree, nodeEntry.changedBefore),
+		nodes:    newIndexOf(smallDegree, nodeEntry.less),
+		nodeByID: make(map[task.NodeID]nodeEntry),
+		waiting:  newIndex(waitingEntry.less),
 	}
 }
 
@@ -127,6 +130,10 @@ type index[T any] struct {
 
 // A degree of 16 makes the B-tree nodes that a change copies about 1 KiB large.
 const degree = 16
+
+// smallDegree is for trees whose changes are scattered, so that most of them copy a leaf: those of
+// nodes, and those of the owners' waiting tasks.
+const smallDegree = 6
 
 func newIndex[T any](less btree.LessFunc[T]) index[T] { return newIndexOf(degree, less) }
 

@@ -122,6 +122,9 @@ func (m *model) queue(sn *state.Snapshot, owner string, waiting []*task.Task) {
 		if got := sn.Position(t); got != i+1 {
 			m.Errorf("position of %s is %d, want %d", t.ID, got, i+1)
 		}
+		if next := sn.NextSeq(t); i+1 < len(waiting) && next != waiting[i+1].Seq || i+1 == len(waiting) && next != 0 {
+			m.Errorf("Seq %d does not follow %s", next, t.ID)
+		}
 	}
 	if got := sn.First(owner); (got == nil) != (len(waiting) == 0) || got != nil && got != waiting[0] {
 		m.Errorf("First(%s) is %+v", owner, got)

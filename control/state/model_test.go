@@ -319,7 +319,10 @@ func (m *model) overQuota(before *state.Snapshot, c state.Submit) bool {
 		}
 	}
 	slices.Reverse(waiting)
-	m.queue(before, c.Task.Owner, waiting)
+	m.queue(before, c.Task.Owner, waiting) // sorts them
+	if len(waiting) > 0 {
+		want.First = waiting[0].Seq
+	}
 	if got := before.WaitingOf(c.Task.Owner); got != want {
 		m.Errorf("WaitingOf(%s) is %+v, want %+v", c.Task.Owner, got, want)
 	}

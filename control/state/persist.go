@@ -139,10 +139,7 @@ func (s *Store) Restore(r io.Reader) error {
 	c.counts, c.prewarms = Counts{}, nil
 	// Delete within the old trees, instead of creating new ones, to wake their watchers.
 	c.tasks.DeletePrefix(nil)
-	c.pending.DeletePrefix(nil)
 	c.on.DeletePrefix(nil)
-	c.nodes.DeletePrefix(nil)
-	c.waiting.DeletePrefix(nil)
 	c.access.clear()
 	c.gossip.clear()
 	if err := c.read(bufio.NewReaderSize(r, 64<<10)); err != nil {

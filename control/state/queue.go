@@ -15,34 +15,35 @@ import (
 // are hashes that are only valid in this process.
 type queueEntry struct {
 	owner uint64
-	need  uint64 // 0 in the order of all its tasks
-	late  int32  // the negated priority
+	need  uint64
+	late  int32 // the negated priority
 	seq   uint64
 }
 
-// inLine is the entry among all waiting tasks of the owner.
+// inLine is the entry without its need, which is enough to find it in lines.
 func inLine(t *task.Task) queueEntry {
 	return queueEntry{owner: maphash.String(ownerSeed, t.Owner), late: int32(-t.Spec.Priority), seq: t.Seq}
 }
 
-// queued is the entry among those that fit on the same nodes.
+// queued is the whole entry.
 func queued(t *task.Task) queueEntry {
 	e := inLine(t)
 	e.need = maphash.Comparable(ownerSeed, t.Spec.Need())
 	return e
 }
 
-// firstOf is before all entries of an owner.
-func firstOf(owner string) queueEntry {
-	return queueEntry{owner: maphash.String(ownerSeed, owner), late: math.MinInt32}
+// less orders by owner, need, priority and Seq.
+func (a queueEntry) less(b queueEntry) bool {
+	if a.owner == b.owner && a.need != b.need {
+		return a.need < b.need
+	}
+	return a.before(b)
 }
 
-func (a queueEntry) less(b queueEntry) bool {
+// before orders by owner, priority and Seq.
+func (a queueEntry) before(b queueEntry) bool {
 	if a.owner != b.owner {
 		return a.owner < b.owner
-	}
-	if a.need != b.need {
-		return a.need < b.need
 	}
 	if a.late != b.late {
 		return a.late < b.late
@@ -57,11 +58,8 @@ type lines struct {
 	dirty           bool
 }
 
-// queueDegree is small, because with many owners each placement copies a leaf of its own.
-const queueDegree = 6
-
 func newLines() lines {
-	work := counted.NewBTreeGOptions(queueEntry.less, counted.Options{NoLocks: true, Degree: queueDegree})
+	work := counted.NewBTreeGOptions(queueEntry.before, counted.Options{NoLocks: true, Degree: smallDegree})
 	return lines{work: work, published: work.Copy()}
 }
 
@@ -80,7 +78,7 @@ func (l *lines) publish() *counted.BTreeG[queueEntry] {
 func rank(in *counted.BTreeG[queueEntry], e queueEntry, low, high int) int {
 	for low < high {
 		middle := (low + high) / 2
-		if at, ok := in.GetAt(middle); ok && at.less(e) {
+		if at, ok := in.GetAt(middle); ok && at.before(e) {
 			low = middle + 1
 		} else {
 			high = middle
@@ -104,50 +102,45 @@ func (sn *Snapshot) LastQueued() uint64 { return sn.queues.lastQueued }
 // Owners iterates over the owners of waiting tasks, by name, with their counts.
 func (sn *Snapshot) Owners() iter.Seq2[string, Waiting] {
 	return func(yield func(string, Waiting) bool) {
-		it := sn.waiting.Root().Iterator()
-		for owner, w, ok := it.Next(); ok; owner, w, ok = it.Next() {
-			if w.Tasks > 0 && !yield(string(owner), w) {
-				return
-			}
-		}
+		sn.waiting.Ascend(func(e waitingEntry) bool { return e.record.Tasks == 0 || yield(e.owner, e.record.Waiting) })
 	}
 }
 
 // First returns the waiting task of an owner that comes first: the oldest of those with the
 // highest priority. It returns nil if there is none.
-func (sn *Snapshot) First(owner string) *task.Task { return sn.PendingBySeq(sn.FirstSeq(owner)) }
+func (sn *Snapshot) First(owner string) *task.Task { return sn.PendingBySeq(sn.WaitingOf(owner).First) }
 
 // NextSeq returns the Seq of the waiting task of the same owner that comes next, or 0.
-func (sn *Snapshot) NextSeq(t *task.Task) uint64 {
-	at := inLine(t)
+func (sn *Snapshot) NextSeq(t *task.Task) uint64 { return following(sn.queues.lines, inLine(t)).seq }
+
+// following returns the entry of the same owner that comes next, or the zero value.
+func following(in *counted.BTreeG[queueEntry], at queueEntry) (next queueEntry) {
 	at.seq++
-	return sn.seqFrom(at)
-}
-
-// FirstSeq returns the Seq of the task that First returns, or 0, without reading the task.
-func (sn *Snapshot) FirstSeq(owner string) uint64 { return sn.seqFrom(firstOf(owner)) }
-
-func (sn *Snapshot) seqFrom(from queueEntry) (seq uint64) {
-	sn.queues.lines.Ascend(from, func(e queueEntry) bool {
-		if e.owner == from.owner {
-			seq = e.seq
+	in.Ascend(at, func(e queueEntry) bool {
+		if e.owner == at.owner {
+			next = e
 		}
 		return false
 	})
-	return seq
+	return next
 }
 
 // Heads iterates over the waiting tasks of an owner, but only over the first one of those
 // with equal needs. After finds the others.
 func (sn *Snapshot) Heads(owner string) iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
-		from := firstOf(owner)
-		for {
-			next, ok := sn.queueFrom(from)
-			if !ok || next.owner != from.owner || !yield(sn.PendingBySeq(next.seq)) || next.need == ^uint64(0) {
+		from := recordOf(sn.waiting, owner).head
+		for from.need = 0; from.seq != 0; {
+			switch next, ok := sn.queueFrom(from); {
+			case !ok || next.owner != from.owner:
 				return
+			case next.before(from): // stale
+				from.need = next.need
+			case !yield(sn.PendingBySeq(next.seq)) || next.need == math.MaxUint64:
+				return
+			default:
+				from.need = next.need + 1
 			}
-			from.need = next.need + 1
 		}
 	}
 }
@@ -173,13 +166,14 @@ func (sn *Snapshot) queueFrom(from queueEntry) (next queueEntry, ok bool) {
 
 // PendingBySeq returns the task with that Seq if it waits for a node, or nil.
 func (sn *Snapshot) PendingBySeq(seq uint64) *task.Task {
-	t, _ := sn.pending.Get(seqKey(seq))
-	return t
+	p, _ := sn.pending.Get(pendingEntry{seq: seq})
+	return p.task
 }
 
 // Position returns the place of a waiting task among those of its owner; 1 is the first.
 func (sn *Snapshot) Position(t *task.Task) int {
-	lines, at, own := sn.queues.lines, inLine(t), sn.WaitingOf(t.Owner).Tasks
+	record := recordOf(sn.waiting, t.Owner)
+	lines, at, own := sn.queues.lines, inLine(t), record.Tasks
 	// Callers mostly ask about a task that they have just submitted, which is near the end.
 	behind, counted := 0, true
 	lines.Ascend(at, func(e queueEntry) bool {
@@ -193,28 +187,59 @@ func (sn *Snapshot) Position(t *task.Task) int {
 	if counted {
 		return own - behind + 1
 	}
-	first := rank(lines, firstOf(t.Owner), 0, lines.Len()-own)
+	first := rank(lines, record.head, 0, lines.Len()-own)
 	return rank(lines, at, first, first+own) - first + 1
-}
-
-// countRunning counts what a running attempt reserves for its owner (sign 1), or no
-// longer does (sign -1).
-func (c *change) countRunning(t *task.Task, sign int64) {
-	w := c.changeWaiting(t.Owner)
-	w.Running += int(sign)
-	w.Reserved.MilliCPU += sign * t.Spec.Resources.MilliCPU
-	w.Reserved.Memory += sign * t.Spec.Resources.Memory
-	w.Reserved.Pids += sign * t.Spec.Resources.Pids
 }
 
 // enqueue adds a waiting task to the orders of the placement.
 func (c *change) enqueue(t *task.Task) {
-	c.byNeed.insert(queued(t))
-	c.lines.insert(inLine(t))
+	e, w := queued(t), c.changeWaiting(t.Owner)
+	if w.First == 0 || e.before(w.head) {
+		c.removeStale(w)
+		w.head, w.First = e, e.seq
+	}
+	c.pending.insert(pendingEntry{seq: t.Seq, task: t})
+	c.byNeed.insert(e)
+	c.lines.insert(e)
 	c.lastQueued = c.index
 }
 
+// maxStale is how many entries from the front of an owner's queue are removed together.
+const maxStale = 24
+
+// dequeue is the inverse of enqueue. Mostly the task is its owner's first. Then its entries stay
+// until there are several such stale ones, because owners take turns: removing each at once would
+// copy a leaf of both trees for every placement. Readers begin at the owner's head.
 func (c *change) dequeue(t *task.Task) {
-	c.byNeed.remove(queued(t))
-	c.lines.remove(inLine(t))
+	c.pending.remove(pendingEntry{seq: t.Seq})
+	w := c.changeWaiting(t.Owner)
+	if t.Seq != w.First {
+		c.removeEntry(queued(t))
+		return
+	}
+	next := following(c.lines.work, w.head)
+	if w.stale++; w.stale == maxStale || next.seq == 0 {
+		c.removeStale(w)
+	}
+	w.head, w.First = next, next.seq
+}
+
+func (c *change) removeStale(w *ownerRecord) {
+	if w.stale == 0 {
+		return
+	}
+	stale := make([]queueEntry, 0, maxStale)
+	c.lines.work.Ascend(queueEntry{owner: w.head.owner, late: math.MinInt32}, func(e queueEntry) bool {
+		stale = append(stale, e)
+		return len(stale) < w.stale
+	})
+	for _, e := range stale {
+		c.removeEntry(e)
+	}
+	w.stale = 0
+}
+
+func (c *change) removeEntry(e queueEntry) {
+	c.byNeed.remove(e)
+	c.lines.remove(e)
 }

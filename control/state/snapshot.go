@@ -27,23 +27,23 @@ type Snapshot struct {
 	inUse       rulesInUse
 
 	tasks    *iradix.Tree[*task.Task] // unfinished tasks by ID
-	pending  *iradix.Tree[*task.Task] // by Seq, big endian
 	on       *iradix.Tree[*task.Task] // live tasks by node, zero byte, task ID; nil at every node's prefix
-	nodes    *iradix.Tree[*task.Node] // by ID
 	prewarms []Wish                   // prewarm requests by image; immutable
 
 	blocks   [][]byte // the arena that packed refers to
 	packed   *btree.BTreeG[packedTask]
 	accepted *btree.BTreeG[seqEntry]
+	pending  *btree.BTreeG[pendingEntry]
 	owners   *btree.BTreeG[ownerEntry]
 	keys     *btree.BTreeG[keyEntry]
 	ended    *btree.BTreeG[timeEntry]
 	spooled  *btree.BTreeG[timeEntry]
 	due      *btree.BTreeG[timeEntry]
+	nodes    *btree.BTreeG[nodeEntry]
 	touched  *btree.BTreeG[nodeEntry]
+	waiting  *btree.BTreeG[waitingEntry]
 
-	waiting *iradix.Tree[Waiting] // by owner; only owners with unfinished tasks
-	queues  queues
+	queues queues
 	accessRecord
 	gossipRecord
 }
@@ -61,10 +61,7 @@ type Counts struct {
 func emptySnapshot(x *indexes) *Snapshot {
 	sn := &Snapshot{
 		tasks:        iradix.New[*task.Task](),
-		pending:      iradix.New[*task.Task](),
 		on:           iradix.New[*task.Task](),
-		nodes:        iradix.New[*task.Node](),
-		waiting:      iradix.New[Waiting](),
 		accessRecord: emptyAccess(),
 		gossipRecord: emptyGossip(),
 
@@ -79,11 +76,14 @@ func (sn *Snapshot) publish(x *indexes) {
 	sn.blocks = x.arena.publish()
 	sn.packed = x.packed.publish()
 	sn.accepted = x.accepted.publish()
+	sn.pending = x.pending.publish()
 	sn.owners = x.owners.publish()
 	sn.keys = x.keys.publish()
 	sn.ended = x.ended.publish()
 	sn.spooled = x.spooled.publish()
 	sn.due = x.due.publish()
+	sn.nodes = x.nodes.publish()
+	sn.waiting = x.waiting.publish()
 	sn.touched = x.touched.publish()
 	sn.queues.byNeed = x.byNeed.publish()
 	sn.queues.lines = x.lines.publish()
@@ -217,7 +217,11 @@ func (sn *Snapshot) UnfinishedTask(id task.ID) *task.Task {
 
 // Pending iterates over the tasks that wait for a node, first accepted first. Those that
 // back off are not among them.
-func (sn *Snapshot) Pending() iter.Seq[*task.Task] { return values(sn.pending, nil) }
+func (sn *Snapshot) Pending() iter.Seq[*task.Task] {
+	return func(yield func(*task.Task) bool) {
+		sn.pending.Ascend(func(p pendingEntry) bool { return yield(p.task) })
+	}
+}
 
 // WatchPending returns a channel that closes when the set of pending tasks changes.
 func (sn *Snapshot) WatchPending() <-chan struct{} { return sn.pendingChanged }
@@ -248,12 +252,12 @@ func (sn *Snapshot) Deadlines() iter.Seq2[time.Time, *task.Task] {
 
 // Node finds a node, or returns nil.
 func (sn *Snapshot) Node(id task.NodeID) *task.Node {
-	n, _ := sn.nodes.Get([]byte(id))
-	return n
+	e, _ := sn.nodes.Get(nodeEntry{id: id})
+	return e.node
 }
 
 // Nodes iterates over the known nodes, by ID.
-func (sn *Snapshot) Nodes() iter.Seq[*task.Node] { return values(sn.nodes, nil) }
+func (sn *Snapshot) Nodes() iter.Seq[*task.Node] { return nodesIn(sn.nodes) }
 
 // NodesSince iterates over the nodes that changed after the log entry with the given
 // index, including changes of their reserved resources. Its cost depends only on the
@@ -261,9 +265,7 @@ func (sn *Snapshot) Nodes() iter.Seq[*task.Node] { return values(sn.nodes, nil) 
 // either. A Restore changes all nodes.
 func (sn *Snapshot) NodesSince(index uint64) iter.Seq[*task.Node] {
 	return func(yield func(*task.Node) bool) {
-		sn.touched.AscendGreaterOrEqual(nodeEntry{index: index + 1}, func(t nodeEntry) bool {
-			return yield(sn.Node(t.node))
-		})
+		sn.touched.AscendGreaterOrEqual(nodeEntry{index: index + 1}, func(e nodeEntry) bool { return yield(e.node) })
 	}
 }
 

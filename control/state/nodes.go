@@ -1,0 +1,84 @@
+package state
+
+import (
+	"iter"
+
+	"github.com/google/btree"
+
+	"ecs/internal/task"
+)
+
+// nodeEntry is a node with the last log entry that changed it.
+type nodeEntry struct {
+	id    task.NodeID
+	index uint64
+	node  *task.Node
+}
+
+func (a nodeEntry) less(b nodeEntry) bool { return a.id < b.id }
+
+func (a nodeEntry) changedBefore(b nodeEntry) bool {
+	return a.index < b.index || a.index == b.index && a.id < b.id
+}
+
+func nodesIn(in *btree.BTreeG[nodeEntry]) iter.Seq[*task.Node] {
+	return func(yield func(*task.Node) bool) {
+		in.Ascend(func(e nodeEntry) bool { return yield(e.node) })
+	}
+}
+
+// node finds a node, with all reservations so far, or returns nil.
+func (c *change) node(id task.NodeID) *task.Node {
+	if n := c.reserved[id]; n != nil {
+		return n
+	}
+	return c.nodeByID[id].node
+}
+
+// reserve adds (sign 1) or subtracts (sign -1) the resources of one attempt. The node is
+// stored once for a whole log entry.
+func (c *change) reserve(id task.NodeID, r task.Resources, sign int64) {
+	n := *c.node(id)
+	n.Reserved.MilliCPU += sign * r.MilliCPU
+	n.Reserved.Memory += sign * r.Memory
+	n.Reserved.Pids += sign * r.Pids
+	n.Attempts += int(sign)
+	c.reserved[id] = &n
+}
+
+func (c *change) storeReserved() {
+	for _, n := range c.reserved { // the order does not matter
+		c.putNode(n)
+	}
+}
+
+func (c *change) putNode(n *task.Node) {
+	delete(c.reserved, n.ID)
+	if last, known := c.nodeByID[n.ID]; known {
+		c.touched.remove(last)
+	} else {
+		// The node gets an entry of its own in this tree. Without it, watchers of a node
+		// that runs nothing would be woken by tasks of nodes next to it in the tree.
+		c.on.Insert(nodePrefix(n.ID), nil)
+	}
+	e := nodeEntry{id: n.ID, index: c.index, node: n}
+	c.nodeByID[n.ID] = e
+	c.nodes.insert(e)
+	c.touched.insert(e)
+}
+
+// dropNode removes a node without live attempts.
+func (c *change) dropNode(id task.NodeID) {
+	last := c.nodeByID[id]
+	delete(c.reserved, id)
+	delete(c.nodeByID, id)
+	c.nodes.remove(last)
+	c.touched.remove(last)
+	c.on.Delete(nodePrefix(id))
+}
+
+// nodePrefix is the prefix of the keys of a node's live tasks. Node IDs contain no zero
+// byte, so no node's prefix is a prefix of another's.
+func nodePrefix(node task.NodeID) []byte { return append([]byte(node), 0) }
+
+func liveKey(node task.NodeID, id task.ID) []byte { return append(nodePrefix(node), id...) }

@@ -1,0 +1,109 @@
+package state
+
+import (
+	"github.com/google/btree"
+
+	"ecs/internal/task"
+)
+
+// Waiting counts the unfinished tasks of one owner: those that wait for a node, those that
+// back off before a retry, and the running ones.
+type Waiting struct {
+	Tasks int
+	Bytes int64
+	First uint64 // the Seq of the task that Snapshot.First returns; 0: none
+
+	BackingOff      int
+	BackingOffBytes int64
+	// Those that back off because their program failed. Lost attempts are not counted:
+	// the owner did not cause them.
+	Failed      int
+	FailedBytes int64
+
+	Running  int
+	Reserved task.Capacity // by the running ones
+}
+
+// ownerRecord is what is known about an owner with unfinished tasks.
+type ownerRecord struct {
+	Waiting
+	head  queueEntry // of the task with the Seq First
+	stale int        // entries before head whose tasks no longer wait; see dequeue
+}
+
+// waitingEntry finds an owner's record.
+type waitingEntry struct {
+	owner  string
+	record *ownerRecord // never changed
+}
+
+func (a waitingEntry) less(b waitingEntry) bool { return a.owner < b.owner }
+
+func recordOf(in *btree.BTreeG[waitingEntry], owner string) ownerRecord {
+	if e, ok := in.Get(waitingEntry{owner: owner}); ok {
+		return *e.record
+	}
+	return ownerRecord{}
+}
+
+// WaitingOf returns the counts of an owner's unfinished tasks.
+func (sn *Snapshot) WaitingOf(owner string) Waiting { return recordOf(sn.waiting, owner).Waiting }
+
+// countWaiting counts a task that begins (sign 1) or stops (sign -1) waiting or backing
+// off.
+func (c *change) countWaiting(t *task.Task, sign int) {
+	if sign < 0 {
+		c.depart(t)
+	}
+	w := c.changeWaiting(t.Owner)
+	if t.BackingOff {
+		w.BackingOff += sign
+		w.BackingOffBytes += int64(sign) * Size(t)
+		if n := len(t.Attempts); n > 0 && !t.Attempts[n-1].Outcome.Infrastructure() {
+			w.Failed += sign
+			w.FailedBytes += int64(sign) * Size(t)
+		}
+	} else {
+		w.Tasks += sign
+		w.Bytes += int64(sign) * Size(t)
+	}
+}
+
+// waitingOf returns the counts of an owner.
+func (c *change) waitingOf(owner string) Waiting {
+	if w := c.recounted[owner]; w != nil {
+		return w.Waiting
+	}
+	return recordOf(c.waiting.work, owner).Waiting
+}
+
+// changeWaiting returns the record of an owner for changing it. It is stored once for a whole log entry.
+func (c *change) changeWaiting(owner string) *ownerRecord {
+	w := c.recounted[owner]
+	if w == nil {
+		w = new(recordOf(c.waiting.work, owner))
+		c.recounted[owner] = w
+	}
+	return w
+}
+
+func (c *change) storeWaiting() {
+	for owner, w := range c.recounted { // the order does not matter
+		c.noteOwner(owner)
+		if w.Waiting == (Waiting{}) {
+			c.waiting.remove(waitingEntry{owner: owner})
+		} else {
+			c.waiting.insert(waitingEntry{owner: owner, record: w})
+		}
+	}
+}
+
+// countRunning counts what a running attempt reserves for its owner (sign 1), or no
+// longer does (sign -1).
+func (c *change) countRunning(t *task.Task, sign int64) {
+	w := c.changeWaiting(t.Owner)
+	w.Running += int(sign)
+	w.Reserved.MilliCPU += sign * t.Spec.Resources.MilliCPU
+	w.Reserved.Memory += sign * t.Spec.Resources.Memory
+	w.Reserved.Pids += sign * t.Spec.Resources.Pids
+}
