@@ -93,12 +93,12 @@ type indexes struct {
 	spooled  index[timeEntry]          // finished tasks with output on an agent, by FinishedAt
 	due      index[timeEntry]          // by Deadline
 	pending  index[pendingEntry]       // waiting tasks by Seq
-	byNeed   index[queueEntry]         // waiting tasks by owner, need, priority and Seq
-	lines    lines                     // waiting tasks by owner, priority and Seq
+	byNeed   index[queueEntry]         // waiting tasks and stale entries by owner, need, priority and Seq
+	lines    lines                     // the same by owner, priority and Seq
 	touched  index[nodeEntry]          // nodes by the log entry that last changed them
-	nodes    index[nodeEntry]          // by ID
+	nodes    index[nodeEntry]          // by ID; lacks change.reserved until the commit
 	nodeByID map[task.NodeID]nodeEntry // the same, for quicker reading
-	waiting  index[waitingEntry]       // by owner
+	waiting  index[waitingEntry]       // records of the owners with unfinished tasks, by name
 }
 
 func newIndexes() *indexes {
@@ -131,8 +131,8 @@ type index[T any] struct {
 // A degree of 16 makes the B-tree nodes that a change copies about 1 KiB large.
 const degree = 16
 
-// smallDegree is for trees whose changes are scattered, so that most of them copy a leaf: those of
-// nodes, and those of the owners' waiting tasks.
+// smallDegree is for the trees of the cluster's nodes and of the queues. Their changes are
+// scattered, so nearly every change copies a leaf.
 const smallDegree = 6
 
 func newIndex[T any](less btree.LessFunc[T]) index[T] { return newIndexOf(degree, less) }

@@ -35,8 +35,8 @@ func (c *change) node(id task.NodeID) *task.Node {
 	return c.nodeByID[id].node
 }
 
-// reserve adds (sign 1) or subtracts (sign -1) the resources of one attempt. The node is
-// stored once for a whole log entry.
+// reserve adds (sign 1) or subtracts (sign -1) the resources of one attempt. commit stores
+// the node, once for each log entry.
 func (c *change) reserve(id task.NodeID, r task.Resources, sign int64) {
 	n := *c.node(id)
 	n.Reserved.MilliCPU += sign * r.MilliCPU
@@ -52,6 +52,7 @@ func (c *change) storeReserved() {
 	}
 }
 
+// putNode adds or replaces a node. n must include the reservations that c.node returns.
 func (c *change) putNode(n *task.Node) {
 	delete(c.reserved, n.ID)
 	if last, known := c.nodeByID[n.ID]; known {

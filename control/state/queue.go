@@ -12,7 +12,8 @@ import (
 )
 
 // queueEntry is a waiting task's entry among the waiting tasks of its owner. owner and need
-// are hashes that are only valid in this process.
+// are hashes that are only valid in this process. They have 64 bits and a random seed, so the
+// queues assume that they differ.
 type queueEntry struct {
 	owner uint64
 	need  uint64
@@ -20,12 +21,12 @@ type queueEntry struct {
 	seq   uint64
 }
 
-// inLine is the entry without its need, which is enough to find it in lines.
+// inLine returns a task's entry without its need, which is enough to find it in lines.
 func inLine(t *task.Task) queueEntry {
 	return queueEntry{owner: maphash.String(ownerSeed, t.Owner), late: int32(-t.Spec.Priority), seq: t.Seq}
 }
 
-// queued is the whole entry.
+// queued returns a task's entry, including its need.
 func queued(t *task.Task) queueEntry {
 	e := inLine(t)
 	e.need = maphash.Comparable(ownerSeed, t.Spec.Need())
@@ -51,8 +52,8 @@ func (a queueEntry) before(b queueEntry) bool {
 	return a.seq < b.seq
 }
 
-// lines are the waiting tasks by owner, priority and Seq. Unlike an index, this tree finds out in
-// logarithmic time how many entries are before one.
+// lines are the waiting tasks by owner, priority and Seq, with stale entries (see dequeue). Unlike
+// an index, this tree finds out in logarithmic time how many entries are before one.
 type lines struct {
 	work, published *counted.BTreeG[queueEntry]
 	dirty           bool
@@ -87,7 +88,7 @@ func rank(in *counted.BTreeG[queueEntry], e queueEntry, low, high int) int {
 	return low
 }
 
-// queues are the waiting tasks in the orders that the placement needs.
+// queues are the waiting tasks in the orders that the placement needs, with stale entries.
 type queues struct {
 	byNeed *btree.BTreeG[queueEntry]
 	lines  *counted.BTreeG[queueEntry]
@@ -111,6 +112,7 @@ func (sn *Snapshot) Owners() iter.Seq2[string, Waiting] {
 func (sn *Snapshot) First(owner string) *task.Task { return sn.PendingBySeq(sn.WaitingOf(owner).First) }
 
 // NextSeq returns the Seq of the waiting task of the same owner that comes next, or 0.
+// t must be waiting in this snapshot.
 func (sn *Snapshot) NextSeq(t *task.Task) uint64 { return following(sn.queues.lines, inLine(t)).seq }
 
 // following returns the entry of the same owner that comes next, or the zero value.
@@ -146,6 +148,7 @@ func (sn *Snapshot) Heads(owner string) iter.Seq[*task.Task] {
 }
 
 // After returns the next waiting task of the same owner with the same need, or nil.
+// t must be waiting in this snapshot.
 func (sn *Snapshot) After(t *task.Task) *task.Task {
 	at := queued(t)
 	at.seq++
@@ -207,9 +210,10 @@ func (c *change) enqueue(t *task.Task) {
 // maxStale is how many entries from the front of an owner's queue are removed together.
 const maxStale = 24
 
-// dequeue is the inverse of enqueue. Mostly the task is its owner's first. Then its entries stay
-// until there are several such stale ones, because owners take turns: removing each at once would
-// copy a leaf of both trees for every placement. Readers begin at the owner's head.
+// dequeue is the inverse of enqueue. Usually the task is first in its owner's queue. Its entries then
+// stay in byNeed and lines as stale entries, and are removed maxStale at a time. Owners take turns,
+// so removing each at once would copy a leaf of both trees for every placement. Readers skip stale
+// entries by starting at the owner's head.
 func (c *change) dequeue(t *task.Task) {
 	c.pending.remove(pendingEntry{seq: t.Seq})
 	w := c.changeWaiting(t.Owner)
@@ -224,6 +228,7 @@ func (c *change) dequeue(t *task.Task) {
 	w.head, w.First = next, next.seq
 }
 
+// removeStale removes the stale entries of the owner that w.head names.
 func (c *change) removeStale(w *ownerRecord) {
 	if w.stale == 0 {
 		return

@@ -307,8 +307,7 @@ func watchPrefix[T any](tree *iradix.Tree[T], prefix []byte) <-chan struct{} {
 	return tree.Root().Iterator().SeekPrefixWatch(prefix)
 }
 
-// treeWatch is closed when a tree changes that is only watched as a whole. The tree itself would close a channel
-// for each of its changed nodes.
+// treeWatch is closed when a B-tree changes.
 type treeWatch chan struct{}
 
 // follow sets the watch of the next snapshot, and returns what wakes the watchers of the one before.

@@ -6,7 +6,7 @@ import (
 	"ecs/internal/task"
 )
 
-// Waiting counts the unfinished tasks of one owner: those that wait for a node, those that
+// Waiting describes the unfinished tasks of one owner: those that wait for a node, those that
 // back off before a retry, and the running ones.
 type Waiting struct {
 	Tasks int
@@ -27,7 +27,7 @@ type Waiting struct {
 // ownerRecord is what is known about an owner with unfinished tasks.
 type ownerRecord struct {
 	Waiting
-	head  queueEntry // of the task with the Seq First
+	head  queueEntry // the entry of the first waiting task
 	stale int        // entries before head whose tasks no longer wait; see dequeue
 }
 
@@ -77,7 +77,7 @@ func (c *change) waitingOf(owner string) Waiting {
 	return recordOf(c.waiting.work, owner).Waiting
 }
 
-// changeWaiting returns the record of an owner for changing it. It is stored once for a whole log entry.
+// changeWaiting returns the record of an owner for changing it. commit stores it, once for each log entry.
 func (c *change) changeWaiting(owner string) *ownerRecord {
 	w := c.recounted[owner]
 	if w == nil {
