@@ -62,8 +62,8 @@ func (q *turns) Pop() any {
 // turns returns the queues of all owners with waiting tasks.
 func (p *Planner) turns() *turns {
 	var all turns
-	for owner, counts := range p.sn.Owners() {
-		q := &queue{owner: owner, held: counts, ceilings: p.sn.CeilingsOf(owner), first: counts.First}
+	for owner, record := range p.sn.Owners() {
+		q := &queue{owner: owner, held: record.Waiting, ceilings: p.sn.CeilingsOf(owner), first: record.FirstSeq()}
 		q.share = p.share(q)
 		all = append(all, q)
 	}

@@ -28,7 +28,7 @@ type change struct {
 	counts       Counts
 	justFinished []*task.Task // by this entry, like departed
 	departed     []Departures
-	recounted    map[string]*ownerRecord    // see changeWaiting
+	recounted    map[string]*OwnerRecord    // see changeWaiting
 	reserved     map[task.NodeID]*task.Node // see reserve
 
 	cluster     string
@@ -53,7 +53,7 @@ func newChange(before *Snapshot, x *indexes, lim Limits, index uint64) *change {
 		limits:    lim,
 		index:     index,
 		counts:    before.counts,
-		recounted: make(map[string]*ownerRecord),
+		recounted: make(map[string]*OwnerRecord),
 		reserved:  make(map[task.NodeID]*task.Node),
 
 		cluster:     before.cluster,

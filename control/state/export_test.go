@@ -13,6 +13,7 @@ func (sn *Snapshot) IndexSizes() map[string]int {
 		"tasks":    sn.tasks.Len(),
 		"due":      sn.due.Len(),
 		"on":       sn.on.Len(),
+		"touched":  sn.touched.Len(),
 	}
 }
 
@@ -26,7 +27,7 @@ func (sn *Snapshot) ArenaBytes() (n int) {
 
 const MaxStale = maxStale
 
-// StaleEntries counts the entries in the longer tree of the queues whose tasks no longer wait.
+// StaleEntries returns the number of stale entries in lines or in byNeed, whichever has more.
 func (sn *Snapshot) StaleEntries() int {
 	return max(sn.queues.lines.Len(), sn.queues.byNeed.Len()) - sn.counts.Pending
 }

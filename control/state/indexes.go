@@ -12,7 +12,7 @@ import (
 	"ecs/internal/task"
 )
 
-// Orders whose entries are not watched one by one are copy-on-write B-trees: an entry
+// Indexes whose entries are not watched one by one are copy-on-write B-trees: an entry
 // takes about 50 bytes there, against 450 in a radix tree, which has two channels for
 // each. Finished tasks are in B-trees too; change.removeUnfinished explains how they are
 // watched. No entry for a finished task contains a pointer; packedTask explains why.
@@ -96,7 +96,7 @@ type indexes struct {
 	byNeed   index[queueEntry]         // waiting tasks and stale entries by owner, need, priority and Seq
 	lines    lines                     // the same by owner, priority and Seq
 	touched  index[nodeEntry]          // nodes by the log entry that last changed them
-	nodes    index[nodeEntry]          // by ID; lacks change.reserved until the commit
+	nodes    index[nodeEntry]          // by ID; gets new reservations only in commit
 	nodeByID map[task.NodeID]nodeEntry // the same, for quicker reading
 	waiting  index[waitingEntry]       // records of the owners with unfinished tasks, by name
 }

@@ -57,10 +57,11 @@ func (m *model) indexes() {
 		m.Errorf("counts: got %+v, want %+v", got, want)
 	}
 	sizes := map[string]int{"accepted": total, "owners": total, "keys": len(keys), "ended": want.Finished, "due": due,
-		"past": want.Finished, "tasks": total - want.Finished, "spooled": spooled}
+		"past": want.Finished, "tasks": total - want.Finished, "spooled": spooled, "touched": 0}
 	sizes["on"] = want.Live // and one entry per node
 	for range sn.Nodes() {
 		sizes["on"]++
+		sizes["touched"]++
 	}
 	if got := sn.IndexSizes(); !maps.Equal(got, sizes) {
 		m.Errorf("indexes: got %v, want %v", got, sizes)
@@ -123,7 +124,7 @@ func (m *model) queue(sn *state.Snapshot, owner string, waiting []*task.Task) {
 			m.Errorf("position of %s is %d, want %d", t.ID, got, i+1)
 		}
 		if next := sn.NextSeq(t); i+1 < len(waiting) && next != waiting[i+1].Seq || i+1 == len(waiting) && next != 0 {
-			m.Errorf("Seq %d does not follow %s", next, t.ID)
+			m.Errorf("NextSeq(%s) is %d, which is not the next task in the queue", t.ID, next)
 		}
 	}
 	if got := sn.First(owner); (got == nil) != (len(waiting) == 0) || got != nil && got != waiting[0] {

@@ -319,10 +319,7 @@ func (m *model) overQuota(before *state.Snapshot, c state.Submit) bool {
 		}
 	}
 	slices.Reverse(waiting)
-	m.queue(before, c.Task.Owner, waiting) // sorts them
-	if len(waiting) > 0 {
-		want.First = waiting[0].Seq
-	}
+	m.queue(before, c.Task.Owner, waiting)
 	if got := before.WaitingOf(c.Task.Owner); got != want {
 		m.Errorf("WaitingOf(%s) is %+v, want %+v", c.Task.Owner, got, want)
 	}

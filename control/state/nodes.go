@@ -36,7 +36,7 @@ func (c *change) node(id task.NodeID) *task.Node {
 }
 
 // reserve adds (sign 1) or subtracts (sign -1) the resources of one attempt. commit stores
-// the node, once for each log entry.
+// the changed node at the end of the log entry.
 func (c *change) reserve(id task.NodeID, r task.Resources, sign int64) {
 	n := *c.node(id)
 	n.Reserved.MilliCPU += sign * r.MilliCPU
@@ -78,8 +78,8 @@ func (c *change) dropNode(id task.NodeID) {
 	c.on.Delete(nodePrefix(id))
 }
 
-// nodePrefix is the prefix of the keys of a node's live tasks. Node IDs contain no zero
-// byte, so no node's prefix is a prefix of another's.
+// nodePrefix is the prefix of the keys of a node's live tasks. It ends with a zero byte, which
+// no node ID contains, so that the prefix of n1 does not match the keys of n10.
 func nodePrefix(node task.NodeID) []byte { return append([]byte(node), 0) }
 
 func liveKey(node task.NodeID, id task.ID) []byte { return append(nodePrefix(node), id...) }

@@ -12,8 +12,8 @@ import (
 )
 
 // queueEntry is a waiting task's entry among the waiting tasks of its owner. owner and need
-// are hashes that are only valid in this process. They have 64 bits and a random seed, so the
-// queues assume that they differ.
+// are hashes that are only valid in this process. With 64 bits and a random seed, a collision
+// is so unlikely that the queues do not handle it.
 type queueEntry struct {
 	owner uint64
 	need  uint64
@@ -100,22 +100,24 @@ type queues struct {
 // LastQueued is the index of the log entry that last made a task wait for a node.
 func (sn *Snapshot) LastQueued() uint64 { return sn.queues.lastQueued }
 
-// Owners iterates over the owners of waiting tasks, by name, with their counts.
-func (sn *Snapshot) Owners() iter.Seq2[string, Waiting] {
-	return func(yield func(string, Waiting) bool) {
-		sn.waiting.Ascend(func(e waitingEntry) bool { return e.record.Tasks == 0 || yield(e.owner, e.record.Waiting) })
+// Owners iterates over the owners of waiting tasks, by name, with their records.
+func (sn *Snapshot) Owners() iter.Seq2[string, OwnerRecord] {
+	return func(yield func(string, OwnerRecord) bool) {
+		sn.waiting.Ascend(func(e waitingEntry) bool { return e.record.Tasks == 0 || yield(e.owner, *e.record) })
 	}
 }
 
 // First returns the waiting task of an owner that comes first: the oldest of those with the
 // highest priority. It returns nil if there is none.
-func (sn *Snapshot) First(owner string) *task.Task { return sn.PendingBySeq(sn.WaitingOf(owner).First) }
+func (sn *Snapshot) First(owner string) *task.Task {
+	return sn.PendingBySeq(recordOf(sn.waiting, owner).FirstSeq())
+}
 
 // NextSeq returns the Seq of the waiting task of the same owner that comes next, or 0.
 // t must be waiting in this snapshot.
 func (sn *Snapshot) NextSeq(t *task.Task) uint64 { return following(sn.queues.lines, inLine(t)).seq }
 
-// following returns the entry of the same owner that comes next, or the zero value.
+// following returns the entry after at in its owner's queue, or the zero value if at is the last.
 func following(in *counted.BTreeG[queueEntry], at queueEntry) (next queueEntry) {
 	at.seq++
 	in.Ascend(at, func(e queueEntry) bool {
@@ -136,7 +138,7 @@ func (sn *Snapshot) Heads(owner string) iter.Seq[*task.Task] {
 			switch next, ok := sn.queueFrom(from); {
 			case !ok || next.owner != from.owner:
 				return
-			case next.before(from): // stale
+			case next.before(from): // it is stale, so search among its need again, from the head on
 				from.need = next.need
 			case !yield(sn.PendingBySeq(next.seq)) || next.need == math.MaxUint64:
 				return
@@ -197,9 +199,9 @@ func (sn *Snapshot) Position(t *task.Task) int {
 // enqueue adds a waiting task to the orders of the placement.
 func (c *change) enqueue(t *task.Task) {
 	e, w := queued(t), c.changeWaiting(t.Owner)
-	if w.First == 0 || e.before(w.head) {
+	if w.FirstSeq() == 0 || e.before(w.head) {
 		c.removeStale(w)
-		w.head, w.First = e, e.seq
+		w.head = e
 	}
 	c.pending.insert(pendingEntry{seq: t.Seq, task: t})
 	c.byNeed.insert(e)
@@ -217,7 +219,7 @@ const maxStale = 24
 func (c *change) dequeue(t *task.Task) {
 	c.pending.remove(pendingEntry{seq: t.Seq})
 	w := c.changeWaiting(t.Owner)
-	if t.Seq != w.First {
+	if t.Seq != w.FirstSeq() {
 		c.removeEntry(queued(t))
 		return
 	}
@@ -225,11 +227,12 @@ func (c *change) dequeue(t *task.Task) {
 	if w.stale++; w.stale == maxStale || next.seq == 0 {
 		c.removeStale(w)
 	}
-	w.head, w.First = next, next.seq
+	w.head = next
 }
 
-// removeStale removes the stale entries of the owner that w.head names.
-func (c *change) removeStale(w *ownerRecord) {
+// removeStale removes an owner's stale entries. It takes the owner's hash from w.head, so call it
+// before w.head is replaced.
+func (c *change) removeStale(w *OwnerRecord) {
 	if w.stale == 0 {
 		return
 	}

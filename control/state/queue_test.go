@@ -23,8 +23,8 @@ func TestLongQueuesKeepTheirOrder(t *testing.T) {
 			before := m.w.sn()
 			m.changeQueue(step)
 			mostStale = max(mostStale, m.w.sn().StaleEntries())
-			m.queues(m.w.sn())
-			m.queues(before)
+			m.checkQueues(m.w.sn())
+			m.checkQueues(before)
 			if t.Failed() {
 				t.Fatalf("seed %d, step %d", seed, step)
 			}
@@ -45,7 +45,7 @@ func TestLongQueuesKeepTheirOrder(t *testing.T) {
 
 var queueOwners = []string{"ann", "bob"}
 
-// changeQueue submits, places, cancels or loses a task.
+// changeQueue makes one random change: it submits, places or cancels a task, or loses an attempt.
 func (m *model) changeQueue(step int) {
 	sn, owner := m.w.sn(), queueOwners[m.rng.IntN(len(queueOwners))]
 	waiting, live := slices.Collect(sn.Pending()), slices.Collect(sn.On("n1"))
@@ -61,14 +61,14 @@ func (m *model) changeQueue(step int) {
 		m.w.place(sn.First(owner).ID, "n1")
 	case n < 98 || len(live) == 0:
 		m.w.must(state.Stop{Task: waiting[m.rng.IntN(len(waiting))].ID, Outcome: task.Cancelled})
-	default: // it returns to its place, while its entry may still be there
+	default: // the task waits again, and its stale entry may still be in the queue
 		last := live[len(live)-1]
 		m.w.must(state.LoseAttempt{Token: last.Live().Token(last.ID)})
 	}
 }
 
-// queues checks the order of each owner's waiting tasks.
-func (m *model) queues(sn *state.Snapshot) {
+// checkQueues checks the order of each owner's waiting tasks.
+func (m *model) checkQueues(sn *state.Snapshot) {
 	waiting := make(map[string][]*task.Task)
 	for t := range sn.Pending() {
 		waiting[t.Owner] = append(waiting[t.Owner], t)

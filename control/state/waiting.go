@@ -6,12 +6,11 @@ import (
 	"ecs/internal/task"
 )
 
-// Waiting describes the unfinished tasks of one owner: those that wait for a node, those that
+// Waiting counts the unfinished tasks of one owner: those that wait for a node, those that
 // back off before a retry, and the running ones.
 type Waiting struct {
 	Tasks int
 	Bytes int64
-	First uint64 // the Seq of the task that Snapshot.First returns; 0: none
 
 	BackingOff      int
 	BackingOffBytes int64
@@ -24,26 +23,29 @@ type Waiting struct {
 	Reserved task.Capacity // by the running ones
 }
 
-// ownerRecord is what is known about an owner with unfinished tasks.
-type ownerRecord struct {
+// OwnerRecord has the counts of an owner's unfinished tasks, and the front of the owner's queue.
+type OwnerRecord struct {
 	Waiting
-	head  queueEntry // the entry of the first waiting task
+	head  queueEntry // the entry of the first waiting task; zero if none waits
 	stale int        // entries before head whose tasks no longer wait; see dequeue
 }
+
+// FirstSeq returns the Seq of the task that Snapshot.First returns, or 0 if no task waits.
+func (r OwnerRecord) FirstSeq() uint64 { return r.head.seq }
 
 // waitingEntry finds an owner's record.
 type waitingEntry struct {
 	owner  string
-	record *ownerRecord // never changed
+	record *OwnerRecord // never changed
 }
 
 func (a waitingEntry) less(b waitingEntry) bool { return a.owner < b.owner }
 
-func recordOf(in *btree.BTreeG[waitingEntry], owner string) ownerRecord {
+func recordOf(in *btree.BTreeG[waitingEntry], owner string) OwnerRecord {
 	if e, ok := in.Get(waitingEntry{owner: owner}); ok {
 		return *e.record
 	}
-	return ownerRecord{}
+	return OwnerRecord{}
 }
 
 // WaitingOf returns the counts of an owner's unfinished tasks.
@@ -77,8 +79,9 @@ func (c *change) waitingOf(owner string) Waiting {
 	return recordOf(c.waiting.work, owner).Waiting
 }
 
-// changeWaiting returns the record of an owner for changing it. commit stores it, once for each log entry.
-func (c *change) changeWaiting(owner string) *ownerRecord {
+// changeWaiting returns a copy of an owner's record that the caller may change. commit stores the
+// copy at the end of the log entry.
+func (c *change) changeWaiting(owner string) *OwnerRecord {
 	w := c.recounted[owner]
 	if w == nil {
 		w = new(recordOf(c.waiting.work, owner))

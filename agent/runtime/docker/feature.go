@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// featureTrial finds out whether containers start in one way, such as in gVisor. On a slow or busy machine that
-// takes longer than Probe may, so it runs in the background. The zero value has no result.
+// featureTrial tests whether an optional feature (gVisor or direct starts) works, by starting a container with
+// it. On a slow or busy machine that can take longer than Probe's timeout, so the trial runs in the background.
+// The zero value is ready to use.
 type featureTrial struct {
 	last atomic.Pointer[trialResult] // nil: there is no result yet
 
@@ -21,14 +22,14 @@ type trialResult struct {
 	final bool // no further trial is needed
 }
 
-// needed reports whether there is no final result.
+// needed reports whether another trial has to run.
 func (t *featureTrial) needed() bool {
 	last := t.last.Load()
 	return last == nil || !last.final
 }
 
 // runTrial calls try unless a trial is running already, and waits for the end of that trial or of ctx. try
-// returns nil if it has found out nothing.
+// returns nil if it was interrupted before it had a result.
 func (r *Runtime) runTrial(ctx context.Context, t *featureTrial, try func(context.Context) *trialResult) {
 	t.mu.Lock()
 	if t.done == nil && r.life.Err() == nil {

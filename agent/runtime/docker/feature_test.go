@@ -11,7 +11,7 @@ import (
 	"ecs/agent/runtime/docker"
 )
 
-// An engine that needs longer for a start than Probe may take gets one trial, and the node takes tasks meanwhile.
+// If a trial start takes longer than Probe's timeout, Probe succeeds meanwhile and does not begin a second trial.
 func TestSlowTrialOutlastsProbes(t *testing.T) {
 	c := rootEngine(t)
 	g := newGate(t, c)
@@ -36,6 +36,6 @@ func TestSlowTrialOutlastsProbes(t *testing.T) {
 	}
 	proceed()
 	if e, err := r.Probe(t.Context()); err != nil || e.Direct == "" || trials.Load() != 1 {
-		t.Errorf("got %+v, %v after %d trials; want direct starts after one", e, err, trials.Load())
+		t.Errorf("got %+v, %v after %d trials; want direct starts to be available after 1 trial", e, err, trials.Load())
 	}
 }

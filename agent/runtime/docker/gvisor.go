@@ -77,8 +77,8 @@ func ociRuntime(engine system.Info, asked task.Isolation) (string, error) {
 	return name, err
 }
 
-// probeGVisor sets whether tasks can have gVisor, which does not work with every kernel. It counts as working until
-// a trial has failed, and waits for that until ctx ends. It returns an error if all tasks need it and can't have it.
+// probeGVisor records in e whether gVisor works, which depends on the kernel. gVisor counts as working until a trial
+// has failed. probeGVisor waits for the trial until ctx ends. It returns an error if all tasks need gVisor and it fails.
 func (r *Runtime) probeGVisor(ctx context.Context, engine system.Info, mayTry bool, e *runtime.Engine) error {
 	name, err := gvisorRuntime(engine)
 	always := isGVisor(engine, engine.DefaultRuntime)

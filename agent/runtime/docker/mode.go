@@ -105,7 +105,7 @@ func (r *Runtime) awaitDirectTrial(ctx context.Context, s task.Shape, engine sys
 	}
 }
 
-// chooseDirect has a trial decide whether containers are started directly, and waits for it until ctx ends.
+// chooseDirect runs the trial that decides whether containers are started directly. It waits for it until ctx ends.
 func (r *Runtime) chooseDirect(ctx context.Context, engine system.Info) {
 	r.runTrial(ctx, &r.direct.trial, func(ctx context.Context) *trialResult {
 		err := r.tryDirect(ctx, engine)

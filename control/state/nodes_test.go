@@ -1,0 +1,24 @@
+package state_test
+
+import (
+	"slices"
+	"testing"
+
+	"ecs/control/state"
+)
+
+// Reservations are stored at the end of a log entry. That must not bring back a node that the entry removed.
+func TestNodeIsForgottenInTheEntryThatEndsItsLastAttempt(t *testing.T) {
+	w := newWorld(t)
+	n := w.register("n1")
+	token := w.live("t1", "n1")
+	w.all(state.LoseNode{Node: n.ID, Epoch: n.Epoch, Left: true}, state.LoseAttempt{Token: token},
+		state.ForgetNodes{Nodes: []state.GoneNode{{Node: n.ID, Epoch: n.Epoch}}})
+	if got, changed := w.sn().Node(n.ID), slices.Collect(w.sn().NodesSince(0)); got != nil || len(changed) > 0 {
+		t.Errorf("got the node %+v and %d changed nodes, want none", got, len(changed))
+	}
+	drain := true
+	if out := w.do(state.SetNode{Node: n.ID, Drain: &drain}); out.Err == nil {
+		t.Error("the forgotten node could be drained, want a refusal")
+	}
+}
