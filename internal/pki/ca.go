@@ -68,7 +68,8 @@ func NewCA(cluster string, now time.Time) (*CA, error) {
 	return LoadCA(pem.EncodeToMemory(&pem.Block{Type: certBlock, Bytes: der}), keyPEM)
 }
 
-// LoadCA reads the output of CertPEM and KeyPEM.
+// LoadCA reads the output of CertPEM and KeyPEM. It returns an error if the key belongs to
+// another certificate, or if nodes would refuse the certificates that the authority signs.
 func LoadCA(certPEM, keyPEM []byte) (*CA, error) {
 	cert, err := parseCert(certPEM)
 	if err != nil {
@@ -85,7 +86,23 @@ func LoadCA(certPEM, keyPEM []byte) (*CA, error) {
 	if !publicKeysEqual(cert.PublicKey, key.Public()) {
 		return nil, errors.New("the authority's key does not belong to its certificate")
 	}
-	return &CA{cluster: cluster, cert: cert, key: key, certPEM: certPEM, keyPEM: keyPEM}, nil
+	ca := &CA{cluster: cluster, cert: cert, key: key, certPEM: certPEM, keyPEM: keyPEM}
+	if err := ca.trial(); err != nil {
+		return nil, fmt.Errorf("the authority's certificate is damaged; replace it with the ca.crt of another node: %w", err)
+	}
+	return ca, nil
+}
+
+// trial signs a certificate and verifies it as a node does, because x509.ParseCertificate
+// accepts certificates that Verify refuses, such as those with unknown critical extensions.
+// It uses the start of the authority's lifetime, so the clock does not affect the result.
+func (ca *CA) trial() error {
+	cert, key, err := ca.Issue(Identity{ca.cluster, RoleAgent, "trial"}, nil, ca.cert.NotBefore, time.Hour)
+	if err != nil {
+		return err
+	}
+	_, err = NewNode(ca.certPEM, cert, key)
+	return err
 }
 
 // clusterOf returns the cluster of an authority's certificate.
@@ -193,12 +210,14 @@ func serial() *big.Int {
 	return new(big.Int).SetBytes(raw)
 }
 
+// parseCert returns the first certificate. Like tls.X509KeyPair, it skips other blocks.
 func parseCert(data []byte) (*x509.Certificate, error) {
-	block, _ := pem.Decode(data)
-	if block == nil || block.Type != certBlock {
-		return nil, fmt.Errorf("want a PEM block %s", certBlock)
+	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type == certBlock {
+			return x509.ParseCertificate(block.Bytes)
+		}
 	}
-	return x509.ParseCertificate(block.Bytes)
+	return nil, fmt.Errorf("want a PEM block %s", certBlock)
 }
 
 func parseKey(data []byte) (crypto.Signer, error) {

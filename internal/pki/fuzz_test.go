@@ -21,17 +21,8 @@ func FuzzLoadCA(f *testing.F) {
 	}
 	f.Add(cert, key) // of a node, not of an authority
 	f.Fuzz(func(t *testing.T, certPEM, keyPEM []byte) {
-		ca, err := LoadCA(certPEM, keyPEM)
-		if err != nil {
-			return
-		}
-		id := Identity{ca.Cluster(), RoleAgent, "a1"}
-		cert, key, err := ca.Issue(id, nil, time.Now(), time.Hour)
-		if err != nil {
-			t.Fatalf("an accepted authority can't sign: %v", err)
-		}
-		if _, err := NewNode(ca.CertPEM(), cert, key); err != nil && time.Now().Before(ca.cert.NotAfter) {
-			t.Errorf("its certificate is not accepted: %v", err)
+		if ca, err := LoadCA(certPEM, keyPEM); err == nil {
+			checkUsable(t, ca)
 		}
 	})
 }
