@@ -49,6 +49,9 @@ const sigkilled = 137
 // confirmTimeout they are reported without the confirmation.
 func (r *runner) conclude(exit runtime.Exit, err error) *task.Result {
 	result := resultOf(exit, err)
+	if result.Outcome == task.Interrupted {
+		r.health.interrupted()
+	}
 	if result.Outcome.Infrastructure() {
 		r.ensureEnded(r.work)
 		if r.work.Err() != nil {

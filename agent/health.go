@@ -18,6 +18,8 @@ import (
 const (
 	probeEvery   = 5 * time.Second
 	probeTimeout = 5 * time.Second
+	// probePause is the minimum pause before a probe that an interrupted attempt causes.
+	probePause = time.Second
 	// firstProbeTimeout is longer, as the engine may have to set up networks first.
 	firstProbeTimeout = 30 * time.Second
 	// slowProbes is how many consecutive probes have to time out before the node is
@@ -46,6 +48,7 @@ type health struct {
 	changed chan struct{} // one slot: send a heartbeat now
 	offers  chan struct{} // one slot: the leader has to get a new description of the node
 	missing chan struct{} // one slot: there is an image that is not in the list
+	failed  chan struct{} // one slot: an attempt was interrupted, so the engine may be down
 
 	mu struct {
 		sync.Mutex
@@ -63,7 +66,7 @@ type health struct {
 
 func newHealth(cfg *Config, j *journal.Journal) *health {
 	h := &health{engine: cfg.Runtime, images: cfg.Images, journal: j, dir: cfg.JournalDir, outer: cfg.Unfit, log: cfg.Log, metrics: cfg.Metrics,
-		changed: make(chan struct{}, 1), offers: make(chan struct{}, 1), missing: make(chan struct{}, 1)}
+		changed: make(chan struct{}, 1), offers: make(chan struct{}, 1), missing: make(chan struct{}, 1), failed: make(chan struct{}, 1)}
 	h.mu.disks = disksOf
 	return h
 }
@@ -73,7 +76,7 @@ func (h *health) run(ctx context.Context) {
 	probe, images := time.NewTimer(probeEvery), time.NewTimer(0)
 	defer probe.Stop()
 	defer images.Stop()
-	var looked time.Time
+	var probed, looked time.Time
 	slow := 0
 	for {
 		select {
@@ -81,7 +84,12 @@ func (h *health) run(ctx context.Context) {
 			slow = h.probe(ctx, slow)
 			h.checkJournal()
 			h.checkDisks()
+			probed = time.Now()
 			probe.Reset(probeEvery)
+		case <-h.failed:
+			if slow == 0 { // a busy engine keeps its time to recover
+				probe.Reset(max(0, probePause-time.Since(probed)))
+			}
 		case <-h.missing:
 			images.Reset(max(0, imagesPause-time.Since(looked)))
 		case <-images.C:
@@ -218,6 +226,10 @@ func (h *health) used(ref string) {
 		notify(h.missing)
 	}
 }
+
+// interrupted is called after an interrupted attempt, and triggers a probe. A node whose
+// engine is down would otherwise use up the retries of tasks until its next regular probe.
+func (h *health) interrupted() { notify(h.failed) }
 
 // healthState is the part of a heartbeat that describes the node.
 type healthState struct {

@@ -5,7 +5,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"ecs/internal/task"
 )
 
 func TestUnfitEngineIsToldAtOnceAndHealed(t *testing.T) {
@@ -33,6 +36,35 @@ func TestUnfitEngineIsToldAtOnceAndHealed(t *testing.T) {
 		c.until("its recovery", probeEvery+100*time.Millisecond, func() bool { return last() == "" })
 		c.engine.hang("probe")
 		c.until("the report of the hang", slowProbes*(probeEvery+probeTimeout)+time.Second, func() bool { return last() != "" })
+	})
+}
+
+// Until the node is unfit it gets further tasks, and each of them loses a retry.
+func TestAnInterruptedAttemptHasTheEngineProbed(t *testing.T) {
+	inBubble(t, func(c *cluster) {
+		c.connected(5 * time.Second)
+		unfit := func() bool { return c.beats[len(c.beats)-1].GetUnfit() != "" }
+		c.engine.fail("create", errors.New("no such socket"))
+		interrupt := func(id string) {
+			if got := c.result(c.assign(id, command("exit 0")), time.Second).result; got.Outcome != task.Interrupted {
+				t.Fatalf("got %+v, want interrupted", got)
+			}
+			synctest.Wait()
+		}
+		interrupt("t1")
+		c.engine.fail("probe", errors.New("no such socket"))
+		interrupt("t2")
+		if s := c.agent.Status(); s.Unfit != "" {
+			t.Fatalf("the engine was probed again without a pause: %s", s.Unfit)
+		}
+		c.until("the report after the pause", probePause+100*time.Millisecond, unfit)
+
+		c.engine.heal("probe")
+		c.until("its recovery", probeEvery+100*time.Millisecond, func() bool { return !unfit() })
+		time.Sleep(probePause)
+		c.engine.fail("probe", errors.New("no such socket"))
+		interrupt("t3")
+		c.until("the report at once", 100*time.Millisecond, unfit)
 	})
 }
 
