@@ -49,7 +49,7 @@ func ToNode(m *ecsv1.Node) *task.Node {
 			Memory:   m.GetMemory(),
 			Pids:     m.GetPids(),
 		},
-		Attributes:   m.GetAttributes(),
+		Attributes:   nilIfEmpty(m.GetAttributes()),
 		OutputAddr:   m.GetOutputAddr(),
 		GossipAddr:   m.GetGossipAddr(),
 		Version:      m.GetVersion(),

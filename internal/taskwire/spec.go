@@ -99,7 +99,7 @@ func ToSpec(m *ecsv1.Spec) task.Spec {
 		},
 		Isolation:      task.Isolation(m.GetIsolation()),
 		MaxOutput:      m.GetMaxOutput(),
-		Labels:         m.GetLabels(),
+		Labels:         nilIfEmpty(m.GetLabels()),
 		Retention:      time.Duration(m.GetRetention()),
 		Secrets:        m.GetSecrets(),
 		SecretEnvNames: m.GetSecretEnvNames(),
