@@ -50,10 +50,11 @@ type overload struct {
 	Unanswered int `json:"unanswered"`
 	// NotSent are the tasks whose time came while all connections waited for an answer.
 	NotSent int `json:"not_sent"`
-	// Times of answers: to callers that wait for the result, to those that do not, and of
-	// refusals.
+	// Times of answers: to callers that wait for the result, to those that do not, to both,
+	// and of refusals.
 	Waited   spread `json:"waited"`
 	Answered spread `json:"accepted_at_once"`
+	Both     spread `json:"all_accepted,omitzero"`
 	Refusals spread `json:"refusals"`
 	// RetryAfter are the lowest and the highest Retry-After, in seconds.
 	RetryAfter [2]int `json:"retry_after_s"`
@@ -281,11 +282,12 @@ func (c *crowd) count(ctx context.Context, r *overload) error {
 			r.RetryAfter = [2]int{min(r.RetryAfter[0], got.retry), max(r.RetryAfter[1], got.retry)}
 		}
 	}
-	for _, times := range [][]float64{waited, answered, refused} {
+	summary := func(times []float64) spread {
 		slices.Sort(times)
+		return spread{at(times, 0.5), at(times, 0.99)}
 	}
 	r.Accepted, r.Refused = len(accepted), len(refused)
-	r.Waited, r.Answered, r.Refusals = spread{at(waited, 0.5), at(waited, 0.99)}, spread{at(answered, 0.5), at(answered, 0.99)}, spread{at(refused, 0.5), at(refused, 0.99)}
+	r.Waited, r.Answered, r.Both, r.Refusals = summary(waited), summary(answered), summary(slices.Concat(waited, answered)), summary(refused)
 	finished, lost, err := c.follow(ctx, accepted)
 	r.Finished, r.Lost = float64(finished)/span.Seconds(), lost
 	return err
@@ -337,6 +339,7 @@ func printOverload(w *strings.Builder, all []overload) {
 	t.end()
 	for _, r := range all {
 		fmt.Fprintf(w, "%s: CPU a task, ms, at the best rate: %s; under the load: %s\n", r.Bound, r.BestCPU, r.LoadedCPU)
+		fmt.Fprintf(w, "%s: the p99 of refusals is %.2f times that of all accepted requests\n", r.Bound, r.Refusals.P99/r.Both.P99)
 		if r.NotSent > 0 {
 			fmt.Fprintf(w, "%s: %d not sent, because %d requests waited for an answer\n", r.Bound, r.NotSent, mostOpen)
 		}
