@@ -101,8 +101,10 @@ func decode(entry []byte) ([]stamped, error) {
 	}
 	commands := make([]stamped, len(m.GetCommands()))
 	for i, cm := range m.GetCommands() {
-		if cm.GetRules() > version.Rules {
-			return nil, errTooOld(cm.GetRules(), cm.GetUseRules().GetVersion())
+		// Stamp makes the two equal for a switch. If they differed, the state could get rules
+		// whose snapshot this version refuses.
+		if rules := max(cm.GetRules(), cm.GetUseRules().GetRules()); rules > version.Rules {
+			return nil, errTooOld(rules, cm.GetUseRules().GetVersion())
 		}
 		cmd, now, err := FromWire(cm)
 		if err != nil {
