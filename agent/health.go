@@ -18,7 +18,7 @@ import (
 const (
 	probeEvery   = 5 * time.Second
 	probeTimeout = 5 * time.Second
-	// probePause is the minimum pause before a probe that an interrupted attempt causes.
+	// probePause is the minimum time between two probes. Interrupted attempts trigger extra ones.
 	probePause = time.Second
 	// firstProbeTimeout is longer, as the engine may have to set up networks first.
 	firstProbeTimeout = 30 * time.Second
@@ -87,7 +87,8 @@ func (h *health) run(ctx context.Context) {
 			probed = time.Now()
 			probe.Reset(probeEvery)
 		case <-h.failed:
-			if slow == 0 { // a busy engine keeps its time to recover
+			// After a timeout, an early probe would give a busy engine less time to recover.
+			if slow == 0 {
 				probe.Reset(max(0, probePause-time.Since(probed)))
 			}
 		case <-h.missing:

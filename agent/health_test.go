@@ -39,21 +39,24 @@ func TestUnfitEngineIsToldAtOnceAndHealed(t *testing.T) {
 	})
 }
 
-// Until the node is unfit it gets further tasks, and each of them loses a retry.
-func TestAnInterruptedAttemptHasTheEngineProbed(t *testing.T) {
+// interrupt runs an attempt whose container can't be created.
+func (c *cluster) interrupt(id string) {
+	c.t.Helper()
+	c.engine.fail("create", errors.New("no such socket"))
+	if got := c.result(c.assign(id, command("exit 0")), time.Second).result; got.Outcome != task.Interrupted {
+		c.t.Fatalf("got %+v, want interrupted", got)
+	}
+	synctest.Wait()
+}
+
+// A node must report a stopped engine quickly, because every task that it gets meanwhile loses a retry.
+func TestAnInterruptedAttemptTriggersAProbe(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		c.connected(5 * time.Second)
 		unfit := func() bool { return c.beats[len(c.beats)-1].GetUnfit() != "" }
-		c.engine.fail("create", errors.New("no such socket"))
-		interrupt := func(id string) {
-			if got := c.result(c.assign(id, command("exit 0")), time.Second).result; got.Outcome != task.Interrupted {
-				t.Fatalf("got %+v, want interrupted", got)
-			}
-			synctest.Wait()
-		}
-		interrupt("t1")
+		c.interrupt("t1")
 		c.engine.fail("probe", errors.New("no such socket"))
-		interrupt("t2")
+		c.interrupt("t2")
 		if s := c.agent.Status(); s.Unfit != "" {
 			t.Fatalf("the engine was probed again without a pause: %s", s.Unfit)
 		}
@@ -63,8 +66,23 @@ func TestAnInterruptedAttemptHasTheEngineProbed(t *testing.T) {
 		c.until("its recovery", probeEvery+100*time.Millisecond, func() bool { return !unfit() })
 		time.Sleep(probePause)
 		c.engine.fail("probe", errors.New("no such socket"))
-		interrupt("t3")
+		c.interrupt("t3")
 		c.until("the report at once", 100*time.Millisecond, unfit)
+	})
+}
+
+func TestAnInterruptedAttemptDoesNotHurryASlowEngine(t *testing.T) {
+	inBubble(t, func(c *cluster) {
+		c.connected(5 * time.Second)
+		c.engine.hang("probe")
+		c.interrupt("t1")
+		time.Sleep(probeTimeout) // the first probe times out
+		c.interrupt("t2")
+		time.Sleep(probePause + probeTimeout + time.Second) // an early second probe would time out
+		if s := c.agent.Status(); s.Unfit != "" {
+			t.Fatalf("the node is unfit before its next regular probe has timed out: %s", s.Unfit)
+		}
+		c.until("the report of the hang", probeEvery, func() bool { return c.beats[len(c.beats)-1].GetUnfit() != "" })
 	})
 }
 

@@ -15,7 +15,7 @@ func TestNodeIsForgottenInTheEntryThatEndsItsLastAttempt(t *testing.T) {
 	w.all(state.LoseNode{Node: n.ID, Epoch: n.Epoch, Left: true}, state.LoseAttempt{Token: token},
 		state.ForgetNodes{Nodes: []state.GoneNode{{Node: n.ID, Epoch: n.Epoch}}})
 	if got, changed := w.sn().Node(n.ID), slices.Collect(w.sn().NodesSince(0)); got != nil || len(changed) > 0 {
-		t.Errorf("got the node %+v and %d changed nodes, want none", got, len(changed))
+		t.Errorf("Node returns %+v and NodesSince %d nodes, want nil and 0", got, len(changed))
 	}
 	drain := true
 	if out := w.do(state.SetNode{Node: n.ID, Drain: &drain}); out.Err == nil {

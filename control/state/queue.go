@@ -138,7 +138,8 @@ func (sn *Snapshot) Heads(owner string) iter.Seq[*task.Task] {
 			switch next, ok := sn.queueFrom(from); {
 			case !ok || next.owner != from.owner:
 				return
-			case next.before(from): // it is stale, so search among its need again, from the head on
+			case next.before(from):
+				// Entries before the owner's head are stale. Skip those that have this need.
 				from.need = next.need
 			case !yield(sn.PendingBySeq(next.seq)) || next.need == math.MaxUint64:
 				return

@@ -101,8 +101,8 @@ func decode(entry []byte) ([]stamped, error) {
 	}
 	commands := make([]stamped, len(m.GetCommands()))
 	for i, cm := range m.GetCommands() {
-		// Stamp makes the two equal for a switch. If they differed, the state could get rules
-		// whose snapshot this version refuses.
+		// A switch to unknown rules is refused even if its stamp is known, because this version
+		// could not restore a snapshot with those rules.
 		if rules := max(cm.GetRules(), cm.GetUseRules().GetRules()); rules > version.Rules {
 			return nil, errTooOld(rules, cm.GetUseRules().GetVersion())
 		}

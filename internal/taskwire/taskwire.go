@@ -163,8 +163,8 @@ func each[A, B any](in []A, convert func(A) B) []B {
 	return out
 }
 
-// nilIfEmpty makes a map equal to its copy on other nodes. Package protobuf creates an empty
-// map for a field with the wrong wire type (internal/impl/codec_map.go), but does not write it.
+// nilIfEmpty returns nil for an empty map, because that is what it becomes when it is written and
+// read again. Protobuf decodes a field with the wrong wire type as an empty map (impl/codec_map.go).
 func nilIfEmpty(m map[string]string) map[string]string {
 	if len(m) == 0 {
 		return nil

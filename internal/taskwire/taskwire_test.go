@@ -316,6 +316,12 @@ func TestRefusalsKeepTheirCodeAndText(t *testing.T) {
 	}
 }
 
+func TestEmptyAttributesAreReadAsNil(t *testing.T) {
+	if got := taskwire.ToNode(&ecsv1.Node{Attributes: map[string]string{}}).Attributes; got != nil {
+		t.Errorf("got %#v, want nil", got)
+	}
+}
+
 // Any message that can be decoded can be converted to a task, written and read again.
 func FuzzTask(f *testing.F) {
 	for _, p := range pairs() {

@@ -30,7 +30,7 @@ func measureBursts(ctx context.Context, o options, engine *client.Client) ([]bur
 		for _, warm := range []int{0, 24, burstSize} {
 			err := withAgent(ctx, o, engine, mode, warm, func(c *cluster) error {
 				took, err := c.burst(ctx, o, warm)
-				all = append(all, burst{mode, warm, spread{at(took, 0.5), at(took, 0.99)}})
+				all = append(all, burst{mode, warm, spreadOf(took)})
 				return err
 			})
 			if err != nil {

@@ -66,6 +66,12 @@ type spread struct {
 	P99 float64 `json:"p99_ms"`
 }
 
+// spreadOf sorts times and returns their median and p99.
+func spreadOf(times []float64) spread {
+	slices.Sort(times)
+	return spread{at(times, 0.5), at(times, 0.99)}
+}
+
 // distributedSources is the number of source addresses of a distributed attack.
 const distributedSources = 250
 

@@ -50,11 +50,10 @@ type overload struct {
 	Unanswered int `json:"unanswered"`
 	// NotSent are the tasks whose time came while all connections waited for an answer.
 	NotSent int `json:"not_sent"`
-	// Times of answers: to callers that wait for the result, to those that do not, to both,
-	// and of refusals.
-	Waited   spread `json:"waited"`
-	Answered spread `json:"accepted_at_once"`
-	Both     spread `json:"all_accepted,omitzero"`
+	// Response times.
+	Waited   spread `json:"waited"`                // accepted with ?wait
+	Answered spread `json:"accepted_at_once"`      // accepted without ?wait
+	Both     spread `json:"all_accepted,omitzero"` // all accepted requests
 	Refusals spread `json:"refusals"`
 	// RetryAfter are the lowest and the highest Retry-After, in seconds.
 	RetryAfter [2]int `json:"retry_after_s"`
@@ -282,12 +281,8 @@ func (c *crowd) count(ctx context.Context, r *overload) error {
 			r.RetryAfter = [2]int{min(r.RetryAfter[0], got.retry), max(r.RetryAfter[1], got.retry)}
 		}
 	}
-	summary := func(times []float64) spread {
-		slices.Sort(times)
-		return spread{at(times, 0.5), at(times, 0.99)}
-	}
 	r.Accepted, r.Refused = len(accepted), len(refused)
-	r.Waited, r.Answered, r.Both, r.Refusals = summary(waited), summary(answered), summary(slices.Concat(waited, answered)), summary(refused)
+	r.Waited, r.Answered, r.Both, r.Refusals = spreadOf(waited), spreadOf(answered), spreadOf(slices.Concat(waited, answered)), spreadOf(refused)
 	finished, lost, err := c.follow(ctx, accepted)
 	r.Finished, r.Lost = float64(finished)/span.Seconds(), lost
 	return err

@@ -107,9 +107,7 @@ func (v *visitor) under(ctx context.Context, p planned, o options, node devclust
 		before = after
 	}
 	quiet = append(quiet, before...)
-	slices.Sort(quiet)
-	slices.Sort(attacked)
-	s.Quiet, s.Attacked = spread{at(quiet, 0.5), at(quiet, 0.99)}, spread{at(attacked, 0.5), at(attacked, 0.99)}
+	s.Quiet, s.Attacked = spreadOf(quiet), spreadOf(attacked)
 	s.Ratio = s.Attacked.P99 / s.Quiet.P99
 	return s, nil
 }
