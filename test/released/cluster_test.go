@@ -3,6 +3,7 @@ package released
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
@@ -24,13 +25,9 @@ import (
 	"ecs/test/images"
 )
 
-// killedAt is just after the last entry in the log of the killed cluster.
-var killedAt = time.Date(2026, 12, 20, 7, 44, 25, 0, time.UTC)
-
 // The programs of this version must continue with the files of a released cluster that
 // was killed, and ecsctl must be able to manage it.
 func TestKilledClusterGoesOn(t *testing.T) {
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // ecsctl must not touch the developer's contexts
 	if os.Getenv("ECS_TEST_NO_ENGINE") == "1" {
 		t.Skip("ECS_TEST_NO_ENGINE=1")
 	}
@@ -42,16 +39,25 @@ func TestKilledClusterGoesOn(t *testing.T) {
 	t.Cleanup(unlock)
 	demoImage(t.Context(), t)
 	programs := build(t)
-	// The limit is for the cluster: on a busy machine compiling alone may take longer.
+	each(t, func(t *testing.T, r release) { goOn(t, r, programs) })
+}
+
+func goOn(t *testing.T, r release, programs string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	by := time.Since(killedAt).Truncate(time.Second)
-	c := revive(t, programs, by)
+	c := revive(t, r, programs)
 	c.untilReady(ctx, t)
-	c.checkTasks(ctx, t, by)
+	c.checkTasks(ctx, t)
 	c.checkKeys(ctx, t)
 	c.checkOutput(ctx, t)
+	if r.has(contextsFile) {
+		c.checkContexts(t)
+	}
+	if r.has(backupFile) {
+		c.ecsctl(t, "cluster", "backup", "test", r.path(backupFile), "--key", r.path(backupKey))
+	}
 	c.checkUnfinished(ctx, t)
+	c.checkWaiting(ctx, t)
 	c.ecsctl(t, "dev", "add", "--dir", c.dir, "--agents", "1")
 	c.ecsctl(t, "dev", "status", "--dir", c.dir)
 	c.ecsctl(t, "dev", "remove", "--dir", c.dir, "a3")
@@ -83,6 +89,8 @@ func demoImage(ctx context.Context, t *testing.T) {
 // revived is the killed cluster with daemons of this version.
 type revived struct {
 	devRecord
+	from          release
+	by            time.Duration // added to all its times
 	dir, programs string
 	daemons       map[string]*exec.Cmd
 	client        *api.Client
@@ -103,18 +111,24 @@ func build(t *testing.T) (programs string) {
 }
 
 // revive starts the killed cluster in another directory and with other ports.
-func revive(t *testing.T, programs string, by time.Duration) *revived {
+func revive(t *testing.T, r release, programs string) *revived {
 	t.Helper()
-	c := &revived{dir: unpack(t), programs: programs, daemons: make(map[string]*exec.Cmd)}
-	addresses := relocate(t, c.dir)
+	c := &revived{from: r, dir: r.unpack(t), programs: programs, daemons: make(map[string]*exec.Cmd)}
+	c.by = time.Since(lastMoment(r.read(t, "tasks.json"))).Truncate(time.Second) - 2*time.Second
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // ecsctl must not touch the developer's contexts
+	var contexts []string
+	if r.has(contextsFile) {
+		contexts = append(contexts, r.installContexts(t))
+	}
+	addresses := relocate(t, c.dir, contexts...)
 	c.devRecord = readCluster(t, c.dir)
-	if time.Now().After(certificatesEnd) {
+	if c.expired(t) {
 		c.certify(t)
 	}
 	var endpoints []string
 	for _, n := range c.Nodes {
 		if n.Role == api.NodeControl {
-			transplant(t, filepath.Join(c.dir, n.Name, "data"), by, addresses)
+			transplant(t, filepath.Join(c.dir, n.Name, "data"), c.by, addresses)
 			endpoints = append(endpoints, "http://"+n.HTTP)
 		}
 	}
@@ -126,6 +140,7 @@ func revive(t *testing.T, programs string, by time.Duration) *revived {
 	t.Cleanup(func() { c.kill(t) })
 	for _, n := range c.Nodes {
 		if n.Role == api.NodeAgent {
+			reboot(t, filepath.Join(c.dir, n.Name, "data"))
 			c.start(t, n.Name, "ecs-fence", "fence")
 		}
 		c.start(t, n.Name, "ecs-"+n.Role, "config")
@@ -133,9 +148,17 @@ func revive(t *testing.T, programs string, by time.Duration) *revived {
 	return c
 }
 
-// certificatesEnd is when the certificates of the killed cluster's nodes expire. Its
-// authority is valid until December 2036.
-var certificatesEnd = time.Date(2027, 12, 20, 0, 0, 0, 0, time.UTC)
+// expired reports whether the certificates of the nodes end within an hour. They are valid for
+// one year, and the cluster's authority for ten.
+func (c *revived) expired(t *testing.T) bool {
+	t.Helper()
+	dir := filepath.Join(c.dir, c.Nodes[0].Name)
+	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, clusterfiles.NodeCert), filepath.Join(dir, clusterfiles.NodeKey))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return time.Until(pair.Leaf.NotAfter) < time.Hour
+}
 
 // certify gives every node a new certificate of the cluster's own authority.
 func (c *revived) certify(t *testing.T) {
@@ -158,12 +181,12 @@ func (c *revived) certify(t *testing.T) {
 
 var address = regexp.MustCompile(`127\.0\.0\.1:\d+`)
 
-// relocate replaces the cluster's old directory and ports in all its files. It returns a
-// map from the old to the new addresses.
-func relocate(t *testing.T, dir string) map[string]string {
+// relocate replaces the cluster's old directory and ports in all its files and in further
+// ones. It returns a map from the old to the new addresses.
+func relocate(t *testing.T, dir string, files ...string) map[string]string {
 	t.Helper()
 	const old = "/tmp/rel/dev" // where it was created
-	files := []string{filepath.Join(dir, "cluster.json")}
+	files = append(files, filepath.Join(dir, "cluster.json"))
 	for _, pattern := range []string{"*/*.yaml", "*/data/peers", "*/data/controls"} {
 		found, err := filepath.Glob(filepath.Join(dir, pattern))
 		if err != nil || len(found) == 0 {
@@ -244,7 +267,7 @@ func (c *revived) kill(t *testing.T) {
 		text, _ := os.ReadFile(name)
 		t.Logf("--- %s\n%s", name, text[max(0, len(text)-3000):])
 	}
-	if out, err := exec.Command(filepath.Join(c.programs, "ecsctl"), "dev", "down", "--dir", c.dir).CombinedOutput(); err != nil {
+	if out, err := c.try("dev", "down", "--dir", c.dir); err != nil {
 		t.Errorf("dev down: %v\n%s", err, out)
 	}
 	for _, cmd := range c.daemons {
@@ -253,9 +276,15 @@ func (c *revived) kill(t *testing.T) {
 	}
 }
 
+// try runs ecsctl and returns all that it prints.
+func (c *revived) try(args ...string) (string, error) {
+	out, err := exec.Command(filepath.Join(c.programs, "ecsctl"), args...).CombinedOutput()
+	return string(out), err
+}
+
 func (c *revived) ecsctl(t *testing.T, args ...string) {
 	t.Helper()
-	if out, err := exec.Command(filepath.Join(c.programs, "ecsctl"), args...).CombinedOutput(); err != nil {
+	if out, err := c.try(args...); err != nil {
 		t.Fatalf("ecsctl %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
 }
@@ -286,7 +315,7 @@ func (c *revived) untilReady(ctx context.Context, t *testing.T) {
 			return err.Error()
 		}
 		for _, n := range nodes {
-			if n.Status != "ready" || n.Unfit != "" || n.Version == "3cfa8d8" {
+			if n.Status != "ready" || n.Unfit != "" || n.Version == c.from.Commit {
 				return fmt.Sprintf("agent %s is not back: %+v", n.Name, n)
 			}
 		}

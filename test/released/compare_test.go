@@ -3,14 +3,10 @@ package released
 import (
 	"encoding/json"
 	"fmt"
-	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"testing"
 )
-
-const released = "testdata/3cfa8d8"
 
 // lost lists everything in want that is missing in got. Additional fields in got are
 // allowed, because later versions may add some.
@@ -56,21 +52,4 @@ func asJSON(t *testing.T, v any) any {
 		t.Fatal(err)
 	}
 	return plain
-}
-
-func read(t *testing.T, name string) []byte {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(released, name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return text
-}
-
-func readJSON[T any](t *testing.T, name string) (v T) {
-	t.Helper()
-	if err := json.Unmarshal(read(t, name), &v); err != nil {
-		t.Fatalf("%s: %v", name, err)
-	}
-	return v
 }

@@ -1,3 +1,6 @@
+// The version of apidiff in go.mod panics at a type alias, such as any.
+//go:debug gotypesalias=0
+
 package released
 
 import (
@@ -16,29 +19,34 @@ import (
 
 // Programs that use the Go client must still compile.
 func TestGoClientKeepsItsNames(t *testing.T) {
+	now := make(map[string]*types.Package) // by the file with a release's names
 	for file, path := range map[string]string{"api.export": "ecs/proto/api", "attach.export": "ecs/proto/api/attach"} {
-		before := exported(t, file)
 		found, err := packages.Load(&packages.Config{Mode: packages.NeedName | packages.NeedTypes | packages.NeedImports | packages.NeedDeps}, path)
 		if err != nil || len(found) != 1 || len(found[0].Errors) > 0 {
 			t.Fatalf("load %s: %v %v", path, found, err)
 		}
-		now := found[0].Types
-		if before.Path() != path || len(before.Scope().Names()) == 0 {
-			t.Fatalf("%s has %d names of %s, want those of %s", file, len(before.Scope().Names()), before.Path(), path)
-		}
-		for _, c := range apidiff.Changes(before, now).Changes {
-			if !c.Compatible && !grown(c.Message, before, now) {
-				t.Errorf("%s: %s", path, c.Message)
+		now[file] = found[0].Types
+	}
+	each(t, func(t *testing.T, r release) {
+		for file, now := range now {
+			before := exported(t, r, file)
+			if before.Path() != now.Path() || len(before.Scope().Names()) == 0 {
+				t.Fatalf("%s has %d names of %s, want those of %s", file, len(before.Scope().Names()), before.Path(), now.Path())
+			}
+			for _, c := range apidiff.Changes(before, now).Changes {
+				if !c.Compatible && !grown(c.Message, before, now) {
+					t.Errorf("%s: %s", now.Path(), c.Message)
+				}
 			}
 		}
-	}
+	})
 }
 
 // exported reads the output of `apidiff -w`: a line with the package's path, followed by
 // its export data.
-func exported(t *testing.T, file string) *types.Package {
+func exported(t *testing.T, from release, file string) *types.Package {
 	t.Helper()
-	r := bufio.NewReader(bytes.NewReader(read(t, file)))
+	r := bufio.NewReader(bytes.NewReader(from.read(t, file)))
 	path, err := r.ReadString('\n')
 	if err != nil {
 		t.Fatal(err)

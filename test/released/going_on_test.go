@@ -1,11 +1,13 @@
 package released
 
 import (
+	"archive/tar"
 	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,19 +19,19 @@ import (
 )
 
 // checkTasks checks every task with all fields. Unfinished ones may have changed.
-func (c *revived) checkTasks(ctx context.Context, t *testing.T, by time.Duration) {
+func (c *revived) checkTasks(ctx context.Context, t *testing.T) {
 	t.Helper()
 	var want []map[string]any
-	if err := json.Unmarshal(moved(read(t, "tasks.json"), by), &want); err != nil {
+	if err := json.Unmarshal(moved(c.from.read(t, "tasks.json"), c.by), &want); err != nil {
 		t.Fatal(err)
 	}
-	page, err := c.client.List(ctx, api.ListOptions{Limit: 1000})
+	page, err := c.client.List(ctx, api.ListOptions{Limit: 1000, Owner: "*"})
 	if err != nil || len(page.Tasks) != len(want) {
 		t.Fatalf("got %d tasks, want %d: %v", len(page.Tasks), len(want), err)
 	}
 	for i, task := range want {
 		if task["state"] != api.StateFinished {
-			for _, field := range []string{"state", "node", "zone", "attempts"} {
+			for _, field := range []string{"state", "node", "node_name", "zone", "attempts", "waiting_because", "queue_position"} {
 				delete(task, field)
 			}
 		}
@@ -39,16 +41,29 @@ func (c *revived) checkTasks(ctx context.Context, t *testing.T, by time.Duration
 	}
 }
 
-var moment = regexp.MustCompile(`"2026-12-20T[0-9:.]+Z"`)
+var moment = regexp.MustCompile(`"20\d\d-\d\d-\d\dT[0-9:.]+Z"`)
+
+func parseMoment(quoted []byte) (at time.Time) {
+	if err := at.UnmarshalJSON(quoted); err != nil {
+		panic(err) // the pattern matches only valid times
+	}
+	return at
+}
+
+// lastMoment returns the latest time in a JSON text.
+func lastMoment(text []byte) (last time.Time) {
+	for _, quoted := range moment.FindAll(text, -1) {
+		if at := parseMoment(quoted); at.After(last) {
+			last = at
+		}
+	}
+	return last
+}
 
 // moved adds a duration to every time in a JSON text.
 func moved(text []byte, by time.Duration) []byte {
 	return moment.ReplaceAllFunc(text, func(quoted []byte) []byte {
-		var at time.Time
-		if err := at.UnmarshalJSON(quoted); err != nil {
-			panic(err) // the pattern matches only valid times
-		}
-		quoted, _ = at.Add(by).MarshalJSON()
+		quoted, _ = parseMoment(quoted).Add(by).MarshalJSON()
 		return quoted
 	})
 }
@@ -58,10 +73,10 @@ func moved(text []byte, by time.Duration) []byte {
 func (c *revived) checkKeys(ctx context.Context, t *testing.T) {
 	t.Helper()
 	ids := make(map[string]string)
-	for _, task := range readJSON[[]api.Task](t, "tasks.json") {
+	for _, task := range readJSON[[]api.Task](t, c.from, "tasks.json") {
 		ids[task.IdempotencyKey] = task.ID
 	}
-	for key, body := range readJSON[map[string]json.RawMessage](t, "requests.json") {
+	for key, body := range readJSON[map[string]json.RawMessage](t, c.from, "requests.json") {
 		r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+c.Nodes[0].HTTP+"/v2/tasks", bytes.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
@@ -97,7 +112,7 @@ func (c *revived) checkOutput(ctx context.Context, t *testing.T) {
 			t.Errorf("%s: got SHA-256 %x, want %s: %v", what, h.Sum(nil), sum, err)
 		}
 	}
-	for _, task := range readJSON[[]api.Task](t, "tasks.json") {
+	for _, task := range readJSON[[]api.Task](t, c.from, "tasks.json") {
 		for name, stream := range map[string]*api.Stream{api.Stdout: task.Stdout, api.Stderr: task.Stderr} {
 			if stream != nil {
 				r, err := c.client.Output(ctx, task.ID, name, api.OutputOptions{})
@@ -113,14 +128,14 @@ func (c *revived) checkOutput(ctx context.Context, t *testing.T) {
 
 // checkUnfinished waits until the unfinished tasks of the killed cluster have changed:
 // those that were running were lost, and run again if they may; those that were waiting
-// run if there is room. Then it cancels all of them.
+// run if there is room. Then it cancels all of them but those for checkWaiting.
 func (c *revived) checkUnfinished(ctx context.Context, t *testing.T) {
 	t.Helper()
 	want := make(map[string]string) // outcomes by task
 	ran := 0
-	for _, task := range readJSON[[]api.Task](t, "tasks.json") {
+	for _, task := range readJSON[[]api.Task](t, c.from, "tasks.json") {
 		switch {
-		case task.State == api.StateFinished:
+		case task.State == api.StateFinished, task.Spec.Labels[printsLabel] != "":
 			continue
 		case task.Spec.Delivery == "at_most_once":
 			want[task.ID] = "node_lost"
@@ -137,6 +152,9 @@ func (c *revived) checkUnfinished(ctx context.Context, t *testing.T) {
 			case err != nil:
 				return err.Error()
 			case outcome == "node_lost" && task.Outcome != outcome:
+				if task.Finished() {
+					t.Fatalf("%s ended as %s (%s), want %s", id, task.Outcome, task.Reason, outcome)
+				}
 				return fmt.Sprintf("%s is %s, although it was lost and may run only once", id, task.State)
 			case len(task.Attempts) > 1 && task.State == api.StateRunning:
 				again++
@@ -156,5 +174,41 @@ func (c *revived) checkUnfinished(ctx context.Context, t *testing.T) {
 		if task, err := c.client.Wait(ctx, id); err != nil || task.Outcome != outcome {
 			t.Errorf("%s: got %+v %v, want outcome %s", id, task, err, outcome)
 		}
+	}
+}
+
+// printsLabel is the label of a waiting task that says what its program must print.
+const printsLabel = "prints"
+
+// checkWaiting checks that tasks which the release accepted run with the input that it has
+// encrypted, or with files that are sent now.
+func (c *revived) checkWaiting(ctx context.Context, t *testing.T) {
+	t.Helper()
+	for _, task := range readJSON[[]api.Task](t, c.from, "tasks.json") {
+		want := task.Spec.Labels[printsLabel]
+		if want == "" {
+			continue
+		}
+		if task.Spec.AwaitFiles {
+			c.sendFile(ctx, t, task.ID, want)
+		}
+		ended, err := c.client.Wait(ctx, task.ID)
+		if err != nil || ended.Stdout == nil || ended.Stdout.Data != want {
+			t.Errorf("%s: got %s %v, want the output %q", task.IdempotencyKey, asJSON(t, ended), err, want)
+		}
+	}
+}
+
+// sendFile sends a file for /tmp that contains its own name.
+func (c *revived) sendFile(ctx context.Context, t *testing.T, id, name string) {
+	t.Helper()
+	err := c.client.SendFiles(ctx, id, func(w io.Writer) error {
+		files := tar.NewWriter(w)
+		err := files.WriteHeader(&tar.Header{Name: "tmp/" + name, Mode: 0o644, Size: int64(len(name))})
+		_, errContent := io.WriteString(files, name)
+		return errors.Join(err, errContent, files.Close())
+	})
+	if err != nil {
+		t.Errorf("send files to %s: %v", id, err)
 	}
 }

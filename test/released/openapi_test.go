@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"ecs/test/released/releases"
 )
 
 const openAPI = "openapi.yaml"
@@ -16,14 +18,16 @@ func TestRoutesAndFieldsStay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, fault := range brokenRoutes(t, read(t, openAPI), now) {
-		t.Error(fault)
-	}
+	each(t, func(t *testing.T, r release) {
+		for _, fault := range brokenRoutes(t, r.read(t, openAPI), now) {
+			t.Error(fault)
+		}
+	})
 }
 
 // Each incompatible change must be detected.
 func TestBrokenRoutesAreNoticed(t *testing.T) {
-	released := string(read(t, openAPI))
+	released := string(release(releases.All()[0]).read(t, openAPI))
 	for _, tt := range []struct{ name, old, new, want string }{
 		{"path", "  /v2/tasks/{id}/events:", "  /v2/tasks/{id}/happenings:", "/v2/tasks/{id}/events: gone"},
 		{"method", "    get:\n      tags: [tasks]\n      operationId: listTasks", "    head:\n      operationId: listTasks", "/v2/tasks get: gone"},

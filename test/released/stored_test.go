@@ -1,4 +1,4 @@
-// Package released checks compatibility with the first release: data that it stored can
+// Package released checks compatibility with every release: data that it stored can
 // be read completely, and everything that programs could use still exists.
 // docs/compatibility.md describes the guarantees.
 package released
@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -22,63 +21,93 @@ import (
 	"ecs/control/replica"
 	"ecs/control/state"
 	"ecs/internal/access"
+	"ecs/internal/backup"
 	"ecs/internal/clusterfiles"
 	"ecs/internal/seal"
 	"ecs/internal/telemetry"
 )
 
-// storedTasks is the number of tasks in tasks.json. It makes sure that an empty list is
-// not accepted.
-const storedTasks = 20
+// fewestTasks is how many tasks every tasks.json has at least. It makes sure that an empty list
+// is not accepted.
+const fewestTasks = 20
 
-// The snapshot and the three logs were saved at the same moment.
+// The snapshot, the backup and the three logs were saved while the cluster's state did not change.
 func TestRecordOpensWhole(t *testing.T) {
-	dir := unpack(t)
-	t.Run("snapshot", func(t *testing.T) {
-		file := read(t, "cluster.snapshot")
-		record, term, err := state.OpenArchive(bytes.NewReader(file))
-		if err != nil {
-			t.Fatal(err)
+	each(t, func(t *testing.T, r release) {
+		dir := r.unpack(t)
+		t.Run("snapshot", func(t *testing.T) { r.checkSnapshot(t, r.read(t, "cluster.snapshot"), dir) })
+		if r.has(backupFile) {
+			t.Run("backup", func(t *testing.T) { r.checkBackup(t, dir) })
 		}
-		store := state.NewStore(state.Limits{})
-		if err := store.Restore(record); err != nil {
-			t.Fatal(err)
-		}
-		checkRecord(t, store.Snapshot(), dir)
-		var again bytes.Buffer
-		if err := store.Snapshot().Archive(&again, term); err != nil {
-			t.Fatal(err)
-		}
-		// Until the cluster switches to newer rules, control nodes of the released
-		// version must be able to read what this version writes.
-		if !bytes.Equal(again.Bytes(), file) {
-			t.Errorf("written again the snapshot is different: got %d bytes, want the same %d", again.Len(), len(file))
+		for _, name := range []string{"c1", "c2", "c3"} {
+			t.Run("log of "+name, func(t *testing.T) {
+				sn, _, err := replica.Replay(filepath.Join(dir, name, "data", "raft"), 0)
+				if err != nil {
+					t.Fatal(err)
+				}
+				r.checkRecord(t, sn, dir)
+			})
 		}
 	})
-	for _, name := range []string{"c1", "c2", "c3"} {
-		t.Run("log of "+name, func(t *testing.T) {
-			sn, _, err := replica.Replay(filepath.Join(dir, name, "data", "raft"), 0)
-			if err != nil {
-				t.Fatal(err)
-			}
-			checkRecord(t, sn, dir)
-		})
+}
+
+func (r release) checkSnapshot(t *testing.T, file []byte, dir string) {
+	t.Helper()
+	record, term, err := state.OpenArchive(bytes.NewReader(file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	store := state.NewStore(state.Limits{})
+	if err := store.Restore(record); err != nil {
+		t.Fatal(err)
+	}
+	r.checkRecord(t, store.Snapshot(), dir)
+	var again bytes.Buffer
+	if err := store.Snapshot().Archive(&again, term); err != nil {
+		t.Fatal(err)
+	}
+	// Until the cluster switches to newer rules, control nodes of the released
+	// version must be able to read what this version writes.
+	if !bytes.Equal(again.Bytes(), file) {
+		t.Errorf("written again the snapshot is different: got %d bytes, want the same %d", again.Len(), len(file))
+	}
+}
+
+// The backup of the killed cluster, and its private key.
+const backupFile, backupKey = "cluster.backup", "backup.key"
+
+// checkBackup compares the content of the backup with the cluster's state and keys.
+func (r release) checkBackup(t *testing.T, dir string) {
+	t.Helper()
+	files, err := backup.Read(bytes.NewReader(r.read(t, backupFile)), string(r.read(t, backupKey)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.checkSnapshot(t, backup.Get(files, backup.State), dir)
+	for _, name := range []string{"ca.crt", "ca.key", "gossip.key", "seal.key"} {
+		want, err := os.ReadFile(filepath.Join(dir, name))
+		if err != nil || !bytes.Equal(backup.Get(files, backup.Config+"/"+name), want) {
+			t.Errorf("the backup does not have the cluster's %s: %v", name, err)
+		}
 	}
 }
 
 // checkRecord compares the restored state with the answers of the released version. dir
 // contains the cluster's files.
-func checkRecord(t *testing.T, sn *state.Snapshot, dir string) {
+func (r release) checkRecord(t *testing.T, sn *state.Snapshot, dir string) {
 	t.Helper()
-	for _, fault := range lost("", asJSON(t, readJSON[any](t, "record.json")), asJSON(t, map[string]any{
+	if sn.Rules() != r.Rules {
+		t.Errorf("got rules %d, want %d", sn.Rules(), r.Rules)
+	}
+	for _, fault := range lost("", readJSON[any](t, r, "record.json"), asJSON(t, map[string]any{
 		"keys": slices.Collect(sn.Keys()), "tokens": slices.Collect(sn.Tokens()),
 		"revoked": slices.AppendSeq([]*access.Revoked{}, sn.Revoked()), "nodes": slices.Collect(sn.Nodes()),
 	})) {
 		t.Error(fault)
 	}
-	want := readJSON[[]any](t, "tasks.json")
-	if len(want) != storedTasks {
-		t.Fatalf("tasks.json has %d tasks, want %d", len(want), storedTasks)
+	want := readJSON[[]any](t, r, "tasks.json")
+	if len(want) < fewestTasks {
+		t.Fatalf("tasks.json has %d tasks, want at least %d", len(want), fewestTasks)
 	}
 	for _, fault := range lost("", want, listed(t, sn, dir)) {
 		t.Error(fault)
@@ -105,7 +134,7 @@ func listed(t *testing.T, sn *state.Snapshot, dir string) []any {
 		Log: slog.New(slog.DiscardHandler), Stats: telemetry.Discard()})
 	defer handler.Close()
 	cluster := readCluster(t, dir)
-	r := httptest.NewRequest(http.MethodGet, "/v2/tasks?limit=1000", nil)
+	r := httptest.NewRequest(http.MethodGet, "/v2/tasks?limit=1000&owner=*", nil)
 	r.SetBasicAuth(cluster.Key, cluster.Secret)
 	w := httptest.NewRecorder()
 	handler.ServeHTTP(w, r)
@@ -123,19 +152,6 @@ type still struct{ sn *state.Snapshot }
 func (s still) Snapshot() *state.Snapshot           { return s.sn }
 func (still) Sync(context.Context) error            { return nil }
 func (still) CatchUp(context.Context, uint64) error { return nil }
-
-// unpack returns a directory with the files of the killed cluster.
-func unpack(t *testing.T) string {
-	t.Helper()
-	dir := filepath.Join(t.TempDir(), "dev")
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.Command("tar", "-xzSf", filepath.Join(released, "cluster-killed.tar.gz"), "-C", dir).CombinedOutput(); err != nil {
-		t.Fatalf("unpack the killed cluster: %v\n%s", err, out)
-	}
-	return dir
-}
 
 // devRecord is the part of cluster.json that the tests use.
 type devRecord struct {

@@ -1,4 +1,4 @@
-// Package flags checks that a program still accepts the commands and flags of the first
+// Package flags checks that a program still accepts the commands and flags of every
 // release, with the same values.
 package flags
 
@@ -9,11 +9,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ecs/test/released/releases"
 )
 
-// released contains a list for each program. The path is relative to the program's
-// package.
-const released = "../../test/released/testdata/3cfa8d8"
+// released has a folder for each release, with a list for each program. The path is relative
+// to the program's package.
+const released = "../../test/released/testdata"
 
 var record = flag.String("record", "", "write the program's flags to this `DIRECTORY` instead of comparing them")
 
@@ -42,7 +44,7 @@ func Daemon(name string, set *flag.FlagSet) (all []Flag) {
 	return all
 }
 
-// Check fails if the program lacks a flag of the first release or refuses a value that
+// Check fails if the program lacks a flag of a release or refuses a value that
 // was accepted.
 func Check(t *testing.T, program string, all []Flag) {
 	t.Helper()
@@ -54,7 +56,15 @@ func Check(t *testing.T, program string, all []Flag) {
 		write(t, filepath.Join(*record, program+".flags"), now)
 		return
 	}
-	text, err := os.ReadFile(filepath.Join(released, program+".flags"))
+	releases.Each(t, func(t *testing.T, r releases.Release) {
+		compare(t, filepath.Join(released, r.Commit, program+".flags"), now)
+	})
+}
+
+// compare compares a release's list with the values that the flags take now.
+func compare(t *testing.T, list string, now map[string][]string) {
+	t.Helper()
+	text, err := os.ReadFile(list)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,2133 @@
+openapi: 3.1.0
+info:
+  title: ECS, the Ephemeral Container Service
+  version: "2"
+  license: {name: Apache-2.0, identifier: Apache-2.0}
+  description: |
+    One call runs one short-lived command in a new container on one node of a cluster and
+    returns its exit code, stdout and stderr. Every control node serves every route.
+
+    Errors are `application/problem+json` (RFC 9457); programs decide on `code`. Every
+    answer carries `X-Correlation-ID`: the value from the request if it has at most 64
+    letters, digits, `.`, `_` and `-`, otherwise a new one. `traceparent` (W3C trace
+    context) is accepted as well; a node that exports traces returns its own span in
+    `traceresponse`.
+
+    Bodies are parsed strictly. Unknown or repeated members, members whose name differs in
+    case, data after the document, invalid UTF-8 and more than 32 levels of nesting are
+    errors. An error lists every fault, not only the first.
+servers: [{url: /, description: The control node or load balancer that serves this file}]
+security: [{basic: []}]
+tags:
+  - {name: tasks, description: Run and watch tasks}
+  - {name: cluster, description: Nodes and control nodes}
+  - {name: v1, description: 'The API of the first ECS, for existing clients'}
+  - {name: service, description: About the service itself}
+
+paths:
+  /v2/tasks:
+    post:
+      tags: [tasks]
+      operationId: submitTask
+      summary: Submit a task
+      description: |
+        Returns 202 with the task once it is committed: from then on it gets exactly one
+        outcome. With `wait` it returns 200 with the finished task and its output, or 202
+        with its current state when the time is up. If the caller disconnects, the task
+        continues.
+      parameters:
+        - $ref: '#/components/parameters/wait'
+        - $ref: '#/components/parameters/maxInline'
+        - $ref: '#/components/parameters/idempotencyKey'
+        - $ref: '#/components/parameters/attached'
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        description: 'At most 256 KiB, not compressed.'
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/TaskRequest'}
+            examples:
+              hello:
+                summary: Run a command and wait for its answer
+                x-query: '?wait=60s'
+                value: {image: 'ecs-demo/busybox:1', command: [echo, hello]}
+              with_input: # after hello, because /docs sorts them
+                summary: 'A program that reads standard input, with its own limits and a file to keep'
+                x-query: '?wait=60s'
+                value:
+                  image: 'ecs-demo/busybox:1'
+                  command: [sh, -c, 'cat >/tmp/copy']
+                  stdin: some text
+                  outputs: [/tmp/copy]
+                  resources: {cpu: 0.25, memory: 64MiB}
+                  timeouts: {queue: 1m, run: 10s}
+                  labels: {from: documentation}
+      responses:
+        '200': {$ref: '#/components/responses/FinishedTask'}
+        '202': {$ref: '#/components/responses/AcceptedTask'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '408': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '501': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Later'}
+    get:
+      tags: [tasks]
+      operationId: listTasks
+      summary: 'List tasks, newest first'
+      description: 'The caller''s own tasks, for an operator also those of other keys. One page examines at most 2,000 tasks, so a page may be short or empty and still have a next one.'
+      parameters:
+        - name: state
+          in: query
+          description: 'One or more states, repeated or separated by commas.'
+          schema: {type: array, items: {$ref: '#/components/schemas/State'}}
+        - name: label
+          in: query
+          description: '`key=value`, or `key` for any value. Repeated: all must match.'
+          schema: {type: array, items: {type: string}}
+        - name: owner
+          in: query
+          description: 'A key, or `*` for all. Tasks of other keys require the role `operate`.'
+          schema: {type: string}
+        - name: limit
+          in: query
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+        - name: cursor
+          in: query
+          description: '`next_cursor` of the previous page.'
+          schema: {type: string}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: One page. The tasks carry no output.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TaskList'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/tasks/{id}:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    get:
+      tags: [tasks]
+      operationId: getTask
+      summary: 'Get a task, optionally wait until it has finished'
+      description: |
+        Without `wait` and `max_inline` the answer holds the first 8 KiB of each stream.
+
+        The answer reflects every change that completed before the request, through any
+        node. While there is no leader only finished tasks can be read; for others the
+        answer is 503.
+      parameters:
+        - $ref: '#/components/parameters/wait'
+        - $ref: '#/components/parameters/maxInline'
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {$ref: '#/components/responses/FinishedTask'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/tasks/{id}/cancel:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    post:
+      tags: [tasks]
+      operationId: cancelTask
+      summary: Stop a task
+      description: |
+        The program gets its stop signal, and is killed when its `timeouts.grace` is over. A
+        second call with another `grace` can only shorten the time it still has. Cancelling a
+        finished task changes nothing and returns 200 with the task.
+      parameters:
+        - {name: grace, in: query, description: 'How long the program has after its stop signal, at most 1h, instead of its `timeouts.grace`. 0s kills it at once.', schema: {$ref: '#/components/schemas/Duration'}}
+        - $ref: '#/components/parameters/wait'
+        - $ref: '#/components/parameters/maxInline'
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {$ref: '#/components/responses/FinishedTask'}
+        '202': {$ref: '#/components/responses/AcceptedTask'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/tasks/{id}/output:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    get:
+      tags: [tasks]
+      operationId: getOutput
+      summary: 'Read one stream, exactly as the program wrote it'
+      description: |
+        For a finished task: the kept bytes, all or one range. For an unfinished one: the
+        output so far, or with `follow` everything as it appears until the task has
+        finished. Size, hash and truncation then come as trailers; an answer that ends
+        without them is incomplete.
+      parameters:
+        - name: stream
+          in: query
+          schema: {enum: [stdout, stderr], default: stdout}
+        - name: follow
+          in: query
+          schema: {enum: ['true', 'false'], default: 'false'}
+        - name: Range
+          in: header
+          description: 'One range of bytes, for finished tasks only.'
+          schema: {type: string, examples: ['bytes=8192-']}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: The bytes
+          headers: &streamHeaders
+            X-ECS-Bytes: {description: Bytes that the program wrote, schema: {type: integer}}
+            X-ECS-Kept: {description: Number of those bytes that were kept, schema: {type: integer}}
+            X-ECS-SHA256: {description: Hash of the kept bytes in hex, schema: {type: string}}
+            X-ECS-Truncated: {description: 'Set when less is kept than was written: `stdout=<bytes written>`', schema: {type: string}}
+            X-ECS-Gap: {description: 'The first and the last byte that are missing then, such as `1048576-2999999`. What follows them is in `tail` of the task.', schema: {type: string}}
+          content: {application/octet-stream: {}}
+        '206':
+          description: The range
+          headers: *streamHeaders
+          content: {application/octet-stream: {}}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '410': {$ref: '#/components/responses/Problem'}
+        '416': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/tasks/{id}/outputs:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    get:
+      tags: [tasks]
+      operationId: getOutputs
+      summary: 'Fetch the files that a finished task left, as one tar'
+      description: |
+        Returns all of it or one range. Names are the paths of `outputs` without the leading
+        slash. Entries are files, directories, symbolic and hard links, with the mode and
+        the numeric owner they had in the container; devices and pipes are left out. The
+        content comes from the program and is not trusted: extract it with a tool that
+        follows no link out of its directory, such as `ecsctl tasks cp`.
+
+        The answer is 409 `not_finished` until the task has finished, 404 `no_outputs` if it
+        requested none or its program never ran, and 410 `output_lost` if the files could
+        not be kept or were lost with their node.
+      parameters:
+        - name: Range
+          in: header
+          description: One range of bytes.
+          schema: {type: string, examples: ['bytes=8192-']}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: The tar
+          headers: &tarHeaders
+            X-ECS-Bytes: {description: Size of the tar, schema: {type: integer}}
+            X-ECS-Kept: {description: The same, schema: {type: integer}}
+            X-ECS-SHA256: {description: Hash of the tar in hex, schema: {type: string}}
+            X-ECS-Truncated: {description: 'Set when there was more than is kept: `outputs=<bytes kept>`', schema: {type: string}}
+          content: {application/x-tar: {}}
+        '206':
+          description: The range
+          headers: *tarHeaders
+          content: {application/x-tar: {}}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '410': {$ref: '#/components/responses/Problem'}
+        '416': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/tasks/{id}/files:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    put:
+      tags: [tasks]
+      operationId: sendFiles
+      summary: 'Send the files for which a task waits'
+      description: |
+        The program of a task with `await_files` starts once this request has delivered a tar.
+        For example, `tar c src | curl -T - .../v2/tasks/{id}/files` creates `/src` in the
+        container. The tar may have 4 GiB and 1,048,576 entries. It is not stored with the task,
+        but goes to the task's node at once.
+
+        Names are below the root directory, and not in /proc, /sys or /.ecs. There can be files,
+        directories, symbolic and hard links. They get their modes without set-user-ID,
+        set-group-ID and sticky bits, and belong to the program's user. Directories that exist
+        keep their mode and owner, and files are replaced.
+
+        The answer comes when all files have arrived. A task can be sent files as soon as it is
+        accepted: the request waits up to 50 s for a node and the image, before it reads the
+        body. Then the answer is 503 `not_ready`, and the request has to be repeated. It also has
+        to be repeated as a whole after a broken connection. An attempt ends as `start_failed` if
+        no part of its files arrives for a minute, or not all within an hour; this time does not
+        count as run time. Every further attempt of the task needs the files again: its start is
+        an event of `GET /v2/tasks/{id}/events`. A task that does not wait for files any more is
+        409 `stale`.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        content: {application/x-tar: {}}
+      responses:
+        '200': {description: 'The files have arrived, and the program starts', content: {application/json: {schema: {$ref: '#/components/schemas/Task'}}}}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/tasks/{id}/events:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    get:
+      tags: [tasks]
+      operationId: watchTask
+      summary: Watch a task as server-sent events
+      description: |
+        `state` events carry a Task without output, `output` events an OutputEvent. Pieces
+        of one stream arrive in order; those of a higher attempt start again at offset 0.
+        The last event is the state of the finished task. A comment is sent every 15 s.
+        `Last-Event-ID` continues after that event; if no more events will follow, the
+        answer is 204. With `X-ECS-Attached` an `output` event may start after the end of the
+        previous one: the output between them is missing.
+      parameters:
+        - $ref: '#/components/parameters/attached'
+        - name: Last-Event-ID
+          in: header
+          schema: {type: string}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: Events
+          content:
+            text/event-stream:
+              schema: {type: string}
+        '204': {description: The finished state was already sent}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/tasks/{id}/attach:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    get:
+      tags: [tasks]
+      operationId: attachTask
+      summary: 'Attach to a task, as a WebSocket'
+      description: |
+        Delivers live output, and sends input to a program with `open_stdin` or `tty`. Any
+        control node can serve it; the subprotocol is `attach.v2.ecs`. If the task is still
+        waiting, the connection stays open until it starts. For a finished task the service
+        sends the output, then `exit`. If output is missing (see `X-ECS-Attached`), `gap` has
+        the offset at which it continues.
+
+        Every message is binary, and its first byte is the channel:
+
+        | channel | from | carries |
+        |---|---|---|
+        | 0 | caller | bytes for standard input, at most 32 KiB |
+        | 1, 2 | service | bytes of stdout, stderr |
+        | 3 | both | one JSON object, below |
+
+        The caller sends one of `{"resize":{"rows":24,"cols":80}}`, `{"signal":"INT"}` and
+        `{"close_stdin":true}`. The service sends an AttachMessage with one of `state` (of
+        an unfinished task, and why it waits), `attempt` (whose output follows; a higher one
+        starts again at offset 0), `stdin`, `error` and `exit` (the finished task without
+        its output; always the last message, after all output).
+
+        `stdin.taken` is the number of bytes of this writer that were written to the
+        program's standard input; at most 256 KiB may be sent beyond it. Resizes and signals
+        are delivered even if the program does not read its input. After `stdin.closed`
+        further input is discarded.
+
+        The service pings every 20 s and disconnects a caller that does not answer. It
+        closes with 1000 after `exit`, 1008 after a protocol error of the caller, 1012 when
+        this node stops and 1013 when it can't continue. After 1012, 1013 and any broken
+        connection, reconnect to another node with the same `writer` and pass the offsets
+        reached so far in the query. No byte is then lost or duplicated in either direction:
+        do not send input below `stdin` again, but send everything above it.
+      parameters:
+        - $ref: '#/components/parameters/attached'
+        - {name: attempt, in: query, description: 'The attempt that the offsets refer to; default: the current one.', schema: {type: integer, minimum: 0}}
+        - {name: stdout, in: query, description: Bytes of it that the caller already has, schema: {type: integer, minimum: 0, default: 0}}
+        - {name: stderr, in: query, description: Bytes of it that the caller already has, schema: {type: integer, minimum: 0, default: 0}}
+        - {name: stdin, in: query, description: 'The offset of the first byte of input that the caller sends now, counted over everything this writer sends.', schema: {type: integer, minimum: 0, default: 0}}
+        - {name: writer, in: query, description: 'Identifies the writer; default: a new one.', schema: {type: string, maxLength: 64, pattern: '^[A-Za-z0-9._-]+$'}}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '101':
+          description: Attached
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/AttachMessage'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '403': {description: The Origin header names a web page of another site}
+        '404': {$ref: '#/components/responses/Problem'}
+        '426': {description: The request is not a WebSocket handshake}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/nodes:
+    get:
+      tags: [cluster]
+      operationId: listNodes
+      summary: List the nodes that run tasks
+      parameters: [{$ref: '#/components/parameters/cid'}]
+      responses:
+        '200':
+          description: 'Every node that the cluster knows, by id'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/NodeList'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/nodes/{id}:
+    parameters: [{$ref: '#/components/parameters/nodeID'}]
+    get:
+      tags: [cluster]
+      operationId: getNode
+      summary: Get a node
+      responses:
+        '200': {$ref: '#/components/responses/Node'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/nodes/{id}/drain:
+    parameters: [{$ref: '#/components/parameters/nodeID'}]
+    post:
+      tags: [cluster]
+      operationId: drainNode
+      summary: Stop placing new tasks on a node
+      description: Running tasks continue. The setting survives restarts of the node.
+      responses: &nodeChanged
+        '200': {$ref: '#/components/responses/Node'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/nodes/{id}/undrain:
+    parameters: [{$ref: '#/components/parameters/nodeID'}]
+    post:
+      tags: [cluster]
+      operationId: undrainNode
+      summary: Allow new tasks on a node again
+      responses: *nodeChanged
+
+  /v2/images:
+    get:
+      tags: [cluster]
+      operationId: listImages
+      summary: List the images that nodes have
+      description: |
+        Sorted by name: at most 1,000, and all that have a prewarm request, as agents
+        reported some seconds ago.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+        - {name: node, in: query, description: 'Only the images of this node, by id or name', schema: {type: string}}
+      responses:
+        '200':
+          description: The images
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ImageList'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/images/warm:
+    post:
+      tags: [cluster]
+      operationId: warmImage
+      summary: 'Request warm containers, which are started before tasks need them'
+      description: |
+        `count` containers in the whole cluster, for tasks that set the image and leave
+        every other fixed property of a container (resources, network, capabilities) at its
+        default. It replaces the earlier prewarm request for the image; 0 removes it. Nodes
+        pull the image if it is missing, without credentials. The containers are distributed
+        evenly among the nodes that accept tasks, and each node stays within its own
+        `--warm-count` and `--warm-memory`. At most 64 images can have a request. A request
+        that can't be fulfilled at the moment is stored all the same, because nodes and
+        images change; `notes` say what prevents it.
+      parameters: [{$ref: '#/components/parameters/cid'}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/WarmRequest'}
+      responses:
+        '200':
+          description: The request is committed
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WarmAnswer'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '408': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/nodes/{id}/leave:
+    parameters: [{$ref: '#/components/parameters/nodeID'}]
+    post:
+      tags: [cluster]
+      operationId: leaveNode
+      summary: Have a node leave the cluster in an orderly way
+      description: |
+        An agent or a control node, by id or name. The answer says what happens next. The
+        node has left when it is no longer a member (GET /v2/cluster). The answer is 409
+        `membership_refused` if the control nodes would lose their majority, or if the node
+        can't be reached: `force` then removes it.
+      parameters:
+        - name: force
+          in: query
+          schema: {type: boolean, default: false}
+      responses:
+        '200':
+          description: What happens next
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Leaving'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/cluster:
+    get:
+      tags: [cluster]
+      operationId: getCluster
+      summary: The cluster as the answering node sees it
+      parameters: [{$ref: '#/components/parameters/cid'}]
+      responses:
+        '200':
+          description: 'Leader, voters, members, health'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Cluster'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/cluster/snapshot:
+    post:
+      tags: [cluster]
+      operationId: saveCluster
+      summary: Save a snapshot of the replicated state
+      description: |
+        All tasks, nodes and settings, as of a moment after the request arrived, with a
+        checksum at the end, for `ecsctl cluster restore`. Of each output stream it holds
+        only the first 8 KiB. The secrets of unfinished tasks are included in encrypted
+        form, and so are the hashes of API keys and join tokens.
+      responses:
+        '200':
+          description: The snapshot
+          content: {application/octet-stream: {schema: {type: string, format: binary}}}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/cluster/gossip-key:
+    post:
+      tags: [cluster]
+      operationId: rotateGossipKey
+      summary: Rotate the key that encrypts gossip
+      description: |
+        Requires the role `admin`. A new key is generated and sent to every node over mutual
+        TLS. It encrypts gossip once all nodes have confirmed it, and the old key is removed
+        once all have confirmed that. The answer comes at once; the rotation continues in
+        the background, also after a change of the leader. `gossip_key` of GET /v2/cluster
+        shows its current step and the nodes it waits for. Unreachable nodes are skipped and
+        get the keys when they return. The answer is 409 `rotation_refused` while another
+        rotation is in progress.
+      responses:
+        '202':
+          description: The rotation has started
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/GossipKey'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/cluster/upgrade:
+    get:
+      tags: [cluster]
+      operationId: upgradeStatus
+      summary: Get the progress of an upgrade of the cluster
+      description: |
+        Requires the role `operate`. Returns each node's version, the rules that the cluster
+        uses, whether control nodes can still go back to the previous version, and the next
+        step.
+      responses:
+        '200':
+          description: The progress
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Upgrade'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+    post:
+      tags: [cluster]
+      operationId: finalizeUpgrade
+      summary: Enable the features of the new version
+      description: |
+        Requires the role `admin`. The cluster switches to the newest rules that every
+        control node knows. After that no control node can go back to the previous version.
+        The answer 409 `upgrade_pending` names a control node that is unreachable or too
+        old.
+      responses:
+        '200':
+          description: The rules are in use
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Upgrade'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/keys:
+    get:
+      tags: [service]
+      operationId: listKeys
+      summary: 'List the stored API keys, including revoked ones'
+      description: |
+        Requires the role `admin`. Keys of an htpasswd file are not included. The newest
+        1,000 revoked keys are kept.
+      responses:
+        '200':
+          description: 'All of them, by id, without secrets'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/KeyList'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+    post:
+      tags: [service]
+      operationId: makeKey
+      summary: Create an API key
+      description: |
+        Requires the role `admin`. The secret is only in this answer: the cluster stores a
+        hash. The key is valid at every control node within milliseconds. Limits that
+        are absent are the control nodes' defaults; 0 is no limit.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/KeyRequest'}
+            examples:
+              crawler:
+                value: {name: crawler, role: run, rate: 50, quota: 1000}
+      responses:
+        '201':
+          description: 'The key, with its secret'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Key'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '408': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/keys/{id}:
+    parameters: [{name: id, in: path, required: true, schema: {type: string}}]
+    patch:
+      tags: [service]
+      operationId: updateKey
+      summary: Change the limits and ceilings of an API key
+      description: |
+        Requires the role `admin`. A JSON merge patch (RFC 7396): members that are absent stay as they
+        are, and `null` restores the default. Running tasks continue. Ceilings and weight change for
+        all keys of the team.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/KeyChange'}
+            examples:
+              smaller:
+                value: {max_running: 20, max_memory: 16GiB, max_run: null}
+      responses:
+        '200':
+          description: 'The key, changed'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Key'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '408': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+    delete:
+      tags: [service]
+      operationId: revokeKey
+      summary: 'Revoke an API key, at once and permanently'
+      description: |
+        Requires the role `admin`. The key's tasks continue; cancel them if necessary.
+        Revoking the key again changes nothing. The answer is 409 `last_admin_key` for the
+        only admin key.
+      responses:
+        '200':
+          description: 'The key, revoked'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Key'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '408': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/join/tokens:
+    get:
+      tags: [cluster]
+      operationId: listJoinTokens
+      summary: 'List the stored join tokens, without their secrets'
+      description: |
+        Requires the role `admin`. Used, withdrawn and expired tokens are listed until newer
+        ones replace them.
+      responses:
+        '200':
+          description: All of them
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TokenList'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+    post:
+      tags: [cluster]
+      operationId: makeJoinToken
+      summary: Create a join token
+      description: |
+        Requires the role `admin`, and a control node with `--ca-key`. With the token one
+        node can get its first certificate, or as many nodes as `uses` says. The token is
+        only in this answer: the cluster stores its hash.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/TokenRequest'}
+            examples:
+              agent: {value: {role: agent, ttl: 15m}}
+      responses:
+        '201':
+          description: The token
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/IssuedToken'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '408': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/join/tokens/{id}:
+    parameters: [{name: id, in: path, required: true, description: 'The id, or at least its first 6 digits', schema: {type: string}}]
+    delete:
+      tags: [cluster]
+      operationId: withdrawJoinToken
+      summary: Make a join token invalid
+      description: |
+        Requires the role `admin`. Withdrawing it again changes nothing. The answer is 409
+        `stale` if a node has already used the token: revoke its certificates then.
+      responses:
+        '200':
+          description: 'The token, withdrawn'
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Token'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '408': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/join:
+    post:
+      tags: [cluster]
+      security: []
+      operationId: joinCluster
+      summary: 'Get a new node''s first certificate with a join token'
+      description: |
+        Needs no API key, because the join token authorises the request. It requires HTTPS,
+        except from the control node's own machine. The node's id is derived from its public
+        key. The same request may be repeated while the token is valid. Protect a token for
+        a control node like the whole cluster: with it anyone can get the authority's key.
+      requestBody:
+        required: true
+        description: At most 16 KiB.
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Admission'}
+      responses:
+        '201':
+          description: What the node needs
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Admitted'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '408': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/revocations:
+    get:
+      tags: [cluster]
+      operationId: listRevocations
+      summary: List the revoked certificates
+      responses:
+        '200':
+          description: All of them
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RevocationList'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+    post:
+      tags: [cluster]
+      operationId: revokeCertificate
+      summary: 'Revoke one certificate, or all that a node has so far'
+      description: |
+        Requires the role `admin`. Every control node refuses a revoked certificate on all
+        its ports as soon as the revocation has reached it, and closes the connections that
+        were opened with it. To return to the cluster, the node needs a new join token.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/RevocationRequest'}
+            examples:
+              node: {value: {node: a1}}
+              serial: {value: {serial: '0A:3F'}}
+      responses:
+        '201':
+          description: The revocation
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Revocation'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '408': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/logs:
+    get:
+      tags: [service]
+      operationId: findLogs
+      summary: Collect the log lines of one request from all nodes
+      description: |
+        Callers get the lines of their own requests and tasks, operators those of everyone.
+        Nodes keep the last few MiB of their logs in memory. A node that does not answer
+        within 3 s is listed in `silent`. Lines are ordered by the clocks of the nodes that
+        wrote them; anything that looks like a secret is removed.
+      parameters:
+        - name: cid
+          in: query
+          required: true
+          description: 'The correlation id, as returned in `X-Correlation-ID`.'
+          schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,64}$'}
+        - name: limit
+          in: query
+          description: The maximum number of lines; the newest are returned.
+          schema: {type: integer, minimum: 1, maximum: 5000, default: 1000}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: What was found
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/LogList'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v1.1/tasks:
+    post:
+      tags: [v1]
+      operationId: runTaskV11
+      summary: Run a task and wait until it has finished
+      description: |
+        Tasks have network access (egress), Docker's default capabilities and 1 GiB of
+        memory, and keep up to 64 MiB of each stream. If a stream was truncated, the answer
+        carries `X-ECS-Truncated`. With an `Idempotency-Key` the same request may be
+        repeated, on any node, and gets the same answer. The path may end with a slash.
+      parameters: &v1parameters
+        - $ref: '#/components/parameters/idempotencyKey'
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        description: At most 5 KiB.
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/TaskRequestV11'}
+            examples:
+              hello:
+                value: {docker_image: 'ecs-demo/busybox:1', cmd: [echo, hello]}
+      responses: &v1responses
+        '201':
+          description: The program ended; the exit code is 137 if it ran out of memory
+          headers:
+            X-ECS-Truncated: {description: 'The streams that were cut: `stdout=<bytes>, stderr=<bytes>`', schema: {type: string}}
+            Server-Timing: {description: 'The durations of the task''s steps', schema: {type: string}}
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TaskResultV1'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '403': {description: 'image_denied: the registry refuses the caller''s credentials', content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}}
+        '404': {description: 'image_not_found: missing, or private and no creds given', content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}}
+        '409': {description: cancelled or key_conflict, content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}}
+        '410': {$ref: '#/components/responses/Problem'}
+        '408': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '422': {description: start_failed or image_invalid, content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}}
+        '502': {description: 'image_unavailable: no registry can be reached', content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}}
+        '503': {$ref: '#/components/responses/Later'}
+        '504': {description: 'timed_out, pull_timed_out or deadline_exceeded', content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}}
+  /v1.0/tasks:
+    post:
+      tags: [v1]
+      operationId: runTaskV10
+      summary: Run a task and wait until it has finished; the tag is a separate member
+      description: The path may end with a slash.
+      parameters: *v1parameters
+      requestBody:
+        required: true
+        description: At most 5 KiB.
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/TaskRequestV10'}
+            examples:
+              hello:
+                value: {docker_image: ecs-demo/busybox, tag: '1', cmd: [echo, hello]}
+      responses: *v1responses
+  /v1.1/_version:
+    get:
+      tags: [v1]
+      operationId: getVersionV11
+      summary: 'The service''s version'
+      responses: &versionResponses
+        '200':
+          description: The version
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/VersionV1'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v1.0/_version:
+    get:
+      tags: [v1]
+      operationId: getVersionV10
+      summary: 'The service''s version'
+      responses: *versionResponses
+  /v1.1/_noop:
+    get:
+      tags: [v1]
+      operationId: doNothingV11
+      summary: 'Do nothing, to measure the round trip'
+      responses: &noopResponses
+        '200':
+          description: An empty result
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/NoopV1'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v1.0/_noop:
+    get:
+      tags: [v1]
+      operationId: doNothingV10
+      summary: 'Do nothing, to measure the round trip'
+      responses: *noopResponses
+  /v1.1/_health:
+    get:
+      tags: [v1]
+      operationId: getHealthV11
+      summary: 'The service''s health'
+      parameters: &healthParameters
+        - name: quick
+          in: query
+          description: '`false` adds the health of each part to `details`.'
+          schema: {enum: ['true', 'false'], default: 'true'}
+      responses: &healthResponses
+        '200':
+          description: Green
+          content: &healthContent
+            application/json:
+              schema: {$ref: '#/components/schemas/HealthV1'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503':
+          description: 'Red: no agent can run a task, or this node cannot answer'
+          content: *healthContent
+  /v1.0/_health:
+    get:
+      tags: [v1]
+      operationId: getHealthV10
+      summary: 'The service''s health'
+      parameters: *healthParameters
+      responses: *healthResponses
+
+  /metrics:
+    get:
+      tags: [service]
+      operationId: getMetrics
+      summary: Metrics for Prometheus
+      responses:
+        '200': {description: Metrics, content: {text/plain: {}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /openapi.yaml:
+    get: {tags: [service], operationId: getDescription, security: [], summary: This description, responses: {'200': {description: OpenAPI 3.1, content: {application/yaml: {}}}, '429': {$ref: '#/components/responses/Limited'}}}
+  /docs:
+    get: {tags: [service], operationId: getDocumentation, security: [], summary: Documentation as a web page, responses: {'200': {description: A page, content: {text/html: {}}}, '429': {$ref: '#/components/responses/Limited'}}}
+  /:
+    get:
+      tags: [service]
+      operationId: getIndex
+      security: []
+      summary: Links to the documentation; browsers are redirected to the dashboard
+      description: |
+        A client that accepts `text/html` is redirected to the dashboard under `/ui/`. It
+        shows the cluster by zone, tasks with their durations and live output, and the log
+        lines of one request. It shows what the key that signs in may read through these
+        routes, and changes nothing. Its URLs are for people and may change.
+      responses:
+        '200': {description: Paths, content: {application/json: {schema: {$ref: '#/components/schemas/Index'}}}}
+        '303': {description: Redirect to the dashboard}
+        '429': {$ref: '#/components/responses/Limited'}
+
+components:
+  securitySchemes:
+    basic: {type: http, scheme: basic, description: Key and secret.}
+
+  parameters:
+    taskID: {name: id, in: path, required: true, schema: {type: string}}
+    nodeID: {name: id, in: path, required: true, description: 'The node''s id or name.', schema: {type: string}}
+    wait:
+      name: wait
+      in: query
+      allowEmptyValue: true
+      description: 'How long to wait until the task has finished, at most 1h; without a value 60s. It reduces the default queue timeout of a new task to 60s.'
+      schema: {$ref: '#/components/schemas/Duration'}
+    maxInline:
+      name: max_inline
+      in: query
+      description: 'The maximum size of each stream in the answer, up to 64MiB; 1MiB when waiting. The node may keep less.'
+      schema: {$ref: '#/components/schemas/Size'}
+    idempotencyKey:
+      name: Idempotency-Key
+      in: header
+      description: 'The same key with the same body refers to the same task, on any node, until the task is deleted. With another body the answer is `key_conflict`.'
+      schema: {type: string, minLength: 1, maxLength: 255}
+    attached:
+      name: X-ECS-Attached
+      in: header
+      description: |
+        `true`: the client wants all output of its own task, also what exceeds `max_output`. The
+        program waits while the client is more than 16 MiB behind, for up to a minute in which
+        it takes nothing, and for up to 30 s after it has disconnected. After that, output is
+        missing. With a new task it announces that the client attaches at once, and the program
+        waits for that, too.
+      schema: {type: string}
+    cid:
+      name: X-Correlation-ID
+      in: header
+      schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,64}$'}
+
+  responses:
+    AcceptedTask:
+      description: 'The task, which has not finished yet'
+      headers:
+        Location: {description: The URL of the task, schema: {type: string}}
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Task'}
+    FinishedTask:
+      description: The task
+      headers:
+        Server-Timing: {description: 'The durations of a finished task''s steps', schema: {type: string}}
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Task'}
+    Node:
+      description: The node
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Node'}
+    Problem:
+      description: An error
+      content:
+        application/problem+json:
+          schema: {$ref: '#/components/schemas/Problem'}
+    Unauthorized:
+      description: 'The key or secret is missing or not valid; `detail` says which'
+      headers:
+        WWW-Authenticate: {schema: {type: string}}
+      content:
+        application/problem+json:
+          schema: {$ref: '#/components/schemas/Problem'}
+    Limited:
+      description: 'A limit of the key or of the address is reached; `limit` names it'
+      headers:
+        Retry-After:
+          description: >-
+            After how many seconds to try again. Where something is full, the service measures how fast
+            room becomes free, and tells each caller another time, so that not all return at once. The
+            answer is 1 s to 5 min.
+          schema: {type: integer}
+      content:
+        application/problem+json:
+          schema: {$ref: '#/components/schemas/Problem'}
+    Later:
+      description: Temporarily unavailable; try again or use another node
+      headers:
+        Retry-After: {description: 'After how many seconds to try again, as for status 429', schema: {type: integer}}
+      content:
+        application/problem+json:
+          schema: {$ref: '#/components/schemas/Problem'}
+
+  schemas:
+    Index:
+      type: object
+      additionalProperties: false
+      required: [version, documentation, openapi]
+      properties:
+        version: {type: string}
+        documentation: {type: string, description: A path.}
+        openapi: {type: string, description: A path.}
+        dashboard: {type: string, description: A path; absent if the node serves no dashboard.}
+    LogList:
+      type: object
+      additionalProperties: false
+      required: [cid, lines, truncated, asked, silent]
+      properties:
+        cid: {type: string}
+        lines:
+          type: array
+          description: Oldest first. Lines may have more members than these.
+          items:
+            type: object
+            required: [time, level, msg, cid]
+            properties:
+              time: {type: string, format: date-time}
+              level: {enum: [DEBUG, INFO, WARN, ERROR]}
+              msg: {type: string}
+              cid: {type: string}
+              node: {type: string, description: The node that wrote the line.}
+              daemon: {type: string}
+              owner: {type: string}
+              task: {type: string}
+              attempt: {type: integer}
+              trace: {type: string, description: W3C trace id.}
+        truncated: {type: boolean, description: Older lines were left out.}
+        asked: {type: integer, description: How many nodes were asked.}
+        silent:
+          type: array
+          description: Nodes that did not answer.
+          items:
+            type: object
+            additionalProperties: false
+            required: [node, role, detail]
+            properties:
+              node: {type: string}
+              role: {enum: [control, agent]}
+              detail: {type: string}
+    Duration: {type: string, description: 'A duration in Go''s format', examples: [90s, 5m, 1h30m]}
+    Size:
+      description: 'Bytes, as a number or with a unit (KiB, MiB, GiB, TiB, KB, MB, GB, TB, B). Answers use the largest binary unit that divides it.'
+      type: [string, integer]
+      examples: [128MiB, 1GiB, 1048576]
+    CPU:
+      description: 'Cores with at most three decimals, or thousandths as "250m". Answers use the number.'
+      type: [number, string]
+      examples: [0.25, 250m]
+    State: {enum: [pending, assigned, running, finished]}
+    Outcome:
+      enum: [exited, timed_out, oom_killed, cancelled, image_not_found, image_denied, image_unavailable, image_invalid, pull_timed_out, start_failed, queue_expired, deadline_exceeded, interrupted, node_lost]
+
+    TaskRequest:
+      type: object
+      additionalProperties: false
+      required: [image]
+      description: |
+        The member `webhook` is reserved and answers 501. A member that is null is treated as absent.
+      properties:
+        image: {type: string, description: 'Repository with tag or digest, never an id. The default tag is `latest`.'}
+        command: {type: array, minItems: 1, items: {type: string}, description: 'Replaces the image''s CMD. One argument has at most 131071 bytes.'}
+        entrypoint: {type: array, items: {type: string}, description: 'Replaces the image''s ENTRYPOINT; an empty list removes it.'}
+        env: {type: array, items: {type: string, pattern: '^[^=]+='}, description: KEY=value}
+        secret_env: {type: array, items: {type: string, pattern: '^[^=]+='}, description: 'KEY=value, stored encrypted and never returned'}
+        workdir: {type: string, pattern: '^/', description: 'Absolute, without `..`, not in /proc or /sys.'}
+        user: {type: string, description: 'Name or id, optionally with :group or :gid.'}
+        stdin: {$ref: '#/components/schemas/Content', description: 'The program''s whole standard input. Not together with `open_stdin` or `tty`.'}
+        open_stdin:
+          type: boolean
+          description: |
+            Standard input stays open for callers that attach. Input that was sent to a lost
+            attempt can't be sent again, so the default of `delivery` is `at_most_once`
+            then; the default of `max_output` is 64MiB.
+        tty_size:
+          type: object
+          additionalProperties: false
+          description: 'The terminal''s size when the program starts; default 24 rows and 80 columns. Only with `tty`.'
+          properties:
+            rows: {type: integer, minimum: 1, maximum: 65535}
+            cols: {type: integer, minimum: 1, maximum: 65535}
+        tty: {type: boolean, description: 'Gives the program a terminal; all its output is stdout. The default of `max_output` is 64MiB then.'}
+        files:
+          type: array
+          maxItems: 64
+          description: 'Written before the program starts, as its user. The whole request body may have at most 256 KiB.'
+          items:
+            type: object
+            additionalProperties: false
+            required: [path, content]
+            properties:
+              path: {type: string, pattern: '^/', description: 'Absolute, without `.` and `..`, not in /proc, /sys or /.ecs.'}
+              mode: {type: string, pattern: '^0?[0-7]{1,3}$', description: 'Permission bits in octal; default 0644'}
+              content: {$ref: '#/components/schemas/Content'}
+        await_files: {type: boolean, description: 'The program starts once `PUT /v2/tasks/{id}/files` has sent further files, up to 4 GiB.'}
+        outputs:
+          type: array
+          maxItems: 32
+          uniqueItems: true
+          items: {type: string, maxLength: 1024, pattern: '^/.'}
+          description: |
+            Files and directories to keep when the program has ended, also after a timeout,
+            out of memory or cancellation. Paths are absolute, without `.` and `..`, not
+            inside each other, and not in /proc, /sys, /dev or /.ecs. They are kept as one
+            tar of at most 64 MiB and 65,536 entries; see `GET /v2/tasks/{id}/outputs`. A
+            file that does not fit is left out and named in `outputs.left_out`, and the
+            others are kept. A sparse file counts with its whole length. A path that does not
+            exist is not an error.
+        resources:
+          type: object
+          additionalProperties: false
+          properties:
+            cpu: {$ref: '#/components/schemas/CPU', description: Reserved; default 0.25}
+            cpu_limit: {$ref: '#/components/schemas/CPU', description: 'Limit; default 1, or cpu if that is more'}
+            memory: {$ref: '#/components/schemas/Size', description: 'Reservation and limit; default 256MiB, at least 6MiB'}
+            pids: {type: integer, minimum: 1, maximum: 4096, description: How many processes and threads it may have; default 256}
+            shm: {$ref: '#/components/schemas/Size', description: 'Size of /dev/shm. What is stored there counts as memory, so the default is the memory limit.'}
+            disk: {$ref: '#/components/schemas/Size', description: 'How much the program may write into its container''s files; at least 1MiB. At that limit it is killed (`exceeded`), or writing fails. Default: as much as the node has room for.'}
+        ulimits:
+          type: array
+          items: {type: string, pattern: '^(core|cpu|data|fsize|memlock|nofile|nproc|stack)=-?[0-9]+(:-?[0-9]+)?$'}
+          description: 'Limits of each process, as for `docker run --ulimit`: `nofile=1024:2048` is the soft and the hard limit of open files, `memlock=-1` removes both limits of locked memory.'
+        capabilities: {enum: [none, docker], description: '`docker` gives the program the capabilities that Docker gives every container, if it runs as root; default none.'}
+        cap_add: {type: array, items: {type: string}, description: 'Capabilities of their own, such as `NET_RAW`. `ALL` stands for all that tasks may have: those of Docker.'}
+        network: {enum: [none, egress], description: 'Default none. With `egress` the program can connect to others.'}
+        isolation: {enum: [default, gvisor], description: 'With `gvisor` the program does not use its machine''s kernel directly. The task needs a node that has gVisor.'}
+        timeouts:
+          type: object
+          additionalProperties: false
+          properties:
+            queue: {$ref: '#/components/schemas/Duration', description: 'Default 24h, with wait 60s'}
+            pull: {$ref: '#/components/schemas/Duration', description: Default 5m}
+            run: {$ref: '#/components/schemas/Duration', description: Default 5m}
+            total: {$ref: '#/components/schemas/Duration', description: Default none}
+            grace: {$ref: '#/components/schemas/Duration', description: 'How long the program may run after its `stop_signal` before it is killed. Default 10s, at most 1h; 0s kills it at once. It never reaches beyond the lease.'}
+        stop_signal: {type: string, description: 'The signal that the program gets when it reaches `timeouts.run` or `timeouts.total`, or is cancelled: a name or a number. Default: the image''s STOPSIGNAL, or SIGTERM. Only the main process gets it.'}
+        retry:
+          type: object
+          additionalProperties: false
+          properties:
+            infrastructure: {type: integer, minimum: 0, maximum: 10, description: 'How often an attempt that was lost to a failure of the service (`node_lost`, `interrupted`) is repeated, on another node if possible; default 3. The first repetition comes at once, further ones after a pause that doubles from `backoff` (1s) up to 30s.'}
+            program:
+              type: integer
+              minimum: 0
+              maximum: 10
+              description: |
+                How often a program that failed is run again (default 0): one that `exited` with a code
+                other than 0, or with one of `on_exit_codes`. `oom_killed` and `timed_out`
+                are repeated only if `on_exit_codes` lists them; failures to start never
+                are. This limit is separate from `infrastructure`, and not allowed with
+                `at_most_once`. `timeouts.run` applies to each attempt, `timeouts.total` to
+                all attempts and pauses together: a repetition that could only start after
+                it is not made.
+            on_exit_codes:
+              type: array
+              minItems: 1
+              maxItems: 32
+              items: {type: integer, minimum: 1, maximum: 255}
+              description: 'The exit codes after which the program is run again; default: all but 0. 137 includes `oom_killed`, 124 includes `timed_out`. Only with `program`.'
+            backoff: {$ref: '#/components/schemas/Duration', description: 'The pause before the program is run again, 1ms to 1h, default 1s. It doubles each time up to 5m; up to half of it is added at random. Only with `program`.'}
+        delivery: {enum: [at_least_once, at_most_once], description: 'Default at_least_once, with `open_stdin` at_most_once.'}
+        lease: {$ref: '#/components/schemas/Duration', description: 'How long the program may run without contact between its agent and the control nodes, 10s to 10m. Default 10s, with at_most_once 5m.'}
+        placement:
+          type: object
+          additionalProperties: false
+          properties:
+            zones: {type: array, maxItems: 32, items: {type: string}}
+            spread: {enum: [spread, pack], description: 'Whether to prefer the emptiest or the fullest node with enough room; default spread'}
+            constraints:
+              type: array
+              maxItems: 16
+              items: {type: string}
+              description: |
+                Conditions on the labels of the node, all of which must hold: `disk==ssd`, `disk!=hdd`,
+                `arch in (amd64,arm64)`, `arch notin (arm)`, `gpu` (it has the label), `!spot` (it does not).
+                Every node has the labels `node.name` and `node.zone`, and a reserved one `node.team`.
+        priority: {type: integer, minimum: -100, maximum: 100, description: 'Orders the waiting tasks of one key, the highest first; default 0. Tasks of other keys are not affected.'}
+        registry_auth: {$ref: '#/components/schemas/RegistryAuth'}
+        max_output: {$ref: '#/components/schemas/Size', description: 'How much of each stream is kept; default 1MiB, at most 64MiB'}
+        max_inline: {$ref: '#/components/schemas/Size', description: 'How much of each stream the answer holds; default 1MiB, at most 64MiB'}
+        labels:
+          type: object
+          maxProperties: 32
+          additionalProperties: {type: string, maxLength: 256}
+        retention: {$ref: '#/components/schemas/Duration', description: 'How long the finished task is kept at most; default 24h, at most 168h'}
+
+    AttachMessage:
+      description: A message of the control channel. Exactly one member is set.
+      type: object
+      additionalProperties: false
+      minProperties: 1
+      maxProperties: 1
+      properties:
+        resize:
+          type: object
+          required: [rows, cols]
+          properties: {rows: {type: integer, minimum: 1, maximum: 65535}, cols: {type: integer, minimum: 1, maximum: 65535}}
+        signal: {type: string, description: 'INT, TERM, ..., with or without SIG'}
+        close_stdin: {type: boolean}
+        state:
+          type: object
+          required: [state]
+          properties:
+            state: {$ref: '#/components/schemas/State'}
+            stopping: {$ref: '#/components/schemas/Outcome'}
+            waiting_because: {type: string}
+            queue_position: {type: integer}
+        attempt: {type: integer, minimum: 1}
+        stdin:
+          type: object
+          required: [taken]
+          properties:
+            taken: {type: integer}
+            ended: {type: boolean, description: The end of the input was delivered to the program}
+            closed: {type: boolean, description: The program accepts no (more) input}
+        gap:
+          type: object
+          description: 'Output is missing, because the program did not wait any longer'
+          required: [stream, offset]
+          properties:
+            stream: {enum: [stdout, stderr]}
+            offset: {type: integer, description: 'Offset of the next byte of the stream'}
+        exit: {$ref: '#/components/schemas/Task'}
+        error: {$ref: '#/components/schemas/Problem'}
+
+    Content:
+      description: 'A plain string, or bytes in an encoding.'
+      oneOf:
+        - {type: string}
+        - type: object
+          additionalProperties: false
+          required: [data]
+          properties:
+            encoding: {enum: [utf-8, base64], description: Default utf-8}
+            data: {type: string}
+
+    RegistryAuth:
+      type: object
+      additionalProperties: false
+      required: [username, password]
+      properties:
+        username: {type: string, minLength: 1}
+        password: {type: string, minLength: 1}
+        email: {type: string}
+
+    Task:
+      type: object
+      additionalProperties: false
+      required: [id, cid, state, attempts, spec, submitted_at]
+      properties:
+        id: {type: string}
+        owner: {type: string, description: 'The key it belongs to, or `team:NAME`'}
+        submitted_by: {type: string, description: 'The key that submitted the task of a team'}
+        cid: {type: string, description: Correlation id of the request that created it}
+        trace_id: {type: string, pattern: '^[0-9a-f]{32}$', description: W3C trace id of that request}
+        idempotency_key: {type: string}
+        state: {$ref: '#/components/schemas/State'}
+        outcome: {$ref: '#/components/schemas/Outcome'}
+        exit_code: {type: integer}
+        stop_exit_code: {type: integer, description: 'The exit code of a program that ended by itself after its stop signal. `exit_code` is absent then, because the program did not finish its work.'}
+        exceeded: {enum: [disk], description: 'The program was killed because it had written more into its container''s files than `resources.disk` allows, or than its node had room for. The outcome is `exited` then, with exit code 137.'}
+        signal: {type: string}
+        reason: {type: string}
+        hint: {type: string, description: 'What a program that failed may have lacked, judged by what it wrote to stderr. For people; absent in lists and events.'}
+        stopping: {$ref: '#/components/schemas/Outcome', description: The outcome that an unfinished task was asked to end with}
+        stdout: {$ref: '#/components/schemas/Stream'}
+        stderr: {$ref: '#/components/schemas/Stream'}
+        output_incomplete: {type: boolean, description: 'Some of the output that was requested inline or followed is no longer available, so the answer is incomplete. This includes output of an earlier attempt.'}
+        outputs: {$ref: '#/components/schemas/Outputs', description: 'Present once the task has finished, if it requested any and its program ran'}
+        usage:
+          type: object
+          additionalProperties: false
+          required: [cpu]
+          description: 'What the program and its children used, in the last attempt. Absent if that is unknown or the program never ran.'
+          properties:
+            cpu: {$ref: '#/components/schemas/Duration', description: Processor time}
+            memory_peak: {$ref: '#/components/schemas/Size', description: 'The highest use of memory, with cached files and the start of the container. Absent on nodes with cgroup v2 and a kernel before 5.19.'}
+            oom_kills: {type: integer, description: 'Processes that were killed because memory ran out. The program may have continued.'}
+            pids_refused: {type: integer, description: 'Processes and threads that were refused at the limit `resources.pids`'}
+        image_digest: {type: string}
+        image_user: {type: string, description: 'The user that the image names, if the task names none and it ran'}
+        node: {type: string, description: Its permanent id}
+        node_name: {type: string, description: 'Absent if the cluster no longer knows the node'}
+        zone: {type: string}
+        attempts: {type: array, items: {$ref: '#/components/schemas/Attempt'}}
+        submitted_at: {type: string, format: date-time}
+        finished_at: {type: string, format: date-time}
+        times: {$ref: '#/components/schemas/Times'}
+        overhead_ms: {type: number, minimum: 0, description: 'Total minus the program''s own run time'}
+        warm:
+          type: string
+          enum: [hit, first, empty, budget, draining, ended]
+          description: >-
+            `hit` if the task ran in a warm container. Otherwise the reason why it did not:
+            there were not yet two recent tasks of the same kind before it (`first`), all
+            matching containers were in use (`empty`), the node's budget had no room
+            (`budget`), the node was draining (`draining`), or the container had ended
+            before the program started (`ended`). Absent if the node starts no warm
+            containers, which is the default of `--warm-count`.
+        not_before: {type: string, format: date-time, description: 'The earliest time at which a `pending` task whose program failed may be placed again.'}
+        waiting_because: {type: string}
+        queue_position: {type: integer, minimum: 1, description: 'Position among the waiting tasks of its key; absent while the task waits for `not_before`.'}
+        spec: {$ref: '#/components/schemas/Spec'}
+
+    Stream:
+      type: object
+      additionalProperties: false
+      required: [bytes, kept, sha256, truncated]
+      properties:
+        encoding: {enum: [utf-8, base64]}
+        data: {type: string, description: 'The beginning of the kept bytes; complete if its length is `kept`. Absent in lists and events.'}
+        bytes: {type: integer, minimum: 0, description: Bytes that the program wrote}
+        kept: {type: integer, minimum: 0, description: Number of those bytes that were kept}
+        sha256: {type: string, pattern: '^[0-9a-f]{64}$', description: Hash of the kept bytes}
+        truncated: {type: boolean}
+        tail: {type: string, description: 'The end of a truncated stream, at most 4 KiB. Absent in lists and events.'}
+        tail_encoding: {type: string, enum: [utf-8, base64]}
+        tail_offset: {type: integer, minimum: 0, description: 'Where `tail` begins in what the program wrote. The bytes from `kept` to here are lost.'}
+
+    Outputs:
+      type: object
+      description: 'The files that a task left, as one tar'
+      additionalProperties: false
+      required: [bytes, entries, sha256, truncated]
+      properties:
+        bytes: {type: integer, minimum: 0, description: Size of the tar}
+        entries: {type: integer, minimum: 0, description: 'Files, directories and links in it'}
+        sha256: {type: string, pattern: '^[0-9a-f]{64}$', description: Hash of the tar}
+        truncated: {type: boolean, description: There was more than is kept}
+        missing: {type: array, items: {type: string}, description: Paths that did not exist}
+        left_out:
+          type: array
+          maxItems: 16
+          description: The first files for which there was no room
+          items:
+            type: object
+            additionalProperties: false
+            required: [path]
+            properties:
+              path: {type: string, description: 'A long one is cut at its beginning and starts with `...`'}
+              bytes: {type: integer, minimum: 0, description: 'Size of the file; absent if it is not known'}
+        left_out_count: {type: integer, minimum: 1, description: 'Number of all files for which there was no room, as far as they were found'}
+        lost: {type: string, description: Why the files could not be kept; there is no tar then}
+
+    Attempt:
+      type: object
+      additionalProperties: false
+      required: [number, node, zone]
+      properties:
+        number: {type: integer, minimum: 1}
+        node: {type: string}
+        node_name: {type: string}
+        zone: {type: string}
+        outcome: {$ref: '#/components/schemas/Outcome'}
+        exit_code: {type: integer}
+        reason: {type: string}
+        placed: {type: string, format: date-time}
+        started: {type: string, format: date-time}
+        ended: {type: string, format: date-time}
+        retry_at: {type: string, format: date-time, description: The earliest time of the next attempt after the program failed}
+
+    Times:
+      type: object
+      description: Milliseconds. Each duration is measured with one clock; one that the answering node cannot know is absent.
+      additionalProperties: {type: number, minimum: 0}
+      propertyNames:
+        enum: [accepted_ms, committed_ms, queued_ms, placed_ms, assigned_ms, image_ms, create_ms, start_ms, run_ms, output_ms, reported_ms, recorded_ms, transfer_ms, answered_ms, total_ms]
+
+    Spec:
+      type: object
+      description: 'The task as accepted, with all defaults filled in and without secrets.'
+      additionalProperties: false
+      required: [image, resources, network, timeouts, retry, delivery, lease, placement, max_output, retention]
+      properties:
+        image: {type: string}
+        command: {type: array, items: {type: string}}
+        entrypoint: {type: array, items: {type: string}}
+        env: {type: array, items: {type: string}}
+        secret_env: {type: array, items: {type: string}, description: Names only}
+        workdir: {type: string}
+        user: {type: string}
+        stdin_bytes: {type: integer, description: Size of stdin as submitted}
+        open_stdin: {type: boolean}
+        tty: {type: boolean}
+        files:
+          type: array
+          description: Without their content
+          items:
+            type: object
+            additionalProperties: false
+            required: [path, mode, bytes]
+            properties:
+              path: {type: string}
+              mode: {type: string}
+              bytes: {type: integer}
+        await_files: {type: boolean}
+        outputs: {type: array, items: {type: string}}
+        stop_signal: {type: string, description: 'Absent: the image''s, or SIGTERM'}
+        resources:
+          type: object
+          additionalProperties: false
+          properties:
+            cpu: {$ref: '#/components/schemas/CPU'}
+            cpu_limit: {$ref: '#/components/schemas/CPU'}
+            memory: {$ref: '#/components/schemas/Size'}
+            pids: {type: integer}
+            shm: {$ref: '#/components/schemas/Size', description: 'Absent: as large as memory'}
+            disk: {$ref: '#/components/schemas/Size', description: 'Absent: as much as the node has room for'}
+        ulimits: {type: array, items: {type: string}}
+        capabilities: {enum: [docker]}
+        cap_add: {type: array, items: {type: string}}
+        network: {enum: [none, egress]}
+        isolation: {enum: [gvisor], description: Absent for the default}
+        timeouts:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/Duration'}
+        retry:
+          type: object
+          properties:
+            infrastructure: {type: integer}
+            program: {type: integer}
+            on_exit_codes: {type: array, items: {type: integer}}
+            backoff: {$ref: '#/components/schemas/Duration'}
+        delivery: {enum: [at_least_once, at_most_once]}
+        lease: {$ref: '#/components/schemas/Duration'}
+        placement:
+          type: object
+          properties:
+            zones: {type: array, items: {type: string}}
+            spread: {enum: [spread, pack]}
+            constraints: {type: array, items: {type: string}}
+        priority: {type: integer}
+        has_registry_auth: {type: boolean}
+        max_output: {$ref: '#/components/schemas/Size'}
+        labels: {type: object, additionalProperties: {type: string}}
+        retention: {$ref: '#/components/schemas/Duration'}
+
+    TaskList:
+      type: object
+      additionalProperties: false
+      required: [tasks]
+      properties:
+        tasks: {type: array, items: {$ref: '#/components/schemas/Task'}}
+        next_cursor: {type: string}
+
+    OutputEvent:
+      type: object
+      additionalProperties: false
+      required: [attempt, stream, offset, encoding, data]
+      properties:
+        attempt: {type: integer, minimum: 1}
+        stream: {enum: [stdout, stderr]}
+        offset: {type: integer, minimum: 0}
+        encoding: {enum: [utf-8, base64]}
+        data: {type: string}
+
+    Capacity:
+      type: object
+      additionalProperties: false
+      required: [cpu, memory]
+      properties:
+        cpu: {$ref: '#/components/schemas/CPU'}
+        memory: {$ref: '#/components/schemas/Size'}
+    Node:
+      type: object
+      additionalProperties: false
+      required: [id, name, zone, status, drain, capacity, reserved, free, attempts, epoch]
+      properties:
+        id: {type: string}
+        name: {type: string}
+        zone: {type: string}
+        status: {enum: [ready, draining, lost, left]}
+        drain: {type: boolean, description: An operator wants no new tasks on it}
+        unfit: {type: string, description: Why it can accept no task now}
+        capacity: {$ref: '#/components/schemas/Capacity'}
+        reserved: {$ref: '#/components/schemas/Capacity'}
+        free: {$ref: '#/components/schemas/Capacity'}
+        attempts: {type: integer, minimum: 0, description: Number of running attempts}
+        labels: {type: object, additionalProperties: {type: string}, description: 'Set by the operator, for `placement.constraints`'}
+        team: {type: string, description: The only team whose tasks it runs}
+        attributes:
+          type: object
+          additionalProperties: {type: string}
+          description: |
+            Properties that the agent reported when it registered: `egress` is `true` if
+            tasks can have a network, `gvisor` if they can have that isolation, and `warm_slots` is how many warm containers it may start.
+        engine: {type: string}
+        version: {type: string}
+        epoch: {type: integer, description: Lease epoch of the current registration}
+        registered_at: {type: string, format: date-time}
+    NodeList:
+      type: object
+      additionalProperties: false
+      required: [nodes]
+      properties:
+        nodes: {type: array, items: {$ref: '#/components/schemas/Node'}}
+
+    ImageList:
+      type: object
+      additionalProperties: false
+      required: [images]
+      properties:
+        images: {type: array, items: {$ref: '#/components/schemas/Image'}}
+        more: {type: boolean, description: There are more images than fit here}
+        notes: {$ref: '#/components/schemas/WishNotes'}
+    WishNotes:
+      type: array
+      items: {type: string}
+      description: 'For people: what prevents prewarm requests at the moment, and what to do. Absent if nothing does.'
+    Image:
+      type: object
+      additionalProperties: false
+      required: [image, nodes, parked]
+      properties:
+        image: {type: string}
+        nodes: {type: integer, description: Number of connected nodes that have it}
+        warm: {type: integer, description: 'Requested warm containers in the whole cluster; absent: none'}
+        parked: {type: integer, description: Number of those that are ready}
+    WarmRequest:
+      type: object
+      additionalProperties: false
+      required: [image, count]
+      properties:
+        image: {type: string}
+        count: {type: integer, minimum: 0, maximum: 4096}
+    WarmAnswer:
+      type: object
+      additionalProperties: false
+      required: [image, count]
+      properties:
+        image: {type: string}
+        count: {type: integer, minimum: 0, maximum: 4096}
+        notes: {$ref: '#/components/schemas/WishNotes'}
+
+    Leaving:
+      type: object
+      additionalProperties: false
+      required: [node, role, detail]
+      properties:
+        node: {type: string}
+        role: {enum: [control, agent]}
+        detail: {type: string, description: 'What happens next, for people'}
+    Upgrade:
+      type: object
+      additionalProperties: false
+      required: [rules, known, reversible, next, nodes]
+      properties:
+        rules: {type: integer, description: The version of the rules that the cluster uses}
+        rules_version: {type: string, description: 'The version of ECS that introduced them; absent: the first release'}
+        known: {type: integer, description: The newest rules that every control node knows}
+        reversible: {type: boolean, description: Control nodes can still go back to the previous version}
+        finalize_at: {type: string, format: date-time, description: 'When the leader enables the newer rules automatically, if it does'}
+        next: {type: string, description: 'The next step, for people'}
+        nodes:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [id, role, seen]
+            properties:
+              id: {type: string}
+              name: {type: string}
+              role: {enum: [control, agent]}
+              version: {type: string}
+              rules: {type: integer, description: The newest rules that it knows}
+              seen: {type: boolean, description: It is reachable now}
+    GossipKey:
+      type: object
+      additionalProperties: false
+      required: [version, id]
+      properties:
+        version: {type: integer, description: 'Version of the key ring; 0: the key was never rotated'}
+        id: {type: string, description: A hash of the key that encrypts gossip}
+        next: {type: string, description: Id of the new key during a rotation}
+        step: {enum: [add, use, remove], description: 'Absent: no rotation is in progress'}
+        started_at: {type: string, format: date-time}
+        started_by: {type: string}
+        ended_at: {type: string, format: date-time}
+        waiting:
+          type: array
+          description: Nodes that have not confirmed the newest key ring
+          items:
+            type: object
+            additionalProperties: false
+            required: [id, role]
+            properties:
+              id: {type: string}
+              name: {type: string}
+              role: {enum: [control, agent]}
+              gone: {type: boolean, description: It is unreachable}
+        skipped: {type: array, items: {type: string}, description: Ids of unreachable nodes; they get the keys when they return}
+
+    Cluster:
+      type: object
+      additionalProperties: false
+      required: [name, node, version, term, applied, voters, members, tasks, health, demand, gossip_key]
+      properties:
+        name: {type: string}
+        demand:
+          type: object
+          additionalProperties: false
+          required: [agents]
+          properties:
+            agents: {type: integer, description: 'How many more agents, as large as most present ones, would empty the queue'}
+        gossip_key: {$ref: '#/components/schemas/GossipKey'}
+        node: {type: string, description: The answering node}
+        version: {type: string}
+        leader: {type: string, description: Absent if none is known}
+        term: {type: integer}
+        applied: {type: integer, description: Log index of the state that the answer shows}
+        voters:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [id, addr, voter, leader]
+            properties:
+              id: {type: string}
+              addr: {type: string}
+              name: {type: string, description: Absent for a node that was down before the answering node started}
+              voter: {type: boolean}
+              leader: {type: boolean}
+        members:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [id, role, zone, version]
+            properties:
+              id: {type: string}
+              name: {type: string, description: Absent for an agent that has not registered yet}
+              role: {enum: [control, agent]}
+              zone: {type: string}
+              version: {type: string}
+              http: {type: string, description: 'host:port of a control node'}
+              draining: {type: boolean}
+              problem: {type: string, description: 'Why an agent can''t register yet'}
+        tasks:
+          type: object
+          additionalProperties: {type: integer, minimum: 0}
+        health:
+          type: object
+          additionalProperties: false
+          required: [ready]
+          properties:
+            ready: {type: boolean}
+            reasons: {type: array, items: {type: string}}
+            warnings: {type: array, items: {type: string}, description: 'What needs attention soon, on this node or another one, such as a certificate that expires within 7 days'}
+            checks:
+              type: array
+              items:
+                type: object
+                additionalProperties: false
+                required: [name, ok]
+                properties:
+                  name: {type: string}
+                  ok: {type: boolean}
+                  detail: {type: string}
+
+    KeyRequest:
+      type: object
+      additionalProperties: false
+      required: [role]
+      properties:
+        name: {type: string, maxLength: 128, description: A name for people}
+        role: {$ref: '#/components/schemas/Role'}
+        team: &team {type: string, maxLength: 63, pattern: '^[a-z0-9]([a-z0-9._-]*[a-z0-9])?$', description: 'All keys of a team see, cancel and read the same tasks. Absent: the key has tasks of its own.'}
+        rate: &rate {type: integer, minimum: 0, maximum: 1000000, description: 'Requests per second, at each control node; absent: the default, 0: no limit'}
+        concurrency: &concurrency {type: integer, minimum: 0, maximum: 1000000, description: 'Concurrent requests, at each control node'}
+        quota: &quota {type: integer, minimum: 0, maximum: 1000000, description: 'Tasks that wait for a node, and the same number that wait to be run again'}
+        max_running: &max_running {type: integer, minimum: 0, maximum: 1000000, description: 'Tasks that run at the same time. Further ones wait. This and the members that follow count for all keys of a team together.'}
+        max_cpu: &max_cpu {oneOf: [{type: number, minimum: 0}, {type: string}], description: 'CPU that the running tasks reserve together (`resources.cpu`)'}
+        max_memory: &max_memory {oneOf: [{type: string}, {type: integer, minimum: 0}], description: 'Memory that the running tasks have together'}
+        max_run: &max_run {type: string, description: 'The highest `timeouts.run` of a task'}
+        networks: &networks {type: array, maxItems: 100, items: {enum: [none, egress]}, description: 'That a task may use; `none` is always among them'}
+        registries: &registries {type: array, maxItems: 100, items: {type: string}, description: 'HOST[:PORT][/PATH] of which a task may run images. A name without a registry means the default one.'}
+        capabilities: &capabilities {type: array, maxItems: 100, items: {type: string}, description: 'That a task may add; empty: none'}
+        weight: &weight {type: integer, minimum: 0, maximum: 1000, description: 'Part in the fair order: a key with 2 gets twice as much as one with 1, the default'}
+    KeyChange:
+      type: object
+      additionalProperties: false
+      minProperties: 1
+      properties:
+        rate: {type: [integer, 'null']}
+        concurrency: {type: [integer, 'null']}
+        quota: {type: [integer, 'null']}
+        max_running: {type: [integer, 'null']}
+        max_cpu: {type: [number, string, 'null']}
+        max_memory: {type: [string, integer, 'null']}
+        max_run: {type: [string, 'null']}
+        networks: {type: [array, 'null'], items: {enum: [none, egress]}}
+        registries: {type: [array, 'null'], items: {type: string}}
+        capabilities: {type: [array, 'null'], items: {type: string}}
+        weight: {type: [integer, 'null']}
+    Role:
+      description: '`run`: its own tasks. `operate`: also sees and cancels all tasks, sees nodes and drains them. `admin`: also manages keys and the cluster. `backup`: only saves the replicated state.'
+      enum: [run, operate, admin, backup]
+    Key:
+      type: object
+      additionalProperties: false
+      required: [id, role]
+      properties:
+        id: {type: string, description: The user name in HTTP Basic authentication}
+        name: {type: string}
+        role: {$ref: '#/components/schemas/Role'}
+        team: *team
+        secret: {type: string, description: Only in the answer that created the key}
+        rate: *rate
+        concurrency: *concurrency
+        quota: *quota
+        max_running: *max_running
+        max_cpu: *max_cpu
+        max_memory: *max_memory
+        max_run: *max_run
+        networks: *networks
+        registries: *registries
+        capabilities: *capabilities
+        weight: *weight
+        created_at: {type: string, format: date-time}
+        created_by: {type: string}
+        revoked_at: {type: string, format: date-time}
+        revoked_by: {type: string}
+    TokenRequest:
+      type: object
+      additionalProperties: false
+      required: [role]
+      properties:
+        role: {$ref: '#/components/schemas/NodeRole'}
+        ttl: {allOf: [{$ref: '#/components/schemas/Duration'}], description: 'How long it is valid: 15m by default, at most a year'}
+        uses: {type: integer, minimum: 1, maximum: 1000, description: How many nodes may use it; default 1}
+    NodeRole: {enum: [control, agent]}
+    IssuedToken:
+      type: object
+      additionalProperties: false
+      required: [token, role, expires_at]
+      properties:
+        token: {type: string}
+        role: {$ref: '#/components/schemas/NodeRole'}
+        expires_at: {type: string, format: date-time}
+        uses: {type: integer, description: 'How many nodes may use it; absent: one'}
+    Token:
+      type: object
+      additionalProperties: false
+      required: [id, role, state, created_at, expires_at]
+      properties:
+        id: {type: string, description: 'SHA-256 of its secret, hexadecimal'}
+        role: {$ref: '#/components/schemas/NodeRole'}
+        state: {enum: [open, used, expired, withdrawn, void], description: '`void`: the key that created it may no longer create tokens'}
+        created_at: {type: string, format: date-time}
+        created_by: {type: string, description: The key that created it}
+        expires_at: {type: string, format: date-time}
+        spent_at: {type: string, format: date-time, description: When it was used or withdrawn}
+        node: {type: string, description: The id of the node that used it}
+        uses: {type: integer, description: 'How many nodes may use it; absent: one'}
+        nodes: {type: array, items: {type: string}, description: The ids of the nodes that have used a token for several nodes}
+    TokenList:
+      type: object
+      additionalProperties: false
+      required: [tokens]
+      properties:
+        tokens: {type: array, items: {$ref: '#/components/schemas/Token'}}
+    Admission:
+      type: object
+      additionalProperties: false
+      required: [role, request]
+      description: 'Either `token` or `identity`, not both.'
+      properties:
+        token: {type: string}
+        identity:
+          type: string
+          description: |
+            The signed identity of a Google Compute Engine instance, from its metadata server with `format=full`, if the
+            control node's settings admit instances. Its audience must be `ecs/CLUSTER/ROLE/HASH`, where HASH is the
+            SHA-256 of the request's public key (SubjectPublicKeyInfo, DER) in hexadecimal.
+        role: {$ref: '#/components/schemas/NodeRole'}
+        request: {type: string, description: 'A certificate request, PEM. Only its public key is used: ECDSA P-256 or P-384, or Ed25519.'}
+        authority_key: {type: boolean, description: 'For control nodes only: also return the authority''s private key, so that the node can admit others'}
+    Admitted:
+      type: object
+      additionalProperties: false
+      required: [cluster, node, certificate, authority, gossip_key, join]
+      properties:
+        cluster: {type: string}
+        node: {type: string, description: Its permanent id}
+        certificate: {type: string, description: PEM}
+        authority: {type: string, description: 'The cluster''s authority, PEM. It must match the hash in the token.'}
+        gossip_key: {type: string, description: Base64}
+        seal_key: {type: string, description: 'Base64, for control nodes'}
+        join: {type: array, items: {type: string}, description: Gossip addresses of control nodes}
+        authority_key: {type: string, description: 'The authority''s private key, PEM, if it was requested. Its holder controls the whole cluster.'}
+        settings: {type: object, additionalProperties: {type: string}, description: 'For control nodes: the settings of `ecs-control` that should be the same on all of them, by their names'}
+    RevocationRequest:
+      type: object
+      additionalProperties: false
+      description: 'Either `node` or `serial`, not both.'
+      properties:
+        node: {type: string, maxLength: 128, description: 'Id or name. A node that the cluster does not know requires `force`.'}
+        serial: {type: string, pattern: '^[0-9A-Fa-f:]+$', description: 'Hexadecimal. Colons, upper case and leading zeros, as other tools print them, are accepted and removed.'}
+        force: {type: boolean, description: Accept the id of a node that the cluster does not know}
+    Revocation:
+      type: object
+      additionalProperties: false
+      properties:
+        node: {type: string}
+        serial: {type: string}
+        revoked_at: {type: string, format: date-time}
+        revoked_by: {type: string}
+    RevocationList:
+      type: object
+      additionalProperties: false
+      required: [revocations]
+      properties:
+        revocations: {type: array, items: {$ref: '#/components/schemas/Revocation'}}
+    KeyList:
+      type: object
+      additionalProperties: false
+      required: [keys]
+      properties:
+        keys: {type: array, items: {$ref: '#/components/schemas/Key'}}
+    Problem:
+      type: object
+      required: [type, title, status, code, cid]
+      properties:
+        type: {type: string}
+        title: {type: string}
+        status: {type: integer}
+        detail: {type: string}
+        code:
+          description: 'A code that /docs lists, or in v1 the outcome of the task'
+          type: string
+        cid: {type: string}
+        errors:
+          type: array
+          items:
+            type: object
+            required: [pointer, detail]
+            properties:
+              pointer: {type: string, description: RFC 6901 pointer into the body}
+              parameter: {type: string, description: Header or query parameter}
+              detail: {type: string}
+        limit: {enum: [key_rate, key_concurrency, key_quota, address_rate, address_concurrency, docs_rate, docs_concurrency, logs_concurrency, guesses], description: The limit that was reached}
+        task: {type: string, description: The task that the error is about}
+        lost:
+          type: object
+          required: [stream, bytes, kept, sha256]
+          properties:
+            stream: {enum: [stdout, stderr, outputs]}
+            bytes: {type: integer}
+            kept: {type: integer}
+            sha256: {type: string}
+
+    TaskRequestV11:
+      type: object
+      additionalProperties: false
+      required: [docker_image, cmd]
+      properties:
+        docker_image: {type: string, examples: ['busybox:1']}
+        cmd: {type: array, minItems: 1, items: {type: string}}
+        creds: {$ref: '#/components/schemas/RegistryAuth'}
+    TaskRequestV10:
+      type: object
+      additionalProperties: false
+      required: [docker_image, tag, cmd]
+      properties:
+        docker_image: {type: string, examples: [xubuntu]}
+        tag: {type: string, examples: [latest]}
+        cmd: {type: array, minItems: 1, items: {type: string}}
+        creds: {$ref: '#/components/schemas/RegistryAuth'}
+    TaskResultV1:
+      type: object
+      additionalProperties: false
+      required: [exitCode, stdout, stderr]
+      properties:
+        exitCode: {type: integer}
+        stdout: {type: string, contentEncoding: base64}
+        stderr: {type: string, contentEncoding: base64}
+    LinksV1:
+      type: object
+      required: [self]
+      properties:
+        self: {type: object, required: [href], properties: {href: {type: string}}}
+    NoopV1:
+      type: object
+      additionalProperties: false
+      required: [links]
+      properties:
+        links: {$ref: '#/components/schemas/LinksV1'}
+    VersionV1:
+      type: object
+      additionalProperties: false
+      required: [version, links]
+      properties:
+        version: {type: string}
+        links: {$ref: '#/components/schemas/LinksV1'}
+    HealthV1:
+      type: object
+      additionalProperties: false
+      required: [status, details, links]
+      properties:
+        status: {enum: [green, red]}
+        details:
+          type: object
+          additionalProperties:
+            type: object
+            required: [status]
+            properties:
+              status: {enum: [green, red]}
+              details: {type: object, additionalProperties: {type: string}}
+        links: {$ref: '#/components/schemas/LinksV1'}
+
+# From docs/bench.json, by `make bench`.
+x-latency-on: '2 cores (AMD EPYC), 23 GiB, Linux 6.18.44-fc-v782, go1.26.8, load 2.7 before the run; Docker 20.10.24+dfsg1, cgroup v1; 2026-11-27'
+x-latency:
+  'DELETE /v2/keys/{id}': {p50_ms: 3.6, p99_ms: 5.0}
+  'GET /docs': {p50_ms: 1.0, p99_ms: 22.7}
+  'GET /metrics': {p50_ms: 4.7, p99_ms: 9.1}
+  'GET /openapi.yaml': {p50_ms: 0.9, p99_ms: 1.1}
+  'GET /v1.0/_health': {p50_ms: 0.7, p99_ms: 1.6}
+  'GET /v1.0/_noop': {p50_ms: 0.5, p99_ms: 1.0}
+  'GET /v1.0/_version': {p50_ms: 0.7, p99_ms: 0.8}
+  'GET /v1.1/_health': {p50_ms: 1.0, p99_ms: 1.6}
+  'GET /v1.1/_noop': {p50_ms: 0.5, p99_ms: 0.8}
+  'GET /v1.1/_version': {p50_ms: 0.8, p99_ms: 2.0}
+  'GET /v2/cluster': {p50_ms: 1.2, p99_ms: 1.7}
+  'GET /v2/images': {p50_ms: 1.1, p99_ms: 3.5}
+  'GET /v2/join/tokens': {p50_ms: 1.0, p99_ms: 1.2}
+  'GET /v2/keys': {p50_ms: 1.6, p99_ms: 2.1}
+  'GET /v2/logs': {p50_ms: 10.3, p99_ms: 31.1}
+  'GET /v2/nodes': {p50_ms: 1.3, p99_ms: 2.1}
+  'GET /v2/nodes/{id}': {p50_ms: 0.7, p99_ms: 1.7}
+  'GET /v2/revocations': {p50_ms: 0.9, p99_ms: 1.2}
+  'GET /v2/tasks': {p50_ms: 1.4, p99_ms: 319.2}
+  'GET /v2/tasks/{id}': {p50_ms: 0.6, p99_ms: 0.7}
+  'GET /v2/tasks/{id}/attach': {p50_ms: 856.7, p99_ms: 908.3}
+  'GET /v2/tasks/{id}/events': {p50_ms: 355.4, p99_ms: 383.5}
+  'GET /v2/tasks/{id}/output': {p50_ms: 0.4, p99_ms: 1.3}
+  'GET /v2/tasks/{id}/outputs': {p50_ms: 13.1, p99_ms: 18.7}
+  'POST /v1.0/tasks': {p50_ms: 962.6, p99_ms: 1000.2}
+  'POST /v1.0/tasks/': {p50_ms: 994.0, p99_ms: 1046.6}
+  'POST /v1.1/tasks': {p50_ms: 806.7, p99_ms: 870.8}
+  'POST /v1.1/tasks/': {p50_ms: 977.6, p99_ms: 991.9}
+  'POST /v2/cluster/snapshot': {p50_ms: 3.0, p99_ms: 3.9}
+  'POST /v2/images/warm': {p50_ms: 5.5, p99_ms: 10.8}
+  'POST /v2/join/tokens': {p50_ms: 3.9, p99_ms: 4.6}
+  'POST /v2/keys': {p50_ms: 97.3, p99_ms: 100.3}
+  'POST /v2/nodes/{id}/drain': {p50_ms: 4.9, p99_ms: 8.2}
+  'POST /v2/nodes/{id}/undrain': {p50_ms: 3.6, p99_ms: 5.6}
+  'POST /v2/tasks': {p50_ms: 9.1, p99_ms: 542.3}
+  'POST /v2/tasks/{id}/cancel': {p50_ms: 30.2, p99_ms: 42.6}
