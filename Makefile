@@ -106,7 +106,7 @@ chaos: ## break a cluster of real processes on purpose and check its promises (C
 UPGRADE ?= -count 1
 
 .PHONY: test-upgrade
-test-upgrade: ## upgrade clusters of the first release node by node, in every order, and to an invented next version (UPGRADE='-count 10')
+test-upgrade: ## upgrade clusters of every release node by node, in every order, and to an invented next version (UPGRADE='-count 10')
 	@ops/setup/go.sh
 	@ops/setup/engine.sh up
 	@ops/setup/busybox.sh

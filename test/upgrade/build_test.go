@@ -8,13 +8,16 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"ecs/internal/version"
+	"ecs/test/released/releases"
 )
 
-// release is the commit of the first release.
-const release = "3cfa8d8"
-
 // programs are the programs of one version, in a directory.
-type programs struct{ version, dir string }
+type programs struct {
+	version, dir string
+	rules        uint32 // the newest that they know
+}
 
 func (p programs) path(name string) string { return filepath.Join(p.dir, name) }
 
@@ -24,53 +27,55 @@ type builder struct {
 	made map[string]programs
 }
 
-// released builds the first release from the repository's history.
-func (b *builder) released(ctx context.Context) (programs, error) {
-	source := filepath.Join(b.dir, "source")
+// released builds a release from the repository's history.
+func (b *builder) released(ctx context.Context, r releases.Release) (programs, error) {
+	source := filepath.Join(b.dir, "source-"+r.Commit)
 	if _, err := os.Stat(source); err != nil {
-		if err := checkOut(ctx, source); err != nil {
+		if err := checkOut(ctx, r.Commit, source); err != nil {
 			return programs{}, err
 		}
 	}
-	return b.build(ctx, source, release)
+	return b.build(ctx, source, r.Commit, r.Rules)
 }
 
 // today builds the programs of this working tree.
-func (b *builder) today(ctx context.Context) (programs, error) { return b.build(ctx, "../..", "today") }
+func (b *builder) today(ctx context.Context) (programs, error) {
+	return b.build(ctx, "../..", "today", version.Rules)
+}
 
 // next builds them as a version with newer rules.
 func (b *builder) next(ctx context.Context) (programs, error) {
-	return b.build(ctx, "../..", "next", "-tags", "ecs_next_rules")
+	return b.build(ctx, "../..", "next", version.Rules+1, "-tags", "ecs_next_rules")
 }
 
-func (b *builder) build(ctx context.Context, source, version string, flags ...string) (programs, error) {
-	if p, made := b.made[version]; made {
+func (b *builder) build(ctx context.Context, source, name string, rules uint32, flags ...string) (programs, error) {
+	if p, made := b.made[name]; made {
 		return p, nil
 	}
-	p := programs{version, filepath.Join(b.dir, version)}
+	p := programs{name, filepath.Join(b.dir, name), rules}
 	// The same flag as in make build, so that the build cache is used.
-	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags", "-X ecs/internal/version.linked=" + version, "-o", p.dir + "/"}, flags...)
+	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags", "-X ecs/internal/version.linked=" + name, "-o", p.dir + "/"}, flags...)
 	cmd := exec.CommandContext(ctx, "go", append(args, "./cmd/...")...)
 	cmd.Dir = source
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return p, fmt.Errorf("build version %s: %w\n%s", version, err, out)
+		return p, fmt.Errorf("build version %s: %w\n%s", name, err, out)
 	}
 	if b.made == nil {
 		b.made = make(map[string]programs)
 	}
-	b.made[version] = p
+	b.made[name] = p
 	return p, nil
 }
 
-// checkOut extracts the release's files to a directory.
-func checkOut(ctx context.Context, dir string) error {
-	archive := exec.CommandContext(ctx, "git", "-C", "../..", "archive", release)
+// checkOut extracts a release's files to a directory.
+func checkOut(ctx context.Context, commit, dir string) error {
+	archive := exec.CommandContext(ctx, "git", "-C", "../..", "archive", commit)
 	var files, said bytes.Buffer
 	archive.Stdout, archive.Stderr = &files, &said
 	if err := archive.Run(); err != nil {
-		return fmt.Errorf("the first release, commit %s, is not in this repository's history (in a shallow clone run: git fetch --unshallow): %w: %s",
-			release, err, strings.TrimSpace(said.String()))
+		return fmt.Errorf("the released commit %s is not in this repository's history (in a shallow clone run: git fetch --unshallow): %w: %s",
+			commit, err, strings.TrimSpace(said.String()))
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err

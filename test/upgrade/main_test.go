@@ -1,6 +1,6 @@
-// Package upgrade upgrades clusters of real processes node by node, from the first
+// Package upgrade upgrades clusters of real processes node by node, from every
 // release to the current programs and from these to an artificial next version, while
-// tasks run. A plain `go test` runs one short case; -all runs all of them.
+// tasks run. A plain `go test` runs one case for each release; -all runs all of them.
 package upgrade
 
 import (

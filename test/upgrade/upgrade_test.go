@@ -12,27 +12,32 @@ import (
 	"time"
 
 	"ecs/proto/api"
+	"ecs/test/released/releases"
 )
 
-// TestUpgrade upgrades a cluster of the first release to the current programs. The order
+// TestUpgrade upgrades a cluster of each release to the current programs. The order
 // determines whether an old or a new control node is the leader during the upgrade.
+// Without -all only the cluster of the latest release also goes back, because that takes long.
 func TestUpgrade(t *testing.T) {
-	for place, name := range []string{"leader first", "leader in the middle", "leader last"} {
-		t.Run(name, func(t *testing.T) {
-			if place > 0 && !*everything {
-				t.Skip("make test-upgrade runs the other orders")
-			}
-			old, err := builds.released(life)
-			if err != nil {
-				t.Fatal(err)
-			}
-			today, err := builds.today(life)
-			if err != nil {
-				t.Fatal(err)
-			}
-			upgrade(t, old, today, place)
-		})
-	}
+	releases.Each(t, func(t *testing.T, r releases.Release) {
+		old, err := builds.released(life, r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		today, err := builds.today(life)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for place, name := range []string{"leader first", "leader in the middle", "leader last"} {
+			t.Run(name, func(t *testing.T) {
+				if place > 0 && !*everything {
+					t.Skip("make test-upgrade runs the other orders")
+				}
+				latest := r.Commit == releases.All()[len(releases.All())-1].Commit
+				upgrade(t, old, today, place, latest || *everything)
+			})
+		}
+	})
 }
 
 // TestUpgradeToTheNextRules upgrades a cluster of the current programs to an artificial
@@ -49,12 +54,12 @@ func TestUpgradeToTheNextRules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	upgrade(t, today, next, 1)
+	upgrade(t, today, next, 1, true)
 }
 
-// upgrade upgrades a cluster while tasks run, goes back once, upgrades again and
-// finalizes. place is the position of the old leader in the order.
-func upgrade(t *testing.T, old, fresh programs, place int) {
+// upgrade upgrades a cluster while tasks run, and finalizes. place is the position of the old
+// leader in the order. With back, the control nodes go back once and are upgraded again.
+func upgrade(t *testing.T, old, fresh programs, place int, back bool) {
 	began := time.Now()
 	defer func() { t.Logf("took %s", time.Since(began).Round(time.Second)) }()
 	c := start(t, old)
@@ -69,13 +74,20 @@ func upgrade(t *testing.T, old, fresh programs, place int) {
 	defer l.stop()
 
 	c.roll(t, fresh, place)
-	before := c.status(t, fresh, func(u *api.Upgrade) bool { return u.Reversible && u.Known > u.Rules && !u.FinalizeAt.IsZero() })
-	c.roll(t, old, len(c.controls())-1) // a new version is the leader of old ones until the end
-	l.kept(life, t)
-	c.admits(life, t)
-	c.roll(t, fresh, place)
+	newRules := fresh.rules > old.rules // otherwise there is nothing to finalize
+	c.status(t, fresh, func(u *api.Upgrade) bool {
+		return u.Rules == old.rules && u.Known == fresh.rules && u.Reversible == newRules && u.FinalizeAt.IsZero() != newRules
+	})
+	if back {
+		c.roll(t, old, len(c.controls())-1) // a new version is the leader of old ones until the end
+		l.kept(life, t)
+		c.admits(life, t)
+		c.roll(t, fresh, place)
+	}
 	c.upgradeAgents(t, l, fresh)
-	c.finalize(t, fresh, before)
+	if newRules {
+		c.finalize(t, fresh)
+	}
 	if err := l.finish(); err != nil {
 		t.Error(err)
 	}
@@ -83,8 +95,10 @@ func upgrade(t *testing.T, old, fresh programs, place int) {
 	c.admits(life, t)
 	w.check(t, l)
 
-	c.oldNodeEnds(t, old, fresh)
-	c.oldNodeIsRefused(t, old, fresh)
+	if newRules {
+		c.oldNodeEnds(t, old, fresh)
+		c.oldNodeIsRefused(t, old, fresh)
+	}
 }
 
 // roll installs a version on every control node, one after the other, with the leader at
@@ -140,13 +154,13 @@ func (c *cluster) status(t *testing.T, p programs, wanted func(*api.Upgrade) boo
 	}
 }
 
-func (c *cluster) finalize(t *testing.T, p programs, before *api.Upgrade) {
+func (c *cluster) finalize(t *testing.T, p programs) {
 	t.Helper()
 	if _, said, err := p.ecsctl(life, c, "cluster", "upgrade", "finalize"); err != nil {
 		t.Fatalf("ecsctl cluster upgrade finalize: %v\n%s", err, said)
 	}
 	c.status(t, p, func(u *api.Upgrade) bool {
-		return !u.Reversible && u.Rules == before.Known && u.RulesVersion == p.version && len(u.Nodes) == len(c.nodes) && strings.HasPrefix(u.Next, "none")
+		return !u.Reversible && u.Rules == p.rules && u.RulesVersion == p.version && len(u.Nodes) == len(c.nodes) && strings.HasPrefix(u.Next, "none")
 	})
 }
 
