@@ -16,7 +16,9 @@ import (
 // runFlags are the values of the flags of `run`.
 type runFlags struct {
 	interactive, tty, detach   bool
-	env, secretEnv, files      []string
+	variables                  variableFlags
+	image                      imageFlags
+	files                      []string
 	local                      *localFiles // of files, if they don't fit into the request
 	skipped                    []string    // of files
 	outputs                    []string
@@ -26,7 +28,7 @@ type runFlags struct {
 	shm, disk                  string
 	pids                       int64
 	ulimits                    []string
-	network, pull, key         string
+	network, key               string
 	labels, zones, capAdd      []string
 	constraints                []string
 	isolation                  string
@@ -38,9 +40,7 @@ type runFlags struct {
 	total, lease, grace        time.Duration
 	stopSignal                 string
 	atMostOnce                 bool
-	registryUser               string
 	name                       string
-	envFiles                   []string
 	rm                         bool
 	volumes, ports, gpus       []string // of docker run; refused with what to use instead
 }
@@ -91,8 +91,8 @@ could not run it, 126 the command can't be executed, 127 the command does not ex
 			return nil
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			request, err := f.request(args, c.Flags().Changed, a.env)
-			if err != nil {
+			request, err := f.request(args, c.Flags().Changed)
+			if err = errors.Join(err, f.variables.addTo(&request, a), f.image.addTo(c.Context(), &request, a)); err != nil {
 				return &exitError{exitService, err}
 			}
 			if _, ok := a.terminal(); f.tty && !f.detach && !ok {
@@ -117,8 +117,8 @@ could not run it, 126 the command can't be executed, 127 the command does not ex
 func (f *runFlags) declare(c *cobra.Command) {
 	flags := c.Flags()
 	flags.SetInterspersed(false) // the rest belongs to the command
-	flags.StringArrayVarP(&f.env, "env", "e", nil, "`NAME=value` for the program; NAME alone copies it from the environment")
-	flags.StringArrayVar(&f.secretEnv, "secret-env", nil, "`NAME=value`, like --env, but stored encrypted and never shown")
+	f.variables.declare(flags)
+	f.image.declare(flags)
 	flags.StringArrayVar(&f.files, "file", nil, "local file or directory for the program, `SRC:DST[:mode]`, up to 4GiB; mode is octal, by default that of SRC")
 	flags.StringArrayVar(&f.outputs, "output", nil, "keep `PATH` when the program has ended, for ecsctl tasks cp; with PATH:LOCAL it is copied to LOCAL")
 	flags.StringVarP(&f.user, "user", "u", "", "`USER`[:group], by name or number")
@@ -151,26 +151,23 @@ func (f *runFlags) declare(c *cobra.Command) {
 	flags.StringVar(&f.stopSignal, "stop-signal", "", "`SIGNAL` that asks the program to end (default: the image's, or SIGTERM)")
 	durationVar(flags, &f.lease, "lease", "`DURATION` that the program may run without contact to the cluster (default 10s)")
 	flags.StringVar(&f.maxOutput, "max-output", "", "keep up to `SIZE` of each output stream, and its end (default 64MiB, with --detach 1MiB; at most 64MiB)")
-	flags.StringVar(&f.registryUser, "registry-user", "", "`USER` of the image's registry; the password is read from ECS_REGISTRY_PASSWORD")
 	flags.BoolVarP(&f.detach, "detach", "d", false, "print the task's id and exit")
 	flags.BoolVarP(&f.interactive, "interactive", "i", false, "send stdin to the program")
 	flags.BoolVarP(&f.tty, "tty", "t", false, "give the program a terminal")
 	flags.StringVar(&f.name, "name", "", "`NAME` for the task (its label name), which commands take in the place of its id")
-	flags.StringArrayVar(&f.envFiles, "env-file", nil, "`FILE` with a variable for the program on each line, like --env")
 	flags.BoolVar(&f.rm, "rm", true, "accepted for habit: containers are always removed")
 	for name, value := range map[string]*[]string{"volume": &f.volumes, "publish": &f.ports, "gpus": &f.gpus} {
 		short := map[string]string{"volume": "v", "publish": "p"}[name]
 		flags.StringArrayVarP(value, name, short, nil, "not supported")
 		_ = flags.MarkHidden(name) // it exists
 	}
-	flags.StringVar(&f.pull, "pull", "", "not supported yet; an image is pulled if it is missing")
 }
 
 // request converts flags and arguments to a request.
-func (f *runFlags) request(args []string, given func(string) bool, env func(string) string) (api.TaskRequest, error) {
+func (f *runFlags) request(args []string, given func(string) bool) (api.TaskRequest, error) {
 	r := api.TaskRequest{
 		Image: withTag(args[0]), Command: args[1:], Ulimits: f.ulimits, Workdir: f.workdir, User: f.user, Network: f.network,
-		Env: fromHere(f.env, env), SecretEnv: fromHere(f.secretEnv, env), Labels: f.labelMap(),
+		Labels:    f.labelMap(),
 		Placement: api.Placement{Zones: f.zones, Constraints: f.constraints}, Isolation: strings.ToLower(f.isolation),
 		Priority: f.priority, Lease: api.Duration(f.lease), OpenStdin: f.interactive, TTY: f.tty, StopSignal: f.stopSignal,
 		Timeouts: api.Timeouts{Queue: api.Duration(f.queue), Pull: api.Duration(f.pullWithin),
@@ -205,9 +202,6 @@ func (f *runFlags) request(args []string, given func(string) bool, env func(stri
 	if f.atMostOnce {
 		r.Delivery = "at_most_once"
 	}
-	if f.registryUser != "" {
-		r.RegistryAuth = &api.RegistryAuth{Username: f.registryUser, Password: env("ECS_REGISTRY_PASSWORD")}
-	}
 	var outputErr error
 	if r.Outputs, f.fetch, outputErr = splitOutputs(f.outputs); f.detach && len(f.fetch) > 0 {
 		outputErr = errors.New("--output PATH:LOCAL copies when the task has ended, so it can't be used with --detach: leave out LOCAL, and use `ecsctl cp` later")
@@ -222,13 +216,11 @@ func (f *runFlags) request(args []string, given func(string) bool, env func(stri
 	if given("pids-limit") && f.pids < 1 {
 		pidsErr = errors.New("--pids-limit: there always is a limit, from 1 to 4096")
 	}
-	vars, envErr := fromFiles(f.envFiles)
-	r.Env = append(fromHere(vars, env), r.Env...) // --env counts more
 	amountsErr := f.amounts(&r)
 	if r.MaxOutput == 0 && !f.detach {
 		r.MaxOutput = 64 << 20 // all that can be kept, because it is shown here
 	}
-	return r, errors.Join(f.notYet(), amountsErr, pidsErr, f.addFiles(&r, given), envErr, outputErr)
+	return r, errors.Join(f.notYet(), amountsErr, pidsErr, f.addFiles(&r, given), outputErr)
 }
 
 // addFiles adds the files of --file to the request, or has the task wait for them.
@@ -263,9 +255,6 @@ func (f *runFlags) notYet() error {
 		return errors.New("-p is not possible: a task can't be reached from outside. It can connect to others with --network egress")
 	case len(f.gpus) > 0:
 		return errors.New("--gpus is not possible: tasks get CPUs and memory only")
-	}
-	if f.pull != "" && f.pull != "missing" {
-		return fmt.Errorf("--pull %s is not supported yet", f.pull)
 	}
 	return nil
 }
@@ -333,63 +322,7 @@ func withTag(image string) string {
 	return image + ":latest"
 }
 
-// fromHere adds values from the environment to variables without one. Those that are not
-// set there are removed.
-func fromHere(vars []string, env func(string) string) []string {
-	var out []string
-	for _, v := range vars {
-		if !strings.Contains(v, "=") {
-			value := env(v)
-			if value == "" {
-				continue
-			}
-			v += "=" + value
-		}
-		out = append(out, v)
-	}
-	return out
-}
-
-// run submits the task. Unless it is detached, run shows its output until it has
-// finished.
-func (a *app) run(ctx context.Context, client *api.Client, request api.TaskRequest, f *runFlags) error {
-	ctx, leave := context.WithCancel(ctx)
-	defer leave()
-	s := &session{app: a, client: client, leave: leave, accepted: make(chan string, 1), shown: make(map[string]int64)}
-	s.passOn = f.tty && !f.interactive && !f.detach
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		s.obey(ctx)
-	}()
-	defer func() { leave(); <-ended }()
-
-	if f.tty && f.key == "" { // a request with a key has to be the same in every terminal
-		request.TTYSize = a.terminalSize()
-	}
-	task, err := submit(ctx, client, request, api.SubmitOptions{Key: f.key, Attach: !f.detach})
-	if err != nil {
-		return s.refused(err)
-	}
-	s.accepted <- task.ID
-	switch {
-	case f.detach:
-		if f.local != nil {
-			if err := s.sendAndLeave(ctx, task.ID, f.local); err != nil {
-				return err
-			}
-		}
-		fmt.Fprintln(a.stdout, task.ID)
-		return nil
-	case f.interactive || f.tty:
-		err = s.withFiles(ctx, task.ID, f.local, func() error {
-			return s.attach(ctx, task.ID, attachment{tty: f.tty, stdin: f.interactive, own: true})
-		})
-	default:
-		err = s.withFiles(ctx, task.ID, f.local, func() error { return s.follow(ctx, task.ID) })
-	}
-	if len(f.outputs) > 0 {
-		err = a.fetch(ctx, client, task.ID, f.fetch, err)
-	}
-	return err
+// submit sends the request.
+func (f *runFlags) submit(ctx context.Context, client *api.Client, request api.TaskRequest) (*api.Task, error) {
+	return submit(ctx, client, request, api.SubmitOptions{Key: f.key, Attach: !f.detach})
 }
