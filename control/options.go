@@ -11,6 +11,10 @@ import (
 // reader.
 func checkOptions(s *task.Spec, rules uint32) error {
 	switch {
+	case rules < state.RulesFilesTar && s.Pull != "":
+		return state.ErrRulesPending("pull")
+	case rules < state.RulesFilesTar && s.FilesTarSize > 0:
+		return state.ErrRulesPending("files_tar")
 	case rules < state.RulesLabels && len(s.Placement.Constraints) > 0:
 		return state.ErrRulesPending("placement.constraints")
 	case rules < state.RulesLabels && s.Isolation != "":

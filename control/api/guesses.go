@@ -19,6 +19,7 @@ var guesses = map[string]string{
 	"killtimeout": inside("timeouts", "grace"), "terminationgraceperiodseconds": inside("timeouts", "grace"), "killsignal": meant("stop_signal"),
 	"signal": meant("stop_signal"), "ttl": meant("retention"), "retries": inside("retry", "program"),
 	"creds": meant("registry_auth"), "credentials": meant("registry_auth"), "zones": inside("placement", "zones"), "zone": inside("placement", "zones"),
+	"pullpolicy": meant("pull"), "imagepullpolicy": meant("pull"), "forcepull": `did you mean "pull":"always"?`,
 	"input": meant("stdin"), "name": `give the task a label instead: "labels":{"name":...}`, "tags": meant("labels"), "metadata": meant("labels"),
 	"volumes": "a task has no volumes: send files with files, and get them back with outputs",
 	"mounts":  "a task has no volumes: send files with files, and get them back with outputs",

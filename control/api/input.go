@@ -37,6 +37,27 @@ func (p *parser) input(o *strictjson.Fields, s *task.Spec) {
 	}
 	s.Files = files(o)
 	s.AwaitFiles = o.Bool("await_files")
+	if v := o.Take("files_tar"); v != nil {
+		var valid bool
+		s.FilesTar, valid = content(*v, o.Faults)
+		s.FilesTarSize = int64(len(s.FilesTar))
+		switch {
+		case s.AwaitFiles:
+			o.Faults.Add(v.Pointer, "", "cannot be combined with await_files; send all files in one tar")
+		case valid && s.FilesTarSize == 0:
+			o.Faults.Add(v.Pointer, "", "must not be empty; leave it out if there are no files")
+		}
+	}
+}
+
+// filesDigest reads the text that stands for the task's tar when requests with the same
+// idempotency key are compared.
+func filesDigest(o *strictjson.Fields) string {
+	digest := o.Text("files_digest")
+	if len(digest) > api.MaxFilesDigest || strings.ContainsFunc(digest, func(r rune) bool { return r < ' ' || r > '~' }) {
+		o.Faults.Add(o.At("files_digest"), "", "must be at most %d printable ASCII characters", api.MaxFilesDigest)
+	}
+	return digest
 }
 
 // content reads binary data, written as a string or as {"encoding": ..., "data": ...}.

@@ -130,9 +130,9 @@ func renderSpec(s *task.Spec) api.Spec {
 		files = append(files, api.SpecFile{Path: f.Path, Mode: fmt.Sprintf("%04o", f.Mode), Bytes: f.Size})
 	}
 	return api.Spec{
-		Image: s.Image, Command: s.Command, Entrypoint: s.Entrypoint, Env: s.Env, SecretEnv: s.SecretEnvNames,
+		Image: s.Image, Pull: string(s.Pull), Command: s.Command, Entrypoint: s.Entrypoint, Env: s.Env, SecretEnv: s.SecretEnvNames,
 		Workdir: s.Workdir, User: s.User,
-		StdinBytes: s.StdinSize, OpenStdin: s.OpenStdin, TTY: s.TTY, Files: files, AwaitFiles: s.AwaitFiles, Outputs: s.Outputs,
+		StdinBytes: s.StdinSize, OpenStdin: s.OpenStdin, TTY: s.TTY, Files: files, FilesTarBytes: s.FilesTarSize, AwaitFiles: s.AwaitFiles, Outputs: s.Outputs,
 		Resources: api.Resources{CPU: api.CPU(s.Resources.MilliCPU), CPULimit: api.CPU(s.Resources.MilliCPULimit),
 			Memory: api.Size(s.Resources.Memory), Pids: s.Resources.Pids, Shm: api.Size(s.Resources.Shm), Disk: api.Size(s.Resources.Disk)},
 		Ulimits: texts(s.Ulimits), Capabilities: capabilitySet(s), CapAdd: s.CapAdd, Network: string(s.Network),

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -50,12 +51,19 @@ func (p *parser) v2(body []byte) (request, error) {
 	if !ok {
 		return request{}, f.Err()
 	}
-	r := request{api: task.V2, maxInline: api.DefaultInline, canonical: func() []byte { return strictjson.Canonical("v2", root) }}
+	r := request{api: task.V2, maxInline: api.DefaultInline}
 	o := strictjson.FieldsOf(root, f)
 	o.Guesses = guesses
 	o.NotYet("webhook")
 	p.program(o, &r)
 	p.input(o, &r.spec)
+	digested := filesDigest(o) != ""
+	r.canonical = func() []byte {
+		if digested {
+			return strictjson.Canonical("v2", without(root, "files_tar", "await_files"))
+		}
+		return strictjson.Canonical("v2", root)
+	}
 	r.spec.Outputs = outputPaths(o)
 	p.resources(o, &r.spec)
 	if m := r.spec.Resources.Memory; r.spec.Isolation == task.IsolationGVisor && m != 0 && m < minGVisorMemory {
@@ -87,6 +95,9 @@ func (p *parser) v2(body []byte) (request, error) {
 func (p *parser) program(o *strictjson.Fields, r *request) {
 	s := &r.spec
 	s.Image = image(o, "image", p.images.parse)
+	if pull := strictjson.Choice(o, "pull", api.PullAlways, api.PullMissing, api.PullNever); pull != api.PullMissing {
+		s.Pull = task.PullPolicy(pull)
+	}
 	s.Command = o.Texts("command")
 	s.Entrypoint = o.Texts("entrypoint")
 	switch {
@@ -218,6 +229,12 @@ func find(members []strictjson.Member, name string) (strictjson.Member, bool) {
 		}
 	}
 	return strictjson.Member{}, false
+}
+
+// without returns an object without the members of these names.
+func without(object strictjson.Value, names ...string) strictjson.Value {
+	object.Members = slices.DeleteFunc(slices.Clone(object.Members), func(m strictjson.Member) bool { return slices.Contains(names, m.Name) })
+	return object
 }
 
 // credentials reads the caller's name and password for the registry.

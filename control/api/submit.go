@@ -135,7 +135,7 @@ func (h *Handler) accept(r *http.Request, req request, waiting bool) (*task.Task
 // entries for some time after the task has been deleted. Only control nodes can decrypt them,
 // for the agent that runs the task.
 func (h *Handler) seal(t *task.Task, secrets task.Secrets) error {
-	if secrets.Auth == nil && len(secrets.Env)+len(secrets.Stdin)+len(secrets.Files) == 0 {
+	if secrets.Auth == nil && len(secrets.Env)+len(secrets.Stdin)+len(secrets.Files)+len(secrets.FilesTar) == 0 {
 		return nil
 	}
 	plain, err := proto.Marshal(taskwire.FromSecrets(&secrets))

@@ -121,6 +121,7 @@ func (w *jsonWriter) timesIf(name string, t *api.Times) {
 func (w *jsonWriter) spec(name string, s *api.Spec) {
 	w.open(name, '{')
 	w.text("image", s.Image)
+	w.textIf("pull", s.Pull)
 	w.textsIf("command", s.Command)
 	w.anyIf("entrypoint", s.Entrypoint, s.Entrypoint != nil)
 	w.textsIf("env", s.Env)
@@ -131,6 +132,7 @@ func (w *jsonWriter) spec(name string, s *api.Spec) {
 	w.truthIf("open_stdin", s.OpenStdin)
 	w.truthIf("tty", s.TTY)
 	w.anyIf("files", s.Files, len(s.Files) > 0)
+	w.wholeIf("files_tar_bytes", s.FilesTarBytes)
 	w.truthIf("await_files", s.AwaitFiles)
 	w.textsIf("outputs", s.Outputs)
 	w.textIf("stop_signal", s.StopSignal)

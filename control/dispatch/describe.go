@@ -30,6 +30,10 @@ func (s *session) describe(ctx context.Context) error {
 // run it.
 func lacking(s *task.Spec, rules uint32) string {
 	switch {
+	case rules < state.RulesFilesTar && s.Pull != "":
+		return "follow a task's pull policy (pull)"
+	case rules < state.RulesFilesTar && s.FilesTarSize > 0:
+		return "unpack this tar of files (files_tar)"
 	case rules < state.RulesLabels && s.Isolation != "":
 		return "run a task in gVisor (isolation)"
 	case rules >= 5:

@@ -27,6 +27,9 @@ const (
 // RulesLabels are the first rules with constraints, isolation and SetNode.Description.
 const RulesLabels = 6
 
+// RulesFilesTar are the first rules in which a task has a tar of files and a pull policy.
+const RulesFilesTar = 7
+
 // UseRules switches the cluster to newer rules, for good. The proposer has checked that
 // every control node supports them. Older rules change nothing.
 type UseRules struct {

@@ -9,7 +9,8 @@ import (
 // Spec is a caller's request. It does not change after it was accepted, except that data
 // that only an attempt needs is deleted when the task finishes: see Wiped.
 type Spec struct {
-	Image      string   // canonical reference, never an image id
+	Image      string // canonical reference, never an image id
+	Pull       PullPolicy
 	Command    []string // replaces the image's CMD when not empty
 	Entrypoint []string // replaces the image's ENTRYPOINT when not nil
 	Env        []string // KEY=value, in the caller's order
@@ -45,8 +46,8 @@ type Spec struct {
 	// Retention is how long the finished task is kept at most.
 	Retention time.Duration
 	// Secrets is the encrypted Secrets message: registry credentials, secret_env, and since rules 5
-	// also Stdin and the content of Files. Those fields are then empty in the replicated state, and
-	// the leader fills them in when it sends the task to an agent. Only control nodes can decrypt
+	// also Stdin, FilesTar and the content of Files. Those fields are then empty in the replicated state,
+	// and the leader fills them in when it sends the task to an agent. Only control nodes can decrypt
 	// Secrets.
 	Secrets []byte
 	// SecretEnvNames are the names of the variables in secret_env. They are returned to
@@ -68,6 +69,11 @@ type Spec struct {
 	// StopSignal is the name of the signal that asks the program to end. Empty: the
 	// image's, or SIGTERM.
 	StopSignal string
+
+	// FilesTar is a tar, plain or compressed with gzip, that is unpacked before Files are written.
+	// No control node has checked it.
+	FilesTar     []byte
+	FilesTarSize int64 // of FilesTar; it is kept when FilesTar is deleted
 
 	Files []File // written before the program starts, in this order
 	// AwaitFiles: the program starts once its caller has sent a tar of files to the attempt.
@@ -91,7 +97,7 @@ type File struct {
 // Wiped returns the spec without the data that only an attempt needs. Names and sizes are
 // kept.
 func (s Spec) Wiped() Spec {
-	s.Secrets, s.Stdin = nil, nil
+	s.Secrets, s.Stdin, s.FilesTar = nil, nil, nil
 	s.Files = slices.Clone(s.Files)
 	for i := range s.Files {
 		s.Files[i].Content = nil
@@ -134,6 +140,16 @@ type Placement struct {
 	Constraints []Constraint // a node has to meet all of them
 }
 
+// PullPolicy says when an agent asks the registry for a task's image. Empty: only if the image
+// is missing on its node.
+type PullPolicy string
+
+// The pull policies besides the default.
+const (
+	PullAlways PullPolicy = "always" // before every attempt
+	PullNever  PullPolicy = "never"  // the image has to be on the node
+)
+
 // Isolation is what separates a program from its machine's kernel. Empty: the namespaces and
 // filters of an ordinary container.
 type Isolation string
@@ -153,15 +169,17 @@ const (
 // Secrets are available only to the attempt's agent. They are encrypted in Spec.Secrets
 // and are sent in plain text only over mutual TLS.
 type Secrets struct {
-	Auth  *RegistryAuth
-	Env   []string // KEY=value
-	Stdin []byte   // Spec.Stdin
-	Files [][]byte // the content of each of Spec.Files; nil: the spec has it
+	Auth     *RegistryAuth
+	Env      []string // KEY=value
+	Stdin    []byte   // Spec.Stdin
+	Files    [][]byte // the content of each of Spec.Files; nil: the spec has it
+	FilesTar []byte   // Spec.FilesTar
 }
 
 // HideInput moves the input and the content of the files from the spec to the secrets.
 func (s *Spec) HideInput(to *Secrets) {
 	to.Stdin, s.Stdin = s.Stdin, nil
+	to.FilesTar, s.FilesTar = s.FilesTar, nil
 	if len(s.Files) == 0 {
 		return
 	}
@@ -175,6 +193,9 @@ func (s *Spec) HideInput(to *Secrets) {
 func (s *Spec) ShowInput(from *Secrets) {
 	if len(from.Stdin) > 0 {
 		s.Stdin, from.Stdin = from.Stdin, nil
+	}
+	if len(from.FilesTar) > 0 {
+		s.FilesTar, from.FilesTar = from.FilesTar, nil
 	}
 	if len(from.Files) != len(s.Files) {
 		return // the spec has it

@@ -11,6 +11,7 @@ import (
 func FromSpec(s task.Spec) *ecsv1.Spec {
 	return &ecsv1.Spec{
 		Image:                 s.Image,
+		Pull:                  string(s.Pull),
 		Command:               s.Command,
 		Entrypoint:            s.Entrypoint,
 		HasEntrypoint:         s.Entrypoint != nil,
@@ -51,6 +52,8 @@ func FromSpec(s task.Spec) *ecsv1.Spec {
 		Tty:                   s.TTY,
 		TtySize:               fromTTYSize(s.TTYSize),
 		Files:                 each(s.Files, fromFile),
+		FilesTar:              s.FilesTar,
+		FilesTarSize:          s.FilesTarSize,
 		Outputs:               s.Outputs,
 		ProgramRetries:        int32(s.ProgramRetries),
 		RetryExitCodes:        each(s.RetryExitCodes, func(code int) int32 { return int32(code) }),
@@ -66,6 +69,7 @@ func FromSpec(s task.Spec) *ecsv1.Spec {
 func ToSpec(m *ecsv1.Spec) task.Spec {
 	s := task.Spec{
 		Image:      m.GetImage(),
+		Pull:       task.PullPolicy(m.GetPull()),
 		Command:    m.GetCommand(),
 		Entrypoint: m.GetEntrypoint(),
 		Env:        m.GetEnv(),
@@ -112,6 +116,8 @@ func ToSpec(m *ecsv1.Spec) task.Spec {
 		TTY:            m.GetTty(),
 		TTYSize:        task.TTYSize{Rows: uint16(m.GetTtySize().GetRows()), Cols: uint16(m.GetTtySize().GetCols())},
 		Files:          each(m.GetFiles(), toFile),
+		FilesTar:       m.GetFilesTar(),
+		FilesTarSize:   m.GetFilesTarSize(),
 		Outputs:        m.GetOutputs(),
 		ProgramRetries: int(m.GetProgramRetries()),
 		RetryExitCodes: each(m.GetRetryExitCodes(), func(code int32) int { return int(code) }),
@@ -155,7 +161,7 @@ func FromSecrets(s *task.Secrets) *ecsv1.Secrets {
 	if s == nil {
 		return nil
 	}
-	m := &ecsv1.Secrets{Env: s.Env, Stdin: s.Stdin, Files: s.Files}
+	m := &ecsv1.Secrets{Env: s.Env, Stdin: s.Stdin, Files: s.Files, FilesTar: s.FilesTar}
 	if s.Auth != nil {
 		m.HasAuth = true
 		m.Username, m.Password, m.Email = s.Auth.Username, s.Auth.Password, s.Auth.Email
@@ -168,7 +174,7 @@ func ToSecrets(m *ecsv1.Secrets) *task.Secrets {
 	if m == nil {
 		return nil
 	}
-	s := &task.Secrets{Env: m.GetEnv(), Stdin: m.GetStdin(), Files: m.GetFiles()}
+	s := &task.Secrets{Env: m.GetEnv(), Stdin: m.GetStdin(), Files: m.GetFiles(), FilesTar: m.GetFilesTar()}
 	if m.GetHasAuth() {
 		s.Auth = &task.RegistryAuth{Username: m.GetUsername(), Password: m.GetPassword(), Email: m.GetEmail()}
 	}

@@ -14,4 +14,5 @@ package version
 //	5  tasks have more options, results keep the end of the output and the usage, and process
 //	   ids are reserved
 //	6  constraints, reserved nodes and gVisor; an agent that restarts can change its labels
-const Rules = 6
+//	7  tasks have a pull policy and a tar of files; the log decides on the ceilings of a new task
+const Rules = 7

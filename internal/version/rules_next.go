@@ -3,4 +3,4 @@
 package version
 
 // Rules is an artificial next version without changes, for tests of upgrades.
-const Rules = 7
+const Rules = 8

@@ -264,13 +264,15 @@ paths:
       description: |
         The program of a task with `await_files` starts once this request has delivered a tar.
         For example, `tar c src | curl -T - .../v2/tasks/{id}/files` creates `/src` in the
-        container. The tar may have 4 GiB and 1,048,576 entries. It is not stored with the task,
-        but goes to the task's node at once.
+        container. The tar is plain or compressed with gzip, and may have 4 GiB and 1,048,576
+        entries. It is not stored with the task, but goes to the task's node at once.
 
         Names are below the root directory, and not in /proc, /sys or /.ecs. There can be files,
         directories, symbolic and hard links. They get their modes without set-user-ID,
         set-group-ID and sticky bits, and belong to the program's user. Directories that exist
-        keep their mode and owner, and files are replaced.
+        keep their mode and owner, and files are replaced. The entry of a file may have the PAX
+        record `ECS.name`: if the entry's path is a directory in the container, the file is put
+        into it under that name, as `docker cp` does.
 
         The answer comes when all files have arrived. A task can be sent files as soon as it is
         accepted: the request waits up to 50 s for a node and the image, before it reads the
@@ -279,12 +281,13 @@ paths:
         no part of its files arrives for a minute, or not all within an hour; this time does not
         count as run time. Every further attempt of the task needs the files again: its start is
         an event of `GET /v2/tasks/{id}/events`. A task that does not wait for files any more is
-        409 `stale`.
+        409 `stale`. If the node has no room for the files now, the answer is 503 with
+        `Retry-After`, and the request can be repeated.
       parameters:
         - $ref: '#/components/parameters/cid'
       requestBody:
         required: true
-        content: {application/x-tar: {}}
+        content: {application/x-tar: {}, application/gzip: {}}
       responses:
         '200': {description: 'The files have arrived, and the program starts', content: {application/json: {schema: {$ref: '#/components/schemas/Task'}}}}
         '400': {$ref: '#/components/responses/Problem'}
@@ -1243,6 +1246,11 @@ components:
         The member `webhook` is reserved and answers 501. A member that is null is treated as absent.
       properties:
         image: {type: string, description: 'Repository with tag or digest, never an id. The default tag is `latest`.'}
+        pull:
+          enum: [always, missing, never]
+          description: |
+            When the node asks the registry for the image: before every attempt, only if it does
+            not have the image (the default), or never.
         command: {type: array, minItems: 1, items: {type: string}, description: 'Replaces the image''s CMD. One argument has at most 131071 bytes.'}
         entrypoint: {type: array, items: {type: string}, description: 'Replaces the image''s ENTRYPOINT; an empty list removes it.'}
         env: {type: array, items: {type: string, pattern: '^[^=]+='}, description: KEY=value}
@@ -1276,7 +1284,24 @@ components:
               path: {type: string, pattern: '^/', description: 'Absolute, without `.` and `..`, not in /proc, /sys or /.ecs.'}
               mode: {type: string, pattern: '^0?[0-7]{1,3}$', description: 'Permission bits in octal; default 0644'}
               content: {$ref: '#/components/schemas/Content'}
+        files_tar:
+          $ref: '#/components/schemas/Content'
+          description: |
+            A tar, plain or compressed with gzip, as for `PUT /v2/tasks/{id}/files`. It has to fit
+            into the request. The cluster keeps it encrypted until the task has finished, so a lost
+            attempt is repeated without the caller. It is unpacked before `files` are written. Only
+            the task's node checks it: a bad one ends the task as `start_failed`. Not together with
+            `await_files`.
         await_files: {type: boolean, description: 'The program starts once `PUT /v2/tasks/{id}/files` has sent further files, up to 4 GiB.'}
+        files_digest:
+          type: string
+          maxLength: 128
+          pattern: '^[ -~]*$'
+          description: |
+            A text of the caller's choice that identifies the files of `files_tar` or `await_files`,
+            such as a hash of their names and contents. It is not stored. When requests with the
+            same `Idempotency-Key` are compared, it counts in the place of these two members: another
+            digest is another request, and another tar with the same digest is the same request.
         outputs:
           type: array
           maxItems: 32
@@ -1557,6 +1582,7 @@ components:
       required: [image, resources, network, timeouts, retry, delivery, lease, placement, max_output, retention]
       properties:
         image: {type: string}
+        pull: {enum: [always, never], description: Absent for missing}
         command: {type: array, items: {type: string}}
         entrypoint: {type: array, items: {type: string}}
         env: {type: array, items: {type: string}}
@@ -1577,6 +1603,7 @@ components:
               path: {type: string}
               mode: {type: string}
               bytes: {type: integer}
+        files_tar_bytes: {type: integer, description: Size of files_tar as submitted}
         await_files: {type: boolean}
         outputs: {type: array, items: {type: string}}
         stop_signal: {type: string, description: 'Absent: the image''s, or SIGTERM'}

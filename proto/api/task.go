@@ -11,6 +11,7 @@ import (
 // default value.
 type TaskRequest struct {
 	Image      string   `json:"image"`
+	Pull       string   `json:"pull,omitempty"`       // always | missing (the default) | never
 	Command    []string `json:"command,omitempty"`    // replaces the image's CMD
 	Entrypoint []string `json:"entrypoint,omitzero"`  // empty but not nil: none at all
 	Env        []string `json:"env,omitempty"`        // KEY=value
@@ -23,8 +24,14 @@ type TaskRequest struct {
 	TTY       bool          `json:"tty,omitempty"`        // give the program a terminal
 	TTYSize   *TerminalSize `json:"tty_size,omitempty"`   // when the program starts; default 24 by 80
 	Files     []File        `json:"files,omitempty"`      // written before the program starts
+	// FilesTar is a tar, plain or compressed with gzip, that is unpacked before Files are written.
+	// Unlike one that Client.SendFiles sends, the cluster keeps it for further attempts.
+	FilesTar *Content `json:"files_tar,omitempty"`
 	// AwaitFiles: the program starts once Client.SendFiles has sent further files.
 	AwaitFiles bool `json:"await_files,omitempty"`
+	// FilesDigest is a text of the caller's choice that identifies the files of FilesTar or
+	// AwaitFiles. It stands for them when requests with the same idempotency key are compared.
+	FilesDigest string `json:"files_digest,omitempty"`
 
 	Outputs []string `json:"outputs,omitempty"` // paths to keep when the program has ended
 
@@ -50,6 +57,16 @@ type TaskRequest struct {
 	Labels       map[string]string `json:"labels,omitempty"`
 	Retention    Duration          `json:"retention,omitzero"`
 }
+
+// The values of TaskRequest.Pull.
+const (
+	PullAlways  = "always"  // the registry is asked before every attempt
+	PullMissing = "missing" // the image is pulled if the node does not have it
+	PullNever   = "never"   // the image has to be on the node
+)
+
+// MaxFilesDigest is how many printable ASCII characters TaskRequest.FilesDigest may have.
+const MaxFilesDigest = 128
 
 // Content is bytes in a request: text unchanged, anything else in base64.
 type Content struct {
@@ -145,6 +162,7 @@ type RegistryAuth struct {
 // Spec is a task as accepted, with all defaults filled in and without secrets.
 type Spec struct {
 	Image           string            `json:"image"`
+	Pull            string            `json:"pull,omitempty"` // always or never; absent for missing
 	Command         []string          `json:"command,omitempty"`
 	Entrypoint      []string          `json:"entrypoint,omitzero"`
 	Env             []string          `json:"env,omitempty"`
@@ -155,6 +173,7 @@ type Spec struct {
 	OpenStdin       bool              `json:"open_stdin,omitempty"`
 	TTY             bool              `json:"tty,omitempty"`
 	Files           []SpecFile        `json:"files,omitempty"`
+	FilesTarBytes   int64             `json:"files_tar_bytes,omitempty"`
 	AwaitFiles      bool              `json:"await_files,omitempty"`
 	Outputs         []string          `json:"outputs,omitempty"`
 	StopSignal      string            `json:"stop_signal,omitempty"` // empty: the image's, or SIGTERM

@@ -268,12 +268,15 @@ type Spec struct {
 	Shm                   int64                  `protobuf:"varint,45,opt,name=shm,proto3" json:"shm,omitempty"`
 	Ulimits               []*Ulimit              `protobuf:"bytes,46,rep,name=ulimits,proto3" json:"ulimits,omitempty"`
 	Priority              int32                  `protobuf:"varint,60,opt,name=priority,proto3" json:"priority,omitempty"`
-	TtySize               *WindowSize            `protobuf:"bytes,61,opt,name=tty_size,json=ttySize,proto3" json:"tty_size,omitempty"`              // absent: 24 rows and 80 columns
-	AwaitFiles            bool                   `protobuf:"varint,55,opt,name=await_files,json=awaitFiles,proto3" json:"await_files,omitempty"`    // since rules 5
-	Disk                  int64                  `protobuf:"varint,100,opt,name=disk,proto3" json:"disk,omitempty"`                                 // since rules 5; 0: no limit of its own
-	AwaitReader           bool                   `protobuf:"varint,75,opt,name=await_reader,json=awaitReader,proto3" json:"await_reader,omitempty"` // since rules 5
-	Constraints           []*Constraint          `protobuf:"bytes,101,rep,name=constraints,proto3" json:"constraints,omitempty"`                    // since rules 6
-	Isolation             string                 `protobuf:"bytes,102,opt,name=isolation,proto3" json:"isolation,omitempty"`                        // since rules 6; empty: an ordinary container
+	TtySize               *WindowSize            `protobuf:"bytes,61,opt,name=tty_size,json=ttySize,proto3" json:"tty_size,omitempty"`                    // absent: 24 rows and 80 columns
+	AwaitFiles            bool                   `protobuf:"varint,55,opt,name=await_files,json=awaitFiles,proto3" json:"await_files,omitempty"`          // since rules 5
+	Disk                  int64                  `protobuf:"varint,100,opt,name=disk,proto3" json:"disk,omitempty"`                                       // since rules 5; 0: no limit of its own
+	AwaitReader           bool                   `protobuf:"varint,75,opt,name=await_reader,json=awaitReader,proto3" json:"await_reader,omitempty"`       // since rules 5
+	Constraints           []*Constraint          `protobuf:"bytes,101,rep,name=constraints,proto3" json:"constraints,omitempty"`                          // since rules 6
+	Isolation             string                 `protobuf:"bytes,102,opt,name=isolation,proto3" json:"isolation,omitempty"`                              // since rules 6; empty: an ordinary container
+	Pull                  string                 `protobuf:"bytes,103,opt,name=pull,proto3" json:"pull,omitempty"`                                        // since rules 7; empty: only if the image is missing
+	FilesTar              []byte                 `protobuf:"bytes,104,opt,name=files_tar,json=filesTar,proto3" json:"files_tar,omitempty"`                // since rules 7; only on the way to the agent, see Secrets
+	FilesTarSize          int64                  `protobuf:"varint,105,opt,name=files_tar_size,json=filesTarSize,proto3" json:"files_tar_size,omitempty"` // since rules 7
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -651,6 +654,27 @@ func (x *Spec) GetIsolation() string {
 	return ""
 }
 
+func (x *Spec) GetPull() string {
+	if x != nil {
+		return x.Pull
+	}
+	return ""
+}
+
+func (x *Spec) GetFilesTar() []byte {
+	if x != nil {
+		return x.FilesTar
+	}
+	return nil
+}
+
+func (x *Spec) GetFilesTarSize() int64 {
+	if x != nil {
+		return x.FilesTarSize
+	}
+	return 0
+}
+
 // Constraint is a condition on a label of a node; see task.Constraint.
 type Constraint struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -854,6 +878,7 @@ type Secrets struct {
 	// on the way to the agent.
 	Stdin         []byte   `protobuf:"bytes,100,opt,name=stdin,proto3" json:"stdin,omitempty"`
 	Files         [][]byte `protobuf:"bytes,101,rep,name=files,proto3" json:"files,omitempty"`
+	FilesTar      []byte   `protobuf:"bytes,102,opt,name=files_tar,json=filesTar,proto3" json:"files_tar,omitempty"` // since rules 7: Spec.files_tar
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -933,6 +958,13 @@ func (x *Secrets) GetStdin() []byte {
 func (x *Secrets) GetFiles() [][]byte {
 	if x != nil {
 		return x.Files
+	}
+	return nil
+}
+
+func (x *Secrets) GetFilesTar() []byte {
+	if x != nil {
+		return x.FilesTar
 	}
 	return nil
 }
@@ -9369,7 +9401,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"stopReason\x12\x1d\n" +
 	"\n" +
 	"stop_grace\x18\x13 \x01(\x03R\tstopGrace\x12!\n" +
-	"\fsubmitted_by\x18P \x01(\tR\vsubmittedBy\"\xb8\f\n" +
+	"\fsubmitted_by\x18P \x01(\tR\vsubmittedBy\"\x8f\r\n" +
 	"\x04Spec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x1e\n" +
@@ -9428,7 +9460,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04disk\x18d \x01(\x03R\x04disk\x12!\n" +
 	"\fawait_reader\x18K \x01(\bR\vawaitReader\x124\n" +
 	"\vconstraints\x18e \x03(\v2\x12.ecs.v1.ConstraintR\vconstraints\x12\x1c\n" +
-	"\tisolation\x18f \x01(\tR\tisolation\x1a9\n" +
+	"\tisolation\x18f \x01(\tR\tisolation\x12\x12\n" +
+	"\x04pull\x18g \x01(\tR\x04pull\x12\x1b\n" +
+	"\tfiles_tar\x18h \x01(\fR\bfilesTar\x12$\n" +
+	"\x0efiles_tar_size\x18i \x01(\x03R\ffilesTarSize\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"L\n" +
@@ -9445,7 +9480,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x18\n" +
 	"\acontent\x18\x03 \x01(\fR\acontent\x12\x12\n" +
-	"\x04size\x18\x04 \x01(\x03R\x04size\"\xb0\x01\n" +
+	"\x04size\x18\x04 \x01(\x03R\x04size\"\xcd\x01\n" +
 	"\aSecrets\x12\x19\n" +
 	"\bhas_auth\x18\x01 \x01(\bR\ahasAuth\x12\x1a\n" +
 	"\busername\x18\x02 \x01(\tR\busername\x12\x1a\n" +
@@ -9453,7 +9488,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05email\x18\x04 \x01(\tR\x05email\x12\x10\n" +
 	"\x03env\x18\x05 \x03(\tR\x03env\x12\x14\n" +
 	"\x05stdin\x18d \x01(\fR\x05stdin\x12\x14\n" +
-	"\x05files\x18e \x03(\fR\x05files\"\xbb\x02\n" +
+	"\x05files\x18e \x03(\fR\x05files\x12\x1b\n" +
+	"\tfiles_tar\x18f \x01(\fR\bfilesTar\"\xbb\x02\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x05R\x06number\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
