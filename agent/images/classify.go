@@ -3,11 +3,13 @@ package images
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -21,7 +23,7 @@ import (
 
 // classify returns what a registry's refusal, or its lack of an answer, means for the
 // task, and whether a retry may help.
-func classify(ref reference, err error) (f *runtime.Failure, again bool) {
+func classify(ref reference, trusted trust, err error) (f *runtime.Failure, again bool) {
 	var answer *regtransport.Error
 	if errors.As(err, &answer) {
 		return classifyAnswer(ref, answer)
@@ -29,30 +31,49 @@ func classify(ref reference, err error) (f *runtime.Failure, again bool) {
 	why, again := "its answer is not that of a registry: check the registry's name", false
 	var dns *net.DNSError
 	var certificate *tls.CertificateVerificationError
+	var alert *net.OpError
 	var network net.Error
 	switch {
-	case errors.Is(err, errPlain), errors.Is(err, http.ErrSchemeMismatch) && ref.remote.Context().Scheme() == "https":
-		why = "it does not speak TLS; the operator can add it to the insecure registries"
+	case errors.Is(err, http.ErrSchemeMismatch) && !trusted.plain:
+		why = "it does not speak TLS; the operator can add it to the engine's insecure-registries"
 	case errors.Is(err, errLinkLocal):
 		why = "its address is link-local, which is not allowed for registries"
 	case errors.As(err, &dns) && dns.IsNotFound:
 		why = "no host has this name: check the registry's name"
 	case errors.As(err, &certificate):
-		why = "its certificate is not trusted on this node"
+		why = distrust(certificate, trusted.dir)
+	case errors.As(err, &alert) && alert.Op == "remote error":
+		why = "it refuses the TLS connection; if it requires a client certificate, the operator can put client.cert and client.key into " + trusted.dir
 	case errors.Is(err, syscall.ECONNREFUSED):
 		why, again = "it refuses connections; try again when it is running", true
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &network) && network.Timeout():
 		why = "it did not answer in time; try again later"
+	case errors.Is(err, errPlain) && ref.remote.Context().Scheme() == "https":
+		why = "it refers to a server without TLS; the operator can add the registry to the engine's insecure-registries"
 	case errors.As(err, &network):
 		why, again = "the connection broke; try again later", true
 	}
 	return unavailable(ref, why, err), again
 }
 
+// distrust says what is wrong with a registry's certificate, and what helps.
+func distrust(err *tls.CertificateVerificationError, dir string) string {
+	var name x509.HostnameError
+	var invalid x509.CertificateInvalidError
+	switch {
+	case errors.As(err, &name):
+		return "its certificate is not valid for the name " + clean(name.Host) + "; use a name that the certificate has"
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
+		return "its certificate has expired or is not valid yet; renew it, or check the clock of this node"
+	}
+	return "its certificate is not trusted on this node; the operator can put that of its authority into " + filepath.Join(dir, "ca.crt")
+}
+
 // noRegistry is the reason for everything that happens on a loopback or private address but
 // an answer in a registry's format. Otherwise a task could find out which ports are open there,
 // because it may name any address as its registry.
-const noRegistry = "no registry answers there; check its name, that it runs, and that it speaks TLS or is one of the insecure registries"
+const noRegistry = "no registry answers there; check its name, that it runs, that it speaks TLS or is one of the engine's insecure-registries, " +
+	"and that the node has a client certificate if it requires one"
 
 // byRegistry reports whether an error is the answer of a registry: it names a code of the
 // distribution specification.
@@ -94,7 +115,7 @@ func reword(ref reference, name string, f *runtime.Failure) *runtime.Failure {
 	case task.ImageNotFound:
 		return notFound(ref, said)
 	case task.ImageUnavailable:
-		return unavailable(ref, why+"; try again later", said)
+		return unavailable(ref, why, said)
 	case task.ImageInvalid:
 		return invalid(ref, why, said)
 	}
@@ -135,6 +156,15 @@ func invalid(ref reference, why string, err error) *runtime.Failure {
 		f.Err = cause{err}
 	}
 	return f
+}
+
+// needsZstd is the failure for an image that is sound, on an engine that is too old for it.
+func needsZstd(ref reference, version string) *runtime.Failure {
+	return &runtime.Failure{
+		Outcome: task.ImageInvalid,
+		Reason: fmt.Sprintf("image %s has layers that are compressed with zstd, which Docker Engine %s of this node can't unpack; "+
+			"push the image with gzip layers, or upgrade the engine to version 23 or later", ref.asked, version),
+	}
 }
 
 // missingOrPrivate is the failure for a task without credentials: registries give the

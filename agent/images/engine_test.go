@@ -124,7 +124,6 @@ func TestTheEnginePullsWhatTheRegistryAllows(t *testing.T) {
 	e.removeLater(t, host+"/team/private@"+digest)
 	e.removeLater(t, host+"/team/public@"+index)
 	i := e.images(func(c *images.Config) { c.Platform = "linux/amd64" })
-	defer i.Close()
 	alice := &task.RegistryAuth{Username: "alice", Password: "pw"}
 
 	_, err = ask(t, i, host+"/team/private:1", nil)
@@ -152,7 +151,6 @@ func TestTheEngineRunsNothingByItsID(t *testing.T) {
 	e := newEngine(t)
 	_, host := standIn(t)
 	i := e.images(func(c *images.Config) { c.DefaultRegistry = host })
-	defer i.Close()
 	local := fmt.Sprintf("ecs-images-test:%d", time.Now().UnixNano())
 	e.importAs(t, local)
 
@@ -186,7 +184,6 @@ func TestTheEnginesPullsThatGoWrong(t *testing.T) {
 			}
 			reg.Fail(c.repo, c.fault, 0)
 			i := e.images(func(c *images.Config) { c.StallAfter = 2 * time.Second })
-			defer i.Close()
 			_, err := ask(t, i, host+"/"+c.repo+":1", nil)
 			wantOutcome(t, c.repo, err, c.want)
 			if err != nil && (!strings.Contains(err.Error(), host) || !strings.Contains(err.Error(), c.says)) {
@@ -207,7 +204,6 @@ func TestPrivateImagesOfDistribution(t *testing.T) {
 	e := newEngine(t)
 	e.removeLater(t, host+"/team/app@"+digest)
 	i := e.images(nil)
-	defer i.Close()
 	carol := &task.RegistryAuth{Username: "carol", Password: "pw"}
 	ref := host + "/team/app:1"
 	img, err := ask(t, i, ref, carol)

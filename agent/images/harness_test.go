@@ -28,6 +28,7 @@ type store struct {
 	onPull func(ctx context.Context, ref string, auth *task.RegistryAuth, progress func()) error
 	broken error
 	busy   map[string]bool // images that a container uses
+	engine runtime.PullSettings
 }
 
 func newStore() *store { return &store{images: map[string]runtime.StoredImage{}} }
@@ -77,6 +78,8 @@ func (s *store) List(context.Context) ([]string, error) {
 	defer s.mu.Unlock()
 	return s.tags, s.broken
 }
+
+func (s *store) PullSettings(context.Context) (runtime.PullSettings, error) { return s.engine, nil }
 
 func (s *store) pulled() int {
 	s.mu.Lock()
@@ -132,9 +135,7 @@ func (b *bench) images(t *testing.T, change func(*Config)) *Images {
 	if change != nil {
 		change(&cfg)
 	}
-	i := New(cfg)
-	t.Cleanup(i.Close)
-	return i
+	return New(cfg)
 }
 
 func (b *bench) push(t *testing.T, repo, tag string) (digest string) {

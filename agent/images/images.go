@@ -65,8 +65,8 @@ type Config struct {
 	// then means <DefaultRegistry>/xubuntu:latest, without the "library/" that only
 	// Docker Hub has. Empty: docker.io.
 	DefaultRegistry string
-	// Insecure are registries ("host" or "host:port") that may be used without TLS, in
-	// addition to those on loopback addresses. The engine needs the same list in its
+	// Insecure are registries ("host" or "host:port") that need neither a valid certificate
+	// nor TLS, in addition to those on loopback addresses and the engine's
 	// insecure-registries.
 	Insecure []string
 	// DenyLocal disables the use of local images: the registry is asked for every image.
@@ -117,9 +117,9 @@ func (c Config) withDefaults() Config {
 // Images is safe for concurrent use. It starts goroutines only in Ensure, and each ends
 // before the last Ensure that shares it returns.
 type Images struct {
-	cfg       Config
-	callers   callers
-	transport *transport
+	cfg     Config
+	callers callers
+	hosts   *hosts
 
 	allowed  *lru.Cache[permissionKey, permission]
 	names    *lru.Cache[string, struct{}]  // requested references whose image was on the engine
@@ -135,14 +135,14 @@ type Images struct {
 func New(cfg Config) *Images {
 	cfg = cfg.withDefaults()
 	return &Images{
-		cfg:       cfg,
-		callers:   newCallers(),
-		transport: newTransport(cfg),
-		allowed:   newLRU[permissionKey, permission](permissions),
-		names:     newLRU[string, struct{}](knownNames),
-		notLocal:  newLRU[string, time.Time](knownNames),
-		turns:     newTurns(cfg.Concurrency),
-		cache:     newCache(cfg),
+		cfg:      cfg,
+		callers:  newCallers(),
+		hosts:    newHosts(cfg),
+		allowed:  newLRU[permissionKey, permission](permissions),
+		names:    newLRU[string, struct{}](knownNames),
+		notLocal: newLRU[string, time.Time](knownNames),
+		turns:    newTurns(cfg.Concurrency),
+		cache:    newCache(cfg),
 	}
 }
 

@@ -114,9 +114,7 @@ func TestLocalImages(t *testing.T) {
 	closed.AddUser("bob", "pw")
 	alice, bob := &task.RegistryAuth{Username: "alice", Password: "pw"}, &task.RegistryAuth{Username: "bob", Password: "pw"}
 	agent := func() *images.Images {
-		i := e.images(func(c *images.Config) { c.DefaultRegistry = openServer.Host() })
-		t.Cleanup(i.Close)
-		return i
+		return e.images(func(c *images.Config) { c.DefaultRegistry = openServer.Host() })
 	}
 	private := func(t *testing.T, name string) (tag, byDigest string) {
 		repo, version, _ := strings.Cut(name, ":")
@@ -220,7 +218,6 @@ func TestTheDigestOfAnImageOpensNothing(t *testing.T) {
 	}
 	e.removeLater(t, host+"/team/private@"+digest)
 	i := e.images(nil)
-	defer i.Close()
 	if _, err := ask(t, i, host+"/team/private:1", nil); err != nil {
 		t.Fatal(err)
 	}
@@ -234,7 +231,6 @@ func TestTheDigestOfAnImageOpensNothing(t *testing.T) {
 		w.Header().Set("Content-Type", "application/vnd.docker.distribution.manifest.v1+prettyjws")
 		_, _ = io.WriteString(w, "{}")
 	}))
-	defer claims.Close()
 	_, err = ask(t, i, strings.TrimPrefix(claims.URL, "http://")+"/any/thing:1", nil)
 	wantOutcome(t, "an image whose digest a registry only names", err, task.ImageInvalid)
 }

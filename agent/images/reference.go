@@ -2,8 +2,6 @@ package images
 
 import (
 	"fmt"
-	"net"
-	"slices"
 	"strings"
 
 	refs "github.com/distribution/reference"
@@ -51,7 +49,7 @@ func (c Config) parse(asked string) (reference, error) {
 		remote = c.DefaultRegistry + "/" + rest
 		ref.local = append(ref.local, remote)
 	}
-	if ref.remote, err = c.remote(remote); err != nil {
+	if ref.remote, err = name.ParseReference(remote, name.WeakValidation); err != nil {
 		return reference{}, &runtime.Failure{
 			Outcome: task.ImageNotFound,
 			Reason:  fmt.Sprintf("%q is not a valid image reference for a registry", asked),
@@ -68,31 +66,6 @@ func short(named refs.Named, asked string) bool {
 	}
 	first, _, _ := strings.Cut(asked, "/")
 	return first == asked || !strings.Contains(first, ".")
-}
-
-func (c Config) remote(s string) (name.Reference, error) {
-	host, _, _ := strings.Cut(s, "/")
-	opts := []name.Option{name.WeakValidation}
-	if c.allowsHTTP(host) {
-		opts = append(opts, name.Insecure)
-	}
-	return name.ParseReference(s, opts...)
-}
-
-// allowsHTTP reports whether the registry at host may be used without TLS.
-func (c Config) allowsHTTP(host string) bool {
-	if slices.Contains(c.Insecure, host) {
-		return true
-	}
-	bare := host
-	if h, _, err := net.SplitHostPort(host); err == nil {
-		bare = h
-	}
-	if slices.Contains(c.Insecure, bare) || bare == "localhost" {
-		return true
-	}
-	ip := net.ParseIP(strings.Trim(bare, "[]"))
-	return ip != nil && ip.IsLoopback()
 }
 
 // at returns the name of the image with a digest in the reference's repository, as the

@@ -47,7 +47,7 @@ func TestReferencesInTheirForms(t *testing.T) {
 			t.Errorf("%s with %q: got %s, %s, %s, want %s, %s, %s", c.asked, c.deflt,
 				ref.local[0], ref.remote.Name(), ref.at("d"), c.local, c.remote, c.at)
 		}
-		if got := cfg.allowsHTTP(ref.remote.Context().RegistryStr()); got != c.plain {
+		if got := cfg.insecure(ref.remote.Context().RegistryStr()); got != c.plain {
 			t.Errorf("%s: got plain %v, want %v", c.asked, got, c.plain)
 		}
 	}

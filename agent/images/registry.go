@@ -7,16 +7,15 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
-	"github.com/google/go-containerregistry/pkg/authn"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	regtransport "github.com/google/go-containerregistry/pkg/v1/remote/transport"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
-	"ecs/agent/runtime"
 	"ecs/internal/task"
 )
 
@@ -28,8 +27,8 @@ const (
 
 // resolve asks the registry which digest the reference means for this caller.
 func (i *Images) resolve(ctx context.Context, ref reference, auth *task.RegistryAuth) (digest string, err error) {
-	err = i.withRetries(ctx, ref, func(ctx context.Context) error {
-		desc, err := remote.Head(ref.remote, i.options(ctx, auth)...)
+	err = i.ask(ctx, ref, auth, func(ctx context.Context, s *source) error {
+		desc, err := remote.Head(s.nameOf(ref), s.options(ctx)...)
 		if err == nil {
 			digest = desc.Digest.String()
 			return nil
@@ -38,7 +37,7 @@ func (i *Images) resolve(ctx context.Context, ref reference, auth *task.Registry
 			return err
 		}
 		// Some registries only support GET, or leave out the digest in answers to HEAD.
-		got, err := remote.Get(ref.remote, i.options(ctx, auth)...)
+		got, err := remote.Get(s.nameOf(ref), s.options(ctx)...)
 		if err == nil {
 			digest = got.Digest.String()
 		}
@@ -63,9 +62,9 @@ func isFinal(err error) bool {
 }
 
 // checkManifest reads the manifest of digest before the pull, and rejects images that are
-// too large or for another platform. It also proves that the registry has the manifest:
-// if an engine already has an image, perhaps for another caller, it accepts that image
-// from any registry that names its digest.
+// too large, for another platform or in a format that the engine can't unpack. It also
+// proves that the registry has the manifest: if an engine already has an image, perhaps
+// for another caller, it accepts that image from any registry that names its digest.
 func (i *Images) checkManifest(ctx context.Context, ref reference, digest string, auth *task.RegistryAuth) error {
 	desc, err := i.manifest(ctx, ref, digest, auth)
 	if err != nil {
@@ -80,15 +79,39 @@ func (i *Images) checkManifest(ctx context.Context, ref reference, digest string
 			return err
 		}
 	}
-	if !desc.MediaType.IsImage() || i.cfg.MaxBytes < 0 {
+	if !desc.MediaType.IsImage() {
 		return nil // the engine may support it
 	}
 	m, err := v1.ParseManifest(bytes.NewReader(desc.Manifest))
 	if err != nil {
 		return invalid(ref, "its manifest can't be read", err)
 	}
+	if err := i.checkSize(ref, m.Layers); err != nil {
+		return err
+	}
+	return i.checkCompression(ctx, ref, m.Layers)
+}
+
+// checkCompression rejects layers that the engine can't unpack. It would download them, and
+// then report a broken tar file.
+func (i *Images) checkCompression(ctx context.Context, ref reference, layers []v1.Descriptor) error {
+	// The media types end in "+zstd" in the OCI format, and in ".zstd" in Docker's.
+	if !slices.ContainsFunc(layers, func(l v1.Descriptor) bool { return strings.HasSuffix(string(l.MediaType), "zstd") }) {
+		return nil
+	}
+	engine, err := i.cfg.Store.PullSettings(ctx)
+	if err != nil || !engine.NoZstd {
+		return err
+	}
+	return needsZstd(ref, engine.Version)
+}
+
+func (i *Images) checkSize(ref reference, layers []v1.Descriptor) error {
+	if i.cfg.MaxBytes < 0 {
+		return nil
+	}
 	var sum int64
-	for _, layer := range m.Layers {
+	for _, layer := range layers {
 		if layer.Size < 0 || layer.Size > i.cfg.MaxBytes || sum > i.cfg.MaxBytes-layer.Size {
 			return invalid(ref, fmt.Sprintf("its layers are larger than the %d MiB that this node allows", i.cfg.MaxBytes>>20), nil)
 		}
@@ -98,9 +121,9 @@ func (i *Images) checkManifest(ctx context.Context, ref reference, digest string
 }
 
 func (i *Images) manifest(ctx context.Context, ref reference, digest string, auth *task.RegistryAuth) (desc *remote.Descriptor, err error) {
-	err = i.withRetries(ctx, ref, func(ctx context.Context) error {
-		desc, err = remote.Get(ref.remote.Context().Digest(digest), i.options(ctx, auth)...)
-		if err == nil && !desc.MediaType.IsImage() && !desc.MediaType.IsIndex() && !desc.MediaType.IsSchema1() && i.transport.hides(ref) {
+	err = i.ask(ctx, ref, auth, func(ctx context.Context, s *source) error {
+		desc, err = remote.Get(s.repo.Digest(digest), s.options(ctx)...)
+		if err == nil && !desc.MediaType.IsImage() && !desc.MediaType.IsIndex() && !desc.MediaType.IsSchema1() && s.transport.hidden() {
 			return errNoManifest
 		}
 		return err
@@ -151,40 +174,6 @@ func samePlatform(a, b string) bool {
 		return strings.Join(parts[:min(2, len(parts))], "/")
 	}
 	return short(a) == short(b)
-}
-
-// options are the options of one request to the registry. The client's own retries are
-// disabled, because they would continue after ctx has ended.
-func (i *Images) options(ctx context.Context, auth *task.RegistryAuth) []remote.Option {
-	who := authn.Anonymous
-	if !anonymous(auth) {
-		who = authn.FromConfig(authn.AuthConfig{Username: auth.Username, Password: auth.Password})
-	}
-	return []remote.Option{
-		remote.WithContext(ctx), remote.WithAuth(who), remote.WithTransport(i.transport),
-		remote.WithRetryBackoff(remote.Backoff{Steps: 1}),
-		remote.WithRetryPredicate(func(error) bool { return false }),
-		remote.WithRetryStatusCodes(),
-	}
-}
-
-// withRetries repeats a request until the registry answers, a retry can't help or ctx
-// ends.
-func (i *Images) withRetries(ctx context.Context, ref reference, ask func(context.Context) error) error {
-	return retry(ctx, func() (again bool, err error) {
-		// Twice, for the request of a token and for the request itself.
-		limited, cancel := context.WithTimeout(ctx, 2*i.cfg.AnswerWithin)
-		defer cancel()
-		if err := ask(limited); err != nil {
-			var f *runtime.Failure
-			f, again = classify(ref, err)
-			if i.transport.hides(ref) && !byRegistry(err) {
-				f, again = unavailable(ref, noRegistry, err), true
-			}
-			return again, f
-		}
-		return false, nil
-	})
 }
 
 // retry repeats try with growing pauses, as long as that may help.

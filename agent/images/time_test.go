@@ -38,9 +38,8 @@ func bubble(t *testing.T, do func(t *testing.T, b *bench)) {
 			}
 			return conn, nil
 		}
-		b.transport.http.DialContext = b.dial
+		b.hosts.dial = b.dial
 		do(t, b)
-		b.Images.Close()
 		b.close()
 		synctest.Wait()
 	})
@@ -217,7 +216,7 @@ func TestARegistryWithoutTLSMustBeAllowed(t *testing.T) {
 	bubble(t, func(t *testing.T, b *bench) {
 		digest := b.push(t, "team/app", "1")
 		strict := b.images(t, nil)
-		strict.transport.http.DialContext = b.dial
+		strict.hosts.dial = b.dial
 		_, err := strict.Ensure(t.Context(), Request{Ref: b.host + "/team/app:1", Auth: alice})
 		wantFailure(t, err, task.ImageUnavailable, "does not speak TLS")
 		if n := len(b.reg.Requests()); n != 0 {
@@ -228,7 +227,7 @@ func TestARegistryWithoutTLSMustBeAllowed(t *testing.T) {
 }
 
 func TestCredentialsNeverLeaveInTheClear(t *testing.T) {
-	tr := newTransport(Config{}.withDefaults())
+	tr := newHosts(Config{}.withDefaults()).transport("registry.test", trust{})
 	for _, url := range []string{"http://10.0.0.1/v2/", "http://registry.test:80/v2/"} {
 		req, err := http.NewRequest(http.MethodGet, url, nil)
 		if err != nil {

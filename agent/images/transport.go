@@ -31,51 +31,65 @@ var (
 	errTooMuch    = fmt.Errorf("the registry's answer is longer than %d bytes", maxAnswer)
 )
 
-// transport sends requests to registries, which any task may name. It uses HTTP without
-// TLS only for registries that allow it, never connects to link-local addresses (a
-// cloud's metadata server), and limits the size of answers.
-type transport struct {
-	cfg  Config
-	http *http.Transport
+// hosts connects to the servers that tasks name as registries, and remembers what they are. It
+// never connects to link-local addresses (a cloud's metadata server).
+type hosts struct {
+	dial         func(ctx context.Context, network, address string) (net.Conn, error)
+	answerWithin time.Duration
 	// inside has the hosts with a loopback or private address, registries those whose
 	// answers were those of a registry.
 	inside, registries *lru.Cache[string, struct{}]
 }
 
-func newTransport(cfg Config) *transport {
+func newHosts(cfg Config) *hosts {
 	dialer := &net.Dialer{Timeout: connectWithin, KeepAlive: 30 * time.Second, ControlContext: refuseLinkLocal}
-	return &transport{cfg: cfg, inside: newLRU[string, struct{}](knownNames), registries: newLRU[string, struct{}](knownNames), http: &http.Transport{
+	return &hosts{dial: dialer.DialContext, answerWithin: cfg.AnswerWithin,
+		inside: newLRU[string, struct{}](knownNames), registries: newLRU[string, struct{}](knownNames)}
+}
+
+// transport sends the requests to one registry and to its token service, which gets the same
+// trust, as in the engine. It limits the size of answers.
+type transport struct {
+	hosts  *hosts
+	host   string // of the registry
+	prefix string // the path in front of /v2/, which a mirror can have
+	plain  bool   // HTTP without TLS is allowed
+	http   *http.Transport
+}
+
+func (h *hosts) transport(host string, trusted trust) *transport {
+	return &transport{hosts: h, host: host, plain: trusted.plain, http: &http.Transport{
 		Proxy:                  http.ProxyFromEnvironment,
-		DialContext:            dialer.DialContext,
+		DialContext:            h.dial,
+		TLSClientConfig:        trusted.tls,
 		ForceAttemptHTTP2:      true,
 		TLSHandshakeTimeout:    connectWithin,
-		ResponseHeaderTimeout:  cfg.AnswerWithin,
-		MaxIdleConns:           16,
-		MaxIdleConnsPerHost:    2,
+		ResponseHeaderTimeout:  h.answerWithin,
 		IdleConnTimeout:        30 * time.Second,
 		MaxResponseHeaderBytes: 64 << 10,
 	}}
 }
 
-// Close closes idle connections to registries.
-func (i *Images) Close() { i.transport.http.CloseIdleConnections() }
-
 // RoundTrip implements http.RoundTripper.
 func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.URL.Scheme != "https" && !t.cfg.allowsHTTP(req.URL.Host) {
+	if req.URL.Scheme != "https" && !t.plain {
 		return nil, errPlain
 	}
 	host := req.URL.Host
-	resp, err := t.http.RoundTrip(req.WithContext(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{
-		ConnectStart: func(_, address string) { t.noteAddress(host, address) },
-	})))
+	req = req.Clone(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{
+		ConnectStart: func(_, address string) { t.hosts.noteAddress(host, address) },
+	}))
+	if host == t.host && strings.HasPrefix(req.URL.Path, "/v2/") {
+		req.URL.Path = t.prefix + req.URL.Path
+	}
+	resp, err := t.http.RoundTrip(req)
 	if err != nil {
 		return nil, err
 	}
 	// Answers to HEAD have no error codes. Registries set the first header since the first
 	// version of their API, and the second is how they name their token service.
 	if resp.Header.Get("Docker-Distribution-Api-Version") != "" || strings.Contains(resp.Header.Get("Www-Authenticate"), ",service=") {
-		t.registries.Add(host, struct{}{})
+		t.hosts.registries.Add(host, struct{}{})
 	}
 	resp.Body = &boundedBody{ReadCloser: resp.Body, left: maxAnswer}
 	return resp, nil
@@ -109,16 +123,16 @@ func (b *boundedBody) Read(p []byte) (int, error) {
 }
 
 // noteAddress remembers whether a host is in this machine or in a private network.
-func (t *transport) noteAddress(host, address string) {
+func (h *hosts) noteAddress(host, address string) {
 	at, err := netip.ParseAddrPort(address)
-	if ip := at.Addr().Unmap(); err == nil && (ip.IsLoopback() || ip.IsPrivate()) {
-		t.inside.Add(host, struct{}{})
+	// Linux connects 0.0.0.0 to loopback.
+	if ip := at.Addr().Unmap(); err == nil && (ip.IsLoopback() || ip.IsUnspecified() || ip.IsPrivate()) {
+		h.inside.Add(host, struct{}{})
 	}
 }
 
-// hides reports whether the caller must not learn what a host answers: it has a loopback or
+// hidden reports whether the caller must not learn what the host answers: it has a loopback or
 // private address, and nothing shows that it is a registry.
-func (t *transport) hides(ref reference) bool {
-	host := ref.remote.Context().RegistryStr()
-	return t.inside.Contains(host) && !t.registries.Contains(host)
+func (t *transport) hidden() bool {
+	return t.hosts.inside.Contains(t.host) && !t.hosts.registries.Contains(t.host)
 }

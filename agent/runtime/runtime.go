@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/netip"
 	"strings"
 	"syscall"
 	"time"
@@ -249,11 +250,31 @@ type ImageStore interface {
 	// creates no tag. progress is called whenever bytes have arrived. Errors are *Failure
 	// where the outcome is known.
 	Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func()) error
+	// PullSettings returns how the engine pulls at the moment.
+	PullSettings(ctx context.Context) (PullSettings, error)
 	// List returns every tagged reference on the engine.
 	List(ctx context.Context) ([]string, error)
 	// Remove removes repository@digest. It returns ErrNoImage if the engine does not have
 	// it, and ErrImageInUse if a container uses it.
 	Remove(ctx context.Context, ref string) error
+}
+
+// TokenUser is the user name of registry credentials whose password is an identity token (a
+// refresh token of OAuth 2), as in the protocol of Docker's credential helpers.
+const TokenUser = "<token>"
+
+// PullSettings say which registries an engine trusts, and which images it can unpack.
+type PullSettings struct {
+	Version string // of the engine
+	NoZstd  bool   // it can't unpack layers that are compressed with zstd
+	// Insecure ("host" or "host:port") and InsecureNetworks are the registries that need
+	// neither a valid certificate nor TLS.
+	Insecure         []string
+	InsecureNetworks []netip.Prefix
+	// CertsDir has a directory of certificates for each registry that needs some. Empty: there
+	// is none.
+	CertsDir string
+	Mirrors  []string // URLs that are tried before Docker Hub
 }
 
 // StoredImage is an image in the engine's store.

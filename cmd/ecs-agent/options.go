@@ -79,7 +79,7 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.BoolVar(&o.egress, "egress", true, "offer tasks a network for outgoing connections")
 	fs.StringVar(&o.defaultRegistry, "default-registry", "", "`REGISTRY` for images whose name has none (default docker.io)")
 	fs.Var(&o.egressDeny, "egress-deny", "IPv4 `NETWORKS` that tasks with egress can't reach (default: the private subnets that this machine is connected to). Set the cluster's networks if machines have /32 addresses, as on GCE")
-	fs.Var(&o.insecure, "insecure-registry", "`REGISTRIES` that may be used without TLS")
+	fs.Var(&o.insecure, "insecure-registry", "`REGISTRIES` that may be used without TLS or a valid certificate, besides the engine's insecure-registries, which have to name them too")
 	fs.Var(&o.localImages, "local-images", "`allow|deny`: whether tasks may run images that the engine has under the requested tag, without asking a registry")
 	fs.Var(&o.imageCache, "image-cache", "maximum `SIZE` of the images that the agent has pulled: those that were not used for longest are removed; images that you brought to the engine are not; 0: never remove any")
 	fs.Var(&o.spoolSize, "spool-size", "maximum `SIZE` of output kept on disk; the oldest is removed first")

@@ -2,8 +2,14 @@ package registry
 
 import (
 	"bytes"
+	"crypto/tls"
 	"fmt"
+	"io"
+	"log"
 	"net"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -86,6 +92,17 @@ func (d *Distribution) SetPasswords(t testing.TB, passwords map[string]string) {
 	if err := os.WriteFile(filepath.Join(d.dir, "htpasswd"), lines.Bytes(), 0o600); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// BehindTLS puts a proxy that speaks TLS in front of the registry until the end of the test, and
+// returns its port on loopback.
+func (d *Distribution) BehindTLS(t testing.TB, config *tls.Config) (port string) {
+	proxy := httptest.NewUnstartedServer(httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: d.Host}))
+	proxy.TLS, proxy.Config.ErrorLog = config, log.New(io.Discard, "", 0)
+	proxy.StartTLS()
+	t.Cleanup(proxy.Close)
+	_, port, _ = net.SplitHostPort(proxy.Listener.Addr().String())
+	return port
 }
 
 // Stop ends the registry. Nothing listens at its address any more.

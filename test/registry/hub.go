@@ -27,6 +27,12 @@ func (r *Registry) AddUser(name, password string) {
 	r.mu.users[name] = password
 }
 
+const identityPrefix = "identity-of-"
+
+// IdentityToken returns a refresh token of OAuth 2 for a user, which some registries give to
+// docker login in exchange for the password.
+func IdentityToken(name, password string) string { return identityPrefix + name + ":" + password }
+
 // Private restricts a repository to the given users. It has an effect only with
 // RequireTokens.
 func (r *Registry) Private(repo string, users ...string) {
@@ -41,13 +47,18 @@ func (r *Registry) Private(repo string, users ...string) {
 func (r *Registry) token(w http.ResponseWriter, req *http.Request) {
 	user, password, named := req.BasicAuth()
 	if req.Method == http.MethodPost {
-		if grant := req.PostFormValue("grant_type"); grant != "password" {
+		named = true
+		switch req.PostFormValue("grant_type") {
+		case "password":
+			user, password = req.PostFormValue("username"), req.PostFormValue("password")
+		case "refresh_token":
+			user, password, _ = strings.Cut(strings.TrimPrefix(req.PostFormValue("refresh_token"), identityPrefix), ":")
+		default:
 			w.Header().Set("Content-Type", "application/json")
 			w.WriteHeader(http.StatusBadRequest)
 			_ = json.NewEncoder(w).Encode(map[string]string{"error": "unsupported_grant_type"})
 			return
 		}
-		user, password, named = req.PostFormValue("username"), req.PostFormValue("password"), true
 	}
 	r.mu.Lock()
 	want, known := r.mu.users[user]

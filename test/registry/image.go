@@ -14,12 +14,14 @@ import (
 	"strings"
 
 	"github.com/google/go-containerregistry/pkg/authn"
+	"github.com/google/go-containerregistry/pkg/compression"
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
 // Image is an image with one layer. Files and directories belong to root and are
@@ -30,6 +32,8 @@ type Image struct {
 	Env   []string
 	// Platform is "os/architecture"; empty: linux/amd64.
 	Platform string
+	// Zstd compresses the layer with zstd instead of gzip, which needs the OCI format.
+	Zstd bool
 }
 
 // Push stores the image as repo:tag, regardless of access restrictions and faults, and
@@ -120,13 +124,19 @@ func (img Image) build() (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
+	var options []tarball.LayerOption
+	var base v1.Image = empty.Image
+	if img.Zstd {
+		options = []tarball.LayerOption{tarball.WithCompression(compression.ZStd), tarball.WithMediaType(types.OCILayerZStd)}
+		base = mutate.ConfigMediaType(mutate.MediaType(base, types.OCIManifestSchema1), types.OCIConfigJSON)
+	}
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
 		return io.NopCloser(bytes.NewReader(archive)), nil
-	})
+	}, options...)
 	if err != nil {
 		return nil, err
 	}
-	built, err := mutate.AppendLayers(empty.Image, layer)
+	built, err := mutate.AppendLayers(base, layer)
 	if err != nil {
 		return nil, err
 	}

@@ -298,11 +298,14 @@ type facts struct {
 }
 
 // info returns the engine's description of itself, which is cached for factsMaxAge.
-func (r *Runtime) info(ctx context.Context) (facts, error) {
+func (r *Runtime) info(ctx context.Context) (facts, error) { return r.infoWithin(ctx, factsMaxAge) }
+
+// infoWithin returns a description that is younger than maxAge.
+func (r *Runtime) infoWithin(ctx context.Context, maxAge time.Duration) (facts, error) {
 	r.learned.Lock()
 	f, known := r.learned.facts, r.learned.known
 	r.learned.Unlock()
-	if !known.IsZero() && time.Since(known) < factsMaxAge {
+	if !known.IsZero() && time.Since(known) < maxAge {
 		return f, nil
 	}
 	err := r.call(ctx, "info", shortCall, func(ctx context.Context) (err error) {

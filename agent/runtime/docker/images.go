@@ -129,8 +129,11 @@ func (r *Runtime) Pull(ctx context.Context, ref string, auth *task.RegistryAuth,
 	}
 	credentials := ""
 	if auth != nil {
-		credentials, err = registry.EncodeAuthConfig(registry.AuthConfig{Username: auth.Username,
-			Password: auth.Password, ServerAddress: reference.Domain(name)})
+		login := registry.AuthConfig{Username: auth.Username, Password: auth.Password, ServerAddress: reference.Domain(name)}
+		if auth.Username == runtime.TokenUser {
+			login = registry.AuthConfig{IdentityToken: auth.Password, ServerAddress: login.ServerAddress}
+		}
+		credentials, err = registry.EncodeAuthConfig(login)
 		if err != nil {
 			return fmt.Errorf("pull %s: %w", name, err)
 		}
@@ -222,7 +225,7 @@ var pullRules = []struct {
 	texts   []string
 }{
 	{"", "", nil, []string{"no space left on device", "failed to mount"}}, // the node's fault
-	{task.ImageUnavailable, "the registry has an internal error", nil, []string{"error parsing http"}},
+	{task.ImageUnavailable, "the registry has an internal error; try again later", nil, []string{"error parsing http"}},
 	{task.ImageInvalid, "it has nothing for this platform", nil, []string{
 		"no matching manifest for", "cannot be used on this platform", "does not match the specified platform", "no match for platform"}},
 	{task.ImageInvalid, "a part of it is missing in the registry", nil, []string{
@@ -235,15 +238,17 @@ var pullRules = []struct {
 		"mediatype in manifest", "application/vnd",
 		"unexpected commit digest", "unexpected commit size", "failed to extract layer", "wrong diff id", "diffids don't match",
 		"mismatched image rootfs", "unexpected media type", "media-type:", "unrecognised mediatype"}},
-	{task.ImageUnavailable, "the registry's rate limit is reached", errdefs.IsResourceExhausted, []string{
+	{task.ImageUnavailable, "the registry's rate limit is reached; try again later", errdefs.IsResourceExhausted, []string{
 		"toomanyrequests", "too many requests", "rate limit"}},
 	{task.ImageDenied, "the registry denies access", credentialsRefused, []string{"unauthorized", "authentication required",
 		"no basic auth credentials", "denied", "forbidden", "incorrect username or password", "authorization failed"}},
 	{task.ImageNotFound, "it is not in the registry", errdefs.IsNotFound, []string{"manifest unknown", "name unknown",
 		"repository name not known", "not found", "name_unknown", "manifest_unknown"}},
-	{task.ImageUnavailable, "the registry can't be reached", errdefs.IsUnavailable, []string{"no such host", "connection refused",
+	{task.ImageUnavailable, "the engine of this node does not trust the registry or its token service; see " + certsDir + " and the engine's insecure-registries",
+		nil, []string{"x509:", "server gave http response to https client"}},
+	{task.ImageUnavailable, "the registry can't be reached; try again later", errdefs.IsUnavailable, []string{"no such host", "connection refused",
 		"connection reset", "i/o timeout", "timeout exceeded", "timeout awaiting", "no route to host", "network is unreachable",
-		"eof", "server gave http response to https client", "x509:", "tls:", "server misbehaving", "received unexpected http status",
+		"eof", "tls:", "server misbehaving", "received unexpected http status",
 		"request canceled", "temporary failure in name resolution", "blob upload unknown",
 		"unexpected status from", "error from registry", "failed to do request", "failed to fetch", "short read"}},
 }
