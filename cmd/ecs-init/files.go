@@ -1,12 +1,12 @@
 package main
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
 	"syscall"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -42,9 +42,8 @@ func makeWorkdir(dir string) (entered bool, err error) {
 	return false, &failure{initwire.BadWorkdir, "working directory " + strconv.Quote(dir), err}
 }
 
-// maker creates files for the program's user. It acts as that user, and as root where the user
-// may not create anything; what root creates is then given to the user. The process is root
-// with the user's group.
+// maker creates files for the program's user. The process is still root, with the capabilities of
+// initwire.OwnCaps, so it can create them in anybody's directory.
 type maker struct{ uid, gid int }
 
 // writeFiles writes the order's files.
@@ -54,7 +53,7 @@ func (m maker) writeFiles(files []initwire.File) error {
 		if mode == 0 {
 			mode = 0o644
 		}
-		_, err := m.directory(filepath.Dir(f.Path), 0o755)
+		err := m.directory(filepath.Dir(f.Path))
 		if err == nil {
 			err = m.file(f.Path, mode, time.Time{}, func(fd int) error { return writeAll(fd, f.Content) })
 		}
@@ -65,91 +64,108 @@ func (m maker) writeFiles(files []initwire.File) error {
 	return nil
 }
 
-// badFile is the failure to create a file. Another one, such as that to change the user, stays
-// as it is.
+// badFile is the failure to create a file.
 func badFile(doing string, err error) error {
-	var other *failure
-	if errors.As(err, &other) {
-		return other
-	}
 	return &failure{initwire.BadFile, doing, err}
 }
 
-// create calls do as the user, and again as root if it is denied. own gives what root has
-// created to the user.
-func (m maker) create(do func(own func(path string) error) error) error {
-	err := m.as(m.uid, func() error { return do(func(string) error { return nil }) })
-	if denied(err) && m.uid != 0 {
-		err = do(func(path string) error { return syscall.Lchown(path, m.uid, m.gid) })
-	}
-	return err
+// isDirectory reports whether path is a directory or a link to one.
+func isDirectory(path string) bool {
+	var st syscall.Stat_t
+	return syscall.Stat(path, &st) == nil && st.Mode&syscall.S_IFMT == syscall.S_IFDIR
 }
 
-// as calls do with another effective user of this thread.
-func (m maker) as(uid int, do func() error) error {
-	if uid == 0 {
-		return do()
+// directory creates a directory and the ones above it with mode 0755, unless they exist. A link to a
+// directory counts as one, because images have links such as /lib. Any other link is replaced.
+func (m maker) directory(path string) error {
+	if isDirectory(path) {
+		return nil
 	}
-	if err := seteuid(uid); err != nil {
+	if err := m.directory(filepath.Dir(path)); err != nil {
 		return err
 	}
-	err := do()
-	return errors.Join(seteuid(0), err)
+	var st syscall.Stat_t
+	if syscall.Lstat(path, &st) == nil && st.Mode&syscall.S_IFMT != syscall.S_IFLNK {
+		return syscall.ENOTDIR
+	}
+	if err := replace(path, func() error { return syscall.Mkdir(path, 0o755) }); err != nil {
+		return err
+	}
+	return m.giveDirectory(path, 0o755, time.Time{})
 }
 
-func denied(err error) bool { return errors.Is(err, syscall.EACCES) || errors.Is(err, syscall.EPERM) }
+// giveDirectory gives a directory to the user, with a mode and, unless it is zero, a time. A
+// directory that all users share, such as /tmp, keeps its mode.
+func (m maker) giveDirectory(path string, mode uint32, changed time.Time) error {
+	fd, err := syscall.Open(path, syscall.O_RDONLY|syscall.O_DIRECTORY|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer syscall.Close(fd)
+	var disk syscall.Statfs_t
+	if err := syscall.Fstatfs(fd, &disk); err != nil {
+		return err
+	}
+	if disk.Type == unix.PROC_SUPER_MAGIC { // a link has led here, and the kernel shares these modes with the machine
+		return syscall.EPERM
+	}
+	var st syscall.Stat_t
+	if err := syscall.Fstat(fd, &st); err != nil {
+		return err
+	}
+	if shared := uint32(syscall.S_ISVTX | syscall.S_IWOTH); st.Mode&shared == shared {
+		mode = st.Mode & 0o7777
+	}
+	return m.give(fd, mode, changed)
+}
 
-// seteuid changes this thread's effective user, which can be reversed.
-func seteuid(uid int) error {
-	if err := onThread(unix.SYS_SETRESUID, ^uintptr(0), uintptr(uid), ^uintptr(0)); err != nil {
-		return &failure{initwire.BadUser, "act as user " + strconv.Itoa(uid), err}
+// give sets the owner and the mode of an open file and, unless it is zero, its time.
+func (m maker) give(fd int, mode uint32, changed time.Time) error {
+	err := syscall.Fchown(fd, m.uid, m.gid)
+	if err == nil {
+		err = syscall.Fchmod(fd, mode) // whatever the umask is
+	}
+	if err != nil || changed.IsZero() {
+		return err
+	}
+	// This is futimens(3), which package unix does not have. Futimes would drop the nanoseconds.
+	times := timesOf(changed)
+	if _, _, errno := syscall.Syscall6(unix.SYS_UTIMENSAT, uintptr(fd), 0, uintptr(unsafe.Pointer(&times[0])), 0, 0, 0); errno != 0 {
+		return errno
 	}
 	return nil
 }
 
-// directory creates a directory and the ones above it, which get mode 0755. One that exists
-// stays as it is, and made is false.
-func (m maker) directory(path string, mode uint32) (made bool, err error) {
-	there := false
-	err = m.create(func(func(string) error) error {
-		var st syscall.Stat_t
-		err := syscall.Stat(path, &st)
-		there = err == nil
-		if there && st.Mode&syscall.S_IFMT != syscall.S_IFDIR {
-			return syscall.ENOTDIR
-		}
-		if err == syscall.ENOENT {
-			return nil
-		}
+// timesOf returns the times of access and of modification for utimensat(2).
+func timesOf(t time.Time) []unix.Timespec {
+	at := unix.Timespec{Sec: t.Unix(), Nsec: int64(t.Nanosecond())}
+	return []unix.Timespec{at, at}
+}
+
+// replace calls create, and again after it has removed a file or link that is in the way. Writing
+// into that one instead would also change the file that it links to, or its other names.
+func replace(path string, create func() error) error {
+	err := create()
+	if err != syscall.EEXIST {
 		return err
-	})
-	if err != nil || there {
-		return false, err
 	}
-	// Each level by itself: root can't create anything in what belongs to the user.
-	if _, err := m.directory(filepath.Dir(path), 0o755); err != nil {
-		return false, err
+	if err := syscall.Unlink(path); err != nil {
+		return err
 	}
-	return true, m.create(func(own func(string) error) error {
-		if err := syscall.Mkdir(path, mode); err != nil {
-			return err
-		}
-		if err := syscall.Chmod(path, mode); err != nil { // whatever the umask is
-			return err
-		}
-		return own(path)
-	})
+	return create()
 }
 
 // file creates or replaces a file, has write write its content, and sets its mode and, unless
 // it is zero, its time.
 func (m maker) file(path string, mode uint32, changed time.Time, write func(fd int) error) error {
 	fd := -1
-	err := m.create(func(func(string) error) (err error) {
-		// O_NONBLOCK, because the image may have a pipe at this path.
-		fd, err = syscall.Open(path, syscall.O_WRONLY|syscall.O_CREAT|syscall.O_TRUNC|syscall.O_NONBLOCK|syscall.O_CLOEXEC, mode)
+	err := replace(path, func() (err error) {
+		fd, err = syscall.Open(path, syscall.O_WRONLY|syscall.O_CREAT|syscall.O_EXCL|syscall.O_CLOEXEC, mode)
 		return err
 	})
+	if err == syscall.EBUSY {
+		fd, err = openMounted(path)
+	}
 	if err != nil {
 		return err
 	}
@@ -157,21 +173,17 @@ func (m maker) file(path string, mode uint32, changed time.Time, write func(fd i
 	if err := write(fd); err != nil {
 		return err
 	}
+	return m.give(fd, mode, changed)
+}
+
+// openMounted empties and opens a regular file that can't be replaced because the engine has mounted
+// it, such as /etc/hosts.
+func openMounted(path string) (int, error) {
 	var st syscall.Stat_t
-	if err := syscall.Fstat(fd, &st); err != nil {
-		return err
+	if syscall.Lstat(path, &st) != nil || st.Mode&syscall.S_IFMT != syscall.S_IFREG {
+		return -1, syscall.EBUSY
 	}
-	return m.as(int(st.Uid), func() error { // only the owner may do this
-		err := syscall.Fchmod(fd, mode)
-		if err == nil && !changed.IsZero() {
-			at := syscall.NsecToTimeval(changed.UnixNano())
-			err = syscall.Futimes(fd, []syscall.Timeval{at, at})
-		}
-		if err == nil && int(st.Uid) != m.uid {
-			err = syscall.Fchown(fd, m.uid, m.gid)
-		}
-		return err
-	})
+	return syscall.Open(path, syscall.O_WRONLY|syscall.O_TRUNC|syscall.O_CLOEXEC, 0)
 }
 
 func writeAll(fd int, content []byte) error {

@@ -126,7 +126,7 @@ func TestOrders(t *testing.T) {
 }
 
 const noCaps = "CapInh:\t0000000000000000\nCapPrm:\t0000000000000000\nCapEff:\t0000000000000000\n" +
-	"CapBnd:\t00000000000001e1\nCapAmb:\t0000000000000000\nNoNewPrivs:\t1\n"
+	"CapBnd:\t00000000000001eb\nCapAmb:\t0000000000000000\nNoNewPrivs:\t1\n"
 
 func TestKeptCapabilities(t *testing.T) {
 	set, err := initwire.CapSet([]string{"CHOWN", "NET_RAW"})
@@ -134,8 +134,8 @@ func TestKeptCapabilities(t *testing.T) {
 		t.Fatal(err)
 	}
 	for user, want := range map[string]string{
-		"":    "CapInh:\t0000000000000000\nCapPrm:\t0000000000002001\nCapEff:\t0000000000002001\nCapBnd:\t00000000000421e1\nCapAmb:\t0000000000000000\n",
-		"app": "CapInh:\t0000000000000000\nCapPrm:\t0000000000000000\nCapEff:\t0000000000000000\nCapBnd:\t00000000000421e1\nCapAmb:\t0000000000000000\n",
+		"":    "CapInh:\t0000000000000000\nCapPrm:\t0000000000002001\nCapEff:\t0000000000002001\nCapBnd:\t00000000000421eb\nCapAmb:\t0000000000000000\n",
+		"app": "CapInh:\t0000000000000000\nCapPrm:\t0000000000000000\nCapEff:\t0000000000000000\nCapBnd:\t00000000000421eb\nCapAmb:\t0000000000000000\n",
 	} {
 		o := shell("grep Cap /proc/self/status")
 		o.User, o.Caps = user, set

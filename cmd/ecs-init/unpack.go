@@ -7,9 +7,11 @@ import (
 	"io"
 	"path/filepath"
 	"runtime/debug"
-	"slices"
 	"strconv"
 	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"ecs/internal/initwire"
 )
@@ -29,7 +31,8 @@ func (m maker) unpack() error {
 	defer syscall.Close(fd)
 	in := tar.NewReader(bufio.NewReaderSize(descriptor(fd), unpackBuffer))
 	buf := make([]byte, unpackBuffer)
-	var closed []tar.Header // new directories to which their owner may not add files
+	// Creating a file changes the time of its directory, so directories are finished last.
+	var directories []sentDirectory
 	for {
 		h, err := in.Next()
 		if errors.Is(err, io.EOF) {
@@ -39,41 +42,50 @@ func (m maker) unpack() error {
 			return badFile("read the files that were sent", err)
 		}
 		h.Name = filepath.Join("/", h.Name)
-		made := false
-		if h.Typeflag == tar.TypeDir {
-			made, err = m.directory(h.Name, uint32(h.Mode&0o777|0o700))
-		} else {
-			err = m.entry(h, in, buf)
+		if h.Typeflag != tar.TypeReg && h.ModTime.Unix() == 0 {
+			h.ModTime = time.Time{} // the sender has set none
 		}
-		if err != nil {
+		if h.Typeflag == tar.TypeDir && h.Name != "/" {
+			directories = append(directories, sentDirectory{h.Name, uint32(h.Mode & 0o777), h.ModTime})
+		}
+		if err := m.entry(h, in, buf); err != nil {
 			return badFile("unpack "+strconv.Quote(h.Name), err)
 		}
-		if made && h.Mode&0o700 != 0o700 {
-			closed = append(closed, tar.Header{Name: h.Name, Mode: h.Mode & 0o777})
-		}
 	}
-	for _, h := range slices.Backward(closed) {
-		if err := m.create(func(func(string) error) error { return syscall.Chmod(h.Name, uint32(h.Mode)) }); err != nil {
-			return badFile("set the mode of "+strconv.Quote(h.Name), err)
+	for _, d := range directories {
+		if err := m.giveDirectory(d.path, d.mode, d.changed); err != nil {
+			return badFile("unpack "+strconv.Quote(d.path), err)
 		}
 	}
 	return nil
 }
 
-// entry creates a file or link.
+// sentDirectory is what is kept of a directory's entry until its files exist.
+type sentDirectory struct {
+	path    string
+	mode    uint32
+	changed time.Time
+}
+
+// entry creates a file, directory or link.
 func (m maker) entry(h *tar.Header, content io.Reader, buf []byte) error {
-	if h.Typeflag == tar.TypeXGlobalHeader {
+	switch h.Typeflag {
+	case tar.TypeXGlobalHeader:
 		return nil
+	case tar.TypeDir:
+		return m.directory(h.Name)
 	}
-	if _, err := m.directory(filepath.Dir(h.Name), 0o755); err != nil {
+	if name := h.PAXRecords[initwire.NameRecord]; name != "" && isDirectory(h.Name) {
+		h.Name = filepath.Join(h.Name, name)
+	}
+	if err := m.directory(filepath.Dir(h.Name)); err != nil {
 		return err
 	}
 	switch h.Typeflag {
 	case tar.TypeSymlink:
-		return m.link(h.Name, func() error { return syscall.Symlink(h.Linkname, h.Name) })
+		return m.symlink(h)
 	case tar.TypeLink:
-		target := filepath.Join("/", h.Linkname)
-		return m.link(h.Name, func() error { return syscall.Link(target, h.Name) })
+		return replace(h.Name, func() error { return syscall.Link(filepath.Join("/", h.Linkname), h.Name) })
 	}
 	return m.file(h.Name, uint32(h.Mode&0o777), h.ModTime, func(fd int) error {
 		_, err := io.CopyBuffer(descriptor(fd), content, buf)
@@ -81,20 +93,15 @@ func (m maker) entry(h *tar.Header, content io.Reader, buf []byte) error {
 	})
 }
 
-// link creates a link in the place of a file or link.
-func (m maker) link(path string, create func() error) error {
-	return m.create(func(own func(string) error) error {
-		err := create()
-		if err == syscall.EEXIST {
-			if err = syscall.Unlink(path); err == nil {
-				err = create()
-			}
-		}
-		if err != nil {
-			return err
-		}
-		return own(path)
-	})
+func (m maker) symlink(h *tar.Header) error {
+	err := replace(h.Name, func() error { return syscall.Symlink(h.Linkname, h.Name) })
+	if err == nil {
+		err = syscall.Lchown(h.Name, m.uid, m.gid)
+	}
+	if err != nil || h.ModTime.IsZero() {
+		return err
+	}
+	return unix.UtimesNanoAt(unix.AT_FDCWD, h.Name, timesOf(h.ModTime), unix.AT_SYMLINK_NOFOLLOW)
 }
 
 // descriptor reads and writes a file without the Go runtime's poller, which would need another

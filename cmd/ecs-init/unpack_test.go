@@ -68,7 +68,7 @@ func TestUnpack(t *testing.T) {
 	for user, name := range map[string]string{"": "0", "app": "1000"} {
 		t.Run(name, func(t *testing.T) {
 			s := sent(t, strings.ReplaceAll(look, "%U", "%u"), func(o *initwire.Order) { o.User, o.Workdir = user, "/src" }, tree...)
-			want := ". 750 U\nclosed 555 U\nclosed/in 400 U\nempty 700 U\nrun 755 U\nhard 755 U\n/tmp 1777 0\n/tmp/deep 755 U\nin" +
+			want := ". 750 U\nclosed 555 U\nclosed/in 400 U\nempty 700 U\nrun 755 U\nhard 755 U\n/tmp 1777 U\n/tmp/deep 755 U\nin" +
 				"ran\n1000000000\nreplacedfine\n"
 			if got := s.stdout.String(); s.failed != nil || got != strings.ReplaceAll(want, "U", name) {
 				t.Errorf("got %q, %q, %+v\nwant %q", got, s.stderr.String(), s.failed, strings.ReplaceAll(want, "U", name))
@@ -77,10 +77,38 @@ func TestUnpack(t *testing.T) {
 	}
 }
 
+// TestUnpackOverWhatExists: the first entries play the files of the image.
+func TestUnpackOverWhatExists(t *testing.T) {
+	into := map[string]string{initwire.NameRecord: "job.sh"}
+	s := sent(t, `busybox touch /etc/built && busybox stat -c '%n %a %u' /etc /tmp/job.sh && busybox stat -c '%n %Y' /zones /lib2 &&
+		cat /zones/UTC /localtime /zones/same /new /zones/job.sh /zones/more /gone/a && busybox readlink /lib2`,
+		func(o *initwire.Order) { o.User = "app" },
+		tar.Header{Typeflag: tar.TypeDir, Name: "zones/", Mode: 0o755},
+		tar.Header{Typeflag: tar.TypeReg, Name: "zones/UTC", Mode: 0o644, Uname: "UTC "},
+		tar.Header{Typeflag: tar.TypeLink, Name: "zones/same", Linkname: "zones/UTC"},
+		tar.Header{Typeflag: tar.TypeSymlink, Name: "localtime", Linkname: "zones/UTC"},
+		tar.Header{Typeflag: tar.TypeSymlink, Name: "lib2", Linkname: "zones"},
+		tar.Header{Typeflag: tar.TypeSymlink, Name: "gone", Linkname: "nowhere"},
+
+		tar.Header{Typeflag: tar.TypeDir, Name: "etc/", Mode: 0o750},
+		tar.Header{Typeflag: tar.TypeReg, Name: "localtime", Mode: 0o644, Uname: "Tokyo ", PAXRecords: into},
+		tar.Header{Typeflag: tar.TypeReg, Name: "zones/same", Mode: 0o644, Uname: "other "},
+		tar.Header{Typeflag: tar.TypeReg, Name: "tmp", Mode: 0o700, PAXRecords: into},
+		tar.Header{Typeflag: tar.TypeReg, Name: "new", Mode: 0o644, Uname: "new ", PAXRecords: into},
+		tar.Header{Typeflag: tar.TypeReg, Name: "lib2", Mode: 0o644, Uname: "job ", PAXRecords: into},
+		tar.Header{Typeflag: tar.TypeReg, Name: "lib2/more", Mode: 0o644, Uname: "more "},
+		tar.Header{Typeflag: tar.TypeReg, Name: "gone/a", Mode: 0o644, Uname: "a "})
+	want := "/etc 750 1000\n/tmp/job.sh 700 1000\n/zones 1000000000\n/lib2 1000000000\nUTC Tokyo other new job more a zones\n"
+	if got := s.stdout.String(); s.failed != nil || got != want {
+		t.Errorf("got %q, %q, %+v\nwant %q", got, s.stderr.String(), s.failed, want)
+	}
+}
+
 func TestWhatCantBeUnpacked(t *testing.T) {
 	for want, entries := range map[string][]tar.Header{
 		`unpack "/etc": is a directory`:           {{Typeflag: tar.TypeReg, Name: "etc", Uname: "x"}},
 		`unpack "/etc/passwd/x": not a directory`: {{Typeflag: tar.TypeReg, Name: "etc/passwd/x"}},
+		`unpack "/l": operation not permitted`:    {{Typeflag: tar.TypeSymlink, Name: "l", Linkname: "/proc/self"}, {Typeflag: tar.TypeDir, Name: "l/", Mode: 0o555}},
 		`unpack "/.ecs/x": read-only file system`: {{Typeflag: tar.TypeReg, Name: ".ecs/x"}},
 	} {
 		s := sent(t, "echo started", func(*initwire.Order) {}, entries...)

@@ -14,8 +14,8 @@ var capabilities = [...]string{"CHOWN", "DAC_OVERRIDE", "DAC_READ_SEARCH", "FOWN
 	"BLOCK_SUSPEND", "AUDIT_READ", "PERFMON", "BPF", "CHECKPOINT_RESTORE"}
 
 // OwnCaps are the capabilities that init's container needs in addition to those of its
-// program. CHOWN gives files to the program's user.
-var OwnCaps = []string{"SETUID", "SETGID", "SETPCAP", "KILL", "CHOWN"}
+// program. The last three create files in anybody's directory and give them to the program's user.
+var OwnCaps = []string{"SETUID", "SETGID", "SETPCAP", "KILL", "CHOWN", "DAC_OVERRIDE", "FOWNER"}
 
 // CapSet converts names, with or without "CAP_", to Order.Caps.
 func CapSet(names []string) (uint64, error) {

@@ -64,6 +64,9 @@ const (
 	// Tar has the files that were sent for the program, see Order.Unpack. It exists until the
 	// program runs.
 	Tar = "files.tar"
+	// NameRecord is a PAX record of a file in Tar. If the file's path is a directory in the
+	// container, the file is created in that directory, with the record's value as its name.
+	NameRecord = "ECS.name"
 	// Path is PID 1's argv[0] and whole command line.
 	Path = Dir + "/" + Binary
 
