@@ -66,7 +66,8 @@ var ErrNoRoom = errors.New("the node has no room for the outputs: its spool is f
 
 // Run writes everything at the paths to one tar: files, directories and links, each under
 // its path without the leading slash. Devices and pipes are left out, and so are hard
-// links to anything that is not in the tar. A file for which the limits leave no room is
+// links to anything that is not in the tar. A path that is itself a symbolic link is followed,
+// and what it leads to is written under the path's name. A file for which the limits leave no room is
 // left out, and the result names it; the ones after it may still fit. Too many entries end
 // the tar. The result also lists the paths that don't exist.
 //
@@ -115,10 +116,26 @@ type collector struct {
 	late     bool // the time was over meanwhile
 }
 
-// add writes everything at p to the tar. Once there were too many entries, it only checks
-// whether the path exists.
+// add writes everything at p to the tar.
 func (c *collector) add(ctx context.Context, p string) error {
-	content, err := c.from.CopyOut(ctx, p)
+	err := c.addFrom(ctx, p, p)
+	if !errors.Is(err, errLink) {
+		return err
+	}
+	real, err := resolve(ctx, c.from, p)
+	if err != nil {
+		return err
+	}
+	return c.addFrom(ctx, real, p)
+}
+
+// errLink means that a path is itself a symbolic link.
+var errLink = errors.New("the path is a symbolic link")
+
+// addFrom writes everything at real to the tar under the name p. Once there were too many
+// entries, it only checks whether the path exists.
+func (c *collector) addFrom(ctx context.Context, real, p string) error {
+	content, err := c.from.CopyOut(ctx, real)
 	if err != nil {
 		return err
 	}
@@ -136,11 +153,14 @@ func (c *collector) add(ctx context.Context, p string) error {
 			return err
 		}
 		c.skipping = false
+		if h.Typeflag == tar.TypeSymlink && path.Clean(h.Name) == path.Base(real) {
+			return errLink
+		}
 		if c.seen++; c.seen > c.limits.Entries {
 			c.done.Truncated = true
 			return nil
 		}
-		if plain := rewrite(h, p); plain != nil && c.hasTarget(plain) {
+		if plain := rewrite(h, real, p); plain != nil && c.hasTarget(plain) {
 			if err := c.entry(plain, in); err != nil {
 				return err
 			}
@@ -153,9 +173,9 @@ func (c *collector) add(ctx context.Context, p string) error {
 }
 
 // rewrite returns a new header with the fields that are kept, or nil for an entry to
-// leave out. It also leaves out names outside of p.
-func rewrite(h *tar.Header, p string) *tar.Header {
-	name, ok := rename(h.Name, p)
+// leave out. It also leaves out names outside of real, and moves the others to p.
+func rewrite(h *tar.Header, real, p string) *tar.Header {
+	name, ok := rename(h.Name, real, p)
 	if !ok {
 		return nil
 	}
@@ -167,9 +187,9 @@ func rewrite(h *tar.Header, p string) *tar.Header {
 	case tar.TypeDir:
 		plain.Name += "/"
 	case tar.TypeSymlink:
-		plain.Linkname = h.Linkname
+		plain.Linkname = retarget(h.Linkname, real, p)
 	case tar.TypeLink:
-		if plain.Linkname, ok = rename(h.Linkname, p); !ok {
+		if plain.Linkname, ok = rename(h.Linkname, real, p); !ok {
 			return nil
 		}
 	default:
@@ -178,11 +198,11 @@ func rewrite(h *tar.Header, p string) *tar.Header {
 	return plain
 }
 
-// rename replaces the name's first element, which is the last one of p, by p without its
+// rename replaces the name's first element, which is the last one of real, by p without its
 // leading slash.
-func rename(name, p string) (string, bool) {
+func rename(name, real, p string) (string, bool) {
 	name = path.Clean(name)
-	rest, ok := strings.CutPrefix(name, path.Base(p))
+	rest, ok := strings.CutPrefix(name, path.Base(real))
 	if !ok || rest != "" && rest[0] != '/' {
 		return "", false
 	}

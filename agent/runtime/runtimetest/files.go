@@ -84,13 +84,13 @@ func wantFiles(t *testing.T, got, want string) {
 
 func filesAreCollected(t *testing.T, h Harness) {
 	a := leaving(t, h, "0s", File{Path: "/out/a", Content: "alpha"}, File{Path: "/out/sub/deep/b", Content: "beta"}, File{Path: "/out/empty"},
-		File{Path: "/out/l", Link: "/etc/passwd"}, File{Path: "/single", Content: "one"}, File{Path: "/link", Link: "out"})
+		File{Path: "/out/l", Link: "/etc/passwd"}, File{Path: "/single", Content: "one"}, File{Path: "/link", Link: "out/sub"})
 	a.exit()
 	done, got := a.collected(collect.DefaultLimits(), "/out", "/none", "/single", "/out2/x", "/single/x", "/link")
 	a.remove()
-	wantFiles(t, got, "out/\nout/a alpha\nout/empty/\nout/l -> /etc/passwd\nout/sub/\nout/sub/deep/\nout/sub/deep/b beta\nsingle one\nlink -> out\n")
-	if fmt.Sprint(done.Missing) != "[1 3 4]" || done.Entries != 9 || done.Truncated {
-		t.Errorf("got %+v, want 9 entries and 3 paths missing", done)
+	wantFiles(t, got, "out/\nout/a alpha\nout/empty/\nout/l -> /etc/passwd\nout/sub/\nout/sub/deep/\nout/sub/deep/b beta\nsingle one\nlink/\nlink/deep/\nlink/deep/b beta\n")
+	if fmt.Sprint(done.Missing) != "[1 3 4]" || done.Entries != 11 || done.Truncated {
+		t.Errorf("got %+v, want 11 entries and 3 paths missing", done)
 	}
 }
 
