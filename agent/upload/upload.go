@@ -6,6 +6,8 @@ package upload
 import (
 	"archive/tar"
 	"bufio"
+	"cmp"
+	"compress/gzip"
 	"errors"
 	"fmt"
 	"io"
@@ -25,8 +27,10 @@ const (
 	spare = 1 << 30
 	// lookEvery is after how many bytes the free space is checked.
 	lookEvery = 64 << 20
-	buffer    = 256 << 10
-	maxPath   = 4095
+	// small is the size up to which a tar needs no spare room: a node that takes tasks has that much.
+	small   = 4 << 20
+	buffer  = 256 << 10
+	maxPath = 4095
 )
 
 // Refused is a fault of the tar, for the caller.
@@ -49,7 +53,8 @@ type Limits struct {
 // DefaultLimits returns the limits of a task.
 func DefaultLimits() Limits { return Limits{Bytes: task.MaxSentBytes, Entries: task.MaxSentEntries} }
 
-// Receive stores a tar in a new file in dir and returns its path. It reads from until its end.
+// Receive stores a tar in a new file in dir and returns its path. The tar may be compressed with
+// gzip; the file is not. Receive reads from until its end.
 // An error is from's, a *Refused, ErrNoRoom or one of the disk; then there is no file.
 func Receive(dir string, from io.Reader, l Limits) (name string, err error) {
 	f, err := os.CreateTemp(dir, "files-")
@@ -61,20 +66,46 @@ func Receive(dir string, from io.Reader, l Limits) (name string, err error) {
 			name, err = "", errors.Join(err, os.Remove(f.Name()))
 		}
 	}()
-	out := bufio.NewWriterSize(&file{File: f}, buffer)
-	in := &source{from: from, left: l.Bytes}
-	if err := check(io.TeeReader(in, out), l); err != nil {
-		if in.err != nil {
-			err = in.err // the tar ended because of it
-		}
-		return "", err
-	}
-	// Some programs fill the last block of a tar.
-	if _, err := io.Copy(io.Discard, in); err != nil {
-		return "", err
+	out := bufio.NewWriterSize(&file{File: f, nextLook: small}, buffer)
+	arriving := &source{from: from, left: l.Bytes}
+	if err := store(out, arriving, l); err != nil {
+		return "", cmp.Or(arriving.err, err) // the tar ended because of the sender's error
 	}
 	return f.Name(), out.Flush()
 }
+
+// store checks a tar while it copies it.
+func store(out io.Writer, from io.Reader, l Limits) error {
+	start := bufio.NewReader(from)
+	from = start
+	// These are gzip's magic number and its only method. An error of Peek comes again with the next read.
+	if magic, _ := start.Peek(3); string(magic) == "\x1f\x8b\x08" {
+		plain, err := gzip.NewReader(start)
+		if err != nil {
+			return damaged(err)
+		}
+		from = &source{from: decompressed{plain}, left: l.Bytes}
+	}
+	if err := check(io.TeeReader(from, out), l); err != nil {
+		return err
+	}
+	// Some programs fill the last block of a tar, and gzip has its checksum at the end.
+	_, err := io.Copy(io.Discard, from)
+	return err
+}
+
+// decompressed reports the errors of gzip as faults of the tar.
+type decompressed struct{ from io.Reader }
+
+func (d decompressed) Read(p []byte) (int, error) {
+	n, err := d.from.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = damaged(err)
+	}
+	return n, err
+}
+
+func damaged(err error) error { return refused("what arrived is not a complete gzip file: %v", err) }
 
 // source is the tar as it arrives.
 type source struct {
@@ -84,6 +115,9 @@ type source struct {
 }
 
 func (s *source) Read(p []byte) (int, error) {
+	if s.err != nil {
+		return 0, s.err
+	}
 	n, err := s.from.Read(p)
 	if s.left -= int64(n); s.left < 0 {
 		err = refused("the tar is too big")
@@ -97,12 +131,12 @@ func (s *source) Read(p []byte) (int, error) {
 // file writes to the disk as long as there is room.
 type file struct {
 	*os.File
-	written int64
-	looked  bool
+	written  int64
+	nextLook int64 // the free space is checked before the file grows beyond this size
 }
 
 func (f *file) Write(p []byte) (int, error) {
-	if !f.looked || f.written/lookEvery != (f.written+int64(len(p)))/lookEvery {
+	if f.written+int64(len(p)) > f.nextLook {
 		var disk unix.Statfs_t
 		if err := unix.Fstatfs(int(f.Fd()), &disk); err != nil {
 			return 0, fmt.Errorf("find the free space of the disk: %w", err)
@@ -110,7 +144,7 @@ func (f *file) Write(p []byte) (int, error) {
 		if free := int64(disk.Bavail) * disk.Bsize; free < f.written+lookEvery+spare {
 			return 0, ErrNoRoom
 		}
-		f.looked = true
+		f.nextLook += lookEvery
 	}
 	n, err := f.File.Write(p)
 	f.written += int64(n)
@@ -157,6 +191,9 @@ func checkEntry(h *tar.Header) error {
 		names = append(names, h.Linkname)
 	default:
 		return refused("%q is neither a file nor a directory or link", h.Name)
+	}
+	if name, given := h.PAXRecords[initwire.NameRecord]; given && (name != path.Base(name) || slices.Contains([]string{".", "..", "/"}, name)) {
+		return refused("the record %s of %q must be the name of a file without a directory", initwire.NameRecord, h.Name)
 	}
 	for _, name := range names {
 		clean := path.Join("/", name)

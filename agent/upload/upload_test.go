@@ -3,6 +3,7 @@ package upload_test
 import (
 	"archive/tar"
 	"bytes"
+	"compress/gzip"
 	"errors"
 	"io"
 	"os"
@@ -48,27 +49,58 @@ func TestWhatArrivesIsStored(t *testing.T) {
 	}
 }
 
+func compressed(t testing.TB, plain []byte) []byte {
+	t.Helper()
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	if _, err := w.Write(plain); errors.Join(err, w.Close()) != nil {
+		t.Fatal(err)
+	}
+	return b.Bytes()
+}
+
+func TestACompressedTarIsStoredPlain(t *testing.T) {
+	plain := tarOf(t, file("src/a", 700_000))
+	path, err := upload.Receive(t.TempDir(), iotest.OneByteReader(bytes.NewReader(compressed(t, plain))), upload.DefaultLimits())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, plain) {
+		t.Errorf("got %d bytes, %v, want the %d of the plain tar", len(got), err, len(plain))
+	}
+}
+
 func TestRefusedTars(t *testing.T) {
 	broken := errors.New("broken")
 	good := tarOf(t, file("a", 5000), file("b", 5000))
+	packed := compressed(t, good)
+	named := func(name string) io.Reader {
+		return bytes.NewReader(tarOf(t, tar.Header{Typeflag: tar.TypeReg, Name: "a", PAXRecords: map[string]string{"ECS.name": name}}))
+	}
 	for name, c := range map[string]struct {
 		from io.Reader
 		want string
 	}{
-		"no tar":            {strings.NewReader(strings.Repeat("no tar ", 200)), "not a complete tar"},
-		"nothing":           {strings.NewReader(""), "empty"},
-		"part of a file":    {bytes.NewReader(good[:3000]), "not a complete tar"},
-		"too long":          {bytes.NewReader(append(good, make([]byte, 20_000)...)), "too big"},
-		"a large file":      {bytes.NewReader(tarOf(t, file("a", 30_000))), "too big"},
-		"too many":          {bytes.NewReader(tarOf(t, file("a", 0), file("b", 0), file("c", 0))), "more than 2"},
-		"a device":          {bytes.NewReader(tarOf(t, tar.Header{Typeflag: tar.TypeChar, Name: "null"})), "neither a file"},
-		"outside":           {bytes.NewReader(tarOf(t, file("a/../../b", 1))), `".."`},
-		"a link to outside": {bytes.NewReader(tarOf(t, tar.Header{Typeflag: tar.TypeLink, Name: "l", Linkname: "../b"})), `".."`},
-		"the root":          {bytes.NewReader(tarOf(t, file("./.", 0))), "not the name"},
-		"init's directory":  {bytes.NewReader(tarOf(t, file("./.ecs//init", 1))), "/.ecs"},
-		"the kernel's":      {bytes.NewReader(tarOf(t, tar.Header{Typeflag: tar.TypeDir, Name: "/proc/"})), "/proc"},
-		"a broken source":   {io.MultiReader(bytes.NewReader(good[:3000]), iotest.ErrReader(broken)), "broken"},
-		"at a file's end":   {io.MultiReader(bytes.NewReader(good[:512+5120]), iotest.ErrReader(broken)), "broken"},
+		"no tar":                  {strings.NewReader(strings.Repeat("no tar ", 200)), "not a complete tar"},
+		"nothing":                 {strings.NewReader(""), "empty"},
+		"part of a file":          {bytes.NewReader(good[:3000]), "not a complete tar"},
+		"too long":                {bytes.NewReader(append(good, make([]byte, 20_000)...)), "too big"},
+		"a large file":            {bytes.NewReader(tarOf(t, file("a", 30_000))), "too big"},
+		"too many":                {bytes.NewReader(tarOf(t, file("a", 0), file("b", 0), file("c", 0))), "more than 2"},
+		"a device":                {bytes.NewReader(tarOf(t, tar.Header{Typeflag: tar.TypeChar, Name: "null"})), "neither a file"},
+		"outside":                 {bytes.NewReader(tarOf(t, file("a/../../b", 1))), `".."`},
+		"a link to outside":       {bytes.NewReader(tarOf(t, tar.Header{Typeflag: tar.TypeLink, Name: "l", Linkname: "../b"})), `".."`},
+		"the root":                {bytes.NewReader(tarOf(t, file("./.", 0))), "not the name"},
+		"init's directory":        {bytes.NewReader(tarOf(t, file("./.ecs//init", 1))), "/.ecs"},
+		"the kernel's":            {bytes.NewReader(tarOf(t, tar.Header{Typeflag: tar.TypeDir, Name: "/proc/"})), "/proc"},
+		"a name that goes up":     {named(".."), "ECS.name"},
+		"a name with a directory": {named("../.ecs/x"), "ECS.name"},
+		"gzip without its end":    {bytes.NewReader(packed[:len(packed)-3]), "not a complete gzip"},
+		"too long after gzip":     {bytes.NewReader(compressed(t, append(good, make([]byte, 1<<20)...))), "too big"},
+		"broken inside gzip":      {io.MultiReader(bytes.NewReader(packed[:40]), iotest.ErrReader(broken)), "broken"},
+		"broken at once":          {iotest.ErrReader(broken), "broken"},
+		"a broken source":         {io.MultiReader(bytes.NewReader(good[:3000]), iotest.ErrReader(broken)), "broken"},
+		"at a file's end":         {io.MultiReader(bytes.NewReader(good[:512+5120]), iotest.ErrReader(broken)), "broken"},
 	} {
 		dir := t.TempDir()
 		_, err := upload.Receive(dir, c.from, upload.Limits{Bytes: 25_000, Entries: 2})
@@ -88,6 +120,7 @@ func TestRefusedTars(t *testing.T) {
 func FuzzReceive(f *testing.F) {
 	f.Add(tarOf(f, file("a/b", 600), tar.Header{Typeflag: tar.TypeDir, Name: "d/"}, tar.Header{Typeflag: tar.TypeLink, Name: "l", Linkname: "a/b"}))
 	f.Add(tarOf(f, file(strings.Repeat("n/", 200)+"f", 1)))
+	f.Add(compressed(f, tarOf(f, file("a", 600))))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		l := upload.Limits{Bytes: 50_000, Entries: 20}
 		path, err := upload.Receive(t.TempDir(), bytes.NewReader(b), l)
