@@ -184,7 +184,7 @@ func New(cfg Config) *Agent {
 	a.prewarmer = newPrewarmer(cfg.Images, a.warm, cfg.Log)
 	a.health = newHealth(&a.cfg, a.journal)
 	a.health.removed = a.warm.Removed
-	a.supervisor = newSupervisor(&services{node: cfg.ID, outputAddr: cfg.OutputAddr, engine: cfg.Runtime,
+	a.supervisor = newSupervisor(&services{node: cfg.ID, outputAddr: cfg.OutputAddr, filesDir: cfg.FilesDir, engine: cfg.Runtime,
 		images: cfg.Images, warm: a.warm, spool: cfg.Spool, journal: a.journal, lease: a.lease, reporter: a.reporter, health: a.health,
 		burst:    burst{memory: cfg.Capacity.Memory / putOffPart},
 		removing: make(chan struct{}, cfg.Removals), collecting: make(chan struct{}, collectSlots), log: cfg.Log, metrics: cfg.Metrics}, a.sweepNow)

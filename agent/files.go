@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,9 @@ const (
 	// filesTimeout how long it waits altogether.
 	filesSilence = time.Minute
 	filesTimeout = time.Hour
+	// roomTimeout is how long an attempt waits for room on the disk before it leaves the task to
+	// another node.
+	roomTimeout = time.Minute
 	// unpackRate is how many bytes a second init unpacks at least, on a busy disk.
 	unpackRate = 8 << 20
 )
@@ -35,6 +39,7 @@ type arrival struct {
 	replace context.CancelCauseFunc // ends the newest sender; nil: there was none
 	heard   time.Time               // when something arrived last
 	problem string                  // why the last sender failed
+	full    time.Time               // since when every sender has failed for lack of room; zero: the last one has not
 	path    string                  // of the tar; empty: it has not arrived
 	closed  bool                    // over is closed
 }
@@ -97,17 +102,32 @@ func (a *arrival) receive(ctx context.Context, dir string, begin func() error, n
 		err = errors.Join(output.ErrNotAwaited, os.Remove(path))
 	}
 	if err != nil && !errors.Is(err, output.ErrReplaced) {
-		a.mu.Lock()
-		a.problem = problemOf(err)
-		a.mu.Unlock()
+		if a.failed(err) {
+			a.close()
+		}
 	}
 	return err
+}
+
+// failed records why a sender has failed. It returns true if the disk has been full for too long.
+func (a *arrival) failed(err error) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.problem = problemOf(err)
+	if !errors.Is(err, upload.ErrNoRoom) {
+		a.full = time.Time{}
+		return false
+	}
+	if a.full.IsZero() {
+		a.full = time.Now()
+	}
+	return time.Since(a.full) >= roomTimeout
 }
 
 // problemOf returns what the task's result says about a sender that failed. Errors of the disk and
 // of connections have paths and addresses of the node.
 func problemOf(err error) string {
-	if errors.Is(err, upload.ErrNoRoom) || errors.As(err, new(*upload.Refused)) {
+	if errors.As(err, new(*upload.Refused)) {
 		return err.Error()
 	}
 	return "they came only in part"
@@ -155,7 +175,7 @@ func (a *arrival) await(ctx context.Context) (path string, err error) {
 	for {
 		select {
 		case <-a.over:
-			return a.close(), nil
+			return a.end("")
 		case <-silence.C:
 			a.mu.Lock()
 			left := filesSilence - time.Since(a.heard)
@@ -164,30 +184,41 @@ func (a *arrival) await(ctx context.Context) (path string, err error) {
 				silence.Reset(left)
 				continue
 			}
-			return a.giveUp(fmt.Sprintf("nothing came for %s", filesSilence))
+			return a.end(fmt.Sprintf("nothing came for %s", filesSilence))
 		case <-whole.C:
-			return a.giveUp(fmt.Sprintf("they may take %s", filesTimeout))
+			return a.end(fmt.Sprintf("they may take %s", filesTimeout))
 		case <-ctx.Done():
 			return a.close(), context.Cause(ctx)
 		}
 	}
 }
 
-func (a *arrival) giveUp(why string) (string, error) {
+// end ends the wait. why is the reason if the files have not arrived.
+func (a *arrival) end(why string) (string, error) {
 	if path := a.close(); path != "" {
-		return path, nil // it has just arrived
+		return path, nil
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if !a.full.IsZero() {
+		return "", upload.ErrNoRoom // the node's fault, so the attempt is repeated
+	}
 	if a.problem != "" {
 		why += "; before that: " + a.problem
 	}
 	return "", &runtime.Failure{Outcome: task.StartFailed, Reason: "the files that the task waits for did not arrive: " + why}
 }
 
-// awaitFiles waits until the caller has sent the task's files, if it asks for that.
+// awaitFiles stores the task's tar of files, if it has one: that of its request, or the one that
+// its caller sends.
 func (r *runner) awaitFiles() (err error) {
-	if r.arrival == nil || r.tar != "" {
+	switch {
+	case r.tar != "":
+		return nil
+	case len(r.spec.FilesTar) > 0:
+		r.tar, err = storeTar(r.filesDir, r.spec.FilesTar)
+		return err
+	case r.arrival == nil:
 		return nil
 	}
 	r.endHurry()
@@ -198,12 +229,21 @@ func (r *runner) awaitFiles() (err error) {
 	return r.checkAllowed()
 }
 
+// storeTar stores the tar of a request, and returns its path.
+func storeTar(dir string, tar []byte) (string, error) {
+	path, err := upload.Receive(dir, bytes.NewReader(tar), upload.DefaultLimits())
+	if refused, ok := errors.AsType[*upload.Refused](err); ok {
+		return "", &runtime.Failure{Outcome: task.StartFailed, Reason: "the files of the request (files_tar) can't be used: " + refused.Reason}
+	}
+	return path, err
+}
+
 // dropFiles removes the tar. No more can arrive.
 func (r *runner) dropFiles() {
-	if r.arrival == nil {
-		return
+	if r.arrival != nil {
+		r.tar = r.arrival.close()
 	}
-	if r.tar = r.arrival.close(); r.tar == "" {
+	if r.tar == "" {
 		return
 	}
 	if err := os.Remove(r.tar); err != nil {

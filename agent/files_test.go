@@ -131,3 +131,42 @@ func TestFilesThatDoNotCome(t *testing.T) {
 		}
 	})
 }
+
+func TestTheTarOfARequest(t *testing.T) {
+	inRestarts(t, func(c *cluster, _ *fake.Engine) {
+		good, bad := command("cat /src"), command("exit 0")
+		good.FilesTar, bad.FilesTar = tarOf(t, "text"), []byte(strings.Repeat("no tar", 200))
+		if got := c.result(c.assign("t1", good), 5*time.Second).result; got.Outcome != task.Exited || string(got.Stdout.Head) != "text" {
+			t.Errorf("got %+v with %q", got, got.Stdout.Head)
+		}
+		if got := c.result(c.assign("t2", bad), 5*time.Second).result; got.Outcome != task.StartFailed || !strings.Contains(got.Reason, "not a complete tar") {
+			t.Errorf("got %+v, want the tar refused", got)
+		}
+		if left, err := filepath.Glob(c.cfg.FilesDir + "/files-*"); err != nil || len(left) > 0 {
+			t.Errorf("left %v, %v", left, err)
+		}
+	})
+}
+
+// A full disk is the node's fault, so the task may run elsewhere, whether or not its caller keeps trying.
+func TestAnAttemptWithoutRoomIsGivenUp(t *testing.T) {
+	inRestarts(t, func(c *cluster, _ *fake.Engine) {
+		once, often := c.assign("t1", awaiting("exit 0")), c.assign("t2", awaiting("exit 0"))
+		time.Sleep(time.Second)
+		send := func(tok task.Token) error {
+			return c.agent.SendFiles(c.t.Context(), tok, func() error { return nil }, pieces(nil, upload.ErrNoRoom))
+		}
+		began := time.Now()
+		for err := send(once); errors.Is(err, upload.ErrNoRoom) && time.Since(began) < time.Hour; err = send(often) {
+			time.Sleep(10 * time.Second)
+		}
+		if took := time.Since(began); took < roomTimeout || took > 2*roomTimeout {
+			t.Errorf("the attempt waited for %s, want about %s", took, roomTimeout)
+		}
+		for _, tok := range []task.Token{once, often} {
+			if got := c.result(tok, time.Minute).result; got.Outcome != task.Interrupted || !strings.Contains(got.Reason, "no room") {
+				t.Errorf("%s: got %+v, want it interrupted for lack of room", tok.Task, got)
+			}
+		}
+	})
+}

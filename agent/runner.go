@@ -50,6 +50,7 @@ type order struct {
 type services struct {
 	node       task.NodeID
 	outputAddr string
+	filesDir   string
 	engine     runtime.Runtime
 	images     Images
 	warm       *warm.Pool

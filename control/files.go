@@ -59,7 +59,7 @@ func (s *Server) SendFiles(ctx context.Context, t *task.Task, tar io.Reader) err
 	case codes.InvalidArgument:
 		return &task.Error{Code: task.CodeBadRequest, Message: text}
 	case codes.ResourceExhausted:
-		return &task.Error{Code: task.CodeTooLarge, Message: text}
+		return api.ErrNoRoom
 	case codes.NotFound:
 		return api.ErrNotReady
 	}

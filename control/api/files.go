@@ -20,7 +20,13 @@ import (
 // not any more.
 var ErrNotReady = errors.New("the attempt is not on its node now")
 
+// ErrNoRoom is returned by Inputs.SendFiles if the disk of the attempt's node is too full now.
+var ErrNoRoom = errors.New("the disk of the task's node has no room for the files now")
+
 const (
+	// roomAfter is the Retry-After if a node has no room. Other tasks have to end first, and each
+	// try sends the files again.
+	roomAfter = 10 * time.Second
 	// readyWithin is how long a request with files waits until the task is ready for them. It
 	// is shorter than common proxies allow.
 	readyWithin = 50 * time.Second
@@ -68,6 +74,8 @@ func (h *Handler) sendFiles(w http.ResponseWriter, r *http.Request, p httprouter
 		}
 		var refused *task.Error
 		switch {
+		case errors.Is(err, ErrNoRoom):
+			return &api.Problem{Code: api.CodeBusy, Detail: err.Error(), RetryAfter: roomAfter}
 		case errors.As(err, &refused):
 			return err
 		case body.err != nil:

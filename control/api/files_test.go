@@ -1,6 +1,7 @@
 package api
 
 import (
+	"archive/tar"
 	"context"
 	"errors"
 	"io"
@@ -72,7 +73,7 @@ func TestRefusedFiles(t *testing.T) {
 	w.problem(put(awaiting, "Authorization", basic(bob, "b-secret")), http.StatusNotFound, api.CodeNotFound)
 	w.problem(put(awaiting, "Content-Encoding", "gzip"), http.StatusUnsupportedMediaType, api.CodeMediaType)
 	tok := w.start(awaiting)
-	for code, status := range map[task.Code]int{task.CodeBadRequest: 400, task.CodeStale: 409, task.CodeTooLarge: 413} {
+	for code, status := range map[task.Code]int{task.CodeBadRequest: 400, task.CodeStale: 409} {
 		w.keys.files = func(string, io.Reader) error { return &task.Error{Code: code, Message: "because"} }
 		if p := w.problem(put(awaiting), status, api.Code(code)); p.Detail != "because" {
 			t.Errorf("got %+v", p)
@@ -80,6 +81,10 @@ func TestRefusedFiles(t *testing.T) {
 		if err := w.sender("x")(awaiting); !errors.Is(err, &api.Problem{Code: api.Code(code)}) {
 			t.Errorf("client: got %v, want %s at once", err, code)
 		}
+	}
+	w.keys.files = func(string, io.Reader) error { return ErrNoRoom }
+	if a := put(awaiting); w.problem(a, http.StatusServiceUnavailable, api.CodeBusy).Detail != ErrNoRoom.Error() {
+		t.Errorf("got %+v, want the reason", a)
 	}
 	w.finish(tok, exited(0))
 	w.problem(put(awaiting), http.StatusConflict, api.CodeStale)
@@ -112,6 +117,14 @@ func TestErrorsOfTheSender(t *testing.T) {
 	}
 	if err := <-ended; err == nil {
 		t.Error("the service took the tar for complete")
+	}
+	// This error of archive/tar is a slice, which can't be compared.
+	err = client.SendFiles(t.Context(), string(id), func(to io.Writer) error {
+		_, _ = io.WriteString(to, strings.Repeat("x", 100_000))
+		return tar.NewWriter(to).WriteHeader(&tar.Header{Name: "file/", Typeflag: tar.TypeReg})
+	})
+	if <-ended; err == nil || !strings.Contains(err.Error(), "trailing slash") {
+		t.Errorf("got %v, want the caller's error", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

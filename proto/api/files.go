@@ -13,14 +13,25 @@ import (
 // unpacked.
 const MaxSentFiles = 4 << 30
 
+// MaxSentEntries is how many files, directories and links the tar for a task may have, and
+// MaxOutputEntries how many the tar of its outputs has at most.
+const (
+	MaxSentEntries   = 1 << 20
+	MaxOutputEntries = 1 << 16
+)
+
+// TarNameRecord is a PAX record that a file may have in the tar for a task. If the file's path is a
+// directory in the container, the file is created in that directory with the record's value as its name.
+const TarNameRecord = "ECS.name"
+
 // SendFiles sends the files for which a task waits (TaskRequest.AwaitFiles) as one tar. Their
 // names are below the root directory of the container. The program starts once they have
 // arrived. write writes the tar. It is called again if the tar has to be sent again, for example
 // through another control node.
 //
-// SendFiles waits as long as the task waits for a node or its image. If the task's attempt is
-// lost later, the next one needs the files again. If the task does not wait for files any more,
-// the error is a *Problem with the code CodeStale.
+// SendFiles waits as long as the task waits for a node, for its image, or for room on its node's disk.
+// If the task's attempt is lost later, the next one needs the files again. If the task does not wait
+// for files any more, the error is a *Problem with the code CodeStale.
 func (c *Client) SendFiles(ctx context.Context, id string, write func(io.Writer) error) error {
 	longest, since := int64(-1), time.Now() // the last progress
 	for round := 0; ; round++ {
@@ -35,7 +46,7 @@ func (c *Client) SendFiles(ctx context.Context, id string, write func(io.Writer)
 			return fmt.Errorf("send files to task %s: %w", id, own.error)
 		case errors.As(err, &problem) && problem.Status < http.StatusInternalServerError && problem.Status != http.StatusTooManyRequests:
 			return err
-		case problem != nil && problem.Code == CodeNotReady && sent == 0, sent > longest:
+		case problem != nil && (problem.Code == CodeNotReady && sent == 0 || problem.Code == CodeBusy), sent > longest:
 			longest, since, round = max(longest, sent), time.Now(), 0
 		case time.Since(since) > c.patience:
 			return err
@@ -58,19 +69,25 @@ func (c *Client) SendFiles(ctx context.Context, id string, write func(io.Writer)
 // writeError is an error of the function that writes a tar.
 type writeError struct{ error }
 
+func (e *writeError) Unwrap() error { return e.error }
+
 // sendFiles makes one request and returns how many bytes of the tar it has sent.
 func (c *Client) sendFiles(ctx context.Context, url string, write func(io.Writer) error) (sent int64, err error) {
 	out, in := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
 		err := write(&counter{in, &sent})
+		if err != nil {
+			// net/http compares the error with ==, which panics for some types, such as one of archive/tar.
+			err = &writeError{err}
+		}
 		_ = in.CloseWithError(err) // always nil
 		written <- err
 	}()
 	err = c.put(ctx, url, out)
 	_ = out.Close() // always nil; ends write if the service has not read everything
 	if failed := <-written; failed != nil && !errors.Is(failed, io.ErrClosedPipe) {
-		err = &writeError{failed}
+		err = failed
 	}
 	return sent, err
 }
