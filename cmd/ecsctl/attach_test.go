@@ -340,10 +340,8 @@ func TestLocalFilesGoAlong(t *testing.T) {
 	if status := i.main([]string{"run", "-d", "--file", odd + ":/x/y", "--file", binary + ":/z:0444", "busybox"}); status != 0 {
 		t.Fatalf("got status %d: %s", status, i.err)
 	}
-	want := []api.File{{Path: "/x/y", Mode: "0750", Content: api.Content{Encoding: "utf-8", Data: "text\n"}},
-		{Path: "/z", Mode: "0444", Content: api.Content{Encoding: "base64", Data: "/wA="}}}
-	if got := s.submitted[0].Files; !reflect.DeepEqual(got, want) {
-		t.Errorf("got %+v, want %+v", got, want)
+	if got, want := entries(t, sentInRequest(t, s.submitted[0])), []string{"x/y 0750 5", "z 0444 2"}; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 	for flag, says := range map[string]string{odd: "SRC:DST", odd + ":relative": "SRC:DST", "/dev/null:/x": "regular", filepath.Join(dir, "none") + ":/x": "no such file"} {
 		i := invoke(s)

@@ -6,8 +6,11 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -49,8 +52,8 @@ func leaving(t *testing.T, entries ...tar.Header) *service {
 	s := newService(t)
 	s.state, s.tar = api.StateFinished, b.Bytes()
 	sum := sha256.Sum256(s.tar)
-	s.task.Spec.Outputs = []string{"/out", "/none"}
-	s.task.Outputs = &api.Outputs{Bytes: int64(len(s.tar)), Entries: len(entries), SHA256: hex.EncodeToString(sum[:]), Missing: []string{"/none"}}
+	s.task.Spec.Outputs = []string{"/out", "/etc/x"}
+	s.task.Outputs = &api.Outputs{Bytes: int64(len(s.tar)), Entries: len(entries), SHA256: hex.EncodeToString(sum[:])}
 	return s
 }
 
@@ -120,13 +123,11 @@ func TestCopyWritesWhatWasLeft(t *testing.T) {
 	all := map[string]string{"out": "/", "out/tool": "run me", "out/closed": "/", "out/closed/in": "in", "out/l": "-> closed/in",
 		"out/closed/up": "-> ../tool", "out/hard": "run me", "etc": "/", "etc/x": "x"}
 	dest := filepath.Join(t.TempDir(), "made", "here")
+	t.Cleanup(func() { os.Chmod(dest+"/out/closed", 0o700) })
 	for range 2 { // the second run replaces the files of the first
 		i := invoke(s)
 		if code := i.main([]string{"tasks", "cp", "t1", dest}); code != 0 {
 			t.Fatalf("got exit %d %s", code, i.err)
-		}
-		if !strings.Contains(i.err.String(), "nothing at /none") {
-			t.Errorf("got %q, want a message about the missing path", i.err)
 		}
 		wantTree(t, dest, all)
 	}
@@ -135,8 +136,14 @@ func TestCopyWritesWhatWasLeft(t *testing.T) {
 		t.Errorf("got %v %v, %v, want 0755 of its own time", info.Mode(), info.ModTime(), err)
 	}
 
+	if info, err := os.Stat(filepath.Join(dest, "out/closed")); err != nil || info.Mode().Perm() != 0o500 {
+		t.Errorf("got %v, %v, want the directory's own mode", info, err)
+	}
+
 	for from, want := range map[string]map[string]string{
-		"/out/closed":   {"closed": "/", "closed/in": "in", "closed/up": "-> ../tool"},
+		"/out/l":        {"l": "in"},
+		"/out/hard":     {"hard": "run me"},
+		"/etc/.":        {"x": "x"},
 		"out/tool":      {"tool": "run me"},
 		"/etc/../etc/x": {"x": "x"},
 	} {
@@ -185,17 +192,20 @@ func TestCopyLetsNothingOut(t *testing.T) {
 		"an absolute name":          {[]tar.Header{file("/victim", "evil")}, 1, nil},
 		"a name that goes up":       {[]tar.Header{file("a/../../victim", "evil")}, 1, nil},
 		"a name that only goes up":  {[]tar.Header{file("../victim", "evil")}, 1, nil},
-		"a file through a link out": {[]tar.Header{link(tar.TypeSymlink, "l", ".."), file("l/victim", "evil")}, 0, map[string]string{"l": "/", "l/victim": "evil"}},
-		"a file through a link in":  {[]tar.Header{link(tar.TypeSymlink, "l", "mine"), file("l", "new")}, 0, map[string]string{"l": "-> mine"}},
+		"a file through a link out": {[]tar.Header{link(tar.TypeSymlink, "l", ".."), file("l/victim", "evil")}, 1, map[string]string{"l": "/", "l/victim": "evil"}},
+		"a file through a link in":  {[]tar.Header{link(tar.TypeSymlink, "l", "mine"), file("l", "new")}, 0, map[string]string{"l": "new"}},
 		"links that lead out": {[]tar.Header{link(tar.TypeSymlink, "a", "/etc/passwd"), link(tar.TypeSymlink, "b", "../victim"), link(tar.TypeSymlink, "d/c", "../../victim"),
-			link(tar.TypeSymlink, "e", "")}, 0, map[string]string{}},
-		"a link behind a link":              {[]tar.Header{dir("x/"), link(tar.TypeSymlink, "x/y", ".."), link(tar.TypeSymlink, "z", "x/y/../victim")}, 0, map[string]string{"x": "/", "x/y": "-> .."}},
+			link(tar.TypeSymlink, "e", "")}, 1, map[string]string{"d": "/"}},
+		"a link behind a link":              {[]tar.Header{dir("x/"), link(tar.TypeSymlink, "x/y", "."), link(tar.TypeSymlink, "z", "x/y/../x/y/../../victim")}, 1, map[string]string{"x": "/", "x/y": "-> ."}},
 		"a hard link out":                   {[]tar.Header{link(tar.TypeLink, "h", "../victim")}, 1, nil},
-		"a hard link to what was there":     {[]tar.Header{link(tar.TypeLink, "h", "mine"), file("h", "evil")}, 0, map[string]string{"h": "evil"}},
-		"a hard link to a link":             {[]tar.Header{link(tar.TypeSymlink, "l", "mine"), link(tar.TypeLink, "h", "l")}, 0, map[string]string{"l": "-> mine"}},
-		"devices":                           {[]tar.Header{{Typeflag: tar.TypeChar, Name: "null", Devmajor: 1, Devminor: 3}, {Typeflag: tar.TypeFifo, Name: "fifo"}}, 0, map[string]string{}},
+		"a hard link to what was there":     {[]tar.Header{link(tar.TypeLink, "h", "mine"), file("h", "evil")}, 1, map[string]string{"h": "evil"}},
+		"a hard link to a link":             {[]tar.Header{link(tar.TypeSymlink, "l", "mine"), link(tar.TypeLink, "h", "l")}, 0, map[string]string{"l": "-> mine", "h": "-> mine"}},
+		"devices":                           {[]tar.Header{{Typeflag: tar.TypeChar, Name: "null", Devmajor: 1, Devminor: 3}, {Typeflag: tar.TypeFifo, Name: "fifo"}}, 1, map[string]string{}},
 		"through a link that was there":     {[]tar.Header{file("mylink/victim", "evil")}, 1, nil},
 		"in place of a link that was there": {[]tar.Header{file("mylink", "new")}, 0, map[string]string{"mylink": "new"}},
+		"a directory in place of a link":    {[]tar.Header{dir("mylink/"), file("mylink/victim", "new")}, 0, map[string]string{"mylink": "/", "mylink/victim": "new"}},
+		"a directory in place of a file":    {[]tar.Header{dir("mine/"), file("mine/x", "x")}, 1, nil},
+		"the link that was there":           {[]tar.Header{link(tar.TypeSymlink, "mylink", "..")}, 0, nil},
 		"in place of a directory":           {[]tar.Header{file("d/x", "x"), file("d", "y")}, 1, map[string]string{"d": "/", "d/x": "x"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -206,7 +216,9 @@ func TestCopyLetsNothingOut(t *testing.T) {
 				os.WriteFile(filepath.Join(dest, "mine"), []byte("mine"), 0o644), os.Symlink("..", filepath.Join(dest, "mylink"))); err != nil {
 				t.Fatal(err)
 			}
-			i := invoke(leaving(t, tc.entries...))
+			s := leaving(t, tc.entries...)
+			s.task.Spec.Outputs = []string{"/mine", "/x", "/l"}
+			i := invoke(s)
 			if code := i.main([]string{"tasks", "cp", "t1", dest}); code != tc.code {
 				t.Errorf("got exit %d %s, want %d", code, i.err, tc.code)
 			}
@@ -225,23 +237,56 @@ func TestCopySaysWhatIsWrong(t *testing.T) {
 			s.task.State = api.StateRunning
 			return "t1"
 		},
-		"left nothing at /none":     func(*service) string { return "t1:/none" },
-		"contain no /elsewhere":     func(*service) string { return "t1:/elsewhere" },
-		"received data is damaged":  func(s *service) string { s.task.Outputs.SHA256 = strings.Repeat("0", 64); return "t1" },
-		"want a task's id":          func(*service) string { return ":/out" },
-		"hard link to /out/a: copy": func(*service) string { return "t1:/out/h" },
+		"left nothing at /none":               func(s *service) string { s.task.Outputs.Missing = []string{"/none"}; return "t1" },
+		"contain no /elsewhere":               func(*service) string { return "t1:/elsewhere" },
+		"received data is damaged":            func(s *service) string { s.task.Outputs.SHA256 = strings.Repeat("0", 64); return "t1" },
+		"want a task's id":                    func(*service) string { return ":/out" },
+		"a link to /etc/passwd, which is not": func(*service) string { return "t1:/out/l" },
+		"| tar x":                             func(*service) string { return "t1:/out" },
 	} {
-		s := leaving(t, file("out/a", "alpha"), link(tar.TypeLink, "out/h", "out/a"))
+		s := leaving(t, file("out/a", "alpha"), link(tar.TypeSymlink, "out/l", "/etc/passwd"))
 		arg := change(s)
 		i := invoke(s)
 		if code := i.main([]string{"tasks", "cp", arg, t.TempDir()}); code == 0 || !strings.Contains(i.err.String(), want) {
 			t.Errorf("got exit %d %q, want %q", code, i.err, want)
 		}
 	}
-	s := leaving(t, file("out/a", "alpha"))
-	s.task.Outputs.Truncated = true
-	i := invoke(s)
-	if code := i.main([]string{"tasks", "cp", "t1", t.TempDir()}); code != 0 || !strings.Contains(i.err.String(), "files are incomplete") {
-		t.Errorf("got exit %d %q, want a message that files are missing", code, i.err)
+}
+
+// A copy fails only if what it asks for is incomplete, or may be.
+func TestCopyOfIncompleteFiles(t *testing.T) {
+	named := []api.LeftOut{{Path: "/out/big/core"}}
+	for _, tc := range []struct {
+		from    string
+		leftOut []api.LeftOut
+		count   int
+		status  int
+	}{{"", named, 1, 1}, {":/out/big", named, 1, 1}, {":/out/small", named, 1, 0}, {":/out/small", named, 17, 1}, {":/out/small", nil, 0, 1}, {":/out/small/a", nil, 0, 0}} {
+		s := leaving(t, dir("out/big/"), file("out/small/a", "alpha"))
+		s.task.Outputs.Truncated, s.task.Outputs.LeftOut, s.task.Outputs.LeftOutCount = true, tc.leftOut, tc.count
+		i := invoke(s)
+		if status := i.main([]string{"cp", "t1" + tc.from, t.TempDir()}); status != tc.status || strings.Contains(i.err.String(), "files are incomplete") != (status == 1) {
+			t.Errorf("%+v: got status %d, %s", tc, status, i.err)
+		}
 	}
+}
+
+func TestADownloadThatIsCutContinues(t *testing.T) {
+	s := leaving(t, file("out/a", strings.Repeat("alpha", 1000)))
+	cutting := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasSuffix(r.URL.Path, "/outputs") {
+			s.ServeHTTP(w, r)
+			return
+		}
+		from := 0
+		fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-", &from)
+		w.Header().Set("Content-Length", fmt.Sprint(len(s.tar)-from))
+		w.Write(s.tar[from:min(from+2000, len(s.tar))])
+	}))
+	defer cutting.Close()
+	i, dest := invoke(s, "ECS_ENDPOINT="+cutting.URL), t.TempDir()
+	if status := i.main([]string{"cp", "t1:/out/a", dest}); status != 0 {
+		t.Errorf("got status %d, %s", status, i.err)
+	}
+	wantTree(t, dest, map[string]string{"a": strings.Repeat("alpha", 1000)})
 }

@@ -4,7 +4,6 @@ import (
 	"archive/tar"
 	"errors"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -16,12 +15,12 @@ import (
 func TestRunBringsOutputsHome(t *testing.T) {
 	s := leaving(t, dir("out/"), file("out/a", "1"), link(tar.TypeSymlink, "out/l", "a"), link(tar.TypeSymlink, "out/up", "../etc/x"),
 		link(tar.TypeLink, "out/hard", "out/a"), dir("out/sub/"), file("out/sub/b", "2"), file("etc/x", "x"))
-	s.task.ExitCode = new(3)
+	s.task.ExitCode, s.task.Outputs.Missing = new(3), []string{"/none"}
 	home := t.TempDir()
 	i := invoke(s)
 	status := i.main([]string{"run", "--output", "/out:" + home + "/results", "--output", "/etc/x:" + home + "/new/one.txt", "--output", "/none:" + home + "/none",
 		"--output", "/kept", "busybox"})
-	if status != 3 || !strings.Contains(i.err.String(), "left nothing at /none") || !strings.Contains(i.err.String(), "results/up") && !strings.Contains(i.err.String(), "up is left out") {
+	if status != 3 || !strings.Contains(i.err.String(), "left nothing at /none") || !strings.Contains(i.err.String(), "results/up was not copied") {
 		t.Errorf("got status %d and %q, want 3 and what is missing or left out", status, i.err)
 	}
 	if got := s.submitted[0].Outputs; !slices.Equal(got, []string{"/out", "/etc/x", "/none", "/kept"}) {
@@ -29,7 +28,8 @@ func TestRunBringsOutputsHome(t *testing.T) {
 	}
 	wantTree(t, home, map[string]string{"results": "/", "results/a": "1", "results/l": "-> a", "results/hard": "1", "results/sub": "/", "results/sub/b": "2",
 		"new": "/", "new/one.txt": "x"})
-	for _, bad := range [][]string{{"--output", "/out:", "busybox"}, {"--output", ":x", "busybox"}, {"-d", "--output", "/out:x", "busybox"}} {
+	for _, bad := range [][]string{{"--output", "/out:", "busybox"}, {"--output", ":x", "busybox"}, {"-d", "--output", "/out:x", "busybox"},
+		{"--output", "out:x", "busybox"}, {"--output", "/a:-", "--output", "/b:-", "busybox"}} {
 		i := invoke(s)
 		if status := i.main(append([]string{"run"}, bad...)); status != exitService || len(s.submitted) != 1 {
 			t.Errorf("%v: got status %d, %s", bad, status, i.err)
@@ -45,7 +45,7 @@ func TestRunNamesWhatIsLeftOut(t *testing.T) {
 	s.task.Outputs.LeftOut, s.task.Outputs.LeftOutCount = []api.LeftOut{{Path: "/out/core", Bytes: 65 << 20}, {Path: "/big"}}, 5
 	home := t.TempDir()
 	i := invoke(s)
-	if status := i.main([]string{"run", "--output", "/out:" + home + "/out", "--output", "/big:" + home + "/big", "busybox"}); status != 0 {
+	if status := i.main([]string{"run", "--output", "/out:" + home + "/out", "--output", "/big:" + home + "/big", "busybox"}); status != exitService {
 		t.Errorf("got status %d, %s", status, i.err)
 	}
 	if got := i.err.String(); !strings.Contains(got, "/out/core (65.0 MiB), /big and 3 more") || strings.Count(got, "\n") != 1 {
@@ -58,30 +58,94 @@ func TestRunNamesWhatIsLeftOut(t *testing.T) {
 		t.Errorf("got %q, want the names and how to get the files", got)
 	}
 	i = invoke(s)
-	if status := i.main([]string{"cp", "t1:/big", home}); status != 1 || !strings.Contains(i.err.String(), "/big was left out") {
+	if status := i.main([]string{"cp", "t1:/big", home}); status != 1 || !strings.Contains(i.err.String(), "left out: /out/core (65.0 MiB), /big") {
 		t.Errorf("got status %d, %s", status, i.err)
 	}
 }
 
-func TestRunTakesDirectories(t *testing.T) {
-	src := filepath.Join(t.TempDir(), "src")
-	for name, text := range map[string]string{"main.py": "1", "lib/a.py": "2"} {
-		path := filepath.Join(src, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o640)); err != nil {
-			t.Fatal(err)
+func TestWhereAResultLands(t *testing.T) {
+	inResults := map[string]string{"results": "/", "results/report.txt": "ok"}
+	for output, want := range map[string]map[string]string{
+		"/out/report.txt:./results":  inResults,
+		"/out/report.txt:./results/": inResults,
+		"/out/report.txt:.":          {"results": "/", "report.txt": "ok"},
+		"/out/report.txt:new/":       {"results": "/", "new": "/", "new/report.txt": "ok"},
+		"/out/report.txt:new":        {"results": "/", "new": "ok"},
+		"/out/report.txt:/dev/null":  {"results": "/"},
+		"/out/:./results":            inResults,
+		"//out/.:results/":           inResults,
+	} {
+		t.Run(output, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			if err := os.Mkdir("results", 0o750); err != nil {
+				t.Fatal(err)
+			}
+			i := invoke(leaving(t, dir("out/"), file("out/report.txt", "ok")))
+			if status := i.main([]string{"run", "--output", output, "busybox"}); status != 0 {
+				t.Errorf("got status %d, %s", status, i.err)
+			}
+			wantTree(t, ".", want)
+			if info, err := os.Stat("results"); err != nil || info.Mode().Perm() != 0o750 {
+				t.Errorf("got %v, %v, want the destination's mode as it was", info, err)
+			}
+		})
+	}
+}
+
+func TestAResultGoesToStdoutAlone(t *testing.T) {
+	s := leaving(t, dir("out/"), file("out/report.txt", "ok"))
+	s.events = []api.Event{outputEvent(1, api.Stdout, 0, "chatter")}
+	i := invoke(s)
+	if status := i.main([]string{"run", "--output", "/out/report.txt:-", "--output", "/out", "busybox"}); status != 0 || !strings.HasPrefix(i.err.String(), "chatter") {
+		t.Errorf("got status %d, %s", status, i.err)
+	}
+	if got := entries(t, []byte(i.out.String())); !slices.Equal(got, []string{"report.txt 0644 2"}) || !slices.Equal(s.submitted[0].Outputs, []string{"/out"}) {
+		t.Errorf("got %q of the outputs %q", got, s.submitted[0].Outputs)
+	}
+}
+
+func TestRunFailsIfAResultHasNotArrived(t *testing.T) {
+	for want, change := range map[string]func(*service){
+		"left nothing at /out":   func(s *service) { s.task.Outputs.Missing = []string{"/out"} },
+		"at most 64.0 MiB":       func(s *service) { s.task.Outputs.Truncated = true },
+		"lost: the node is gone": func(s *service) { s.task.Outputs.Lost = "the node is gone" },
+	} {
+		for _, output := range []string{"/out", "/out:" + t.TempDir()} {
+			s := leaving(t, dir("out/"))
+			change(s)
+			i := invoke(s)
+			if status := i.main([]string{"run", "--output", output, "busybox"}); status != exitService || strings.Count(i.err.String(), want) != 1 {
+				t.Errorf("--output %s: got status %d, %s, want 125 and %s", output, status, i.err, want)
+			}
 		}
 	}
-	s := newService(t)
-	i := invoke(s)
-	i.main([]string{"run", "--file", src + ":/src", "busybox"})
-	if len(s.submitted) != 1 {
-		t.Fatal(i.err)
+}
+
+// The first tar is what an agent of an earlier version makes of an output that is a link.
+func TestALinkOfOneRunDoesNotLeadTheNextAstray(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := errors.Join(os.Mkdir("private", 0o755), os.WriteFile("private/a", []byte("mine"), 0o644)); err != nil {
+		t.Fatal(err)
 	}
-	var got []string
-	for _, f := range s.submitted[0].Files {
-		got = append(got, f.Path+" "+f.Mode+" "+f.Content.Data)
+	run := func(want int, output string, left ...tar.Header) {
+		t.Helper()
+		i := invoke(leaving(t, left...))
+		if status := i.main([]string{"run", "--output", output, "busybox"}); status != want {
+			t.Errorf("--output %s: got status %d, %s, want %d", output, status, i.err, want)
+		}
 	}
-	if want := []string{"/src/lib/a.py 0640 2", "/src/main.py 0640 1"}; !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
+	run(exitService, "/out:./results", link(tar.TypeSymlink, "out", "private"))
+	run(0, "/out:./results", dir("out/"), file("out/a", "theirs"))
+	run(0, "/out:.", dir("out/"), link(tar.TypeSymlink, "out/planted", "private"), link(tar.TypeSymlink, "out/dangling", "none"))
+	run(exitService, "/out:planted", dir("out/"), file("out/a", "theirs"))
+	run(0, "/out:dangling", dir("out/"), file("out/a", "theirs"))
+	wantTree(t, ".", map[string]string{"private": "/", "private/a": "mine", "results": "/", "results/a": "theirs", "planted": "-> private",
+		"dangling": "/", "dangling/a": "theirs"})
+
+	elsewhere := t.TempDir()
+	if err := os.Symlink(elsewhere, "mine"); err != nil {
+		t.Fatal(err)
 	}
+	run(0, "/out:mine", dir("out/"), file("out/a", "theirs"))
+	wantTree(t, elsewhere, map[string]string{"a": "theirs"})
 }

@@ -46,6 +46,8 @@ func exitStatus(t *api.Task) int {
 func startFailedStatus(reason string) int {
 	reason = strings.ToLower(reason)
 	switch {
+	case strings.HasPrefix(reason, `unpack "`), strings.HasPrefix(reason, "the files "): // the fault is not the command's
+		return exitService
 	case containsAny(reason, "no such command", "executable file not found", "no such file or directory"):
 		return exitNoCommand
 	case containsAny(reason, "permission denied", "is a directory", "exec format error", "can't be executed"):

@@ -11,14 +11,14 @@ import (
 // memberFlags are the flags of run that set the members of a request.
 var memberFlags = map[string]string{
 	"/image": "IMAGE", "/command": "COMMAND", "/entrypoint": "--entrypoint", "/env": "--env", "/secret_env": "--secret-env",
-	"/workdir": "--workdir", "/user": "--user", "/files": "--file", "/outputs": "--output", "/network": "--network",
+	"/workdir": "--workdir", "/user": "--user", "/files_tar": "--file", "/files_digest": "--key with --file", "/outputs": "--output", "/network": "--network",
 	"/resources/cpu": "--cpus", "/resources/cpu_limit": "--cpus", "/resources/memory": "--memory", "/resources/pids": "--pids-limit", "/resources/shm": "--shm-size", "/resources/disk": "--disk",
 	"/placement/constraints": "--constraint", "/isolation": "--isolation",
 	"/ulimits": "--ulimit", "/cap_add": "--cap-add", "/capabilities": "--cap-add", "/labels": "--label", "/placement/zones": "--zone", "/priority": "--priority",
 	"/timeouts/run": "--timeout", "/timeouts/queue": "--queue-timeout", "/timeouts/pull": "--pull-timeout", "/timeouts/total": "--total-timeout",
 	"/timeouts/grace": "--stop-timeout", "/stop_signal": "--stop-signal", "/lease": "--lease", "/max_output": "--max-output",
 	"/retry/infrastructure": "--retry", "/retry/program": "--retry-program", "/retry/on_exit_codes": "--retry-on", "/retry/backoff": "--backoff",
-	"/registry_auth": "--registry-user",
+	"/pull": "--pull", "/registry_auth": "--registry-user",
 }
 
 // byFlags names the flags of a refused request instead of the members of its body. Other

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strconv"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ecs/cmd/ecsctl/pack"
 	"ecs/proto/api"
 )
 
@@ -19,8 +19,9 @@ type runFlags struct {
 	variables                  variableFlags
 	image                      imageFlags
 	files                      []string
-	local                      *localFiles // of files, if they don't fit into the request
-	skipped                    []string    // of files
+	followLinks                bool
+	found                      *pack.Files // of files
+	local                      *pack.Files // found, if the files are sent after the request
 	outputs                    []string
 	fetch                      []fetched // of outputs
 	user, workdir, entrypoint  string
@@ -65,9 +66,12 @@ to a lost attempt can't be sent again.
 A program may run for 5 minutes unless --timeout allows more. The record of the task and
 its output are kept for 24 hours after its end.
 
-Files of --file belong to the program's user. If they have more than some 200 KiB, they
-are sent once the task has a node, and again to each further attempt; that time does not
-count for --timeout. With --detach the command first sends them.
+With --file and --output, a directory's content goes into the destination. A file gets the
+destination's name, or goes into it if that is a directory or ends with /. Times, modes,
+empty directories and links are kept, and a source that is itself a link is followed.
+Files of --file belong to the program's user. If they don't fit into the request (some
+200 KiB), they are sent once the task has a node, and again to each further attempt; that
+time does not count for --timeout. With --detach the command first sends them.
 
 An attempt that the cluster lost is repeated at once on another node (--retry). A
 program that failed is run again only with --retry-program, after a pause that
@@ -75,8 +79,9 @@ doubles each time (--backoff); --retry-on limits this to some exit codes. The ou
 of all attempts is shown, and that of the last one is kept.
 
 Exit statuses of ecsctl itself: 124 a time limit ended the task, 125 the service
-could not run it, 126 the command can't be executed, 127 the command does not exist,
-130 cancelled, 137 out of memory.`,
+could not run it, or the program succeeded but its output or files did not all arrive,
+126 the command can't be executed, 127 the command does not exist, 130 cancelled,
+137 out of memory.`,
 		Example: `  ecsctl run alpine:3 echo hello
   ecsctl run --network egress -e URL=https://example.com curlimages/curl:8.9.1 sh -c 'curl -s $URL'
   ecsctl run -it --timeout 1h alpine:3 sh
@@ -98,12 +103,16 @@ could not run it, 126 the command can't be executed, 127 the command does not ex
 			if _, ok := a.terminal(); f.tty && !f.detach && !ok {
 				return &exitError{exitService, errNoTerminal}
 			}
-			a.saySkipped(f.skipped)
+			if err := f.addFiles(&request); err != nil {
+				return &exitError{exitService, err}
+			}
+			f.explainFiles(a)
 			client, err := a.client()
 			if err != nil {
 				return &exitError{exitService, errors.Unwrap(err)}
 			}
 			defer client.Close()
+			divertStdout(a, f.fetch)
 			return a.run(c.Context(), client, request, f)
 		},
 	}
@@ -120,7 +129,8 @@ func (f *runFlags) declare(c *cobra.Command) {
 	f.variables.declare(flags)
 	f.image.declare(flags)
 	flags.StringArrayVar(&f.files, "file", nil, "local file or directory for the program, `SRC:DST[:mode]`, up to 4GiB; mode is octal, by default that of SRC")
-	flags.StringArrayVar(&f.outputs, "output", nil, "keep `PATH` when the program has ended, for ecsctl tasks cp; with PATH:LOCAL it is copied to LOCAL")
+	flags.BoolVar(&f.followLinks, "follow-links", false, "with --file, send a file in the place of a link that leads out of the directory to that file")
+	flags.StringArrayVar(&f.outputs, "output", nil, "keep `PATH` when the program has ended, for ecsctl tasks cp; with PATH:LOCAL it is copied to LOCAL, or with - to stdout as a tar")
 	flags.StringVarP(&f.user, "user", "u", "", "`USER`[:group], by name or number")
 	flags.StringVarP(&f.workdir, "workdir", "w", "", "working `DIRECTORY`")
 	flags.StringVar(&f.entrypoint, "entrypoint", "", "`COMMAND` that replaces the image's ENTRYPOINT; \"\" for none")
@@ -220,30 +230,7 @@ func (f *runFlags) request(args []string, given func(string) bool) (api.TaskRequ
 	if r.MaxOutput == 0 && !f.detach {
 		r.MaxOutput = 64 << 20 // all that can be kept, because it is shown here
 	}
-	return r, errors.Join(f.notYet(), amountsErr, pidsErr, f.addFiles(&r, given), outputErr)
-}
-
-// addFiles adds the files of --file to the request, or has the task wait for them.
-func (f *runFlags) addFiles(r *api.TaskRequest, given func(string) bool) error {
-	found, err := findFiles(f.files)
-	if err != nil {
-		return err
-	}
-	f.skipped = found.skipped
-	files, fit, err := found.inRequest()
-	if fit || err != nil {
-		r.Files = files
-		return err
-	}
-	r.AwaitFiles, f.local = true, found
-	switch {
-	case !f.detach:
-	case f.retryProgram > 0:
-		return fmt.Errorf("--retry-program can't be used with --detach for files of more than %s, because every attempt needs them again: leave out one of both, or put the files into an image", bytesText(roomForFiles))
-	case !given("retry"):
-		r.Retry.Infrastructure = new(int) // no one sends the files again
-	}
-	return nil
+	return r, errors.Join(f.notYet(), amountsErr, pidsErr, f.findFiles(), outputErr)
 }
 
 // notYet refuses options that are not supported yet.
@@ -320,9 +307,4 @@ func withTag(image string) string {
 		return image
 	}
 	return image + ":latest"
-}
-
-// submit sends the request.
-func (f *runFlags) submit(ctx context.Context, client *api.Client, request api.TaskRequest) (*api.Task, error) {
-	return submit(ctx, client, request, api.SubmitOptions{Key: f.key, Attach: !f.detach})
 }

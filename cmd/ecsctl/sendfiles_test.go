@@ -3,9 +3,15 @@ package main
 import (
 	"archive/tar"
 	"bytes"
+	"compress/gzip"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/cmd/ecsctl/pack"
 	"ecs/proto/api"
 )
 
@@ -62,8 +69,8 @@ func TestRunSendsWhatTheRequestCantHold(t *testing.T) {
 		if got := entries(t, s.sent[0]); !slices.Equal(got, want) {
 			t.Errorf("%s: got  %q\nwant %q", how, got, want)
 		}
-		if got := i.err.String(); !strings.Contains(got, "pipe") || strings.Count(got, "\n") != 1 {
-			t.Errorf("%s: got %q, want the pipe named", how, got)
+		if got := i.err.String(); !strings.Contains(got, "pipe") || !strings.Contains(got, "dangling -> /nowhere (--follow-links") || strings.Count(got, "\n") != 2 {
+			t.Errorf("%s: got %q, want the pipe and the link named", how, got)
 		}
 		retries := s.submitted[0].Retry.Infrastructure
 		if detached := how == "-d"; detached != (i.out.String() == "t1\n") || detached != (retries != nil && *retries == 0) {
@@ -72,43 +79,91 @@ func TestRunSendsWhatTheRequestCantHold(t *testing.T) {
 	}
 }
 
-// A small directory with a link can't be in the request either.
-func TestLinksAreSent(t *testing.T) {
-	src := t.TempDir()
-	if err := os.Symlink("x", src+"/link"); err != nil {
-		t.Fatal(err)
+// sentInRequest returns the tar that a request has.
+func sentInRequest(t *testing.T, r api.TaskRequest) []byte {
+	t.Helper()
+	if r.FilesTar == nil || r.AwaitFiles {
+		t.Fatalf("got %+v, want the files in the request", r)
 	}
-	s := newService(t)
-	s.hold = make(chan struct{})
-	i := invoke(s)
-	if status := i.main([]string{"run", "--file", src + ":/", "busybox"}); status != 0 || len(s.sent) != 1 {
-		t.Fatalf("got status %d, %s", status, i.err)
-	}
-	if got := entries(t, s.sent[0]); !slices.Equal(got, []string{"link 2777 0 x"}) {
-		t.Errorf("got %q", got)
-	}
-}
-
-// A link to a file elsewhere would lead nowhere in the container, so the file is sent.
-func TestFilesBehindLinksAreSent(t *testing.T) {
-	elsewhere, src := t.TempDir()+"/settings", t.TempDir()
-	if err := errors.Join(os.WriteFile(elsewhere, []byte("text"), 0o640), os.Symlink(elsewhere, src+"/link")); err != nil {
-		t.Fatal(err)
-	}
-	found, err := findFiles([]string{src + ":/src"})
+	in, err := gzip.NewReader(base64.NewDecoder(base64.StdEncoding, strings.NewReader(r.FilesTar.Data)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, fit, err := found.inRequest()
-	if err != nil || !fit || len(files) != 1 || files[0].Path != "/src/link" || files[0].Mode != "0640" || files[0].Content.Data != "text" {
-		t.Errorf("got %+v, %v, %v, want the file", files, fit, err)
+	plain, err := io.ReadAll(in)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return plain
+}
+
+// A detached task with few files needs this command no longer, so it keeps its retries.
+func TestSmallFilesTravelInTheRequest(t *testing.T) {
+	src := project(t)
+	s := newService(t)
+	i := invoke(s)
+	if status := i.main([]string{"run", "-d", "--retry-program", "2", "--file", src + "/build:/b", "busybox"}); status != 0 || len(s.sent) != 0 {
+		t.Fatalf("got status %d, %s", status, i.err)
+	}
+	r := s.submitted[0]
+	if got := entries(t, sentInRequest(t, r)); !slices.Equal(got, []string{"b/ 5700 0", "b/link 2777 0 ../run.sh"}) || r.Retry.Infrastructure != nil {
+		t.Errorf("got %q and %+v", got, r.Retry)
+	}
+}
+
+// Whether the files fit depends on the rest of the request.
+func TestRequestsWithFilesAreNeverTooLarge(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "random")
+	content := make([]byte, 150<<10)
+	rand.Read(content)
+	if err := os.WriteFile(name, content, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for variable, later := range map[string]bool{"A=b": false, "A=" + strings.Repeat("b", 100<<10): true} {
+		s := newService(t)
+		i := invoke(s)
+		if status := i.main([]string{"run", "-d", "-e", variable, "--file", name + ":/x", "busybox"}); status != 0 || s.submitted[0].AwaitFiles != later || (len(s.sent) == 1) != later {
+			t.Errorf("with a variable of %d bytes: got status %d, %s, and %d tars after the request", len(variable), status, i.err, len(s.sent))
+		}
+	}
+}
+
+func TestFilesForAClusterWhoseUpgradeIsNotFinished(t *testing.T) {
+	for name, refusal := range map[string]api.Problem{
+		"old rules":           {Status: http.StatusConflict, Code: api.CodeUpgrade},
+		"an old control node": {Status: http.StatusBadRequest, Code: api.CodeInvalidTask, Errors: []api.Fault{{Pointer: "/files_tar"}}},
+	} {
+		s := newService(t)
+		old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			if r.Body = io.NopCloser(bytes.NewReader(body)); !bytes.Contains(body, []byte(`"files_tar"`)) {
+				s.ServeHTTP(w, r)
+				return
+			}
+			w.Header().Set("Content-Type", api.ProblemType)
+			w.WriteHeader(refusal.Status)
+			json.NewEncoder(w).Encode(refusal)
+		}))
+		defer old.Close()
+		i := invoke(s, "ECS_ENDPOINT="+old.URL)
+		if status := i.main([]string{"run", "-d", "--file", project(t) + "/run.sh:/x", "busybox"}); status != 0 || len(s.sent) != 1 {
+			t.Errorf("%s: got status %d, %s, and %d tars after the request", name, status, i.err, len(s.sent))
+		}
+	}
+}
+
+func TestADetachedTaskThatEndsWithoutItsFiles(t *testing.T) {
+	s := newService(t)
+	s.state, s.task = api.StateFinished, finishedTask(api.OutcomeStartFailed, 0)
+	i := invoke(s)
+	if status := i.main([]string{"run", "-d", "--file", project(t) + ":/x", "busybox"}); status != exitService || !strings.Contains(i.err.String(), "start_failed") {
+		t.Errorf("got status %d, %s, want 125 and the outcome", status, i.err)
 	}
 }
 
 // TestFilesThatCantBeSent: the task is cancelled, and the reason is that of the file.
 func TestFilesThatCantBeSent(t *testing.T) {
 	src := project(t)
-	found, err := findFiles([]string{src + ":/src"})
+	found, err := pack.Find([]string{src + ":/src"}, false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -51,7 +51,7 @@ func TestFilesThatATaskLeftAreFetched(t *testing.T) {
 
 	dest := filepath.Join(t.TempDir(), "results")
 	out, errOut, code := c.ecsctl("tasks", "cp", done.ID, dest)
-	if code != 0 || !strings.Contains(errOut, "/none") || !strings.Contains(errOut, "enemy/passwd is left out") || !strings.Contains(errOut, "enemy/up is left out") {
+	if code != 1 || !strings.Contains(errOut, "/none") || !strings.Contains(errOut, "enemy/passwd was not copied") || !strings.Contains(errOut, "enemy/up was not copied") {
 		t.Fatalf("cp: exit %d\n%s%s", code, out, errOut)
 	}
 	big := bytes.Repeat([]byte("0123456789abcdef\n"), 20_000_000/17+1)[:20_000_000]
@@ -162,7 +162,7 @@ func TestFilesAreBoundedAndSaidWhenThereAreNone(t *testing.T) {
 	out, errOut, code := c.ecsctl("run", "--output", "/out:"+filepath.Join(dest, "out"), busybox, "sh", "-c",
 		"mkdir /out; echo ok >/out/report.xml; truncate -s 65M /out/core")
 	got, _ = os.ReadFile(filepath.Join(dest, "out/report.xml"))
-	if code != 0 || string(got) != "ok\n" || !strings.Contains(errOut, "/out/core (65.0 MiB)") {
+	if code != 125 || string(got) != "ok\n" || !strings.Contains(errOut, "/out/core (65.0 MiB)") {
 		t.Errorf("beside a file that is too big: exit %d %s%s, report %q", code, out, errOut, got)
 	}
 }

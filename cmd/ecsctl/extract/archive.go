@@ -1,0 +1,215 @@
+// Package extract copies the files that a task has left to this machine.
+//
+// The program of the task has chosen every name, mode and link, so the tar is hostile. Nothing is
+// written outside the destination, no link inside the destination is followed, and no link is
+// created that leads out of the copied files. What can't be copied under these rules is an error,
+// after everything else has been copied.
+package extract
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+)
+
+// maxLinks is how many links are followed for one path, as by Linux.
+const maxLinks = 40
+
+// Archive is the tar of a task's outputs.
+type Archive struct {
+	outputs []string
+	entries []entry
+	byName  map[string]int // the index of the last entry with each name
+}
+
+// entry is an entry of the tar.
+type entry struct {
+	// Header has absolute and clean paths in the container as Name and, for a hard link, as Linkname.
+	*tar.Header
+	content []byte
+}
+
+// Open reads a tar of the given absolute paths. The archive refers to data.
+func Open(data []byte, outputs []string) (*Archive, error) {
+	a := &Archive{outputs: outputs, byName: make(map[string]int)}
+	rest := bytes.NewReader(data)
+	for in := tar.NewReader(rest); ; {
+		h, err := in.Next()
+		if errors.Is(err, io.EOF) {
+			return a, nil
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read the tar: %w", err)
+		}
+		if h.Name, err = absolute(h.Name); err != nil {
+			return nil, err
+		}
+		e := entry{Header: h}
+		switch h.Typeflag {
+		case tar.TypeReg:
+			if h.Size > int64(rest.Len()) { // the tar has ended early, or the file is sparse
+				return nil, fmt.Errorf("read the tar: %s is longer than the tar", h.Name)
+			}
+			e.content = data[len(data)-rest.Len():][:h.Size]
+		case tar.TypeLink:
+			if h.Linkname, err = absolute(h.Linkname); err != nil {
+				return nil, err
+			}
+			e = a.linked(e)
+		}
+		a.byName[h.Name] = len(a.entries)
+		a.entries = append(a.entries, e)
+	}
+}
+
+// absolute returns the path in the container for a name in the tar.
+func absolute(name string) (string, error) {
+	clean := path.Join("/", name)
+	if path.IsAbs(name) || clean == "/" || slices.Contains(strings.Split(name, "/"), "..") {
+		return "", fmt.Errorf("the tar has an entry %q outside of its directory, so nothing was copied", name)
+	}
+	return clean, nil
+}
+
+// linked gives a hard link the content of its file, so that it can be copied without that file. A
+// second name of a symbolic link becomes a symbolic link.
+func (a *Archive) linked(e entry) entry {
+	i, found := a.byName[e.Linkname]
+	if !found {
+		e.Typeflag = tar.TypeFifo // any type that is not copied
+		return e
+	}
+	switch first := a.entries[i]; first.Typeflag {
+	case tar.TypeReg:
+		e.content = first.content
+	case tar.TypeLink:
+		e.content, e.Linkname = first.content, first.Linkname
+	case tar.TypeSymlink:
+		e.Typeflag, e.Linkname = tar.TypeSymlink, first.Linkname
+	default:
+		e.Typeflag = tar.TypeFifo
+	}
+	return e
+}
+
+// Selection is a file or directory of an archive.
+type Selection struct {
+	// Path is where it is in the container, without links; "/" for the whole archive.
+	Path string
+	// IsDir is false for a regular file.
+	IsDir bool
+
+	name    string   // the last element of the path that was asked for; empty for the whole archive
+	inside  []string // the paths to which its links may lead
+	entries []entry
+}
+
+// Select returns what is at an absolute and clean path, or with "/" everything. It follows links in
+// the path as far as the archive has their targets. The error wraps fs.ErrNotExist if there is nothing.
+func (a *Archive) Select(from string) (*Selection, error) {
+	if from == "/" {
+		return &Selection{Path: "/", IsDir: true, inside: a.outputs, entries: a.entries}, nil
+	}
+	real := a.resolve(from)
+	s := &Selection{Path: real, IsDir: true, name: path.Base(from), inside: []string{real}}
+	if i, found := a.byName[real]; found && a.entries[i].Typeflag != tar.TypeDir {
+		s.IsDir, s.entries = false, a.entries[i:i+1]
+		if kind := a.entries[i].Typeflag; kind != tar.TypeReg && kind != tar.TypeLink {
+			s.entries = nil
+		}
+	} else {
+		for _, e := range a.entries {
+			if Within(e.Name, real) {
+				s.entries = append(s.entries, e)
+			}
+		}
+	}
+	switch {
+	case len(s.entries) > 0:
+		return s, nil
+	case real != from:
+		return nil, notExist(fmt.Sprintf("%s is a link to %s, which is not among its outputs", from, real))
+	}
+	return nil, notExist("its outputs contain no " + from)
+}
+
+// notExist is fs.ErrNotExist with a message of its own.
+type notExist string
+
+func (n notExist) Error() string      { return string(n) }
+func (notExist) Is(target error) bool { return target == fs.ErrNotExist }
+
+// resolve follows the links of the archive in a path. After too many it returns the path of a link.
+func (a *Archive) resolve(p string) string {
+	real, rest := "/", strings.Split(p, "/")
+	for links := 0; len(rest) > 0; {
+		next := path.Join(real, rest[0])
+		rest = rest[1:]
+		i, found := a.byName[next]
+		if !found || a.entries[i].Typeflag != tar.TypeSymlink {
+			real = next
+			continue
+		}
+		if links++; links > maxLinks {
+			return next
+		}
+		target := a.entries[i].Linkname
+		if path.IsAbs(target) {
+			real = "/"
+		}
+		rest = append(strings.Split(target, "/"), rest...)
+	}
+	return real
+}
+
+// Within reports whether the absolute and clean path p is dir or is inside it.
+func Within(p, dir string) bool { return dir == "/" || strings.HasPrefix(p+"/", dir+"/") }
+
+// below returns a path of the selection relative to the selection; "." for that itself.
+func (s *Selection) below(p string) string { return path.Join(".", strings.TrimPrefix(p, s.Path)) }
+
+// WriteTar writes the selection as a tar whose names begin with the selection's own name, as
+// docker cp does. Its symbolic links are as the program has left them.
+func (s *Selection) WriteTar(out io.Writer) error {
+	w := tar.NewWriter(out)
+	written := make(map[string]string) // the name in this tar of each regular file
+	for _, e := range s.entries {
+		h := &tar.Header{Typeflag: e.Typeflag, Name: path.Join(s.name, s.below(e.Name)), Mode: e.Mode, Uid: e.Uid, Gid: e.Gid, ModTime: e.ModTime}
+		switch e.Typeflag {
+		case tar.TypeDir:
+			h.Name += "/"
+		case tar.TypeSymlink:
+			h.Linkname = e.Linkname
+		case tar.TypeReg, tar.TypeLink:
+			if h.Linkname = written[e.firstName()]; e.Typeflag == tar.TypeReg || h.Linkname == "" {
+				h.Typeflag, h.Linkname, h.Size = tar.TypeReg, "", int64(len(e.content))
+				written[e.firstName()] = h.Name
+			}
+		default:
+			return fmt.Errorf("%s: %w", e.Name, errKind)
+		}
+		if err := w.WriteHeader(h); err != nil {
+			return fmt.Errorf("%s: %w", e.Name, err)
+		}
+		if _, err := w.Write(e.content[:h.Size]); err != nil {
+			return err
+		}
+	}
+	return w.Close()
+}
+
+var errKind = errors.New("it is not a file, directory or link")
+
+// firstName returns the same path for all names of one regular file.
+func (e entry) firstName() string {
+	if e.Typeflag == tar.TypeLink {
+		return e.Linkname
+	}
+	return e.Name
+}

@@ -1,0 +1,91 @@
+package extract
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// CopyTo copies the selection to a local path. Missing directories above it are created.
+//
+// A file gets the name dest, or goes into dest if that is a directory or ends with a separator. A
+// directory goes into dest under its own name, or with contentOnly becomes dest. A dest that exists
+// keeps its mode.
+//
+// Existing files and links are replaced, but a directory never replaces a regular file or the other way
+// round. Files belong to the caller, and have no set-user-ID, set-group-ID or sticky bits.
+func (s *Selection) CopyTo(ctx context.Context, dest string, contentOnly bool) error {
+	if !s.IsDir && isStream(dest) {
+		return writeStream(dest, s.entries[0].content)
+	}
+	dir, as := dest, s.name
+	info, err := os.Stat(dest)
+	exists := err == nil
+	switch {
+	case exists && info.IsDir():
+		if err := refuseLink(dest); err != nil {
+			return err
+		}
+	case !s.IsDir && !os.IsPathSeparator(dest[len(dest)-1]):
+		dir, as = filepath.Split(dest) // Dir would clean the path, which is wrong for a link before ".."
+	case errors.Is(err, fs.ErrNotExist) && mayBeOfATask(dest):
+		if err := os.Remove(dest); err != nil {
+			return err
+		}
+	}
+	if s.IsDir && contentOnly {
+		as = ""
+	}
+	if dir == "" {
+		dir = "."
+	}
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		return err
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	t := &tree{root: root, from: s, as: as, keepRoot: exists, real: map[string]bool{".": true}, files: make(map[string]string)}
+	return t.write(ctx)
+}
+
+// mayBeOfATask reports whether dest is a symbolic link to something beside it, which an earlier copy
+// into the directory around it may have created. With a separator at its end, dest names no link.
+func mayBeOfATask(dest string) bool {
+	target, err := os.Readlink(dest)
+	return err == nil && filepath.IsLocal(target)
+}
+
+// refuseLink keeps the program of one task from deciding where the files of the next one go.
+func refuseLink(dest string) error {
+	if !mayBeOfATask(dest) {
+		return nil
+	}
+	return fmt.Errorf("%s is a symbolic link to a directory beside it, which an earlier task may have left: remove the link, or name %s%c to copy into that directory",
+		dest, dest, filepath.Separator)
+}
+
+// isStream reports whether dest is a device, a pipe or an open file of this process, which must be
+// written to and not replaced.
+func isStream(dest string) bool {
+	if dest == "/dev/stdout" || dest == "/dev/stderr" || strings.HasPrefix(dest, "/dev/fd/") {
+		return true
+	}
+	info, err := os.Lstat(dest)
+	return err == nil && info.Mode()&(fs.ModeDevice|fs.ModeNamedPipe) != 0
+}
+
+func writeStream(dest string, content []byte) error {
+	f, err := os.OpenFile(dest, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	return errors.Join(err, f.Close())
+}

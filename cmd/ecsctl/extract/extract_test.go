@@ -1,0 +1,175 @@
+package extract_test
+
+import (
+	"archive/tar"
+	"bytes"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ecs/cmd/ecsctl/extract"
+)
+
+// tarOf returns a tar in which the content of each file is "theirs".
+func tarOf(t testing.TB, headers ...tar.Header) []byte {
+	t.Helper()
+	var b bytes.Buffer
+	w := tar.NewWriter(&b)
+	for _, h := range headers {
+		content := ""
+		if h.Typeflag == tar.TypeReg {
+			content = "theirs"
+		}
+		h.Size = int64(len(content))
+		if err := w.WriteHeader(&h); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := w.Write([]byte(content)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return b.Bytes()
+}
+
+// home is a directory with the destination, dest, and files that must not change.
+type home struct {
+	dir    string
+	before map[string]string
+}
+
+func newHome(t *testing.T) home {
+	t.Helper()
+	h := home{dir: t.TempDir()}
+	for _, err := range []error{os.Mkdir(h.dir+"/dest", 0o755), os.Mkdir(h.dir+"/a", 0o755), os.WriteFile(h.dir+"/a/a", []byte("mine"), 0o644),
+		os.WriteFile(h.dir+"/b", []byte("mine"), 0o644)} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	h.before = h.outside(t)
+	return h
+}
+
+// outside describes everything that is not in the destination, and the destination's own mode.
+func (h home) outside(t *testing.T) map[string]string {
+	t.Helper()
+	found := make(map[string]string)
+	err := filepath.Walk(h.dir, func(name string, info fs.FileInfo, err error) error {
+		if err != nil {
+			return err
+		}
+		if name == h.dir+"/dest" {
+			found[name] = info.Mode().String()
+			return filepath.SkipDir
+		}
+		content, _ := os.ReadFile(name)
+		found[name] = fmt.Sprint(info.Mode(), info.ModTime(), string(content))
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return found
+}
+
+// copy copies from a tar into the destination and checks that nothing outside has changed. The
+// copy itself may fail.
+func (h home) copy(t *testing.T, data []byte, from string, contentOnly bool) {
+	t.Helper()
+	if a, err := extract.Open(data, []string{"/out"}); err == nil {
+		if s, err := a.Select(from); err == nil {
+			_ = s.CopyTo(t.Context(), h.dir+"/dest", contentOnly)
+			_ = s.WriteTar(new(bytes.Buffer))
+		}
+	}
+	if after := h.outside(t); !maps.Equal(after, h.before) {
+		t.Fatalf("outside of the destination: got %q, want %q", after, h.before)
+	}
+}
+
+// links returns the links in the destination. It lets the test's user into every directory.
+func (h home) links(t *testing.T) (names []string) {
+	t.Helper()
+	err := filepath.WalkDir(h.dir+"/dest", func(name string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() && name != h.dir+"/dest" {
+			err = os.Chmod(name, 0o700)
+		}
+		if err == nil && d.Type() == fs.ModeSymlink {
+			names = append(names, name)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return names
+}
+
+// Several hostile tars are copied to one destination in turn. Few names are used, so that the links
+// of one tar are in the way of the next.
+func TestHostileTarsChangeNothingOutside(t *testing.T) {
+	made := 0
+	for seed := range uint64(150) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			rng, h := rand.New(rand.NewPCG(seed, 32)), newHome(t)
+			pathOf := func(steps ...string) string {
+				parts := make([]string, 1+rng.IntN(3))
+				for i := range parts {
+					parts[i] = steps[rng.IntN(len(steps))]
+				}
+				return strings.Join(parts, "/")
+			}
+			planted := seed%3 == 0 // the user's own links, which may lead anywhere
+			if planted {
+				if os.Symlink("../a", h.dir+"/dest/a") != nil || os.Symlink(h.dir+"/b", h.dir+"/dest/b") != nil || os.Symlink("..", h.dir+"/dest/out") != nil {
+					t.Fatal("can't make the links")
+				}
+			}
+			for range 4 {
+				headers := []tar.Header{{Typeflag: tar.TypeDir, Name: "out", Mode: 0o777}}[:rng.IntN(2)]
+				for range 1 + rng.IntN(8) {
+					kinds := []byte{tar.TypeReg, tar.TypeDir, tar.TypeSymlink, tar.TypeSymlink, tar.TypeLink}
+					e := tar.Header{Typeflag: kinds[rng.IntN(len(kinds))], Name: "out/" + pathOf("a", "b"), Mode: rng.Int64N(0o10000)}
+					switch e.Typeflag {
+					case tar.TypeSymlink:
+						e.Linkname = []string{"", "", "/out/", h.dir + "/"}[rng.IntN(4)] + pathOf("a", "b", "..", "..", ".", "out")
+					case tar.TypeLink:
+						e.Linkname = "out/" + pathOf("a", "b")
+					}
+					headers = append(headers, e)
+				}
+				h.copy(t, tarOf(t, headers...), []string{"/", "/out", "/out", "/out/a"}[rng.IntN(4)], rng.IntN(2) == 0)
+				for _, link := range h.links(t) {
+					made++
+					if real, err := filepath.EvalSymlinks(link); err == nil && !planted && !extract.Within(real, h.dir+"/dest") {
+						t.Fatalf("the link %s leads to %s", link, real)
+					}
+				}
+			}
+		})
+	}
+	if made < 100 {
+		t.Errorf("only %d links were seen, so the test shows little", made)
+	}
+}
+
+// FuzzCopy copies an arbitrary tar and checks that nothing outside the destination has changed.
+func FuzzCopy(f *testing.F) {
+	f.Add(tarOf(f, tar.Header{Name: "out/", Typeflag: tar.TypeDir}, tar.Header{Name: "out/a", Typeflag: tar.TypeReg}), "")
+	f.Add(tarOf(f, tar.Header{Name: "../a", Typeflag: tar.TypeReg}), "")
+	f.Add(tarOf(f, tar.Header{Name: "out", Typeflag: tar.TypeSymlink, Linkname: ".."}, tar.Header{Name: "out/b", Typeflag: tar.TypeReg}), "out")
+	f.Add(tarOf(f, tar.Header{Name: "a", Typeflag: tar.TypeReg}, tar.Header{Name: "b", Typeflag: tar.TypeLink, Linkname: "a"}), "b")
+	f.Fuzz(func(t *testing.T, data []byte, from string) {
+		h := newHome(t)
+		h.copy(t, data, filepath.Join("/", from), len(from)%2 == 0)
+		h.links(t) // so that the directory can be removed
+	})
+}

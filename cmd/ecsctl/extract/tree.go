@@ -1,0 +1,245 @@
+package extract
+
+import (
+	"archive/tar"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// maxNamed is how many files that were not copied an error names.
+const maxNamed = 5
+
+// tree writes a selection below one local directory.
+//
+// os.Root prevents access to anything outside. Links inside the directory are not followed either,
+// neither those of the tar nor existing ones: the directories above an entry must be real ones, a
+// directory is never replaced, and a file replaces a link instead of being written through it. So the
+// text of a link's target is enough to check where it leads.
+type tree struct {
+	root     *os.Root
+	from     *Selection
+	as       string // the selection's name below root; empty: it is root itself
+	keepRoot bool   // root has existed before
+
+	real        map[string]bool   // directories below root that are known to be no links
+	files       map[string]string // where each regular file was written, by its first name in the tar
+	directories []entry           // their modes and times are set last
+	failed      []error
+	more        int // failures beyond those in failed
+}
+
+func (t *tree) write(ctx context.Context) error {
+	for _, e := range t.from.entries {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		t.note(e, t.entry(e))
+	}
+	for _, e := range slices.Backward(t.directories) {
+		t.note(e, t.setAttributes(t.local(e.Name), e))
+	}
+	if t.more > 0 {
+		t.failed = append(t.failed, fmt.Errorf("%d more were not copied", t.more))
+	}
+	return errors.Join(t.failed...)
+}
+
+// note records that an entry was not copied, unless err is nil.
+func (t *tree) note(e entry, err error) {
+	if err == nil {
+		return
+	}
+	if len(t.failed) == maxNamed {
+		t.more++
+		return
+	}
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		err = errno // without the name of a temporary file
+	}
+	t.failed = append(t.failed, fmt.Errorf("%s was not copied: %w", filepath.Join(t.root.Name(), t.local(e.Name)), err))
+}
+
+// local returns the name below root for a path in the container.
+func (t *tree) local(p string) string { return path.Join(t.as, t.from.below(p)) }
+
+func (t *tree) entry(e entry) error {
+	to := t.local(e.Name)
+	if !filepath.IsLocal(to) || filepath.Separator != '/' && strings.ContainsRune(to, filepath.Separator) {
+		return errors.New("its name is not possible on this system")
+	}
+	if err := t.parent(path.Dir(to)); err != nil {
+		return err
+	}
+	switch e.Typeflag {
+	case tar.TypeDir:
+		return t.directory(to, e)
+	case tar.TypeReg, tar.TypeLink:
+		return t.file(to, e)
+	case tar.TypeSymlink:
+		return t.symlink(to, e)
+	}
+	return errKind
+}
+
+// parent creates a directory that the tar has no entry for, and those above it.
+func (t *tree) parent(dir string) error {
+	if t.real[dir] {
+		return nil
+	}
+	if err := t.parent(path.Dir(dir)); err != nil {
+		return err
+	}
+	err := t.root.Mkdir(dir, 0o777)
+	if errors.Is(err, fs.ErrExist) {
+		var there fs.FileInfo
+		if there, err = t.root.Lstat(dir); err == nil && !there.IsDir() {
+			err = fmt.Errorf("%s is not a directory", filepath.Join(t.root.Name(), dir))
+		}
+	}
+	t.real[dir] = err == nil
+	return err
+}
+
+// directory creates a directory, in the place of a link if there is one. Its owner may write into
+// it until its mode is set.
+func (t *tree) directory(to string, e entry) error {
+	if to == "." && t.keepRoot {
+		return nil
+	}
+	there, err := t.root.Lstat(to)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		err = t.root.Mkdir(to, 0o700)
+	case err != nil:
+	case there.Mode().Type() == fs.ModeSymlink:
+		if err = t.root.Remove(to); err == nil {
+			err = t.root.Mkdir(to, 0o700)
+		}
+	case !there.IsDir():
+		err = errors.New("it is a directory, and a file of that name exists")
+	case there.Mode()&0o700 != 0o700:
+		err = t.root.Chmod(to, there.Mode()|0o700)
+	}
+	if err != nil {
+		return err
+	}
+	t.real[to] = true
+	t.directories = append(t.directories, e)
+	return nil
+}
+
+func (t *tree) setAttributes(name string, e entry) error {
+	err := t.root.Chtimes(name, e.ModTime, e.ModTime)
+	if err == nil {
+		err = t.root.Chmod(name, fs.FileMode(e.Mode).Perm())
+	}
+	if errors.Is(err, syscall.EPERM) {
+		return nil // the directory is another user's, or the file system has no modes
+	}
+	return err
+}
+
+// replace has create make a file under a temporary name, and renames that. So a failure leaves the
+// file that was there.
+func (t *tree) replace(to string, create func(name string) error) error {
+	if there, err := t.root.Lstat(to); err == nil && there.IsDir() {
+		return errors.New("a directory of that name exists")
+	}
+	temporary := path.Join(path.Dir(to), ".ecsctl-"+rand.Text())
+	err := create(temporary)
+	if err == nil {
+		err = t.root.Rename(temporary, to)
+	}
+	if err != nil {
+		_ = t.root.Remove(temporary) // it may not exist
+	}
+	return err
+}
+
+// file writes a regular file. A further name of it is a hard link, only ever to a file of this tar.
+func (t *tree) file(to string, e entry) error {
+	if first := t.files[e.firstName()]; e.Typeflag == tar.TypeLink && first != "" {
+		return t.hardLink(first, to)
+	}
+	err := t.replace(to, func(name string) error {
+		if err := t.root.WriteFile(name, e.content, 0o600); err != nil {
+			return err
+		}
+		return t.setAttributes(name, e)
+	})
+	if err == nil {
+		t.files[e.firstName()] = to
+	}
+	return err
+}
+
+func (t *tree) hardLink(first, to string) error {
+	old, err := t.root.Lstat(first)
+	if err != nil {
+		return err
+	}
+	if !old.Mode().IsRegular() { // a later entry has replaced it, and a link would lead elsewhere from here
+		return errKind
+	}
+	if there, err := t.root.Lstat(to); err == nil && os.SameFile(old, there) {
+		return nil // a rename would do nothing, and leave the temporary name
+	}
+	return t.replace(to, func(name string) error { return t.root.Link(first, name) })
+}
+
+// symlink creates a link that leads to one of the copied files. Any other link is an error, unless
+// the same one is there already, as when a directory comes back to where it was sent from.
+func (t *tree) symlink(to string, e entry) error {
+	target, inside := t.from.localTarget(e)
+	if there, err := t.root.Readlink(to); err == nil && there == e.Linkname && (!inside || target != there) {
+		return nil
+	}
+	if !inside {
+		return fmt.Errorf("it is a symbolic link to %s, which %w", e.Linkname, ErrLeadsOut)
+	}
+	return t.replace(to, func(name string) error {
+		if err := t.root.Symlink(target, name); err != nil {
+			return err
+		}
+		return setLinkTime(t.root.Name()+"/"+name, e.ModTime)
+	})
+}
+
+// ErrLeadsOut is in the error of CopyTo if a link was not created because of its target.
+var ErrLeadsOut = errors.New("may lead out of the copied files")
+
+// localTarget returns the target for the copy of a link, and whether that is among the copied files.
+// A target that is absolute, or that leaves the selection and comes back, is made relative.
+func (s *Selection) localTarget(e entry) (target string, inside bool) {
+	// A target may start with "..", because the link's own directory is real. After another name,
+	// which could be a link, ".." can lead anywhere.
+	down := false
+	for step := range strings.SplitSeq(e.Linkname, "/") {
+		if step == ".." && down {
+			return "", false
+		}
+		down = down || step != ".." && step != "." && step != ""
+	}
+	dir, leadsTo := path.Dir(e.Name), path.Clean(e.Linkname)
+	if !path.IsAbs(leadsTo) {
+		leadsTo = path.Join(dir, leadsTo)
+	}
+	if e.Linkname == "" || filepath.Separator != '/' && strings.ContainsAny(e.Linkname, `\:`) ||
+		!slices.ContainsFunc(s.inside, func(p string) bool { return Within(leadsTo, p) }) {
+		return "", false
+	}
+	if !path.IsAbs(e.Linkname) && filepath.IsLocal(path.Join(s.below(dir), e.Linkname)) {
+		return e.Linkname, true
+	}
+	target, err := filepath.Rel(dir, leadsTo)
+	return target, err == nil
+}

@@ -1,0 +1,182 @@
+// Package pack makes the tar of the local files that a task gets.
+//
+// There is one tar, whatever its size and however it travels. It has the times, modes, empty
+// directories and links of the files. No link inside a directory is followed unless the caller
+// asks for that, because a cloned repository must not be able to send other files of the user.
+package pack
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+// Files are the files, directories and links for one task, in an order in which a directory comes
+// before what it contains. Their content is read each time that they are written.
+type Files struct {
+	// Bytes is the size of all content.
+	Bytes int64
+	// Skipped are the local names of pipes, sockets and devices, which are not sent.
+	Skipped []string
+	// LeadingOut are the links that are sent although they lead out of their directory, each as
+	// "name -> target".
+	LeadingOut []string
+
+	followLinks bool
+	all         []entry
+	targets     map[string]bool // of the sources that are single files
+}
+
+// entry is a file, directory or link.
+type entry struct {
+	src, dst string
+	info     fs.FileInfo // of src; for a link that is followed, of its file
+	mode     fs.FileMode // permissions
+	link     string      // a symbolic link's target
+	name     string      // the name of a file if dst is a directory in the container; empty: dst is its path in any case
+}
+
+// Find looks up the files for values of the form SRC:DST[:mode].
+//
+// A directory's content goes into DST. A file becomes DST, or goes into it if DST ends with a slash
+// or is a directory in the container. SRC is followed if it is a link. With followLinks, a link
+// that leads out of its directory to a regular file is sent as that file.
+func Find(values []string, followLinks bool) (*Files, error) {
+	found := &Files{followLinks: followLinks, targets: make(map[string]bool)}
+	var err error
+	for _, value := range values {
+		if failed := found.add(value); failed != nil {
+			err = errors.Join(err, fmt.Errorf("--file %s: %w", value, failed))
+		}
+	}
+	return found, err
+}
+
+// Len returns the number of files, directories and links.
+func (f *Files) Len() int { return len(f.all) }
+
+func (f *Files) add(value string) error {
+	src, dst, mode, err := split(value)
+	if err != nil {
+		return err
+	}
+	info, err := os.Stat(src)
+	switch {
+	case err != nil:
+		return err
+	case info.IsDir():
+		return f.addDirectory(src, path.Clean(dst), mode)
+	case !info.Mode().IsRegular():
+		return errors.New("it is not a regular file")
+	}
+	e := entry{src: src, dst: path.Clean(dst), info: info, name: filepath.Base(src)}
+	if strings.HasSuffix(dst, "/") || strings.HasSuffix(dst, "/.") || e.dst == "/" {
+		e.dst, e.name = path.Join(dst, e.name), ""
+	}
+	if f.targets[e.dst] {
+		return fmt.Errorf("another file is sent to %s already: to put several files into a directory, end its name with /", e.dst)
+	}
+	f.targets[e.dst] = true
+	return f.addEntry(e, mode)
+}
+
+func (f *Files) addDirectory(src, dst string, mode fs.FileMode) error {
+	dir, err := filepath.EvalSymlinks(src) // WalkDir does not follow a link
+	if err != nil {
+		return err
+	}
+	return filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		info, err := d.Info()
+		if err != nil {
+			return err
+		}
+		below, err := filepath.Rel(dir, name)
+		if err != nil {
+			return err
+		}
+		e := entry{src: name, dst: path.Join(dst, filepath.ToSlash(below)), info: info}
+		switch info.Mode().Type() {
+		case 0, fs.ModeDir:
+		case fs.ModeSymlink:
+			if err := f.readLink(&e, dir, below); err != nil {
+				return err
+			}
+		default:
+			f.Skipped = append(f.Skipped, name)
+			return nil
+		}
+		return f.addEntry(e, mode)
+	})
+}
+
+// readLink completes the entry of the link dir/below.
+func (f *Files) readLink(e *entry, dir, below string) (err error) {
+	if e.link, err = os.Readlink(e.src); err != nil {
+		return err
+	}
+	out := filepath.IsAbs(e.link) || !filepath.IsLocal(filepath.Join(filepath.Dir(below), e.link))
+	if real, err := filepath.EvalSymlinks(e.src); err == nil && !out { // it may lead out through other links
+		inside, err := filepath.Rel(dir, real)
+		out = err != nil || !filepath.IsLocal(inside)
+	}
+	if !out {
+		return nil
+	}
+	if info, err := os.Stat(e.src); f.followLinks && err == nil && info.Mode().IsRegular() {
+		e.info, e.link = info, ""
+		return nil
+	}
+	f.LeadingOut = append(f.LeadingOut, e.src+" -> "+e.link)
+	return nil
+}
+
+// addEntry adds an entry. mode replaces the permissions of a regular file unless it is 0.
+func (f *Files) addEntry(e entry, mode fs.FileMode) error {
+	for _, closed := range []string{"/proc", "/sys", "/.ecs"} {
+		if strings.HasPrefix(e.dst+"/", closed+"/") {
+			return fmt.Errorf("a task can't have files of its own in %s", closed)
+		}
+	}
+	if e.mode = e.info.Mode().Perm(); e.info.Mode().IsRegular() {
+		f.Bytes += e.info.Size()
+		if mode != 0 {
+			e.mode = mode
+		}
+	}
+	f.all = append(f.all, e)
+	return nil
+}
+
+// split splits SRC:DST[:mode]. DST is absolute, so SRC may contain colons. A mode of 0 means
+// that of SRC.
+func split(value string) (src, dst string, mode fs.FileMode, err error) {
+	src, dst, ok := cutLast(value, ":/")
+	if !ok || src == "" {
+		return "", "", 0, errors.New("want SRC:DST or SRC:DST:mode, with an absolute DST")
+	}
+	dst, octal, given := cutLast("/"+dst, ":")
+	if !given {
+		return src, dst, 0, nil
+	}
+	bits, err := strconv.ParseUint(octal, 8, 32)
+	if err != nil || bits == 0 || bits > uint64(fs.ModePerm) {
+		return "", "", 0, fmt.Errorf("the mode %q is not one like 0644", octal)
+	}
+	return src, dst, fs.FileMode(bits), nil
+}
+
+// cutLast is like strings.Cut, but uses the last separator.
+func cutLast(s, separator string) (before, after string, found bool) {
+	if i := strings.LastIndex(s, separator); i >= 0 {
+		return s[:i], s[i+len(separator):], true
+	}
+	return s, "", false
+}

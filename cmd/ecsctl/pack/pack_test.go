@@ -1,0 +1,156 @@
+package pack
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ecs/proto/api"
+)
+
+// project changes to a new directory with a checkout, repo, and a file beside it.
+func project(t *testing.T) {
+	t.Helper()
+	dir := t.TempDir()
+	t.Chdir(dir)
+	err := errors.Join(os.MkdirAll("repo/sub", 0o755), os.WriteFile("repo/job.sh", []byte("echo"), 0o755), os.WriteFile("secret", []byte("secret"), 0o600),
+		os.Symlink("../job.sh", "repo/sub/inside"), os.Symlink("../secret", "repo/config"), os.Symlink(dir+"/secret", "repo/absolute"),
+		os.Symlink("..", "repo/sub/up"), os.Symlink("sub/up/../secret", "repo/through"), os.Symlink("..", "repo/parent"),
+		os.Symlink("repo/job.sh", "tool"), os.Symlink("repo/sub", "short"))
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// listed returns the entries of the tar as "name", "name=content" or "name -> target", with
+// "(as NAME)" for the name that a file gets in a directory.
+func listed(t *testing.T, f *Files) (all []string) {
+	t.Helper()
+	var b bytes.Buffer
+	if err := f.Write(&b); err != nil {
+		t.Fatal(err)
+	}
+	for in := tar.NewReader(&b); ; {
+		h, err := in.Next()
+		if errors.Is(err, io.EOF) {
+			return all
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		switch content, _ := io.ReadAll(in); h.Typeflag {
+		case tar.TypeReg:
+			h.Name += "=" + string(content)
+		case tar.TypeSymlink:
+			h.Name += " -> " + path.Base(h.Linkname)
+		}
+		if name := h.PAXRecords[api.TarNameRecord]; name != "" {
+			h.Name += fmt.Sprintf(" (as %s)", name)
+		}
+		all = append(all, h.Name)
+	}
+}
+
+func TestWhereFilesGo(t *testing.T) {
+	project(t)
+	for value, want := range map[string]string{
+		"repo/job.sh:/tmp/":         "tmp/job.sh=echo",
+		"repo/job.sh:/tmp/.":        "tmp/job.sh=echo",
+		"repo/job.sh:/":             "job.sh=echo",
+		"repo/job.sh:/tmp":          "tmp=echo (as job.sh)",
+		"repo/job.sh://a/../b:0600": "b=echo (as job.sh)",
+		"tool:/bin/":                "bin/tool=echo",
+		"short:/x/":                 "x/, x/inside -> job.sh, x/up -> ..",
+		"repo/sub/.:/":              "./, inside -> job.sh, up -> ..",
+	} {
+		f, err := Find([]string{value}, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(listed(t, f), ", "); got != want {
+			t.Errorf("%s: got %s, want %s", value, got, want)
+		}
+	}
+	for want, values := range map[string][]string{
+		"end its name with /": {"tool:/data", "secret:/data"},
+		"in /proc":            {"tool:/a/../proc/"},
+		"an absolute DST":     {"tool:job.sh"},
+	} {
+		if _, err := Find(values, false); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: got %v, want %s", values, err, want)
+		}
+	}
+}
+
+func TestLinksThatLeadOut(t *testing.T) {
+	project(t)
+	inside := []string{"r/job.sh=echo", "r/parent -> ..", "r/sub/", "r/sub/inside -> job.sh", "r/sub/up -> .."}
+	for follow, tc := range map[bool]struct {
+		want []string
+		out  int
+	}{
+		false: {slices.Concat([]string{"r/", "r/absolute -> secret", "r/config -> secret"}, inside, []string{"r/through -> secret"}), 4},
+		true:  {slices.Concat([]string{"r/", "r/absolute=secret", "r/config=secret"}, inside, []string{"r/through=secret"}), 1},
+	} {
+		f, err := Find([]string{"repo:/r"}, follow)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := listed(t, f); !slices.Equal(got, tc.want) || len(f.LeadingOut) != tc.out {
+			t.Errorf("following links %v: got %q and %q\nwant %q and %d that lead out", follow, got, f.LeadingOut, tc.want, tc.out)
+		}
+	}
+}
+
+func TestDigestNoticesEverythingButTimes(t *testing.T) {
+	project(t)
+	digest := func(value string) string {
+		f, err := Find([]string{value}, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d, err := f.Digest()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return d
+	}
+	seen := []string{digest("repo:/r"), digest("repo:/other")}
+	if then := time.Unix(5, 5); errors.Join(os.Chtimes("repo/job.sh", then, then), os.Chtimes("repo", then, then)) != nil || digest("repo:/r") != seen[0] {
+		t.Error("other times give another digest")
+	}
+	for i, change := range []func() error{
+		func() error { return os.WriteFile("repo/job.sh", []byte("ohce"), 0) },
+		func() error { return os.Chmod("repo/job.sh", 0o700) },
+		func() error { return os.Mkdir("repo/empty", 0o755) },
+		func() error { return errors.Join(os.Remove("repo/config"), os.Symlink("job.sh", "repo/config")) },
+	} {
+		if err := change(); err != nil {
+			t.Fatal(err)
+		}
+		seen = append(seen, digest("repo:/r"))
+		if distinct := slices.Compact(slices.Sorted(slices.Values(seen))); len(distinct) != len(seen) {
+			t.Fatalf("change %d: got the digests %v, want different ones", i, seen)
+		}
+	}
+}
+
+// FuzzSplit: what is accepted has a source, an absolute destination and only permission bits.
+func FuzzSplit(f *testing.F) {
+	f.Add("a:b:/c:0644")
+	f.Add(`C:\src:/src/`)
+	f.Fuzz(func(t *testing.T, value string) {
+		src, dst, mode, err := split(value)
+		if err == nil && (src == "" || !path.IsAbs(dst) || mode != mode.Perm() || !strings.HasPrefix(value, src+":"+dst)) {
+			t.Errorf("%q: got %q, %q and %o", value, src, dst, mode)
+		}
+	})
+}
