@@ -299,7 +299,7 @@ func (r *runner) pull() (runtime.Image, error) {
 		ctx = limited
 	}
 	began := time.Now()
-	image, err := r.images.Ensure(ctx, images.Request{Ref: r.spec.Image, Owner: r.owner, Auth: r.secrets.Auth})
+	image, err := r.images.Ensure(ctx, images.Request{Ref: r.spec.Image, Owner: r.owner, Auth: r.secrets.Auth, Pull: r.spec.Pull})
 	r.bill.Image += time.Since(began)
 	switch {
 	case err != nil && ctx.Err() != nil:

@@ -81,6 +81,17 @@ func (s *store) List(context.Context) ([]string, error) {
 
 func (s *store) PullSettings(context.Context) (runtime.PullSettings, error) { return s.engine, nil }
 
+func (s *store) Holds(_ context.Context, repository string) (bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for ref := range s.images {
+		if strings.HasPrefix(ref, repository+"@") {
+			return true, nil
+		}
+	}
+	return false, s.broken
+}
+
 func (s *store) pulled() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,6 +11,8 @@
 //     only: for Fresh without asking again, and for Stale if the registry can't be reached.
 //   - The image that runs is repository@digest. So a tag that is moved meanwhile has no
 //     effect, and an image that was pulled for one caller needs the same check for others.
+//   - With the policy always, local images and earlier answers of the registry don't count.
+//     With the policy never, nothing is pulled, but the check is the same.
 //
 // Callers share pulls, each after its own check. Images are pulled by digest, which
 // leaves no tag in the engine. That distinguishes them from local images, even if the
@@ -56,6 +58,7 @@ type Request struct {
 	Ref   string // as in the task; a name without a registry means the default registry
 	Owner string // the task's owner
 	Auth  *task.RegistryAuth
+	Pull  task.PullPolicy
 }
 
 // Config holds the settings of New.
@@ -122,7 +125,7 @@ type Images struct {
 	hosts   *hosts
 
 	allowed  *lru.Cache[permissionKey, permission]
-	names    *lru.Cache[string, struct{}]  // requested references whose image was on the engine
+	names    *lru.Cache[string, string]    // by requested reference: the digest that it last meant on the engine
 	notLocal *lru.Cache[string, time.Time] // by requested reference: when the engine last had no local image of that name
 
 	checks sharedCalls[permissionKey, permission]
@@ -139,7 +142,7 @@ func New(cfg Config) *Images {
 		callers:  newCallers(),
 		hosts:    newHosts(cfg),
 		allowed:  newLRU[permissionKey, permission](permissions),
-		names:    newLRU[string, struct{}](knownNames),
+		names:    newLRU[string, string](knownNames),
 		notLocal: newLRU[string, time.Time](knownNames),
 		turns:    newTurns(cfg.Concurrency),
 		cache:    newCache(cfg),
@@ -174,7 +177,15 @@ func (i *Images) Ensure(ctx context.Context, q Request) (runtime.Image, error) {
 }
 
 func (i *Images) ensure(ctx context.Context, ref reference, q Request) (runtime.Image, error) {
-	key := permissionKey{ref: ref.remote.Name(), caller: i.callers.name(q)}
+	key := i.keyOf(ref, q)
+	if q.Pull == task.PullAlways {
+		// A check that is under way is not shared either: it may have begun before the push.
+		p, err := i.check(ctx, ref, key, q.Auth)
+		if err != nil {
+			return runtime.Image{}, err
+		}
+		return i.obtain(ctx, ref, p.digest, key.caller, q)
+	}
 	p, ok := i.allowed.Get(key)
 	fresh := ok && p.fresh(time.Now())
 	if looked, _ := i.notLocal.Get(ref.asked); !fresh || time.Since(looked) >= localRecheck {
@@ -183,27 +194,39 @@ func (i *Images) ensure(ctx context.Context, ref reference, q Request) (runtime.
 			return local, err
 		}
 	}
+	if q.Pull == task.PullNever {
+		return i.withoutPull(ctx, ref, q)
+	}
 	if !fresh {
 		var err error
 		if p, err = i.permit(ctx, ref, key, q.Auth); err != nil {
 			return runtime.Image{}, err
 		}
 	}
-	name := ref.at(p.digest)
-	stored, err := i.cfg.Store.Inspect(ctx, name)
+	return i.obtain(ctx, ref, p.digest, key.caller, q)
+}
+
+// obtain returns the image with a digest that the caller may use, and pulls it if necessary.
+func (i *Images) obtain(ctx context.Context, ref reference, digest, caller string, q Request) (runtime.Image, error) {
+	stored, err := i.cfg.Store.Inspect(ctx, ref.at(digest))
 	if errors.Is(err, runtime.ErrNoImage) {
 		i.names.Remove(ref.asked)
-		stored, err = i.pull(ctx, ref, p.digest, key.caller, q)
+		stored, err = i.pull(ctx, ref, digest, caller, q)
 	}
 	if err != nil {
 		return runtime.Image{}, err
 	}
+	return i.accept(ref, digest, stored)
+}
+
+// accept checks that an image on the engine can run here, and records its use.
+func (i *Images) accept(ref reference, digest string, stored runtime.StoredImage) (runtime.Image, error) {
 	if err := i.checkPlatform(ref, stored.Platform); err != nil {
 		return runtime.Image{}, err
 	}
-	i.names.Add(ref.asked, struct{}{})
-	i.cache.touch(name)
-	return runtime.Image{ID: stored.ID, Digest: p.digest}, nil
+	i.names.Add(ref.asked, digest)
+	i.cache.touch(ref.at(digest))
+	return runtime.Image{ID: stored.ID, Digest: digest}, nil
 }
 
 // local looks for an image that the engine has under the requested tag. Registry digests

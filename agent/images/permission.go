@@ -59,51 +59,59 @@ func anonymous(a *task.RegistryAuth) bool {
 	return a == nil || a.Username == "" || a.Password == ""
 }
 
-// permit asks the registry whether the caller may use the image, once for all of the
-// caller's tasks that wait for the answer.
+func (i *Images) keyOf(ref reference, q Request) permissionKey {
+	return permissionKey{ref: ref.remote.Name(), caller: i.callers.name(q)}
+}
+
+// permit finds out whether the caller may use the image. It asks the registry unless its last
+// answer is fresh, once for all of the caller's tasks that wait for the answer.
 func (i *Images) permit(ctx context.Context, ref reference, key permissionKey, auth *task.RegistryAuth) (permission, error) {
 	return i.checks.do(ctx, key, func(ctx context.Context) (permission, error) {
-		began := time.Now()
-		if p, ok := i.allowed.Get(key); ok && p.fresh(began) {
-			return p, nil // an earlier call has just stored it
+		if p, ok := i.allowed.Get(key); ok && p.fresh(time.Now()) {
+			return p, nil
 		}
-		digest, err := i.resolve(ctx, ref, auth)
-		i.measure(metricCheck, began, err)
-		return i.remember(ctx, ref, key, digest, err)
+		p, err := i.check(ctx, ref, key, auth)
+		if outcome(err) == task.ImageUnavailable && ctx.Err() == nil {
+			return i.lastAnswer(ctx, ref, key, err)
+		}
+		return p, err
 	})
 }
 
-// remember caches the registry's answer. If there was none, it uses an earlier
-// permission, provided that the image is on the engine.
-func (i *Images) remember(ctx context.Context, ref reference, key permissionKey, digest string, err error) (permission, error) {
-	now := time.Now()
-	if err == nil {
-		p := permission{digest: digest, checked: now, until: now.Add(Fresh)}
-		i.allowed.Add(key, p)
-		return p, nil
-	}
-	if ctx.Err() != nil {
-		return permission{}, err // no caller waits any more, and the registry did not answer
-	}
-	switch outcome(err) {
-	case task.ImageUnavailable:
-		p, ok := i.allowed.Peek(key)
-		if !ok || now.Sub(p.checked) >= Stale {
-			return permission{}, err
-		}
-		if _, missing := i.cfg.Store.Inspect(ctx, ref.at(p.digest)); missing != nil {
-			return permission{}, err
-		}
-		i.cfg.Log.Warn("registry can't be reached, using its last answer", "image", ref.asked, "registry", ref.registry(),
-			"age", now.Sub(p.checked).Round(time.Second), "err", err)
-		i.cfg.Metrics.IncrCounter(metricStale, 1)
-		p.until = now.Add(staleStep)
-		i.allowed.Add(key, p)
-		return p, nil
-	case task.ImageDenied, task.ImageNotFound:
+// check asks the registry now, and caches its answer.
+func (i *Images) check(ctx context.Context, ref reference, key permissionKey, auth *task.RegistryAuth) (permission, error) {
+	began := time.Now()
+	digest, err := i.resolve(ctx, ref, auth)
+	i.measure(metricCheck, began, err)
+	if refused := outcome(err); refused == task.ImageDenied || refused == task.ImageNotFound {
 		i.allowed.Remove(key)
 	}
-	return permission{}, err
+	if err != nil {
+		return permission{}, err
+	}
+	now := time.Now()
+	p := permission{digest: digest, checked: now, until: now.Add(Fresh)}
+	i.allowed.Add(key, p)
+	return p, nil
+}
+
+// lastAnswer returns an earlier permission of a registry that can't be reached, provided that
+// the image is on the engine. Otherwise it returns the error unreachable.
+func (i *Images) lastAnswer(ctx context.Context, ref reference, key permissionKey, unreachable error) (permission, error) {
+	now := time.Now()
+	p, ok := i.allowed.Peek(key)
+	if !ok || now.Sub(p.checked) >= Stale {
+		return permission{}, unreachable
+	}
+	if _, missing := i.cfg.Store.Inspect(ctx, ref.at(p.digest)); missing != nil {
+		return permission{}, unreachable
+	}
+	i.cfg.Log.Warn("registry can't be reached, using its last answer", "image", ref.asked, "registry", ref.registry(),
+		"age", now.Sub(p.checked).Round(time.Second), "err", unreachable)
+	i.cfg.Metrics.IncrCounter(metricStale, 1)
+	p.until = now.Add(staleStep)
+	i.allowed.Add(key, p)
+	return p, nil
 }
 
 // outcome returns the outcome of a *runtime.Failure, or "" for any other error.

@@ -70,18 +70,27 @@ func short(named refs.Named, asked string) bool {
 
 // at returns the name of the image with a digest in the reference's repository, as the
 // engine writes it.
-func (r reference) at(digest string) string {
+func (r reference) at(digest string) string { return r.repository() + "@" + digest }
+
+// pinned returns the reference with a digest in the place of its tag.
+func (r reference) pinned(digest string) reference {
+	r.remote = r.remote.Context().Digest(digest)
+	return r
+}
+
+// repository returns the canonical name of the reference's repository.
+func (r reference) repository() string {
 	repo := r.remote.Context()
 	host := repo.RegistryStr()
 	if host == name.DefaultRegistry {
 		host = dockerHub
 	}
-	return host + "/" + repo.RepositoryStr() + "@" + digest
+	return host + "/" + repo.RepositoryStr()
 }
 
 // registry returns the name of the reference's registry for people.
 func (r reference) registry() string {
-	host, _, _ := strings.Cut(r.at(""), "/")
+	host, _, _ := strings.Cut(r.repository(), "/")
 	return host
 }
 

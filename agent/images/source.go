@@ -14,6 +14,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/proto/api"
 )
 
 // source is a server that is asked about one repository: its registry, or a mirror of that. Its
@@ -110,7 +111,7 @@ func authenticator(auth *task.RegistryAuth) authn.Authenticator {
 	switch {
 	case anonymous(auth):
 		return authn.Anonymous
-	case auth.Username == runtime.TokenUser:
+	case auth.Username == api.RegistryTokenUser:
 		return authn.FromConfig(authn.AuthConfig{IdentityToken: auth.Password})
 	}
 	return authn.FromConfig(authn.AuthConfig{Username: auth.Username, Password: auth.Password})

@@ -254,14 +254,13 @@ type ImageStore interface {
 	PullSettings(ctx context.Context) (PullSettings, error)
 	// List returns every tagged reference on the engine.
 	List(ctx context.Context) ([]string, error)
+	// Holds reports whether the engine has any image by a digest of the repository, whose
+	// name is canonical.
+	Holds(ctx context.Context, repository string) (bool, error)
 	// Remove removes repository@digest. It returns ErrNoImage if the engine does not have
 	// it, and ErrImageInUse if a container uses it.
 	Remove(ctx context.Context, ref string) error
 }
-
-// TokenUser is the user name of registry credentials whose password is an identity token (a
-// refresh token of OAuth 2), as in the protocol of Docker's credential helpers.
-const TokenUser = "<token>"
 
 // PullSettings say which registries an engine trusts, and which images it can unpack.
 type PullSettings struct {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"ecs/internal/daemon"
 	"ecs/internal/pki"
 	"ecs/internal/task"
+	"ecs/proto/api"
 )
 
 // options are an agent's settings, and the agent that runs.
@@ -128,6 +130,8 @@ func (o *options) check() error {
 	}
 	if o.attributes, err = attributesOf(o.labels, o.team); err != nil {
 		faults = append(faults, err)
+	} else {
+		o.attributes[api.AttributeDefaultRegistry] = cmp.Or(o.defaultRegistry, "docker.io")
 	}
 	if o.fenceSocket != "" && !filepath.IsAbs(o.fenceSocket) {
 		faults = append(faults, fmt.Errorf("--fence-socket %q: want an absolute path", o.fenceSocket))

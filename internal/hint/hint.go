@@ -27,14 +27,14 @@ const (
 	notExecutable = 126
 )
 
-// For returns what may help a task whose program exited with a failure, or reached the default
-// run limit. stderr is what the program wrote there, or the end of it.
+// For returns what may help a task whose program exited with a failure or reached the default
+// run limit, or that did not get its image. stderr is what the program wrote there, or the end of it.
 func For(t *api.Task, stderr []byte) []Hint {
 	if t.Outcome == api.OutcomeTimedOut && t.Spec.Timeouts.Run == api.Duration(task.DefaultRun) {
 		return []Hint{{"a program may run for 5 minutes by default", "a longer --timeout, such as 1h", `a longer limit, such as "timeouts":{"run":"1h"}`}}
 	}
 	if t.Outcome != api.OutcomeExited || t.ExitCode == nil {
-		return nil
+		return forImage(t)
 	}
 	used := api.Usage{}
 	if t.Usage != nil {

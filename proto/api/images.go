@@ -33,3 +33,11 @@ type WarmAnswer struct {
 	// Notes, for people, say what prevents the request at the moment, and what to do.
 	Notes []string `json:"notes,omitempty"`
 }
+
+// RegistryTokenUser is the RegistryAuth.Username of credentials whose Password is an identity
+// token, as in the protocol of Docker's credential helpers.
+const RegistryTokenUser = "<token>"
+
+// AttributeDefaultRegistry is the key in Node.Attributes of the registry in which the node looks up
+// images that have none in their name. Agents of early versions don't report it.
+const AttributeDefaultRegistry = "default_registry"

@@ -16,6 +16,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/proto/api"
 )
 
 // Inspect implements runtime.ImageStore. It uses a cache, because a busy engine takes
@@ -70,13 +71,9 @@ func canonical(ref string) (reference.Named, error) {
 // default registry. With the containerd image store the engine also lists
 // "repository@digest" as a tag; those are left out.
 func (r *Runtime) List(ctx context.Context) ([]string, error) {
-	var found []image.Summary
-	err := r.call(ctx, "image_list", shortCall, func(ctx context.Context) (err error) {
-		found, err = r.client.ImageList(ctx, image.ListOptions{})
-		return err
-	})
+	found, err := r.listImages(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("list images: %w", err)
+		return nil, err
 	}
 	var names []string
 	for _, i := range found {
@@ -87,6 +84,28 @@ func (r *Runtime) List(ctx context.Context) ([]string, error) {
 		}
 	}
 	return names, nil
+}
+
+// Holds implements runtime.ImageStore.
+func (r *Runtime) Holds(ctx context.Context, repository string) (bool, error) {
+	found, err := r.listImages(ctx)
+	return slices.ContainsFunc(found, func(i image.Summary) bool {
+		return slices.ContainsFunc(i.RepoDigests, func(ref string) bool {
+			name, err := canonical(ref)
+			return err == nil && name.Name() == repository
+		})
+	}), err
+}
+
+func (r *Runtime) listImages(ctx context.Context) (found []image.Summary, err error) {
+	err = r.call(ctx, "image_list", shortCall, func(ctx context.Context) (err error) {
+		found, err = r.client.ImageList(ctx, image.ListOptions{})
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list images: %w", err)
+	}
+	return found, nil
 }
 
 // isTag reports whether an entry of RepoTags is a tag. The containerd image store has
@@ -130,7 +149,7 @@ func (r *Runtime) Pull(ctx context.Context, ref string, auth *task.RegistryAuth,
 	credentials := ""
 	if auth != nil {
 		login := registry.AuthConfig{Username: auth.Username, Password: auth.Password, ServerAddress: reference.Domain(name)}
-		if auth.Username == runtime.TokenUser {
+		if auth.Username == api.RegistryTokenUser {
 			login = registry.AuthConfig{IdentityToken: auth.Password, ServerAddress: login.ServerAddress}
 		}
 		credentials, err = registry.EncodeAuthConfig(login)

@@ -1,0 +1,80 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ecs/proto/api"
+)
+
+// loggedIn returns the variable for a Docker configuration with that content.
+func loggedIn(t *testing.T, config string) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "config.json"), []byte(config), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return "DOCKER_CONFIG=" + dir
+}
+
+func TestTheLoginOfTheImagesRegistryIsSentOnRequest(t *testing.T) {
+	config := loggedIn(t, `{"auths":{"https://index.docker.io/v1/":{"username":"hub","password":"s3cret"},"r.test:5000":{"username":"own","password":"s3cret"}}}`)
+	for _, tt := range []struct{ args, user, says string }{
+		{"--with-registry-auth r.test:5000/app", "own", ""},
+		{"--with-registry-auth docker.io/team/app", "hub", ""},
+		{"--with-registry-auth index.docker.io/team/app:1", "hub", ""},
+		{"--with-registry-auth docker.io.test/app", "", "docker login docker.io.test"},
+		{"--with-registry-auth r.test/app", "", "docker login r.test"},
+		{"r.test:5000/app", "", ""},
+	} {
+		s := newService(t)
+		i := invoke(s, config)
+		if status := i.main(strings.Fields("run -d " + tt.args)); status != 0 {
+			t.Fatalf("%s: got status %d: %s", tt.args, status, i.err)
+		}
+		user, said := "", i.err.String()
+		if auth := s.submitted[0].RegistryAuth; auth != nil {
+			user = auth.Username
+		}
+		if user != tt.user || (said == "") != (tt.says == "") || !strings.Contains(said, tt.says) {
+			t.Errorf("%s: got the user %q and %q, want %q and %q", tt.args, user, said, tt.user, tt.says)
+		}
+	}
+}
+
+func TestWrongFlagsForTheImageSubmitNothing(t *testing.T) {
+	for args, says := range map[string]string{
+		"--with-registry-auth --registry-user me r.test/app": "leave out one",
+		"--registry-user me r.test/app":                      "ECS_REGISTRY_PASSWORD",
+		"--with-registry-auth r.test/app":                    "config.json is not valid",
+		"--with-registry-auth r.test/App":                    "not an image reference",
+	} {
+		s := newService(t)
+		i := invoke(s, loggedIn(t, "{"))
+		if status := i.main(strings.Fields("run -d " + args)); status != exitService || !strings.Contains(i.err.String(), says) || len(s.submitted) != 0 {
+			t.Errorf("%s: got status %d, %q and %d tasks, want 125, %q and none", args, status, i.err, len(s.submitted), says)
+		}
+	}
+}
+
+func TestTheDefaultRegistryIsKnownOnlyIfAllNodesNameIt(t *testing.T) {
+	node := func(status, registry string) api.Node {
+		return api.Node{Status: status, Attributes: map[string]string{api.AttributeDefaultRegistry: registry}}
+	}
+	for _, tt := range []struct {
+		nodes []api.Node
+		want  string
+	}{
+		{[]api.Node{node("ready", "docker.io"), node("draining", "docker.io")}, "docker.io"},
+		{[]api.Node{node("left", "docker.io"), node("ready", "r.test:5000/team")}, "r.test:5000"},
+		{[]api.Node{node("ready", "docker.io"), node("lost", "r.test")}, ""},
+		{[]api.Node{{Status: "ready"}, node("ready", "docker.io")}, ""},
+		{nil, ""},
+	} {
+		if got := defaultRegistry(tt.nodes); got != tt.want {
+			t.Errorf("%v: got %q, want %q", tt.nodes, got, tt.want)
+		}
+	}
+}
