@@ -81,7 +81,7 @@ func (h *Handler) attach(w http.ResponseWriter, r *http.Request, p httprouter.Pa
 		return err
 	}
 	if r.ProtoMajor != 1 || !headerHas(r.Header, "Connection", "upgrade") || !headerHas(r.Header, "Upgrade", "websocket") {
-		return refusal(api.CodeBadRequest, "this call needs a WebSocket: use HTTP/1.1 with the header Upgrade: websocket")
+		return refusal(api.CodeBadRequest, "this call needs a WebSocket: use HTTP/1.1 with the header Upgrade: websocket; a proxy in between must pass on the headers Upgrade and Connection")
 	}
 	if !h.attached.enter() {
 		return h.attached.refusal(exchangeOf(r).principal.Key)

@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 
 	"github.com/coder/websocket"
 
+	"ecs/control/api/strictjson"
 	"ecs/internal/signals"
 	"ecs/proto/api"
 )
@@ -49,7 +51,7 @@ func (a *attachment) handle(kind websocket.MessageType, message []byte) *fault {
 			return &fault{detail: fmt.Sprintf("more than %d bytes of standard input wait for the program; send more when it has read them", api.AttachWindow), fatal: true}
 		}
 	case api.ChannelControl:
-		var m api.AttachMessage
+		var m clientMessage
 		if err := json.Unmarshal(data, &m); err != nil {
 			return &fault{detail: "the control message is not valid JSON: " + err.Error(), fatal: true}
 		}
@@ -60,14 +62,35 @@ func (a *attachment) handle(kind websocket.MessageType, message []byte) *fault {
 	return nil
 }
 
+// clientMessage has the members of api.AttachMessage that a client sends.
+type clientMessage struct {
+	Resize     *struct{ Rows, Cols dimension } `json:"resize"`
+	Signal     string                          `json:"signal"`
+	CloseStdin bool                            `json:"close_stdin"`
+}
+
+// dimension is a number of rows or columns. Like every whole number of the API, it may be
+// written as 24.0.
+type dimension uint16
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (d *dimension) UnmarshalJSON(text []byte) error {
+	n, err := strictjson.ParseCount(string(text))
+	if err != nil || n < 0 || n > math.MaxUint16 {
+		return fmt.Errorf("rows and cols must be whole numbers up to %d", math.MaxUint16)
+	}
+	*d = dimension(n)
+	return nil
+}
+
 // control handles a control message. Its errors do not end the attachment.
-func (a *attachment) control(m *api.AttachMessage) *fault {
+func (a *attachment) control(m *clientMessage) *fault {
 	switch {
 	case m.Resize != nil:
 		if m.Resize.Rows == 0 || m.Resize.Cols == 0 {
 			return &fault{detail: "a terminal must have at least one row and one column"}
 		}
-		a.input.resize(*m.Resize)
+		a.input.resize(api.TerminalSize{Rows: uint16(m.Resize.Rows), Cols: uint16(m.Resize.Cols)})
 	case m.Signal != "":
 		s, ok := signals.Parse(m.Signal)
 		if !ok {

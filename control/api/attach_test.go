@@ -141,7 +141,7 @@ func TestAttachedCallerTypesAndReads(t *testing.T) {
 	w := newWorld(t)
 	id := w.submitted(interactive)
 	c := w.attach(id, "")
-	c.say(`{"resize":{"rows":50,"cols":132}}`)
+	c.say(`{"resize":{"rows":50.0,"cols":1.32e2}}`)
 	c.typeIn("ls\n")
 	c.readUntil("the reason why the task is pending", func() bool {
 		return c.last(func(m *api.AttachMessage) bool { return m.State != nil && m.State.WaitingBecause != "" }) != nil

@@ -107,16 +107,8 @@ func (f *Faults) Err() error {
 func Decode(body []byte, f *Faults) (root Value, ok bool) {
 	d := &decoder{body: body, faults: f, json: tokensOf(body)}
 	root, err := d.value("", 0)
-	if err == nil {
-		_, err = d.json.Token()
-		switch {
-		case errors.Is(err, io.EOF):
-			err = nil
-		case err == nil:
-			err = d.stop("", "there is data after the end of the document")
-		default:
-			err = d.syntax("", err)
-		}
+	if err == nil && len(d.rest()) > 0 {
+		err = d.stop("", "%s", syntaxFault(body))
 	}
 	f.broken = f.broken || err != nil
 	return root, err == nil
@@ -127,6 +119,12 @@ type decoder struct {
 	json   tokens
 	faults *Faults
 }
+
+// space is the white space of JSON.
+const space = " \t\r\n"
+
+// rest returns the body from the next token or separator on.
+func (d *decoder) rest() []byte { return bytes.TrimLeft(d.body[d.json.InputOffset():], space) }
 
 // errStop stops the decoder. The fault has already been added.
 var errStop = errors.New("unreadable body")
@@ -141,9 +139,9 @@ func (d *decoder) syntax(pointer string, err error) error {
 		return d.stop(pointer, "the body is empty")
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return d.stop(pointer, "the document is incomplete: it ends at byte %d", len(d.body))
+		return d.stop(pointer, "the document is incomplete: it ends at %s", position(d.body, len(bytes.TrimRight(d.body, space))))
 	}
-	return d.stop(pointer, "invalid JSON near byte %d: %v", d.json.InputOffset(), err)
+	return d.stop(pointer, "%s", syntaxFault(d.body))
 }
 
 // value reads the next value. depth is its nesting level.
@@ -187,6 +185,11 @@ func (d *decoder) object(v Value, depth int) (Value, error) {
 		if err := d.checkText(v.Pointer, before); err != nil {
 			return v, err
 		}
+		if rest := d.rest(); len(rest) > 0 && rest[0] != ':' || len(rest) == 0 && strings.ContainsAny(name, "=:") {
+			// The string is no name then, and stays out of the pointer: it may be "TOKEN=value".
+			_, err := d.json.Token()
+			return v, d.syntax(v.Pointer, err)
+		}
 		m, err := d.value(v.Pointer+"/"+Escape(name), depth)
 		if err != nil {
 			return v, err
@@ -225,7 +228,7 @@ func (d *decoder) end(pointer string) error {
 func (d *decoder) checkText(pointer string, before int64) error {
 	raw := d.body[before:d.json.InputOffset()]
 	if !utf8.Valid(raw) {
-		return d.stop(pointer, "contains bytes that are not UTF-8")
+		return d.stop(pointer, "contains bytes that are not UTF-8, in the string that ends at %s", position(d.body, int(d.json.InputOffset())-1))
 	}
 	if bytes.IndexByte(raw, '\\') >= 0 && halfSurrogate(string(raw)) {
 		return d.stop(pointer, `contains half of a surrogate pair (\ud800 to \udfff)`)

@@ -3,7 +3,6 @@ package strictjson
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -217,7 +216,7 @@ func (f *Fields) quantity(name, what string, parse func(string) (int64, error), 
 		f.Faults.Add(v.Pointer, "", "must be a %s, not %s", what, v.Kind)
 		return 0, false
 	}
-	n, err := parse(v.Text)
+	n, err := parse(v.plainText())
 	switch {
 	case err != nil:
 		f.Faults.Add(v.Pointer, "", "%v", err)
@@ -228,17 +227,6 @@ func (f *Fields) quantity(name, what string, parse func(string) (int64, error), 
 	}
 	return 0, false
 }
-
-// ParseCount parses a whole number.
-func ParseCount(s string) (int64, error) {
-	n, err := strconv.ParseInt(s, 10, 64)
-	if err != nil {
-		return 0, fmt.Errorf("must be a whole number")
-	}
-	return n, nil
-}
-
-func formatCount(n int64) string { return strconv.FormatInt(n, 10) }
 
 // Bool reads a boolean.
 func (f *Fields) Bool(name string) bool {
