@@ -67,21 +67,6 @@ func (c *Client) Get(ctx context.Context, id string) (*Task, error) {
 	return c.task(ctx, call{method: http.MethodGet, path: taskPath(id)})
 }
 
-// waitAtOnce is how long one request of Wait is held. It is short enough for common
-// proxies.
-const waitAtOnce = 50 * time.Second
-
-// Wait returns the task once it has finished, however long that takes; only ctx ends the
-// wait. It never cancels the task.
-func (c *Client) Wait(ctx context.Context, id string) (*Task, error) {
-	for {
-		t, err := c.task(ctx, call{method: http.MethodGet, path: taskPath(id), query: waiting(waitAtOnce), wait: waitAtOnce})
-		if err != nil || t.Finished() {
-			return t, err
-		}
-	}
-}
-
 // Cancel asks for the task to stop and returns its state then: finished, or with Stopping
 // set. Cancelling a finished task changes nothing.
 func (c *Client) Cancel(ctx context.Context, id string) (*Task, error) {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -22,11 +23,11 @@ import (
 )
 
 // Client calls the service through any of its control nodes. Calls are repeated: after a
-// connection error or a 503 the next endpoint is tried at once. When all have failed they
-// are tried again, not before the answer's Retry-After, until the call's context or the
-// client's patience ends. If the wait would be longer than that, the call fails at once,
-// with the time in Problem.RetryAfter. They are not tried again if no endpoint has a trusted
-// certificate. MakeKey and MakeToken create something new each time. They are repeated
+// connection error, a 503, or a proxy's 502 or 504, the next endpoint is tried at once. When
+// all have failed they are tried again, not before the answer's Retry-After, until the call's
+// context or the client's patience ends. If the wait would be longer than that, the call fails
+// at once, with the time in Problem.RetryAfter. They are not tried again if no endpoint has a
+// trusted certificate. MakeKey and MakeToken create something new each time. They are repeated
 // only if nothing can have been created; otherwise the error is an *Uncertain.
 //
 // A Client may be used concurrently. Errors that the service returned are *Problem.
@@ -63,13 +64,10 @@ func WithPatience(d time.Duration) Option { return func(c *Client) { c.patience 
 // "http://127.0.0.1:8448". It opens no connection.
 func New(endpoints []string, key, secret string, options ...Option) (*Client, error) {
 	c := &Client{key: key, secret: secret, patience: 20 * time.Second, http: &http.Client{Transport: transport()}}
-	for _, e := range endpoints {
-		u, err := url.Parse(e)
-		if err != nil {
-			return nil, fmt.Errorf("endpoint %q: %w", e, err)
-		}
-		if u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			return nil, fmt.Errorf(`endpoint %q: write it like "http://127.0.0.1:8448"`, e)
+	for i, e := range endpoints {
+		if u, err := url.Parse(e); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+			// The text is not quoted, because it may contain a password.
+			return nil, fmt.Errorf(`endpoint %d is not a valid URL: write it like "http://127.0.0.1:8448"`, i+1)
 		}
 		c.endpoints = append(c.endpoints, strings.TrimRight(e, "/"))
 	}
@@ -131,7 +129,7 @@ type Endpoint struct {
 // Reach calls try with one endpoint after the other, in the same way as all calls, until
 // it succeeds or repeating cannot help.
 func (c *Client) Reach(ctx context.Context, try func(context.Context, Endpoint) error) error {
-	return c.repeat(ctx, func(endpoint string) error {
+	return c.repeat(ctx, c.patience, func(endpoint string) error {
 		req, err := http.NewRequest(http.MethodGet, endpoint, nil)
 		if err != nil {
 			return err
@@ -159,6 +157,8 @@ type call struct {
 	body         []byte
 	// wait is how long the service may delay the answer.
 	wait time.Duration
+	// patience replaces that of the client, unless it is 0.
+	patience time.Duration
 	// once: the call creates something each time it arrives. It is not repeated if it may
 	// have arrived.
 	once bool
@@ -166,6 +166,9 @@ type call struct {
 	// body open.
 	into any
 }
+
+// noPatience has a call try each endpoint once.
+const noPatience time.Duration = -1
 
 // Uncertain is the error of a call that was not repeated because it may have succeeded.
 type Uncertain struct{ Err error }
@@ -196,7 +199,7 @@ const answerWithin = 30 * time.Second
 // do repeats the call until it is answered. The response's body is open only if call.into
 // is nil.
 func (c *Client) do(ctx context.Context, q call) (resp *http.Response, err error) {
-	err = c.repeat(ctx, func(endpoint string) error {
+	err = c.repeat(ctx, cmp.Or(q.patience, c.patience), func(endpoint string) error {
 		resp, err = c.once(ctx, endpoint, q)
 		if err != nil && q.once && uncertain(err) {
 			return &Uncertain{err}
@@ -209,10 +212,9 @@ func (c *Client) do(ctx context.Context, q call) (resp *http.Response, err error
 	return resp, nil
 }
 
-// repeat tries endpoints until one succeeds, repeating cannot help, or the
-// client's patience ends.
-func (c *Client) repeat(ctx context.Context, try func(endpoint string) error) error {
-	deadline := time.Now().Add(c.patience)
+// repeat tries endpoints until one succeeds, repeating cannot help, or patience ends.
+func (c *Client) repeat(ctx context.Context, patience time.Duration, try func(endpoint string) error) error {
+	deadline := time.Now().Add(patience)
 	for round := 0; ; round++ {
 		pause, err := c.round(ctx, try)
 		if err == nil || pause < 0 {
@@ -222,12 +224,8 @@ func (c *Client) repeat(ctx context.Context, try func(endpoint string) error) er
 		if time.Now().Add(pause).After(deadline) {
 			return err
 		}
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return errors.Join(ctx.Err(), err)
+		if ended := sleep(ctx, pause); ended != nil {
+			return errors.Join(ended, err)
 		}
 	}
 }
@@ -256,7 +254,7 @@ func (c *Client) round(ctx context.Context, try func(endpoint string) error) (pa
 			switch {
 			case p.Status == http.StatusTooManyRequests || p.Code == CodeQueueFull:
 				return p.RetryAfter, err // the limit applies at every node, so the others are not tried
-			case p.Status != http.StatusServiceUnavailable:
+			case !p.temporary():
 				return -1, err
 			}
 			pause = max(pause, p.RetryAfter)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 )
@@ -71,6 +72,18 @@ func (p *Problem) Error() string {
 		fmt.Fprintf(&b, " (cid %s)", p.CID)
 	}
 	return b.String()
+}
+
+// temporary reports whether the same request may succeed later. That includes the answers
+// of a proxy that can't reach its node, or does not wait for it any longer.
+func (p *Problem) temporary() bool {
+	switch p.Status {
+	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
+		return true
+	case http.StatusBadGateway, http.StatusGatewayTimeout:
+		return p.Code == ""
+	}
+	return false
 }
 
 // Is matches another *Problem of the same Code, so that

@@ -19,13 +19,15 @@ type OutputOptions struct {
 	// Follow keeps the stream open until the program has ended. It always starts at 0,
 	// because Offset is only for finished tasks.
 	Follow bool
+	// Patience replaces that of the client (WithPatience) for this call, unless it is 0.
+	Patience time.Duration
 }
 
 // Output returns the raw bytes of one stream, Stdout or Stderr. The caller closes it. An
 // unexpected end, for example of a followed attempt that was lost, is an error of Read,
 // never a clean end.
 func (c *Client) Output(ctx context.Context, id, stream string, o OutputOptions) (*OutputReader, error) {
-	q := call{method: http.MethodGet, path: taskPath(id) + "/output", query: url.Values{"stream": {stream}}}
+	q := call{method: http.MethodGet, path: taskPath(id) + "/output", query: url.Values{"stream": {stream}}, patience: o.Patience}
 	if o.Follow {
 		q.query.Set("follow", "true")
 	}
@@ -100,33 +102,19 @@ func (c *Client) Attached(ctx context.Context, id, after string) iter.Seq2[Event
 
 func (c *Client) events(ctx context.Context, id, after string, header http.Header) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		for broken := 0; ; broken++ {
-			before := after
+		for again := c.Reconnection(id); ; {
+			before, began := after, time.Now()
 			done, err := c.eventsOnce(ctx, id, &after, header, yield)
 			if done {
 				return
 			}
-			if after != before {
-				broken = 0
-			}
-			if err != nil && broken >= maxBroken {
+			if err := again.Await(ctx, began, after != before, err); err != nil {
 				yield(Event{}, err)
-				return
-			}
-			timer := time.NewTimer(backoff(broken))
-			select {
-			case <-timer.C:
-			case <-ctx.Done():
-				timer.Stop()
-				yield(Event{}, ctx.Err())
 				return
 			}
 		}
 	}
 }
-
-// maxBroken is how many connections in a row may break without bringing an event.
-const maxBroken = 5
 
 // eventsOnce reads the events of one connection. done is true when the task has finished,
 // the reader has stopped or repeating cannot help; in the last case the error has been

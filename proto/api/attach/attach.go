@@ -10,6 +10,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/coder/websocket"
@@ -54,15 +55,12 @@ func New(c *api.Client, task string, from Start) *Session {
 	return s
 }
 
-// maxBroken is how many connections in a row may break without bringing anything new.
-const maxBroken = 5
-
 // Run passes all events to see, in order, until the task has finished, and returns the
 // finished task. The program waits while see is behind, but not for ever (Event.Gap). An error of see ends it. After a broken connection it continues at the
 // same position, through another node if there is one. Run may be called only once.
 func (s *Session) Run(ctx context.Context, see func(Event) error) (*api.Task, error) {
 	defer s.typed.finish()
-	for broken := 0; ; broken++ {
+	for again := s.client.Reconnection(s.task); ; {
 		c, err := s.connect(ctx)
 		if err != nil {
 			return nil, err
@@ -75,10 +73,6 @@ func (s *Session) Run(ctx context.Context, see func(Event) error) (*api.Task, er
 			return nil, c.final
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
-		case c.brought:
-			broken = 0
-		case broken == maxBroken:
-			return nil, err
 		}
 		if c.code != api.CloseRestart {
 			if err := see(Event{Lost: err}); err != nil {
@@ -86,15 +80,15 @@ func (s *Session) Run(ctx context.Context, see func(Event) error) (*api.Task, er
 			}
 		}
 		s.client.Elsewhere()
-		pause := time.NewTimer(min(50*time.Millisecond<<broken, time.Second))
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			pause.Stop()
-			return nil, ctx.Err()
+		if err := again.Await(ctx, c.since, c.brought, err); err != nil {
+			return nil, err
 		}
 	}
 }
+
+// ErrNoWebSocket is returned by Run if a request for a WebSocket got an ordinary answer. The
+// service accepts every such request of this package, so something on the way has changed it.
+var ErrNoWebSocket = errors.New("a proxy between here and the service does not pass on WebSockets: it must use HTTP/1.1 and forward the headers Upgrade and Connection")
 
 // connect opens a connection to the first node that accepts it.
 func (s *Session) connect(ctx context.Context) (*connection, error) {
@@ -112,8 +106,8 @@ func (s *Session) connect(ctx context.Context) (*connection, error) {
 			c.conn, c.since = conn, time.Now()
 			return nil
 		}
-		if resp != nil && resp.StatusCode >= 400 {
-			return api.ReadProblem(resp)
+		if resp != nil && resp.StatusCode != http.StatusSwitchingProtocols {
+			return refusal(resp)
 		}
 		return err
 	})
@@ -124,6 +118,31 @@ func (s *Session) connect(ctx context.Context) (*connection, error) {
 	return c, nil
 }
 
+// refusal returns the error for an answer that did not open a WebSocket.
+func refusal(resp *http.Response) error {
+	err := api.ReadProblem(resp)
+	var p *api.Problem
+	if !errors.As(err, &p) {
+		return err
+	}
+	headersDropped := p.Code == api.CodeBadRequest && len(p.Errors) == 0
+	proxyRefused := p.Code == "" && p.Status < http.StatusInternalServerError && p.Status != http.StatusTooManyRequests
+	if headersDropped || proxyRefused || p.Status == http.StatusNotImplemented {
+		return &noWebSocket{p}
+	}
+	return err
+}
+
+// noWebSocket is ErrNoWebSocket with the answer, by which the client knows that repeating
+// the request cannot help.
+type noWebSocket struct{ answer *api.Problem }
+
+func (e *noWebSocket) Error() string {
+	return fmt.Sprintf("%v (the answer had the status %d)", ErrNoWebSocket, e.answer.Status)
+}
+
+func (e *noWebSocket) Unwrap() []error { return []error{ErrNoWebSocket, e.answer} }
+
 // Write sends bytes to the program's standard input. It blocks while the program does not
 // read. It returns ErrClosed when the program accepts no more input.
 func (s *Session) Write(p []byte) (int, error) { return s.typed.write(p) }
@@ -131,6 +150,14 @@ func (s *Session) Write(p []byte) (int, error) { return s.typed.write(p) }
 // ErrClosed is returned by Write when the program accepts no input or the task has
 // finished.
 var ErrClosed = errors.New("the program accepts no input")
+
+// Delivered reports whether the service has confirmed that the program got some of the input.
+// If the program ends right after reading, the confirmation may be missing.
+func (s *Session) Delivered() bool {
+	s.typed.mu.Lock()
+	defer s.typed.mu.Unlock()
+	return s.typed.delivered
+}
 
 // CloseInput ends the program's standard input after what was written.
 func (s *Session) CloseInput() { s.typed.change(func(t *typed) { t.end = true }) }

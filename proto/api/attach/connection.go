@@ -28,7 +28,7 @@ type connection struct {
 	*Session
 	conn    *websocket.Conn
 	since   time.Time
-	brought bool // something new arrived, or the connection lasted longer than pingEvery
+	brought bool // something new arrived
 	code    websocket.StatusCode
 	problem *api.Problem // the last one
 	final   error        // set when reconnecting cannot help
@@ -70,7 +70,6 @@ func (c *connection) ended(ctx context.Context, err error) error {
 		err = cause
 	}
 	c.code = websocket.CloseStatus(err)
-	c.brought = c.brought || time.Since(c.since) > pingEvery
 	err = fmt.Errorf("attached to task %s: %w", c.task, err)
 	if c.problem != nil && (c.code == api.CloseProtocol || c.code == api.CloseLater) {
 		err = fmt.Errorf("attached to task %s: %w", c.task, c.problem)

@@ -1,0 +1,112 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+)
+
+// Proxies end answers that take long: after a fixed time, or when nothing was sent for a
+// while. This file tells such a cut from a service that has failed.
+
+const (
+	// maxBroken is how many connections in a row may break without a sign that the task
+	// goes on.
+	maxBroken = 5
+	// askWithin is how long the service has to say whether a task goes on.
+	askWithin = 2 * time.Second
+	// idleEvery is the shortest time between two connections that bring nothing.
+	idleEvery = 500 * time.Millisecond
+)
+
+// Reconnection decides whether a caller that follows a task connects again after its
+// connection broke. It is for calls that are made with Reach.
+type Reconnection struct {
+	client *Client
+	task   string
+	broken int
+}
+
+// Reconnection returns the Reconnection for the connections of one call about a task.
+func (c *Client) Reconnection(task string) *Reconnection { return &Reconnection{client: c, task: task} }
+
+// Await returns nil when it is time for the next connection. The last one was opened at began
+// and ended with cause; brought says whether it delivered anything new. A silent task is
+// followed through any number of connections, as long as the service confirms that it has not
+// finished. Otherwise Await returns cause after a few of them.
+func (r *Reconnection) Await(ctx context.Context, began time.Time, brought bool, cause error) error {
+	if brought || r.broken > 0 && r.goesOn(ctx) {
+		r.broken = 0
+	}
+	if r.broken == maxBroken {
+		return cause
+	}
+	pause := backoff(r.broken)
+	if !brought {
+		pause = max(pause, idleEvery-time.Since(began))
+	}
+	r.broken++
+	return sleep(ctx, pause)
+}
+
+// goesOn reports whether the service answers that the task has not finished.
+func (r *Reconnection) goesOn(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	defer cancel()
+	t, err := r.client.Get(ctx, r.task)
+	return err == nil && !t.Finished()
+}
+
+// waitAtOnce is how long one request of Wait is held at most. It is short enough for common
+// proxies.
+const waitAtOnce = 50 * time.Second
+
+// Wait returns the task once it has finished, however long that takes; only ctx ends the
+// wait, or a service that does not answer any more. It never cancels the task.
+func (c *Client) Wait(ctx context.Context, id string) (*Task, error) {
+	for hold := waitAtOnce; ; {
+		began := time.Now()
+		t, err := c.task(ctx, call{method: http.MethodGet, path: taskPath(id), query: waiting(hold), wait: hold, patience: noPatience})
+		if lasted := time.Since(began); err != nil {
+			if lasted > 2*idleEvery {
+				// Stay below the proxy's limit: it may take an answer that it has cut for a
+				// failure of the node.
+				hold = min(hold, lasted/2).Truncate(time.Millisecond)
+			}
+			t, err = c.afterCut(ctx, id, err, idleEvery-lasted)
+		}
+		if err != nil || t.Finished() {
+			return t, err
+		}
+	}
+}
+
+// afterCut asks for a task without waiting, after a request that waited has failed. If the
+// task has not finished, it pauses before it returns.
+func (c *Client) afterCut(ctx context.Context, id string, cause error, pause time.Duration) (*Task, error) {
+	var refused *Problem
+	if errors.As(cause, &refused) {
+		if !refused.temporary() && refused.Code != "" {
+			return nil, cause
+		}
+		pause = max(pause, refused.RetryAfter)
+	}
+	t, err := c.Get(ctx, id)
+	if err != nil || t.Finished() {
+		return t, err
+	}
+	return t, sleep(ctx, pause)
+}
+
+// sleep returns after d, or with an error when ctx ends.
+func sleep(ctx context.Context, d time.Duration) error {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
