@@ -89,7 +89,7 @@ func parse(text []byte) (*Settings, error) {
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	d.KnownFields(true)
 	if err := d.Decode(s); err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
+		return nil, textfile.WithoutValues(err)
 	}
 	if s.Name == "" {
 		return nil, errors.New("name must not be empty")
@@ -113,8 +113,11 @@ func required(values map[string]string) error {
 
 // absolute returns an error unless a setting is the URL of a server.
 func absolute(name, text string) (*url.URL, error) {
+	if strings.ContainsAny(text, "@?") { // it is not quoted, because it may hold a credential
+		return nil, fmt.Errorf("%s: want a URL such as https://ecs.example.com, without a user, a password or a query", name)
+	}
 	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil || u.RawQuery != "" {
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
 		return nil, fmt.Errorf("%s %q: want a URL such as https://ecs.example.com", name, text)
 	}
 	return u, nil
