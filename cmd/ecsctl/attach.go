@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -24,7 +25,7 @@ var (
 // attachment is the options of an attached session.
 type attachment struct {
 	tty, stdin bool
-	own        bool // the task was started by this command, so Ctrl-C cancels it
+	cancels    bool // Ctrl-C cancels a task that has not started, instead of detaching
 	from       attach.Start
 	prompt     []byte // the last line on the task's terminal
 }
@@ -38,7 +39,11 @@ run --detach: show its output as it appears, send input to its program, and exit
 with its status. For a task with a terminal only new output is shown.
 
 Ctrl-C detaches; the task continues. If the task has a terminal, all keys are sent
-to the program, and Ctrl-P Ctrl-Q detaches.`,
+to the program, and Ctrl-P Ctrl-Q detaches.
+
+If stdin has input that the task can't take, because it has finished or was started
+without -i, the command says so and exits with 125 in the place of 0. Use --no-stdin
+to leave the input alone.`,
 	}
 	find := a.takesTasks(c, true)
 	noStdin := c.Flags().Bool("no-stdin", false, "show only the output")
@@ -48,8 +53,7 @@ to the program, and Ctrl-P Ctrl-Q detaches.`,
 			return err
 		}
 		defer client.Close()
-		ctx, leave := context.WithCancel(c.Context())
-		defer leave()
+		ctx := c.Context()
 		ids, err := find(ctx, client, args)
 		if err != nil {
 			return err
@@ -65,7 +69,13 @@ to the program, and Ctrl-P Ctrl-Q detaches.`,
 		if _, ok := a.terminal(); how.tty && !ok {
 			return usage("%w", errTerminal)
 		}
-		s := &session{app: a, client: client, leave: leave, shown: make(map[string]int64)}
+		s := a.newSession(client)
+		if !*noStdin && !how.stdin && hasInput(a.stdin) {
+			s.lost = notDelivered("the task was started without -i")
+			if task.Finished() {
+				s.lost = notDelivered("the task had finished")
+			}
+		}
 		if how.tty {
 			if how.from, how.prompt, err = s.atPrompt(ctx, task); err != nil {
 				return fmt.Errorf("attach to task %s: %w", task.ID, err)
@@ -74,6 +84,10 @@ to the program, and Ctrl-P Ctrl-Q detaches.`,
 		return s.attach(ctx, task.ID, how)
 	}
 	return c
+}
+
+func notDelivered(why string) error {
+	return fmt.Errorf("the input was not delivered, because %s (--no-stdin shows only the output)", why)
 }
 
 // queries matches the escape sequences that a terminal answers.
@@ -99,14 +113,8 @@ func (s *session) atPrompt(ctx context.Context, task *api.Task) (start attach.St
 	if line := end.kept[bytes.LastIndexByte(end.kept, '\n')+1:]; len(line) < tailBytes {
 		prompt = queries.ReplaceAll(line, nil)
 	}
-	s.number, s.shown[api.Stdout] = start.Attempt, start.Stdout
+	s.output.attempt, s.output.shown[api.Stdout] = start.Attempt, start.Stdout
 	return start, prompt, nil
-}
-
-// Write implements io.Writer.
-func (t *tail) Write(p []byte) (int, error) {
-	t.add(p)
-	return len(p), nil
 }
 
 // attach shows output and sends input until the task has finished or the user detaches.
@@ -131,7 +139,7 @@ func (s *session) attach(whole context.Context, id string, how attachment) error
 			if s.state.Load() == api.StateRunning {
 				return false
 			}
-			if how.own {
+			if how.cancels {
 				s.cancel(ctx, id)
 			} else {
 				keyboard.detach()
@@ -147,7 +155,8 @@ func (s *session) attach(whole context.Context, id string, how attachment) error
 		defer in.close()
 		parts.Go(func() { keyboard.pump(ctx, in) })
 	}
-	_, err := typing.Run(ctx, func(e attach.Event) error { return s.see(id, e) })
+	seen := viewer{session: s, id: id}
+	_, err := typing.Run(ctx, seen.see)
 	stop()
 	parts.Wait()
 	if failed := restore(); failed != nil {
@@ -159,35 +168,53 @@ func (s *session) attach(whole context.Context, id string, how attachment) error
 		return nil
 	case context.Cause(ctx) == errInterrupted:
 		return &exitError{exitCancelled, fmt.Errorf("detached; task %s continues, and `ecsctl attach %s` attaches to it again", id, id)}
-	case err != nil:
-		return s.lostSight(id, err)
+	case how.tty:
+	case keyboard.failed != nil:
+		s.lost = fmt.Errorf("the program did not get all of its input: %w", keyboard.failed)
+	case !how.cancels && keyboard.sent && !typing.Delivered() && seen.closedEarly():
+		s.lost = notDelivered("the program's standard input was closed already")
 	}
-	return s.finish(whole, id)
+	return s.finish(whole, id, err)
+}
+
+// viewer shows the events of an attached session.
+type viewer struct {
+	*session
+	id       string
+	closed   time.Time // when the program's input was reported as closed
+	saidLost bool
+}
+
+// closedEarly reports whether the program's input was closed before this session could use it.
+// An input that closes at the task's end is no sign of that.
+func (s *viewer) closedEarly() bool {
+	return s.state.Load() == nil || !s.closed.IsZero() && time.Since(s.closed) > time.Second
 }
 
 // see handles one event.
-func (s *session) see(id string, e attach.Event) error {
+func (s *viewer) see(e attach.Event) error {
 	switch {
 	case e.Data != nil:
-		s.shown[e.Stream] += int64(len(e.Data))
-		return s.write(e.Stream, e.Data)
+		return s.output.write(e.Stream, e.Data)
+	case e.Gap != nil && s.raw.Load(): // a terminal shows only new output
+		s.output.shown[e.Gap.Stream] = e.Gap.Offset
 	case e.Gap != nil:
-		if !s.raw.Load() { // a terminal shows only new output
-			s.sayGap(e.Gap.Stream, e.Gap.Offset-s.shown[e.Gap.Stream])
-		}
-		s.shown[e.Gap.Stream] = e.Gap.Offset
+		s.output.gap(e.Gap.Stream, e.Gap.Offset)
 	case e.Attempt != 0:
 		s.attempted(e.Attempt)
-		s.begin(e.Attempt)
+		s.output.begin(e.Attempt)
+	case e.InputClosed:
+		s.closed = time.Now()
 	case e.State != nil:
 		s.state.Store(e.State.State)
 		if because := e.State.WaitingBecause; because != "" && because != s.waits {
 			s.waits = because
-			s.say("task %s waits: %s", id, printable(because))
+			s.say("task %s waits: %s", s.id, printable(because))
 		}
 	case e.Problem != nil:
 		s.say("%s", printable(e.Problem.Error()))
-	case e.Lost != nil:
+	case e.Lost != nil && !s.saidLost: // a proxy may end every connection
+		s.saidLost = true
 		s.say("the connection was lost; attaching again")
 	}
 	return nil
@@ -200,6 +227,8 @@ type keyboard struct {
 	held   bool   // the first of the detach keys was typed
 	// interrupt handles a Ctrl-C before the program has started.
 	interrupt func() bool
+	sent      bool  // there was some input
+	failed    error // of reading the input
 }
 
 // The detach keys are the same as docker's.
@@ -219,6 +248,7 @@ func (k *keyboard) pump(ctx context.Context, in *input) {
 			k.detach()
 			return
 		}
+		k.sent = k.sent || len(typed) > 0
 		// Input that the program does not accept is discarded. A terminal is still read
 		// for the detach keys.
 		if _, closed := k.to.Write(typed); closed != nil && k.detach == nil {
@@ -228,6 +258,9 @@ func (k *keyboard) pump(ctx context.Context, in *input) {
 		case errors.Is(err, errStopped):
 			return
 		case err != nil:
+			if err != io.EOF {
+				k.failed = err
+			}
 			k.to.CloseInput()
 			return
 		}

@@ -278,7 +278,7 @@ func TestTerminalIsSetBackWhenTheServiceGoesAway(t *testing.T) {
 	ended := make(chan int)
 	go func() { ended <- i.main([]string{"run", "-it", "busybox", "sh"}) }()
 	waitFor(t, "the size was sent", func() bool { return len(p.told()) == 1 })
-	if err := syscall.Kill(os.Getpid(), syscall.SIGHUP); err != nil {
+	if err := syscall.Kill(os.Getpid(), syscall.SIGQUIT); err != nil {
 		t.Fatal(err)
 	}
 	if status := <-ended; status != exitService || !tty.restored() {

@@ -108,7 +108,8 @@ func rootsIn(file string) (*x509.CertPool, error) {
 	return roots, nil
 }
 
-// endpoints splits a list of URLs; a host alone is taken for http://host.
+// endpoints splits a list of URLs; a host alone is taken for http://host. A user and
+// password in a URL are removed: requests carry the API key instead, and messages name endpoints.
 func endpoints(list string) []string {
 	var urls []string
 	for _, e := range strings.Split(list, ",") {
@@ -119,7 +120,7 @@ func endpoints(list string) []string {
 		if !strings.Contains(e, "://") {
 			e = "http://" + e
 		}
-		urls = append(urls, e)
+		urls = append(urls, withoutLogin(e))
 	}
 	return urls
 }

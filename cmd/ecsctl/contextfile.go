@@ -7,9 +7,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"ecs/internal/textfile"
 )
 
 // savedContext is a cluster that ecsctl uses without flags and variables.
@@ -53,7 +56,7 @@ func (a *app) readContexts() (*contextFile, error) {
 		return f, nil
 	}
 	if err == nil {
-		err = yaml.Unmarshal(text, f)
+		err = textfile.WithoutValues(yaml.Unmarshal(text, f))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the contexts in %s: %w", path, err)
@@ -128,7 +131,7 @@ func (a *app) useContext() error {
 	if !known {
 		return usage("there is no context %s: `ecsctl context ls` lists them, and `ecsctl context use NAME` chooses one", name)
 	}
-	if given := a.pick(a.endpoint, "ECS_ENDPOINT", ""); given != "" && a.contextName == "" && given != strings.Join(c.Endpoints, ",") {
+	if given := a.pick(a.endpoint, "ECS_ENDPOINT", ""); given != "" && a.contextName == "" && !slices.Equal(endpoints(given), endpoints(strings.Join(c.Endpoints, ","))) {
 		return nil
 	}
 	if c.Credentials != "" {

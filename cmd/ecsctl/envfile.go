@@ -3,41 +3,106 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"strings"
 
 	"ecs/internal/textfile"
 )
 
-// fromFiles reads variables as `docker run --env-file` does: one on each line, NAME=value or
-// NAME alone for that of the environment. Empty lines and those that begin with # are left out,
-// and quotes belong to the value.
-func fromFiles(paths []string) (vars []string, err error) {
-	for _, path := range paths {
-		text, readErr := os.ReadFile(path)
-		if readErr == nil {
-			if text, readErr = textfile.Decode(text); readErr != nil {
-				readErr = fmt.Errorf("%s: %w", path, readErr)
-			}
+// lookupFunc finds a variable, as os.LookupEnv does.
+type lookupFunc func(name string) (value string, set bool)
+
+// envFiles collects the variables of --env-file. Its errors name a line and never quote it:
+// a line that can't be read may be a part of a secret.
+type envFiles struct {
+	here lookupFunc // the environment of this process
+	vars []string   // NAME=value
+}
+
+// read adds the variables of a file.
+func (e *envFiles) read(path string) error {
+	file, err := os.ReadFile(path)
+	if failed := new(fs.PathError); errors.As(err, &failed) {
+		if strings.Contains(path, "=") { // it may be the content of the file
+			path = withoutValue(path)
 		}
-		if readErr != nil {
-			err = errors.Join(err, fmt.Errorf("--env-file: %w", readErr))
-			continue
-		}
-		number := 0
-		for line := range strings.Lines(string(text)) {
-			number++
-			line = strings.TrimLeft(strings.TrimRight(line, "\r\n"), " \t")
-			if line == "" || strings.HasPrefix(line, "#") {
-				continue
-			}
-			name, _, _ := strings.Cut(line, "=")
-			if name == "" || strings.ContainsAny(name, " \t\x00") {
-				err = errors.Join(err, fmt.Errorf("--env-file %s, line %d: want NAME=value, got %q", path, number, printable(line)))
-				continue
-			}
-			vars = append(vars, line)
+		return fmt.Errorf("--env-file %s: %w", path, failed.Err)
+	}
+	if err == nil {
+		file, err = textfile.Decode(file)
+	}
+	if err != nil {
+		return fmt.Errorf("--env-file %s: %w", path, err)
+	}
+	var faults []error
+	for _, fault := range e.parse(string(file)) {
+		faults = append(faults, fmt.Errorf("--env-file %s, %w", path, fault))
+	}
+	return errors.Join(faults...)
+}
+
+// maxLineFaults is how many wrong lines of a file are named.
+const maxLineFaults = 10
+
+// parse reads variables as `docker run --env-file` does: one on each line, NAME=value or NAME
+// alone for that of the environment. Empty lines and those that begin with # are left out, and
+// quotes belong to the value. A line that begins with "export " is read as a shell reads it.
+func (e *envFiles) parse(text string) (faults []error) {
+	text = withUnixLines(text)
+	for rest := text; rest != "" && len(faults) < maxLineFaults; {
+		begins := len(text) - len(rest)
+		var err error
+		if rest, err = e.line(strings.TrimLeft(rest, " \t")); err != nil {
+			faults = append(faults, fmt.Errorf("line %d: %w", 1+strings.Count(text[:begins], "\n"), err))
 		}
 	}
-	return vars, err
+	return faults
+}
+
+// withUnixLines replaces the line ends of Windows, and those of old Macs in a file that has
+// no others.
+func withUnixLines(text string) string {
+	if !strings.Contains(text, "\n") {
+		return strings.ReplaceAll(text, "\r", "\n")
+	}
+	return strings.ReplaceAll(text, "\r\n", "\n")
+}
+
+// line reads the line at the start of text, and returns what follows it.
+func (e *envFiles) line(text string) (rest string, err error) {
+	if strings.HasPrefix(text, "export ") || strings.HasPrefix(text, "export\t") {
+		x := export{text: text[len("export"):], lookup: e.lookup}
+		vars, err := x.read()
+		if err != nil {
+			return "", err // where the next line begins is unknown
+		}
+		e.vars = append(e.vars, vars...)
+		return x.text, nil
+	}
+	line, rest, _ := strings.Cut(text, "\n")
+	line = strings.TrimRight(line, "\r")
+	name, _, _ := strings.Cut(line, "=")
+	switch {
+	case line == "" || line[0] == '#':
+	case strings.Contains(line, "\x00"):
+		return "", errors.New("it has a NUL byte: save the file as text in UTF-8")
+	case name == "":
+		err = errors.New("want NAME=value, but there is no name before the =")
+	case strings.ContainsAny(name, " \t\u00a0"):
+		err = errors.New("want NAME=value, without spaces in the name or before the =; a value with several lines needs the form export NAME='value'")
+	default:
+		e.vars = append(e.vars, fromHere([]string{line}, e.here)...)
+	}
+	return rest, err
+}
+
+// lookup finds a variable of the earlier lines, or else of the environment.
+func (e *envFiles) lookup(name string) (string, bool) {
+	for i := len(e.vars) - 1; i >= 0; i-- {
+		if value, ok := strings.CutPrefix(e.vars[i], name+"="); ok {
+			return value, true
+		}
+	}
+	return e.here(name)
 }

@@ -5,15 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"ecs/proto/api"
 )
-
-// failedVar adds the flag that lists only failed tasks.
-func failedVar(c *cobra.Command, failed *bool) {
-	c.Flags().BoolVar(failed, "failed", false, "only tasks that have failed, with the reason")
-}
 
 // succeeded reports whether a task has done what it should: its program exited with code 0.
 func succeeded(t api.Task) bool {

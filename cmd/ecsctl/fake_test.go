@@ -231,6 +231,7 @@ func invoke(s *service, env ...string) *invocation {
 		vars[name] = value
 	}
 	i := &invocation{out: new(written), err: new(written), signals: make(chan os.Signal, 2)}
-	i.app = &app{stdin: strings.NewReader(""), stdout: i.out, stderr: i.err, env: func(n string) string { return vars[n] }, signals: i.signals, unguard: func() {}}
+	i.app = &app{stdin: strings.NewReader(""), stdout: i.out, stderr: i.err, env: func(n string) string { return vars[n] },
+		lookupEnv: func(n string) (string, bool) { v, set := vars[n]; return v, set }, signals: i.signals, unguard: func() {}}
 	return i
 }

@@ -2,12 +2,12 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
-
-	"ecs/proto/api"
 )
 
 // dockerCommands are the commands that users of docker type. Most are those of `ecsctl
@@ -23,43 +23,13 @@ func (a *app) dockerCommands() []*cobra.Command {
 	return []*cobra.Command{a.psCommand(), stop, a.killCommand(), cp, inspect, a.waitCommand(), exec}
 }
 
-func (a *app) psCommand() *cobra.Command {
-	c := &cobra.Command{Use: "ps", Short: "List your tasks that have not finished", Args: none}
-	all := c.Flags().BoolP("all", "a", false, "also the latest finished ones")
-	var failed bool
-	failedVar(c, &failed)
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := a.client()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		o := api.ListOptions{Limit: 100, States: []string{api.StatePending, api.StateAssigned, api.StateRunning}}
-		if *all {
-			o.States = nil
-		}
-		list, err := listTasks(c.Context(), client, o, false, failed)
-		if err != nil {
-			return err
-		}
-		nameNodes(c.Context(), client, list.Tasks)
-		if err := a.printTasks(list.Tasks, failed); err != nil {
-			return err
-		}
-		if list.Next != "" {
-			a.say("there are more tasks: see `ecsctl tasks ls --help`")
-		}
-		return nil
-	}
-	return c
-}
-
 // waitCommand prints exit codes as `docker wait` does.
 func (a *app) waitCommand() *cobra.Command {
 	c := &cobra.Command{Use: "wait ID...", Short: "Wait until tasks have finished, and print their exit codes",
 		Long: "Wait until tasks have finished, and print the exit code of each on a line. A task whose program did\n" +
-			"not exit by itself has its outcome there, such as timed_out."}
-	find := a.takesTasks(c, false)
+			"not exit by itself has its outcome there, such as timed_out. With --label the lines are in the order\n" +
+			"in which the tasks were submitted; tasks that are submitted later do not count."}
+	find := a.takesGroups(c, "all tasks", nil)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, err := a.client()
 		if err != nil {
@@ -69,6 +39,12 @@ func (a *app) waitCommand() *cobra.Command {
 		ids, err := find(c.Context(), client, args)
 		if err != nil {
 			return err
+		}
+		if len(ids) == 0 {
+			return &unknown{errors.New("no task has these labels"), listsTasks}
+		}
+		if len(args) == 0 {
+			slices.Reverse(ids)
 		}
 		for _, id := range ids {
 			t, err := client.Wait(c.Context(), id)

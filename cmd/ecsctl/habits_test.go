@@ -37,6 +37,7 @@ func TestHabitsOfDockerWork(t *testing.T) {
 	} {
 		s := newService(t)
 		s.task = finishedTask(api.OutcomeExited, 3)
+		s.task.Stdout = &api.Stream{Bytes: 3, Kept: 3}
 		s.state, s.output = api.StateFinished, map[string]string{api.Stdout: "out"}
 		i := invoke(s)
 		if status := i.main(c.args); status != c.status || !strings.Contains(i.out.String()+i.err.String(), c.says) {

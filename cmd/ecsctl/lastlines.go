@@ -20,59 +20,49 @@ func endOf(text []byte, n int) []byte {
 	return text[min(end+1, len(text)):]
 }
 
-// storedOutput returns what is kept of a stream, at most 64 MiB.
-func storedOutput(ctx context.Context, client *api.Client, id, stream string) (text []byte, truncated bool, err error) {
-	r, err := client.Output(ctx, id, stream, api.OutputOptions{})
+// storedOutput returns what is kept of a stream, at most 64 MiB. After an error it returns what
+// has arrived.
+func storedOutput(ctx context.Context, p *printer, id, stream string) ([]byte, error) {
+	r, err := p.client.Output(ctx, id, stream, api.OutputOptions{Patience: p.patience})
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	defer r.Close()
-	text, err = io.ReadAll(r)
-	return text, r.Truncated(), err
+	return io.ReadAll(r)
 }
 
-// printLastLines prints the last lines of a stream. Of a truncated one, they may be on both sides
-// of the gap.
-func (a *app) printLastLines(ctx context.Context, client *api.Client, id, stream string, n int) error {
-	text, truncated, err := storedOutput(ctx, client, id, stream)
-	if err != nil {
-		return err
-	}
-	if !truncated {
-		_, err = a.stream(stream).Write(endOf(text, n))
-		return err
-	}
-	task, err := client.Get(ctx, id)
-	if err != nil {
-		return err
-	}
-	kept := map[string]*api.Stream{api.Stdout: task.Stdout, api.Stderr: task.Stderr}[stream]
-	tail, err := kept.TailContent()
-	if err != nil {
-		return err
-	}
-	if last := endOf(tail, n); len(last) < len(tail) {
-		_, err = a.stream(stream).Write(last)
-		return err
-	}
-	if _, err := a.stream(stream).Write(endOf(text, n-bytes.Count(tail, []byte("\n")))); err != nil {
-		return err
-	}
-	return a.printTail(stream, kept, 0)
-}
-
-// earlierLines returns how many bytes of each stream are before its last n lines.
-func earlierLines(ctx context.Context, client *api.Client, id string, n int) (map[string]int64, error) {
-	skip := make(map[string]int64)
+// skipEarlierLines makes a printer begin with the last n lines of each stream.
+func skipEarlierLines(ctx context.Context, p *printer, task *api.Task, n int) (err error) {
 	if n < 0 {
-		return skip, nil
+		return nil
 	}
-	for _, stream := range []string{api.Stdout, api.Stderr} {
-		text, _, err := storedOutput(ctx, client, id, stream)
-		if err != nil {
-			return nil, err
+	p.attempt = len(task.Attempts)
+	for stream := range p.to {
+		if p.shown[stream], err = lastLinesAt(ctx, p, task, stream, n); err != nil {
+			return err
 		}
-		skip[stream] = int64(len(text) - len(endOf(text, n)))
 	}
-	return skip, nil
+	return nil
+}
+
+// lastLinesAt returns the offset of the last n lines of a stream. Of a truncated one, they may
+// be on both sides of the gap.
+func lastLinesAt(ctx context.Context, p *printer, task *api.Task, stream string, n int) (int64, error) {
+	kept := streamOf(task, stream)
+	if kept == nil { // the task has not finished
+		text, err := storedOutput(ctx, p, task.ID, stream)
+		return int64(len(text) - len(endOf(text, n))), err
+	}
+	end, err := kept.TailContent()
+	if last := endOf(end, n); err != nil || n == 0 || len(last) < len(end) {
+		return kept.Bytes - int64(len(last)), err
+	}
+	text, err := storedOutput(ctx, p, task.ID, stream)
+	if err != nil {
+		return 0, ctx.Err() // the printer shows what there is, and says what is missing
+	}
+	// Without the gap, if there is one, the two parts have the lines that will be printed.
+	before := min(int64(len(text)), kept.Bytes-int64(len(end)))
+	text = append(text[:before], end...)
+	return int64(len(text) - len(endOf(text, n))), nil
 }

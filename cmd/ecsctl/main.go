@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/signal"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 
@@ -24,17 +23,24 @@ const (
 	exitOK     = 0
 	exitFailed = 1
 	exitUsage  = 2
+	exitSignal = 128 // plus the number of the signal, as shells report it
 )
 
 func main() {
 	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	guarded := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
-		signal.Notify(signals, syscall.SIGHUP) // the terminal was closed
+		guarded = append(guarded, syscall.SIGHUP) // the terminal was closed
 	}
-	a := &app{stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, env: os.Getenv, signals: signals,
-		unguard: func() { signal.Reset(os.Interrupt, syscall.SIGTERM, syscall.SIGHUP) }}
-	os.Exit(a.main(os.Args[1:]))
+	background := signal.Ignored(os.Interrupt) // as a script's command with &
+	signal.Notify(signals, guarded...)
+	a := &app{stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, env: os.Getenv, lookupEnv: os.LookupEnv, signals: signals,
+		unguard: func() { signal.Reset(guarded...) }}
+	status := a.main(os.Args[1:])
+	if a.fatal != 0 && (a.fatal != syscall.SIGINT || !background) {
+		dieOf(a.fatal)
+	}
+	os.Exit(status)
 }
 
 // app is one invocation with its environment.
@@ -42,11 +48,14 @@ type app struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
 	env            func(string) string
-	// signals receives Ctrl-C, SIGTERM, and SIGHUP when the terminal is closed. All commands except run stop in an orderly way after the
-	// first one and call unguard, so that the second one kills the process.
-	signals <-chan os.Signal
-	unguard func()
-	raw     atomic.Bool // the terminal is in raw mode: lines need a carriage return
+	lookupEnv      lookupFunc // tells an empty variable from one that is not set
+	// signals receives Ctrl-C, SIGTERM, and SIGHUP when the terminal is closed. After unguard
+	// they kill the process.
+	signals    <-chan os.Signal
+	unguard    func()
+	interrupts interrupts
+	fatal      syscall.Signal // set by main: the process is to die of it instead of exiting
+	raw        atomic.Bool    // the terminal is in raw mode: lines need a carriage return
 
 	endpoint, key, secret, ca string // flags; if empty, the environment is used, then the context
 
@@ -74,48 +83,55 @@ func usage(format string, args ...any) error {
 	return &exitError{exitUsage, fmt.Errorf(format, args...)}
 }
 
-// errInterrupted is the cause of a context that a signal cancelled.
-var errInterrupted = errors.New("interrupted")
-
 // main runs the command in args and returns the exit status.
 func (a *app) main(args []string) int {
 	ctx, cancel := context.WithCancelCause(context.Background())
-	var watch sync.WaitGroup
-	defer watch.Wait()
 	defer cancel(nil)
+	stdout, stderr := &checkedWriter{name: "stdout", to: a.stdout}, &checkedWriter{name: "stderr", to: a.stderr}
+	a.stdout, a.stderr = stdout, stderr
+	defer func() { a.stdout, a.stderr = stdout.to, stderr.to }()
 	root := a.root()
 	root.SetArgs(args)
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)
-	root.PersistentPreRun = func(c *cobra.Command, _ []string) {
-		if c.Name() == runName && c.Parent() == root {
-			return // it handles Ctrl-C itself
+
+	stopWatching := a.interrupts.watch(a.signals, cancel, a.unguard)
+	c, err := root.ExecuteContextC(ctx)
+	received := stopWatching()
+	if err == nil && stdout.err() != nil {
+		if err = stdout.err(); c.Name() == runName && c.Parent() == root {
+			err = &exitError{exitService, err}
 		}
-		watch.Go(func() {
-			select {
-			case <-a.signals:
-				a.unguard()
-				cancel(errInterrupted)
-			case <-ctx.Done():
-			}
-		})
 	}
-	err := root.ExecuteContext(ctx)
+	readerGone := errors.Is(stdout.err(), syscall.EPIPE) || errors.Is(stderr.err(), syscall.EPIPE)
+	status := a.report(err, received != 0, readerGone)
+	// A shell ends a loop or a script after Ctrl-C only if its command died of the signal. A
+	// command that runs until it is stopped has succeeded after SIGTERM.
+	switch {
+	case received == syscall.SIGINT, received != 0 && err != nil:
+		a.fatal = received
+	case readerGone:
+		a.fatal = syscall.SIGPIPE
+	default:
+		return status
+	}
+	return exitSignal + int(a.fatal)
+}
+
+// report prints the error of a command and returns the exit status for it. It is silent about
+// what the user has caused: an interruption, or the end of a pipe.
+func (a *app) report(err error, interrupted, readerGone bool) int {
 	if err == nil {
 		return exitOK
 	}
 	status := exitFailed
 	var exit *exitError
-	switch {
-	case errors.As(err, &exit):
+	if errors.As(err, &exit) {
 		status, err = exit.status, exit.err
-	case context.Cause(ctx) == errInterrupted:
-		if status = exitCancelled; errors.Is(err, context.Canceled) {
-			err = nil // the user knows
-		}
 	}
-	if err != nil {
-		a.say("%s%s", printable(err.Error()), a.remedy(err))
+	known := interrupted && (errors.Is(err, context.Canceled) || errors.Is(err, errInterrupted)) || readerGone && errors.Is(err, syscall.EPIPE)
+	if err != nil && !known {
+		a.say("%s%s", printable(message(err)), a.remedy(err))
 	}
 	return status
 }
@@ -182,7 +198,7 @@ func group(use, short string, commands ...*cobra.Command) *cobra.Command {
 // none accepts no arguments.
 func none(c *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return usage("unknown argument %q (see: %s --help)", args[0], c.CommandPath())
+		return usage("unknown argument %q (see: %s --help)", withoutValue(args[0]), c.CommandPath())
 	}
 	return nil
 }

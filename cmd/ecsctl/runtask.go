@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
 	"fmt"
 
 	"ecs/proto/api"
@@ -12,23 +14,28 @@ import (
 func (a *app) run(ctx context.Context, client *api.Client, request api.TaskRequest, f *runFlags) error {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
-	s := &session{app: a, client: client, leave: leave, accepted: make(chan string, 1), shown: make(map[string]int64)}
-	s.passOn = f.tty && !f.interactive && !f.detach
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		s.obey(ctx)
-	}()
-	defer func() { leave(); <-ended }()
+	s := a.newSession(client)
+	canceller := &canceller{session: s, leave: leave, passOn: f.tty && !f.interactive && !f.detach, accepted: make(chan string, 1)}
+	stopCancelling := canceller.watch(ctx)
+	defer stopCancelling()
+	if ctx.Err() != nil { // interrupted before there was a task
+		return context.Cause(ctx)
+	}
 
 	if f.tty && f.key == "" { // a request with a key has to be the same in every terminal
 		request.TTYSize = a.terminalSize()
+	}
+	// A repeated key returns the task of an earlier command, which has another correlation id.
+	cid := rand.Text()
+	if f.key != "" {
+		ctx = api.WithCID(ctx, cid)
 	}
 	task, err := f.submit(ctx, client, request)
 	if err != nil {
 		return s.refused(err)
 	}
-	s.accepted <- task.ID
+	s.own = f.key == "" || task.CID == cid
+	canceller.accepted <- task.ID
 	switch {
 	case f.detach:
 		if f.local != nil {
@@ -36,14 +43,25 @@ func (a *app) run(ctx context.Context, client *api.Client, request api.TaskReque
 				return err
 			}
 		}
-		fmt.Fprintln(a.stdout, task.ID)
+		if stopCancelling(); s.asked.Load() {
+			s.cancel(ctx, task.ID) // the first request may have been given up
+			return &exitError{status: exitCancelled}
+		}
+		if _, err := fmt.Fprintln(a.stdout, task.ID); err != nil {
+			return &exitError{exitService, fmt.Errorf("task %s was started, but its id was not printed: %w", task.ID, err)}
+		}
 		return nil
 	case f.interactive || f.tty:
 		err = s.withFiles(ctx, task.ID, f.local, func() error {
-			return s.attach(ctx, task.ID, attachment{tty: f.tty, stdin: f.interactive, own: true})
+			return s.attach(ctx, task.ID, attachment{tty: f.tty, stdin: f.interactive, cancels: true})
 		})
 	default:
 		err = s.withFiles(ctx, task.ID, f.local, func() error { return s.follow(ctx, task.ID) })
+	}
+	stopCancelling() // from here on a signal ends the command
+	var exit *exitError
+	if canceller.passed() && (!errors.As(err, &exit) || exit.status != exitCancelled) {
+		a.interrupts.forget() // the program has handled it
 	}
 	if len(f.outputs) > 0 {
 		err = a.fetch(ctx, client, task.ID, f.fetch, err)

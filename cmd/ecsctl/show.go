@@ -99,11 +99,15 @@ func showSpec(s sheet, spec api.Spec) {
 	s.line("Time limits", timeouts)
 	s.line("Delivery", spec.Delivery)
 	s.line("Retries", retriesText(spec.Retry))
-	var labels []string
-	for _, name := range slices.Sorted(maps.Keys(spec.Labels)) {
-		labels = append(labels, name+"="+spec.Labels[name])
+	s.line("Labels", strings.Join(labelPairs(spec.Labels), ", "))
+}
+
+// labelPairs returns labels as NAME=value, sorted by name.
+func labelPairs(labels map[string]string) (pairs []string) {
+	for _, name := range slices.Sorted(maps.Keys(labels)) {
+		pairs = append(pairs, name+"="+labels[name])
 	}
-	s.line("Labels", strings.Join(labels, ", "))
+	return pairs
 }
 
 // retriesText describes how often attempts are repeated.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -37,8 +38,8 @@ func (a *app) killCommand() *cobra.Command {
 }
 
 // stops completes a command that stops tasks.
-func (a *app) stops(c *cobra.Command, wait bool, stop func(context.Context, *api.Client, string) (*api.Task, error)) *cobra.Command {
-	json, find := asJSON(c), a.takesTasks(c, false)
+func (a *app) stops(c *cobra.Command, wait bool, stop stopFunc) *cobra.Command {
+	json, find := asJSON(c), a.takesGroups(c, "all unfinished tasks", unfinished)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, err := a.client()
 		if err != nil {
@@ -49,26 +50,12 @@ func (a *app) stops(c *cobra.Command, wait bool, stop func(context.Context, *api
 		if err != nil {
 			return err
 		}
-		tasks := []api.Task{}
-		var faults []error
-		for _, id := range ids {
-			task, err := stop(c.Context(), client, id)
-			if err != nil {
-				faults = append(faults, fmt.Errorf("cancel task %s: %w", id, named(err, listsTasks)))
-				continue
-			}
-			tasks = append(tasks, *task)
+		if len(ids) == 0 {
+			a.say("no unfinished task has these labels")
 		}
-		for i := range tasks { // after all of them were asked
-			if !wait || tasks[i].Finished() {
-				continue
-			}
-			task, err := client.Wait(c.Context(), tasks[i].ID)
-			if err != nil {
-				faults = append(faults, fmt.Errorf("wait for the end of task %s: %w", tasks[i].ID, err))
-				continue
-			}
-			tasks[i] = *task
+		tasks, faults := stopAll(c.Context(), client, ids, stop)
+		if wait {
+			faults = append(faults, awaitAll(c.Context(), client, tasks)...)
 		}
 		if *json {
 			return errors.Join(append(faults, printJSON(a.stdout, api.TaskList{Tasks: tasks}))...)
@@ -83,4 +70,48 @@ func (a *app) stops(c *cobra.Command, wait bool, stop func(context.Context, *api
 		return errors.Join(faults...)
 	}
 	return c
+}
+
+// stopFunc asks one task to stop.
+type stopFunc func(ctx context.Context, client *api.Client, id string) (*api.Task, error)
+
+// stopAll asks all tasks to stop. It goes on after a refusal, but not if the service is gone.
+func stopAll(ctx context.Context, client *api.Client, ids []string, stop stopFunc) (tasks []api.Task, faults []error) {
+	tasks = []api.Task{}
+	for i, id := range ids {
+		task, err := stop(ctx, client, id)
+		if err == nil {
+			tasks = append(tasks, *task)
+			continue
+		}
+		faults = append(faults, fmt.Errorf("cancel task %s: %w", id, named(err, listsTasks)))
+		if left := len(ids) - i - 1; left > 0 && !aboutOneTask(err) {
+			return tasks, append(faults, fmt.Errorf("%d more tasks were not asked to stop", left))
+		}
+	}
+	return tasks, faults
+}
+
+// awaitAll replaces each task with the finished one.
+func awaitAll(ctx context.Context, client *api.Client, tasks []api.Task) (faults []error) {
+	for i := range tasks {
+		if tasks[i].Finished() {
+			continue
+		}
+		task, err := client.Wait(ctx, tasks[i].ID)
+		if err == nil {
+			tasks[i] = *task
+			continue
+		}
+		if faults = append(faults, fmt.Errorf("wait for the end of task %s: %w", tasks[i].ID, err)); !aboutOneTask(err) {
+			break
+		}
+	}
+	return faults
+}
+
+// aboutOneTask reports whether the same request may succeed for another task.
+func aboutOneTask(err error) bool {
+	var refused *api.Problem
+	return errors.As(err, &refused) && refused.Status < http.StatusInternalServerError
 }

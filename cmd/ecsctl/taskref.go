@@ -4,26 +4,31 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"ecs/proto/api"
 )
 
-const (
-	// idLength is that of every task's id, a ULID.
-	idLength = 26
-	// nameLabel is the label that `run --name` sets.
-	nameLabel = "name"
-	// searched limits how many tasks are looked through for the beginning of an id.
-	searched = 10_000
+// nameLabel is the label that `run --name` sets.
+const nameLabel = "name"
+
+var (
+	// likeID matches what may stand for a task in the path of a request.
+	likeID = regexp.MustCompile(`^[0-9A-Za-z]+$`)
+	// idBeginning matches the beginnings of a ULID, which every task's id is.
+	idBeginning = regexp.MustCompile(`^[0-7][0-9a-hjkmnp-tv-z]{0,25}$`)
 )
 
+// taskFinder returns the ids of the tasks that the arguments of a command stand for.
+type taskFinder func(ctx context.Context, client *api.Client, args []string) ([]string, error)
+
 // takesTasks makes a command take tasks as arguments: by id, by the unique beginning of one,
-// by the name that run --name gave, or with --last the newest. It returns a function that
-// gives their ids.
-func (a *app) takesTasks(c *cobra.Command, onlyOne bool) func(context.Context, *api.Client, []string) ([]string, error) {
+// by the name that run --name gave, or with --last the newest.
+func (a *app) takesTasks(c *cobra.Command, onlyOne bool) taskFinder {
 	last := c.Flags().Bool("last", false, "the latest of your tasks, instead of an id")
 	c.Args = func(c *cobra.Command, args []string) error {
 		switch {
@@ -39,7 +44,7 @@ func (a *app) takesTasks(c *cobra.Command, onlyOne bool) func(context.Context, *
 	c.ValidArgsFunction = a.completeTasks
 	return func(ctx context.Context, client *api.Client, refs []string) (ids []string, err error) {
 		if *last {
-			newest, err := client.List(ctx, api.ListOptions{Limit: 1})
+			newest, err := taskQuery{ListOptions: api.ListOptions{Limit: 1}}.list(ctx, client)
 			if err != nil {
 				return nil, fmt.Errorf("look for your latest task: %w", err)
 			}
@@ -59,69 +64,98 @@ func (a *app) takesTasks(c *cobra.Command, onlyOne bool) func(context.Context, *
 	}
 }
 
-// findTask returns the id of a task. If nothing is found it returns ref, so that the next
-// request says what is wrong.
-func findTask(ctx context.Context, client *api.Client, ref string) (string, error) {
-	if len(ref) == idLength {
-		return ref, nil
+// takesGroups is takesTasks for a command that also takes all tasks with some labels, newest
+// first. states limits them, and which describes them. A group may be empty.
+func (a *app) takesGroups(c *cobra.Command, which string, states []string) taskFinder {
+	byRef := a.takesTasks(c, false)
+	checkRefs := c.Args
+	labels := c.Flags().StringArrayP("label", "l", nil, which+" with the label `NAME` or NAME=value, instead of ids; if repeated, with all of them")
+	c.Args = func(c *cobra.Command, args []string) error {
+		switch {
+		case len(*labels) == 0:
+			return checkRefs(c, args)
+		case len(args) > 0 || c.Flags().Changed("last"):
+			return usage("--label takes the place of ids and of --last: use only one of them")
+		}
+		return checkLabels(*labels)
 	}
-	if _, err := client.Get(ctx, ref); !errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
-		return ref, err
-	}
-	named, err := client.List(ctx, api.ListOptions{Labels: []string{nameLabel + "=" + ref}, Limit: 1})
-	if err != nil {
-		return "", fmt.Errorf("look for task %s: %w", ref, err)
-	}
-	if len(named.Tasks) > 0 {
-		return named.Tasks[0].ID, nil
-	}
-	return byBeginning(ctx, client, strings.ToLower(ref))
-}
-
-// byBeginning looks for tasks whose id begins with a text. Ids begin with the time, and the
-// newest tasks are listed first, so the search ends with the first older one.
-func byBeginning(ctx context.Context, client *api.Client, beginning string) (string, error) {
-	found, seen := "", 0
-	for o := (api.ListOptions{Limit: api.MaxList}); ; {
-		page, err := client.List(ctx, o)
+	return func(ctx context.Context, client *api.Client, refs []string) (ids []string, err error) {
+		if len(*labels) == 0 {
+			return byRef(ctx, client, refs)
+		}
+		group, err := taskQuery{ListOptions: api.ListOptions{Labels: *labels, States: states, Limit: noLimit}}.list(ctx, client)
 		if err != nil {
-			return "", fmt.Errorf("look for task %s: %w", beginning, err)
+			return nil, fmt.Errorf("look for the tasks with the label %s: %w", strings.Join(*labels, " and "), err)
 		}
-		for _, t := range page.Tasks {
-			switch {
-			case strings.HasPrefix(t.ID, beginning) && found != "":
-				return "", usage("%s is the beginning of several ids, such as %s and %s: add characters", beginning, t.ID, found)
-			case strings.HasPrefix(t.ID, beginning):
-				found = t.ID
-			}
+		for _, t := range group.Tasks {
+			ids = append(ids, t.ID)
 		}
-		seen += len(page.Tasks)
-		older := len(page.Tasks) > 0 && page.Tasks[len(page.Tasks)-1].ID < beginning
-		if o.Cursor = page.Next; older || page.Next == "" || seen >= searched {
-			if found == "" {
-				found = beginning
-			}
-			return found, nil
-		}
+		return ids, nil
 	}
 }
 
-// completeTasks offers the latest tasks to a shell that completes a command.
+// findTask returns the id of a task. An id counts before a name, and a name before the beginning
+// of an id. If nothing is found it returns ref, so that the next request says what is wrong.
+func findTask(ctx context.Context, client *api.Client, ref string) (string, error) {
+	if ref == "" {
+		return "", usage("a task's id is empty")
+	}
+	if likeID.MatchString(ref) {
+		if _, err := client.Get(ctx, ref); !errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
+			return ref, err
+		}
+	}
+	found, err := taskQuery{ListOptions: api.ListOptions{Labels: []string{nameLabel + "=" + ref}, Limit: 1}}.list(ctx, client)
+	if beginning := strings.ToLower(ref); err == nil && len(found.Tasks) == 0 && idBeginning.MatchString(beginning) {
+		found, err = taskQuery{
+			ListOptions: api.ListOptions{Limit: 2},
+			keep:        func(t *api.Task) bool { return strings.HasPrefix(t.ID, beginning) },
+			// Ids begin with the time, and the newest tasks are listed first.
+			enough: func(t *api.Task) bool { return t.ID < beginning },
+		}.list(ctx, client)
+	}
+	switch {
+	case err != nil:
+		return "", fmt.Errorf("look for task %s: %w", ref, err)
+	case len(found.Tasks) == 0:
+		return ref, nil
+	case len(found.Tasks) > 1:
+		return "", usage("%s is the beginning of several ids, such as %s and %s: add characters", ref, found.Tasks[0].ID, found.Tasks[1].ID)
+	}
+	return found.Tasks[0].ID, nil
+}
+
+// Tab offers up to maxOffered tasks, as many as are found within offerWithin.
+const (
+	maxOffered  = 100
+	offerWithin = 2 * time.Second
+)
+
+// completeTasks offers the ids and names of the latest tasks to a shell that completes a command.
 func (a *app) completeTasks(c *cobra.Command, _ []string, beginning string) ([]string, cobra.ShellCompDirective) {
 	client, err := a.client()
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	defer client.Close()
-	list, err := client.List(c.Context(), api.ListOptions{Limit: 100})
-	if err != nil {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	var ids []string
-	for _, t := range list.Tasks {
-		if strings.HasPrefix(t.ID, beginning) {
-			ids = append(ids, t.ID+"\t"+printable(t.State+" "+t.Spec.Image+" "+shorten(strings.Join(t.Spec.Command, " "), 40)))
+	completion := func(t *api.Task) string {
+		for _, word := range []string{t.ID, t.Spec.Labels[nameLabel]} {
+			if strings.HasPrefix(word, beginning) {
+				return word
+			}
 		}
+		return ""
 	}
-	return ids, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
+	q := taskQuery{ListOptions: api.ListOptions{Limit: maxOffered}}
+	if beginning != "" {
+		q.keep = func(t *api.Task) bool { return completion(t) != "" }
+	}
+	ctx, stop := context.WithTimeout(c.Context(), offerWithin)
+	defer stop()
+	list, _ := q.list(ctx, client) // what was found so far is better than nothing
+	var offers []string
+	for _, t := range list.Tasks {
+		offers = append(offers, cell(completion(&t))+"\t"+cell(t.State+" "+t.Spec.Image+" "+shorten(strings.Join(t.Spec.Command, " "), 40)))
+	}
+	return offers, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
@@ -56,8 +57,8 @@ func submit(ctx context.Context, client *api.Client, request api.TaskRequest, o 
 }
 
 // takeTerminal connects the program with this terminal: it sends the size now and after
-// each change, and with raw every key. restore resets the terminal. Signals that would
-// end this process call leave first.
+// each change, and with raw every key. restore resets the terminal. SIGQUIT, which would
+// end this process with a raw terminal, calls leave instead.
 func (s *session) takeTerminal(ctx context.Context, parts *sync.WaitGroup, typing *attach.Session, raw bool, leave func()) (restore func() error, err error) {
 	fd, ok := s.terminal()
 	if !ok {
@@ -70,9 +71,6 @@ func (s *session) takeTerminal(ctx context.Context, parts *sync.WaitGroup, typin
 			return nil, fmt.Errorf("make the terminal raw: %w", err)
 		}
 		s.raw.Store(true)
-		// If the reader of our output exits, SIGPIPE must not end this process while the
-		// terminal is raw.
-		signal.Ignore(syscall.SIGPIPE)
 		restore = func() error {
 			s.raw.Store(false)
 			return term.Restore(fd, before)
@@ -80,7 +78,7 @@ func (s *session) takeTerminal(ctx context.Context, parts *sync.WaitGroup, typin
 	}
 	resized, ended := make(chan os.Signal, 1), make(chan os.Signal, 1)
 	signal.Notify(resized, syscall.SIGWINCH)
-	signal.Notify(ended, syscall.SIGHUP, syscall.SIGQUIT)
+	signal.Notify(ended, syscall.SIGQUIT)
 	resize := func() {
 		if size := s.terminalSize(); size != nil {
 			typing.Resize(size.Rows, size.Cols)
@@ -103,6 +101,26 @@ func (s *session) takeTerminal(ctx context.Context, parts *sync.WaitGroup, typin
 		}
 	})
 	return restore, nil
+}
+
+// inputWithin is how long hasInput waits for the writer of a pipe.
+const inputWithin = 500 * time.Millisecond
+
+// hasInput reports whether a pipe or file has something to read. It reads nothing from a
+// file, which may be the script that runs this command.
+func hasInput(from io.Reader) bool {
+	file, ok := from.(*os.File)
+	if !ok {
+		n, _ := from.Read(make([]byte, 1))
+		return n > 0
+	}
+	fd := int(file.Fd())
+	if term.IsTerminal(fd) {
+		return false
+	}
+	_, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(inputWithin.Milliseconds())) // the next call has the answer
+	waiting, err := unix.IoctlGetUint32(fd, unix.TIOCINQ)
+	return err == nil && waiting > 0
 }
 
 // errStopped is returned by input.read when ctx has ended.

@@ -70,8 +70,8 @@ func TestRunShowsAllOutput(t *testing.T) {
 		t.Errorf("got %d bytes, %q exit %d, want all of them", len(out), errOut, code)
 	}
 	out, errOut, code = c.ecsctl("logs", "cut")
-	if len(out) != 104<<10 || !strings.HasSuffix(out, "\nEND\n") || !strings.Contains(errOut, "are missing here") || code != 0 {
-		t.Errorf("got %d bytes, %q exit %d, want the beginning, what is missing, and END", len(out), errOut, code)
+	if len(out) != 104<<10 || !strings.HasSuffix(out, "\nEND\n") || !strings.Contains(errOut, "are missing here") || code != 1 {
+		t.Errorf("got %d bytes, %q exit %d, want the beginning, what is missing, END, and exit 1", len(out), errOut, code)
 	}
 }
 

@@ -1,0 +1,201 @@
+package integration
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"ecs/proto/api"
+)
+
+// script is a bash script that uses ecsctl. $IMAGE is busybox, and $GROUP a label for its tasks.
+type script struct {
+	*exec.Cmd
+	c      *cluster
+	group  string
+	stderr bytes.Buffer
+}
+
+func (c *cluster) script(t *testing.T, text string, env ...string) *script {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	s := &script{Cmd: exec.CommandContext(ctx, "bash", "-c", "PATH="+binaries+":$PATH\n"+text), c: c, group: "script=" + rand.Text()}
+	s.Env = append(append(c.env(), "IMAGE="+busybox, "GROUP="+s.group), env...)
+	s.Dir, s.Stderr, s.SysProcAttr = t.TempDir(), &s.stderr, &syscall.SysProcAttr{Setpgid: true}
+	s.Cancel = func() error { return syscall.Kill(-s.Process.Pid, syscall.SIGKILL) }
+	t.Cleanup(func() {
+		cancel()
+		for _, task := range s.tasks(t) {
+			c.call(0, "POST", "/v2/tasks/"+task.ID+"/cancel?grace=0s&wait=20s", nil)
+		}
+	})
+	return s
+}
+
+// prints runs the script and checks its stdout.
+func (s *script) prints(t *testing.T, want string) {
+	t.Helper()
+	if got, err := s.Output(); string(got) != want || err != nil {
+		t.Errorf("got %q, %v, want %q; stderr:\n%s", got, err, want, &s.stderr)
+	}
+}
+
+func (s *script) tasks(t *testing.T) []api.Task {
+	t.Helper()
+	var list api.TaskList
+	if _, _, body := s.c.get(0, "/v2/tasks?label="+s.group); json.Unmarshal(body, &list) != nil {
+		t.Fatalf("list: %s", body)
+	}
+	return list.Tasks
+}
+
+// leaves checks that the script has started one task, and how that is now.
+func (s *script) leaves(t *testing.T, cancelled bool) {
+	t.Helper()
+	tasks := s.tasks(t)
+	if len(tasks) != 1 {
+		t.Fatalf("got %d tasks, want 1; stderr:\n%s", len(tasks), &s.stderr)
+	}
+	task := s.c.task(0, tasks[0].ID)
+	if got := task.Outcome == api.OutcomeCancelled || task.Stopping == api.OutcomeCancelled; got != cancelled {
+		t.Errorf("the task is %s %s, want cancelled: %v", task.State, task.Outcome, cancelled)
+	}
+}
+
+func TestReaderThatEndsCancelsOnlyTheCommandsOwnTask(t *testing.T) {
+	c := sharedCluster(t)
+	const (
+		talk  = `sh -c 'while echo y; do sleep 0.05; done'`
+		start = `ecsctl run -d -l $GROUP $IMAGE ` + talk
+		keyed = `ecsctl run --key $GROUP --max-output 1MiB -l $GROUP `
+	)
+	for name, tc := range map[string]struct {
+		command   string
+		cancelled bool
+	}{
+		"run":          {`ecsctl run -l $GROUP $IMAGE yes`, true},
+		"run -i":       {`yes | ecsctl run -i -l $GROUP $IMAGE cat`, true},
+		"stderr":       {`ecsctl run -l $GROUP $IMAGE sh -c 'yes >&2' 2>&1 >/dev/null`, true},
+		"new key":      {keyed + `$IMAGE ` + talk, true},
+		"repeated key": {keyed + `-d $IMAGE ` + talk + ` >/dev/null; ` + keyed + `$IMAGE ` + talk, false},
+		"attach":       {`ecsctl attach $(` + start + `)`, false},
+		"logs -f":      {`ecsctl logs -f $(` + start + `)`, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := c.script(t, tc.command+` | head -n 1; echo ${PIPESTATUS[-2]}`)
+			s.prints(t, "y\n141\n")
+			if s.stderr.Len() > 0 {
+				t.Errorf("got %q, want the silence of any program in a pipe", &s.stderr)
+			}
+			s.leaves(t, tc.cancelled)
+		})
+	}
+}
+
+// interrupt sends a signal to the script's process group, as a terminal does, when its first line has
+// appeared. It returns how the script has ended.
+func (s *script) interrupt(t *testing.T, signal syscall.Signal) syscall.WaitStatus {
+	t.Helper()
+	stdout, err := s.StdoutPipe()
+	if err == nil {
+		err = s.Start()
+	}
+	if err == nil {
+		_, err = bufio.NewReader(stdout).ReadString('\n')
+	}
+	if err == nil {
+		err = syscall.Kill(-s.Process.Pid, signal)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = s.Wait() // its status is returned
+	return s.ProcessState.Sys().(syscall.WaitStatus)
+}
+
+func TestInterruptedCommandDiesOfTheSignal(t *testing.T) {
+	c := sharedCluster(t)
+	const (
+		task = `-l $GROUP $IMAGE sh -c 'echo up; exec sleep 20'`
+		id   = `id=$(ecsctl run -d ` + task + `); `
+		// The first line of wait is that of a task which has finished.
+		done = `first=$(ecsctl run -d $IMAGE true); `
+	)
+	loop := func(command string) string { return `for i in 1 2; do ` + command + `; done` }
+	for name, tc := range map[string]struct {
+		script    string
+		signal    syscall.Signal
+		cancelled bool
+	}{
+		"run in a loop":     {loop(`ecsctl run ` + task), syscall.SIGINT, true},
+		"logs -f in a loop": {id + loop(`ecsctl logs -f $id`), syscall.SIGINT, false},
+		"attach in a loop":  {id + loop(`ecsctl attach $id`), syscall.SIGINT, false},
+		"wait in a loop":    {id + done + loop(`ecsctl wait $first $id`), syscall.SIGINT, false},
+		"SIGTERM":           {`exec ecsctl run ` + task, syscall.SIGTERM, true},
+		"SIGHUP":            {`exec ecsctl run -i ` + task, syscall.SIGHUP, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := c.script(t, tc.script)
+			if status := s.interrupt(t, tc.signal); !status.Signaled() || status.Signal() != tc.signal {
+				t.Errorf("got %s, want death by %q; stderr:\n%s", s.ProcessState, tc.signal, &s.stderr)
+			}
+			s.leaves(t, tc.cancelled)
+		})
+	}
+}
+
+func TestVariablesNamesAndGroupsInAScript(t *testing.T) {
+	sharedCluster(t).script(t, `set -e
+echo "export TOKEN='a b' # comment" >vars
+name=${GROUP#*=} # 26 characters
+EMPTY= SECRET= ecsctl run --name $name -l $GROUP --env-file vars -e EMPTY --secret-env SECRET $IMAGE sh -c 'echo "${EMPTY-unset},${SECRET-unset},$TOKEN"' >/dev/null
+ecsctl logs $name
+ecsctl run -d -l $GROUP $IMAGE sh -c 'exit 3' >/dev/null
+ecsctl wait -l $GROUP
+id=$(ecsctl run -d -l $GROUP $IMAGE sleep 60)
+test "$(ecsctl ps -q --filter label=$GROUP)" = $id
+test "$(ecsctl stop -l $GROUP)" = "$id cancelled"
+ecsctl ps -a -l $GROUP --format '{{.Status}}'
+ecsctl inspect -f '{{.State.ExitCode}}' $name
+ecsctl tasks ls -q -l $GROUP | wc -l`).prints(t, ",,a b\n0\n3\ncancelled\nexited (3)\nexited (0)\n0\n3\n")
+}
+
+func TestInputThatATaskCannotTakeIsReported(t *testing.T) {
+	s := sharedCluster(t).script(t, `id=$(ecsctl run -di -l $GROUP $IMAGE head -n 1)
+echo one | ecsctl attach $id; echo $?
+echo two | ecsctl attach $id; echo $?
+echo two >file; { ecsctl attach $id; echo $?; cat; } <file
+echo two | ecsctl attach --no-stdin $id; echo $?
+true | ecsctl attach $id; echo $?
+id=$(ecsctl run -di -l $GROUP $IMAGE sh -c 'cat; echo closed; sleep 3')
+ecsctl attach $id </dev/null | { read; echo two | ecsctl attach $id; echo $?; }`)
+	s.prints(t, "one\n0\none\n125\none\n125\ntwo\none\n0\none\n0\nclosed\n125\n")
+	if got := strings.Count(s.stderr.String(), "the input was not delivered"); got != 3 {
+		t.Errorf("got %q, want three messages", &s.stderr)
+	}
+}
+
+func TestLogsAfterTheLossOfAnAgentShowWhatTheRecordHas(t *testing.T) {
+	c := ownCluster(t, "--controls", "1", "--agents", "1")
+	task := c.run(t, 0, api.TaskRequest{Image: busybox, Command: sh("yes | head -c 20000; echo warning >&2")})
+	if err := syscall.Kill(c.agents()[0].PID, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	began := time.Now()
+	out, errOut, code := c.ecsctl("logs", task.ID)
+	missing := fmt.Sprintf("stdout is incomplete: %.1f KiB are missing", float64(20000-8<<10)/1024)
+	if out != strings.Repeat("y\n", 4<<10) || !strings.Contains(errOut, missing) || !strings.Contains(errOut, "warning") || code != 1 {
+		t.Errorf("got %d bytes, %q, exit %d, want 8 KiB, %q, the stderr and exit 1", len(out), errOut, code, missing)
+	}
+	if took := time.Since(began); took > 8*time.Second {
+		t.Errorf("it took %s", took)
+	}
+}
