@@ -237,12 +237,12 @@ func TestCopySaysWhatIsWrong(t *testing.T) {
 			s.task.State = api.StateRunning
 			return "t1"
 		},
-		"left nothing at /none":               func(s *service) string { s.task.Outputs.Missing = []string{"/none"}; return "t1" },
-		"contain no /elsewhere":               func(*service) string { return "t1:/elsewhere" },
-		"received data is damaged":            func(s *service) string { s.task.Outputs.SHA256 = strings.Repeat("0", 64); return "t1" },
-		"want a task's id":                    func(*service) string { return ":/out" },
-		"a link to /etc/passwd, which is not": func(*service) string { return "t1:/out/l" },
-		"| tar x":                             func(*service) string { return "t1:/out" },
+		"left nothing at /none":                   func(s *service) string { s.task.Outputs.Missing = []string{"/none"}; return "t1" },
+		"contain no file or directory /elsewhere": func(*service) string { return "t1:/elsewhere" },
+		"received data is damaged":                func(s *service) string { s.task.Outputs.SHA256 = strings.Repeat("0", 64); return "t1" },
+		"want a task's id":                        func(*service) string { return ":/out" },
+		`a link to "/etc/passwd", which is not`:   func(*service) string { return "t1:/out/l" },
+		"| tar x":                                 func(*service) string { return "t1:/out" },
 	} {
 		s := leaving(t, file("out/a", "alpha"), link(tar.TypeSymlink, "out/l", "/etc/passwd"))
 		arg := change(s)

@@ -20,7 +20,7 @@ func TestRunBringsOutputsHome(t *testing.T) {
 	i := invoke(s)
 	status := i.main([]string{"run", "--output", "/out:" + home + "/results", "--output", "/etc/x:" + home + "/new/one.txt", "--output", "/none:" + home + "/none",
 		"--output", "/kept", "busybox"})
-	if status != 3 || !strings.Contains(i.err.String(), "left nothing at /none") || !strings.Contains(i.err.String(), "results/up was not copied") {
+	if status != 3 || !strings.Contains(i.err.String(), "left nothing at /none") || !strings.Contains(i.err.String(), `results/up" was not copied`) {
 		t.Errorf("got status %d and %q, want 3 and what is missing or left out", status, i.err)
 	}
 	if got := s.submitted[0].Outputs; !slices.Equal(got, []string{"/out", "/etc/x", "/none", "/kept"}) {

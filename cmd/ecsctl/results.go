@@ -118,6 +118,7 @@ func notKept(o *api.Outputs, at string) (err error) {
 func leftOut(o *api.Outputs) string {
 	var names []string
 	for _, l := range o.LeftOut {
+		l.Path = strings.ReplaceAll(l.Path, "\n", `\n`) // the program must not add lines to a message
 		if l.Bytes > 0 {
 			l.Path += " (" + bytesText(l.Bytes) + ")"
 		}

@@ -96,7 +96,7 @@ func (s *session) sendFiles(ctx context.Context, id string) {
 // sendOnce sends the files to the current attempt. If it does not wait for any, it has them, or
 // the task has finished.
 func (a *app) sendOnce(ctx context.Context, client *api.Client, id string, files *pack.Files) error {
-	slow := time.AfterFunc(slowAfter, func() { a.say("sending %s of files to the task", bytesText(files.Bytes)) })
+	slow := time.AfterFunc(slowAfter, func() { a.say("sending %d files with %s to the task", files.Len(), bytesText(files.Bytes)) })
 	defer slow.Stop()
 	err := client.SendFiles(ctx, id, files.Write)
 	if err == nil || ctx.Err() != nil || errors.Is(err, &api.Problem{Code: api.CodeStale}) {

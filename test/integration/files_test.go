@@ -51,7 +51,7 @@ func TestFilesThatATaskLeftAreFetched(t *testing.T) {
 
 	dest := filepath.Join(t.TempDir(), "results")
 	out, errOut, code := c.ecsctl("tasks", "cp", done.ID, dest)
-	if code != 1 || !strings.Contains(errOut, "/none") || !strings.Contains(errOut, "enemy/passwd was not copied") || !strings.Contains(errOut, "enemy/up was not copied") {
+	if code != 1 || !strings.Contains(errOut, "/none") || !strings.Contains(errOut, `enemy/passwd" was not copied`) || !strings.Contains(errOut, `enemy/up" was not copied`) {
 		t.Fatalf("cp: exit %d\n%s%s", code, out, errOut)
 	}
 	big := bytes.Repeat([]byte("0123456789abcdef\n"), 20_000_000/17+1)[:20_000_000]

@@ -54,7 +54,7 @@ func Open(data []byte, outputs []string) (*Archive, error) {
 		switch h.Typeflag {
 		case tar.TypeReg:
 			if h.Size > int64(rest.Len()) { // the tar has ended early, or the file is sparse
-				return nil, fmt.Errorf("read the tar: %s is longer than the tar", h.Name)
+				return nil, fmt.Errorf("read the tar: %q is longer than the tar", h.Name)
 			}
 			e.content = data[len(data)-rest.Len():][:h.Size]
 		case tar.TypeLink:
@@ -134,9 +134,9 @@ func (a *Archive) Select(from string) (*Selection, error) {
 	case len(s.entries) > 0:
 		return s, nil
 	case real != from:
-		return nil, notExist(fmt.Sprintf("%s is a link to %s, which is not among its outputs", from, real))
+		return nil, notExist(fmt.Sprintf("%s is a link to %q, which is not among its outputs", from, real))
 	}
-	return nil, notExist("its outputs contain no " + from)
+	return nil, notExist("its outputs contain no file or directory " + from)
 }
 
 // notExist is fs.ErrNotExist with a message of its own.
@@ -192,10 +192,10 @@ func (s *Selection) WriteTar(out io.Writer) error {
 				written[e.firstName()] = h.Name
 			}
 		default:
-			return fmt.Errorf("%s: %w", e.Name, errKind)
+			return fmt.Errorf("%q: %w", e.Name, errKind)
 		}
 		if err := w.WriteHeader(h); err != nil {
-			return fmt.Errorf("%s: %w", e.Name, err)
+			return fmt.Errorf("%q: %w", e.Name, err)
 		}
 		if _, err := w.Write(e.content[:h.Size]); err != nil {
 			return err

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 )
 
 // CopyTo copies the selection to a local path. Missing directories above it are created.
@@ -43,7 +44,9 @@ func (s *Selection) CopyTo(ctx context.Context, dest string, contentOnly bool) e
 	if dir == "" {
 		dir = "."
 	}
-	if err := os.MkdirAll(dir, 0o777); err != nil {
+	if err := os.MkdirAll(dir, 0o777); errors.Is(err, fs.ErrExist) || errors.Is(err, syscall.ENOTDIR) {
+		return fmt.Errorf("%s has to be a directory, but a file or link is in the way: remove that, or name another destination", dir)
+	} else if err != nil {
 		return err
 	}
 	root, err := os.OpenRoot(dir)

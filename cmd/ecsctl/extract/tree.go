@@ -65,7 +65,7 @@ func (t *tree) note(e entry, err error) {
 	if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		err = errno // without the name of a temporary file
 	}
-	t.failed = append(t.failed, fmt.Errorf("%s was not copied: %w", filepath.Join(t.root.Name(), t.local(e.Name)), err))
+	t.failed = append(t.failed, fmt.Errorf("%q was not copied: %w", filepath.Join(t.root.Name(), t.local(e.Name)), err))
 }
 
 // local returns the name below root for a path in the container.
@@ -102,7 +102,7 @@ func (t *tree) parent(dir string) error {
 	if errors.Is(err, fs.ErrExist) {
 		var there fs.FileInfo
 		if there, err = t.root.Lstat(dir); err == nil && !there.IsDir() {
-			err = fmt.Errorf("%s is not a directory", filepath.Join(t.root.Name(), dir))
+			err = fmt.Errorf("%q is not a directory", filepath.Join(t.root.Name(), dir))
 		}
 	}
 	t.real[dir] = err == nil
@@ -204,7 +204,7 @@ func (t *tree) symlink(to string, e entry) error {
 		return nil
 	}
 	if !inside {
-		return fmt.Errorf("it is a symbolic link to %s, which %w", e.Linkname, ErrLeadsOut)
+		return fmt.Errorf("it is a symbolic link to %q, which %w", e.Linkname, ErrLeadsOut)
 	}
 	return t.replace(to, func(name string) error {
 		if err := t.root.Symlink(target, name); err != nil {
