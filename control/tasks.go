@@ -24,8 +24,8 @@ func (s *Server) Submit(ctx context.Context, t *task.Task, quota int) (*task.Tas
 	if err := checkOptions(&t.Spec, s.store.Snapshot().Rules()); err != nil {
 		return nil, false, err
 	}
-	if err := s.possible(ctx, t); err != nil {
-		return nil, false, err
+	if known, err := s.possible(ctx, t); known != nil || err != nil {
+		return known, known != nil, err
 	}
 	defer s.intake.backlog.leave(s.intake.backlog.enter(time.Now()))
 	d, err := s.settle(ctx, state.Submit{Task: t, Quota: quota})
@@ -41,27 +41,24 @@ func (s *Server) Submit(ctx context.Context, t *task.Task, quota int) (*task.Tas
 	return d.Task, existed, nil
 }
 
-// possible refuses a task that no node could ever run, unless its idempotency key belongs
-// to a task that was accepted earlier. Before it refuses, it makes sure that this node's
-// state is up to date.
-func (s *Server) possible(ctx context.Context, t *task.Task) error {
-	fits := func() (bool, string) {
-		sn := s.store.Snapshot()
-		if t.Key != "" && sn.ByKey(t.Owner, t.Key) != nil {
-			return true, ""
-		}
-		return place.Possible(sn, t)
-	}
-	if ok, _ := fits(); ok {
-		return nil
+// possible refuses a task that no node could ever run. If such a task repeats a request that was
+// accepted earlier, it returns the task of that request. Before it does either, it makes sure that
+// this node's state is up to date.
+func (s *Server) possible(ctx context.Context, t *task.Task) (known *task.Task, err error) {
+	if ok, _ := place.Possible(s.store.Snapshot(), t); ok {
+		return nil, nil
 	}
 	if err := s.Sync(ctx); err != nil {
-		return fmt.Errorf("look for a node that can run task %s: %w", t.ID, err)
+		return nil, fmt.Errorf("look for a node that can run task %s: %w", t.ID, err)
 	}
-	if ok, because := fits(); !ok {
-		return &task.Error{Code: task.CodeUnschedulable, Message: because}
+	sn := s.store.Snapshot()
+	if known, err := sn.Repeated(t); known != nil || err != nil {
+		return known, err
 	}
-	return nil
+	if ok, because := place.Possible(sn, t); !ok {
+		return nil, &task.Error{Code: task.CodeUnschedulable, Message: because}
+	}
+	return nil, nil
 }
 
 // Stop requests that a task ends. An empty owner means an operator. While older rules are in

@@ -57,7 +57,7 @@ func ceilingFlags(flags *pflag.FlagSet) keyChange {
 	k.flag(flags, "max-running", "max_running", "`N` tasks that may run at the same time, further ones wait; none: no limit", count)
 	k.flag(flags, "max-cpus", "max_cpu", "`N` CPUs that the running tasks may reserve together; none: no limit", quantity(api.ParseCPU))
 	k.flag(flags, "max-memory", "max_memory", "`SIZE` of memory that the running tasks may have together; none: no limit", quantity(api.ParseSize))
-	k.flag(flags, "max-run", "max_run", "longest `DURATION` that a task may run; none: no limit", longest)
+	k.flag(flags, "max-run", "max_run", "longest `DURATION` that a task may run, with the part of its --stop-timeout beyond 10s; none: no limit", longest)
 	k.flag(flags, "networks", "networks", "`NETWORKS` that tasks may use: none, egress; any: all", listed)
 	k.flag(flags, "registries", "registries", "`REGISTRIES` of which tasks may run images, such as 127.0.0.1:5000,registry.example.com/team; docker.io: also names without a registry; any: all", listed)
 	k.flag(flags, "capabilities", "capabilities", "`CAPABILITIES` that tasks may add; none: no capability; any: all that tasks may have", func(text string) (any, error) {

@@ -3,10 +3,10 @@ package api
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
+	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -31,7 +31,11 @@ func fitDefaults(s *task.Spec, version task.API, c *access.Ceilings) {
 		}
 	}
 	if s.Timeouts.Run == 0 && c.Run > 0 {
-		s.Timeouts.Run = min(task.DefaultRun, c.Run)
+		longest := state.LongestRun(c.Run, s.Timeouts)
+		if longest <= 0 {
+			longest = c.Run // the task will be refused for its grace period
+		}
+		s.Timeouts.Run = min(task.DefaultRun, longest)
 	}
 	if s.Resources.MilliCPU == 0 && c.MilliCPU > 0 {
 		s.Resources.MilliCPU = min(task.DefaultMilliCPU, c.MilliCPU)
@@ -41,81 +45,62 @@ func fitDefaults(s *task.Spec, version task.API, c *access.Ceilings) {
 	}
 }
 
-// permit refuses a task that could never run because of its owner's ceilings or the registries of
-// the cluster, unless its idempotency key belongs to a task that was accepted earlier. Before it
-// refuses, it makes sure that this node knows the newest ceilings.
-func (h *Handler) permit(r *http.Request, t *task.Task) error {
-	faults := func() []api.Fault {
-		sn := h.cfg.Reader.Snapshot()
-		if t.Key != "" && sn.ByKey(t.Owner, t.Key) != nil {
-			return nil
-		}
-		return h.forbidden(sn.CeilingsOf(t.Owner), t.Owner, &t.Spec)
+// permit refuses a new task that the registries of the cluster or the ceilings of its owner forbid.
+func permit(cluster Registries, c *access.Ceilings, t *task.Task) error {
+	var faults []task.Fault
+	if text := cluster.refuse(t.Repository); text != "" {
+		faults = append(faults, task.Fault{Pointer: "/image", Detail: text})
 	}
-	if faults() == nil {
+	for _, ceiling := range state.Forbidding(c, t) {
+		faults = append(faults, ceilingFault(ceiling, c, t))
+	}
+	if faults == nil {
 		return nil
 	}
-	if err := h.sync(r.Context()); err != nil {
-		return err
-	}
-	found := faults()
-	if found == nil {
-		return nil
-	}
-	details := make([]string, len(found))
-	for i, f := range found {
+	details := make([]string, len(faults))
+	for i, f := range faults {
 		details[i] = f.Pointer + " " + f.Detail
 	}
-	return &api.Problem{Code: api.CodeForbidden, Detail: strings.Join(details, "; "), Errors: found}
+	return &task.Error{Code: task.CodeForbidden, Message: strings.Join(details, "; "), Faults: faults}
 }
 
-// refuseImage returns why an owner may not have an image, or "".
-func (h *Handler) refuseImage(owner, image string) string {
+// permitImage refuses an image that an owner may not run.
+func permitImage(cluster Registries, c *access.Ceilings, owner, image string) error {
 	var registries access.Ceilings
-	if c := h.cfg.Reader.Snapshot().CeilingsOf(owner); c != nil {
+	if c != nil {
 		registries.Registries = c.Registries
 	}
-	faults := h.forbidden(&registries, owner, &task.Spec{Image: image})
-	if len(faults) == 0 {
-		return ""
-	}
-	return faults[0].Detail
+	return permit(cluster, &registries, &task.Task{Owner: owner, Repository: cluster.repositoryOf(image)})
 }
 
-// forbidden returns what a task asks for that its owner may never have.
-func (h *Handler) forbidden(c *access.Ceilings, owner string, s *task.Spec) (faults []api.Fault) {
-	refuse := func(pointer, flag, format string, args ...any) {
-		faults = append(faults, api.Fault{Pointer: pointer, Detail: fmt.Sprintf(format, args...) +
-			fmt.Sprintf(" (an admin can change this with `ecsctl keys update %s --%s`)", owner, flag)})
+// ceilingFault explains how a task exceeds the ceiling of that name, and who can change it.
+func ceilingFault(ceiling string, c *access.Ceilings, t *task.Task) task.Fault {
+	fault := func(pointer, flag, format string, args ...any) task.Fault {
+		return task.Fault{Pointer: pointer, Detail: fmt.Sprintf(format, args...) +
+			fmt.Sprintf(" (an admin can change this with `ecsctl keys update %s --%s`)", t.Owner, flag)}
 	}
-	if text := h.cfg.Registries.refuse(s.Image); text != "" {
-		faults = append(faults, api.Fault{Pointer: "/image", Detail: text})
+	who, s := access.OwnerText(t.Owner), &t.Spec
+	switch ceiling {
+	case access.FieldRegistries:
+		return fault("/image", "registries", "%s may not run %s, only images of %s", who, t.Repository, strings.Join(c.Registries, ", "))
+	case access.FieldRun:
+		run := s.Timeouts.Run
+		if run > c.Run {
+			return fault("/timeouts/run", "max-run", "a task of %s may run for at most %s, not %s", who, api.Duration(c.Run), api.Duration(run))
+		}
+		both := c.Run + task.DefaultGrace
+		return fault("/timeouts/grace", "max-run", "a task of %s may run for at most %s, or %s with its grace period: after a run limit of %s, the grace period may be at most %s, not %s",
+			who, api.Duration(c.Run), api.Duration(both), api.Duration(run), api.Duration(both-run), api.Duration(s.Timeouts.Grace))
+	case access.FieldCPU:
+		return fault("/resources/cpu", "max-cpus", "all tasks of %s together may reserve %s CPU, and this one alone asks for %s", who, api.CPU(c.MilliCPU), api.CPU(s.Resources.MilliCPU))
+	case access.FieldMemory:
+		return fault("/resources/memory", "max-memory", "all tasks of %s together may have %s of memory, and this one alone asks for %s", who, api.Size(c.Memory), api.Size(s.Resources.Memory))
+	case access.FieldNetworks:
+		return fault("/network", "networks", "%s may not use the network %s, only %s", who, s.Network, strings.Join(c.Networks, ", "))
 	}
-	if c == nil {
-		return faults
-	}
-	who, r := access.OwnerText(owner), s.Resources
-	if repository := h.cfg.Registries.repositoryOf(s.Image); c.Registries != nil && !among(c.Registries, repository) {
-		refuse("/image", "registries", "%s may not run %s, only images of %s", who, repository, strings.Join(c.Registries, ", "))
-	}
-	if c.Run > 0 && s.Timeouts.Run > c.Run {
-		refuse("/timeouts/run", "max-run", "a task of %s may run for at most %s, not %s", who, api.Duration(c.Run), api.Duration(s.Timeouts.Run))
-	}
-	if c.MilliCPU > 0 && r.MilliCPU > c.MilliCPU {
-		refuse("/resources/cpu", "max-cpus", "all tasks of %s together may reserve %s CPU, and this one alone asks for %s", who, api.CPU(c.MilliCPU), api.CPU(r.MilliCPU))
-	}
-	if c.Memory > 0 && r.Memory > c.Memory {
-		refuse("/resources/memory", "max-memory", "all tasks of %s together may have %s of memory, and this one alone asks for %s", who, api.Size(c.Memory), api.Size(r.Memory))
-	}
-	if c.Networks != nil && !slices.Contains(c.Networks, string(s.Network)) {
-		refuse("/network", "networks", "%s may not use the network %s, only %s", who, s.Network, strings.Join(c.Networks, ", "))
-	}
-	asked, pointer := s.CapAdd, "/cap_add"
+	pointer := "/cap_add"
 	if s.DefaultCaps {
-		asked, pointer = slices.Concat(task.DockerCaps(), asked), "/capabilities"
+		pointer = "/capabilities"
 	}
-	if i := slices.IndexFunc(asked, func(name string) bool { return !slices.Contains(c.Capabilities, name) }); c.Capabilities != nil && i >= 0 {
-		refuse(pointer, "capabilities", "%s may not give a program the capability %s, only %s", who, asked[i], cmp.Or(strings.Join(c.Capabilities, ", "), "none"))
-	}
-	return faults
+	return fault(pointer, "capabilities", "%s may not give a program the capability %s, only %s", who, state.ForbiddenCapability(c, s), cmp.Or(strings.Join(c.Capabilities, ", "), "none"))
 }

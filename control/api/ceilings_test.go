@@ -21,6 +21,8 @@ func TestATaskThatAKeyNeverAllowsIsRefused(t *testing.T) {
 	}
 	for name, refused := range map[string]struct{ body, pointer, says string }{
 		"run":          {`{"image":"a:1","timeouts":{"run":"2m"}}`, "/timeouts/run", "a task of this key may run for at most 1m, not 2m (an admin can change this with `ecsctl keys update ann --max-run`)"},
+		"grace":        {`{"image":"a:1","timeouts":{"run":"50s","grace":"21s"}}`, "/timeouts/grace", "at most 1m, or 1m10s with its grace period: after a run limit of 50s, the grace period may be at most 20s, not 21s"},
+		"grace alone":  {`{"image":"a:1","timeouts":{"grace":"1h"}}`, "/timeouts/grace", "the grace period may be at most 10s, not 1h"},
 		"cpu":          {`{"image":"a:1","resources":{"cpu":3}}`, "/resources/cpu", "all tasks of this key together may reserve 2 CPU, and this one alone asks for 3"},
 		"memory":       {`{"image":"a:1","resources":{"memory":"2GiB"}}`, "/resources/memory", "may have 1GiB of memory, and this one alone asks for 2GiB"},
 		"network":      {`{"image":"a:1","network":"egress"}`, "/network", "may not use the network egress, only none"},
@@ -48,6 +50,22 @@ func TestATaskThatAKeyNeverAllowsIsRefused(t *testing.T) {
 	w.problem(submit(`{"image":"a:1","cap_add":["CHOWN"]}`), http.StatusForbidden, api.CodeForbidden)
 }
 
+func TestALongGracePeriodCountsAsRunTime(t *testing.T) {
+	w, key := keyWorld(t)
+	ann := key(access.Key{ID: "ann", Ceilings: access.Ceilings{Run: time.Minute}})
+	for timeouts, run := range map[string]time.Duration{
+		`{}`: time.Minute, `{"run":"1m"}`: time.Minute, `{"run":"1m","grace":"10s"}`: time.Minute, `{"grace":"0s"}`: time.Minute,
+		`{"run":"50s","grace":"20s"}`: 50 * time.Second, `{"grace":"30s"}`: 40 * time.Second,
+	} {
+		a := w.do(http.MethodPost, "/v2/tasks", `{"image":"a:1","timeouts":`+timeouts+`}`, ann...)
+		if a.status != http.StatusAccepted || w.task(a).Spec.Timeouts.Run != api.Duration(run) {
+			t.Errorf("%s: got %d %s, want a run limit of %s", timeouts, a.status, a.body, run)
+		}
+	}
+	// A short grace period does not buy run time.
+	w.problem(w.do(http.MethodPost, "/v2/tasks", `{"image":"a:1","timeouts":{"run":"65s","grace":"0s"}}`, ann...), http.StatusForbidden, api.CodeForbidden)
+}
+
 func TestWarmContainersKeepTheRegistriesOfAKey(t *testing.T) {
 	w, key := keyWorld(t)
 	ann := key(access.Key{ID: "ann", Role: access.Operate, Ceilings: access.Ceilings{Registries: []string{"127.0.0.1:5000"}}})
@@ -58,6 +76,8 @@ func TestWarmContainersKeepTheRegistriesOfAKey(t *testing.T) {
 	if a := w.do(http.MethodPost, "/v2/images/warm", `{"image":"127.0.0.1:5000/a:1","count":1}`, ann...); a.status != http.StatusOK {
 		t.Errorf("an allowed image: got %d %s, want 200", a.status, a.body)
 	}
+	w.catchUp = func() { w.change("ann", access.Ceilings{Registries: []string{"a.example"}}, access.FieldRegistries) }
+	w.problem(w.do(http.MethodPost, "/v2/images/warm", `{"image":"127.0.0.1:5000/a:1","count":2}`, ann...), http.StatusForbidden, api.CodeForbidden)
 }
 
 // A request of API v1 can choose neither its network nor its capabilities.
@@ -68,15 +88,14 @@ func TestTasksOfV1KeepTheCeilings(t *testing.T) {
 	if a := w.do(http.MethodPost, "/v1.1/tasks", `{"docker_image":"busybox:1","cmd":["true"]}`, ann...); a.status != http.StatusCreated {
 		t.Errorf("got %d %s", a.status, a.body)
 	}
-	h := w.handler
 	c := &access.Ceilings{Networks: []string{"none"}, Capabilities: []string{"CHOWN"}}
 	s := task.Spec{Image: "a:1", DefaultCaps: true}
 	fitDefaults(&s, task.V1, c)
 	if s = s.WithDefaults(task.V1, true); s.Network != task.NetworkNone || s.DefaultCaps || fmt.Sprint(s.CapAdd) != "[CHOWN]" {
 		t.Errorf("got %+v", s)
 	}
-	if faults := h.forbidden(c, "ann", &s); len(faults) > 0 {
-		t.Errorf("got %+v", faults)
+	if err := permit(Registries{}, c, &task.Task{Owner: "ann", Spec: s}); err != nil {
+		t.Errorf("got %v, want it permitted", err)
 	}
 }
 

@@ -91,8 +91,11 @@ func (h *Handler) warm(w http.ResponseWriter, r *http.Request, _ httprouter.Para
 	}
 	prewarm.Owner = exchangeOf(r).owner
 	if prewarm.Count > 0 { // a request that was allowed earlier can always be ended
-		if text := h.refuseImage(prewarm.Owner, prewarm.Spec.Image); text != "" {
-			return refusal(api.CodeForbidden, text)
+		if err := h.sync(r.Context()); err != nil { // the ceilings may have been lowered a moment ago
+			return err
+		}
+		if err := permitImage(h.cfg.Registries, h.cfg.Reader.Snapshot().CeilingsOf(prewarm.Owner), prewarm.Owner, prewarm.Spec.Image); err != nil {
+			return err
 		}
 	}
 	if err := h.cfg.Images.Wish(r.Context(), prewarm); err != nil {

@@ -3,10 +3,11 @@ package api
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/distribution/reference"
+
+	"ecs/internal/access"
 )
 
 // dockerHub is the registry of names without one, unless the agents have another.
@@ -56,16 +57,9 @@ func (r Registries) repositoryOf(image string) string {
 	return r.Default + "/" + path
 }
 
-// among reports whether a repository is in one of the registries, or below one of their paths.
-func among(registries []string, repository string) bool {
-	return slices.ContainsFunc(registries, func(allowed string) bool {
-		return repository == allowed || strings.HasPrefix(repository, allowed+"/")
-	})
-}
-
-// refuse returns why an image may not run for anybody, or "".
-func (r Registries) refuse(image string) string {
-	if repository := r.repositoryOf(image); r.Allowed != nil && !among(r.Allowed, repository) {
+// refuse returns why the images of a repository may not run for anybody, or "".
+func (r Registries) refuse(repository string) string {
+	if !access.InRegistries(r.Allowed, repository) {
 		return fmt.Sprintf("%s is not allowed in this cluster, only images of %s (whoever operates the control nodes can change this with their setting registries)",
 			repository, strings.Join(r.Allowed, ", "))
 	}

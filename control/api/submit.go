@@ -93,28 +93,25 @@ func (h *Handler) accept(r *http.Request, req request, waiting bool) (*task.Task
 		return nil, nil, err
 	}
 	x := exchangeOf(r)
-	fitDefaults(&req.spec, req.api, h.cfg.Reader.Snapshot().CeilingsOf(x.owner))
-	t := &task.Task{ID: h.cfg.NewID(), CID: telemetry.CID(r.Context()), Trace: x.trace.parent, Owner: x.owner, Key: key,
-		API: req.api, Spec: req.spec.WithDefaults(req.api, waiting)}
+	t := task.Task{ID: h.cfg.NewID(), CID: telemetry.CID(r.Context()), Trace: x.trace.parent, Owner: x.owner, Key: key,
+		API: req.api, Repository: h.cfg.Registries.repositoryOf(req.spec.Image)}
 	if x.principal.Key != x.owner {
 		t.SubmittedBy = x.principal.Key
-	}
-	x.auditAttrs = h.audit.taskAttrs(&t.Spec)
-	if err := h.permit(r, t); err != nil {
-		return nil, nil, err
 	}
 	if key != "" {
 		t.BodyMAC = h.cfg.Sealer.MAC(req.canonical())
 	}
-	if h.cfg.Reader.Snapshot().Rules() >= 5 { // earlier ones would lose it
-		t.Spec.HideInput(&req.secrets)
+	committed, own, err := h.propose(r, t, req, waiting)
+	if errors.Is(err, &task.Error{Code: task.CodeForbidden}) {
+		// This node may have judged by old ceilings, or fitted the defaults to them. The request may
+		// also repeat one that was accepted before the ceilings were lowered.
+		if err := h.sync(r.Context()); err != nil {
+			return nil, nil, err
+		}
+		if committed, err = h.cfg.Reader.Snapshot().Repeated(&t); committed == nil && err == nil {
+			committed, own, err = h.propose(r, t, req, waiting)
+		}
 	}
-	if err := h.seal(t, req.secrets); err != nil {
-		return nil, nil, err
-	}
-	proposed := h.cfg.Now()
-	t.Bill.Accepted = proposed.Sub(x.start)
-	committed, existed, err := h.cfg.Tasks.Submit(r.Context(), t, h.quota(x))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -123,8 +120,31 @@ func (h *Handler) accept(r *http.Request, req request, waiting bool) (*task.Task
 	if waiting {
 		h.audit.started(r, x)
 	}
-	if existed {
-		return committed, nil, nil
+	return committed, own, nil
+}
+
+// propose gives t the spec of the request and submits it, unless the ceilings that this node
+// knows forbid it. Its results are those of accept.
+func (h *Handler) propose(r *http.Request, t task.Task, req request, waiting bool) (*task.Task, *nodeTimes, error) {
+	x, sn := exchangeOf(r), h.cfg.Reader.Snapshot()
+	ceilings := sn.CeilingsOf(t.Owner)
+	fitDefaults(&req.spec, req.api, ceilings)
+	t.Spec = req.spec.WithDefaults(req.api, waiting)
+	x.auditAttrs = h.audit.taskAttrs(&t.Spec)
+	if err := permit(h.cfg.Registries, ceilings, &t); err != nil {
+		return nil, nil, err
+	}
+	if sn.Rules() >= 5 { // earlier ones would lose it
+		t.Spec.HideInput(&req.secrets)
+	}
+	if err := h.seal(&t, req.secrets); err != nil {
+		return nil, nil, err
+	}
+	proposed := h.cfg.Now()
+	t.Bill.Accepted = proposed.Sub(x.start)
+	committed, existed, err := h.cfg.Tasks.Submit(r.Context(), &t, h.quota(x))
+	if err != nil || existed {
+		return committed, nil, err
 	}
 	now := h.cfg.Now()
 	x.trace.part("committed", proposed, now)

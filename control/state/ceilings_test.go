@@ -6,9 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
+	ecsv1 "ecs/proto/ecs/v1"
 )
 
 // Two leaders, or one that has not seen a new ceiling, may decide on too many tasks.
@@ -34,6 +37,41 @@ func TestCeilingsHoldWhateverWasDecided(t *testing.T) {
 	w.must(state.UpdateKey{Key: access.Key{ID: "ann"}, Fields: []string{access.FieldRunning}})
 	if out := w.must(state.Place{Decisions: []state.Decision{{Task: "t2", Attempt: 1, Node: "n1", Epoch: epoch}}}); len(out.Placed) != 1 {
 		t.Error("a task waits for a ceiling that was lifted")
+	}
+}
+
+// The proposer of a task may not have seen the newest ceilings. Entries of rules 6 must keep their
+// result.
+func TestTheLogRefusesAForbiddenTaskSinceRules7(t *testing.T) {
+	for rules, refused := range map[uint32]bool{6: false, 7: true} {
+		w := newWorld(t)
+		key := aKey("ann", access.Run)
+		key.Ceilings = access.Ceilings{Registries: []string{"a.example"}}
+		w.must(state.PutKey{Key: key})
+		for i, repository := range []string{"a.example/app", "b.example/app"} {
+			asked := aTask(task.ID(repository), owned("ann"))
+			asked.Repository = repository
+			m := state.ToWire(state.Submit{Task: asked}, w.now)
+			state.Stamp(m, rules)
+			if sent := m.GetSubmit().GetTask().GetRepository(); (sent != "") != refused {
+				t.Errorf("rules %d: the log has the repository %q", rules, sent)
+			}
+			entry, err := proto.Marshal(&ecsv1.Entry{Commands: []*ecsv1.Command{m}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			out, err := w.store.Apply(w.index+uint64(i)+1, entry)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := w.sn().Task(asked.ID)
+			switch forbidden := errors.Is(out[0].Err, &task.Error{Code: task.CodeForbidden}); {
+			case forbidden != (refused && i == 1), forbidden != (got == nil):
+				t.Errorf("rules %d, %s: got %v and the task %v", rules, repository, out[0].Err, got)
+			case got != nil && got.Repository != "":
+				t.Errorf("rules %d: the accepted task keeps the repository %q", rules, got.Repository)
+			}
+		}
 	}
 }
 

@@ -17,7 +17,8 @@ type Command interface {
 	apply(c *change) Outcome
 }
 
-// Submit accepts a task. Seq, State and the times are set by Apply.
+// Submit accepts a task. Seq, State and the times are set by Apply. Since rules 7 it refuses
+// a new task that the ceilings of its owner forbid.
 //
 // Node, if set, is where the first attempt is to run, and Epoch is that node's epoch at
 // the time of the placement. Apply checks both as it checks a Decision: if they are no

@@ -12,8 +12,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/task"
 	"ecs/internal/version"
 )
 
@@ -64,6 +67,7 @@ func writeReplay(t *testing.T, name string) string {
 	for range 400 {
 		m.step()
 	}
+	addTasksAtCeilings(m.w)
 	var log bytes.Buffer
 	for _, e := range m.w.log {
 		log.Write(binary.AppendUvarint(nil, uint64(len(e))))
@@ -82,6 +86,34 @@ func writeReplay(t *testing.T, name string) string {
 		t.Logf("wrote %s", path)
 	}
 	return name
+}
+
+// addTasksAtCeilings submits a task that is just within its ceilings, and one beyond each of them.
+func addTasksAtCeilings(w *world) {
+	for t := range w.sn().Newest(0) { // makes room in the queue
+		w.do(state.Stop{Task: t.ID, Outcome: task.Cancelled})
+	}
+	key := aKey("limited", access.Run)
+	key.Ceilings = access.Ceilings{Run: time.Minute, MilliCPU: 1000, Memory: 1 << 30, Networks: []string{"none"}, Registries: []string{"a.example"}, Capabilities: []string{"KILL"}}
+	w.must(state.PutKey{Key: key})
+	for i, exceed := range []func(*task.Task){
+		func(*task.Task) {},
+		func(t *task.Task) { t.Spec.Timeouts.Run++ },
+		func(t *task.Task) { t.Spec.Timeouts.Grace++ },
+		func(t *task.Task) { t.Spec.Resources.MilliCPU++ },
+		func(t *task.Task) { t.Spec.Resources.Memory++ },
+		func(t *task.Task) { t.Spec.Network = task.NetworkEgress },
+		func(t *task.Task) { t.Spec.DefaultCaps = true },
+		func(t *task.Task) { t.Repository = "b.example/app" },
+	} {
+		t := &task.Task{ID: task.ID(fmt.Sprint("limited", i)), Owner: key.ID, Repository: "a.example/app", Spec: task.Spec{Image: "app:1", Pull: task.PullAlways,
+			Secrets: []byte("sealed"), FilesTarSize: 1024, CapAdd: []string{"KILL"}, Resources: task.Resources{MilliCPU: 1000, Memory: 1 << 30},
+			Timeouts: task.Timeouts{Run: 50 * time.Second, Grace: 20 * time.Second}}.WithDefaults(task.V2, false)}
+		exceed(t)
+		if out := w.do(state.Submit{Task: t}); (out.Err == nil) != (i == 0) {
+			w.t.Errorf("task %d at the ceilings: got %v", i, out.Err)
+		}
+	}
 }
 
 func readLog(t *testing.T, name string) [][]byte {

@@ -22,6 +22,7 @@ const (
 	rulesMoreResults   = 5
 	rulesGrace         = 5
 	rulesTeams         = 5
+	rulesCeilings      = 7
 )
 
 // RulesLabels are the first rules with constraints, isolation and SetNode.Description.
@@ -69,6 +70,9 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	}
 	if stop := m.GetStop(); stop != nil && inUse < rulesGrace {
 		stop.Grace = 0
+	}
+	if t := m.GetSubmit().GetTask(); t != nil && inUse < rulesCeilings {
+		t.Repository = ""
 	}
 }
 

@@ -23,12 +23,15 @@ func (cmd Submit) apply(c *change) Outcome {
 			return existingTask(known, cmd.Task)
 		}
 	}
+	if err := c.refuseForbidden(cmd.Task); err != nil {
+		return Outcome{Err: err}
+	}
 	t := *cmd.Task
 	t.Seq = c.nextSeq()
 	t.State = task.Pending
 	t.SubmittedAt = c.now
 	t.StopAs, t.StopReason, t.StopGrace, t.BackingOff, t.Attempts, t.Result = "", "", 0, false, nil, nil
-	t.FinishedAt = time.Time{}
+	t.FinishedAt, t.Repository = time.Time{}, ""
 	room := c.occupied(t.Owner)
 	if err := room.refuseRetries(cmd.Quota); err != nil {
 		return Outcome{Err: err}
@@ -43,6 +46,23 @@ func (cmd Submit) apply(c *change) Outcome {
 	}
 	c.add(&t)
 	return Outcome{Task: &t}
+}
+
+// Repeated returns the task that an earlier request with the idempotency key of t made, or an
+// error if that was another request. Both are nil if the key is not in use.
+//
+// It answers a request that may not make a new task. Such a request must never be proposed, even
+// if its key is in use: the record may expire before the proposal is applied.
+func (sn *Snapshot) Repeated(t *task.Task) (*task.Task, error) {
+	if t.Key == "" {
+		return nil, nil
+	}
+	known := sn.ByKey(t.Owner, t.Key)
+	if known == nil {
+		return nil, nil
+	}
+	out := existingTask(known, t)
+	return out.Task, out.Err
 }
 
 func existingTask(known, asked *task.Task) Outcome {

@@ -2,6 +2,7 @@ package access
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -11,7 +12,8 @@ type Ceilings struct {
 	Running  int   // tasks at the same time
 	MilliCPU int64 // that they reserve together
 	Memory   int64 // likewise, in bytes
-	// Run is the longest run limit that a task may have.
+	// Run is the longest run limit that a task may have. A grace period that is longer than the
+	// default counts against it.
 	Run          time.Duration
 	Networks     []string // that a task may use, besides none
 	Registries   []string // from which it may run images
@@ -49,6 +51,14 @@ func (c *Ceilings) Equal(other *Ceilings) bool {
 	same := func(a, b []string) bool { return (a == nil) == (b == nil) && slices.Equal(a, b) }
 	return c.Running == other.Running && c.MilliCPU == other.MilliCPU && c.Memory == other.Memory && c.Run == other.Run && c.Weight == other.Weight &&
 		same(c.Networks, other.Networks) && same(c.Registries, other.Registries) && same(c.Capabilities, other.Capabilities)
+}
+
+// InRegistries reports whether a repository is in one of the registries, or below one of their
+// paths. A nil list allows every repository.
+func InRegistries(registries []string, repository string) bool {
+	return registries == nil || slices.ContainsFunc(registries, func(allowed string) bool {
+		return repository == allowed || strings.HasPrefix(repository, allowed+"/")
+	})
 }
 
 // Set copies one field of another key. It returns false if there is no field of that name.

@@ -13,6 +13,7 @@ const (
 	CodeImageRef      Code = "image_ref"     // the image reference is not a canonical one
 	CodeTooLarge      Code = "too_large"     // body, argument or environment exceeds its limit
 	CodeUnschedulable Code = "unschedulable" // no node of the cluster has enough resources for it
+	CodeForbidden     Code = "forbidden"     // a ceiling or the allowed registries forbid it
 	CodeKeyConflict   Code = "key_conflict"  // same idempotency key, another body
 	CodeNotFound      Code = "not_found"
 	CodeQueueFull     Code = "queue_full" // retry later

@@ -150,6 +150,10 @@ type Task struct {
 	BodyMAC []byte
 	API     API
 	Spec    Spec
+	// Repository is the registry and path of Spec.Image, as the proposing control node reads that
+	// name with its default registry. The log compares it with the owner's ceilings, and does not
+	// keep it in the accepted task.
+	Repository string
 
 	// Seq orders tasks by acceptance across the whole cluster.
 	Seq   uint64

@@ -42,6 +42,7 @@ func FromTask(t *task.Task) *ecsv1.Task {
 		BackingOff:  t.BackingOff,
 		Trace:       t.Trace,
 		SubmittedBy: t.SubmittedBy,
+		Repository:  t.Repository,
 	}
 }
 
@@ -71,6 +72,7 @@ func ToTask(m *ecsv1.Task) *task.Task {
 		BackingOff:  m.GetBackingOff(),
 		Trace:       m.GetTrace(),
 		SubmittedBy: m.GetSubmittedBy(),
+		Repository:  m.GetRepository(),
 	}
 }
 

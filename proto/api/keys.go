@@ -40,7 +40,7 @@ type Ceilings struct {
 	MaxRunning   int      `json:"max_running,omitzero"` // tasks at the same time
 	MaxCPU       CPU      `json:"max_cpu,omitzero"`     // that they reserve together
 	MaxMemory    Size     `json:"max_memory,omitzero"`  // likewise
-	MaxRun       Duration `json:"max_run,omitzero"`     // highest Timeouts.Run
+	MaxRun       Duration `json:"max_run,omitzero"`     // highest Timeouts.Run, with the part of Grace beyond 10s
 	Networks     []string `json:"networks,omitzero"`
 	Registries   []string `json:"registries,omitzero"` // HOST[:PORT][/PATH] of images
 	Capabilities []string `json:"capabilities,omitzero"`

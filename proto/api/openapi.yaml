@@ -150,7 +150,7 @@ paths:
         second call with another `grace` can only shorten the time it still has. Cancelling a
         finished task changes nothing and returns 200 with the task.
       parameters:
-        - {name: grace, in: query, description: 'How long the program has after its stop signal, at most 1h, instead of its `timeouts.grace`. 0s kills it at once.', schema: {$ref: '#/components/schemas/Duration'}}
+        - {name: grace, in: query, description: 'How long the program has after its stop signal, at most 1h, instead of its `timeouts.grace`. 0s kills it at once. It is killed at the latest when its `timeouts.run` and `timeouts.grace` are over.', schema: {$ref: '#/components/schemas/Duration'}}
         - $ref: '#/components/parameters/wait'
         - $ref: '#/components/parameters/maxInline'
         - $ref: '#/components/parameters/cid'
@@ -1882,7 +1882,7 @@ components:
         max_running: &max_running {type: integer, minimum: 0, maximum: 1000000, description: 'Tasks that run at the same time. Further ones wait. This and the members that follow count for all keys of a team together.'}
         max_cpu: &max_cpu {oneOf: [{type: number, minimum: 0}, {type: string}], description: 'CPU that the running tasks reserve together (`resources.cpu`)'}
         max_memory: &max_memory {oneOf: [{type: string}, {type: integer, minimum: 0}], description: 'Memory that the running tasks have together'}
-        max_run: &max_run {type: string, description: 'The highest `timeouts.run` of a task'}
+        max_run: &max_run {type: string, description: 'The highest `timeouts.run` of a task. The part of `timeouts.grace` beyond 10s counts as run time.'}
         networks: &networks {type: array, maxItems: 100, items: {enum: [none, egress]}, description: 'That a task may use; `none` is always among them'}
         registries: &registries {type: array, maxItems: 100, items: {type: string}, description: 'HOST[:PORT][/PATH] of which a task may run images. A name without a registry means the default one.'}
         capabilities: &capabilities {type: array, maxItems: 100, items: {type: string}, description: 'That a task may add; empty: none'}

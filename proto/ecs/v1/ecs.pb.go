@@ -49,6 +49,7 @@ type Task struct {
 	StopReason    string                 `protobuf:"bytes,18,opt,name=stop_reason,json=stopReason,proto3" json:"stop_reason,omitempty"`    // why it was asked to stop, since rules 3
 	StopGrace     int64                  `protobuf:"varint,19,opt,name=stop_grace,json=stopGrace,proto3" json:"stop_grace,omitempty"`      // since rules 5, for this stop: 0: the spec's grace, -1: none
 	SubmittedBy   string                 `protobuf:"bytes,80,opt,name=submitted_by,json=submittedBy,proto3" json:"submitted_by,omitempty"` // since rules 5, the API key, if the owner is a team
+	Repository    string                 `protobuf:"bytes,81,opt,name=repository,proto3" json:"repository,omitempty"`                      // since rules 7, only in Submit: registry and path of the image
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -219,6 +220,13 @@ func (x *Task) GetStopGrace() int64 {
 func (x *Task) GetSubmittedBy() string {
 	if x != nil {
 		return x.SubmittedBy
+	}
+	return ""
+}
+
+func (x *Task) GetRepository() string {
+	if x != nil {
+		return x.Repository
 	}
 	return ""
 }
@@ -9375,7 +9383,7 @@ var File_ecs_v1_ecs_proto protoreflect.FileDescriptor
 
 const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
-	"\x10ecs/v1/ecs.proto\x12\x06ecs.v1\"\xb5\x04\n" +
+	"\x10ecs/v1/ecs.proto\x12\x06ecs.v1\"\xd5\x04\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03cid\x18\x02 \x01(\tR\x03cid\x12\x14\n" +
@@ -9401,7 +9409,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"stopReason\x12\x1d\n" +
 	"\n" +
 	"stop_grace\x18\x13 \x01(\x03R\tstopGrace\x12!\n" +
-	"\fsubmitted_by\x18P \x01(\tR\vsubmittedBy\"\x8f\r\n" +
+	"\fsubmitted_by\x18P \x01(\tR\vsubmittedBy\x12\x1e\n" +
+	"\n" +
+	"repository\x18Q \x01(\tR\n" +
+	"repository\"\x8f\r\n" +
 	"\x04Spec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x1e\n" +

@@ -1,0 +1,72 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ecs/internal/access"
+	"ecs/internal/task"
+)
+
+// Forbidding returns the names of the ceilings that a new task exceeds by itself, so that it may
+// not be accepted. The log decides by it: a change of its results needs new rules.
+func Forbidding(c *access.Ceilings, t *task.Task) (ceilings []string) {
+	if c == nil {
+		return nil
+	}
+	forbid := func(ceiling string, exceeded bool) {
+		if exceeded {
+			ceilings = append(ceilings, ceiling)
+		}
+	}
+	s := &t.Spec
+	forbid(access.FieldRegistries, !access.InRegistries(c.Registries, t.Repository))
+	forbid(access.FieldRun, c.Run > 0 && s.Timeouts.Run > LongestRun(c.Run, s.Timeouts))
+	forbid(access.FieldCPU, c.MilliCPU > 0 && s.Resources.MilliCPU > c.MilliCPU)
+	forbid(access.FieldMemory, c.Memory > 0 && s.Resources.Memory > c.Memory)
+	forbid(access.FieldNetworks, c.Networks != nil && !slices.Contains(c.Networks, string(s.Network)))
+	forbid(access.FieldCapabilities, ForbiddenCapability(c, s) != "")
+	return ceilings
+}
+
+// LongestRun returns the longest run limit that a ceiling allows a task with the grace period of
+// t. A program may ignore its stop signal, so the part of the grace period that exceeds the
+// default counts as run time. The result is not positive if the grace period alone is too long.
+func LongestRun(ceiling time.Duration, t task.Timeouts) time.Duration {
+	return ceiling - max(0, t.AfterStop(0)-task.DefaultGrace)
+}
+
+// ForbiddenCapability returns the first capability of a task that the ceilings forbid, or "".
+func ForbiddenCapability(c *access.Ceilings, s *task.Spec) string {
+	if c.Capabilities == nil {
+		return ""
+	}
+	asked := s.CapAdd
+	if s.DefaultCaps {
+		asked = slices.Concat(task.DockerCaps(), asked)
+	}
+	for _, name := range asked {
+		if !slices.Contains(c.Capabilities, name) {
+			return name
+		}
+	}
+	return ""
+}
+
+// refuseForbidden refuses a new task that the ceilings of its owner forbid. Its proposer has
+// checked that as well, but may not have known the newest ones. A task without a Repository
+// was not proposed by the API of a version that has rules 7, and is left to its proposer.
+func (c *change) refuseForbidden(t *task.Task) error {
+	if c.rules < rulesCeilings || t.Repository == "" {
+		return nil
+	}
+	ceilings, _ := c.access.ceilings.Get([]byte(t.Owner))
+	names := Forbidding(ceilings, t)
+	if names == nil {
+		return nil
+	}
+	return &task.Error{Code: task.CodeForbidden, Message: fmt.Sprintf("the ceilings of %s have just been changed, and the task exceeds %s",
+		access.OwnerText(t.Owner), strings.Join(names, ", "))}
+}
