@@ -27,6 +27,14 @@ func TestOptionsWaitForTheirRules(t *testing.T) {
 			t.Errorf("a terminal's size and a reader with rules %d: got %+v, %v, %v, want %+v", rules, s.TTYSize, s.AwaitReader, err, want)
 		}
 	}
+	for option, s := range map[string]task.Spec{"pull": {Pull: task.PullNever}, "files_tar": {FilesTarSize: 1}} {
+		if err := checkOptions(&s, 6); err == nil || !strings.HasPrefix(err.Error(), option+" takes rules") {
+			t.Errorf("%s with rules 6: got %v, want it refused by name", option, err)
+		}
+		if err := checkOptions(&s, 7); err != nil {
+			t.Errorf("%s with rules 7: got %v", option, err)
+		}
+	}
 	if err := checkOptions(&task.Spec{CapAdd: []string{"KILL"}}, 2); err != nil {
 		t.Errorf("old options: got %v", err)
 	}

@@ -158,12 +158,9 @@ func checkFilePath(f *strictjson.Faults, pointer, name string, before []task.Fil
 	case path.Clean(name) != name || name == "/":
 		f.Add(pointer, "", `must be the clean path of a file: no ".", no "..", no "//" and no "/" at the end`)
 		return
-	}
-	for _, closed := range []string{"/proc", "/sys", initDirectory} {
-		if within(name, closed) {
-			f.Add(pointer, "", "must not be in /proc, /sys or %s", initDirectory)
-			return
-		}
+	case task.ClosedToFiles(name):
+		f.Add(pointer, "", "must not be in /proc, /sys or %s", initDirectory)
+		return
 	}
 	for _, other := range before {
 		switch {

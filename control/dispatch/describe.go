@@ -6,7 +6,6 @@ import (
 	"maps"
 
 	"ecs/control/state"
-	"ecs/internal/task"
 )
 
 // describe commits what has changed about an agent that has resumed its registration, such as its labels
@@ -24,24 +23,4 @@ func (s *session) describe(ctx context.Context) error {
 		return fmt.Errorf("update the description of node %s: %w", s.node, err)
 	}
 	return nil
-}
-
-// lacking returns what a task needs and an agent of these rules would ignore, or "". Another one may
-// run it.
-func lacking(s *task.Spec, rules uint32) string {
-	switch {
-	case rules < state.RulesFilesTar && s.Pull != "":
-		return "follow a task's pull policy (pull)"
-	case rules < state.RulesFilesTar && s.FilesTarSize > 0:
-		return "unpack this tar of files (files_tar)"
-	case rules < state.RulesLabels && s.Isolation != "":
-		return "run a task in gVisor (isolation)"
-	case rules >= 5:
-		return ""
-	case s.AwaitFiles:
-		return "receive files for a task (await_files)"
-	case s.Resources.Disk > 0:
-		return "limit what a task writes (resources.disk)"
-	}
-	return ""
 }

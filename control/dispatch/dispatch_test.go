@@ -162,11 +162,16 @@ func (a *fakeAgent) Recv() (*ecsv1.AgentMessage, error) {
 var _ rpc.Sessions_SessionServer = (*fakeAgent)(nil)
 
 func (b *bench) connect(id string, epoch uint64, running ...task.Token) *fakeAgent {
+	return b.connectWithRules(id, 0, epoch, running...)
+}
+
+// connectWithRules connects an agent that announces these rules.
+func (b *bench) connectWithRules(id string, rules uint32, epoch uint64, running ...task.Token) *fakeAgent {
 	ctx, cancel := context.WithCancel(context.WithValue(b.ctx, peerKey{}, id))
 	a := &fakeAgent{ctx: ctx, in: make(chan *ecsv1.AgentMessage, 10), done: make(chan struct{})}
 	a.cut = func() { cancel(); <-a.done }
 	node := taskwire.FromNode(&task.Node{ID: task.NodeID(id), Name: id, Zone: "z", OutputAddr: id + ":7451", Capacity: task.Capacity{MilliCPU: 4000, Memory: 4 << 30}})
-	hello := &ecsv1.Hello{Node: node, Epoch: epoch}
+	hello := &ecsv1.Hello{Node: node, Epoch: epoch, Rules: rules}
 	for _, tok := range running {
 		hello.Running = append(hello.Running, taskwire.FromToken(tok))
 	}

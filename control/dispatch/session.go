@@ -242,17 +242,9 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.Token]time.Duration)
 			if tok.Epoch != s.epoch {
 				continue // it belongs to an older registration, and its loss is being committed
 			}
-			if lacks := lacking(&t.Spec, s.rules); lacks != "" {
-				s.sent[tok] = true
-				failed[tok] = task.Result{Outcome: task.Interrupted, Reason: "the agent's version can't " + lacks + ": install a newer one on it"}
-				continue
-			}
-			assignment, err := s.assignment(t, tok)
-			if err != nil {
-				s.sent[tok] = true
-				failed[tok] = task.Result{Outcome: task.StartFailed, Reason: "its secrets, input or files could not be decrypted: the control nodes need the seal key with which it was submitted"}
-				s.cfg.Logger.Error("can't decrypt a task's secrets: check that all control nodes have the same seal key",
-					"task", t.ID, "attempt", tok.Attempt, "cid", t.CID, "owner", t.Owner, "err", err)
+			assignment, failure := s.assignment(t, tok)
+			if failure != nil {
+				s.sent[tok], failed[tok] = true, *failure
 				continue
 			}
 			// Before Send, so that the agent's lines about the attempt have later times.
@@ -280,22 +272,6 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.Token]time.Duration)
 func (s *session) fail(ctx context.Context, tok task.Token, result task.Result) error {
 	_, err := s.cfg.Log.Propose(ctx, state.Finish{Token: tok, Node: s.node, Result: result})
 	return err
-}
-
-func (s *session) assignment(t *task.Task, tok task.Token) (*ecsv1.ControlMessage, error) {
-	spec := t.Spec
-	a := &ecsv1.Assignment{Token: taskwire.FromToken(tok), Cid: t.CID, Owner: t.Owner, Trace: t.Trace}
-	if len(spec.Secrets) > 0 {
-		secrets, err := s.cfg.OpenSecrets(t.ID, spec.Secrets)
-		if err != nil {
-			return nil, fmt.Errorf("open the secrets of task %s: %w", t.ID, err)
-		}
-		spec.ShowInput(&secrets)
-		a.Secrets = taskwire.FromSecrets(&secrets)
-		spec.Secrets = nil
-	}
-	a.Spec = taskwire.FromSpec(spec)
-	return &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Assignment{Assignment: a}}, nil
 }
 
 // read handles the agent's messages until the stream ends.

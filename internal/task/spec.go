@@ -3,6 +3,7 @@ package task
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -92,6 +93,12 @@ type File struct {
 	Mode    uint32 // permission bits
 	Content []byte
 	Size    int64 // of Content; it is kept when Content is deleted
+}
+
+// ClosedToFiles reports whether a clean absolute path is in a directory in which a task can have no
+// files: those of the kernel, and that of ecs-init.
+func ClosedToFiles(path string) bool {
+	return slices.ContainsFunc([]string{"/proc/", "/sys/", "/.ecs/"}, func(dir string) bool { return strings.HasPrefix(path+"/", dir) })
 }
 
 // Wiped returns the spec without the data that only an attempt needs. Names and sizes are
