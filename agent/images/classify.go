@@ -94,7 +94,7 @@ func classifyAnswer(ref reference, answer *regtransport.Error) (f *runtime.Failu
 	case status == http.StatusNotFound && strings.Contains(path, "/manifests/"):
 		return notFound(ref, answer), false
 	case status == http.StatusTooManyRequests:
-		return unavailable(ref, "its rate limit is reached (429); try again later or pass registry credentials", answer), true
+		return unavailable(ref, "its rate limit is reached (429); try again later or pass registry credentials (creds / registry_auth)", answer), true
 	case status >= 500:
 		return unavailable(ref, fmt.Sprintf("it has an internal error (%d); try again later", status), answer), true
 	}
@@ -125,7 +125,7 @@ func reword(ref reference, name string, f *runtime.Failure) *runtime.Failure {
 func denied(ref reference, err error) *runtime.Failure {
 	return &runtime.Failure{
 		Outcome: task.ImageDenied,
-		Reason: fmt.Sprintf("registry %s denies access to image %s with these credentials; check the username and password and that this account may pull it",
+		Reason: fmt.Sprintf("registry %s denies access to image %s with these credentials; check the username and password (creds / registry_auth) and that this account may pull it",
 			ref.registry(), ref.asked),
 		Err: cause{err},
 	}
@@ -172,7 +172,7 @@ func needsZstd(ref reference, version string) *runtime.Failure {
 func missingOrPrivate(ref reference, err error) *runtime.Failure {
 	return &runtime.Failure{
 		Outcome: task.ImageNotFound,
-		Reason: fmt.Sprintf("image %s of registry %s is missing or private; pass registry credentials",
+		Reason: fmt.Sprintf("image %s of registry %s is missing or private; pass registry credentials (creds / registry_auth)",
 			ref.asked, ref.registry()),
 		Err: err,
 	}

@@ -75,7 +75,7 @@ func TestAPublicImageIsPulledOnceByDigest(t *testing.T) {
 }
 
 func TestMissingAndHiddenImages(t *testing.T) {
-	const private = "missing or private; pass registry credentials"
+	const private = "missing or private; pass registry credentials (creds / registry_auth)"
 	for _, c := range []struct {
 		name   string
 		hideAs int
@@ -94,10 +94,10 @@ func TestMissingAndHiddenImages(t *testing.T) {
 		{"hides what is private behind 401", 401, true, "team/secret:1", nil, task.ImageNotFound, private},
 		{"hides what is private behind 403", 403, true, "team/secret:1", nil, task.ImageNotFound, private},
 		{"missing tag of a public image", 401, true, "team/app:2", nil, task.ImageNotFound, "has no image"},
-		{"wrong password", 401, true, "team/secret:1", wrong, task.ImageDenied, "username and password"},
-		{"wrong password for a missing image", 403, true, "xubuntu:latest", wrong, task.ImageDenied, "username and password"},
-		{"another's password, 401", 401, true, "team/secret:1", bob, task.ImageDenied, "username and password"},
-		{"another's password, 403", 403, true, "team/secret:1", bob, task.ImageDenied, "username and password"},
+		{"wrong password", 401, true, "team/secret:1", wrong, task.ImageDenied, "registry_auth"},
+		{"wrong password for a missing image", 403, true, "xubuntu:latest", wrong, task.ImageDenied, "registry_auth"},
+		{"another's password, 401", 401, true, "team/secret:1", bob, task.ImageDenied, "registry_auth"},
+		{"another's password, 403", 403, true, "team/secret:1", bob, task.ImageDenied, "registry_auth"},
 		{"a name without a password", 401, true, "team/secret:1", &task.RegistryAuth{Username: "alice"}, task.ImageNotFound, private},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -188,7 +188,7 @@ func TestACallersPullFailureIsHisOwn(t *testing.T) {
 	var all sync.WaitGroup
 	all.Go(func() {
 		_, err := b.ensure(t, "a", ref, alice)
-		wantFailure(t, err, task.ImageDenied, "username and password")
+		wantFailure(t, err, task.ImageDenied, "registry_auth")
 		if !strings.Contains(err.Error(), "alice owes money") {
 			t.Errorf("got %v, want what the engine said in it", err)
 		}

@@ -6,8 +6,13 @@ import (
 	"ecs/proto/api"
 )
 
-// forImage returns a hint for a task that did not get its image. Agents speak of credentials in
-// general words, because they don't know whether the caller uses ecsctl or HTTP.
+// WithoutFields returns the reason of a task without the names of the HTTP API's fields for
+// credentials. They don't help a user of ecsctl, who gets the flags from For.
+func WithoutFields(reason string) string {
+	return strings.ReplaceAll(reason, " (creds / registry_auth)", "")
+}
+
+// forImage returns a hint for a task that did not get its image.
 func forImage(t *api.Task) []Hint {
 	const (
 		flags = "--with-registry-auth after `docker login`, or --registry-user"

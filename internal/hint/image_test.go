@@ -7,6 +7,13 @@ import (
 	"ecs/proto/api"
 )
 
+func TestAReasonLosesOnlyTheNamesOfFields(t *testing.T) {
+	got := WithoutFields("check the username and password (creds / registry_auth) and the account")
+	if want := "check the username and password and the account"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestCredentialsAreSuggestedWhereTheyCanHelp(t *testing.T) {
 	for _, tt := range []struct {
 		outcome, reason string
