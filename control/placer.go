@@ -106,15 +106,22 @@ func (p *placer) heldBack(sn *state.Snapshot, t *task.Task) bool {
 	return p.mu.uncertain != nil && p.mu.uncertain.isHeldBack(sn, t)
 }
 
-// explainHold returns why a pending task is held back, or "".
+// explainHold returns why a pending task waits if that depends on what only the placer knows: the
+// task is held back after a recovery, or room is kept free for overdue tasks. Otherwise it returns "".
 func (p *placer) explainHold(sn *state.Snapshot, id task.ID) string {
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	t := sn.Task(id)
-	if p.mu.uncertain == nil || t == nil {
-		return ""
+	because := ""
+	if t := sn.Task(id); p.mu.uncertain != nil && t != nil {
+		because = p.mu.uncertain.explain(sn, t)
 	}
-	return p.mu.uncertain.explain(sn, t)
+	favours := p.mu.planner.Favours()
+	p.mu.Unlock()
+	if because == "" && len(favours.Overdue) > 0 {
+		hints := placeHints(sn, p.s.sessions.Hints())
+		hints.Favours = favours
+		because, _ = place.Explain(sn, hints, id)
+	}
+	return because
 }
 
 // settle reports that decisions were committed or have failed.

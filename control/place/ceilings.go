@@ -16,6 +16,14 @@ func (p *Planner) reached(c *access.Ceilings, held state.Waiting, t *task.Task) 
 		task.Capacity{MilliCPU: held.Reserved.MilliCPU + more.MilliCPU, Memory: held.Reserved.Memory + more.Memory}, t.Spec.Resources)
 }
 
+// plus returns what counts against an owner's ceilings when one more task runs.
+func plus(held state.Waiting, t *task.Task) state.Waiting {
+	held.Running++
+	held.Reserved.MilliCPU += t.Spec.Resources.MilliCPU
+	held.Reserved.Memory += t.Spec.Resources.Memory
+	return held
+}
+
 // tooLarge reports whether a task exceeds a ceiling alone, which must have been higher when the
 // task was accepted. It must not hold up the others of its owner.
 func tooLarge(c *access.Ceilings, t *task.Task) bool {
@@ -67,6 +75,25 @@ func explainCeiling(sn *state.Snapshot, h Hints, t *task.Task) string {
 	return fmt.Sprintf("%s%s (an admin can change this with `ecsctl keys update %s --%s`)", before, reason, t.Owner, flag)
 }
 
+// explainOverdue returns for which overdue task of its owner a waiting task has to leave room below
+// the ceilings, or "".
+func explainOverdue(sn *state.Snapshot, f Favours, t *task.Task) string {
+	c, held := sn.CeilingsOf(t.Owner), sn.WaitingOf(t.Owner)
+	if c == nil {
+		return ""
+	}
+	for _, id := range f.Overdue {
+		other := sn.UnfinishedTask(id)
+		if other == nil || other.Owner != t.Owner || other.State != task.Pending || byTurn(other, t) >= 0 {
+			continue
+		}
+		if held = plus(held, other); state.Reached(c, held.Running, held.Reserved, t.Spec.Resources) != "" {
+			return fmt.Sprintf("task %s comes before it and has waited long for room; the ceilings of %s do not allow both", id, access.OwnerText(t.Owner))
+		}
+	}
+	return ""
+}
+
 // headroom is what the owners with ceilings would have running if all tasks so far had room.
 type headroom map[string]state.Waiting
 
@@ -81,13 +108,9 @@ func (h headroom) take(sn *state.Snapshot, t *task.Task) bool {
 	if !known {
 		held = sn.WaitingOf(t.Owner)
 	}
-	r := t.Spec.Resources
-	if state.Reached(c, held.Running, held.Reserved, r) != "" {
+	if state.Reached(c, held.Running, held.Reserved, t.Spec.Resources) != "" {
 		return false
 	}
-	held.Running++
-	held.Reserved.MilliCPU += r.MilliCPU
-	held.Reserved.Memory += r.Memory
-	h[t.Owner] = held
+	h[t.Owner] = plus(held, t)
 	return true
 }

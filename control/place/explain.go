@@ -1,6 +1,7 @@
 package place
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,7 +21,7 @@ func Explain(sn *state.Snapshot, h Hints, id task.ID) (because string, position 
 	if t.BackingOff {
 		return backoff(t), 0
 	}
-	if because = explainCeiling(sn, h, t); because != "" {
+	if because = cmp.Or(explainCeiling(sn, h, t), explainOverdue(sn, h.Favours, t)); because != "" {
 		return because, sn.Position(t)
 	}
 	return tallyNodes(sn, h, t).sentence(&t.Spec), sn.Position(t)
@@ -85,6 +86,7 @@ const (
 	draining  obstacle = "draining"
 	unfit     obstacle = "unfit"
 	suspected obstacle = "suspect"
+	keptFree  obstacle = "kept"
 	wrongZone obstacle = "zoned"
 	noEgress  obstacle = "closed"
 	reserved  obstacle = "reserved"
@@ -134,6 +136,8 @@ func currentObstacle(n *task.Node, h Hints, t *task.Task) obstacle {
 		return full
 	case !n.HasRoom(s.Resources):
 		return crowded
+	case h.Favours.Kept[n.ID] != "" && h.Favours.Kept[n.ID] != t.ID:
+		return keptFree
 	}
 	return ""
 }
@@ -146,6 +150,7 @@ type tally struct {
 	reason      string                     // why the first unfit node is unfit
 	constraints []task.Constraint          // of the task
 	unmet       []string                   // those that excluded a node
+	own         bool                       // a node is kept free for the task
 }
 
 func tallyNodes(sn *state.Snapshot, h Hints, t *task.Task) *tally {
@@ -155,6 +160,7 @@ func tallyNodes(sn *state.Snapshot, h Hints, t *task.Task) *tally {
 			continue
 		}
 		found.nodes++
+		found.own = found.own || h.Favours.Kept[n.ID] == t.ID
 		v := currentObstacle(n, h, t)
 		switch v {
 		case "":
@@ -208,6 +214,7 @@ func (f *tally) sentence(s *task.Spec) string {
 	need := amount(task.Capacity{MilliCPU: s.Resources.MilliCPU, Memory: s.Resources.Memory})
 	say(full, "has no room", "have no room", fmt.Sprintf(" (it needs %s; the most free is %s)", need, amount(f.most[full])))
 	say(crowded, "has too few process ids left", "have too few process ids left", fmt.Sprintf(" (it may use %d)", s.Resources.Pids))
+	say(keptFree, "is kept free for a task that has waited long", "are kept free for tasks that have waited long", "")
 	say(tooSmall, "is too small", "are too small", fmt.Sprintf(" (it needs %s; the largest has %s)", need, amount(f.most[tooSmall])))
 	say(draining, "is draining", "are draining", "")
 	say(lost, "is lost", "are lost", "")
@@ -218,7 +225,11 @@ func (f *tally) sentence(s *task.Spec) string {
 	say(unmet, "does not meet its constraints", "do not meet its constraints", " ("+strings.Join(f.unmet, "; ")+")")
 	say(reserved, "is reserved for another team", "are reserved for other teams", "")
 	say(wrongZone, "is in another zone", "are in other zones", fmt.Sprintf(" (it asks for %s)", strings.Join(s.Placement.Zones, ", ")))
-	return head + ": " + strings.Join(parts, ", ")
+	text := head + ": " + strings.Join(parts, ", ")
+	if f.own {
+		text += "; a node is kept free for it and takes no other tasks"
+	}
+	return text
 }
 
 func plural(n int, word string) string {

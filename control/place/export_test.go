@@ -1,7 +1,7 @@
 package place
 
 import (
-	"maps"
+	"slices"
 
 	"ecs/control/state"
 )
@@ -9,10 +9,13 @@ import (
 // Again returns a new planner that remembers only which tasks were passed over.
 func (p *Planner) Again(sn *state.Snapshot, h Hints) *Planner {
 	next := NewPlanner(sn, h)
-	next.keeper = keeper{passed: maps.Clone(p.keeper.passed), kept: maps.Clone(p.keeper.kept)}
+	next.kept, next.passes.direct = slices.Clone(p.kept), p.passes.direct
+	for id, n := range p.passes.of {
+		next.passes.of[id] = new(*n)
+	}
 	next.reviewKept()
 	return next
 }
 
 // Kept is the number of nodes that are kept free for a task.
-func (p *Planner) Kept() int { return len(p.keeper.kept) }
+func (p *Planner) Kept() int { return len(p.kept) }

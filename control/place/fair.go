@@ -14,6 +14,7 @@ import (
 type queue struct {
 	owner    string
 	held     state.Waiting    // what its running tasks reserve
+	claimed  state.Waiting    // the same and its overdue tasks so far, which count against the ceilings
 	ceilings *access.Ceilings // nil: none
 	share    float64          // of the cluster, see Planner.share
 	first    uint64           // Seq of the next task to decide on, which is read only when its turn comes; 0: none
@@ -63,7 +64,7 @@ func (q *turns) Pop() any {
 func (p *Planner) turns() *turns {
 	var all turns
 	for owner, record := range p.sn.Owners() {
-		q := &queue{owner: owner, held: record.Waiting, ceilings: p.sn.CeilingsOf(owner), first: record.FirstSeq()}
+		q := &queue{owner: owner, held: record.Waiting, claimed: record.Waiting, ceilings: p.sn.CeilingsOf(owner), first: record.FirstSeq()}
 		q.share = p.share(q)
 		all = append(all, q)
 	}
@@ -98,9 +99,15 @@ func (p *Planner) next(q *queue) (*task.Task, state.Decision) {
 			q.skipNeed(p.sn, t)
 			continue
 		}
-		if name := p.reached(q.ceilings, q.held, t); name != "" {
+		if name := p.reached(q.ceilings, q.claimed, t); name != "" {
 			if name == access.FieldRunning || !tooLarge(q.ceilings, t) && p.c.choose(t, p.c.shapeOf(t)) != nil {
+				if p.passes.of[t.ID] != nil { // it has found no room before
+					p.foundNoRoom(q, turn{task: t, share: q.share, atCeiling: true})
+				}
 				return nil, state.Decision{} // later ones wait too, or a large task would wait for ever
+			}
+			if !tooLarge(q.ceilings, t) {
+				p.foundNoRoom(q, turn{task: t, share: q.share, atCeiling: true})
 			}
 			p.roomMatters = true
 			q.skipNeed(p.sn, t)
@@ -113,10 +120,20 @@ func (p *Planner) next(q *queue) (*task.Task, state.Decision) {
 		if p.takeOver(t) {
 			continue
 		}
-		p.noRoom, p.roomMatters = append(p.noRoom, t), true
+		p.foundNoRoom(q, turn{task: t, share: q.share})
+		p.roomMatters = true
 		q.skipNeed(p.sn, t)
 	}
 	return nil, state.Decision{}
+}
+
+// foundNoRoom notes a task that others may pass. If it is overdue, the later tasks of its owner
+// must not use up the ceilings again.
+func (p *Planner) foundNoRoom(q *queue, waiting turn) {
+	p.passes.noRoom = append(p.passes.noRoom, waiting)
+	if q.ceilings != nil && p.passes.overdue(waiting.task.ID) {
+		q.claimed = plus(q.claimed, waiting.task)
+	}
 }
 
 // advance goes on to the next task.

@@ -21,7 +21,7 @@ type host struct {
 	free     task.Capacity   // Pids: math.MaxInt64 if the node reports none
 	share    float64         // reserved part of the capacity, of the scarcer resource
 	entries  []treeEntry     // in every tree that contains it
-	keptFor  task.ID         // the only task that may use it; see keeper
+	keptFor  task.ID         // the only task that may use it; see keptNode
 	// If the reservations have changed since the last call of Place, offered was free then.
 	changed bool
 	offered task.Capacity

@@ -1,7 +1,6 @@
 package place
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -9,104 +8,82 @@ import (
 )
 
 const (
-	// maxPassed is how many later tasks may be placed before a task that finds no room.
-	// Then a node is kept free for it.
-	maxPassed = 30
-	// maxWatched limits the tasks that are counted so at the same time.
-	maxWatched = 16
-	// One of keptPart nodes may be kept free, and in a smaller cluster one.
-	keptPart = 20
-	// maxKept is the longest run limit of the tasks on a node that may be kept free: until they
+	// One of keptPart nodes may be kept free, in a smaller cluster one, and never more than
+	// maxKeptNodes.
+	keptPart     = 20
+	maxKeptNodes = 16
+	// maxKept is the longest run limit of the tasks whose end a node is kept free for: until they
 	// have ended, nobody uses the rest of it.
 	maxKept = time.Hour
 )
 
-// keeper keeps nodes free for tasks that would otherwise wait for ever, because smaller
-// tasks use the room as soon as there is some.
-type keeper struct {
-	passed map[task.ID]int         // how many later tasks were placed before these
-	kept   map[task.ID]task.NodeID // the nodes that take no other task
+// keptNode is a node that takes only one task, which would otherwise wait for ever because
+// smaller tasks use the room as soon as there is some.
+type keptNode struct {
+	node task.NodeID
+	task *task.Task
 }
 
-// countPassed counts the decisions for tasks that were accepted after those that found no
-// room, and keeps nodes free for tasks that were passed over too often. complete: every
-// waiting task was considered.
-func (p *Planner) countPassed(decided []uint64, complete bool) {
-	waits := make(map[task.ID]int, min(len(p.noRoom), maxWatched))
-	for _, t := range p.noRoom[:min(len(p.noRoom), maxWatched)] {
-		n := p.keeper.passed[t.ID]
-		for _, seq := range decided {
-			if seq > t.Seq {
-				n++
-			}
-		}
-		if n > maxPassed && !p.keepNode(t) {
-			n = 0 // the search for a node reads many tasks, so it is not repeated each time
-		}
-		waits[t.ID] = n
-	}
-	if !complete {
-		for id, n := range p.keeper.passed {
-			if _, counted := waits[id]; !counted && len(waits) < maxWatched {
-				waits[id] = n
-			}
-		}
-	}
-	p.keeper.passed = waits
-	p.noRoom = p.noRoom[:0]
+// keptAt returns the position in Planner.kept of the node for a task, or -1.
+func (p *Planner) keptAt(id task.ID) int {
+	return slices.IndexFunc(p.kept, func(k keptNode) bool { return k.task.ID == id })
 }
 
-// keepNode keeps the node free that lacks the least room for the task. It returns false if there
-// is none that will be free soon.
-func (p *Planner) keepNode(t *task.Task) bool {
-	if p.keeper.kept[t.ID] != "" || len(p.keeper.kept) > 0 && len(p.keeper.kept) >= len(p.c.hosts)/keptPart {
-		return true
-	}
+func (p *Planner) mayKeepMore() bool {
+	return len(p.kept) < min(max(1, len(p.c.hosts)/keptPart), maxKeptNodes)
+}
+
+// nodeToKeep returns the node that lacks the least room for the task, of those that will have
+// the room soon, or nil. It reads all nodes.
+func (p *Planner) nodeToKeep(t *task.Task) *host {
 	var best *host
-	lack := func(s *host) float64 {
-		return max(share(t.Spec.Resources.MilliCPU-s.free.MilliCPU, s.node.Capacity.MilliCPU),
-			share(t.Spec.Resources.Memory-s.free.Memory, s.node.Capacity.Memory))
-	}
+	var least float64
+	r := t.Spec.Resources
 	for _, z := range p.c.zones {
 		for _, s := range z.nodes.hosts {
-			if s.keptFor != "" || permanentObstacle(s.node, t) != "" {
-				continue
-			}
-			better := best == nil || lack(s) < lack(best) || lack(s) == lack(best) && s.node.ID < best.node.ID
-			if better && p.freeSoon(s) {
-				best = s
+			lack := max(share(r.MilliCPU-s.free.MilliCPU, s.node.Capacity.MilliCPU), share(r.Memory-s.free.Memory, s.node.Capacity.Memory))
+			better := best == nil || lack < least || lack == least && s.node.ID < best.node.ID
+			if better && s.keptFor == "" && permanentObstacle(s.node, t) == "" && p.roomSoon(s, r) {
+				best, least = s, lack
 			}
 		}
 	}
-	if best == nil {
-		return false
-	}
-	if p.keeper.kept == nil {
-		p.keeper.kept = make(map[task.ID]task.NodeID)
-	}
-	p.keeper.kept[t.ID] = best.node.ID
-	p.c.keep(best, t.ID)
-	return true
+	return best
 }
 
-// freeSoon reports whether every task on a node ends within maxKept.
-func (p *Planner) freeSoon(s *host) bool {
+// roomSoon reports whether a node has room beside its tasks that may run for longer than maxKept.
+func (p *Planner) roomSoon(s *host, r task.Resources) bool {
+	later := task.Node{Capacity: s.node.Capacity}
+	stays := func(long task.Resources) {
+		later.Reserved.MilliCPU += long.MilliCPU
+		later.Reserved.Memory += long.Memory
+		later.Reserved.Pids += long.Pids
+	}
 	for t := range p.sn.On(s.node.ID) {
 		if t.Spec.Timeouts.Run > maxKept {
-			return false
+			stays(t.Spec.Resources)
 		}
 	}
 	for _, d := range p.unsettled { // the order does not matter
 		if d.long && d.node == s.node.ID {
-			return false
+			stays(d.resources)
 		}
 	}
-	return true
+	return later.HasRoom(r)
+}
+
+func (p *Planner) startKeeping(s *host, t *task.Task) {
+	p.kept = append(p.kept, keptNode{node: s.node.ID, task: t})
+	p.c.keep(s, t.ID)
 }
 
 // keptFor returns the node that is kept free for a task if it has room for it now, or nil.
 func (p *Planner) keptFor(t *task.Task) *host {
-	s := p.c.hosts[p.keeper.kept[t.ID]]
+	at := p.keptAt(t.ID)
+	if at < 0 {
+		return nil
+	}
+	s := p.c.hosts[p.kept[at].node]
 	if s == nil || s.keptFor != t.ID || !s.fits(t.Spec.Resources) {
 		return nil
 	}
@@ -117,43 +94,46 @@ func (p *Planner) keptFor(t *task.Task) *host {
 // same owner with the same need, which is not considered before this one is placed. It returns
 // false if there is none.
 func (p *Planner) takeOver(t *task.Task) bool {
-	if len(p.keeper.kept) == 0 || p.keeper.kept[t.ID] != "" {
+	if p.keptAt(t.ID) >= 0 {
 		return false
 	}
-	for _, id := range slices.Sorted(maps.Keys(p.keeper.kept)) {
-		other, node := p.sn.Task(id), p.keeper.kept[id]
-		if s := p.c.hosts[node]; s != nil && other != nil && other.Owner == t.Owner && other.Spec.Need() == t.Spec.Need() {
-			delete(p.keeper.kept, id)
-			p.keeper.kept[t.ID], s.keptFor = node, t.ID
+	for i, k := range p.kept {
+		if s := p.c.hosts[k.node]; s != nil && k.task.Owner == t.Owner && k.task.Spec.Need() == t.Spec.Need() {
+			p.passes.transfer(k.task.ID, t.ID)
+			p.kept[i].task, s.keptFor = t, t.ID
 			return true
 		}
 	}
 	return false
 }
 
-// stopKeeping lets other tasks use the node that was kept free for a task.
-func (p *Planner) stopKeeping(id task.ID) {
-	node, kept := p.keeper.kept[id]
-	if !kept {
-		return
-	}
-	delete(p.keeper.kept, id)
-	if s := p.c.hosts[node]; s != nil && s.keptFor == id {
-		p.c.keep(s, "")
-	}
+// stopKeeping lets all tasks use the kept nodes for which over returns true. It reports whether
+// there were any.
+func (p *Planner) stopKeeping(over func(keptNode) bool) bool {
+	had := len(p.kept)
+	p.kept = slices.DeleteFunc(p.kept, func(k keptNode) bool {
+		if !over(k) {
+			return false
+		}
+		if s := p.c.hosts[k.node]; s != nil && s.keptFor == k.task.ID {
+			p.c.keep(s, "")
+		}
+		return true
+	})
+	return len(p.kept) < had
 }
 
-// reviewKept gives up the nodes of tasks that no longer wait, and keeps the others free in
-// a cluster that was read again.
+// reviewKept gives up the nodes of tasks that no longer wait for room, and keeps the others free
+// in a cluster that was read again.
 func (p *Planner) reviewKept() {
-	for id, node := range p.keeper.kept { // the order does not matter
-		t, s := p.sn.Task(id), p.c.hosts[node]
-		switch {
-		case t == nil || t.State != task.Pending || t.BackingOff || s == nil || len(s.entries) == 0 || permanentObstacle(s.node, t) != "",
-			p.reached(p.sn.CeilingsOf(t.Owner), p.sn.WaitingOf(t.Owner), t) != "":
-			p.stopKeeping(id)
-		case s.keptFor != id:
-			p.c.keep(s, id)
+	p.stopKeeping(func(k keptNode) bool {
+		t, s := p.sn.Task(k.task.ID), p.c.hosts[k.node]
+		return t == nil || t.State != task.Pending || t.BackingOff || s == nil || len(s.entries) == 0 || permanentObstacle(s.node, t) != "" ||
+			p.reached(p.sn.CeilingsOf(t.Owner), p.sn.WaitingOf(t.Owner), t) != ""
+	})
+	for _, k := range p.kept {
+		if s := p.c.hosts[k.node]; s.keptFor != k.task.ID {
+			p.c.keep(s, k.task.ID)
 		}
 	}
 }

@@ -128,7 +128,8 @@ func drawWarm(w *world, rng *rand.Rand, nodes int) map[task.NodeID]map[uint64]in
 }
 
 // naive places tasks by checking every node for every task. It implements exactly the
-// rules in the package comment.
+// rules in the package comment, for a new planner: no task was passed yet, so no node is kept free.
+// keep_test.go tests the rules for those.
 func naive(sn *state.Snapshot, h place.Hints) []state.Decision {
 	nodes := make([]*task.Node, 0)
 	for n := range sn.Nodes() {

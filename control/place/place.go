@@ -7,8 +7,8 @@
 //
 // The next task belongs to the owner whose running tasks have the smallest share of the cluster,
 // divided by the owner's weight. Owners whose next task would exceed a ceiling are passed over.
-// Of those that fit on a node it has the highest priority, and is the oldest. A task that was passed over too often gets a node that is
-// kept free for it.
+// Of those that fit on a node it has the highest priority, and is the oldest. A task that was
+// passed too often (see passes.count) gets a node that is kept free for it.
 //
 // The rules for its node, in this order:
 //
@@ -42,6 +42,8 @@ type Hints struct {
 	Warm map[task.NodeID]map[uint64]int
 	// Avoid are the nodes that gossip suspects of having failed. They get no new tasks.
 	Avoid map[task.NodeID]bool
+	// Favours are only for Explain. A Planner has its own.
+	Favours Favours
 }
 
 // Place decides on the pending tasks, at most max of them (0: no limit). Each decision takes

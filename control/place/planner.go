@@ -21,8 +21,8 @@ type Planner struct {
 	c         *cluster
 	unsettled map[task.ID]unsettledDecision
 	deciding  map[string]decided // what they reserve, by owner
-	keeper    keeper
-	noRoom    []*task.Task // tasks that found no room in this call of Place
+	passes    passes
+	kept      []keptNode
 	// served is the index of the snapshot in which the last call of Place found no more
 	// waiting task that fits on a node; 0: it made its largest number of decisions.
 	served uint64
@@ -43,7 +43,7 @@ type unsettledDecision struct {
 	shape     uint64 // see cluster.shapeOf
 	attempt   int
 	submitted bool // made for a task that is not accepted yet
-	long      bool // see Planner.freeSoon
+	long      bool // see Planner.roomSoon
 }
 
 // decided is what decisions for one owner reserve together.
@@ -59,6 +59,7 @@ const maxTrees = 256
 // NewPlanner returns a Planner without decisions.
 func NewPlanner(sn *state.Snapshot, h Hints) *Planner {
 	p := &Planner{sn: sn, hints: h, unsettled: make(map[task.ID]unsettledDecision), deciding: make(map[string]decided)}
+	p.passes.of = make(map[task.ID]*passed)
 	p.c = newCluster(sn, h, &p.steps)
 	return p
 }
@@ -191,7 +192,6 @@ func (p *Planner) Place(max int) []state.Decision {
 		return nil
 	}
 	var decisions []state.Decision
-	var decided []uint64 // their Seqs
 	p.served, p.roomMatters = 0, false
 	turns := p.turns()
 	for turns.Len() > 0 && (max == 0 || len(decisions) < max) {
@@ -201,7 +201,8 @@ func (p *Planner) Place(max int) []state.Decision {
 			heap.Pop(turns)
 			continue
 		}
-		decisions, decided = append(decisions, d), append(decided, t.Seq)
+		decisions = append(decisions, d)
+		p.passes.placed = append(p.passes.placed, turn{task: t, share: q.share})
 		p.roomMatters = true // it stays in the queue if the decision is refused
 		if q.first == 0 {
 			heap.Pop(turns)
@@ -214,9 +215,13 @@ func (p *Planner) Place(max int) []state.Decision {
 		p.served = p.sn.Index()
 	}
 	p.c.offerAll()
-	kept := len(p.keeper.kept)
-	p.countPassed(decided, turns.Len() == 0)
-	if p.stuck = nil; len(p.unsettled) == 0 && len(p.keeper.kept) == kept {
+	kept := len(p.kept)
+	freed := p.helpPassed(turns.Len() == 0)
+	p.stuck = nil
+	switch {
+	case freed && len(decisions) == 0:
+		return p.Place(max) // without a decision the caller waits for the next change
+	case !freed && len(p.unsettled) == 0 && len(p.kept) == kept:
 		p.stuck = p.sn
 	}
 	return decisions
@@ -260,9 +265,7 @@ func (p *Planner) Submit(t *task.Task) (state.Decision, bool) {
 	}
 	d, ok := p.decide(t, true)
 	if ok {
-		for id := range p.keeper.passed {
-			p.keeper.passed[id]++
-		}
+		p.passes.direct++
 	}
 	return d, ok
 }
@@ -277,7 +280,8 @@ func (p *Planner) decide(t *task.Task, submitted bool) (state.Decision, bool) {
 		return state.Decision{}, false
 	}
 	p.stuck = nil
-	p.stopKeeping(t.ID)
+	p.stopKeeping(func(k keptNode) bool { return k.task.ID == t.ID })
+	delete(p.passes.of, t.ID)
 	p.c.reserve(s, t.Spec.Resources)
 	p.c.useWarm(s, shape)
 	d := state.Decision{Task: t.ID, Attempt: len(t.Attempts) + 1, Node: s.node.ID, Epoch: s.node.Epoch}

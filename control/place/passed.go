@@ -1,0 +1,170 @@
+package place
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"ecs/internal/task"
+)
+
+const (
+	// maxPassed is how many tasks may pass one that finds no room. Then it is overdue.
+	maxPassed = 30
+	// maxSearches limits the searches for a node to keep free in one call of Place, because each
+	// reads all nodes.
+	maxSearches = 16
+)
+
+// turn is a task whose turn came in a call of Place.
+type turn struct {
+	task      *task.Task
+	share     float64 // of its owner at that moment, without the task
+	atCeiling bool    // it waits for its owner's ceilings too
+}
+
+// passes counts how often the tasks that find no room are passed.
+type passes struct {
+	of     map[task.ID]*passed
+	direct int // how many tasks were placed at their submission
+	// The turns of the current call of Place, in their order.
+	placed, noRoom []turn
+}
+
+// passed is the count for one task.
+type passed struct {
+	times  int // since the last search for a node to keep free
+	direct int // passes.direct when times was last updated
+	inVain int // searches that found no node
+	// overdue: the task gets a kept node as soon as it can, and counts against the ceilings of its
+	// owner for the tasks behind it.
+	overdue bool
+}
+
+func (c *passes) overdue(id task.ID) bool {
+	n := c.of[id]
+	return n != nil && n.overdue
+}
+
+// transfer gives the count of one task to another.
+func (c *passes) transfer(from, to task.ID) {
+	if n := c.of[from]; n != nil {
+		c.of[to] = n
+		delete(c.of, from)
+	}
+}
+
+// count adds the placed tasks that have passed a waiting one: those that were accepted later,
+// those of its owner with a lower priority, and those of owners with a larger share.
+func (c *passes) count(waiting turn) *passed {
+	t := waiting.task
+	n := c.of[t.ID]
+	if n == nil {
+		n = &passed{direct: c.direct}
+		c.of[t.ID] = n
+	}
+	n.times, n.direct = n.times+c.direct-n.direct, c.direct
+	tied := false
+	for _, other := range c.placed {
+		if n.times > maxPassed {
+			break
+		}
+		switch own := other.task.Owner == t.Owner; {
+		case other.task.Seq > t.Seq, own && other.task.Spec.Priority < t.Spec.Priority, !own && other.share > waiting.share:
+			n.times++
+		case !own && other.share == waiting.share:
+			tied = true
+		}
+	}
+	// Between equal shares the older task comes first. That counts too, or an owner whose tasks
+	// run one at a time would always come first. It counts once, because it is the usual
+	// case with many owners.
+	if tied {
+		n.times++
+	}
+	return n
+}
+
+// due reports whether it is time to search for a node to keep free.
+func (n *passed) due(waiting turn) bool {
+	return n.times > maxPassed || n.overdue && !waiting.atCeiling
+}
+
+// restart counts from zero for an owner's tasks other than the overdue ones. Otherwise all its large
+// tasks would be due together, and would keep a node to themselves for as long as they run.
+func (c *passes) restart(owner string) {
+	for _, waiting := range c.noRoom {
+		if n := c.of[waiting.task.ID]; waiting.task.Owner == owner && !n.overdue {
+			n.times = 0
+		}
+	}
+}
+
+// helpPassed ends a call of Place: it keeps nodes free for the tasks that were passed too often.
+// complete: every waiting task was considered. It reports whether it gave up something that was
+// kept, so that further tasks may be placed.
+func (p *Planner) helpPassed(complete bool) (freed bool) {
+	c := &p.passes
+	if complete { // a task whose turn does not come, or that waits for a ceiling, can't use its node
+		freed = p.stopKeeping(func(k keptNode) bool {
+			return !slices.ContainsFunc(c.noRoom, func(waiting turn) bool { return waiting.task.ID == k.task.ID && !waiting.atCeiling })
+		})
+	}
+	var due []turn
+	for _, waiting := range c.noRoom {
+		if c.count(waiting).due(waiting) && p.keptAt(waiting.task.ID) < 0 && (waiting.atCeiling || p.mayKeepMore()) {
+			due = append(due, waiting)
+		}
+	}
+	// Tasks that no node can run must not use up the searches.
+	slices.SortStableFunc(due, func(a, b turn) int { return cmp.Compare(c.of[a.task.ID].inVain, c.of[b.task.ID].inVain) })
+	for _, waiting := range due[:min(len(due), maxSearches)] {
+		freed = p.help(waiting) || freed
+	}
+	if len(c.of) > 2*len(c.noRoom) {
+		maps.DeleteFunc(c.of, func(id task.ID, _ *passed) bool { return p.sn.UnfinishedTask(id) == nil })
+	}
+	c.placed, c.noRoom = c.placed[:0], c.noRoom[:0]
+	return freed
+}
+
+// help makes a task overdue if a node will have room for it soon, and keeps that node free unless the
+// task also waits for its owner's ceilings. It reports whether the task has stopped being overdue.
+func (p *Planner) help(waiting turn) bool {
+	n := p.passes.of[waiting.task.ID]
+	if !n.due(waiting) || !waiting.atCeiling && !p.mayKeepMore() {
+		return false // because of the tasks before it
+	}
+	s, was := p.nodeToKeep(waiting.task), n.overdue
+	n.times, n.overdue = 0, s != nil
+	if s == nil {
+		n.inVain++
+		return was
+	}
+	p.passes.restart(waiting.task.Owner)
+	if !waiting.atCeiling {
+		p.startKeeping(s, waiting.task)
+	}
+	return false
+}
+
+// Favours is what a Planner does for tasks that were passed too often.
+type Favours struct {
+	Kept    map[task.NodeID]task.ID // the nodes that take only one task
+	Overdue []task.ID               // the tasks that count against their owners' ceilings already
+}
+
+// Favours returns a copy of them, for Explain.
+func (p *Planner) Favours() Favours {
+	f := Favours{Kept: make(map[task.NodeID]task.ID)}
+	for _, k := range p.kept {
+		f.Kept[k.node] = k.task.ID
+	}
+	for id, n := range p.passes.of {
+		if n.overdue {
+			f.Overdue = append(f.Overdue, id)
+		}
+	}
+	slices.Sort(f.Overdue)
+	return f
+}
