@@ -55,7 +55,11 @@ func (f *Fields) Done() {
 		if slices.Contains(f.taken, m.Name) {
 			continue
 		}
-		f.Faults.Add(m.Pointer, "", "is not a known member of this request%s", f.hint(m.Name))
+		pointer := m.Pointer
+		if at := strings.IndexAny(m.Name, "=:"); at >= 0 { // it may be "TOKEN=value" or "user:password"
+			pointer = f.At(m.Name[:at+1] + "...")
+		}
+		f.Faults.Add(pointer, "", "is not a known member of this request%s", f.hint(m.Name))
 	}
 }
 

@@ -32,6 +32,7 @@ func TestSyntaxErrorsHaveLineAndColumnAndQuoteNothing(t *testing.T) {
 		"{\r\n  \"a\": 1\r\n  \"b\": 2\r\n}":              "line 3, column 3: expected a comma or }",
 		"{\"é\": [1 2]}":                                  "line 1, column 10: expected a comma or ]",
 		"{\n// why\n}":                                    "line 2, column 1: JSON has no comments",
+		"```json\n{}\n```":                                "line 1, column 1: remove the code fence",
 		"{'a': 1}":                                        "line 1, column 2: expected a name in straight double quotes",
 		"{\"a\": True}":                                   "line 1, column 7: expected a string",
 		"{\"a\": 1.}":                                     "line 1, column 9: this is not a valid number",
@@ -52,6 +53,15 @@ func TestSyntaxErrorsHaveLineAndColumnAndQuoteNothing(t *testing.T) {
 		if got := fmt.Sprint(f.List); !strings.Contains(got, want) || strings.Contains(got, "Z") {
 			t.Errorf("%q: got %s, want %q and nothing of a value", body, got, want)
 		}
+	}
+}
+
+func TestUnknownMembersShowNoValueInTheirName(t *testing.T) {
+	f := new(Faults)
+	root, _ := Decode([]byte(`{"TOKEN=ZZZ": "", "me:ZZZ": ""}`), f)
+	FieldsOf(root, f).Done()
+	if len(f.List) != 2 || f.List[0].Pointer != "/TOKEN=..." || f.List[1].Pointer != "/me:..." {
+		t.Errorf("got %v, want both names without their values", f.List)
 	}
 }
 

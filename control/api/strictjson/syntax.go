@@ -41,6 +41,8 @@ func mistake(before, rest []byte, said string) string {
 		return "remove the comma before the closing bracket"
 	case bytes.HasPrefix(rest, []byte("//")), bytes.HasPrefix(rest, []byte("/*")), rest[0] == '#':
 		return "JSON has no comments"
+	case bytes.HasPrefix(rest, []byte("```")):
+		return "remove the code fence of Markdown"
 	case bytes.HasPrefix(rest, []byte("\u00a0")):
 		return "replace the no-break space with an ordinary one"
 	case strings.HasSuffix(said, "after top-level value"):
