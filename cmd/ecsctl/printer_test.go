@@ -72,6 +72,18 @@ func TestMissingOutputFailsOnlyIfItWasAskedFor(t *testing.T) {
 	}
 }
 
+func TestLogsOfARunningTaskSayThatNoMoreIsKept(t *testing.T) {
+	for limit, want := range map[api.Size]int{4: exitFailed, 5: 0} {
+		s := newService(t)
+		s.state, s.output = api.StateFinished, map[string]string{api.Stdout: "1\n2\n"}
+		s.task = api.Task{ID: "t1", State: api.StateRunning, Spec: api.Spec{MaxOutput: limit}}
+		i := invoke(s)
+		if status := i.main([]string{"logs", "-n", "1", "t1"}); status != want || i.out.String() != "2\n" || strings.Contains(i.err.String(), "--max-output") != (want != 0) {
+			t.Errorf("limit %d: got status %d, %q, %q, want %d", limit, status, i.out, i.err, want)
+		}
+	}
+}
+
 func TestGapInTheOutputReplacesOnlyStatusZero(t *testing.T) {
 	for own, want := range map[int]int{0: exitService, 3: 3} {
 		s := newService(t)

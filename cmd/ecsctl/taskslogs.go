@@ -66,7 +66,7 @@ func printLogs(ctx context.Context, p *printer, id string, lines int, follow boo
 	if task.Finished() {
 		p.patience = logsPatience
 	} else if !follow {
-		return printSoFar(ctx, p, id, lines)
+		return printSoFar(ctx, p, task, lines)
 	}
 	if err := skipEarlierLines(ctx, p, task, lines); err != nil {
 		return err
@@ -93,13 +93,14 @@ func printLogs(ctx context.Context, p *printer, id string, lines int, follow boo
 	return nil
 }
 
-// printSoFar prints the last lines that a task has written which has not finished.
-func printSoFar(ctx context.Context, p *printer, id string, lines int) error {
+// printSoFar prints the last lines that an unfinished task has written.
+func printSoFar(ctx context.Context, p *printer, task *api.Task, lines int) error {
 	for _, stream := range streams {
 		if p.to[stream] == nil {
 			continue
 		}
-		text, err := storedOutput(ctx, p, id, stream)
+		text, err := storedOutput(ctx, p, task.ID, stream)
+		full := task.Spec.MaxOutput > 0 && len(text) >= int(task.Spec.MaxOutput)
 		if lines >= 0 {
 			text = endOf(text, lines)
 		}
@@ -108,6 +109,10 @@ func printSoFar(ctx context.Context, p *printer, id string, lines int) error {
 		}
 		if err != nil {
 			return err
+		}
+		if full {
+			p.say("%s has reached the %s that the task keeps, so newer output is missing here; use --max-output to keep more, at most 64MiB", stream, task.Spec.MaxOutput)
+			p.incomplete = true
 		}
 	}
 	return nil
