@@ -175,7 +175,7 @@ echo two | ecsctl attach $id; echo $?
 echo two >file; { ecsctl attach $id; echo $?; cat; } <file
 echo two | ecsctl attach --no-stdin $id; echo $?
 true | ecsctl attach $id; echo $?
-id=$(ecsctl run -di -l $GROUP $IMAGE sh -c 'cat; echo closed; sleep 3')
+id=$(ecsctl run -di -l $GROUP $IMAGE sh -c 'cat; echo closed; sleep 5')
 ecsctl attach $id </dev/null | { read; echo two | ecsctl attach $id; echo $?; }`)
 	s.prints(t, "one\n0\none\n125\none\n125\ntwo\none\n0\none\n0\nclosed\n125\n")
 	if got := strings.Count(s.stderr.String(), "the input was not delivered"); got != 3 {
