@@ -22,13 +22,17 @@ type imageFlags struct {
 func (f *imageFlags) declare(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.withLogin, "with-registry-auth", false, "send the credentials that docker login has stored for the image's registry")
 	flags.StringVar(&f.registryUser, "registry-user", "", "`USER` of the image's registry; the password is read from ECS_REGISTRY_PASSWORD")
-	flags.StringVar(&f.pull, "pull", "", "not supported yet; an image is pulled if it is missing")
+	flags.StringVar(&f.pull, "pull", "", "`POLICY` for pulling the image: always, missing (default) or never")
 }
 
 // addTo sets the pull policy and the credentials of a request.
 func (f *imageFlags) addTo(ctx context.Context, r *api.TaskRequest, a *app) error {
-	if f.pull != "" && f.pull != "missing" {
-		return fmt.Errorf("--pull %s is not supported yet", f.pull)
+	switch f.pull {
+	case "", api.PullMissing: // not sent, because clusters of earlier versions refuse the member
+	case api.PullAlways, api.PullNever:
+		r.Pull = f.pull
+	default:
+		return fmt.Errorf("--pull %q: want always, missing or never", f.pull)
 	}
 	switch {
 	case f.withLogin && f.registryUser != "":

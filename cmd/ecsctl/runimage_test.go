@@ -44,9 +44,20 @@ func TestTheLoginOfTheImagesRegistryIsSentOnRequest(t *testing.T) {
 	}
 }
 
+func TestThePullPolicyIsSentUnlessItIsTheDefault(t *testing.T) {
+	for policy, want := range map[string]string{"always": api.PullAlways, "never": api.PullNever, "missing": ""} {
+		s := newService(t)
+		i := invoke(s)
+		if status := i.main([]string{"run", "-d", "--pull", policy, "busybox"}); status != 0 || s.submitted[0].Pull != want {
+			t.Errorf("%s: got status %d, %q and %+v, want the policy %q", policy, status, i.err, s.submitted, want)
+		}
+	}
+}
+
 func TestWrongFlagsForTheImageSubmitNothing(t *testing.T) {
 	for args, says := range map[string]string{
 		"--with-registry-auth --registry-user me r.test/app": "leave out one",
+		"--pull sometimes r.test/app":                        "always, missing or never",
 		"--registry-user me r.test/app":                      "ECS_REGISTRY_PASSWORD",
 		"--with-registry-auth r.test/app":                    "config.json is not valid",
 		"--with-registry-auth r.test/App":                    "not an image reference",

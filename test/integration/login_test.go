@@ -81,13 +81,8 @@ func TestLoginsAndPullPolicies(t *testing.T) {
 		return admin.run(t, 0, api.TaskRequest{Image: app, RegistryAuth: alice}).Warm == "hit"
 	})
 	push("new")
-	if got := other.run(t, 0, api.TaskRequest{Image: app, Pull: api.PullNever}); got.Outcome != api.OutcomeImageNotFound {
-		t.Errorf("never, without credentials: got %s (%s), want image_not_found", got.Outcome, got.Reason)
-	}
-	for _, step := range [][2]string{{api.PullNever, "old"}, {api.PullAlways, "new"}, {api.PullMissing, "new"}} {
-		got := admin.run(t, 0, api.TaskRequest{Image: app, Pull: step[0], RegistryAuth: alice})
-		if got.Outcome != api.OutcomeExited || string(content(t, got.Stdout)) != step[1] {
-			t.Errorf("pull %s: got %s (%s) and %+v, want %q", step[0], got.Outcome, got.Reason, got.Stdout, step[1])
-		}
-	}
+	refused(other, "the pull policy is never", "--pull", "never", app)
+	runs(admin, "old", login, "--pull", "never", app)
+	runs(admin, "new", login, "--pull", "always", app)
+	runs(admin, "new", login, "--pull", "missing", app)
 }
