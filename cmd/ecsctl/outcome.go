@@ -66,7 +66,7 @@ func verdict(t *api.Task, stderr string) []string {
 			line = "out of " + t.Exceeded
 		}
 		if t.Reason != "" {
-			line += ": " + t.Reason
+			line += ": " + hint.WithoutFields(t.Reason)
 		}
 		lines = append(lines, fmt.Sprintf("%s (task %s)", line, t.ID))
 	}

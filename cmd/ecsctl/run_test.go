@@ -203,7 +203,7 @@ func TestDetachPrintsTheIDAlone(t *testing.T) {
 func TestRefusedRunExitsWith125AndSaysWhyWithoutControlBytes(t *testing.T) {
 	for _, args := range [][]string{
 		{"run", "bad:1"}, {"run"}, {"run", "--nope", "busybox"}, {"run", "--memory", "lots", "busybox"},
-		{"run", "--pull", "always", "busybox"}, {"run", "--pids-limit", "0", "busybox"}, {"run", "--shm-size", "some", "busybox"},
+		{"run", "--pull", "sometimes", "busybox"}, {"run", "--pids-limit", "0", "busybox"}, {"run", "--shm-size", "some", "busybox"},
 	} {
 		i := invoke(newService(t))
 		if status := i.main(args); status != 125 || i.err.String() == "" || strings.Contains(i.err.String(), "\x1b") {

@@ -50,8 +50,8 @@ func TestLoginsAndPullPolicies(t *testing.T) {
 	refused := func(as *cluster, want string, args ...string) {
 		t.Helper()
 		_, said, code := as.ecsctl(append([]string{"run"}, args...)...)
-		if code != 125 || !strings.Contains(said, want) || strings.Contains(said, "s3cret") {
-			t.Errorf("%v: got %q, exit %d, want 125 and %q, without the password", args, said, code, want)
+		if code != 125 || !strings.Contains(said, want) || strings.Contains(said, "registry_auth") || strings.Contains(said, "s3cret") {
+			t.Errorf("%v: got %q, exit %d, want 125 and %q, without a field of the API or the password", args, said, code, want)
 		}
 	}
 	const login = "--with-registry-auth"
