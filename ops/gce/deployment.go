@@ -83,6 +83,10 @@ func Parse(text []byte, path string) (*Deployment, error) {
 		return nil, err
 	}
 	for _, file := range []*string{&d.Public.APICert, &d.Public.APIKey, &d.Public.DocsCert, &d.Public.DocsKey, &d.Public.Credentials} {
+		// The error of a missing file would show its name, which is a secret here.
+		if strings.Contains(*file, "\n") || strings.Contains(*file, "-----BEGIN") || strings.Contains(*file, ":$") {
+			return nil, errors.New("api_cert, api_key, docs_cert, docs_key and api_credentials take the path of a file, but one of them has a file's content")
+		}
 		if *file != "" && !filepath.IsAbs(*file) {
 			*file = filepath.Join(filepath.Dir(path), *file)
 		}

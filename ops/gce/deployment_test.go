@@ -43,6 +43,7 @@ func TestFaultsOfADescriptionNameLineAndCause(t *testing.T) {
 		`{` + least + `, "zones": ["us-east1-b"]}`:                                     "us-east1-b is not in the region europe-west1",
 		`{` + least + `, "zones": "europe-west1-b,europe-west1-b,europe-west1-c"}`:     "given twice",
 		`{` + least + `, "name": "My cluster"}`:                                        "lower-case",
+		`{` + least + `, "api_key": "-----BEGIN PRIVATE KEY-----"}`:                    "one of them has a file's content",
 		`{` + least + `, "name": {"a": 1}}`:                                            "want a plain value",
 		"{" + least + ",\n\"name\": \"a\",\n\"name\": \"b\"}":                          "line 3: name: the key is given twice",
 		"{" + least + ",\n\"api_rate_limiting\": {\n\"per_ip\": {\"rate_limit\": 1}}}": "line 3: api_rate_limiting.per_ip.rate_limit: \"1\": want a rate such as 10r/s",
