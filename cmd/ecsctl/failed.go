@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"ecs/internal/hint"
 	"ecs/proto/api"
 )
 
@@ -20,7 +21,7 @@ func (a *app) printTasks(tasks []api.Task, failed bool) error {
 	}
 	t := &table{header: []string{"ID", "NAME", "OUTCOME", "EXIT", "AGE", "NODE", "COMMAND", "REASON"}}
 	for _, k := range tasks {
-		reason := k.Reason
+		reason := hint.WithoutFields(k.Reason)
 		if reason == "" {
 			reason = "see: ecsctl logs " + k.ID
 		}

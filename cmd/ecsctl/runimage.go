@@ -56,8 +56,6 @@ func addLogin(ctx context.Context, r *api.TaskRequest, a *app) error {
 		auth     *api.RegistryAuth
 		err      error
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	found := make(chan login, 1)
 	// The library can't stop a credential helper. After a signal the process exits without
 	// waiting for this goroutine.
@@ -69,8 +67,8 @@ func addLogin(ctx context.Context, r *api.TaskRequest, a *app) error {
 		found <- l
 	}(r.Image)
 	select {
-	case <-a.signals:
-		return errors.New("--with-registry-auth: interrupted while looking for the login")
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	case l := <-found:
 		if l.err != nil {
 			return fmt.Errorf("--with-registry-auth: %w", l.err)

@@ -10,6 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"ecs/internal/hint"
 	"ecs/proto/api"
 )
 
@@ -38,7 +39,7 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 		s.line("Stop exit code", strconv.Itoa(*t.StopExitCode))
 	}
 	s.line("Signal", t.Signal)
-	s.line("Reason", t.Reason)
+	s.line("Reason", hint.WithoutFields(t.Reason))
 	s.line("Hint", t.Hint)
 	s.line("Waiting because", t.WaitingBecause)
 	if t.QueuePosition > 0 {
@@ -185,7 +186,7 @@ func attemptTable(attempts []api.Attempt, now time.Time) *table {
 		if a.ExitCode != nil {
 			code = strconv.Itoa(*a.ExitCode)
 		}
-		t.add(strconv.Itoa(a.Number), a.Node, a.Zone, outcome, code, age(a.Placed, now), age(a.Started, now), age(a.Ended, now), a.Reason)
+		t.add(strconv.Itoa(a.Number), a.Node, a.Zone, outcome, code, age(a.Placed, now), age(a.Started, now), age(a.Ended, now), hint.WithoutFields(a.Reason))
 	}
 	return t
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ecs/internal/hint"
 	"ecs/proto/api"
 )
 
@@ -84,7 +85,7 @@ func printLogs(ctx context.Context, p *printer, id string, lines int, follow boo
 		return err
 	}
 	if task.Outcome != api.OutcomeExited {
-		p.say("the task ended as %s: %s", cell(task.Outcome), printable(task.Reason)) // the program could not say so
+		p.say("the task ended as %s: %s", cell(task.Outcome), printable(hint.WithoutFields(task.Reason))) // the program could not say so
 	}
 	if task.Outcome == api.OutcomeNodeLost {
 		p.say("output that had not been read by then was lost with the node")

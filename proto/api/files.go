@@ -56,12 +56,8 @@ func (c *Client) SendFiles(ctx context.Context, id string, write func(io.Writer)
 		if problem != nil {
 			pause = max(pause, problem.RetryAfter)
 		}
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return errors.Join(ctx.Err(), err)
+		if ended := sleep(ctx, pause); ended != nil {
+			return errors.Join(ended, err)
 		}
 	}
 }
