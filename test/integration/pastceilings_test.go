@@ -55,7 +55,9 @@ func TestNoGracePeriodExtendsTheLongestRun(t *testing.T) {
 	}
 
 	id := c.start(t, 0, api.TaskRequest{Image: busybox, Command: sh(stubborn), Timeouts: api.Timeouts{Grace: new(api.Duration(time.Second))}}).ID
-	within(t, 20*time.Second, "it runs", func() bool { return c.task(0, id).State != api.StatePending && c.task(0, id).State != api.StateAssigned })
+	within(t, 20*time.Second, "it runs", func() bool {
+		return c.task(0, id).State != api.StatePending && c.task(0, id).State != api.StateAssigned
+	})
 	if status, _, body := c.call(0, http.MethodPost, "/v2/tasks/"+id+"/cancel?grace=1h", nil); status != http.StatusAccepted {
 		t.Fatalf("cancel: got %d %s", status, body)
 	}
