@@ -130,7 +130,7 @@ func TestSessionBeginsAndEnds(t *testing.T) {
 	if a.status != http.StatusSeeOther || a.header.Get("Location") != "/ui/logs?cid=c" {
 		t.Errorf("got %d to %q", a.status, a.header.Get("Location"))
 	}
-	for _, want := range []string{"ecs_session=", "HttpOnly", "SameSite=Strict", "Path=/", "Max-Age=43200"} {
+	for _, want := range []string{"ecs_session=", "HttpOnly", "SameSite=Strict", "Path=/ui/;", "Max-Age=43200"} {
 		if !strings.Contains(cookie, want) {
 			t.Errorf("cookie %q lacks %s", cookie, want)
 		}

@@ -16,10 +16,12 @@ const (
 	// sessionLifetime is how long a browser stays signed in.
 	sessionLifetime = 12 * time.Hour
 	// cookieBare and cookieSecure are the names of the session cookie without and with
-	// TLS. Browsers accept a name with the prefix __Host- only over HTTPS and only from
-	// the host itself.
+	// TLS. Browsers accept a name with the prefix __Secure- only over HTTPS. They would
+	// refuse one with __Host-, because that prefix requires the path /.
 	cookieBare   = "ecs_session"
-	cookieSecure = "__Host-" + cookieBare
+	cookieSecure = "__Secure-" + cookieBare
+	// cookieEarlier is the name that released versions use with TLS. Their cookies have the path /.
+	cookieEarlier = "__Host-" + cookieBare
 	// maxToken is the maximum length of a session cookie.
 	maxToken = 1024
 )
@@ -53,16 +55,33 @@ func (h *Handler) beginSession(w http.ResponseWriter, r *http.Request, key strin
 
 func endSession(w http.ResponseWriter, r *http.Request) { setSession(w, r, "", -1) }
 
+// setSession sets the cookie. It removes one of an earlier version, which would otherwise keep the
+// browser signed in.
 func setSession(w http.ResponseWriter, r *http.Request, token string, maxAge int) {
-	http.SetCookie(w, &http.Cookie{Name: cookieName(r), Value: token, Path: "/", MaxAge: maxAge,
-		HttpOnly: true, Secure: isSecure(r), SameSite: http.SameSiteStrictMode})
+	name, earlier := cookieNames(r)
+	c := http.Cookie{Name: name, Value: token, Path: PagesPath, MaxAge: maxAge, HttpOnly: true, Secure: isSecure(r), SameSite: http.SameSiteStrictMode}
+	http.SetCookie(w, &c)
+	if _, err := r.Cookie(earlier); err == nil {
+		c.Name, c.Value, c.Path, c.MaxAge = earlier, "", "/", -1
+		http.SetCookie(w, &c)
+	}
 }
 
-func cookieName(r *http.Request) string {
+func cookieNames(r *http.Request) (name, earlier string) {
 	if isSecure(r) {
-		return cookieSecure
+		return cookieSecure, cookieEarlier
 	}
-	return cookieBare
+	return cookieBare, cookieBare
+}
+
+// sessionCookie returns the session's cookie, or else that of an earlier version. Of two with the
+// same name, browsers send the one with the longer path first.
+func sessionCookie(r *http.Request) (*http.Cookie, error) {
+	name, earlier := cookieNames(r)
+	if c, err := r.Cookie(name); err == nil {
+		return c, nil
+	}
+	return r.Cookie(earlier)
 }
 
 // isSecure reports whether a request came over TLS, to this node or to a trusted proxy.
@@ -72,13 +91,13 @@ func isSecure(r *http.Request) bool {
 }
 
 func hasSession(r *http.Request) bool {
-	c, err := r.Cookie(cookieName(r))
+	c, err := sessionCookie(r)
 	return err == nil && c.Value != ""
 }
 
 // visitor returns the principal of the session in a request.
 func (h *Handler) visitor(r *http.Request) (access.Principal, bool) {
-	c, err := r.Cookie(cookieName(r))
+	c, err := sessionCookie(r)
 	if err != nil || len(c.Value) > maxToken {
 		return access.Principal{}, false
 	}

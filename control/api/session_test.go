@@ -1,0 +1,46 @@
+package api
+
+import (
+	"net/http"
+	"net/url"
+	"testing"
+)
+
+func (b *browser) cookiesFor(path string) []*http.Cookie {
+	b.w.t.Helper()
+	u, err := url.Parse(b.w.url + path)
+	if err != nil {
+		b.w.t.Fatal(err)
+	}
+	return b.client.Jar.Cookies(u)
+}
+
+func TestTheSessionIsSentToTheDashboardOnly(t *testing.T) {
+	b := newWorld(t, withPages).signedIn(olga)
+	for path, want := range map[string]int{"/ui/": 1, "/ui/tasks/x/events": 1, "/": 0, "/docs": 0, "/v2/tasks": 0, "/uix": 0} {
+		if got := b.cookiesFor(path); len(got) != want {
+			t.Errorf("%s: got the cookies %v, want %d", path, got, want)
+		}
+	}
+}
+
+// A browser may still have a cookie for all paths from an earlier version.
+func TestAnEarlierCookieCountsUntilSigningInOrOut(t *testing.T) {
+	w := newWorld(t, withPages, func(c *Config) { c.Proxies, _ = ParseProxies([]string{"127.0.0.1"}) })
+	token := w.signedIn(olga).cookiesFor(PagesPath)[0].Value
+	for _, tt := range []struct{ scheme, earlier, name string }{
+		{"http", "ecs_session", "ecs_session"},
+		{"https", "__Host-ecs_session", "__Secure-ecs_session"},
+	} {
+		header := []string{"Cookie", tt.earlier + "=" + token, "X-Forwarded-For", "192.0.2.1", "X-Forwarded-Proto", tt.scheme}
+		w.shows(w.browser().do(http.MethodGet, "/ui/cluster", "", header...), http.StatusOK, "olga")
+		for _, path := range []string{"/ui/sign-in", "/ui/sign-out"} {
+			a := w.browser().do(http.MethodPost, path, "key=alice&secret=a-secret", header...)
+			set := (&http.Response{Header: a.header}).Cookies()
+			if len(set) != 2 || set[0].Name != tt.name || set[0].Path != PagesPath ||
+				set[1].Name != tt.earlier || set[1].Path != "/" || set[1].MaxAge >= 0 || set[1].Secure != (tt.scheme == "https") {
+				t.Errorf("%s with %s: got %v, want the cookie for %s and the removal of the earlier one", path, tt.scheme, set, PagesPath)
+			}
+		}
+	}
+}
