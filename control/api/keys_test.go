@@ -70,33 +70,6 @@ func TestEveryFaultOfANewKeyIsNamed(t *testing.T) {
 	w.problem(w.do(http.MethodPost, "/v2/keys", `[`), http.StatusBadRequest, api.CodeBadRequest)
 }
 
-// TestRoutesNeedTheirRoles sends a request to every route with every role.
-func TestRoutesNeedTheirRoles(t *testing.T) {
-	w := newWorld(t)
-	secrets := map[access.Role]string{access.Run: basic(alice, "a-secret"), access.Operate: basic(olga, "o-secret"), access.Admin: basic(root, "r-secret")}
-	for path, need := range map[string]access.Role{
-		"GET /v2/tasks": access.Run, "GET /v1.1/_noop": access.Run, "GET /v2/nodes": access.Operate, "GET /v2/nodes/a1": access.Operate,
-		"POST /v2/nodes/a1/drain": access.Operate, "GET /v2/cluster": access.Operate, "GET /metrics": access.Operate,
-		"GET /v2/logs?cid=c": access.Run, "GET /v2/images": access.Operate, "POST /v2/images/warm": access.Operate,
-		"POST /v2/nodes/a1/leave": access.Admin, "POST /v2/join/tokens": access.Admin, "GET /v2/revocations": access.Admin, "POST /v2/revocations": access.Admin,
-		"POST /v2/cluster/snapshot": access.Admin, "GET /v2/keys": access.Admin, "POST /v2/keys": access.Admin, "DELETE /v2/keys/x": access.Admin,
-	} {
-		method, path, _ := strings.Cut(path, " ")
-		for _, role := range access.Roles() {
-			a := w.do(method, path, "", "Authorization", secrets[role])
-			if got, want := a.status != http.StatusForbidden, role.May(need); got != want {
-				t.Errorf("%s %s as %s: got %d", method, path, role, a.status)
-			}
-			if a.status == http.StatusForbidden {
-				w.problem(a, http.StatusForbidden, api.CodeForbidden)
-			}
-		}
-	}
-	if got := roleFor(route{method: "GET", path: "/v2/later"}); got != access.Admin {
-		t.Errorf("a new route needs the role %s, want admin", got)
-	}
-}
-
 func TestOperatorsSeeAndStopTheTasksOfOthers(t *testing.T) {
 	w := newWorld(t)
 	id := w.submitted(hello)

@@ -1,0 +1,130 @@
+package api
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"ecs/control/api/auth"
+	"ecs/internal/access"
+)
+
+// The callers that may use a route. They are written out, so that the test depends on neither
+// roleFor nor Role.May.
+const (
+	noKey      = "nobody"
+	everyRole  = "admin backup operate run"
+	anybody    = everyRole + " " + noKey
+	runners    = "admin operate run"
+	operators  = "admin operate"
+	savers     = "admin backup"
+	adminsOnly = "admin"
+)
+
+func allowedCallers() map[string]string {
+	allowed := map[string]string{
+		"GET /": anybody, "GET /docs": anybody, "GET /openapi.yaml": anybody, "POST /v2/join": anybody,
+
+		"POST /v2/tasks": runners, "GET /v2/tasks": runners, "GET /v2/tasks/:id": runners, "GET /v2/tasks/:id/output": runners,
+		"GET /v2/tasks/:id/outputs": runners, "GET /v2/tasks/:id/events": runners, "POST /v2/tasks/:id/cancel": runners,
+		"GET /v2/tasks/:id/attach": runners, "PUT /v2/tasks/:id/files": runners, "GET /v2/logs": runners,
+
+		"GET /metrics": operators, "GET /v2/nodes": operators, "GET /v2/nodes/:id": operators, "POST /v2/nodes/:id/drain": operators,
+		"POST /v2/nodes/:id/undrain": operators, "GET /v2/images": operators, "POST /v2/images/warm": operators,
+		"GET /v2/cluster": operators, "GET /v2/cluster/upgrade": operators,
+
+		"POST /v2/cluster/snapshot": savers,
+
+		"POST /v2/nodes/:id/leave": adminsOnly, "POST /v2/cluster/gossip-key": adminsOnly, "POST /v2/cluster/upgrade": adminsOnly,
+		"GET /v2/keys": adminsOnly, "POST /v2/keys": adminsOnly, "PATCH /v2/keys/:id": adminsOnly, "DELETE /v2/keys/:id": adminsOnly,
+		"GET /v2/join/tokens": adminsOnly, "POST /v2/join/tokens": adminsOnly, "DELETE /v2/join/tokens/:id": adminsOnly,
+		"GET /v2/revocations": adminsOnly, "POST /v2/revocations": adminsOnly,
+	}
+	for _, version := range []string{"/v1.0", "/v1.1"} {
+		for _, rt := range []string{"POST /tasks", "POST /tasks/", "GET /_version", "GET /_noop", "GET /_health"} {
+			allowed[strings.Replace(rt, " ", " "+version, 1)] = runners
+		}
+	}
+	return allowed
+}
+
+// keyPerRole accepts every key, and gives it the role that is its name.
+type keyPerRole struct{ pairs }
+
+func (keyPerRole) Remembered(key, _ string) (access.Principal, bool) {
+	return access.Principal{Key: key, Owner: key, Role: access.Role(key)}, true
+}
+
+func (k keyPerRole) Authenticate(_ context.Context, a auth.Attempt) (access.Principal, error) {
+	who, _ := k.Remembered(a.Key, a.Secret)
+	return who, nil
+}
+
+func (keyPerRole) StillValid(access.Principal) bool { return true }
+
+// TestRoutesNeedTheirRoles sends a request to every route with every role, and without a key.
+func TestRoutesNeedTheirRoles(t *testing.T) {
+	w := newWorld(t, func(c *Config) { c.Auth = keyPerRole{} })
+	allowed := allowedCallers()
+	for _, rt := range w.handler.routes() {
+		name := rt.method + " " + rt.path
+		callers, listed := allowed[name]
+		if !listed {
+			t.Errorf("%s is missing in allowedCallers", name)
+			continue
+		}
+		delete(allowed, name)
+		for caller := range strings.FieldsSeq(anybody) {
+			r, refusal := httptest.NewRequest(rt.method, "https://localhost"+strings.Replace(rt.path, ":id", "unknown", 1), nil), http.StatusUnauthorized
+			if caller != noKey {
+				r.SetBasicAuth(caller, "secret")
+				refusal = http.StatusForbidden
+			}
+			a := httptest.NewRecorder()
+			w.handler.ServeHTTP(a, r)
+			switch may := slices.Contains(strings.Fields(callers), caller); {
+			case may && (a.Code == http.StatusForbidden || a.Code == http.StatusUnauthorized):
+				t.Errorf("%s as %s: got %d, want it to be allowed", name, caller, a.Code)
+			case !may && a.Code != refusal:
+				t.Errorf("%s as %s: got %d, want %d", name, caller, a.Code, refusal)
+			case a.Code == http.StatusForbidden && !strings.Contains(a.Body.String(), "the key has the role "+caller):
+				t.Errorf("%s as %s: got %s, want a refusal that names the role", name, caller, a.Body)
+			}
+		}
+	}
+	if len(allowed) > 0 {
+		t.Errorf("these routes do not exist: %q", slices.Sorted(maps.Keys(allowed)))
+	}
+	if got := roleFor(route{method: "GET", path: "/v2/later"}); got != access.Admin {
+		t.Errorf("a new route needs the role %s, want admin", got)
+	}
+}
+
+// Go can't list the constants of a type, so the roles are read from the source.
+func TestEveryRoleIsTriedOnTheRoutes(t *testing.T) {
+	files, err := filepath.Glob("../../internal/access/*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	constant := regexp.MustCompile(`\bRole\s+= "([^"]+)"`)
+	var declared []string
+	for _, name := range files {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, found := range constant.FindAllSubmatch(text, -1) {
+			declared = append(declared, string(found[1]))
+		}
+	}
+	if slices.Sort(declared); strings.Join(declared, " ") != everyRole {
+		t.Errorf("package access has the roles %q, but the routes are tried with %q", declared, everyRole)
+	}
+}
