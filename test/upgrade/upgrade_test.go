@@ -86,7 +86,10 @@ func upgrade(t *testing.T, old, fresh programs, place int, back bool) {
 	}
 	c.upgradeAgents(t, l, fresh)
 	if newRules {
+		members := membersSince(t, old.rules)
+		c.refuses(t, members)
 		c.finalize(t, fresh)
+		c.runs(t, members)
 	}
 	if err := l.finish(); err != nil {
 		t.Error(err)
