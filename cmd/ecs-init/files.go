@@ -94,8 +94,10 @@ func (m maker) directory(path string) error {
 	return m.giveDirectory(path, 0o755, time.Time{})
 }
 
-// giveDirectory gives a directory to the user, with a mode and, unless it is zero, a time. A
-// directory that all users share, such as /tmp, keeps its mode.
+// keepMode stands for the mode that a directory has, with all permissions for its owner.
+const keepMode = ^uint32(0)
+
+// giveDirectory gives a directory to the user, with a mode and, unless it is zero, a time.
 func (m maker) giveDirectory(path string, mode uint32, changed time.Time) error {
 	fd, err := syscall.Open(path, syscall.O_RDONLY|syscall.O_DIRECTORY|syscall.O_CLOEXEC, 0)
 	if err != nil {
@@ -109,12 +111,12 @@ func (m maker) giveDirectory(path string, mode uint32, changed time.Time) error 
 	if disk.Type == unix.PROC_SUPER_MAGIC { // a link has led here, and the kernel shares these modes with the machine
 		return syscall.EPERM
 	}
-	var st syscall.Stat_t
-	if err := syscall.Fstat(fd, &st); err != nil {
-		return err
-	}
-	if shared := uint32(syscall.S_ISVTX | syscall.S_IWOTH); st.Mode&shared == shared {
-		mode = st.Mode & 0o7777
+	if mode == keepMode {
+		var st syscall.Stat_t
+		if err := syscall.Fstat(fd, &st); err != nil {
+			return err
+		}
+		mode = st.Mode&0o7777 | 0o700
 	}
 	return m.give(fd, mode, changed)
 }

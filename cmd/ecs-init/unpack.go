@@ -46,7 +46,11 @@ func (m maker) unpack() error {
 			h.ModTime = time.Time{} // the sender has set none
 		}
 		if h.Typeflag == tar.TypeDir && h.Name != "/" {
-			directories = append(directories, sentDirectory{h.Name, uint32(h.Mode & 0o777), h.ModTime})
+			mode := uint32(h.Mode & 0o1777)
+			if isDirectory(h.Name) { // other users of the image may depend on its mode, as with /etc and /tmp
+				mode = keepMode
+			}
+			directories = append(directories, sentDirectory{h.Name, mode, h.ModTime})
 		}
 		if err := m.entry(h, in, buf); err != nil {
 			return badFile("unpack "+strconv.Quote(h.Name), err)

@@ -98,7 +98,7 @@ func TestUnpackOverWhatExists(t *testing.T) {
 		tar.Header{Typeflag: tar.TypeReg, Name: "lib2", Mode: 0o644, Uname: "job ", PAXRecords: into},
 		tar.Header{Typeflag: tar.TypeReg, Name: "lib2/more", Mode: 0o644, Uname: "more "},
 		tar.Header{Typeflag: tar.TypeReg, Name: "gone/a", Mode: 0o644, Uname: "a "})
-	want := "/etc 750 1000\n/tmp/job.sh 700 1000\n/zones 1000000000\n/lib2 1000000000\nUTC Tokyo other new job more a zones\n"
+	want := "/etc 755 1000\n/tmp/job.sh 700 1000\n/zones 1000000000\n/lib2 1000000000\nUTC Tokyo other new job more a zones\n"
 	if got := s.stdout.String(); s.failed != nil || got != want {
 		t.Errorf("got %q, %q, %+v\nwant %q", got, s.stderr.String(), s.failed, want)
 	}
