@@ -187,7 +187,7 @@ func rewrite(h *tar.Header, real, p string) *tar.Header {
 	case tar.TypeDir:
 		plain.Name += "/"
 	case tar.TypeSymlink:
-		plain.Linkname = retarget(h.Linkname, real, p)
+		plain.Linkname = retarget(h, real, p)
 	case tar.TypeLink:
 		if plain.Linkname, ok = rename(h.Linkname, real, p); !ok {
 			return nil

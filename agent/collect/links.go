@@ -61,11 +61,17 @@ func readLink(ctx context.Context, from Source, p string) (string, error) {
 	return h.Linkname, nil
 }
 
-// retarget returns the target for a link among files that are moved from real to p. An absolute
-// target among these files moves with them.
-func retarget(target, real, p string) string {
+// retarget returns the target for a link among files that are moved from real to p. If the target
+// reaches one of these files through the name real, it moves with them.
+func retarget(link *tar.Header, real, p string) string {
+	target := link.Linkname
+	// The link's name begins with the last element of real, which a target leaves with that many steps up.
+	up := strings.Repeat("../", strings.Count(path.Clean(link.Name), "/"))
+	if rest, ok := strings.CutPrefix(target, up); ok && real != p && rest == path.Clean(rest) {
+		target = path.Join(path.Dir(real), rest)
+	}
 	if rest, ok := strings.CutPrefix(target, real); ok && (rest == "" || rest[0] == '/') {
 		return p + rest
 	}
-	return target
+	return link.Linkname
 }

@@ -19,7 +19,7 @@ func TestAPathThatIsALinkIsFollowed(t *testing.T) {
 		"/build":      of(dir("build")),
 		"/build/deep": of(dir("deep")),
 		"/build/run1": of(dir("run1"), tar.Header{Typeflag: tar.TypeReg, Name: "run1/a", Size: 1}, link("run1/absolute", "/build/run1/a"),
-			link("run1/other", "/build/run10"), tar.Header{Typeflag: tar.TypeLink, Name: "run1/hard", Linkname: "run1/a"}),
+			link("run1/back", "../run1/a"), link("run1/beside", "a"), link("run1/other", "/build/run10"), tar.Header{Typeflag: tar.TypeLink, Name: "run1/hard", Linkname: "run1/a"}),
 		"/.ecs": of(dir(".ecs")),
 	}
 	for name, target := range map[string]string{"/build/latest": "run1", "/short": "build/deep", "/again": "/short/../latest",
@@ -35,7 +35,7 @@ func TestAPathThatIsALinkIsFollowed(t *testing.T) {
 	for _, h := range headers(t, to.Bytes()) {
 		got = append(got, fmt.Sprintf("%c %s %s", h.Typeflag, h.Name, h.Linkname))
 	}
-	want := []string{"5 again/ ", "0 again/a ", "2 again/absolute /again/a", "2 again/other /build/run10", "1 again/hard again/a"}
+	want := []string{"5 again/ ", "0 again/a ", "2 again/absolute /again/a", "2 again/back /again/a", "2 again/beside a", "2 again/other /build/run10", "1 again/hard again/a"}
 	if !slices.Equal(got, want) || !slices.Equal(done.Missing, []int{0, 1, 2, 3}) {
 		t.Errorf("got %q and missing %v\nwant %q and the first four", got, done.Missing, want)
 	}
