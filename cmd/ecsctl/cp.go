@@ -24,7 +24,7 @@ gets the name DEST unless that is a directory or ends with /. A PATH that is a l
 followed. If DEST is -, a tar is written to stdout.
 
 Times, modes, empty directories and links are kept. The files belong to you and have no
-set-user-ID, set-group-ID or sticky bits. Existing files and links with the same names
+set-user-ID or set-group-ID bits. Existing files and links with the same names
 are replaced. Nothing is written outside of DEST, and a symbolic link that leads out of
 the copied files is not created.
 

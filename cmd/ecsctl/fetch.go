@@ -16,6 +16,7 @@ import (
 // splitOutputs splits the values of --output, PATH or PATH:LOCAL. None of the paths that it returns
 // is inside another, as the service requires.
 func splitOutputs(flags []string) (paths []string, fetch []fetched, err error) {
+	var named []string
 	for _, flag := range flags {
 		from, to, copies := strings.Cut(flag, ":")
 		from = path.Clean(from)
@@ -28,8 +29,15 @@ func splitOutputs(flags []string) (paths []string, fetch []fetched, err error) {
 		case copies:
 			fetch = append(fetch, fetched{from: from, to: to, contentOnly: true})
 		}
-		if !slices.ContainsFunc(paths, func(p string) bool { return extract.Within(from, p) }) {
-			paths = append(slices.DeleteFunc(paths, func(p string) bool { return extract.Within(p, from) }), from)
+		if !slices.Contains(named, from) {
+			named = append(named, from)
+		}
+	}
+	for _, from := range named {
+		if slices.ContainsFunc(named, func(p string) bool { return p != from && extract.Within(from, p) }) {
+			fetch = append(fetch, fetched{from: from}) // the service won't say whether it exists
+		} else {
+			paths = append(paths, from)
 		}
 	}
 	return paths, fetch, err
@@ -76,7 +84,7 @@ func fetchOutputs(ctx context.Context, client *api.Client, id string, all []fetc
 	switch {
 	case err != nil:
 		return false, fmt.Errorf("copy from task %s: %w", id, err)
-	case !task.Finished() && len(all) > 0:
+	case !task.Finished() && slices.ContainsFunc(all, fetched.copies):
 		return false, fmt.Errorf("nothing was copied, because the task has not finished: run `ecsctl cp %s DIRECTORY` after `ecsctl wait %s`", id, id)
 	case task.Outputs == nil:
 		return false, nil // the program never ran, which the exit status shows, or it still runs

@@ -70,6 +70,7 @@ func TestWhereAResultLands(t *testing.T) {
 		"/out/report.txt:./results/": inResults,
 		"/out/report.txt:.":          {"results": "/", "report.txt": "ok"},
 		"/out/report.txt:new/":       {"results": "/", "new": "/", "new/report.txt": "ok"},
+		"/out/report.txt:new/.":      {"results": "/", "new": "/", "new/report.txt": "ok"},
 		"/out/report.txt:new":        {"results": "/", "new": "ok"},
 		"/out/report.txt:/dev/null":  {"results": "/"},
 		"/out/:./results":            inResults,
@@ -117,6 +118,15 @@ func TestRunFailsIfAResultHasNotArrived(t *testing.T) {
 			if status := i.main([]string{"run", "--output", output, "busybox"}); status != exitService || strings.Count(i.err.String(), want) != 1 {
 				t.Errorf("--output %s: got status %d, %s, want 125 and %s", output, status, i.err, want)
 			}
+		}
+	}
+}
+
+func TestAnOutputInsideAnotherIsChecked(t *testing.T) {
+	for inner, want := range map[string]int{"/out/a": 0, "/out/none": exitService} {
+		i := invoke(leaving(t, dir("out/"), file("out/a", "1")))
+		if status := i.main([]string{"run", "--output", inner, "--output", "/out", "busybox"}); status != want {
+			t.Errorf("%s: got status %d, %s, want %d", inner, status, i.err, want)
 		}
 	}
 }

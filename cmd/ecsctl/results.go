@@ -21,11 +21,13 @@ const toStdout = "-"
 // fetched is a copy from a task to this machine.
 type fetched struct {
 	from string // an absolute and clean path; "/": all outputs
-	to   string
+	to   string // empty: from is only checked
 	// contentOnly: a directory becomes to, instead of going into it.
 	contentOnly bool
 	stdout      io.Writer // for toStdout
 }
+
+func (f fetched) copies() bool { return f.to != "" }
 
 // results are the files that a finished task has left. Both `run --output` and `cp` copy from them.
 type results struct {
@@ -74,6 +76,7 @@ func (r *results) copy(ctx context.Context, f fetched) error {
 		return err
 	}
 	switch {
+	case !f.copies():
 	case f.to != toStdout:
 		err = found.CopyTo(ctx, f.to, f.contentOnly)
 	case f.from == "/":

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -69,9 +70,9 @@ its output are kept for 24 hours after its end.
 With --file and --output, a directory's content goes into the destination. A file gets the
 destination's name, or goes into it if that is a directory or ends with /. Times, modes,
 empty directories and links are kept, and a source that is itself a link is followed.
-Files of --file belong to the program's user. If they don't fit into the request (some
-200 KiB), they are sent once the task has a node, and again to each further attempt; that
-time does not count for --timeout. With --detach the command first sends them.
+Files of --file belong to the program's user. Up to 64 regular files with some 200 KiB
+travel in the request. Others are sent once the task has a node, and again to each further
+attempt; that time does not count for --timeout. With --detach the command first sends them.
 
 An attempt that the cluster lost is repeated at once on another node (--retry). A
 program that failed is run again only with --retry-program, after a pause that
@@ -213,7 +214,7 @@ func (f *runFlags) request(args []string, given func(string) bool) (api.TaskRequ
 		r.Delivery = "at_most_once"
 	}
 	var outputErr error
-	if r.Outputs, f.fetch, outputErr = splitOutputs(f.outputs); f.detach && len(f.fetch) > 0 {
+	if r.Outputs, f.fetch, outputErr = splitOutputs(f.outputs); f.detach && slices.ContainsFunc(f.fetch, fetched.copies) {
 		outputErr = errors.New("--output PATH:LOCAL copies when the task has ended, so it can't be used with --detach: leave out LOCAL, and use `ecsctl cp` later")
 	}
 	if f.name != "" {

@@ -15,8 +15,8 @@ import (
 const (
 	// laterMembers is the room in a request for what is added after its files.
 	laterMembers = 1 << 10
-	// maxEntriesInRequest is a number of entries whose headers alone are too large for a request.
-	maxEntriesInRequest = 1 << 14
+	// maxFilesInRequest is how many files of a request an agent of an earlier version can take.
+	maxFilesInRequest = 64
 	// maxNamed is how many files a message names.
 	maxNamed = 5
 )
@@ -46,7 +46,8 @@ func (f *runFlags) addFiles(r *api.TaskRequest) (err error) {
 			return fmt.Errorf("--file: %w", err)
 		}
 	}
-	if f.found.Bytes > api.MaxBodyV2 || f.found.Len() > maxEntriesInRequest {
+	// An agent of an earlier version gets links and empty directories only from a tar that is sent to it.
+	if f.found.Bytes > api.MaxBodyV2 || !f.found.IsPlain(maxFilesInRequest) {
 		return f.awaitFiles(r)
 	}
 	tar, err := f.found.Compressed()

@@ -101,11 +101,11 @@ func TestSmallFilesTravelInTheRequest(t *testing.T) {
 	src := project(t)
 	s := newService(t)
 	i := invoke(s)
-	if status := i.main([]string{"run", "-d", "--retry-program", "2", "--file", src + "/build:/b", "busybox"}); status != 0 || len(s.sent) != 0 {
+	if status := i.main([]string{"run", "-d", "--retry-program", "2", "--file", src + "/run.sh:/b", "busybox"}); status != 0 || len(s.sent) != 0 {
 		t.Fatalf("got status %d, %s", status, i.err)
 	}
 	r := s.submitted[0]
-	if got := entries(t, sentInRequest(t, r)); !slices.Equal(got, []string{"b/ 5700 0", "b/link 2777 0 ../run.sh"}) || r.Retry.Infrastructure != nil {
+	if got := entries(t, sentInRequest(t, r)); !slices.Equal(got, []string{"b 0755 4"}) || r.Retry.Infrastructure != nil {
 		t.Errorf("got %q and %+v", got, r.Retry)
 	}
 }

@@ -24,7 +24,8 @@ func randomTree(t *testing.T, rng *rand.Rand, root string, bytes int, hostile bo
 	names := []string{"a", "b", "c", "A", "with space", "-rf", "ü\u0308日本", "not\xffUTF-8", "new\nline", `back\slash`, "co:lon", "..x", ".hidden", "$(x)*", strings.Repeat("long", 60)}
 	dirs, all := []string{root}, []string{root}
 	err := os.Mkdir(root, 0o700)
-	for i := range 30 {
+	entries := []int{30, 30, 2}[rng.IntN(3)] // a tree without links and empty directories can travel in the request
+	for i := range entries {
 		dir := dirs[rng.IntN(len(dirs))]
 		name := filepath.Join(dir, names[rng.IntN(len(names))])
 		if slices.Contains(all, name) {

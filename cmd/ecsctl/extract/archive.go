@@ -105,6 +105,7 @@ type Selection struct {
 	// IsDir is false for a regular file.
 	IsDir bool
 
+	archive *Archive
 	name    string   // the last element of the path that was asked for; empty for the whole archive
 	inside  []string // the paths to which its links may lead
 	entries []entry
@@ -114,10 +115,10 @@ type Selection struct {
 // the path as far as the archive has their targets. The error wraps fs.ErrNotExist if there is nothing.
 func (a *Archive) Select(from string) (*Selection, error) {
 	if from == "/" {
-		return &Selection{Path: "/", IsDir: true, inside: a.outputs, entries: a.entries}, nil
+		return &Selection{Path: "/", IsDir: true, archive: a, inside: a.outputs, entries: a.entries}, nil
 	}
 	real := a.resolve(from)
-	s := &Selection{Path: real, IsDir: true, name: path.Base(from), inside: []string{real}}
+	s := &Selection{Path: real, IsDir: true, archive: a, name: path.Base(from), inside: []string{real}}
 	if i, found := a.byName[real]; found && a.entries[i].Typeflag != tar.TypeDir {
 		s.IsDir, s.entries = false, a.entries[i:i+1]
 		if kind := a.entries[i].Typeflag; kind != tar.TypeReg && kind != tar.TypeLink {

@@ -18,7 +18,7 @@ import (
 // keeps its mode.
 //
 // Existing files and links are replaced, but a directory never replaces a regular file or the other way
-// round. Files belong to the caller, and have no set-user-ID, set-group-ID or sticky bits.
+// round. Files belong to the caller, and have no set-user-ID or set-group-ID bits.
 func (s *Selection) CopyTo(ctx context.Context, dest string, contentOnly bool) error {
 	if !s.IsDir && isStream(dest) {
 		return writeStream(dest, s.entries[0].content)
@@ -31,7 +31,7 @@ func (s *Selection) CopyTo(ctx context.Context, dest string, contentOnly bool) e
 		if err := refuseLink(dest); err != nil {
 			return err
 		}
-	case !s.IsDir && !os.IsPathSeparator(dest[len(dest)-1]):
+	case !s.IsDir && !namesDirectory(dest):
 		dir, as = filepath.Split(dest) // Dir would clean the path, which is wrong for a link before ".."
 	case errors.Is(err, fs.ErrNotExist) && mayBeOfATask(dest):
 		if err := os.Remove(dest); err != nil {
@@ -56,6 +56,12 @@ func (s *Selection) CopyTo(ctx context.Context, dest string, contentOnly bool) e
 	defer root.Close()
 	t := &tree{root: root, from: s, as: as, keepRoot: exists, real: map[string]bool{".": true}, files: make(map[string]string)}
 	return t.write(ctx)
+}
+
+// namesDirectory reports whether a path ends with a separator, or with a separator and a dot.
+func namesDirectory(dest string) bool {
+	_, last := filepath.Split(dest)
+	return last == "" || last == "."
 }
 
 // mayBeOfATask reports whether dest is a symbolic link to something beside it, which an earlier copy

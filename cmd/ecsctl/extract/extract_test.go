@@ -3,14 +3,17 @@ package extract_test
 import (
 	"archive/tar"
 	"bytes"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"ecs/cmd/ecsctl/extract"
 )
@@ -149,7 +152,9 @@ func TestHostileTarsChangeNothingOutside(t *testing.T) {
 				h.copy(t, tarOf(t, headers...), []string{"/", "/out", "/out", "/out/a"}[rng.IntN(4)], rng.IntN(2) == 0)
 				for _, link := range h.links(t) {
 					made++
-					if real, err := filepath.EvalSymlinks(link); err == nil && !planted && !extract.Within(real, h.dir+"/dest") {
+					target, _ := os.Readlink(link)
+					mine := planted && filepath.Dir(link) == h.dir+"/dest" && slices.Contains([]string{"../a", h.dir + "/b", ".."}, target)
+					if real, err := filepath.EvalSymlinks(link); err == nil && !mine && !extract.Within(real, h.dir+"/dest") {
 						t.Fatalf("the link %s leads to %s", link, real)
 					}
 				}
@@ -158,6 +163,51 @@ func TestHostileTarsChangeNothingOutside(t *testing.T) {
 	}
 	if made < 100 {
 		t.Errorf("only %d links were seen, so the test shows little", made)
+	}
+}
+
+// copyOut copies the content of /out from a tar with these entries.
+func copyOut(t *testing.T, dest string, headers ...tar.Header) error {
+	t.Helper()
+	a, err := extract.Open(tarOf(t, headers...), []string{"/out"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := a.Select("/out")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s.CopyTo(t.Context(), dest, true)
+}
+
+func TestNoLinkLeadsOutThroughALinkOfTheUser(t *testing.T) {
+	for target, want := range map[string]error{"../data": extract.ErrLeadsOut, "/out/data/new": extract.ErrLeadsOut, "../sub/../file": nil} {
+		h := newHome(t)
+		if err := os.Symlink(h.dir+"/a", h.dir+"/dest/data"); err != nil {
+			t.Fatal(err)
+		}
+		err := copyOut(t, h.dir+"/dest", tar.Header{Typeflag: tar.TypeDir, Name: "out/sub", Mode: 0o755}, tar.Header{Typeflag: tar.TypeSymlink, Name: "out/sub/logs", Linkname: target})
+		if got, _ := os.Readlink(h.dir + "/dest/sub/logs"); !errors.Is(err, want) || (got == target) != (want == nil) {
+			t.Errorf("%s: got %v and a link to %q, want %v", target, err, got, want)
+		}
+	}
+}
+
+func TestWhatIsThereKeepsWhatTheTarLacks(t *testing.T) {
+	dest, then := t.TempDir(), time.Unix(1000, 900)
+	t.Cleanup(func() { os.Chmod(dest, 0o700) })
+	err := errors.Join(os.Mkdir(dest+"/shared", 0o775), os.Chmod(dest+"/shared", 0o775|fs.ModeSetgid), os.WriteFile(dest+"/same", []byte("theirs"), 0o600),
+		os.WriteFile(dest+"/other", []byte("theirz"), 0o600), os.Chtimes(dest+"/same", then, then), os.Chtimes(dest+"/other", then, then), os.Chmod(dest, 0o500))
+	err = errors.Join(err, copyOut(t, dest, tar.Header{Typeflag: tar.TypeDir, Name: "out", Mode: 0o500},
+		tar.Header{Typeflag: tar.TypeDir, Name: "out/shared", Mode: 0o770, ModTime: then}, tar.Header{Typeflag: tar.TypeDir, Name: "out/tmp", Mode: 0o7777, ModTime: then},
+		tar.Header{Typeflag: tar.TypeReg, Name: "out/same", Mode: 0o600, ModTime: then}, tar.Header{Typeflag: tar.TypeReg, Name: "out/other", Mode: 0o600, ModTime: then}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{".": "dr-x------ 0", "shared": "dgrwxrwx--- 0", "tmp": "dtrwxrwxrwx 0", "same": "-rw------- 900", "other": "-rw------- 0"} {
+		if info, err := os.Stat(dest + "/" + name); err != nil || fmt.Sprint(info.Mode(), " ", info.ModTime().Nanosecond()) != want {
+			t.Errorf("%s: got %v, %v, want %s", name, fs.FormatFileInfo(info), err, want)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package extract
 
 import (
 	"archive/tar"
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -22,8 +23,7 @@ const maxNamed = 5
 //
 // os.Root prevents access to anything outside. Links inside the directory are not followed either,
 // neither those of the tar nor existing ones: the directories above an entry must be real ones, a
-// directory is never replaced, and a file replaces a link instead of being written through it. So the
-// text of a link's target is enough to check where it leads.
+// directory is never replaced, and a file replaces a link instead of being written through it.
 type tree struct {
 	root     *os.Root
 	from     *Selection
@@ -33,6 +33,7 @@ type tree struct {
 	real        map[string]bool   // directories below root that are known to be no links
 	files       map[string]string // where each regular file was written, by its first name in the tar
 	directories []entry           // their modes and times are set last
+	links       []entry           // the symbolic links that were created
 	failed      []error
 	more        int // failures beyond those in failed
 }
@@ -40,9 +41,13 @@ type tree struct {
 func (t *tree) write(ctx context.Context) error {
 	for _, e := range t.from.entries {
 		if ctx.Err() != nil {
-			return context.Cause(ctx)
+			break
 		}
 		t.note(e, t.entry(e))
+	}
+	t.removeLinksThatLeadOut()
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
 	for _, e := range slices.Backward(t.directories) {
 		t.note(e, t.setAttributes(t.local(e.Name), e))
@@ -112,11 +117,10 @@ func (t *tree) parent(dir string) error {
 // directory creates a directory, in the place of a link if there is one. Its owner may write into
 // it until its mode is set.
 func (t *tree) directory(to string, e entry) error {
-	if to == "." && t.keepRoot {
-		return nil
-	}
 	there, err := t.root.Lstat(to)
 	switch {
+	case err == nil && to == "." && t.keepRoot && there.Mode().Perm() != fs.FileMode(e.Mode).Perm():
+		return nil // it keeps its mode; with the same one it may be a read-only result of an earlier run
 	case errors.Is(err, fs.ErrNotExist):
 		err = t.root.Mkdir(to, 0o700)
 	case err != nil:
@@ -138,9 +142,18 @@ func (t *tree) directory(to string, e entry) error {
 }
 
 func (t *tree) setAttributes(name string, e entry) error {
+	mode := fs.FileMode(e.Mode).Perm()
+	if e.Typeflag == tar.TypeDir {
+		// A directory that several users share needs these bits, and no task may take them away.
+		there, err := t.root.Lstat(name)
+		if err != nil {
+			return err
+		}
+		mode |= there.Mode()&(fs.ModeSetgid|fs.ModeSticky) | e.FileInfo().Mode()&fs.ModeSticky
+	}
 	err := t.root.Chtimes(name, e.ModTime, e.ModTime)
 	if err == nil {
-		err = t.root.Chmod(name, fs.FileMode(e.Mode).Perm())
+		err = t.root.Chmod(name, mode)
 	}
 	if errors.Is(err, syscall.EPERM) {
 		return nil // the directory is another user's, or the file system has no modes
@@ -170,6 +183,10 @@ func (t *tree) file(to string, e entry) error {
 	if first := t.files[e.firstName()]; e.Typeflag == tar.TypeLink && first != "" {
 		return t.hardLink(first, to)
 	}
+	if t.unchanged(to, e) {
+		t.files[e.firstName()] = to
+		return nil
+	}
 	err := t.replace(to, func(name string) error {
 		if err := t.root.WriteFile(name, e.content, 0o600); err != nil {
 			return err
@@ -180,6 +197,18 @@ func (t *tree) file(to string, e entry) error {
 		t.files[e.firstName()] = to
 	}
 	return err
+}
+
+// unchanged reports whether the local file is the entry's, as when a directory comes back to where it
+// was sent from. It is then left alone, because the tar has lost the fractions of a second by which
+// make orders such files.
+func (t *tree) unchanged(to string, e entry) bool {
+	there, err := t.root.Lstat(to)
+	if err != nil || there.Mode() != fs.FileMode(e.Mode).Perm() || there.Size() != int64(len(e.content)) || there.ModTime().Unix() != e.ModTime.Unix() {
+		return false
+	}
+	content, err := t.root.ReadFile(to)
+	return err == nil && bytes.Equal(content, e.content)
 }
 
 func (t *tree) hardLink(first, to string) error {
@@ -194,52 +223,4 @@ func (t *tree) hardLink(first, to string) error {
 		return nil // a rename would do nothing, and leave the temporary name
 	}
 	return t.replace(to, func(name string) error { return t.root.Link(first, name) })
-}
-
-// symlink creates a link that leads to one of the copied files. Any other link is an error, unless
-// the same one is there already, as when a directory comes back to where it was sent from.
-func (t *tree) symlink(to string, e entry) error {
-	target, inside := t.from.localTarget(e)
-	if there, err := t.root.Readlink(to); err == nil && there == e.Linkname && (!inside || target != there) {
-		return nil
-	}
-	if !inside {
-		return fmt.Errorf("it is a symbolic link to %q, which %w", e.Linkname, ErrLeadsOut)
-	}
-	return t.replace(to, func(name string) error {
-		if err := t.root.Symlink(target, name); err != nil {
-			return err
-		}
-		return setLinkTime(t.root.Name()+"/"+name, e.ModTime)
-	})
-}
-
-// ErrLeadsOut is in the error of CopyTo if a link was not created because of its target.
-var ErrLeadsOut = errors.New("may lead out of the copied files")
-
-// localTarget returns the target for the copy of a link, and whether that is among the copied files.
-// A target that is absolute, or that leaves the selection and comes back, is made relative.
-func (s *Selection) localTarget(e entry) (target string, inside bool) {
-	// A target may start with "..", because the link's own directory is real. After another name,
-	// which could be a link, ".." can lead anywhere.
-	down := false
-	for step := range strings.SplitSeq(e.Linkname, "/") {
-		if step == ".." && down {
-			return "", false
-		}
-		down = down || step != ".." && step != "." && step != ""
-	}
-	dir, leadsTo := path.Dir(e.Name), path.Clean(e.Linkname)
-	if !path.IsAbs(leadsTo) {
-		leadsTo = path.Join(dir, leadsTo)
-	}
-	if e.Linkname == "" || filepath.Separator != '/' && strings.ContainsAny(e.Linkname, `\:`) ||
-		!slices.ContainsFunc(s.inside, func(p string) bool { return Within(leadsTo, p) }) {
-		return "", false
-	}
-	if !path.IsAbs(e.Linkname) && filepath.IsLocal(path.Join(s.below(dir), e.Linkname)) {
-		return e.Linkname, true
-	}
-	target, err := filepath.Rel(dir, leadsTo)
-	return target, err == nil
 }

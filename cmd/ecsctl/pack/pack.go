@@ -29,7 +29,6 @@ type Files struct {
 
 	followLinks bool
 	all         []entry
-	targets     map[string]bool // of the sources that are single files
 }
 
 // entry is a file, directory or link.
@@ -45,9 +44,10 @@ type entry struct {
 //
 // A directory's content goes into DST. A file becomes DST, or goes into it if DST ends with a slash
 // or is a directory in the container. SRC is followed if it is a link. With followLinks, a link
-// that leads out of its directory to a regular file is sent as that file.
+// that leads out of its directory to a regular file is sent as that file. A later value
+// replaces the files of an earlier one.
 func Find(values []string, followLinks bool) (*Files, error) {
-	found := &Files{followLinks: followLinks, targets: make(map[string]bool)}
+	found := &Files{followLinks: followLinks}
 	var err error
 	for _, value := range values {
 		if failed := found.add(value); failed != nil {
@@ -59,6 +59,20 @@ func Find(values []string, followLinks bool) (*Files, error) {
 
 // Len returns the number of files, directories and links.
 func (f *Files) Len() int { return len(f.all) }
+
+// IsPlain reports whether there are only regular files, at most so many, and the directories that
+// contain them.
+func (f *Files) IsPlain(most int) bool {
+	for i, e := range f.all {
+		if e.info.IsDir() && i+1 < len(f.all) && strings.HasPrefix(f.all[i+1].dst, strings.TrimSuffix(e.dst, "/")+"/") {
+			continue
+		}
+		if most--; most < 0 || !e.info.Mode().IsRegular() {
+			return false
+		}
+	}
+	return true
+}
 
 func (f *Files) add(value string) error {
 	src, dst, mode, err := split(value)
@@ -78,10 +92,6 @@ func (f *Files) add(value string) error {
 	if strings.HasSuffix(dst, "/") || strings.HasSuffix(dst, "/.") || e.dst == "/" {
 		e.dst, e.name = path.Join(dst, e.name), ""
 	}
-	if f.targets[e.dst] {
-		return fmt.Errorf("another file is sent to %s already: to put several files into a directory, end its name with /", e.dst)
-	}
-	f.targets[e.dst] = true
 	return f.addEntry(e, mode)
 }
 

@@ -80,12 +80,37 @@ func TestWhereFilesGo(t *testing.T) {
 		}
 	}
 	for want, values := range map[string][]string{
-		"end its name with /": {"tool:/data", "secret:/data"},
-		"in /proc":            {"tool:/a/../proc/"},
-		"an absolute DST":     {"tool:job.sh"},
+		"in /proc":        {"tool:/a/../proc/"},
+		"an absolute DST": {"tool:job.sh"},
 	} {
 		if _, err := Find(values, false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: got %v, want %s", values, err, want)
+		}
+	}
+}
+
+func TestAFileWithAWrongSizeIsSentWhole(t *testing.T) {
+	content, err := os.ReadFile("/proc/version")
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, err := Find([]string{"/proc/version:/"}, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := listed(t, f); !slices.Equal(got, []string{"version=" + string(content)}) {
+		t.Errorf("got %q, want %q", got, content)
+	}
+}
+
+func TestWhichFilesArePlain(t *testing.T) {
+	project(t)
+	if err := errors.Join(os.MkdirAll("full/sub", 0o755), os.WriteFile("full/sub/a", nil, 0o644), os.Mkdir("empty", 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	for values, want := range map[string]bool{"full:/ tool:/a": true, "full:/ tool:/a tool:/b": false, "empty:/e tool:/else": false, "short:/s": false} {
+		if f, err := Find(strings.Fields(values), false); err != nil || f.IsPlain(2) != want {
+			t.Errorf("%s: got %v, want plain to be %v", values, err, want)
 		}
 	}
 }

@@ -4,16 +4,24 @@ import (
 	"archive/tar"
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"strings"
 	"time"
 
 	"ecs/proto/api"
+)
+
+const (
+	sticky = 0o1000 // the bit in a tar's mode
+	// readAhead is up to which size a file is read to find its size.
+	readAhead = 256 << 10
 )
 
 // Write writes the files as a tar whose names are below the root directory of the container.
@@ -55,10 +63,11 @@ func (e *entry) write(w *tar.Writer, withTime bool) error {
 	h := &tar.Header{Format: tar.FormatPAX, Name: strings.TrimPrefix(e.dst, "/"), Mode: int64(e.mode), ModTime: e.info.ModTime()}
 	var content io.Reader = strings.NewReader("")
 	switch {
-	case e.info.IsDir() && h.Name == "":
-		h.Typeflag, h.Name = tar.TypeDir, "./"
 	case e.info.IsDir():
-		h.Typeflag, h.Name = tar.TypeDir, h.Name+"/"
+		h.Typeflag, h.Name = tar.TypeDir, cmp.Or(h.Name, ".")+"/"
+		if e.info.Mode()&fs.ModeSticky != 0 {
+			h.Mode |= sticky
+		}
 	case e.link != "":
 		h.Typeflag, h.Linkname = tar.TypeSymlink, e.link
 	default:
@@ -67,11 +76,9 @@ func (e *entry) write(w *tar.Writer, withTime bool) error {
 			return err
 		}
 		defer file.Close()
-		now, err := file.Stat()
-		if err != nil {
+		if content, err = measure(file, h); err != nil {
 			return err
 		}
-		h.Typeflag, h.Size, h.ModTime, content = tar.TypeReg, now.Size(), now.ModTime(), file
 	}
 	if e.name != "" {
 		h.PAXRecords = map[string]string{api.TarNameRecord: e.name}
@@ -87,4 +94,24 @@ func (e *entry) write(w *tar.Writer, withTime bool) error {
 		return fmt.Errorf("%s became shorter while it was sent", e.src)
 	}
 	return err
+}
+
+// measure sets the size and the time of a regular file's header, and returns the content. The files
+// in /proc and /sys report a wrong size, so it reads the beginning.
+func measure(file *os.File, h *tar.Header) (io.Reader, error) {
+	start, err := io.ReadAll(io.LimitReader(file, readAhead))
+	if err != nil {
+		return nil, err
+	}
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	h.Typeflag, h.Size, h.ModTime = tar.TypeReg, int64(len(start)), info.ModTime()
+	if h.Size == readAhead {
+		if h.Size = info.Size(); h.Size < readAhead {
+			return nil, fmt.Errorf("%s is longer than its size says: copy it to an ordinary file first", file.Name())
+		}
+	}
+	return io.MultiReader(bytes.NewReader(start), file), nil
 }

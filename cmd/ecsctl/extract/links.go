@@ -1,0 +1,114 @@
+package extract
+
+import (
+	"archive/tar"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// ErrLeadsOut is in the error of CopyTo if a link was not created because of its target.
+var ErrLeadsOut = errors.New("may lead out of the copied files")
+
+func leadsOut(e entry) error {
+	return fmt.Errorf("it is a symbolic link to %q, which %w", e.Linkname, ErrLeadsOut)
+}
+
+// symlink creates a link that leads to one of the copied files. Any other link is an error, unless
+// the same one is there already, as when a directory comes back to where it was sent from.
+func (t *tree) symlink(to string, e entry) error {
+	if there, err := t.root.Readlink(to); err == nil && there == e.Linkname {
+		return setLinkTime(t.root.Name()+"/"+to, e.ModTime)
+	}
+	target, inside := t.from.localTarget(e)
+	if !inside {
+		return leadsOut(e)
+	}
+	t.links = append(t.links, e)
+	return t.replace(to, func(name string) error {
+		if err := t.root.Symlink(target, name); err != nil {
+			return err
+		}
+		return setLinkTime(t.root.Name()+"/"+name, e.ModTime)
+	})
+}
+
+// localTarget returns the target for the copy of a link, and whether that is among the copied files.
+// A target that is absolute, or that leaves the selection and comes back, is made relative.
+func (s *Selection) localTarget(e entry) (target string, inside bool) {
+	dir := path.Dir(e.Name)
+	leadsTo := dir
+	if path.IsAbs(e.Linkname) {
+		leadsTo = "/"
+	}
+	for step := range strings.SplitSeq(e.Linkname, "/") {
+		// After a name that is a link, now or after a later copy, ".." can lead anywhere. The
+		// link's own directory is real, and so is each directory of the tar.
+		if step == ".." && !Within(dir, leadsTo) && !s.archive.hasDirectory(leadsTo) {
+			return "", false
+		}
+		leadsTo = path.Join(leadsTo, step)
+	}
+	if e.Linkname == "" || filepath.Separator != '/' && strings.ContainsAny(e.Linkname, `\:`) ||
+		!slices.ContainsFunc(s.inside, func(p string) bool { return Within(leadsTo, p) }) {
+		return "", false
+	}
+	if !path.IsAbs(e.Linkname) && filepath.IsLocal(path.Join(s.below(dir), e.Linkname)) {
+		return e.Linkname, true
+	}
+	target, err := filepath.Rel(dir, leadsTo)
+	return target, err == nil
+}
+
+func (a *Archive) hasDirectory(p string) bool {
+	i, found := a.byName[p]
+	return found && a.entries[i].Typeflag == tar.TypeDir
+}
+
+// removeLinksThatLeadOut removes the new links that lead out through a link of the user. That is known
+// only after all entries, because one of them may replace the user's link.
+func (t *tree) removeLinksThatLeadOut() {
+	for _, e := range t.links {
+		if to := t.local(e.Name); t.escapes(to) {
+			err := t.root.Remove(to)
+			if err == nil {
+				err = leadsOut(e)
+			}
+			t.note(e, err)
+		}
+	}
+}
+
+// escapes reports whether a link leads out of root, also if nothing is there yet. It follows the link
+// as the kernel would, as far as the names exist.
+func (t *tree) escapes(link string) bool {
+	real, rest := path.Dir(link), []string{path.Base(link)}
+	for links := 0; len(rest) > 0 && links <= maxLinks; {
+		next := path.Join(real, rest[0])
+		if rest = rest[1:]; !filepath.IsLocal(next) {
+			return true
+		}
+		if t.real[next] {
+			real = next
+			continue
+		}
+		target, err := os.Readlink(t.root.Name() + "/" + next) // the directories above it are real ones
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			return false
+		case err != nil: // it is no link
+			real = next
+		case filepath.IsAbs(target):
+			return true
+		default:
+			rest = append(strings.Split(filepath.ToSlash(target), "/"), rest...)
+			links++
+		}
+	}
+	return false
+}
