@@ -98,7 +98,7 @@ func TestOperatorsSeeAndStopTheTasksOfOthers(t *testing.T) {
 
 // FuzzParseKey checks that every accepted key is within its limits.
 func FuzzParseKey(f *testing.F) {
-	for _, seed := range []string{`{"role":"run"}`, `{"name":"x","role":"admin","rate":1,"concurrency":0,"quota":5}`, `{"role":1}`, `[]`, "{\"role\":\"run\",\"rate\":1e3}"} {
+	for _, seed := range []string{`{"role":"run"}`, `{"role":"backup"}`, `{"name":"x","role":"admin","rate":1,"concurrency":0,"quota":5}`, `{"role":1}`, `[]`, "{\"role\":\"run\",\"rate\":1e3}"} {
 		f.Add([]byte(seed))
 	}
 	parse := &parser{capAdd: task.DockerCaps()}
@@ -107,7 +107,7 @@ func FuzzParseKey(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if !k.Role.May(access.Run) || len(k.Name) > maxKeyName || k.ID != "" || k.Hash != "" {
+		if _, unknown := access.ParseRole(string(k.Role)); unknown != nil || len(k.Name) > maxKeyName || k.ID != "" || k.Hash != "" {
 			t.Errorf("got %+v", k)
 		}
 		for _, n := range []int{k.Limits.Rate, k.Limits.Concurrency, k.Limits.Quota} {

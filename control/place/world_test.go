@@ -73,6 +73,9 @@ func (w *world) submitAs(id task.ID, change func(*task.Task), edit ...func(*task
 	w.t.Helper()
 	t := aTask(id, edit...)
 	change(t)
+	if state.Forbidding(w.sn().CeilingsOf(t.Owner), t) != nil {
+		return // the cluster refuses it
+	}
 	w.all(state.Submit{Task: t})
 }
 

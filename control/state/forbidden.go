@@ -56,10 +56,9 @@ func ForbiddenCapability(c *access.Ceilings, s *task.Spec) string {
 }
 
 // refuseForbidden refuses a new task that the ceilings of its owner forbid. Its proposer has
-// checked that as well, but may not have known the newest ones. A task without a Repository
-// was not proposed by the API of a version that has rules 7, and is left to its proposer.
+// checked that as well, but may not have known the newest ones.
 func (c *change) refuseForbidden(t *task.Task) error {
-	if c.rules < rulesCeilings || t.Repository == "" {
+	if c.rules < rulesCeilings {
 		return nil
 	}
 	ceilings, _ := c.access.ceilings.Get([]byte(t.Owner))

@@ -388,7 +388,11 @@ paths:
         '400': {$ref: '#/components/responses/Problem'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '429': {$ref: '#/components/responses/Limited'}
-        '403': {description: The Origin header names a web page of another site}
+        '403':
+          description: The key's role may not attach, or the Origin header names a web page of another site
+          content:
+            application/problem+json:
+              schema: {$ref: '#/components/schemas/Problem'}
         '404': {$ref: '#/components/responses/Problem'}
         '426': {description: The request is not a WebSocket handshake}
         '503': {$ref: '#/components/responses/Later'}
