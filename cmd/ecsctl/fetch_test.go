@@ -3,9 +3,11 @@ package main
 import (
 	"archive/tar"
 	"errors"
+	"io"
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"ecs/proto/api"
@@ -72,7 +74,6 @@ func TestWhereAResultLands(t *testing.T) {
 		"/out/report.txt:new/":       {"results": "/", "new": "/", "new/report.txt": "ok"},
 		"/out/report.txt:new/.":      {"results": "/", "new": "/", "new/report.txt": "ok"},
 		"/out/report.txt:new":        {"results": "/", "new": "ok"},
-		"/out/report.txt:/dev/null":  {"results": "/"},
 		"/out/:./results":            inResults,
 		"//out/.:results/":           inResults,
 	} {
@@ -90,6 +91,23 @@ func TestWhereAResultLands(t *testing.T) {
 				t.Errorf("got %v, %v, want the destination's mode as it was", info, err)
 			}
 		})
+	}
+}
+
+func TestAResultIsWrittenIntoAPipe(t *testing.T) {
+	pipe := t.TempDir() + "/pipe"
+	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	reader, err := os.OpenFile(pipe, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	i := invoke(leaving(t, file("out/a", "ok")))
+	status := i.main([]string{"run", "--output", "/out/a:" + pipe, "busybox"})
+	if got, err := io.ReadAll(reader); status != 0 || string(got) != "ok" {
+		t.Errorf("got status %d, %s, and %q, %v from the pipe", status, i.err, got, err)
 	}
 }
 

@@ -393,6 +393,8 @@ paths:
           content:
             application/problem+json:
               schema: {$ref: '#/components/schemas/Problem'}
+            text/plain:
+              schema: {type: string}
         '404': {$ref: '#/components/responses/Problem'}
         '426': {description: The request is not a WebSocket handshake}
         '503': {$ref: '#/components/responses/Later'}

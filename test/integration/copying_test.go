@@ -73,7 +73,7 @@ func TestResultsArriveOrTheStatusSaysSo(t *testing.T) {
 				mkdir -p /build/run1/logs; cd /build; echo one >run1/a; ln -s run1 latest; ln -s /build/run1/a run1/logs/b; ln -s build/latest/a /report'
 			cat latest/a latest/logs/b report; readlink latest/logs/b`, "one\none\none\n../a\n"},
 		"stdout": {`ecsctl run --output /a:- $image sh -c 'echo chatter; echo one >/a' 2>said | tar xO; cat said
-			ecsctl run --output /a:/dev/stdout $image sh -c 'echo two >/a'`, "one\nchatter\ntwo\n"},
+			ecsctl run --output /a:/dev/fd/1 $image sh -c 'echo two >/a'`, "one\nchatter\ntwo\n"},
 		"nothing was written": {`ecsctl run --output /out:results $image true; echo $?; ecsctl run --output /out $image sh -c 'exit 3' 2>/dev/null; echo $?; ls`,
 			"ecsctl: the program left nothing at /out\n125\n3\n"},
 	} {
