@@ -84,8 +84,8 @@ func addLogin(ctx context.Context, r *api.TaskRequest, a *app) error {
 // short name, because one registry would then get the login of another.
 func registryOf(ctx context.Context, image string, a *app) (string, error) {
 	named, err := reference.ParseNormalizedNamed(image)
-	if err != nil {
-		return "", fmt.Errorf("%q is not an image reference: write REGISTRY/NAME:TAG in lower case", image)
+	if err != nil { // the text is not shown, because it may contain a password
+		return "", errors.New("the image's name is not an image reference: write REGISTRY/NAME:TAG in lower case, without a user or password")
 	}
 	registry := reference.Domain(named)
 	if registry != dockerlogin.Hub || strings.HasPrefix(image, registry+"/") || strings.HasPrefix(image, "index."+registry+"/") {

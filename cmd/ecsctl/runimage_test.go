@@ -70,6 +70,14 @@ func TestWrongFlagsForTheImageSubmitNothing(t *testing.T) {
 	}
 }
 
+func TestPasswordInAnImagesNameIsNotShown(t *testing.T) {
+	i := invoke(newService(t), loggedIn(t, "{}"))
+	status := i.main(strings.Fields("run --with-registry-auth --pull never user:sekret@127.0.0.1:18899/a/b:1 true"))
+	if said := i.err.String(); status != exitService || strings.Contains(said, "sekret") || !strings.Contains(said, "not an image reference") {
+		t.Errorf("got status %d, %q, want a refusal without the password", status, said)
+	}
+}
+
 func TestTheDefaultRegistryIsKnownOnlyIfAllNodesNameIt(t *testing.T) {
 	node := func(status, registry string) api.Node {
 		return api.Node{Status: status, Attributes: map[string]string{api.AttributeDefaultRegistry: registry}}
