@@ -23,15 +23,24 @@ var (
 	escapes = regexp.MustCompile(`(?s)\{\{.*?\}\}|\\[tn]`)
 	// columnName matches the field or label that an action ends with.
 	columnName = regexp.MustCompile(`\.Label +"([^"]*)"|\.(\w+)[^.]*$`)
+	// fieldName matches the name of a field or label.
+	fieldName = regexp.MustCompile(`\.([\pL\p{Nd}_]+)`)
+	// stateMember and stateJSON match the uses of .State as the object of docker inspect.
+	stateMember = regexp.MustCompile(`\.State\.|(with|range|=) *\$?\.State\b`)
+	stateJSON   = regexp.MustCompile(`json +\$?\.State\b|\.State *\| *json`)
 )
 
 // taskFormat prints tasks as --format says.
 type taskFormat struct {
-	row    *template.Template
-	header string // of a table
+	// Templates can't tell a missing label from a misspelt field. So check runs first, on a task that
+	// lacks nothing, and fails for unknown names. In row they are empty.
+	check, row *template.Template
+	view       taskView
+	header     string // of a table
 }
 
-func parseFormat(text string) (*taskFormat, error) {
+// parseFormat parses the format of ps or, with inspect, of inspect.
+func parseFormat(text string, inspect bool) (*taskFormat, error) {
 	if text == "json" {
 		text = "{{json .Task}}"
 	}
@@ -45,13 +54,21 @@ func parseFormat(text string) (*taskFormat, error) {
 	text = escapes.ReplaceAllStringFunc(text, func(found string) string {
 		return cmp.Or(map[string]string{`\t`: "\t", `\n`: "\n"}[found], found)
 	})
-	row, err := template.New("format").Option("missingkey=error").Funcs(template.FuncMap{
+	row, err := template.New("format").Option("missingkey=zero").Funcs(template.FuncMap{
 		"json": oneLineJSON, "join": strings.Join, "split": strings.Split, "lower": strings.ToLower, "upper": strings.ToUpper,
 	}).Parse(text)
 	if err != nil {
 		return nil, usage("--format: %w", err)
 	}
-	f := &taskFormat{row: row}
+	check, err := row.Clone()
+	if err != nil {
+		return nil, err
+	}
+	f := &taskFormat{row: row, check: check.Option("missingkey=error")}
+	f.view.stateObject = stateMember.MatchString(text) || inspect && stateJSON.MatchString(text)
+	for _, m := range fieldName.FindAllStringSubmatch(text, -1) {
+		f.view.names = append(f.view.names, m[1])
+	}
 	if table {
 		f.header = escapes.ReplaceAllStringFunc(text, func(action string) string {
 			if m := columnName.FindStringSubmatch(action); m != nil {
@@ -82,18 +99,16 @@ func (f *taskFormat) print(w io.Writer, tasks []api.Task) error {
 	return columns.Flush()
 }
 
-// line executes the template with the first view of the task that has all of its fields.
+// line executes the template for a task.
 func (f *taskFormat) line(t *api.Task) (string, error) {
-	var first error
-	for _, view := range []func(*api.Task) any{psView, dockerView, jsonView} {
-		var line strings.Builder
-		err := f.row.Execute(&line, view(t))
-		if err == nil {
-			return line.String(), nil
-		}
-		first = cmp.Or(first, err)
+	complete := f.view
+	complete.complete = true
+	if err := f.check.Execute(io.Discard, complete.of(*t)); err != nil {
+		return "", err
 	}
-	return "", first
+	var line strings.Builder
+	err := f.row.Execute(&line, f.view.of(*t))
+	return line.String(), err
 }
 
 // oneLineJSON returns JSON in which all characters that a terminal might act on are escaped.

@@ -125,7 +125,7 @@ func (f *listFlags) printer(a *app) (func(context.Context, *api.Client, []api.Ta
 			return a.printTasks(tasks, f.failed)
 		}, nil
 	}
-	format, err := parseFormat(text)
+	format, err := parseFormat(text, false)
 	return func(_ context.Context, _ *api.Client, tasks []api.Task) error { return format.print(a.stdout, tasks) }, err
 }
 

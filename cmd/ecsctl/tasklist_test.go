@@ -151,6 +151,11 @@ func TestListsForScripts(t *testing.T) {
 		{[]string{"inspect", "-f", `{{.State}} {{.Spec.Image}} {{json .Labels}}{{printf "\t"}}`, "a"}, `running busybox:1 {"job":"a","name":"a"}` + "\t\n"},
 		{[]string{"inspect", "-f", "{{.State.Status}} {{.State.ExitCode}} {{.Config.Labels.job}}", busyID(1)}, "exited 3 a\n"},
 		{[]string{"inspect", "--format", "{{.exit_code}},{{.spec.image}}", busyID(1), "a"}, "3,busybox:1\n,busybox:1\n"},
+		{[]string{"inspect", "-f", "{{.spec.labels.name}},{{.Labels.name}},{{.Config.Labels.name}},{{.Spec.Labels.name}},{{.Labels}}", "a", busyID(9)}, "a,a,a,a,job=a,name=a\n,,,,job=b\n"},
+		{[]string{"inspect", "-f", "{{.state}},{{.stdout.bytes}},{{.Stdout.Bytes}},{{.spec.workdir}},{{if .stdout}}{{.stdout.kept}}{{else}}none{{end}}{{range .spec.env}}x{{end}}", "a"}, "running,,,,none\n"},
+		{[]string{"inspect", "-f", "{{json .State}}", busyID(1)}, `{"Status":"exited","Running":false,"Paused":false,"Restarting":false,"OOMKilled":false,"Dead":false,` +
+			`"ExitCode":3,"Error":"","StartedAt":"0001-01-01T00:00:00Z","FinishedAt":"0001-01-01T00:00:00Z"}` + "\n"},
+		{[]string{"ps", "-l", "job=a", "--format", `{{json .State}} {{eq .State "running"}} {{eq .spec.labels.none ""}}`}, "\"running\" true true\n"},
 	} {
 		if out, said, status := ecsctl(c.args...); status != 0 || out != c.want || said != "" {
 			t.Errorf("%q: got status %d, %q, %q, want %q", c.args, status, out, said, c.want)
@@ -179,6 +184,7 @@ func TestWrongListsAreRefusedWithTheRemedy(t *testing.T) {
 		"ps -f health=ok": filterKeys, "ps -f name": "KEY=value", "ps -f label=": "KEY=value", "ps -f status=up": "pending, assigned",
 		"ps -f name=(": "missing closing", "ps -f exited=x": "exit code", "ps --format yaml": "want json", "ps --format {{.ID": "unclosed action",
 		"ps --format {{.Nope}}": "Nope", "ps -q --format json": "together", "tasks ls -q --json": "--json", "ps -n 0": "at least 1",
+		"ps --format {{.id}}{{.stdout.byts}}": `"byts"`, "ps --format {{.Stdout.Byts}}": "Byts", "ps --format {{.State.Exit}}": "field Exit", "ps --format {{.spec.imag}}": `"imag"`,
 		"stop -l job=a a": "only one", "wait -l job --last": "only one", "stop --label=": "NAME=value", "kill": "is required",
 	} {
 		if out, said, status := ecsctl(strings.Fields(args)...); status != exitUsage || out != "" || !strings.Contains(said, want) {
@@ -211,7 +217,7 @@ func FuzzFormatAndFilter(f *testing.F) {
 		if filter, err := parseFilters([]string{text}); err == nil {
 			filter.matches(&task)
 		}
-		format, err := parseFormat(text)
+		format, err := parseFormat(text, true)
 		if err != nil || strings.Contains(text, "range") { // it can loop for as long as the user likes
 			return
 		}

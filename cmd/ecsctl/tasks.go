@@ -78,7 +78,7 @@ func (a *app) tasksShow() *cobra.Command {
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		var format *taskFormat
 		if *formatText != "" {
-			if format, err = parseFormat(*formatText); err != nil {
+			if format, err = parseFormat(*formatText, true); err != nil {
 				return err
 			}
 		}
