@@ -26,8 +26,11 @@ var (
 type attachment struct {
 	tty, stdin bool
 	cancels    bool // Ctrl-C cancels a task that has not started, instead of detaching
-	from       attach.Start
-	prompt     []byte // the last line on the task's terminal
+	// unusable is the reason why the task can't take what stdin may have, if that is known at the start.
+	unusable string
+	remedy   string // for input that was not delivered to the task of another command
+	from     attach.Start
+	prompt   []byte // the last line on the task's terminal
 }
 
 func (a *app) attachCommand() *cobra.Command {
@@ -41,9 +44,9 @@ with its status. For a task with a terminal only new output is shown.
 Ctrl-C detaches; the task continues. If the task has a terminal, all keys are sent
 to the program, and Ctrl-P Ctrl-Q detaches.
 
-If stdin has input that the task can't take, because it has finished or was started
-without -i, the command says so and exits with 125 in the place of 0. Use --no-stdin
-to leave the input alone.`,
+If stdin has input that the task can't take, because it has finished, was started
+without -i, or an earlier command has ended its input, the command says so and exits
+with 125 in the place of 0. Use --no-stdin to leave the input alone.`,
 	}
 	find := a.takesTasks(c, true)
 	noStdin := c.Flags().Bool("no-stdin", false, "show only the output")
@@ -62,20 +65,20 @@ to leave the input alone.`,
 		if err != nil {
 			return fmt.Errorf("attach to task %s: %w", ids[0], named(err, listsTasks))
 		}
-		how := attachment{tty: task.Spec.TTY && !*noStdin, stdin: task.Spec.OpenStdin && !*noStdin}
-		if task.Finished() {
-			how.tty, how.stdin = false, false
+		how := attachment{tty: task.Spec.TTY && !*noStdin, remedy: "--no-stdin shows only the output and leaves the input alone"}
+		switch {
+		case *noStdin:
+		case task.Finished():
+			how.tty, how.unusable = false, hadFinished
+		case !task.Spec.OpenStdin:
+			how.unusable = "the task was started without -i"
+		default:
+			how.stdin = true
 		}
 		if _, ok := a.terminal(); how.tty && !ok {
 			return usage("%w", errTerminal)
 		}
 		s := a.newSession(client)
-		if !*noStdin && !how.stdin && hasInput(a.stdin) {
-			s.lost = notDelivered("the task was started without -i")
-			if task.Finished() {
-				s.lost = notDelivered("the task had finished")
-			}
-		}
 		if how.tty {
 			if how.from, how.prompt, err = s.atPrompt(ctx, task); err != nil {
 				return fmt.Errorf("attach to task %s: %w", task.ID, err)
@@ -86,9 +89,7 @@ to leave the input alone.`,
 	return c
 }
 
-func notDelivered(why string) error {
-	return fmt.Errorf("the input was not delivered, because %s (--no-stdin shows only the output)", why)
-}
+const hadFinished = "the task had finished"
 
 // queries matches the escape sequences that a terminal answers.
 var queries = regexp.MustCompile(`\x1b\[[0-9;?>=]*[nc]`)
@@ -100,17 +101,12 @@ func (s *session) atPrompt(ctx context.Context, task *api.Task) (start attach.St
 	if n := len(task.Attempts); n > 0 {
 		start.Attempt = task.Attempts[n-1].Number
 	}
-	r, err := s.client.Output(ctx, task.ID, api.Stdout, api.OutputOptions{})
+	text, err := s.output.written(ctx, task, api.Stdout)
 	if err != nil {
 		return start, nil, err
 	}
-	defer r.Close()
-	var end tail
-	start.Stdout, err = io.Copy(&end, r)
-	if err != nil {
-		return start, nil, err
-	}
-	if line := end.kept[bytes.LastIndexByte(end.kept, '\n')+1:]; len(line) < tailBytes {
+	start.Stdout = int64(len(text))
+	if line := text[bytes.LastIndexByte(text, '\n')+1:]; len(line) < tailBytes {
 		prompt = queries.ReplaceAll(line, nil)
 	}
 	s.output.attempt, s.output.shown[api.Stdout] = start.Attempt, start.Stdout
@@ -121,6 +117,7 @@ func (s *session) atPrompt(ctx context.Context, task *api.Task) (start attach.St
 func (s *session) attach(whole context.Context, id string, how attachment) error {
 	ctx, stop := context.WithCancel(whole)
 	defer stop()
+	inputBy := time.Now().Add(inputWithin)
 	typing := attach.New(s.client, id, how.from)
 	s.typing.Store(typing)
 	var parts sync.WaitGroup
@@ -168,27 +165,37 @@ func (s *session) attach(whole context.Context, id string, how attachment) error
 		return nil
 	case context.Cause(ctx) == errInterrupted:
 		return &exitError{exitCancelled, fmt.Errorf("detached; task %s continues, and `ecsctl attach %s` attaches to it again", id, id)}
-	case how.tty:
+	case how.tty || unwritable(err):
 	case keyboard.failed != nil:
 		s.lost = fmt.Errorf("the program did not get all of its input: %w", keyboard.failed)
-	case !how.cancels && keyboard.sent && !typing.Delivered() && seen.closedEarly():
-		s.lost = notDelivered("the program's standard input was closed already")
+	case typing.Spent():
+		s.lost = errors.New("the last attempt did not get all of the input, because an earlier attempt had taken it (with --file every attempt gets the data)")
+	case !s.own:
+		if why := s.whyUnusable(how, typing); why != "" && (keyboard.sent || hasInput(whole, s.stdin, inputBy)) {
+			s.lost = fmt.Errorf("the input was not delivered, because %s (%s)", why, how.remedy)
+		}
 	}
 	return s.finish(whole, id, err)
+}
+
+// whyUnusable returns why the task could take no input from a session that has ended, or "".
+func (s *session) whyUnusable(how attachment, typing *attach.Session) string {
+	switch {
+	case !how.stdin:
+		return how.unusable
+	case s.state.Load() == nil: // only an unfinished task reports its state
+		return hadFinished
+	case typing.Refused():
+		return "the program's standard input was closed already"
+	}
+	return ""
 }
 
 // viewer shows the events of an attached session.
 type viewer struct {
 	*session
 	id       string
-	closed   time.Time // when the program's input was reported as closed
 	saidLost bool
-}
-
-// closedEarly reports whether the program's input was closed before this session could use it.
-// An input that closes at the task's end is no sign of that.
-func (s *viewer) closedEarly() bool {
-	return s.state.Load() == nil || !s.closed.IsZero() && time.Since(s.closed) > time.Second
 }
 
 // see handles one event.
@@ -203,8 +210,6 @@ func (s *viewer) see(e attach.Event) error {
 	case e.Attempt != 0:
 		s.attempted(e.Attempt)
 		s.output.begin(e.Attempt)
-	case e.InputClosed:
-		s.closed = time.Now()
 	case e.State != nil:
 		s.state.Store(e.State.State)
 		if because := e.State.WaitingBecause; because != "" && because != s.waits {
@@ -252,6 +257,7 @@ func (k *keyboard) pump(ctx context.Context, in *input) {
 		// Input that the program does not accept is discarded. A terminal is still read
 		// for the detach keys.
 		if _, closed := k.to.Write(typed); closed != nil && k.detach == nil {
+			k.to.CloseInput() // a later attempt must not wait for more
 			return
 		}
 		switch {

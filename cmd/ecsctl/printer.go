@@ -1,10 +1,13 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"iter"
+	"math"
 	"time"
 
 	"ecs/proto/api"
@@ -103,11 +106,12 @@ func streamOf(t *api.Task, stream string) *api.Stream {
 	return t.Stdout
 }
 
-// rest prints what has not been printed yet of a finished task's output.
-func (p *printer) rest(ctx context.Context, t *api.Task) error {
+// rest prints what has not been printed yet of a finished task's output, or only the last
+// lines of each stream.
+func (p *printer) rest(ctx context.Context, t *api.Task, lines int) error {
 	for _, stream := range streams {
 		if kept := streamOf(t, stream); kept != nil && p.to[stream] != nil {
-			if err := p.restOf(ctx, t.ID, stream, kept); err != nil {
+			if err := p.restOf(ctx, t.ID, stream, kept, lines); err != nil {
 				return err
 			}
 		}
@@ -117,20 +121,31 @@ func (p *printer) rest(ctx context.Context, t *api.Task) error {
 
 // restOf prints the three parts of a stream: its beginning from the task's record, what the
 // task's agent keeps, and the end of a truncated stream, which is in the record again.
-func (p *printer) restOf(ctx context.Context, id, stream string, kept *api.Stream) error {
+func (p *printer) restOf(ctx context.Context, id, stream string, kept *api.Stream, lines int) error {
 	head, headErr := kept.Content()
 	end, endErr := kept.TailContent()
 	if err := errors.Join(headErr, endErr); err != nil {
 		return err
 	}
+	endsAt := kept.Bytes - int64(len(end))
+	var err error
+	if lines >= 0 {
+		if lines > 0 && len(endOf(end, lines)) == len(end) { // the lines begin before the end
+			text := bytes.NewBuffer(head)
+			_, err = p.download(ctx, text, id, stream, int64(len(head)), kept.Kept)
+			head = text.Bytes()
+		}
+		p.shown[stream] = lastLinesAt(head, end, endsAt, lines)
+	}
 	if err := p.writeAt(stream, 0, head); err != nil {
 		return err
 	}
-	err := p.download(ctx, id, stream, kept.Kept)
+	if lines < 0 {
+		_, err = p.download(ctx, streamWriter{p, stream}, id, stream, p.shown[stream], kept.Kept)
+	}
 	if unwritable(err) || ctx.Err() != nil {
 		return errors.Join(err, ctx.Err())
 	}
-	endsAt := kept.Bytes - int64(len(end))
 	if shown := p.shown[stream]; shown < endsAt {
 		missing, first := bytesText(endsAt-shown), bytesText(shown)
 		if err != nil {
@@ -143,25 +158,43 @@ func (p *printer) restOf(ctx context.Context, id, stream string, kept *api.Strea
 	return p.writeAt(stream, endsAt, end)
 }
 
-// download prints a stream of a finished task up to an offset. If the answer breaks off, it
-// asks for the rest, as long as that brings something.
-func (p *printer) download(ctx context.Context, id, stream string, to int64) error {
-	for p.shown[stream] < to {
-		from := p.shown[stream]
+// soFar is the end of a stream that still grows.
+const soFar = math.MaxInt64
+
+// download copies a stream from one offset to another. If the answer breaks off, it asks for the
+// rest, as long as that brings something. resumed reports whether it did.
+func (p *printer) download(ctx context.Context, w io.Writer, id, stream string, from, to int64) (resumed bool, err error) {
+	for ; from < to; resumed = true {
 		r, err := p.client.Output(ctx, id, stream, api.OutputOptions{Offset: from, Patience: p.patience})
 		if err != nil {
-			return err
+			return resumed, err
 		}
-		_, err = io.Copy(streamWriter{p, stream}, r)
+		n, err := io.Copy(w, r)
 		_ = r.Close() // it was only read
-		if err == nil {
-			err = io.ErrUnexpectedEOF
+		if from += n; from >= to && !unwritable(err) || err == nil && to == soFar {
+			break
 		}
-		if unwritable(err) || p.shown[stream] == from {
-			return err
+		if unwritable(err) || n == 0 {
+			return resumed, cmp.Or(err, io.ErrUnexpectedEOF)
 		}
 	}
-	return nil
+	return resumed, nil
+}
+
+// written returns what an unfinished task has written to a stream, at most 64 MiB. After an error
+// it returns what has arrived.
+func (p *printer) written(ctx context.Context, task *api.Task, stream string) ([]byte, error) {
+	var text bytes.Buffer
+	resumed, err := p.download(ctx, &text, task.ID, stream, 0, soFar)
+	if err != nil || !resumed {
+		return text.Bytes(), err
+	}
+	now, err := p.client.Get(ctx, task.ID)
+	if err == nil && (len(now.Attempts) > max(1, len(task.Attempts)) || now.State == api.StatePending) {
+		// The parts may be of different attempts.
+		return nil, errors.New("the task's attempt ended while its output was read; repeat the command")
+	}
+	return text.Bytes(), err
 }
 
 type streamWriter struct {

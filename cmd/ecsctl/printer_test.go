@@ -54,6 +54,15 @@ func TestOutputThatBreaksOffIsFetchedFromThere(t *testing.T) {
 	}
 }
 
+func TestLastLinesOfLostOutputAreThoseOfTheRecord(t *testing.T) {
+	s := newService(t)
+	s.state, s.task.Stdout = api.StateFinished, &api.Stream{Data: "1\n2\n3\n", Bytes: 100, Kept: 100}
+	i := invoke(s, withOutput(t, s, func(w http.ResponseWriter, _ *http.Request) { problem(w, http.StatusGone, api.CodeOutputLost) }))
+	if status := i.main([]string{"logs", "-n", "2", "t1"}); status != exitFailed || i.out.String() != "2\n3\n" || !strings.Contains(i.err.String(), "94 bytes are missing") {
+		t.Errorf("got status %d, %q, %q, want two lines and what is missing", status, i.out, i.err)
+	}
+}
+
 func TestMissingOutputFailsOnlyIfItWasAskedFor(t *testing.T) {
 	for _, c := range []struct {
 		args, out string

@@ -53,7 +53,8 @@ func (a *app) run(ctx context.Context, client *api.Client, request api.TaskReque
 		return nil
 	case f.interactive || f.tty:
 		err = s.withFiles(ctx, task.ID, f.local, func() error {
-			return s.attach(ctx, task.ID, attachment{tty: f.tty, stdin: f.interactive, cancels: true})
+			return s.attach(ctx, task.ID, attachment{tty: f.tty, stdin: f.interactive, cancels: true,
+				remedy: "--key returned the task of an earlier command; use another key for new input"})
 		})
 	default:
 		err = s.withFiles(ctx, task.ID, f.local, func() error { return s.follow(ctx, task.ID) })

@@ -126,7 +126,7 @@ func (s *session) finish(ctx context.Context, id string, ended error) error {
 	if err != nil {
 		return s.lostSight(id, err)
 	}
-	if err := s.output.rest(ctx, task); err != nil {
+	if err := s.output.rest(ctx, task, allLines); err != nil {
 		return &exitError{exitService, err}
 	}
 	if s.lost != nil {

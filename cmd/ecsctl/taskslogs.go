@@ -64,15 +64,16 @@ func printLogs(ctx context.Context, p *printer, id string, lines int, follow boo
 	if err != nil {
 		return err
 	}
-	if task.Finished() {
+	switch {
+	case task.Finished():
 		p.patience = logsPatience
-	} else if !follow {
+	case !follow:
 		return printSoFar(ctx, p, task, lines)
-	}
-	if err := skipEarlierLines(ctx, p, task, lines); err != nil {
-		return err
-	}
-	if !task.Finished() {
+	default:
+		if err := skipEarlierLines(ctx, p, task, lines); err != nil {
+			return err
+		}
+		lines = allLines // of those that follow
 		err := p.events(p.client.Events(ctx, id, ""), func(*api.Task) {})
 		if unwritable(err) {
 			return err
@@ -81,7 +82,7 @@ func printLogs(ctx context.Context, p *printer, id string, lines int, follow boo
 			return err
 		}
 	}
-	if err := p.rest(ctx, task); err != nil {
+	if err := p.rest(ctx, task, lines); err != nil {
 		return err
 	}
 	if task.Outcome != api.OutcomeExited {
@@ -100,7 +101,7 @@ func printSoFar(ctx context.Context, p *printer, task *api.Task, lines int) erro
 		if p.to[stream] == nil {
 			continue
 		}
-		text, err := storedOutput(ctx, p, task.ID, stream)
+		text, err := p.written(ctx, task, stream)
 		full := task.Spec.MaxOutput > 0 && len(text) >= int(task.Spec.MaxOutput)
 		if lines >= 0 {
 			text = endOf(text, lines)

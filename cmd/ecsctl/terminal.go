@@ -103,12 +103,13 @@ func (s *session) takeTerminal(ctx context.Context, parts *sync.WaitGroup, typin
 	return restore, nil
 }
 
-// inputWithin is how long hasInput waits for the writer of a pipe.
-const inputWithin = 500 * time.Millisecond
+// inputWithin is how long after its start a session waits for the writer of a pipe, if the task
+// can't take input. A pipe may stay open and silent for ever.
+const inputWithin = 2 * time.Second
 
-// hasInput reports whether a pipe or file has something to read. It reads nothing from a
-// file, which may be the script that runs this command.
-func hasInput(from io.Reader) bool {
+// hasInput reports whether a pipe or file has something to read, or gets it before a deadline. It
+// reads nothing from a file, which may be the script that runs this command.
+func hasInput(ctx context.Context, from io.Reader, deadline time.Time) bool {
 	file, ok := from.(*os.File)
 	if !ok {
 		n, _ := from.Read(make([]byte, 1))
@@ -118,7 +119,12 @@ func hasInput(from io.Reader) bool {
 	if term.IsTerminal(fd) {
 		return false
 	}
-	_, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(inputWithin.Milliseconds())) // the next call has the answer
+	const stepMS = 50 // so that a signal ends the wait
+	for ctx.Err() == nil && time.Now().Before(deadline) {
+		if ready, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, stepMS); ready > 0 {
+			break
+		}
+	}
 	waiting, err := unix.IoctlGetUint32(fd, unix.TIOCINQ)
 	return err == nil && waiting > 0
 }

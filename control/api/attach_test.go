@@ -285,7 +285,7 @@ func TestInputIsDiscardedWhenStdinIsClosed(t *testing.T) {
 	w.start(open)
 	c = w.attach(open, "")
 	c.typeIn("abc")
-	c.readUntil("the message that the program closed its input", func() bool { return c.stdin() == api.AttachStdin{Taken: 3, Closed: true} })
+	c.readUntil("the message that the program closed its input", func() bool { return c.stdin() == api.AttachStdin{Taken: 3, Closed: true, Refused: true} })
 }
 
 func TestAttachRefusesWhatItCannotDo(t *testing.T) {

@@ -29,6 +29,7 @@ type inputBuffer struct {
 	eof         bool // there is no more input after data
 	eofRead     bool
 	closed      bool // the program reads no input
+	refused     bool // its input was closed before the client's first byte
 	size        *api.TerminalSize
 	sizeChanged bool
 	signals     []syscall.Signal
@@ -99,17 +100,23 @@ func (t *inputBuffer) discard() {
 	}, &t.changed)
 }
 
+// refuse records that the agent has refused input, and discards the rest.
+func (t *inputBuffer) refuse() {
+	t.update(func() { t.refused = t.refused || t.offset == 0 }, &t.changed)
+	t.discard()
+}
+
 // reset prepares for the next attempt of the task: its standard input is open, and it has
 // not got the end of the input yet.
 func (t *inputBuffer) reset(open bool) {
-	t.update(func() { t.closed, t.eofRead = !open, false }, &t.changed)
+	t.update(func() { t.closed, t.refused, t.eofRead = !open, false, false }, &t.changed)
 }
 
 // state returns what the client is told about its input.
 func (t *inputBuffer) state() api.AttachStdin {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return api.AttachStdin{Taken: t.offset, Ended: t.eofRead, Closed: t.closed}
+	return api.AttachStdin{Taken: t.offset, Ended: t.eofRead, Closed: t.closed, Refused: t.refused && t.closed}
 }
 
 // hasPending reports whether there is anything to send over a new connection.
@@ -142,7 +149,7 @@ func (t *inputBuffer) pump(ctx context.Context, h *Handler, id task.ID, writer s
 					return
 				}
 				if errors.Is(err, ErrNoInput) {
-					t.discard()
+					t.refuse()
 				} else {
 					h.cfg.Log.DebugContext(ctx, "cannot send input to the program", "task", id, "err", err)
 				}
@@ -166,7 +173,8 @@ func (t *inputBuffer) pump(ctx context.Context, h *Handler, id task.ID, writer s
 	}
 }
 
-// send sends input over one connection until that fails. progress: the program read some.
+// send sends input over one connection until that fails or another attempt runs. progress: the
+// program read some.
 func (t *inputBuffer) send(ctx context.Context, h *Handler, now *task.Task, writer string) (progress bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -196,6 +204,11 @@ func (t *inputBuffer) send(ctx context.Context, h *Handler, now *task.Task, writ
 	})
 	sending := sender{inputBuffer: t, in: in, resized: true}
 	for {
+		// The agent keeps the connection of an attempt that has ended, as long as nothing is sent.
+		latest, changed := h.cfg.Reader.Snapshot().WatchTask(now.ID)
+		if latest != nil && attemptOf(latest) != attemptOf(now) {
+			return progress, errNewAttempt
+		}
 		if err := sending.sendAll(); err != nil {
 			select { // the receiving goroutine may know the reason
 			case err = <-ended:
@@ -208,6 +221,7 @@ func (t *inputBuffer) send(ctx context.Context, h *Handler, now *task.Task, writ
 			sending.unacknowledged--
 			progress = true
 		case <-t.ready:
+		case <-changed:
 		case err := <-ended:
 			return progress, err
 		case <-ctx.Done():

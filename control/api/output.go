@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -16,7 +17,7 @@ import (
 
 // output serves GET /v2/tasks/{id}/output: the raw bytes of one stream.
 func (h *Handler) output(w http.ResponseWriter, r *http.Request, p httprouter.Params) error {
-	q, err := query(r, []string{"stream", "follow"})
+	q, err := query(r, []string{"stream", "follow", "offset"})
 	if err != nil {
 		return err
 	}
@@ -36,6 +37,13 @@ func (h *Handler) output(w http.ResponseWriter, r *http.Request, p httprouter.Pa
 	default:
 		return badParameter("follow", "must be true or false")
 	}
+	offset, err := strconv.ParseInt(cmp.Or(first(q, "offset"), "0"), 10, 62)
+	switch {
+	case err != nil || offset < 0:
+		return badParameter("offset", "must be a whole number and not negative")
+	case offset > 0 && (follow || r.Header.Get("Range") != ""):
+		return badParameter("offset", "can't be used with follow or the header Range")
+	}
 	t, err := h.lookup(r, p)
 	if err != nil {
 		return err
@@ -44,23 +52,23 @@ func (h *Handler) output(w http.ResponseWriter, r *http.Request, p httprouter.Pa
 	w.Header().Set("Content-Type", "application/octet-stream")
 	switch {
 	case t.State == task.Finished:
-		return h.finishedOutput(w, r, t, name)
+		return h.finishedOutput(w, r, t, name, offset)
 	case r.Method == http.MethodHead:
 		return nil
 	case follow:
 		return h.followOutput(w, r, t, name)
 	}
-	return h.outputSoFar(w, r, t, name)
+	return h.outputSoFar(w, r, t, name, offset)
 }
 
-// finishedOutput serves the output of a finished task, complete or a range of it.
-func (h *Handler) finishedOutput(w http.ResponseWriter, r *http.Request, t *task.Task, name string) error {
+// finishedOutput serves the output of a finished task, from an offset or a range of it.
+func (h *Handler) finishedOutput(w http.ResponseWriter, r *http.Request, t *task.Task, name string, offset int64) error {
 	st := streamOf(t.Result, name)
 	etag := `"` + hashOf(st) + `"`
 	describe(w.Header(), name, st)
 	w.Header().Set("ETag", etag)
 	w.Header().Set("Accept-Ranges", "bytes")
-	offset, n, status := int64(0), st.Kept, http.StatusOK
+	n, status := max(0, st.Kept-offset), http.StatusOK
 	if text := r.Header.Get("Range"); text != "" && (r.Header.Get("If-Range") == "" || r.Header.Get("If-Range") == etag) {
 		from, length, ok, err := parseRange(text, st.Kept)
 		if err != nil {
@@ -81,7 +89,7 @@ func (h *Handler) finishedOutput(w http.ResponseWriter, r *http.Request, t *task
 	}
 	w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
 	w.WriteHeader(status)
-	if r.Method == http.MethodHead {
+	if r.Method == http.MethodHead || n == 0 {
 		return nil
 	}
 	err := h.copyStream(r.Context(), t, name, offset, n, func(data []byte) error {
@@ -108,13 +116,13 @@ func describe(header http.Header, name string, st *task.Stream) {
 	}
 }
 
-// outputSoFar serves what a running attempt has written so far.
-func (h *Handler) outputSoFar(w http.ResponseWriter, r *http.Request, t *task.Task, name string) error {
+// outputSoFar serves what a running attempt has written so far, from an offset.
+func (h *Handler) outputSoFar(w http.ResponseWriter, r *http.Request, t *task.Task, name string, offset int64) error {
 	if t.State == task.Pending {
 		return nil
 	}
 	begun := false
-	err := h.cfg.Outputs.Output(r.Context(), t, name, 0, 0, false, func(c OutputChunk) error {
+	err := h.cfg.Outputs.Output(r.Context(), t, name, offset, 0, false, func(c OutputChunk) error {
 		begun = true
 		_, err := w.Write(c.Data)
 		return err

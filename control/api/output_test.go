@@ -158,6 +158,24 @@ func TestOutputServesRanges(t *testing.T) {
 	}
 }
 
+func TestOutputBeginsAtAnOffset(t *testing.T) {
+	w := newWorld(t)
+	running := w.submitted(hello)
+	w.start(running)
+	w.print(running, api.Stdout, "0123", false)
+	for _, id := range []string{string(running), w.ran("0123")} {
+		path := "/v2/tasks/" + id + "/output?offset="
+		for offset, want := range map[string]string{"0": "0123", "3": "3", "4": ""} {
+			if a := w.do(http.MethodGet, path+offset, ""); a.status != http.StatusOK || string(a.body) != want {
+				t.Errorf("offset %s: got %d %q, want %q", offset, a.status, a.body, want)
+			}
+		}
+		for _, bad := range []string{"-1", "x", "1&follow=true"} {
+			w.problem(w.do(http.MethodGet, path+bad, ""), http.StatusBadRequest, api.CodeBadRequest)
+		}
+	}
+}
+
 func TestOutputIsResumedAfterBrokenConnections(t *testing.T) {
 	w := newWorld(t)
 	id := w.ran(big)

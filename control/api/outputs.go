@@ -80,7 +80,7 @@ func (h *Handler) outputs(w http.ResponseWriter, r *http.Request, p httprouter.P
 	}
 	removeReadDeadline(w)
 	w.Header().Set("Content-Type", "application/x-tar")
-	return h.finishedOutput(w, r, t, api.OutputsTar)
+	return h.finishedOutput(w, r, t, api.OutputsTar, 0)
 }
 
 // hasOutputs returns nil if a task has an archive, else an error with the reason.

@@ -71,6 +71,9 @@ type AttachStdin struct {
 	// (more) input; what is sent is discarded.
 	Ended  bool `json:"ended,omitempty"`
 	Closed bool `json:"closed,omitempty"`
+	// Refused: the input was closed before the first byte of this writer arrived, for
+	// example by another writer.
+	Refused bool `json:"refused,omitempty"`
 }
 
 // AttachGap reports that output is missing, because the program did not wait any longer.

@@ -182,6 +182,10 @@ paths:
         - name: follow
           in: query
           schema: {enum: ['true', 'false'], default: 'false'}
+        - name: offset
+          in: query
+          description: 'How many bytes to leave out at the beginning, also for an unfinished task. Not with `follow` or `Range`.'
+          schema: {type: integer, minimum: 0, default: 0}
         - name: Range
           in: header
           description: 'One range of bytes, for finished tasks only.'
@@ -363,7 +367,8 @@ paths:
         `stdin.taken` is the number of bytes of this writer that were written to the
         program's standard input; at most 256 KiB may be sent beyond it. Resizes and signals
         are delivered even if the program does not read its input. After `stdin.closed`
-        further input is discarded.
+        further input is discarded. A new attempt gets the input that no earlier one has
+        taken, and its end.
 
         The service pings every 20 s and disconnects a caller that does not answer. It
         closes with 1000 after `exit`, 1008 after a protocol error of the caller, 1012 when
@@ -1428,6 +1433,7 @@ components:
             taken: {type: integer}
             ended: {type: boolean, description: The end of the input was delivered to the program}
             closed: {type: boolean, description: The program accepts no (more) input}
+            refused: {type: boolean, description: 'The input was closed before the first byte of this writer arrived, for example by another writer'}
         gap:
           type: object
           description: 'Output is missing, because the program did not wait any longer'

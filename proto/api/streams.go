@@ -15,9 +15,10 @@ import (
 
 // OutputOptions select a part of a stream.
 type OutputOptions struct {
+	// Offset is how many bytes are left out. For an unfinished task it refers to the current attempt.
 	Offset int64
-	// Follow keeps the stream open until the program has ended. It always starts at 0,
-	// because Offset is only for finished tasks.
+	// Follow keeps the stream open until the program has ended. For an unfinished task it
+	// can't be used with Offset.
 	Follow bool
 	// Patience replaces that of the client (WithPatience) for this call, unless it is 0.
 	Patience time.Duration
@@ -44,7 +45,13 @@ func (c *Client) Output(ctx context.Context, id, stream string, o OutputOptions)
 	}
 	if o.Offset > 0 && resp.StatusCode != http.StatusPartialContent {
 		resp.Body.Close()
-		return nil, fmt.Errorf("output of %s: the task has not finished, so it cannot be read from an offset", id)
+		// An unfinished task has no ranges. Range is tried first, because earlier versions of the
+		// service refuse the parameter.
+		q.header = nil
+		q.query.Set("offset", strconv.FormatInt(o.Offset, 10))
+		if resp, err = c.do(ctx, q); err != nil {
+			return nil, fmt.Errorf("output of the unfinished task %s from byte %d: %w", id, o.Offset, err)
+		}
 	}
 	return &OutputReader{resp: resp}, nil
 }

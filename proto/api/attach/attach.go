@@ -151,15 +151,24 @@ func (s *Session) Write(p []byte) (int, error) { return s.typed.write(p) }
 // finished.
 var ErrClosed = errors.New("the program accepts no input")
 
-// Delivered reports whether the service has confirmed that the program got some of the input.
-// If the program ends right after reading, the confirmation may be missing.
-func (s *Session) Delivered() bool {
+// Refused reports whether the program's input was closed before the first byte of this session
+// arrived, for example by another session.
+func (s *Session) Refused() bool {
 	s.typed.mu.Lock()
 	defer s.typed.mu.Unlock()
-	return s.typed.delivered
+	return s.typed.refused
 }
 
-// CloseInput ends the program's standard input after what was written.
+// Spent reports whether an earlier attempt has taken some of the input, which the current attempt
+// therefore lacks.
+func (s *Session) Spent() bool {
+	s.typed.mu.Lock()
+	defer s.typed.mu.Unlock()
+	return s.typed.spent
+}
+
+// CloseInput ends the program's standard input after what was written, also that of later
+// attempts.
 func (s *Session) CloseInput() { s.typed.change(func(t *typed) { t.end = true }) }
 
 // Resize sets the size of the program's terminal.

@@ -107,6 +107,7 @@ func (c *connection) take(channel byte, data []byte, see func(Event) error) (*ap
 	case m.Attempt > c.attempt:
 		if c.attempt != 0 {
 			c.offsets = [2]int64{}
+			c.typed.change(func(t *typed) { t.spent = t.base > 0 })
 		}
 		c.attempt = m.Attempt
 		return nil, see(Event{Attempt: m.Attempt})

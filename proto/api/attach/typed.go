@@ -13,18 +13,19 @@ type typed struct {
 	room chan struct{} // one slot: Write may continue
 	over chan struct{} // closed when the session has ended
 
-	mu        sync.Mutex
-	base      int64 // offset of rest
-	rest      []byte
-	end       bool
-	closed    bool // the program accepts no input
-	delivered bool // the program got some input
-	done      bool // over is closed
-	size      *api.TerminalSize
-	moved     bool // size was not sent over this connection yet
-	signals   []string
-	sent      int  // bytes of rest that were sent over this connection
-	endSent   bool // the end was sent over this connection
+	mu      sync.Mutex
+	base    int64 // offset of rest
+	rest    []byte
+	end     bool
+	closed  bool // the program accepts no input
+	refused bool // its input was closed before the first byte
+	spent   bool // an earlier attempt has taken input
+	done    bool // over is closed
+	size    *api.TerminalSize
+	moved   bool // size was not sent over this connection yet
+	signals []string
+	sent    int  // bytes of rest that were sent over this connection
+	endSent bool // the end was sent over this connection
 }
 
 func wake(c chan struct{}) {
@@ -47,6 +48,7 @@ func (t *typed) begin() int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.sent, t.endSent, t.moved = 0, false, t.size != nil
+	t.closed = false // the new connection may lead to another attempt
 	return t.base
 }
 
@@ -89,13 +91,14 @@ func (t *typed) heard(s api.AttachStdin) (more, closed bool) {
 	defer t.mu.Unlock()
 	n := min(max(0, s.Taken-t.base), int64(len(t.rest)))
 	t.rest, t.base, t.sent = t.rest[n:], t.base+n, max(0, t.sent-int(n))
-	t.delivered = t.delivered || n > 0 && !s.Closed || s.Ended // Taken also counts what a closed input has discarded
+	t.refused = t.refused || s.Refused
 	closed = s.Closed && !t.closed
 	t.closed = s.Closed
 	if s.Closed {
 		t.rest, t.sent, t.base = nil, 0, max(t.base, s.Taken)
 	}
 	wake(t.room)
+	wake(t.poke) // the input of a new attempt is open again, and may need its end
 	return n > 0, closed
 }
 
