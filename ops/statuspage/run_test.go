@@ -67,6 +67,7 @@ func TestEachPointIsCopiedOnce(t *testing.T) {
 				s, stop := w.start(t)
 				defer stop()
 				time.Sleep(time.Hour)
+				synctest.Wait() // a round begins at this moment too, and the outage must not meet it halfway
 				w.SetFault(func(r *http.Request) standin.Fault {
 					if r.URL.Host == "status.test" {
 						return standin.Fault{Status: http.StatusBadGateway}
