@@ -1324,8 +1324,8 @@ components:
             inside each other, and not in /proc, /sys, /dev or /.ecs. They are kept as one
             tar of at most 64 MiB and 65,536 entries; see `GET /v2/tasks/{id}/outputs`. A
             file that does not fit is left out and named in `outputs.left_out`, and the
-            others are kept. A sparse file counts with its whole length. A path that does not
-            exist is not an error.
+            others are kept. A sparse file counts with its whole length. A path that is a
+            symbolic link is followed. A path that does not exist is not an error.
         resources:
           type: object
           additionalProperties: false
