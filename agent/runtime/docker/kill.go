@@ -100,7 +100,11 @@ func (c *attempt) killContainer(ctx context.Context) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	return errors.Join(err, c.backend().terminate(ctx))
+	// An agent that is not root may not kill the cgroup. That is no failure if the engine ends the container.
+	if failed := c.backend().terminate(ctx); failed != nil {
+		return errors.Join(err, failed)
+	}
+	return nil
 }
 
 // terminate has the engine kill the container, until the engine reports that it does not
