@@ -10,7 +10,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -18,6 +20,7 @@ import (
 
 const (
 	bootWithin = 2 * time.Minute
+	cgroups    = "/sys/fs/cgroup"
 	lookEvery  = 200 * time.Millisecond
 )
 
@@ -52,7 +55,7 @@ type Machine struct{ id string }
 // is an error.
 func New(ctx context.Context, c Config) (*Machine, error) {
 	args := []string{"create", "--name", c.Name, "--hostname", c.HostName, "--label", "ecs.cluster=" + c.Cluster,
-		"--env", "container=docker", "--stop-signal", "SIGRTMIN+3", "--tmpfs", "/run", "--tmpfs", "/run/lock", "--volume", "/sys/fs/cgroup:/sys/fs/cgroup:rw",
+		"--env", "container=docker", "--stop-signal", "SIGRTMIN+3", "--tmpfs", "/run", "--tmpfs", "/run/lock",
 		"--volume", "/var/lib/docker"} // overlay does not mount on overlay
 	for _, c := range capabilities {
 		args = append(args, "--cap-add", c)
@@ -73,8 +76,14 @@ func New(ctx context.Context, c Config) (*Machine, error) {
 	if version, err := Docker(ctx, "info", "--format", "{{.CgroupVersion}}"); err != nil {
 		return nil, err
 	} else if version == "1" { // systemd 256 and later take it only when they are told twice
-		args = append(args, "--env", "SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1")
+		mounts, err := hierarchies()
+		if err != nil {
+			return nil, err
+		}
+		args = append(append(args, mounts...), "--env", "SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1")
 		boot = append(boot, "systemd.unified_cgroup_hierarchy=0", "systemd.legacy_systemd_cgroup_controller=1")
+	} else {
+		args = append(args, "--volume", cgroups+":"+cgroups+":rw")
 	}
 	id, err := Docker(ctx, append(args, boot...)...)
 	if err != nil {
@@ -86,6 +95,24 @@ func New(ctx context.Context, c Config) (*Machine, error) {
 		return nil, err
 	}
 	return m, nil
+}
+
+// hierarchies returns the arguments that give a machine the host's hierarchies of cgroup v1. The file system that
+// they are mounted on must be the machine's own: systemd adds directories to it and then makes it read-only, and
+// both would also happen on the host.
+func hierarchies() ([]string, error) {
+	entries, err := os.ReadDir(cgroups)
+	if err != nil {
+		return nil, err
+	}
+	args := []string{"--tmpfs", cgroups + ":rw,mode=755"}
+	for _, e := range entries {
+		dir := filepath.Join(cgroups, e.Name())
+		if _, err := os.Stat(filepath.Join(dir, "cgroup.procs")); err == nil {
+			args = append(args, "--volume", dir+":"+dir+":rw")
+		}
+	}
+	return args, nil
 }
 
 // write unpacks files with `docker cp`, which works also while the machine is off.
