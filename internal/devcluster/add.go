@@ -167,7 +167,7 @@ func (c *cluster) planOne(role, zone string) (node, error) {
 	if zone == "" {
 		zone = slices.MinFunc(slices.Sorted(maps.Keys(zones)), func(a, b string) int { return cmp.Compare(zones[a], zones[b]) })
 	}
-	ports, err := FreePorts(4)
+	ports, err := FreePorts(4, httpPort, c.ports()...)
 	if err != nil {
 		return node{}, err
 	}

@@ -91,7 +91,7 @@ type node struct {
 
 // plan determines the names, ids, zones, ports and keys of a cluster. It writes nothing.
 func plan(o Options) (*cluster, error) {
-	ports, err := FreePorts(5*o.Controls + 3*o.Agents)
+	ports, err := FreePorts(5*o.Controls+3*o.Agents, o.HTTPPort)
 	if err != nil {
 		return nil, err
 	}

@@ -16,10 +16,12 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"ecs/test/ports"
 )
 
 func options(t *testing.T) Options {
-	return Options{Dir: filepath.Join(t.TempDir(), "dev"), HTTPPort: freeHTTP(t),
+	return Options{Dir: filepath.Join(t.TempDir(), "dev"), HTTPPort: ports.For(t),
 		DockerHost: startFakeEngine(t).host(), Binaries: binaries(t), Within: 20 * time.Second}
 }
 
@@ -181,7 +183,7 @@ func TestClusterOfAnOrdinaryUserHasNoFences(t *testing.T) {
 
 func TestFenceThatDiesFailsUp(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("fences need root")
+		t.Skip("a fence needs root")
 	}
 	o := options(t)
 	t.Setenv(fakeWho, "a2"+fenceSuffix)
@@ -348,7 +350,7 @@ func TestUpSaysWhatIsInTheWay(t *testing.T) {
 	}
 
 	engineless := o
-	engineless.Dir, engineless.HTTPPort, engineless.DockerHost = filepath.Join(t.TempDir(), "dev"), freeHTTP(t), "unix:///no/such/engine"
+	engineless.Dir, engineless.HTTPPort, engineless.DockerHost = filepath.Join(t.TempDir(), "dev"), ports.For(t), "unix:///no/such/engine"
 	want(engineless, "no container engine answers", "ops/setup/engine.sh")
 	wantGone(t, engineless.Dir)
 }
@@ -393,12 +395,12 @@ func TestMachineIsSharedOutWithAtLeastOneCPUEach(t *testing.T) {
 }
 
 func TestFreePortsAreFreeAndDifferent(t *testing.T) {
-	ports, err := FreePorts(30)
+	found, err := FreePorts(30, ports.For(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	seen := map[int]bool{}
-	for _, p := range ports {
+	for _, p := range found {
 		if seen[p] {
 			t.Errorf("port %d came twice", p)
 		}
@@ -406,5 +408,32 @@ func TestFreePortsAreFreeAndDifferent(t *testing.T) {
 		if err := checkPort(p); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// No node of these clusters runs, so all their ports are free.
+func TestNewNodesLeaveThePortsOfStoppedNodesAlone(t *testing.T) {
+	seen := map[int]bool{}
+	for range 2 {
+		c, err := plan(Options{Controls: 3, Agents: 5, Zones: []string{"a"}, HTTPPort: ports.For(t)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, role := range []string{roleControl, roleAgent} {
+			added, err := c.planOne(role, "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.Nodes = append(c.Nodes, added)
+		}
+		for _, port := range c.ports() {
+			if seen[port] {
+				t.Errorf("two nodes have the port %d", port)
+			}
+			seen[port] = true
+		}
+	}
+	if want := 2 * (4*4 + 6*3); len(seen) != want {
+		t.Errorf("got %d ports, want %d", len(seen), want)
 	}
 }

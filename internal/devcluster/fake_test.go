@@ -260,16 +260,3 @@ func binaries(t *testing.T) string {
 	}
 	return dir
 }
-
-// freeHTTP returns the first of three consecutive free ports, outside of the range of
-// FreePorts.
-func freeHTTP(t *testing.T) int {
-	t.Helper()
-	for port := 12000; port < 19000; port += 3 {
-		if checkPort(port) == nil && checkPort(port+1) == nil && checkPort(port+2) == nil {
-			return port
-		}
-	}
-	t.Fatal("found no three consecutive free ports")
-	return 0
-}

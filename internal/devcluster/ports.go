@@ -3,8 +3,8 @@ package devcluster
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -19,12 +19,20 @@ import (
 const (
 	lowestPort  = 20000
 	highestPort = 29999
+	// portsPerHTTPPort is enough for the other ports of one control node and one agent.
+	portsPerHTTPPort = 10
+	// slots is not a round number, so that HTTP ports such as 8448 and 9448 get different ones.
+	slots = 991
 )
 
 func local(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// FreePorts returns n ports that are not in use on this machine, for TCP and UDP.
-func FreePorts(n int) ([]int, error) {
+// FreePorts returns n ports that are not in use on this machine, for TCP and UDP, and that are not
+// among except.
+//
+// The search begins at a port that follows from the cluster's HTTP port. Clusters that exist at the same
+// time have different HTTP ports, so one is unlikely to take the ports of another one's node that is down.
+func FreePorts(n, httpPort int, except ...int) ([]int, error) {
 	var held []interface{ Close() error }
 	defer func() {
 		for _, h := range held {
@@ -33,9 +41,12 @@ func FreePorts(n int) ([]int, error) {
 	}()
 	var ports []int
 	span := highestPort - lowestPort + 1
-	start := rand.IntN(span) // so that clusters that start at the same time choose different ports
+	start := httpPort % slots * portsPerHTTPPort
 	for i := 0; i < span && len(ports) < n; i++ {
 		port := lowestPort + (start+i)%span
+		if slices.Contains(except, port) {
+			continue
+		}
 		tcp, err := net.Listen("tcp", local(port))
 		if err != nil {
 			continue
@@ -114,4 +125,16 @@ func listeningSocket(proc procfs.FS, port int) string {
 		}
 	}
 	return ""
+}
+
+// ports returns the ports that FreePorts has chosen for the cluster's nodes, also for those that are down.
+func (c *cluster) ports() (all []int) {
+	for _, n := range c.Nodes {
+		for _, address := range []string{n.Health, n.RPC, n.Raft, n.Gossip, n.Output, n.Debug} {
+			if a, err := netip.ParseAddrPort(address); err == nil {
+				all = append(all, int(a.Port()))
+			}
+		}
+	}
+	return all
 }

@@ -194,7 +194,7 @@ func relocate(t *testing.T, dir string, files ...string) map[string]string {
 		}
 		files = append(files, found...)
 	}
-	ports, err := devcluster.FreePorts(25)
+	ports, err := devcluster.FreePorts(25, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
