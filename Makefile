@@ -51,21 +51,31 @@ demo-gce: ## show the life of a cluster on Google Compute Engine, with a stand-i
 	@ops/setup/go.sh
 	@ops/setup/engine.sh up
 	@ops/setup/busybox.sh
-	@ops/setup/machine.sh
-	@ops/setup/haproxy.sh
+	@ops/setup/tools.sh mmdebstrap haproxy
 	$(GO) build -o bin/tools/ ./test/gce
 	bin/tools/gce $(DEMO_GCE)
 
-.PHONY: test
-test: ## run all tests, with real Docker, and leave nothing
-	@test/run
+# Flags of `go test` for both tiers, for example TEST='-count 1' to ignore cached results.
+TEST ?=
 
+.PHONY: test
+test: ## the quick tests: all packages, the real engine and one cluster; installs at most Docker and busybox
+	@test/run quick $(TEST)
+
+.PHONY: test-all
+test-all: ## all tests, as root: also the race detector, machines, upgrades, the browser and chaos
+	@test/run all $(TEST)
+
+# The linters are faster if they collect garbage less often.
 .PHONY: check
+check: export GOGC := 400
+check: export GOMEMLIMIT := 4GiB
 check: ## gofmt, vet, staticcheck, tidy go.mod
 	@ops/setup/go.sh
 	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$unformatted" ] || { echo "gofmt would change:" $$unformatted; exit 1; }
-	$(GO) vet ./...
-	$(GO) tool staticcheck ./...
+	$(GO) vet -tags full,measure ./...
+	$(GO) vet ./agent/images ./agent/runtime/docker ./cmd/ecs-init # `make test` compiles these only with a tag
+	$(GO) tool staticcheck -tags full,measure ./...
 	$(GO) mod tidy -diff
 
 # What a run of `make bench` measures and writes; see `bin/tools/load -h`.
@@ -75,7 +85,7 @@ BENCH ?= -json docs/bench.json -svg docs/bench.svg
 bench: build ## measure ECS beside the raw engine and its peers (BENCH='-quick -only ...', PEER_NOMAD=path)
 	@ops/setup/engine.sh up
 	@ops/setup/busybox.sh
-	@ops/setup/crun.sh
+	@ops/setup/tools.sh crun
 	$(GO) build -o bin/tools/ ./test/load
 	bin/tools/load $(BENCH) $(if $(PEER_NOMAD),-nomad $(PEER_NOMAD))
 	$(GO) run ./test/load/describe docs/bench.json proto/api/openapi.yaml
@@ -87,7 +97,7 @@ SOAK ?= -tasks 20000 -span 1h
 soak: build ## run warm and cold tasks mixed for an hour and look for leaks (SOAK='-tasks 300 -span 1m')
 	@ops/setup/engine.sh up
 	@ops/setup/busybox.sh
-	@ops/setup/crun.sh
+	@ops/setup/tools.sh crun
 	$(GO) build -o bin/tools/ ./test/load
 	bin/tools/load soak $(SOAK)
 
@@ -110,12 +120,12 @@ test-upgrade: ## upgrade clusters of every release node by node, in every order,
 	@ops/setup/go.sh
 	@ops/setup/engine.sh up
 	@ops/setup/busybox.sh
-	$(GO) test -v -timeout 3h $(UPGRADE) ./test/upgrade -all
+	$(GO) test -tags full -v -timeout 3h $(UPGRADE) ./test/upgrade -all
 
 .PHONY: test-dist
-test-dist: ## make and check the packages for amd64 and arm64; `make test` does so for this machine's only
+test-dist: ## make and check the packages for amd64 and arm64; `make test-all` does so for this machine's only
 	@ops/setup/go.sh
-	$(GO) test -count 1 -timeout 30m -run '^TestPackages$$' ./test/machine -architectures amd64,arm64
+	$(GO) test -tags full -count 1 -timeout 30m -run '^TestPackages$$' ./test/machine -architectures amd64,arm64
 
 .PHONY: test-runtimes
 test-runtimes: ## the long tests of gVisor and of direct starts: conformance, escapes, 100 faults, 10,000 tasks, Debian's kernel

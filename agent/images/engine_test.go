@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package images_test
 
 import (
@@ -5,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -29,15 +30,12 @@ type engine struct {
 
 func newEngine(t *testing.T) engine {
 	t.Helper()
-	if os.Getenv("ECS_TEST_NO_ENGINE") == "1" {
-		t.Skip("ECS_TEST_NO_ENGINE=1")
-	}
 	c, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.Ping(t.Context()); err != nil {
-		t.Fatalf("no container engine answers: start one, or set ECS_TEST_NO_ENGINE=1 to go without: %v", err)
+		t.Fatalf("no Docker Engine answers (%v); run: ops/setup/engine.sh up", err)
 	}
 	e := engine{client: c, Runtime: docker.New(docker.Config{
 		Client: c, Cluster: "images-test", Node: "n1", Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard(),
@@ -191,31 +189,4 @@ func TestTheEnginesPullsThatGoWrong(t *testing.T) {
 			}
 		})
 	}
-}
-
-// Distribution is a second, independent implementation of the registry. It uses basic
-// authentication instead of tokens.
-func TestPrivateImagesOfDistribution(t *testing.T) {
-	host := registry.StartDistribution(t, map[string]string{"carol": "pw"}).Host
-	digest, err := registry.PushTo(t.Context(), host+"/team/app:1", "carol", "pw", unique("distribution"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	e := newEngine(t)
-	e.removeLater(t, host+"/team/app@"+digest)
-	i := e.images(nil)
-	carol := &task.RegistryAuth{Username: "carol", Password: "pw"}
-	ref := host + "/team/app:1"
-	img, err := ask(t, i, ref, carol)
-	if err != nil || img.Digest != digest {
-		t.Fatalf("got %+v, %v, want digest %s", img, err, digest)
-	}
-	_, err = ask(t, i, ref, nil)
-	wantOutcome(t, "without credentials", err, task.ImageNotFound)
-	_, err = ask(t, i, ref, &task.RegistryAuth{Username: "carol", Password: "no"})
-	wantOutcome(t, "with a wrong password", err, task.ImageDenied)
-	_, err = ask(t, i, host+"/team/app:2", carol)
-	wantOutcome(t, "a missing tag", err, task.ImageNotFound)
-	_, err = ask(t, i, host+"/team/other:1", carol)
-	wantOutcome(t, "a missing repository", err, task.ImageNotFound)
 }

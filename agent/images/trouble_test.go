@@ -17,6 +17,7 @@ import (
 )
 
 func TestPassingTroubleIsRetried(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []registry.Fault{registry.TooMany, registry.Broken, registry.HangUp} {
 		b := newBench(t, nil)
 		digest := b.push(t, "team/app", "1")
@@ -26,6 +27,7 @@ func TestPassingTroubleIsRetried(t *testing.T) {
 }
 
 func TestTroubleThatStaysIsUnavailable(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		kind registry.Fault
 		says string
@@ -43,6 +45,7 @@ func TestTroubleThatStaysIsUnavailable(t *testing.T) {
 }
 
 func TestAnUnreachableRegistryIsToldWithinSeconds(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, nil)
 	b.close()
 	for _, ref := range []string{b.host + "/team/app:1", "no-such-host.invalid/team/app:1"} {
@@ -58,6 +61,7 @@ func TestAnUnreachableRegistryIsToldWithinSeconds(t *testing.T) {
 }
 
 func TestARegistryThatIsNoneIsNotAMissingImage(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, nil)
 	b.push(t, "team/app", "1")
 	b.reg.Fail("", registry.NotARegistry, 0)
@@ -70,6 +74,7 @@ func TestARegistryThatIsNoneIsNotAMissingImage(t *testing.T) {
 
 // A task must not learn from the answer which ports of this machine or its network are open.
 func TestOpenAndClosedPortsOfPrivateAddressesLookAlike(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, nil)
 	reason := func(host string) string {
 		_, err := b.ensure(t, "o", host+"/team/app:1", nil)
@@ -110,6 +115,7 @@ func TestOpenAndClosedPortsOfPrivateAddressesLookAlike(t *testing.T) {
 }
 
 func TestARegistryWithoutHeadIsAskedByGet(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, nil)
 	digest := b.push(t, "team/app", "1")
 	b.reg.Fail("team/app", registry.NoHead, 0)
@@ -117,6 +123,7 @@ func TestARegistryWithoutHeadIsAskedByGet(t *testing.T) {
 }
 
 func TestASilentRegistryIsUnavailableOrTooLate(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, func(c *Config) { c.AnswerWithin = 50 * time.Millisecond })
 	b.push(t, "team/app", "1")
 	b.reg.Fail("", registry.Stall, 0)
@@ -137,6 +144,7 @@ func TestASilentRegistryIsUnavailableOrTooLate(t *testing.T) {
 }
 
 func TestImagesForOthersOrTooLargeAreRefusedBeforeThePull(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, func(c *Config) { c.MaxBytes = 100_000 })
 	noise := make([]byte, 200_000) // can't be compressed
 	rng := rand.New(rand.NewPCG(1, 2))
@@ -168,6 +176,7 @@ func TestImagesForOthersOrTooLargeAreRefusedBeforeThePull(t *testing.T) {
 }
 
 func TestAPlainImageForOthersIsRefusedAfterThePull(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, func(c *Config) { c.Platform = "linux/arm64/v8" })
 	b.push(t, "team/app", "1") // the store says linux/amd64
 	_, err := b.ensure(t, "o", b.host+"/team/app:1", nil)
@@ -175,6 +184,7 @@ func TestAPlainImageForOthersIsRefusedAfterThePull(t *testing.T) {
 }
 
 func TestACorruptPullIsTriedTwice(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, nil)
 	digest := b.push(t, "team/app", "1")
 	bad := 1
@@ -195,6 +205,7 @@ func TestACorruptPullIsTriedTwice(t *testing.T) {
 }
 
 func TestTheEnginesOwnTroubleIsNotTheRegistrys(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, nil)
 	b.push(t, "team/app", "1")
 	b.store.broken = errors.New("engine is on fire")

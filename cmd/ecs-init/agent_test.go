@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package main
 
 import (
@@ -52,6 +54,9 @@ func capsOf(names ...string) uint64 {
 // start makes a container whose init waits for an order.
 func start(t testing.TB, options ...option) *container {
 	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("making a container without an engine needs root")
+	}
 	if err := buildOnce(); err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,10 @@
+//go:build engine || full
+
 package main
 
 import (
+	"context"
+	"debug/elf"
 	"errors"
 	"fmt"
 	"os"
@@ -16,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/internal/initwire"
+	"ecs/test/programs"
 )
 
 // These tests run the real program as PID 1 of a real container: with namespaces, its own
@@ -51,22 +56,17 @@ func TestMain(m *testing.M) {
 }
 
 func build() error {
-	if os.Getuid() != 0 {
-		return errors.New("these tests make containers: run them as root")
-	}
 	dir, err := os.MkdirTemp("", "ecs-init")
 	if err != nil {
 		return err
 	}
-	built.dir, built.init, built.bin = dir, filepath.Join(dir, "init"), filepath.Join(dir, "bin")
-	// The program in the containers is this test binary, but linked statically.
-	static := filepath.Join(built.dir, "prog")
-	for _, args := range [][]string{{"build", "-trimpath", "-o", built.init, "."}, {"test", "-c", "-o", static, "."}} {
-		cmd := exec.Command("go", args...)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("go %v: %w\n%s", args, err, out)
-		}
+	built.dir, built.init, built.bin = dir, filepath.Join(dir, "ecs-init"), filepath.Join(dir, "bin")
+	if err := programs.Install(context.Background(), dir, "ecs/cmd/ecs-init"); err != nil {
+		return err
+	}
+	static, err := staticSelf(dir)
+	if err != nil {
+		return err
 	}
 	busybox, err := os.ReadFile("/bin/busybox")
 	if err != nil {
@@ -98,6 +98,26 @@ func build() error {
 		}
 	}
 	return nil
+}
+
+// staticSelf returns the path of this test binary, which is also the program in the containers. They have no
+// libraries, so a binary that was linked dynamically is built again in dir.
+func staticSelf(dir string) (string, error) {
+	self, err := elf.Open("/proc/self/exe")
+	if err != nil {
+		return "", err
+	}
+	defer self.Close()
+	if self.Section(".interp") == nil {
+		return os.Executable()
+	}
+	static := filepath.Join(dir, "prog")
+	cmd := exec.Command("go", "test", "-c", "-tags", "engine", "-o", static, ".")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build the tests without cgo: %w\n%s", err, out)
+	}
+	return static, nil
 }
 
 const (

@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package main
 
 import (
@@ -35,6 +37,9 @@ func processes(t testing.TB, c *container) []string {
 // inPidsCgroup puts the container into a cgroup that limits the number of processes.
 func inPidsCgroup(t testing.TB, limit int) option {
 	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("cgroups need root")
+	}
 	parent := "/sys/fs/cgroup/pids"
 	if _, err := os.Stat(parent); err != nil {
 		parent = "/sys/fs/cgroup"

@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package main
 
 import (

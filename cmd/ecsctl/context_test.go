@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"ecs/proto/api"
 )
 
 // inHome returns an invocation with a directory for settings and no variables for a cluster.
@@ -85,6 +87,7 @@ func TestContextOfADevCluster(t *testing.T) {
 	}
 	defer client.Close()
 	s.Close()
+	api.WithPatience(0)(client) // it would try for 20 s
 	_, err = client.Nodes(t.Context())
 	if got := gone.remedy(err); !strings.Contains(got, "context dev:") || !strings.Contains(got, "context use NAME") {
 		t.Errorf("got %q, want the context and how to choose another", got)

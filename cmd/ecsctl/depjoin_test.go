@@ -24,6 +24,9 @@ import (
 // APIs know the instances and objects.
 func onInstance(t *testing.T, attributes map[string]string, instances []map[string]any, objects map[string]string) *instanceJoin {
 	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("ecsctl dep join needs root")
+	}
 	guest := httptest.NewServer(metadata.New(metadata.Instance{Project: "p1", ProjectNumber: 1, ID: 7, Name: "ecs-control-1", Zone: "z1", Address: "10.0.0.1",
 		Account: "ecs-control@p1.iam.gserviceaccount.com", Attributes: attributes}, nil))
 	t.Cleanup(guest.Close)

@@ -1,68 +1,23 @@
+//go:build measure
+
 package api
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"ecs/control/api/auth"
-	"ecs/internal/access"
-	"ecs/internal/connlimit"
 )
 
-// measure is an environment variable. If it is set, the measurements of time run. They
-// need a machine without other load.
-const measure = "ECS_MEASURE"
-
-// goodCaller sends small requests with a valid key and returns their durations, sorted.
-func goodCaller(t *testing.T, url string, count int) []time.Duration {
-	t.Helper()
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1}}
-	defer client.CloseIdleConnections()
-	took := make([]time.Duration, count)
-	pace := time.NewTicker(5 * time.Millisecond)
-	defer pace.Stop()
-	for i := range took {
-		<-pace.C
-		req, err := http.NewRequest(http.MethodGet, url+"/v1.1/_noop", nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		req.SetBasicAuth("good", "right")
-		begun := time.Now()
-		resp, err := client.Do(req)
-		if err != nil {
-			t.Fatalf("request %d with a valid key: %v", i, err)
-		}
-		_, _ = io.Copy(io.Discard, resp.Body) // only the status matters
-		resp.Body.Close()
-		if resp.StatusCode != http.StatusOK {
-			t.Fatalf("request %d with a valid key: got %d", i, resp.StatusCode)
-		}
-		took[i] = time.Since(begun)
-	}
-	slices.Sort(took)
-	return took
-}
+// These tests compare times, so they need a machine without other load and belong to no tier. To run them:
+//
+//	go test -tags measure -count 1 -v -run SlowValidKeysDown ./control/api
 
 func p99(sorted []time.Duration) time.Duration { return sorted[len(sorted)*99/100] }
-
-// goodWorld returns a world with one key in the replicated state.
-func goodWorld(t *testing.T) *world {
-	w := newWorld(t, func(c *Config) { c.Limits = Limits{KeyRate: 1_000_000, AddressRate: 1_000_000} })
-	ring := auth.NewKeyring(nil, access.Run, (&keysOnly{access.Key{ID: "good", Role: access.Run, Hash: auth.HashSecret("right")}}).record(t))
-	w.handler.cfg.Auth = ring
-	return w
-}
 
 // compare checks that load does not double the p99 of requests with a valid key.
 func compare(t *testing.T, url string, load func(ctx context.Context)) {
@@ -82,9 +37,6 @@ func compare(t *testing.T, url string, load func(ctx context.Context)) {
 }
 
 func TestGuessingDoesNotSlowValidKeysDown(t *testing.T) {
-	if os.Getenv(measure) == "" {
-		t.Skip("this measures time; to run it, set " + measure)
-	}
 	w := goodWorld(t)
 	compare(t, w.url, func(ctx context.Context) {
 		client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 20, MaxConnsPerHost: 20}}
@@ -114,224 +66,11 @@ func TestGuessingDoesNotSlowValidKeysDown(t *testing.T) {
 	})
 }
 
-// halfOpen opens connections that start a request without ending it. It then sends one
-// byte a second on each of them, until ctx ends.
-func halfOpen(ctx context.Context, t *testing.T, addr string, count int, start string) {
-	conns := make([]net.Conn, 0, count)
-	defer func() {
-		for _, c := range conns {
-			c.Close()
-		}
-	}()
-	for range count {
-		c, err := net.DialTimeout("tcp", addr, time.Second)
-		if err != nil {
-			t.Error(err)
-			return
-		}
-		conns = append(conns, c)
-		_, _ = io.WriteString(c, start) // fails if the server has closed the connection to make room
-	}
-	next := time.NewTicker(time.Second / time.Duration(count))
-	defer next.Stop()
-	for i := 0; ; i++ {
-		select {
-		case <-next.C:
-		case <-ctx.Done():
-			return
-		}
-		_, _ = conns[i%len(conns)].Write([]byte("x")) // likewise
-	}
-}
-
-const (
-	slowHeader = "GET /v1.1/_noop HTTP/1.1\r\nHost: x\r\nX-Slow: "
-	slowBody   = "POST /v1.1/tasks HTTP/1.1\r\nHost: x\r\nContent-Length: 5000\r\n\r\n{"
-)
-
 func TestHalfOpenConnectionsDoNotSlowValidKeysDown(t *testing.T) {
-	if os.Getenv(measure) == "" {
-		t.Skip("this measures time; to run it, set " + measure)
-	}
 	w := goodWorld(t)
 	for name, start := range map[string]string{"headers": slowHeader, "bodies": slowBody} {
 		t.Run(name, func(t *testing.T) {
 			compare(t, w.url, func(ctx context.Context) { halfOpen(ctx, t, w.url[len("http://"):], 2000, start) })
-		})
-	}
-}
-
-// More half-open connections than allowed must not prevent others from connecting.
-func TestHalfOpenConnectionsDoNotBlockOthers(t *testing.T) {
-	w := goodWorld(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	var holding sync.WaitGroup
-	holding.Go(func() { halfOpen(ctx, t, w.url[len("http://"):], maxUnauthenticated+100, slowHeader) })
-	goodCaller(t, w.url, 50)
-	cancel()
-	holding.Wait()
-}
-
-func TestOldestIdleConnectionIsClosedFirst(t *testing.T) {
-	d := &connTracker{idle: connlimit.New(2)}
-	s := &http.Server{Handler: http.NotFoundHandler()}
-	d.install(s)
-	var pipes []net.Conn
-	for range 6 {
-		a, b := net.Pipe()
-		defer b.Close()
-		pipes = append(pipes, a)
-		s.ConnState(a, http.StateNew)
-		switch len(pipes) {
-		case 2: // a valid key was sent over it
-			d.requestStarted(a)
-			d.authenticated(a)
-			d.requestEnded(a)
-		case 4: // it has a request in progress
-			d.requestStarted(a)
-		}
-	}
-	closed := func(c net.Conn) bool {
-		c.SetReadDeadline(time.Now().Add(time.Millisecond))
-		_, err := c.Read(make([]byte, 1))
-		return err == io.ErrClosedPipe
-	}
-	for i, want := range []bool{true, false, true, false, false, false} {
-		if got := closed(pipes[i]); got != want {
-			t.Errorf("connection %d: closed %v, want %v", i, got, want)
-		}
-	}
-	d.requestEnded(pipes[3]) // with a wrong key, so it is now the newest idle connection
-	if closed(pipes[3]) || !closed(pipes[4]) {
-		t.Error("the server closed the connection whose request has just ended instead of the oldest idle one")
-	}
-	for _, c := range pipes {
-		s.ConnState(c, http.StateClosed)
-		d.requestEnded(c) // its handler ends after the connection was closed
-	}
-	if got := d.idle.Len() + len(d.conns); got != 0 {
-		t.Errorf("%d connections are remembered after all were closed", got)
-	}
-}
-
-// Connections over which only wrong secrets were sent stay unauthenticated. Otherwise,
-// clients could use up the file descriptors with one request for each connection. The
-// same applies to requests that exceed the limits of their key.
-func TestOnlyAcceptedRequestsAuthenticateAConnection(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.Limits = Limits{KeyConcurrency: 1} })
-	id := w.submitted(hello)
-	addr := w.url[len("http://"):]
-	dial := func(path, authorization string, want int) net.Conn {
-		t.Helper()
-		c, err := net.Dial("tcp", addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { c.Close() })
-		fmt.Fprintf(c, "GET %s HTTP/1.1\r\nHost: x\r\nAuthorization: %s\r\n\r\n", path, authorization)
-		if want == 0 {
-			return c
-		}
-		resp, err := http.ReadResponse(bufio.NewReader(c), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		io.Copy(io.Discard, resp.Body)
-		resp.Body.Close()
-		if resp.StatusCode != want {
-			t.Fatalf("got %d, want %d", resp.StatusCode, want)
-		}
-		return c
-	}
-	const noop = "/v1.1/_noop"
-	good := dial(noop, basic(bob, "b-secret"), http.StatusOK)
-	guess := dial(noop, basic(bob, "wrong"), http.StatusUnauthorized)
-	waits := dial("/v2/tasks/"+string(id)+"?wait=30s", basic(alice, "a-secret"), 0)
-	eventually(t, "alice's request to be in progress", func() bool {
-		return w.handler.limiters.keys.InProgress(alice) == 1
-	})
-	beyond := dial(noop, basic(alice, "a-secret"), http.StatusTooManyRequests)
-	time.Sleep(authenticateWithin) // the server's own clock: connections are safe for so long
-	for range maxUnauthenticated {
-		c, err := net.Dial("tcp", addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
-	}
-	for name, c := range map[string]net.Conn{"with a wrong secret": guess, "beyond its key's limit": beyond} {
-		c.SetReadDeadline(time.Now().Add(10 * time.Second))
-		if _, err := c.Read(make([]byte, 1)); err == nil || os.IsTimeout(err) {
-			t.Errorf("the connection %s: got %v, want it closed", name, err)
-		}
-	}
-	for name, c := range map[string]net.Conn{"with a valid key": good, "that waits for a task": waits} {
-		c.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
-		if _, err := c.Read(make([]byte, 1)); !os.IsTimeout(err) {
-			t.Errorf("the connection %s: got %v, want it open", name, err)
-		}
-	}
-}
-
-// smuggled is a request that the server must not answer.
-const smuggled = "GET /v1.1/_noop HTTP/1.1\r\nHost: x\r\nAuthorization: Basic Z29vZDpyaWdodA==\r\n\r\n"
-
-// TestSmuggledRequestsAreNotAnswered sends requests whose length is ambiguous. Each is
-// followed by a request that is part of the body if the length is read differently.
-func TestSmuggledRequestsAreNotAnswered(t *testing.T) {
-	w := goodWorld(t)
-	head := "POST /v1.1/tasks HTTP/1.1\r\nHost: x\r\nAuthorization: Basic Z29vZDpyaWdodA==\r\n"
-	for name, request := range map[string]string{
-		"CL.TE":                   head + "Content-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n" + smuggled,
-		"TE.CL":                   head + "Transfer-Encoding: chunked\r\nContent-Length: 4\r\n\r\n0\r\n\r\n" + smuggled,
-		"TE twice":                head + "Transfer-Encoding: chunked\r\nTransfer-Encoding: identity\r\n\r\n0\r\n\r\n" + smuggled,
-		"TE list":                 head + "Transfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n" + smuggled,
-		"TE unknown":              head + "Transfer-Encoding: xchunked\r\n\r\n" + smuggled,
-		"TE with a tab":           head + "Transfer-Encoding:\tchunked\x0b\r\n\r\n0\r\n\r\n" + smuggled,
-		"space before the colon":  head + "Transfer-Encoding : chunked\r\n\r\n0\r\n\r\n" + smuggled,
-		"folded":                  head + "Transfer-Encoding:\r\n chunked\r\nContent-Length: 5\r\n\r\n0\r\n\r\n" + smuggled,
-		"CL twice":                head + "Content-Length: 2\r\nContent-Length: 0\r\n\r\n{}" + smuggled,
-		"CL list":                 head + "Content-Length: 2, 0\r\n\r\n{}" + smuggled,
-		"CL signed":               head + "Content-Length: +2\r\n\r\n{}" + smuggled,
-		"CL negative":             head + "Content-Length: -1\r\n\r\n" + smuggled,
-		"CL hexadecimal":          head + "Content-Length: 0x2\r\n\r\n{}" + smuggled,
-		"chunk size signed":       head + "Transfer-Encoding: chunked\r\n\r\n+2\r\n{}\r\n0\r\n\r\n" + smuggled,
-		"chunk size with 0x":      head + "Transfer-Encoding: chunked\r\n\r\n0x2\r\n{}\r\n0\r\n\r\n" + smuggled,
-		"chunk size too long":     head + "Transfer-Encoding: chunked\r\n\r\n00000000000000002\r\n{}\r\n0\r\n\r\n" + smuggled,
-		"chunk ends in bare LF":   head + "Transfer-Encoding: chunked\r\n\r\n2\r\n{}\n0\r\n\r\n" + smuggled,
-		"chunk line ends in LF":   head + "Transfer-Encoding: chunked\r\n\r\n2;x\n{}\r\n0\r\n\r\n" + smuggled,
-		"chunk longer than it is": head + "Transfer-Encoding: chunked\r\n\r\n1\r\n{}\r\n0\r\n\r\n" + smuggled,
-		"chunked under HTTP/1.0":  "POST /v1.1/tasks HTTP/1.0\r\nTransfer-Encoding: chunked\r\nConnection: keep-alive\r\n\r\n0\r\n\r\n" + smuggled,
-		"two hosts":               "GET /v1.1/_noop HTTP/1.1\r\nHost: x\r\nHost: y\r\n\r\n" + smuggled,
-		"no host":                 "GET /v1.1/_noop HTTP/1.1\r\n\r\n" + smuggled,
-		"version unknown":         "GET /v1.1/_noop HTTP/9.9\r\nHost: x\r\n\r\n" + smuggled,
-		"NUL in a header":         "GET /v1.1/_noop HTTP/1.1\r\nHost: x\r\nX: a\x00b\r\n\r\n" + smuggled,
-		"CR in a header":          "GET /v1.1/_noop HTTP/1.1\r\nHost: x\r\nX: a\rb\r\n\r\n" + smuggled,
-		"an unread body":          "GET /nope HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n" + smuggled,
-	} {
-		t.Run(name, func(t *testing.T) {
-			conn, err := net.Dial("tcp", w.url[len("http://"):])
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer conn.Close()
-			conn.SetDeadline(time.Now().Add(10 * time.Second))
-			if _, err := io.WriteString(conn, request); err != nil {
-				t.Fatal(err)
-			}
-			in := bufio.NewReader(conn)
-			first, err := http.ReadResponse(in, nil)
-			if err != nil {
-				return // the server closed the connection without an answer
-			}
-			_, _ = io.Copy(io.Discard, first.Body)
-			first.Body.Close()
-			if first.StatusCode < 400 {
-				t.Errorf("got %d", first.StatusCode)
-			}
-			if second, err := http.ReadResponse(in, nil); err == nil {
-				t.Errorf("the hidden request was answered with %d after %d", second.StatusCode, first.StatusCode)
-			}
 		})
 	}
 }

@@ -48,7 +48,7 @@ func fill(r *rand.Rand, v reflect.Value) {
 }
 
 func TestTasksAreMarshalledAsEncodingJSONDoes(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
+	const seed = 1
 	r := rand.New(rand.NewPCG(seed, 0))
 	for range 2000 {
 		var v api.Task

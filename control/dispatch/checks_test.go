@@ -107,7 +107,7 @@ func TestNoAgentWaitsTooLongForAnAnswer(t *testing.T) {
 		var all sync.WaitGroup
 		all.Go(func() { c.run(ctx) })
 		for i := range agents {
-			answered := make(chan time.Time, 2)
+			answered, random := make(chan time.Time, 2), rand.New(rand.NewPCG(uint64(i), 0))
 			all.Go(func() {
 				time.Sleep(time.Duration(i) * task.Heartbeat / agents)
 				for ctx.Err() == nil {
@@ -116,7 +116,7 @@ func TestNoAgentWaitsTooLongForAnAnswer(t *testing.T) {
 							answered <- time.Now()
 						}
 					})
-					time.Sleep(task.Heartbeat + rand.N(20*time.Millisecond) - 10*time.Millisecond)
+					time.Sleep(task.Heartbeat + time.Duration(random.Int64N(int64(20*time.Millisecond))) - 10*time.Millisecond)
 				}
 			})
 			all.Go(func() {

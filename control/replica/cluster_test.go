@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -49,8 +48,7 @@ func bubble(t *testing.T, n int, f func(t *testing.T, c *cluster)) {
 
 func bubbleWith(t *testing.T, n int, tune func(*Config), f func(t *testing.T, c *cluster)) {
 	t.Helper()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	const seed = 1
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, n, seed, tune)
 		servers := map[string]string{}

@@ -1,4 +1,4 @@
-//go:build !race
+//go:build full && !race
 
 package state_test
 
@@ -8,15 +8,14 @@ import (
 	"testing"
 )
 
-const defaultSeeds = 8
+// The full tier runs more seeds, except with the race detector: the model test has no concurrency, and takes ten
+// times as long with it.
+func init() { *seeds = 8 }
 
 // TestSeededMistakesAreCaught builds the state machine with a deliberate mistake, and
 // expects the model test to fail. The simulated cluster does not produce the necessary
 // commands in every run.
 func TestSeededMistakesAreCaught(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the package again for each mistake")
-	}
 	for tag, says := range map[string]string{
 		"ecs_mistake_token": "accepted true, live false",
 		"ecs_mistake_once":  "at most 1 are allowed",

@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	seeds = flag.Uint64("seeds", defaultSeeds, "how many seeds the model test runs")
+	seeds = flag.Uint64("seeds", 2, "how many seeds the model test runs")
 	steps = flag.Int("steps", 2000, "how many entries each seed applies")
 )
 

@@ -1,4 +1,4 @@
-//go:build !race
+//go:build full && !race
 
 package ecstest_test
 
@@ -9,8 +9,9 @@ import (
 	"testing"
 )
 
-// defaultSeeds take about two minutes on two cores.
-const defaultSeeds = 100
+// The full tier runs more seeds, which take about two minutes on two cores. It does not do so with the race
+// detector, with which a run takes ten times as long.
+func init() { *seeds = 100 }
 
 // mistakenSeeds is enough to find a mistake that one run in ten triggers: a fault has to
 // hit a node that runs an at-most-once task. The run ends at the first violation.
@@ -19,9 +20,6 @@ const mistakenSeeds = "60"
 // TestSeededMistakesAreCaught builds the simulation with one deliberate mistake at a time
 // and expects it to fail. This shows that the checks can find violations.
 func TestSeededMistakesAreCaught(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the simulation again for each mistake")
-	}
 	for _, m := range []struct{ tag, violation string }{
 		{"ecs_mistake_margin", "S5:"},
 		{"ecs_mistake_key", "S8:"},

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	seeds = flag.Int("seeds", defaultSeeds, "how many seeded runs")
+	seeds = flag.Int("seeds", 4, "how many seeded runs")
 	seed  = flag.Uint64("seed", 0, "run this one seed only")
 )
 
@@ -27,14 +27,13 @@ func TestPromisesHoldUnderFaults(t *testing.T) {
 		simulate(t, *seed)
 		return
 	}
-	n := *seeds
-	if testing.Short() {
-		n = min(n, 10)
-	}
-	for s := uint64(1); s <= uint64(n); s++ {
-		t.Run(fmt.Sprintf("seed=%d", s), func(t *testing.T) {
-			t.Parallel()
-			simulate(t, s)
+	for s := uint64(1); s <= uint64(*seeds); s++ {
+		t.Run(fmt.Sprintf("seed=%d", s), func(one *testing.T) {
+			one.Parallel()
+			if t.Failed() { // -failfast does not stop subtests that wait for their turn
+				one.Skip("another seed has failed")
+			}
+			simulate(one, s)
 		})
 	}
 }

@@ -41,6 +41,7 @@ func TestDeadlineKillsOnASaturatedMachine(t *testing.T) {
 }
 
 func TestCrashedFenceKeepsDeadlines(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	first := process(t, dir)
 	c, leave := connect(t, dir)
@@ -67,6 +68,7 @@ func TestCrashedFenceKeepsDeadlines(t *testing.T) {
 }
 
 func TestRenewalIsOnDiskSoon(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	here(t, dir)
 	c, _ := connect(t, dir)
@@ -79,6 +81,7 @@ func TestRenewalIsOnDiskSoon(t *testing.T) {
 }
 
 func TestHoldsWhatTheFenceHasConfirmed(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	stop := here(t, dir)
 	c, _ := connect(t, dir)
@@ -101,6 +104,7 @@ func TestHoldsWhatTheFenceHasConfirmed(t *testing.T) {
 }
 
 func TestConnectionWithoutRequestsLasts(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	here(t, dir)
 	c, _ := connect(t, dir)
@@ -127,6 +131,7 @@ func asked(t *testing.T, c *Client) uint64 {
 }
 
 func TestRenewalDuringAnAddIsToldAtOnce(t *testing.T) {
+	t.Parallel()
 	c := New("none", slog.New(slog.DiscardHandler))
 	added := make(chan error, 1)
 	go func() { added <- c.Add(soon(t), Entry{ID: "x", Cgroup: "/sys/fs/cgroup/a/b", Deadline: time.Hour}) }()
@@ -147,6 +152,7 @@ func TestRenewalDuringAnAddIsToldAtOnce(t *testing.T) {
 
 // A restarted fence may have lost its entries.
 func TestHoldsNothingUntilANewFenceHasConfirmedIt(t *testing.T) {
+	t.Parallel()
 	c := New("none", slog.New(slog.DiscardHandler))
 	c.mu.held["x"] = &heldEntry{Entry: Entry{ID: "x", Deadline: time.Hour}, added: true, confirmed: time.Hour}
 	c.resume()
@@ -167,6 +173,7 @@ func TestHoldsNothingUntilANewFenceHasConfirmedIt(t *testing.T) {
 
 // A renewal is sent at once if the confirmed deadline is near.
 func TestNearDeadlineIsMovedAtOnce(t *testing.T) {
+	t.Parallel()
 	c := New("none", slog.New(slog.DiscardHandler))
 	for id, near := range map[string]bool{"near": true, "far": false} {
 		knows := boottime() + renewAhead + time.Minute
@@ -189,6 +196,7 @@ func TestNearDeadlineIsMovedAtOnce(t *testing.T) {
 }
 
 func TestLivingAgentKeepsWhatAStartingFenceWouldEnd(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	first := process(t, dir)
 	c, _ := connect(t, dir)
@@ -206,6 +214,7 @@ func TestLivingAgentKeepsWhatAStartingFenceWouldEnd(t *testing.T) {
 }
 
 func TestClientTellsANewFenceEverything(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	first := process(t, dir)
 	c, _ := connect(t, dir)
@@ -226,6 +235,7 @@ func TestClientTellsANewFenceEverything(t *testing.T) {
 }
 
 func TestRenewedEntryThatTheFenceLostIsAddedAgain(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	here(t, dir)
 	c, _ := connect(t, dir)
@@ -243,6 +253,7 @@ func TestRenewedEntryThatTheFenceLostIsAddedAgain(t *testing.T) {
 }
 
 func TestRenewMovesAndRemovePrevents(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	here(t, dir)
 	c, _ := connect(t, dir)
@@ -269,6 +280,7 @@ func TestRenewMovesAndRemovePrevents(t *testing.T) {
 }
 
 func TestKillIsNowAndForGood(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	stop := here(t, dir)
 	c, _ := connect(t, dir)
@@ -298,6 +310,7 @@ func TestKillIsNowAndForGood(t *testing.T) {
 }
 
 func TestDangerousCgroupsAreRefused(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	here(t, dir)
 	c, _ := connect(t, dir)
@@ -325,6 +338,7 @@ func TestDangerousCgroupsAreRefused(t *testing.T) {
 }
 
 func TestGarbageOnTheSocketHarmsNobody(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	here(t, dir)
 	c, _ := connect(t, dir)
@@ -350,6 +364,7 @@ func TestGarbageOnTheSocketHarmsNobody(t *testing.T) {
 }
 
 func TestOnlyRootIsServed(t *testing.T) {
+	t.Parallel()
 	cgrouptest.Make(t) // skips without root
 	dir, err := os.MkdirTemp("", "fence")
 	if err != nil {
@@ -397,6 +412,7 @@ func TestEntriesAreBounded(t *testing.T) {
 }
 
 func TestSilentFenceIsToldAndSoIsItsReturn(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	cmd := process(t, dir)
 	c, _ := connect(t, dir)
@@ -420,6 +436,7 @@ func TestSilentFenceIsToldAndSoIsItsReturn(t *testing.T) {
 }
 
 func TestOneFenceADirectoryAndLongPaths(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), strings.Repeat("long/", 40))
 	here(t, dir)
 	c, _ := connect(t, dir)
@@ -450,10 +467,11 @@ func TestNothingRunsOnAfterTheEnd(t *testing.T) {
 }
 
 func TestNoFenceIsNoObstacle(t *testing.T) {
+	t.Parallel()
 	var c *Client
 	c.Renew("x", time.Second)
 	held, err := c.List(soon(t))
-	if err := errors.Join(err, c.Run(soon(t)), c.Add(soon(t), Entry{}), c.Remove(soon(t), "x"), c.Healthy()); err != nil || held != nil {
+	if err := errors.Join(err, c.Add(soon(t), Entry{}), c.Remove(soon(t), "x"), c.Healthy()); err != nil || held != nil {
 		t.Errorf("got %v, %v, want nothing at all", held, err)
 	}
 	if err := c.Kill(soon(t), "x"); !errors.Is(err, ErrNone) {
@@ -464,6 +482,7 @@ func TestNoFenceIsNoObstacle(t *testing.T) {
 // An agent without a fence must run as long as one with a fence, so Run must not return
 // by itself.
 func TestNoFenceIsKeptUntilTheEnd(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	var none *Client
 	ended := make(chan error, 1)

@@ -49,6 +49,9 @@ func harmless(text []byte) bool {
 // FuzzRequests sends arbitrary requests to a fence. It answers every line or closes the
 // connection, and works for the next client.
 func FuzzRequests(f *testing.F) {
+	if os.Geteuid() != 0 {
+		f.Skip("a fence needs root")
+	}
 	f.Add([]byte(`{"seq":1,"op":"add","id":"a","cgroup":"/sys/fs/cgroup/none/here","deadline":9000000000000000}` + "\n"))
 	f.Add([]byte(`{"seq":2,"op":"renew","renewals":[{"id":"a","deadline":1}]}` + "\n" + `{"seq":3,"op":"list"}` + "\n"))
 	f.Add([]byte(`{"seq":4,"op":"kill","id":"a"}` + "\n" + `{"seq":5,"op":"remove","id":"../x"}` + "\n"))

@@ -97,6 +97,9 @@ func crash(cmd *exec.Cmd) {
 // connect runs a client. stop ends it.
 func connect(t *testing.T, dir string) (c *Client, stop func()) {
 	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("a fence needs root")
+	}
 	c = New(filepath.Join(dir, "s"), slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})

@@ -27,7 +27,7 @@ func logOf(t *testing.T, path string) (records []string, sizes []int64) {
 }
 
 func TestALogKeepsTheNewestRecordsWithinItsLimits(t *testing.T) {
-	seed := rand.Uint64()
+	const seed = 1
 	random := rand.New(rand.NewPCG(seed, 0))
 	for range 20 {
 		keep := Keep{Bytes: 1000 + random.Int64N(5000), Files: 2 + random.IntN(6)}

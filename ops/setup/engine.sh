@@ -5,6 +5,7 @@
 #                        the command to run, exit 2. With MARK, a file, it notes
 #                        there that the engine was started by this call.
 # engine.sh down MARK    stops the engine that `up MARK` started, if it did.
+# engine.sh kill MARK    kills that engine and its containerd, for when it hangs.
 #
 # Idempotent, and quick when an engine answers already.
 set -euo pipefail
@@ -152,9 +153,23 @@ down() {
 	end_started "$by"
 }
 
+# kill_started leaves an engine of systemd alone, and any that another script has started.
+kill_started() {
+	local by pid
+	by=$(cat "$mark" 2>/dev/null) || return 0
+	alive "$by" dockerd || return 0
+	for pid in $(running containerd); do
+		if grep -qsx "PPid:[[:space:]]*$by" "/proc/$pid/status"; then kill -9 "$pid"; fi
+	done
+	kill -9 "$by"
+	while alive "$by" dockerd; do sleep 0.2; done
+	rm -f "$mark"
+}
+
 command=${1:-up} mark=${2:-}
 case $command in
 up) up ;;
 down) down ;;
-*) stop "usage: $0 up [MARK] | down MARK" ;;
+kill) kill_started ;;
+*) stop "usage: $0 up [MARK] | down MARK | kill MARK" ;;
 esac

@@ -1,6 +1,9 @@
 # Shared by the scripts beside it; sourced, not run.
 # shellcheck shell=bash
 
+# An ordinary user of Debian has no such PATH, and keeps it with: sudo env "PATH=$PATH"
+PATH=$PATH:/usr/sbin:/sbin
+
 say() { printf '%s\n' "$*" >&2; }
 
 # stop LINE: one line that says what to do, and the exit status for "the

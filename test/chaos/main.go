@@ -185,7 +185,7 @@ func chaos(ctx context.Context, o options) (err error) {
 	if o.mistake != "" {
 		tags = "ecs_mistake_" + o.mistake
 	}
-	build := exec.CommandContext(ctx, "go", "build", "-tags", tags, "-o", bin+"/", "ecs/cmd/...")
+	build := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-tags", tags, "-o", bin+"/", "ecs/cmd/...")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the daemons: %w\n%s", err, out)

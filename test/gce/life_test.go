@@ -1,16 +1,14 @@
+//go:build full
+
 package main
 
 import (
-	"os"
 	"strings"
 	"testing"
 )
 
 // TestLifeOfCluster is the short form of `make demo-gce`.
 func TestLifeOfCluster(t *testing.T) {
-	if os.Getenv("ECS_TEST_NO_ENGINE") == "1" {
-		t.Skip("ECS_TEST_NO_ENGINE=1")
-	}
 	ctx := t.Context()
 	s, err := newStage(ctx, "../..", lines{t})
 	if err != nil {

@@ -11,23 +11,21 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
-	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/client"
 
 	"ecs/internal/rootfs"
+	"ecs/test/lock"
+	"ecs/test/programs"
 )
 
 // The images. Remove removes all but Demo.
@@ -43,11 +41,8 @@ const (
 	Demo = "ecs-demo/busybox:1"
 )
 
-const (
-	// contentLabel is the label with a hash of an image's content.
-	contentLabel = "ecs.test.content"
-	lockPause    = 20 * time.Millisecond
-)
+// contentLabel is the label with a hash of an image's content.
+const contentLabel = "ecs.test.content"
 
 // spec describes how an image is built.
 type spec struct {
@@ -93,7 +88,7 @@ func Remove(ctx context.Context, c *client.Client) error {
 }
 
 func ensure(ctx context.Context, c *client.Client, specs []spec) error {
-	unlock, err := Lock(ctx, "images")
+	unlock, err := lock.Take(ctx, "images")
 	if err != nil {
 		return err
 	}
@@ -153,42 +148,30 @@ func base() []rootfs.Entry {
 	}
 }
 
-// prog is the compiled program. It is cached, because most tests need its images and the
-// go command takes a second even if nothing has changed.
-var prog struct {
-	sync.Mutex
-	binary []byte
-}
+// ProgBinary returns test/images/prog, compiled. It needs the go command and a working directory inside this
+// module, as with go test. The result is kept, because most tests need it and the go command takes a second
+// even if nothing has changed.
+var ProgBinary = sync.OnceValues(func() ([]byte, error) { return compileProg(context.Background()) })
 
-func progFiles(ctx context.Context) ([]rootfs.Entry, error) {
-	prog.Lock()
-	defer prog.Unlock()
-	if prog.binary == nil {
-		binary, err := compileProg(ctx)
-		if err != nil {
-			return nil, err
-		}
-		prog.binary = binary
+func progFiles(context.Context) ([]rootfs.Entry, error) {
+	binary, err := ProgBinary()
+	if err != nil {
+		return nil, err
 	}
-	return append(base(), rootfs.File("bin/prog", 0o755, prog.binary), rootfs.Link("prog", "bin/prog"),
+	return append(base(), rootfs.File("bin/prog", 0o755, binary), rootfs.Link("prog", "bin/prog"),
 		rootfs.File("bin/plain", 0o644, []byte("not executable\n"))), nil
 }
 
-// compileProg compiles test/images/prog. It needs the go command and a working directory
-// inside this module, as with go test.
 func compileProg(ctx context.Context) ([]byte, error) {
 	dir, err := os.MkdirTemp("", "ecs-prog-")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	out := filepath.Join(dir, "prog")
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", out, "ecs/test/images/prog")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOFLAGS=")
-	if text, err := cmd.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("compile prog: %w: %s", err, strings.TrimSpace(string(text)))
+	if err := programs.Install(ctx, dir, "ecs/test/images/prog"); err != nil {
+		return nil, err
 	}
-	return os.ReadFile(out)
+	return os.ReadFile(filepath.Join(dir, "prog"))
 }
 
 // busyboxFiles uses the machine's static busybox, with a link for each applet.
@@ -209,23 +192,4 @@ func busyboxFiles(ctx context.Context) ([]rootfs.Entry, error) {
 		}
 	}
 	return files, nil
-}
-
-// Lock waits until no other process on this machine has the same lock. It is an abstract
-// socket: it needs no file, and the kernel releases it when its holder dies.
-func Lock(ctx context.Context, what string) (unlock func(), err error) {
-	for {
-		held, err := net.ListenUnix("unix", &net.UnixAddr{Name: "@ecs-test-" + what, Net: "unix"})
-		if err == nil {
-			return func() { held.Close() }, nil
-		}
-		if !errors.Is(err, syscall.EADDRINUSE) {
-			return nil, fmt.Errorf("wait for other tests with %s: %w", what, err)
-		}
-		select {
-		case <-time.After(lockPause):
-		case <-ctx.Done():
-			return nil, fmt.Errorf("wait for other tests with %s: %w", what, ctx.Err())
-		}
-	}
 }

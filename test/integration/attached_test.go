@@ -1,11 +1,15 @@
+//go:build full
+
 package integration
 
 import (
 	"crypto/sha256"
 	"fmt"
 	"hash"
+	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"ecs/proto/api"
 )
@@ -23,6 +27,7 @@ func numbers(n int) (hash.Hash, int64) {
 // TestAttachedClientGetsAllOutputOfAKilledAgent reads 79 MB, of which the task keeps 1 MiB, while
 // the agent is killed and starts again. The program runs only once.
 func TestAttachedClientGetsAllOutputOfAKilledAgent(t *testing.T) {
+	t.Parallel()
 	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a")
 	client, err := api.New(c.Endpoints, c.Key, c.Secret)
 	if err != nil {
@@ -61,5 +66,23 @@ func TestAttachedClientGetsAllOutputOfAKilledAgent(t *testing.T) {
 	}
 	if task == nil || codeOf(*task) != "0" || len(task.Attempts) != 1 || task.Stdout.Kept != 1<<20 || task.Stdout.Bytes != bytes {
 		t.Errorf("got %+v, want one attempt that keeps 1 MiB of %d bytes", task, bytes)
+	}
+}
+
+func TestLogsAfterTheLossOfAnAgentShowWhatTheRecordHas(t *testing.T) {
+	t.Parallel()
+	c := ownCluster(t, "--controls", "1", "--agents", "1")
+	task := c.run(t, 0, api.TaskRequest{Image: busybox, Command: sh("yes | head -c 20000; echo warning >&2")})
+	if err := syscall.Kill(c.agents()[0].PID, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	began := time.Now()
+	out, errOut, code := c.ecsctl("logs", task.ID)
+	missing := fmt.Sprintf("stdout is incomplete: %.1f KiB are missing", float64(20000-8<<10)/1024)
+	if out != strings.Repeat("y\n", 4<<10) || !strings.Contains(errOut, missing) || !strings.Contains(errOut, "warning") || code != 1 {
+		t.Errorf("got %d bytes, %q, exit %d, want 8 KiB, %q, the stderr and exit 1", len(out), errOut, code, missing)
+	}
+	if took := time.Since(began); took > 8*time.Second {
+		t.Errorf("it took %s", took)
 	}
 }

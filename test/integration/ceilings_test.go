@@ -1,3 +1,5 @@
+//go:build full
+
 package integration
 
 import (
@@ -12,6 +14,7 @@ import (
 // Two keys of a team together run no more tasks than its ceiling allows, also while another control
 // node becomes the leader.
 func TestATeamKeepsItsCeilingWhenTheLeaderIsLost(t *testing.T) {
+	t.Parallel()
 	c := ownCluster(t, "--agents", "1")
 	as := func(request string) *cluster {
 		status, _, body := c.call(0, http.MethodPost, "/v2/keys", request)

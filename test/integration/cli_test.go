@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package integration
 
 import (
@@ -15,6 +17,7 @@ import (
 )
 
 func TestRunFeelsLikeDockerRun(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	out, errOut, code := c.ecsctl("run", busybox, "sh", "-c", "echo out; echo err >&2; exit 42")
 	if out != "out\n" || errOut != "err\n" || code != 42 {
@@ -57,6 +60,7 @@ func TestRunFeelsLikeDockerRun(t *testing.T) {
 
 // TestRunShowsAllOutput runs programs that write more than a task keeps.
 func TestRunShowsAllOutput(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	if out, errOut, code := c.ecsctl("run", busybox, "head", "-c", "3000000", "/dev/zero"); len(out) != 3_000_000 || code != 0 {
 		t.Errorf("got %d bytes, %q exit %d, want 3000000", len(out), errOut, code)
@@ -76,6 +80,7 @@ func TestRunShowsAllOutput(t *testing.T) {
 }
 
 func TestRunStreamsAndCtrlCCancels(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	cmd := exec.Command(filepath.Join(binaries, "ecsctl"), "run", "--label", "test=ctrl-c", busybox, "sh", "-c", "echo first; sleep 60")
 	cmd.Env = append(os.Environ(), "ECS_ENDPOINT="+c.Endpoints[1], "ECS_KEY="+c.Key, "ECS_SECRET="+c.Secret)

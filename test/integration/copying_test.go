@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package integration
 
 import (
@@ -10,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -17,7 +20,7 @@ import (
 )
 
 // inScript runs a script in a new directory, with ecsctl in its PATH and the image in $image. It
-// returns what the script has printed, on both streams.
+// returns what the script has printed, on both streams, without the notice that appears if sending takes long.
 func (c *cluster) inScript(t *testing.T, script string, env ...string) string {
 	t.Helper()
 	cmd := exec.Command("sh", "-c", script)
@@ -26,12 +29,15 @@ func (c *cluster) inScript(t *testing.T, script string, env ...string) string {
 	if err != nil {
 		t.Errorf("the script ended with %v", err)
 	}
-	return string(out)
+	return sendingNotice.ReplaceAllString(string(out), "")
 }
+
+var sendingNotice = regexp.MustCompile(`ecsctl: sending \d+ files .*\n`)
 
 // TestFilesArriveAlikeAtEverySize has each case with files that fit into the request, and with
 // files that don't.
 func TestFilesArriveAlikeAtEverySize(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	for name, tc := range map[string]struct{ script, want string }{
 		"times and modes": {`mkdir -p project/closed; chmod 700 project/closed; mv fill project
@@ -55,6 +61,9 @@ func TestFilesArriveAlikeAtEverySize(t *testing.T) {
 	} {
 		for _, size := range []int{100, 400_000} {
 			t.Run(fmt.Sprint(name, " ", size), func(t *testing.T) {
+				if strings.Contains(tc.script, "--network egress") {
+					needsNetwork(t)
+				}
 				if got := c.inScript(t, fmt.Sprintf("head -c %d /dev/urandom >fill\n%s", size, tc.script), "key="+rand.Text()); got != tc.want {
 					t.Errorf("got\n%swant\n%s", got, tc.want)
 				}
@@ -64,6 +73,7 @@ func TestFilesArriveAlikeAtEverySize(t *testing.T) {
 }
 
 func TestResultsArriveOrTheStatusSaysSo(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	for name, tc := range map[string]struct{ script, want string }{
 		"a link of an earlier run": {`mkdir private; echo mine >private/a
@@ -88,6 +98,9 @@ func TestResultsArriveOrTheStatusSaysSo(t *testing.T) {
 // TestFilesWaitForRoomOnTheNode gives the agents small disks for the files of tasks, until one of them
 // has refused the files.
 func TestFilesWaitForRoomOnTheNode(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("mounting a small filesystem needs root")
+	}
 	c := sharedCluster(t)
 	dirs, err := filepath.Glob(filepath.Join(c.Dir, "*", "data", "files"))
 	if err != nil || len(dirs) != len(c.agents()) {

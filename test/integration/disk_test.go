@@ -1,3 +1,5 @@
+//go:build full
+
 package integration
 
 import (
@@ -21,6 +23,7 @@ type smallDisk struct {
 // it. They have a network namespace of their own.
 func newSmallDisk(t *testing.T) *smallDisk {
 	t.Helper()
+	prepare(t)
 	top, err := os.MkdirTemp("", "ecsd") // short, for the engine's sockets
 	if err != nil {
 		t.Fatal(err)
@@ -76,6 +79,7 @@ func (m *smallDisk) run(args ...string) *exec.Cmd {
 
 // TestWhoFillsTheDiskIsKilled fills a disk on which another task has its output.
 func TestWhoFillsTheDiskIsKilled(t *testing.T) {
+	t.Parallel()
 	m := newSmallDisk(t)
 	if t.Failed() {
 		return

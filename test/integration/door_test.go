@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package integration
 
 import (
@@ -27,6 +29,7 @@ func statusWith(t *testing.T, endpoint, path, key, secret string) int {
 }
 
 func TestKeysCountAtEveryControlNode(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	out, errOut, code := c.ecsctl("keys", "create", "--role", "run", "--name", "test", "--rate", "0", "--json")
 	var k api.Key

@@ -1,3 +1,5 @@
+//go:build full
+
 package integration
 
 import (
@@ -24,6 +26,7 @@ var fugitives = map[string]string{
 // end of the lease they are ended from outside, because their agent and their init are
 // stopped.
 func TestNothingOutlivesItsEnd(t *testing.T) {
+	t.Parallel()
 	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--agent-cpus", "2")
 	for _, way := range []struct {
 		name    string

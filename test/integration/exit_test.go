@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package integration
 
 import (
@@ -11,15 +13,19 @@ import (
 )
 
 func TestExitCodesAreTheProgramsOwn(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	for i, code := range []int{0, 1, 125, 126, 127, 137, 255} {
 		got := c.run(t, i, api.TaskRequest{Image: prog, Command: []string{"prog", "exit", sizeOf(code)}})
 		if got.Outcome != api.OutcomeExited || got.ExitCode == nil || *got.ExitCode != code {
 			t.Errorf("exit %d: got %s %s (%s)", code, got.Outcome, codeOf(got), got.Reason)
 		}
-		if v1 := c.v1(t, i, prog, "prog", "exit", sizeOf(code)); v1.ExitCode != code {
-			t.Errorf("v1 exit %d: got %d", code, v1.ExitCode)
-		}
+		t.Run(fmt.Sprint("v1 exit ", code), func(t *testing.T) {
+			needsNetwork(t)
+			if v1 := c.v1(t, i, prog, "prog", "exit", sizeOf(code)); v1.ExitCode != code {
+				t.Errorf("got %d", v1.ExitCode)
+			}
+		})
 	}
 	got := c.run(t, 0, api.TaskRequest{Image: busybox, Command: sh("sh -c 'kill -TERM $$'; echo survived; exit $?")})
 	if text := string(content(t, got.Stdout)); got.Outcome != api.OutcomeExited || text != "survived\n" {
@@ -28,6 +34,7 @@ func TestExitCodesAreTheProgramsOwn(t *testing.T) {
 }
 
 func TestProgramKilledByASignal(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	for i, tc := range []struct {
 		signal string
@@ -52,6 +59,7 @@ func codeOf(t api.Task) string {
 }
 
 func TestProgramThatCannotStart(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	for _, tc := range []struct {
 		name, reason string
@@ -66,6 +74,7 @@ func TestProgramThatCannotStart(t *testing.T) {
 			t.Errorf("%s: got %s %q, want start_failed with %q", tc.name, got.Outcome, got.Reason, tc.reason)
 		}
 	}
+	needsNetwork(t)
 	status, header, body := c.call(0, http.MethodPost, "/v1.1/tasks", map[string]any{"docker_image": busybox, "cmd": []string{"/no-such"}})
 	if status != 422 {
 		t.Fatalf("v1: got %d %s, want 422", status, body)
@@ -76,6 +85,7 @@ func TestProgramThatCannotStart(t *testing.T) {
 }
 
 func TestOutOfMemoryIsSaid(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	got := c.run(t, 0, api.TaskRequest{Image: prog, Command: []string{"prog", "print", "so far", ";", "alloc", "268435456"},
 		Resources: api.Resources{Memory: 32 << 20}})
@@ -88,6 +98,7 @@ func TestOutOfMemoryIsSaid(t *testing.T) {
 }
 
 func TestRunLimitKeepsTheOutputSoFar(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	got := c.run(t, 0, api.TaskRequest{Image: busybox, Command: sh("echo so far; sleep 60"),
 		Timeouts: api.Timeouts{Run: api.Duration(2 * time.Second)}})

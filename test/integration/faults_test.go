@@ -1,28 +1,21 @@
+//go:build full
+
 package integration
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"ecs/agent/runtime/docker"
-	"ecs/internal/cgroup"
 	"ecs/proto/api"
 	"ecs/test/images"
 )
-
-// lease is how long a program may run without contact at most.
-const lease = 10 * time.Second
 
 // strike is a fault in the components that control a program.
 type strike struct {
@@ -32,18 +25,10 @@ type strike struct {
 
 // victim is a program during a fault, with its agent, its fence and its init.
 type victim struct {
-	agent  node
-	task   string
-	init   int    // the container's PID 1 in the host's pid namespace
-	cgroup string // in the pids hierarchy
-	file   string // the program's heartbeat file on the host
-}
-
-func signal(t *testing.T, pid int, s syscall.Signal) {
-	t.Helper()
-	if err := syscall.Kill(pid, s); err != nil {
-		t.Errorf("%s to %d: %v", s, pid, err)
-	}
+	container
+	agent node
+	task  string
+	file  string // the program's heartbeat file on the host
 }
 
 func killAgent(t *testing.T, v victim) { signal(t, v.agent.PID, syscall.SIGKILL) }
@@ -80,9 +65,9 @@ var strikes = []strike{
 // mayGoOn contains the faults after which the agent keeps its lease.
 var mayGoOn = map[string]bool{"fence stopped": true}
 
-// programs are the tested programs: one that sleeps between heartbeats, and one that uses
+// loads are the tested programs: one that sleeps between heartbeats, and one that uses
 // all CPU time.
-var programs = map[string]string{
+var loads = map[string]string{
 	"idle":       `while :; do : >/hb; usleep 20000; done`,
 	"saturating": `for i in 1 2 3 4; do (while :; do :; done) & done; while :; do : >/hb; usleep 20000; done`,
 }
@@ -103,6 +88,7 @@ func rounds(t *testing.T) int {
 // TestNoProgramOutlivesItsLease causes faults in agents, fences and inits of programs
 // that write a heartbeat file, several at the same time.
 func TestNoProgramOutlivesItsLease(t *testing.T) {
+	t.Parallel()
 	const agents = 5
 	c := ownCluster(t, "--controls", "1", "--agents", strconv.Itoa(agents), "--zones", "a,b,c,d,e", "--agent-cpus", "1")
 	c.groupAgents(t)
@@ -115,7 +101,7 @@ func TestNoProgramOutlivesItsLease(t *testing.T) {
 		n := min(agents, total-begin)
 		victims := make([]victim, n)
 		for i := range n {
-			victims[i] = c.victim(t, i, programs[kind])
+			victims[i] = c.victim(t, i, loads[kind])
 		}
 		struck := make([]time.Time, n)
 		for i, v := range victims {
@@ -164,11 +150,8 @@ func (c *cluster) victimOf(t *testing.T, i int, req api.TaskRequest) victim {
 	task := c.start(t, 0, req)
 	v.task = task.ID
 	within(t, 30*time.Second, "the program runs on "+v.agent.Name, func() bool { return c.task(0, task.ID).State == api.StateRunning })
-	v.init = c.initOf(t, c.containerID(t, task.ID))
+	v.container = c.containerOf(t, task.ID)
 	layers, err := images.LayersOf(v.init)
-	if err == nil {
-		v.cgroup, err = cgroup.Of(v.init)
-	}
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,48 +160,9 @@ func (c *cluster) victimOf(t *testing.T, i int, req api.TaskRequest) victim {
 	return v
 }
 
-// initOf returns the process id of a container's init.
-func (c *cluster) initOf(t *testing.T, container string) (pid int) {
-	t.Helper()
-	if os.Getenv("ECS_TEST_RUNTIME") != "direct" {
-		in, err := engine.ContainerInspect(t.Context(), container)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return in.State.Pid
-	}
-	info, err := engine.Info(t.Context())
-	dirs, unread := docker.DirectContainers(info, "*", "*")
-	for _, dir := range dirs {
-		if text, err := os.ReadFile(filepath.Join(dir, "pid")); err == nil && filepath.Base(dir) == container {
-			pid, _ = strconv.Atoi(string(text))
-		}
-	}
-	if pid <= 1 {
-		t.Fatalf("container %s was not started directly: %v", container, errors.Join(err, unread))
-	}
-	return pid
-}
-
-func (c *cluster) containerID(t *testing.T, id string) string {
-	t.Helper()
-	found := c.containersOf(t, id)
-	if len(found) != 1 {
-		t.Fatalf("containers of task %s: got %q, want one", id, found)
-	}
-	return found[0]
-}
-
 func fresh(file string, age time.Duration) bool {
 	info, err := os.Stat(file)
 	return err == nil && time.Since(info.ModTime()) < age
-}
-
-// processes returns the processes of the container without its init, which waits a moment
-// for an agent that returns. It returns none if the container is gone.
-func (v victim) processes() []string {
-	text, _ := os.ReadFile(filepath.Join(v.cgroup, "cgroup.procs"))
-	return slices.DeleteFunc(strings.Fields(string(text)), func(pid string) bool { return pid == strconv.Itoa(v.init) })
 }
 
 // heal continues stopped processes, restarts killed ones and ends the programs. It waits
@@ -255,15 +199,6 @@ func (c *cluster) ready(t *testing.T) {
 	})
 }
 
-func (c *cluster) agents() (agents []node) {
-	for _, n := range c.Nodes {
-		if n.Role == "agent" {
-			agents = append(agents, n)
-		}
-	}
-	return agents
-}
-
 // firstGroup is the first of several unused group ids.
 const firstGroup = 59_001
 
@@ -295,72 +230,4 @@ func firewall(t *testing.T, change string, n node) {
 	if out, err := exec.Command("iptables", append([]string{"-w", "5", change}, rule...)...).CombinedOutput(); err != nil {
 		t.Errorf("iptables %s %v: %v\n%s", change, rule, err, out)
 	}
-}
-
-// alive reports whether the process is running; a zombie is not.
-func alive(pid int) bool {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	return err == nil && len(text) > 0
-}
-
-// restart starts a node's daemon again with its settings.
-func (c *cluster) restart(t *testing.T, n node) {
-	t.Helper()
-	within(t, 10*time.Second, n.Name+" is gone", func() bool { return !alive(n.PID) })
-	dir := filepath.Join(c.Dir, n.Name)
-	log, err := os.OpenFile(filepath.Join(dir, "daemon.log"), os.O_WRONLY|os.O_APPEND, 0o600)
-	if err != nil {
-		t.Fatalf("restart %s: %v", n.Name, err)
-	}
-	defer log.Close()
-	cmd := exec.Command(filepath.Join(binaries, "ecs-"+n.Role), "--config", filepath.Join(dir, "config.yaml"))
-	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: &syscall.Credential{Gid: n.group, NoSetGroups: true}}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go cmd.Wait() // so that it leaves no zombie; the process belongs to the cluster
-	for i := range c.Nodes {
-		if c.Nodes[i].Name == n.Name {
-			c.Nodes[i].PID = cmd.Process.Pid
-		}
-	}
-}
-
-// TestRestartedAgentAdoptsWithoutLosingAByte kills an agent with SIGKILL several times
-// while a program prints a numbered line every 10 ms.
-func TestRestartedAgentAdoptsWithoutLosingAByte(t *testing.T) {
-	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a")
-	const lines, kills = 600, 3
-	script := fmt.Sprintf(`i=0; while [ $i -lt %d ]; do echo line $i; i=$((i+1)); usleep 10000; done; exit 7`, lines)
-	task := c.start(t, 0, api.TaskRequest{Image: busybox, Command: sh(script)})
-	for range kills {
-		within(t, 30*time.Second, "the program runs", func() bool { return c.task(0, task.ID).State == api.StateRunning })
-		before := c.containerID(t, task.ID)
-		agent := c.agents()[0]
-		signal(t, agent.PID, syscall.SIGKILL)
-		c.restart(t, agent)
-		c.back(t, agent)
-		if after := c.containerID(t, task.ID); after != before {
-			t.Fatalf("the task runs in container %s, want %s still", after, before)
-		}
-	}
-	got := c.await(t, task.ID, 2*time.Minute)
-	if got.Outcome != api.OutcomeExited || codeOf(got) != "7" || len(got.Attempts) != 1 {
-		t.Errorf("got %s %s after %d attempts (%s), want exited 7 after 1", got.Outcome, codeOf(got), len(got.Attempts), got.Reason)
-	}
-	wantLines(t, string(content(t, got.Stdout)), lines)
-}
-
-// back waits until an agent that was started again takes tasks.
-func (c *cluster) back(t *testing.T, agent node) {
-	t.Helper()
-	within(t, 20*time.Second, "the agent is back", func() bool {
-		answer, err := http.Get(agent.Health + "/readyz")
-		if err != nil {
-			return false
-		}
-		answer.Body.Close()
-		return answer.StatusCode == http.StatusOK
-	})
 }

@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package integration
 
 import (
@@ -21,6 +23,7 @@ import (
 // TestFilesThatATaskLeftAreFetched runs a task that leaves a directory, a large file and
 // malicious links and names, and fetches them through every node and with ecsctl.
 func TestFilesThatATaskLeftAreFetched(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	done := c.run(t, 0, api.TaskRequest{Image: busybox, Outputs: []string{"/out", "/none", "/var/big", "/enemy"}, Command: sh(`
 		mkdir -p /out/sub/deep /var /enemy
@@ -84,6 +87,7 @@ func TestFilesThatATaskLeftAreFetched(t *testing.T) {
 // TestFilesInBothDirections sends a project of 200 MB to a program with little memory, which
 // is not root, also reads its input, and builds something beside it.
 func TestFilesInBothDirections(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	dir := t.TempDir()
 	src := filepath.Join(dir, "src")
@@ -96,9 +100,11 @@ func TestFilesInBothDirections(t *testing.T) {
 	run := exec.Command(filepath.Join(binaries, "ecsctl"), "run", "-i", "-m", "32MiB", "-u", "4242:4242", "-w", "/src", "--timeout", "1m", "--file", src+":/src",
 		"--output", "/src/out:"+dir+"/results", busybox, "sh", "-c", "cat >out/typed; ./build && stat -c '%a %u:%g' . .git/pack out && ls .git/refs && readlink link")
 	run.Env, run.Stdin = c.env(), strings.NewReader("typed")
-	out, err := run.CombinedOutput()
+	var said strings.Builder // has a notice if sending takes long
+	run.Stderr = &said
+	out, err := run.Output()
 	if want := "755 4242:4242\n444 4242:4242\n755 4242:4242\ntags\n.git/pack\n"; err != nil || string(out) != want {
-		t.Fatalf("got %v\n%swant\n%s", err, out, want)
+		t.Fatalf("got %v\n%s%swant\n%s", err, said.String(), out, want)
 	}
 	sum := sha256.Sum256(big)
 	for name, want := range map[string]string{"typed": "typed", "sum": hex.EncodeToString(sum[:]) + "  .git/pack\n"} {
@@ -132,6 +138,7 @@ func entries(t *testing.T, b []byte) (n int) {
 }
 
 func TestFilesAreBoundedAndSaidWhenThereAreNone(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	cut := c.run(t, 1, api.TaskRequest{Image: busybox, Outputs: []string{"/out"}, Timeouts: api.Timeouts{Run: api.Duration(time.Minute)},
 		Command: sh(`mkdir /out; printf small >/out/a; truncate -s 100G /out/sparse`)})

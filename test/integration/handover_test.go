@@ -1,3 +1,5 @@
+//go:build full
+
 package integration
 
 import (
@@ -14,6 +16,7 @@ import (
 // TestOutputOutlivesAnAgentThatLeaves removes an agent that stores 1 MiB of output and
 // the files of a task, and reads both from the remaining agents.
 func TestOutputOutlivesAnAgentThatLeaves(t *testing.T) {
+	t.Parallel()
 	c := ownCluster(t, "--controls", "1", "--agents", "2")
 	var tasks []api.Task
 	for range 4 {

@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package integration
 
 import (
@@ -6,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"sync"
 	"testing"
 	"time"
 
@@ -106,6 +110,14 @@ func (c *cluster) await(t *testing.T, id string, limit time.Duration) api.Task {
 	return task
 }
 
+// needsNetwork skips a test whose tasks have a network, as all tasks of the v1 API do, unless agents can offer one.
+func needsNetwork(t *testing.T) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("tasks with a network, and so all of the v1 API, need root")
+	}
+}
+
 // v1Answer is an answer of the v1 API.
 type v1Answer struct {
 	ExitCode int    `json:"exitCode"`
@@ -162,4 +174,18 @@ func decodeJSON[T any](t *testing.T, text []byte) T {
 		t.Fatalf("answer %.300s: %v", text, err)
 	}
 	return v
+}
+
+// forEach runs f for 0 to n-1, at most wide of them at the same time.
+func forEach(n, wide int, f func(int)) {
+	var group sync.WaitGroup
+	slots := make(chan struct{}, wide)
+	for i := range n {
+		slots <- struct{}{}
+		group.Go(func() {
+			defer func() { <-slots }()
+			f(i)
+		})
+	}
+	group.Wait()
 }

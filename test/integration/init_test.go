@@ -1,3 +1,5 @@
+//go:build full
+
 package integration
 
 import (
@@ -13,6 +15,7 @@ import (
 	"time"
 
 	"ecs/internal/admin"
+	"ecs/test/ports"
 )
 
 // machine is a control node as a package leaves it: it waits for its certificate.
@@ -26,10 +29,8 @@ type machine struct {
 
 func newMachine(t *testing.T, flags ...string) *machine {
 	t.Helper()
-	port, err := freePorts(5)
-	if err != nil {
-		t.Fatal(err)
-	}
+	prepare(t)
+	port := ports.For(t)
 	m := &machine{t: t, dir: t.TempDir(), port: port}
 	m.start(flags...)
 	t.Cleanup(func() {
@@ -108,6 +109,7 @@ func printed(said, beginning string) string {
 }
 
 func TestOneCommandMakesACluster(t *testing.T) {
+	t.Parallel()
 	m := newMachine(t)
 	// Nobody else reaches the API of this test's nodes.
 	m.refused(m.init(""), "no other machine could join", "http_addr")
@@ -150,6 +152,7 @@ func TestOneCommandMakesACluster(t *testing.T) {
 // Its daemon ends under `ecsctl cluster init` and comes back, as with systemd; the same
 // command then goes on.
 func TestMakingAClusterGoesOnWhereItBrokeOff(t *testing.T) {
+	t.Parallel()
 	m := newMachine(t)
 	line := m.init(fmt.Sprintf("--endpoint http://127.0.0.1:%d", m.port))
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", line)

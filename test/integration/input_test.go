@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package integration
 
 import (
@@ -61,6 +63,7 @@ func TestBadInputCreatesNothing(t *testing.T) {
 }
 
 func TestEveryFaultOfABodyIsListed(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	status, header, body := c.call(0, http.MethodPost, "/v2/tasks",
 		`{"image":"UP","command":[""],"env":["=x"],"workdir":"rel","nonsense":1,"resources":{"pids":0}}`)
@@ -73,6 +76,7 @@ func TestEveryFaultOfABodyIsListed(t *testing.T) {
 }
 
 func TestStrangersStayOutside(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	for _, secret := range []string{"", "wrong", c.Secret + "x"} {
 		req, _ := http.NewRequest(http.MethodGet, c.Endpoints[0]+"/v2/tasks", nil)

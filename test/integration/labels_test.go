@@ -1,3 +1,5 @@
+//go:build full
+
 package integration
 
 import (
@@ -14,6 +16,7 @@ import (
 
 // An operator labels one agent and reserves the other, with a restart that keeps their registrations.
 func TestLabelsAndReservedNodes(t *testing.T) {
+	t.Parallel()
 	c := ownCluster(t, "--controls", "1", "--agents", "2", "--zones", "a")
 	agents := c.agents()
 	for i, setting := range []string{"labels: [disk=ssd]\n", "team: ci\n"} {

@@ -1,15 +1,19 @@
+//go:build engine || full
+
 // Package integration tests real processes with a real Docker Engine, as a user would: it
 // builds the binaries, starts clusters with `ecsctl dev up`, uses HTTP and the command
 // line, and kills processes.
+//
+// The tests of the quick tier (build tag engine) share one cluster. Those that need a cluster of their own,
+// a browser or other programs belong to the full tier (build tag full).
 package integration
 
 import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	ossignal "os/signal"
@@ -24,6 +28,8 @@ import (
 	"github.com/docker/docker/client"
 
 	"ecs/test/images"
+	"ecs/test/ports"
+	"ecs/test/programs"
 )
 
 // Images for the tests; test/images builds them without a registry.
@@ -36,20 +42,17 @@ var (
 	binaries string // directory of the built binaries
 	engine   *client.Client
 	shared   struct {
-		once sync.Once
-		dir  string // directory of the shared cluster
-		c    *cluster
-		err  error
+		once    sync.Once
+		dir     string // directory of the shared cluster
+		c       *cluster
+		err     error
+		release func() // gives up its ports
 	}
 )
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
 func run(m *testing.M) int {
-	if os.Getenv("ECS_TEST_NO_ENGINE") == "1" {
-		fmt.Println("integration: ECS_TEST_NO_ENGINE=1, nothing of this package runs")
-		return 0
-	}
 	if ossignal.Ignored(syscall.SIGHUP) { // Under nohup the agents would ignore it too, but tests restart them with it.
 		ossignal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
@@ -64,25 +67,12 @@ func run(m *testing.M) int {
 		return 1
 	}
 	binaries = dir
-	// The same flag as in make build, so that the build cache is used.
-	build := exec.Command("go", "build", "-trimpath", "-o", dir+"/", "ecs/cmd/...")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		fmt.Printf("build: %v\n%s", err, out)
-		return 1
-	}
 	engine, err = client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
 	if err != nil {
 		fmt.Println(err)
 		return 1
 	}
 	defer engine.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	if err := images.Ensure(ctx, engine); err != nil {
-		fmt.Printf("no engine or no test images: %v\nrun: ops/setup/engine.sh\n", err)
-		return 1
-	}
 	code := m.Run()
 	if err := endShared(); err != nil {
 		fmt.Println(err)
@@ -91,9 +81,30 @@ func run(m *testing.M) int {
 	return code
 }
 
+// prepared builds the programs and the images when the first test needs them.
+var prepared = sync.OnceValue(func() error {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute) // everything may have to be compiled
+	defer cancel()
+	if _, err := engine.Ping(ctx); err != nil {
+		return fmt.Errorf("no Docker Engine answers (%w); run: ops/setup/engine.sh up", err)
+	}
+	return errors.Join(programs.Install(ctx, binaries, programs.All...), images.Ensure(ctx, engine))
+})
+
+// prepare makes sure that the programs are in binaries and the images in the engine.
+func prepare(t *testing.T) {
+	t.Helper()
+	if err := prepared(); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // endShared removes the shared cluster. If that fails its directory is kept, because
 // `ecsctl dev down` needs it.
 func endShared() error {
+	if shared.release != nil {
+		defer shared.release()
+	}
 	if shared.c != nil {
 		if err := shared.c.down(); err != nil {
 			return err
@@ -129,15 +140,20 @@ type node struct {
 	group uint32
 }
 
-// sharedCluster returns a cluster with 3 control nodes and 3 agents for all tests that do
-// not damage it.
+// sharedCluster returns a cluster with 3 control nodes and 3 agents for many tests. A test that
+// damages it or counts all its tasks must not run in parallel, and has to repair it, also if the test fails.
 func sharedCluster(t *testing.T) *cluster {
 	t.Helper()
+	prepare(t)
 	shared.once.Do(func() {
 		if shared.dir, shared.err = os.MkdirTemp("", "ecs-shared-"); shared.err != nil {
 			return
 		}
-		shared.c, shared.err = devUp(filepath.Join(shared.dir, "dev"))
+		var port int
+		if port, shared.release, shared.err = ports.Take(); shared.err != nil {
+			return
+		}
+		shared.c, shared.err = devUp(filepath.Join(shared.dir, "dev"), port, "--agent-cpus", "4") // no task of parallel tests waits for CPUs
 	})
 	if shared.err != nil {
 		t.Fatalf("shared cluster: %v", shared.err)
@@ -149,7 +165,8 @@ func sharedCluster(t *testing.T) *cluster {
 // left afterwards.
 func ownCluster(t *testing.T, flags ...string) *cluster {
 	t.Helper()
-	c, err := devUp(filepath.Join(t.TempDir(), "dev"), flags...)
+	prepare(t)
+	c, err := devUp(filepath.Join(t.TempDir(), "dev"), ports.For(t), flags...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,22 +181,9 @@ func ownCluster(t *testing.T, flags ...string) *cluster {
 	return c
 }
 
-// devUp starts a cluster. It tries again if another process has taken one of its ports in
-// the meantime.
-func devUp(dir string, flags ...string) (*cluster, error) {
-	c, err := tryDevUp(dir, flags...)
-	if err != nil && strings.Contains(err.Error(), "in use") {
-		c, err = tryDevUp(dir, flags...)
-	}
-	return c, err
-}
-
-func tryDevUp(dir string, flags ...string) (*cluster, error) {
-	base, err := freePorts(3)
-	if err != nil {
-		return nil, err
-	}
-	args := append([]string{"dev", "up", "--json", "--dir", dir, "--http-port", strconv.Itoa(base), "--runtime", os.Getenv("ECS_TEST_RUNTIME")}, flags...)
+// devUp starts a cluster whose control nodes serve HTTP from a port upwards.
+func devUp(dir string, port int, flags ...string) (*cluster, error) {
+	args := append([]string{"dev", "up", "--json", "--dir", dir, "--http-port", strconv.Itoa(port), "--runtime", os.Getenv("ECS_TEST_RUNTIME")}, flags...)
 	cmd := exec.Command(filepath.Join(binaries, "ecsctl"), args...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
@@ -192,28 +196,6 @@ func tryDevUp(dir string, flags ...string) (*cluster, error) {
 	}
 	c.Dir = dir
 	return &c, nil
-}
-
-// freePorts returns n consecutive free ports below those that the kernel uses for
-// outgoing connections and those that a dev cluster chooses itself.
-func freePorts(n int) (int, error) {
-	const lowest, highest = 10000, 19999
-	for range 50 {
-		base := lowest + rand.IntN(highest-lowest-n+2)
-		var held []net.Listener
-		for i := range n {
-			if l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", base+i)); err == nil {
-				held = append(held, l)
-			}
-		}
-		for _, h := range held {
-			h.Close()
-		}
-		if len(held) == n {
-			return base, nil
-		}
-	}
-	return 0, fmt.Errorf("no %d consecutive free ports from %d to %d", n, lowest, highest)
 }
 
 // down stops the cluster and checks that no process, container, network or file is left.

@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package integration
 
 import (
@@ -16,6 +18,7 @@ import (
 )
 
 func TestOutputIsByteExact(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	every := make([]byte, 256)
 	for i := range every {
@@ -29,7 +32,7 @@ func TestOutputIsByteExact(t *testing.T) {
 		}
 		fmt.Fprintf(w, "line %d\n", i)
 	}
-	for _, tc := range []struct {
+	for i, tc := range []struct {
 		name           string
 		cmd            []string
 		stdout, stderr []byte
@@ -40,11 +43,12 @@ func TestOutputIsByteExact(t *testing.T) {
 		{"every byte value", []string{"bytes"}, every, nil},
 		{"100,000 alternating lines", []string{"lines", "100000"}, even.Bytes(), odd.Bytes()},
 	} {
-		for i := range c.Endpoints {
-			v1 := c.v1(t, i, prog, append([]string{"prog"}, tc.cmd...)...)
-			equalBytes(t, tc.name+" v1 stdout", v1.Stdout, tc.stdout)
-			equalBytes(t, tc.name+" v1 stderr", v1.Stderr, tc.stderr)
-		}
+		t.Run("v1 "+tc.name, func(t *testing.T) {
+			needsNetwork(t)
+			v1 := c.v1(t, i, prog, append([]string{"prog"}, tc.cmd...)...) // through each control node in turn
+			equalBytes(t, "stdout", v1.Stdout, tc.stdout)
+			equalBytes(t, "stderr", v1.Stderr, tc.stderr)
+		})
 		v2 := c.run(t, 1, api.TaskRequest{Image: prog, Command: append([]string{"prog"}, tc.cmd...)})
 		equalBytes(t, tc.name+" v2 stdout", content(t, v2.Stdout), tc.stdout)
 		equalBytes(t, tc.name+" v2 stderr", content(t, v2.Stderr), tc.stderr)
@@ -155,6 +159,7 @@ func TestSlowReaderLosesNothing(t *testing.T) {
 
 // TestFollowShowsOutputAsItAppears reads lines while the program is still running.
 func TestFollowShowsOutputAsItAppears(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	task := c.start(t, 2, api.TaskRequest{Image: busybox, Command: sh("echo first; sleep 3; echo second")})
 	req, _ := http.NewRequest(http.MethodGet, c.Endpoints[1]+"/v2/tasks/"+task.ID+"/output?stream=stdout&follow=true", nil)

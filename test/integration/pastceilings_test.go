@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package integration
 
 import (
@@ -23,6 +25,7 @@ func (c *cluster) limitedKey(t *testing.T, ceilings string) *cluster {
 }
 
 func TestAnExpiringIdempotencyKeyPassesNoCeiling(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t).limitedKey(t, `"networks":["none"]`)
 	submit := func(i int, r api.TaskRequest) (int, []byte) {
 		status, _, body := c.call(i, http.MethodPost, "/v2/tasks", r, api.HeaderIdempotencyKey, "k")
@@ -47,6 +50,7 @@ func TestAnExpiringIdempotencyKeyPassesNoCeiling(t *testing.T) {
 }
 
 func TestNoGracePeriodExtendsTheLongestRun(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t).limitedKey(t, `"max_run":"3s"`)
 	const stubborn = "trap '' TERM; echo up; while :; do sleep 1; done"
 	_, errOut, code := c.ecsctl("run", "-d", "--timeout", "3s", "--stop-timeout", "1h", busybox, "sh", "-c", stubborn)

@@ -1,3 +1,5 @@
+//go:build full
+
 package integration
 
 import (
@@ -34,13 +36,14 @@ func (c *cluster) behindProxy(t *testing.T, settings string) string {
 	proxy := exec.CommandContext(t.Context(), "haproxy", "-db", "-f", file)
 	proxy.ExtraFiles, proxy.Stderr = []*os.File{socket}, t.Output()
 	if err := proxy.Start(); err != nil {
-		t.Fatalf("%v; run: ops/setup/haproxy.sh", err)
+		t.Fatalf("%v; run: ops/setup/tools.sh haproxy", err)
 	}
 	t.Cleanup(func() { _ = proxy.Wait() }) // it was killed
 	return "ECS_ENDPOINT=http://" + listener.Addr().String()
 }
 
 func TestProxyThatDropsWebSocketsIsNamedAndNoTaskStays(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	for _, setting := range []string{"http-request del-header Upgrade", "http-request deny if { hdr(Upgrade) -m found }"} {
 		s := c.script(t, `echo hi | ecsctl run -i -l $GROUP $IMAGE cat; echo $?`, c.behindProxy(t, "timeout server 1m\n"+setting))
@@ -53,6 +56,7 @@ func TestProxyThatDropsWebSocketsIsNamedAndNoTaskStays(t *testing.T) {
 }
 
 func TestSilentTaskIsFollowedThroughAProxyThatCutsAnswers(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	proxy := c.behindProxy(t, "timeout server 500ms\ntimeout tunnel 500ms")
 	const (

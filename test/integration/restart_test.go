@@ -1,9 +1,9 @@
+//go:build full
+
 package integration
 
 import (
-	"bufio"
 	"fmt"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -15,6 +15,7 @@ import (
 // SIGHUP, while a program prints a numbered line every 10 ms and short tasks start and
 // end. All tasks are at-most-once, so each must finish in its first attempt.
 func TestRestartedAgentInterruptsNothing(t *testing.T) {
+	t.Parallel()
 	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a")
 	const lines, restarts = 600, 5
 	once := func(script string) api.TaskRequest {
@@ -45,19 +46,5 @@ func TestRestartedAgentInterruptsNothing(t *testing.T) {
 			t.Errorf("task %s: got %s %s with %q after %d attempts (%s), want exited 5 after 1 with both lines",
 				id, got.Outcome, codeOf(got), text, len(got.Attempts), got.Reason)
 		}
-	}
-}
-
-// wantLines checks the output of a program that prints numbered lines.
-func wantLines(t *testing.T, text string, lines int) {
-	t.Helper()
-	next := 0
-	for in := bufio.NewScanner(strings.NewReader(text)); in.Scan(); next++ {
-		if want := fmt.Sprint("line ", next); in.Text() != want {
-			t.Fatalf("got %q, want %q", in.Text(), want)
-		}
-	}
-	if next != lines {
-		t.Errorf("got %d lines, want %d", next, lines)
 	}
 }

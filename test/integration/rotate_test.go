@@ -1,3 +1,5 @@
+//go:build full
+
 package integration
 
 import (
@@ -113,6 +115,7 @@ func (c *cluster) readyNodes(t *testing.T) (ready int) {
 // A new node joins the cluster with one command and a token. Then the gossip key is
 // rotated while this node is down, and it returns.
 func TestANewNodeJoinsWithATokenAndComesBackAfterARotation(t *testing.T) {
+	t.Parallel()
 	c := ownCluster(t, "--controls", "3", "--agents", "1")
 	n := startlessAgent(t)
 	token := c.joinToken(t)

@@ -1,13 +1,13 @@
+//go:build full
+
 package integration
 
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -19,6 +19,7 @@ import (
 // TestRunbooks runs the commands of the runbooks for which a cluster of processes is enough, in
 // an order in which each finds the cluster as its page says. test/machine runs the others.
 func TestRunbooks(t *testing.T) {
+	t.Parallel()
 	c := ownCluster(t, "--agent-cpus", "1")
 	hub := registry.New()
 	hub.AddUser("crawler", "secret")
@@ -110,61 +111,4 @@ func (c *cluster) lose(t *testing.T, names ...string) {
 			}
 		}
 	}
-}
-
-// TestDocumentsNameCommandsThatExist compares the commands in texts and tables, which are not
-// run, with the help of ecsctl.
-func TestDocumentsNameCommandsThatExist(t *testing.T) {
-	var pages []string
-	for _, pattern := range []string{"../../README.md", "../../docs/*.md", "../../ops/runbooks/*.md"} {
-		found, err := filepath.Glob(pattern)
-		if err != nil {
-			t.Fatal(err)
-		}
-		pages = append(pages, found...)
-	}
-	sections, _ := runbook.Pages(pages...) // other pages may have blocks of any form
-	checked := 0
-	for _, s := range sections {
-		for _, c := range s.Inline {
-			words := strings.Fields(c.Text)
-			if len(words) < 2 || words[0] != "ecsctl" {
-				continue
-			}
-			checked++
-			if err := exists(words[1:]); err != nil {
-				t.Errorf("%s:%d: %s: %v", c.Page, c.Line, c.Text, err)
-			}
-		}
-	}
-	if checked < 50 {
-		t.Errorf("only %d commands were found", checked)
-	}
-}
-
-// exists returns an error if ecsctl has no such command, or the command no such flag.
-func exists(words []string) error {
-	var path, flags []string
-	for _, w := range words {
-		if strings.HasPrefix(w, "--") {
-			flags = append(flags, strings.SplitN(w, "=", 2)[0])
-		} else if len(flags) == 0 {
-			path = append(path, w)
-		}
-	}
-	out, err := exec.Command(filepath.Join(binaries, "ecsctl"), append([]string{"help"}, path...)...).CombinedOutput()
-	help := string(out)
-	usage := regexp.MustCompile(`(?m)^  ecsctl((?: [a-z-]+)*)`).FindStringSubmatch(help)
-	if err != nil || usage == nil {
-		return fmt.Errorf("no help for it: %w %s", err, help)
-	}
-	if strings.Contains(help, "Available Commands:") && len(path) > len(strings.Fields(usage[1])) {
-		return errors.New("there is no such command")
-	}
-	for _, flag := range flags {
-		if !regexp.MustCompile(regexp.QuoteMeta(flag) + `\b`).MatchString(help) {
-			return fmt.Errorf("it has no flag %s", flag)
-		}
-	}
-	return nil
 }

@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package integration
 
 import (
@@ -20,6 +22,7 @@ func (s *script) says(t *testing.T, text string, want int) {
 }
 
 func TestInputForTheTaskOfARepeatedKeyIsReported(t *testing.T) {
+	t.Parallel()
 	s := sharedCluster(t).script(t, `for word in one two; do echo $word | ecsctl run -i --key $GROUP -l $GROUP $IMAGE cat; echo $?; done
 ecsctl run -i --key $GROUP -l $GROUP $IMAGE cat </dev/null; echo $?`)
 	s.prints(t, "one\n0\none\n125\none\n0\n")
@@ -27,6 +30,7 @@ ecsctl run -i --key $GROUP -l $GROUP $IMAGE cat </dev/null; echo $?`)
 }
 
 func TestEveryAttemptGetsTheEndOfTheInput(t *testing.T) {
+	t.Parallel()
 	s := sharedCluster(t).script(t, `run() { ecsctl run -i --timeout 5s --retry-program 1 -l $GROUP $IMAGE sh -c "$1"; echo $?; }
 echo data | run 'cat; exit 3'
 echo data | run 'if read word; then exit 3; fi'
@@ -37,11 +41,12 @@ run 'cat; exit 3' </dev/null`)
 }
 
 func TestUndeliveredInputIsReportedWhateverTheTiming(t *testing.T) {
+	t.Parallel()
 	s := sharedCluster(t).script(t, `id=$(ecsctl run -d -l $GROUP $IMAGE true); ecsctl wait $id
 (sleep 1; echo late) | ecsctl attach $id; echo $?
 printf '%s\n' $id $id | while read n; do ecsctl attach $n; echo $?; done
 mkfifo silent; ecsctl attach $id <>silent; echo $?
-id=$(ecsctl run -di -l $GROUP $IMAGE sh -c 'cat; echo closed; sleep 0.7')
+id=$(ecsctl run -di -l $GROUP $IMAGE sh -c 'cat; echo closed; sleep 3')
 ecsctl attach $id </dev/null | { read; echo two | ecsctl attach $id; echo $?; }
 id=$(ecsctl run -di -l $GROUP $IMAGE sh -c 'read word; exec <&-; sleep 1.2')
 yes | ecsctl attach $id; echo $?`)
@@ -50,6 +55,7 @@ yes | ecsctl attach $id; echo $?`)
 }
 
 func TestLogsResumeAfterAProxyHasCutTheAnswer(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	node, err := url.Parse(c.Endpoints[0])
 	if err != nil {

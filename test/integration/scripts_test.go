@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package integration
 
 import (
@@ -6,7 +8,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
-	"fmt"
 	"os/exec"
 	"strings"
 	"syscall"
@@ -71,6 +72,7 @@ func (s *script) leaves(t *testing.T, cancelled bool) {
 }
 
 func TestReaderThatEndsCancelsOnlyTheCommandsOwnTask(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	const (
 		talk  = `sh -c 'while echo y; do sleep 0.05; done'`
@@ -122,6 +124,7 @@ func (s *script) interrupt(t *testing.T, signal syscall.Signal) syscall.WaitStat
 }
 
 func TestInterruptedCommandDiesOfTheSignal(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	const (
 		task = `-l $GROUP $IMAGE sh -c 'echo up; exec sleep 20'`
@@ -153,6 +156,7 @@ func TestInterruptedCommandDiesOfTheSignal(t *testing.T) {
 }
 
 func TestVariablesNamesAndGroupsInAScript(t *testing.T) {
+	t.Parallel()
 	sharedCluster(t).script(t, `set -e
 echo "export TOKEN='a b' # comment" >vars
 name=${GROUP#*=} # 26 characters
@@ -169,6 +173,7 @@ ecsctl tasks ls -q -l $GROUP | wc -l`).prints(t, ",,a b\n0\n3\ncancelled\nexited
 }
 
 func TestInputThatATaskCannotTakeIsReported(t *testing.T) {
+	t.Parallel()
 	s := sharedCluster(t).script(t, `id=$(ecsctl run -di -l $GROUP $IMAGE head -n 1)
 echo one | ecsctl attach $id; echo $?
 echo two | ecsctl attach $id; echo $?
@@ -180,22 +185,5 @@ ecsctl attach $id </dev/null | { read; echo two | ecsctl attach $id; echo $?; }`
 	s.prints(t, "one\n0\none\n125\none\n125\ntwo\none\n0\none\n0\nclosed\n125\n")
 	if got := strings.Count(s.stderr.String(), "the input was not delivered"); got != 3 {
 		t.Errorf("got %q, want three messages", &s.stderr)
-	}
-}
-
-func TestLogsAfterTheLossOfAnAgentShowWhatTheRecordHas(t *testing.T) {
-	c := ownCluster(t, "--controls", "1", "--agents", "1")
-	task := c.run(t, 0, api.TaskRequest{Image: busybox, Command: sh("yes | head -c 20000; echo warning >&2")})
-	if err := syscall.Kill(c.agents()[0].PID, syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
-	began := time.Now()
-	out, errOut, code := c.ecsctl("logs", task.ID)
-	missing := fmt.Sprintf("stdout is incomplete: %.1f KiB are missing", float64(20000-8<<10)/1024)
-	if out != strings.Repeat("y\n", 4<<10) || !strings.Contains(errOut, missing) || !strings.Contains(errOut, "warning") || code != 1 {
-		t.Errorf("got %d bytes, %q, exit %d, want 8 KiB, %q, the stderr and exit 1", len(out), errOut, code, missing)
-	}
-	if took := time.Since(began); took > 8*time.Second {
-		t.Errorf("it took %s", took)
 	}
 }

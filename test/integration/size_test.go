@@ -1,3 +1,5 @@
+//go:build full
+
 package integration
 
 import (
@@ -128,6 +130,7 @@ func (c *cluster) wantAll(t *testing.T, ids []string) {
 }
 
 func TestDevClusterGrowsAndShrinksUnderLoadAndLosesNothing(t *testing.T) {
+	t.Parallel()
 	c := ownCluster(t, "--controls", "1", "--agents", "1")
 	stop, began := c.keepBusy(t), time.Now()
 	c.dev(t, "add", "--controls", "2", "--agents", "2")
@@ -184,6 +187,7 @@ func (c *cluster) revive(t *testing.T, name string) {
 }
 
 func TestLostMajorityIsRecoveredFromOneSurvivor(t *testing.T) {
+	t.Parallel()
 	c := ownCluster(t, "--controls", "3", "--agents", "1")
 	var ids []string
 	for i := range 10 {

@@ -1,3 +1,5 @@
+//go:build full
+
 package integration
 
 import (
@@ -133,6 +135,7 @@ func TestShellInARealTerminal(t *testing.T) {
 // TestTerminalOutlivesItsConnection kills the control node through which a terminal is
 // attached, and then detaches and attaches again.
 func TestTerminalOutlivesItsConnection(t *testing.T) {
+	t.Parallel()
 	c := ownCluster(t, "--controls", "3", "--agents", "1", "--zones", "a,b,c")
 	term := c.inTerminal(t, "run", "-it", "-e", "PS1=ready> ", busybox, "sh")
 	term.shows("the prompt", `ready>$`)

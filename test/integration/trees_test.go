@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package integration
 
 import (
@@ -106,6 +108,7 @@ func wantSameTree(t *testing.T, what string, got, want map[string]string) {
 // TestRandomTreesComeBackEqual sends trees into a task and fetches them with run and with cp. The
 // destination of cp has links in the places of the tree's own files, which lead to the user's.
 func TestRandomTreesComeBackEqual(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	sizes := []int{0, 1000, 180 << 10, 192 << 10, 256<<10 - 100, 256<<10 + 1, 3 << 20}
 	for seed := range 14 {

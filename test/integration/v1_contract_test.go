@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package integration
 
 import (
@@ -22,6 +24,8 @@ func v1Body(version, image string, cmd ...string) map[string]any {
 // TestV1EndsAsTheContractSays tests results other than an exit, at every path that an old
 // client may use.
 func TestV1EndsAsTheContractSays(t *testing.T) {
+	t.Parallel()
+	needsNetwork(t)
 	c := sharedCluster(t)
 	for i, path := range []string{"/v1.1/tasks", "/v1.1/tasks/", "/v1.0/tasks", "/v1.0/tasks/"} {
 		version := path[:5]
@@ -55,6 +59,8 @@ func TestV1EndsAsTheContractSays(t *testing.T) {
 // TestV1TaskThatIsCancelledIsAConflict cancels a task for which an old client is waiting,
 // as an operator would.
 func TestV1TaskThatIsCancelledIsAConflict(t *testing.T) {
+	t.Parallel()
+	needsNetwork(t)
 	c := sharedCluster(t)
 	const cid = "v1-to-cancel"
 	type ended struct {
@@ -92,6 +98,8 @@ func TestV1TaskThatIsCancelledIsAConflict(t *testing.T) {
 }
 
 func TestV1ProgramThatRunsOutOfMemoryExitsWith137(t *testing.T) {
+	t.Parallel()
+	needsNetwork(t)
 	c := sharedCluster(t)
 	got := c.v1(t, 0, busybox, "sh", "-c", "x=$(head -c 700000000 /dev/zero | tr '\\0' x); y=$x$x; echo $y | wc -c")
 	if got.ExitCode != 137 {
@@ -100,6 +108,7 @@ func TestV1ProgramThatRunsOutOfMemoryExitsWith137(t *testing.T) {
 }
 
 func TestV1HealthSaysWhatItLookedAt(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
 	for _, version := range []string{"/v1.0", "/v1.1"} {
 		for _, form := range []string{"", "?quick=true", "?quick=false"} {

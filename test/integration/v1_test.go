@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package integration
 
 import (
@@ -9,6 +11,8 @@ import (
 )
 
 func TestV1AnswersAsTheOldServiceDid(t *testing.T) {
+	t.Parallel()
+	needsNetwork(t)
 	c := sharedCluster(t)
 	for i := range c.Endpoints {
 		got := c.v1(t, i, busybox, "sh", "-c", "echo out; echo err >&2; exit 7")
@@ -51,6 +55,8 @@ func TestV1AnswersAsTheOldServiceDid(t *testing.T) {
 }
 
 func TestV1TasksHaveAWayOutAndV2OnesDoNot(t *testing.T) {
+	t.Parallel()
+	needsNetwork(t)
 	c := sharedCluster(t)
 	got := c.v1(t, 0, busybox, "sh", "-c", "ls /sys/class/net | sort | tr '\\n' ' '")
 	if !strings.Contains(string(got.Stdout), "eth0") {
@@ -67,6 +73,8 @@ func TestV1TasksHaveAWayOutAndV2OnesDoNot(t *testing.T) {
 
 // A cloud's metadata server has a link-local address; the one here belongs to nobody.
 func TestHostsAndMetadataAreOutOfReach(t *testing.T) {
+	t.Parallel()
+	needsNetwork(t)
 	c := sharedCluster(t)
 	got := c.run(t, 0, api.TaskRequest{Image: busybox, Network: "egress", Command: sh(
 		`gw=$(ip route | awk '/default/{print $3}'); nc -w 2 $gw 22 </dev/null; echo host $?; nc -w 2 169.254.77.77 80 </dev/null; echo metadata $?`)})
@@ -82,6 +90,8 @@ func TestHostsAndMetadataAreOutOfReach(t *testing.T) {
 }
 
 func TestIdempotencyKeyIsOneTask(t *testing.T) {
+	t.Parallel()
+	needsNetwork(t)
 	c := sharedCluster(t)
 	body := map[string]any{"docker_image": busybox, "cmd": []string{"sh", "-c", "cat /proc/sys/kernel/random/uuid"}}
 	var first string

@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package integration
 
 import (
@@ -8,6 +10,7 @@ import (
 )
 
 func TestVerifyAndLoadPassOnAWholeCluster(t *testing.T) {
+	needsNetwork(t)
 	c := sharedCluster(t)
 	out, errOut, code := c.ecsctl("verify", "--image", busybox, "--drain")
 	if code != 0 || strings.Contains(out, "FAIL") || strings.Count(out, "ok ") < 20 {

@@ -1,3 +1,5 @@
+//go:build full
+
 package integration
 
 import (
@@ -33,6 +35,7 @@ func (c *cluster) parked(t *testing.T) []string {
 // TestNoContainerIsUsedTwice runs tasks that find a warm container and tasks that do not,
 // some at the same time.
 func TestNoContainerIsUsedTwice(t *testing.T) {
+	t.Parallel()
 	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--agent-cpus", "2", "--warm-count", "4")
 	request := func(n int) api.TaskRequest {
 		req := api.TaskRequest{Image: busybox, Command: sh(marks), Env: []string{fmt.Sprint("N=", n)},
@@ -67,6 +70,7 @@ func TestNoContainerIsUsedTwice(t *testing.T) {
 // before any task needs them, are distributed over the nodes, and are removed with the
 // request.
 func TestPrewarmRequestsStartContainers(t *testing.T) {
+	t.Parallel()
 	c := ownCluster(t, "--controls", "3", "--agents", "2", "--warm-count", "4")
 	client, err := api.New(c.Endpoints, c.Key, c.Secret)
 	if err != nil {
@@ -101,6 +105,7 @@ func TestPrewarmRequestsStartContainers(t *testing.T) {
 // TestThirdTaskIsWarm also kills the agent: its warm containers are removed after it
 // returns.
 func TestThirdTaskIsWarm(t *testing.T) {
+	t.Parallel()
 	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--warm-count", "4")
 	req := api.TaskRequest{Image: busybox, Command: sh("echo $0; exit 4")}
 	for range 2 { // a single task does not cause warm containers

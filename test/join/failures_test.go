@@ -19,6 +19,7 @@ import (
 
 // The same command goes on after each failure, with a token that is good for one node.
 func TestAJoinIsRepeatedAfterEachFailure(t *testing.T) {
+	t.Parallel()
 	first := newCluster(t, "")
 	second := newNode(t)
 	second.start()

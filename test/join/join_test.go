@@ -10,6 +10,7 @@ import (
 // One command makes a new machine a control node with all the files and settings of the
 // first.
 func TestAControlNodeGetsAllThatItNeeds(t *testing.T) {
+	t.Parallel()
 	first := newCluster(t, "key_rate: 77\naudit_argv: true\ntrusted_proxies: [10.1.2.3, 10.9.0.0/16]\n")
 	second := newNode(t)
 	second.set("audit_argv: false\n")

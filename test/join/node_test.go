@@ -4,13 +4,15 @@ package join
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -18,9 +20,16 @@ import (
 	"ecs/internal/admin"
 	"ecs/internal/clusterfiles"
 	"ecs/internal/pki"
+	"ecs/test/ports"
+	"ecs/test/programs"
 )
 
 var binaries string // directory of the built binaries
+
+// install builds the programs when the first test needs them.
+var install = sync.OnceValue(func() error {
+	return programs.Install(context.Background(), binaries, "ecs/cmd/ecs-control", "ecs/cmd/ecsctl")
+})
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
@@ -36,12 +45,6 @@ func run(m *testing.M) int {
 		return 1
 	}
 	binaries = dir
-	build := exec.Command("go", "build", "-trimpath", "-o", dir+"/", "ecs/cmd/ecs-control", "ecs/cmd/ecsctl")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		fmt.Printf("build: %v\n%s", err, out)
-		return 1
-	}
 	return m.Run()
 }
 
@@ -58,8 +61,12 @@ type node struct {
 
 func newNode(t *testing.T) *node {
 	t.Helper()
-	ports := freePorts(t, 5)
-	n := &node{t: t, dir: t.TempDir(), http: ports[0], gossip: ports[1], rpc: ports[2], raft: ports[3], red: ports[4]}
+	if err := install(); err != nil {
+		t.Fatal(err)
+	}
+	first := ports.For(t)
+	port := func(i int) string { return strconv.Itoa(first + i) }
+	n := &node{t: t, dir: t.TempDir(), http: port(0), gossip: port(1), rpc: port(2), raft: port(3), red: port(4)}
 	if err := os.Mkdir(n.in("etc"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -180,20 +187,6 @@ func (n *node) ecsctl(env []string, args ...string) (out string, code int) {
 		n.t.Fatal(err)
 	}
 	return string(text), cmd.ProcessState.ExitCode()
-}
-
-func freePorts(t *testing.T, count int) (ports []string) {
-	t.Helper()
-	for range count {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		_, port, _ := net.SplitHostPort(l.Addr().String())
-		ports = append(ports, port)
-	}
-	return ports
 }
 
 func within(t *testing.T, limit time.Duration, what string, ok func() bool) {

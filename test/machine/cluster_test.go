@@ -1,8 +1,9 @@
+//go:build full
+
 package machine
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -21,9 +22,6 @@ Environment=ECS_CONTROL_DRAIN=0s ECS_CONTROL_AUDIT_LOG=/var/log/ecs/audit.log
 // TestThreeMachines runs the commands of docs/first-cluster.md, switches all machines off and
 // on, and runs the runbooks.
 func TestThreeMachines(t *testing.T) {
-	if os.Getenv("ECS_TEST_NO_ENGINE") == "1" {
-		t.Skip("ECS_TEST_NO_ENGINE=1")
-	}
 	packages := buildPackages(t, runtime.GOARCH) // while the machines are made
 	machines := NewNetwork(t).Start(container.Trixie, container.Trixie, container.Bookworm)
 	file := saveBusybox(t)

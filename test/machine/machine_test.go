@@ -1,10 +1,11 @@
+//go:build full
+
 package machine
 
 import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -46,9 +47,6 @@ export ECS_KEY=${pair%%:*} ECS_SECRET=${pair#*:}
 // TestUnits installs the packages on one machine, runs the three units as an operator
 // has them, and removes the packages.
 func TestUnits(t *testing.T) {
-	if os.Getenv("ECS_TEST_NO_ENGINE") == "1" {
-		t.Skip("ECS_TEST_NO_ENGINE=1")
-	}
 	packages := buildPackages(t, runtime.GOARCH) // while the machine is made
 	m := Start(t, "m1")
 	install(t, m, packages())

@@ -1,3 +1,5 @@
+//go:build full
+
 package machine
 
 import (
@@ -55,9 +57,6 @@ func TestMain(m *testing.M) {
 // TestPackages checks only this machine's architecture by default, because Go needs minutes to compile
 // everything for another one. `make test-dist` checks all.
 func TestPackages(t *testing.T) {
-	if os.Getenv("ECS_TEST_NO_ENGINE") == "1" {
-		t.Skip("ECS_TEST_NO_ENGINE=1")
-	}
 	for arch := range strings.SplitSeq(*architectures, ",") {
 		buildPackages(t, arch)()
 	}
@@ -73,7 +72,7 @@ func buildPackages(t *testing.T, arch string) (done func() string) {
 		var said bytes.Buffer
 		// Machines that boot and run beside it come first.
 		cmd := exec.CommandContext(built.ctx, "nice", "../../ops/package/dist", p.dir, arch)
-		// `make test` has VERSION set to a commit, which may begin with a letter. No package's
+		// `make test-all` has VERSION set to a commit, which may begin with a letter. No package's
 		// version does.
 		cmd.Env = append(os.Environ(), "VERSION=")
 		cmd.Stdout, cmd.Stderr = &said, &said

@@ -33,7 +33,7 @@ func StartDistribution(t testing.TB, passwords map[string]string) *Distribution 
 	t.Helper()
 	bin, err := exec.LookPath("docker-registry")
 	if err != nil {
-		t.Fatal("docker-registry is not installed, run: ops/setup/registry.sh")
+		t.Fatal("docker-registry is not installed, run: ops/setup/tools.sh docker-registry")
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -1,3 +1,5 @@
+//go:build full
+
 package released
 
 import (
@@ -23,16 +25,16 @@ import (
 	"ecs/internal/pki"
 	"ecs/proto/api"
 	"ecs/test/images"
+	"ecs/test/lock"
+	"ecs/test/ports"
+	"ecs/test/programs"
 )
 
 // The programs of this version must continue with the files of a released cluster that
 // was killed, and ecsctl must be able to manage it.
 func TestKilledClusterGoesOn(t *testing.T) {
-	if os.Getenv("ECS_TEST_NO_ENGINE") == "1" {
-		t.Skip("ECS_TEST_NO_ENGINE=1")
-	}
 	// Its containers are labelled with the cluster's name, which is always the same.
-	unlock, err := images.Lock(t.Context(), "released")
+	unlock, err := lock.Take(t.Context(), "released")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,17 +99,13 @@ type revived struct {
 }
 
 // build makes the programs of this version, and gives their directory.
-func build(t *testing.T) (programs string) {
+func build(t *testing.T) string {
 	t.Helper()
-	programs = t.TempDir()
-	// The same flags as in test/integration, so that the build cache is used. Linking is
-	// much faster without debug information.
-	cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", programs+"/", "ecs/cmd/...")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
+	dir := t.TempDir()
+	if err := programs.Install(t.Context(), dir, programs.All...); err != nil {
+		t.Fatal(err)
 	}
-	return programs
+	return dir
 }
 
 // revive starts the killed cluster in another directory and with other ports.
@@ -194,7 +192,7 @@ func relocate(t *testing.T, dir string, files ...string) map[string]string {
 		}
 		files = append(files, found...)
 	}
-	ports, err := devcluster.FreePorts(25, 0)
+	free, err := devcluster.FreePorts(25, ports.For(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,7 +204,7 @@ func relocate(t *testing.T, dir string, files ...string) map[string]string {
 		}
 		text = address.ReplaceAllFunc(bytes.ReplaceAll(text, []byte(old), []byte(dir)), func(a []byte) []byte {
 			if moved[string(a)] == "" {
-				moved[string(a)] = fmt.Sprintf("127.0.0.1:%d", ports[len(moved)])
+				moved[string(a)] = fmt.Sprintf("127.0.0.1:%d", free[len(moved)])
 			}
 			return []byte(moved[string(a)])
 		})

@@ -1,3 +1,5 @@
+//go:build full
+
 package upgrade
 
 import (
@@ -54,10 +56,10 @@ func (b *builder) build(ctx context.Context, source, name string, rules uint32, 
 	}
 	p := programs{name, filepath.Join(b.dir, name), rules}
 	// The same flag as in make build, so that the build cache is used.
-	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags", "-X ecs/internal/version.linked=" + name, "-o", p.dir + "/"}, flags...)
+	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w -X ecs/internal/version.linked=" + name, "-o", p.dir + "/"}, flags...)
 	cmd := exec.CommandContext(ctx, "go", append(args, "./cmd/...")...)
 	cmd.Dir = source
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC=400") // the compiler is faster with fewer collections
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return p, fmt.Errorf("build version %s: %w\n%s", name, err, out)
 	}

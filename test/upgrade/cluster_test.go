@@ -1,3 +1,5 @@
+//go:build full
+
 package upgrade
 
 import (
@@ -6,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
@@ -20,6 +21,7 @@ import (
 
 	"ecs/internal/devcluster"
 	"ecs/proto/api"
+	"ecs/test/ports"
 )
 
 const (
@@ -106,7 +108,7 @@ func start(t *testing.T, p programs) *cluster {
 		}
 	})
 	for try := 0; ; try++ {
-		port := 10000 + rand.IntN(9990) // outside the ranges from which the kernel and dev up choose ports
+		port := ports.For(t)
 		out, said, err := p.ecsctl(life, nil, "dev", "up", "--json", "--dir", dir, "--agents", "2", "--http-port", strconv.Itoa(port))
 		if err != nil && strings.Contains(said, "in use") && try < 5 {
 			continue

@@ -1,6 +1,8 @@
+//go:build full
+
 // Package upgrade upgrades clusters of real processes node by node, from every
 // release to the current programs and from these to an artificial next version, while
-// tasks run. A plain `go test` runs one case for each release; -all runs all of them.
+// tasks run. `make test-all` runs one case for each release; -all runs all of them.
 package upgrade
 
 import (
@@ -36,10 +38,6 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
-	if os.Getenv("ECS_TEST_NO_ENGINE") == "1" {
-		fmt.Println("upgrade: ECS_TEST_NO_ENGINE=1, the tests of this package are skipped")
-		return 0
-	}
 	var stop func()
 	life, stop = signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()

@@ -1,3 +1,5 @@
+//go:build full
+
 package upgrade
 
 import (
@@ -28,24 +30,25 @@ func TestUpgrade(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for place, name := range []string{"leader first", "leader in the middle", "leader last"} {
+		orders := []string{"leader first"}
+		if *everything {
+			orders = append(orders, "leader in the middle", "leader last")
+		}
+		for place, name := range orders {
 			t.Run(name, func(t *testing.T) {
-				if place > 0 && !*everything {
-					t.Skip("make test-upgrade runs the other orders")
-				}
 				latest := r.Commit == releases.All()[len(releases.All())-1].Commit
 				upgrade(t, old, today, place, latest || *everything)
 			})
 		}
 	})
+	if *everything {
+		t.Run("to the next rules", upgradeToTheNextRules)
+	}
 }
 
-// TestUpgradeToTheNextRules upgrades a cluster of the current programs to an artificial
+// upgradeToTheNextRules upgrades a cluster of the current programs to an artificial
 // version with newer rules.
-func TestUpgradeToTheNextRules(t *testing.T) {
-	if !*everything {
-		t.Skip("run by make test-upgrade")
-	}
+func upgradeToTheNextRules(t *testing.T) {
 	today, err := builds.today(life)
 	if err != nil {
 		t.Fatal(err)

@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package docker_test
 
 import (
@@ -72,6 +74,7 @@ func inspect(t *testing.T, c *client.Client, tok task.Token) container.InspectRe
 }
 
 func TestContainersAreClosedAndBounded(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	cluster := newCluster(t, c)
 	r := newRuntime(t, c, cluster, "n1", false)
@@ -126,6 +129,7 @@ func capNames(caps []string) []string {
 }
 
 func TestProgramHasNoPrivileges(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	for _, tt := range []struct {
@@ -150,6 +154,7 @@ func TestProgramHasNoPrivileges(t *testing.T) {
 
 // A file with capabilities can be executed, and gives none of them.
 func TestProgramsWithFileCapabilitiesStart(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	res := runOrder(t, r, orderOf(imageOf(t, c, images.Prog), task.Spec{CapAdd: []string{"SETFCAP"}, Command: []string{"prog", "capable", "id"}}))
@@ -159,6 +164,7 @@ func TestProgramsWithFileCapabilitiesStart(t *testing.T) {
 }
 
 func TestImageSettingsHoldUnlessReplaced(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	for _, tt := range []struct {
@@ -192,6 +198,7 @@ func TestImageSettingsHoldUnlessReplaced(t *testing.T) {
 }
 
 func TestStartFailuresSayWhy(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	for _, tt := range []struct {
@@ -224,6 +231,7 @@ func TestStartFailuresSayWhy(t *testing.T) {
 
 // The program goes on, and its exit says what happened.
 func TestChildOutOfMemoryIsTheProgramsAffair(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	res := runOrder(t, r, orderOf(imageOf(t, c, images.Busybox), task.Spec{
@@ -235,6 +243,7 @@ func TestChildOutOfMemoryIsTheProgramsAffair(t *testing.T) {
 }
 
 func TestOrphansEndWithTheProgram(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	began := time.Now()
@@ -249,6 +258,7 @@ func TestOrphansEndWithTheProgram(t *testing.T) {
 }
 
 func TestProgramIsNotPidOne(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	res := runOrder(t, r, orderOf(imageOf(t, c, images.Busybox), task.Spec{Command: []string{"sh", "-c", "kill -9 $$"}}))
@@ -258,6 +268,7 @@ func TestProgramIsNotPidOne(t *testing.T) {
 }
 
 func TestOnlyWholeImageIDsRun(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	whole := imageOf(t, c, images.Prog)
@@ -275,6 +286,7 @@ func TestOnlyWholeImageIDsRun(t *testing.T) {
 }
 
 func TestNameOfAnotherIsLeftAlone(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	cluster := newCluster(t, c)
 	mine, other := newRuntime(t, c, cluster, "n1", false), newRuntime(t, c, cluster, "n2", false)
@@ -324,6 +336,7 @@ func TestPausedFromOutside(t *testing.T) {
 
 // The engine is told that its network is disabled, so this checks what the program finds.
 func TestProgramWithoutNetworkHasALoopbackOfItsOwn(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	own, err := os.Readlink("/proc/self/ns/net")

@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package docker_test
 
 import (
@@ -7,7 +9,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -25,6 +26,7 @@ import (
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	"ecs/test/images"
+	"ecs/test/programs"
 )
 
 // initBinary is the program under test in the containers, outer the fence.
@@ -32,6 +34,11 @@ var (
 	initBinary string
 	outer      *fence.Client
 )
+
+// installInit builds initBinary when the first test needs it.
+var installInit = sync.OnceValue(func() error {
+	return programs.Install(context.Background(), filepath.Dir(initBinary), "ecs/cmd/ecs-init")
+})
 
 func TestMain(m *testing.M) { os.Exit(setUp(m)) }
 
@@ -42,11 +49,6 @@ func setUp(m *testing.M) int {
 	}
 	defer os.RemoveAll(dir)
 	initBinary = filepath.Join(dir, "ecs-init")
-	build := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", initBinary, "ecs/cmd/ecs-init")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=")
-	if text, err := build.CombinedOutput(); err != nil {
-		panic(fmt.Sprintf("build ecs-init: %v: %s", err, text))
-	}
 	ctx, cancel := context.WithCancel(context.Background())
 	log := slog.New(slog.DiscardHandler)
 	outer = fence.New(filepath.Join(dir, "fence"), log)
@@ -66,12 +68,9 @@ func setUp(m *testing.M) int {
 }
 
 // engine returns a client of this machine's engine, which has the test images. Without an
-// engine the test fails, unless ECS_TEST_NO_ENGINE is set.
+// engine the test fails.
 func engine(t testing.TB) *client.Client {
 	t.Helper()
-	if os.Getenv("ECS_TEST_NO_ENGINE") == "1" {
-		t.Skip("ECS_TEST_NO_ENGINE=1: tests that need a Docker Engine are left out")
-	}
 	c, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
 	if err != nil {
 		t.Fatal(err)
@@ -80,12 +79,20 @@ func engine(t testing.TB) *client.Client {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	if _, err := c.Ping(ctx); err != nil {
-		t.Fatalf("no Docker Engine answers (%v); run: apt-get install -y docker.io && service docker start (or set ECS_TEST_NO_ENGINE=1)", err)
+		t.Fatalf("no Docker Engine answers (%v); run: ops/setup/engine.sh up", err)
 	}
 	if err := images.Ensure(ctx, c); err != nil {
 		t.Fatal(err)
 	}
 	return c
+}
+
+// signalsInit skips a test that sends signals to a container's init, unless it may.
+func signalsInit(t *testing.T) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("sending a signal to a container's init needs root")
+	}
 }
 
 var clusters atomic.Int64
@@ -112,7 +119,13 @@ func newRuntime(t testing.TB, c *client.Client, cluster, node string, egress boo
 
 // runtimeWith makes a runtime that is closed at the end of the test.
 func runtimeWith(t testing.TB, cfg docker.Config) *docker.Runtime {
-	cfg.InitBinary, cfg.Fence = initBinary, outer
+	if err := installInit(); err != nil {
+		t.Fatal(err)
+	}
+	cfg.InitBinary = initBinary
+	if os.Geteuid() == 0 { // a fence serves only root
+		cfg.Fence = outer
+	}
 	if cfg.Metrics == nil {
 		cfg.Metrics = telemetry.Discard()
 	}

@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package docker_test
 
 import (
@@ -10,6 +12,7 @@ import (
 // Tini needs the variable to say nothing on stderr when it is not PID 1. Other programs
 // don't get it.
 func TestTiniIsToldThatItIsNotPidOne(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	script := []byte("#!/bin/sh\necho ${TINI_SUBREAPER-unset} $*\n")

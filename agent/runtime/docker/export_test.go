@@ -1,3 +1,5 @@
+//go:build full
+
 package docker
 
 // SkipDirectTrial takes the result of another Runtime's trial, which saves half a second in each test.

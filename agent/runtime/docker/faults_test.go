@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package docker_test
 
 import (
@@ -75,6 +77,7 @@ func gone(t *testing.T, pid int) {
 // program ends while the engine is away, it counts as interrupted, because the engine may
 // have ended it.
 func TestLostEngineEndsNothing(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	g := newGate(t, c)
 	o := sleeper(t, c)
@@ -105,6 +108,8 @@ func TestLostEngineEndsNothing(t *testing.T) {
 // If only the engine reports an exit, the program caused it, unless the engine was
 // restarted.
 func TestContainerThatEndsWithoutAWord(t *testing.T) {
+	t.Parallel()
+	signalsInit(t)
 	c := engine(t)
 	for _, cut := range []bool{false, true} {
 		g := newGate(t, c)
@@ -128,6 +133,7 @@ func TestContainerThatEndsWithoutAWord(t *testing.T) {
 
 // The exit comes from init, so an engine that hangs does not delay it.
 func TestExitDoesNotWaitForTheEngine(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	g := newGate(t, c)
 	o := orderOf(imageOf(t, c, images.Prog), task.Spec{Command: []string{"prog", "print", "up", ";", "sleep", "300ms", ";", "exit", "9"}})
@@ -149,6 +155,7 @@ func TestExitDoesNotWaitForTheEngine(t *testing.T) {
 
 // Connections of other processes are not accepted, whatever they send.
 func TestOthersAreTurnedAway(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	dir := stateDir(t)
 	r := runtimeWith(t, docker.Config{Client: c, Cluster: newCluster(t, c), Node: "n1", StateDir: dir})
@@ -188,6 +195,7 @@ func TestOthersAreTurnedAway(t *testing.T) {
 }
 
 func TestCreateWhoseAnswerIsLostLeavesNothing(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	g := newGate(t, c)
 	cluster := newCluster(t, c)
@@ -218,6 +226,7 @@ func (d discarding) Write(b []byte) (int, error) { return len(b), nil }
 func (d discarding) WriteHeader(int)             {}
 
 func TestRemovalIsTriedAgain(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	g := newGate(t, c)
 	cluster := newCluster(t, c)
@@ -238,6 +247,7 @@ func TestRemovalIsTriedAgain(t *testing.T) {
 }
 
 func TestEngineThatIsNotThere(t *testing.T) {
+	t.Parallel()
 	for _, host := range []string{"unix:///nonexistent/engine.sock", "no such address"} {
 		r := docker.New(docker.Config{Host: host, Cluster: "c", Node: "n", Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()})
 		t.Cleanup(func() { r.Close(context.Background()) })
@@ -262,6 +272,7 @@ func TestEngineThatIsNotThere(t *testing.T) {
 }
 
 func TestSignalFromOutsideInterrupts(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	for signal, code := range map[string]int{"TERM": 143, "KILL": 137} {
@@ -294,6 +305,7 @@ func TestSignalFromOutsideInterrupts(t *testing.T) {
 }
 
 func TestEveryCallEndsWithItsContext(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	cluster := newCluster(t, c)
 	for _, hangs := range []string{"/create", "/start", "/wait", "/kill"} {
@@ -308,7 +320,12 @@ func TestEveryCallEndsWithItsContext(t *testing.T) {
 		r := g.runtime(t, cluster)
 		o := sleeper(t, c)
 		o.Output = runtime.Sink{Stdout: io.Discard, Stderr: io.Discard}
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		// The other calls don't need the engine, and may take as long as a busy machine needs.
+		needsEngine, limit := hangs == "/create" || hangs == "/start", time.Minute
+		if needsEngine {
+			limit = 2 * time.Second
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		began := time.Now()
 		made, err := r.Create(ctx, o)
 		if err == nil {
@@ -317,8 +334,7 @@ func TestEveryCallEndsWithItsContext(t *testing.T) {
 			}
 		}
 		cancel()
-		// The other calls don't need the engine.
-		if (err == nil) != (hangs == "/kill" || hangs == "/wait") {
+		if (err != nil) != needsEngine {
 			t.Errorf("%s hangs: got %v, want an error only from calls that need the engine", hangs, err)
 		}
 		if took := time.Since(began); took > 15*time.Second {

@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package docker_test
 
 import (
@@ -7,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -19,6 +22,7 @@ import (
 )
 
 func TestKillDoesNotNeedTheEngine(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	g := newGate(t, c)
 	o := sleeper(t, c)
@@ -63,6 +67,8 @@ func programsOf(t *testing.T, initPID int) []int {
 
 // An init that is stopped does not answer, so its container is killed without it.
 func TestKillDoesNotNeedInit(t *testing.T) {
+	t.Parallel()
+	signalsInit(t)
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	o := sleeper(t, c)
@@ -88,11 +94,13 @@ func TestKillDoesNotNeedInit(t *testing.T) {
 
 // Whatever happens to init, the fence ends the container when its lease is over.
 func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
+	t.Parallel()
+	signalsInit(t)
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	o := sleeper(t, c)
-	end := boottime() + 4*time.Second
-	o.Deadline = func() time.Duration { return end }
+	// The lease begins when the runtime first reads it, so that a slow start does not use it up.
+	o.Deadline = sync.OnceValue(func() time.Duration { return boottime() + 5*time.Second })
 	made := started(t, r, o)
 	pid := inspect(t, c, o.Token).State.Pid
 	programs := programsOf(t, pid)
@@ -103,7 +111,7 @@ func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
 	if err != nil || !exit.Lapsed || exit.Interrupted != "" {
 		t.Errorf("got %+v, %v; want lapsed", exit, err)
 	}
-	if early := end - boottime(); early < 0 {
+	if early := o.Deadline() - boottime(); early < 0 {
 		t.Errorf("known %s after the lease's end", -early)
 	}
 	for _, pid := range append(programs, pid) {
@@ -117,6 +125,7 @@ func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
 // If a removal finds the container running, the engine kills it, which takes one more
 // call of the OCI runtime for each task.
 func TestEndedContainerIsRemovedWithoutAKill(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	cluster := newCluster(t, c)
 	r := newRuntime(t, c, cluster, "n1", false)

@@ -1,3 +1,5 @@
+//go:build engine || full
+
 package docker_test
 
 import (
@@ -11,6 +13,7 @@ import (
 )
 
 func TestProgramHasTheLimitsThatItsTaskAskedFor(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	const shm = "df -k /dev/shm | awk 'NR==2 {print $2}'"
@@ -39,6 +42,7 @@ func TestProgramHasTheLimitsThatItsTaskAskedFor(t *testing.T) {
 // An engine that may raise its own limits does so for the task. Any other refuses, as does
 // the kernel for what only init sets.
 func TestLimitsAboveTheEnginesOwn(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	for _, tt := range []struct{ name, script string }{{"memlock", "ulimit -l"}, {"nproc", "ulimit -u"}} {

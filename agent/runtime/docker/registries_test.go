@@ -1,25 +1,13 @@
+//go:build engine || full
+
 package docker_test
 
 import (
-	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 
 	"ecs/test/registry"
 )
-
-func TestPullSettingsAreTheEngines(t *testing.T) {
-	if !apart(t, "--installed", "--insecure-registry=named.test:5000", "--insecure-registry=10.1.0.0/16", "--registry-mirror=http://127.0.0.1:1") {
-		return
-	}
-	c := engine(t)
-	got, err := newRuntime(t, c, newCluster(t, c), "n1", false).PullSettings(t.Context())
-	if err != nil || !slices.Equal(got.Insecure, []string{"named.test:5000"}) || !slices.Equal(got.Mirrors, []string{"http://127.0.0.1:1/"}) ||
-		!slices.Contains(got.InsecureNetworks, netip.MustParsePrefix("10.1.0.0/16")) {
-		t.Errorf("got %+v, %v, want the registry, the network and the mirror of the engine's flags", got, err)
-	}
-}
 
 func TestHoldsFindsTheRepositoryOfAPulledImage(t *testing.T) {
 	c := engine(t)

@@ -1,9 +1,10 @@
+//go:build engine || full
+
 package docker
 
 import (
 	"fmt"
 	"log/slog"
-	"os"
 	"testing"
 	"time"
 
@@ -16,9 +17,6 @@ import (
 // A file system can have quotas that the engine does not use. The container is made without
 // them then; most engines for tests have none.
 func TestAContainerIsMadeWhereTheEngineRefusesItsDiskLimit(t *testing.T) {
-	if os.Getenv("ECS_TEST_NO_ENGINE") == "1" {
-		t.Skip("ECS_TEST_NO_ENGINE=1: tests that need a Docker Engine are left out")
-	}
 	r := New(Config{Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()})
 	defer r.Close(t.Context())
 	if err := images.Ensure(t.Context(), r.client); err != nil {

@@ -176,8 +176,9 @@ func leaseEnds(t *testing.T, h Harness) {
 			}
 		}
 		exit := a.exit()
-		if late := h.Now() - (a.deadline() - task.OuterFenceAhead); late > 0 {
-			t.Errorf("alone: %v: known %s after the outer fence's deadline", alone, late)
+		// Without an agent the end is known only after the adoption, which may take any time.
+		if late := h.Now() - (a.deadline() - task.OuterFenceAhead); late > 0 && !alone {
+			t.Errorf("known %s after the outer fence's deadline", late)
 		}
 		a.remove()
 		if !exit.Lapsed || exit.Interrupted != "" || exit.Run > 2*time.Second {

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"strings"
 	"testing"
 
@@ -189,6 +191,11 @@ func writtenBytes(t *testing.T, h Harness) {
 	a := leaving(t, h, "1m", File{Path: "/some/where/large", Content: strings.Repeat("x", size)}, File{Path: "/link", Link: "/usr"})
 	a.until("left")
 	n, err := a.c.Written(t.Context())
+	if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
+		a.kill()
+		a.remove()
+		t.Skip("reading the engine's directories needs root")
+	}
 	if err != nil || n < size || n > 2*size {
 		t.Errorf("got %d bytes and %v, want the %d of the file and little more", n, err, size)
 	}

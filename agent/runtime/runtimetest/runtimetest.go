@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -62,7 +63,10 @@ const (
 // patience limits each single wait of a test.
 const patience = time.Minute
 
-// Run runs the tests. fresh is called once for each test.
+// clocked are the tests that compare durations closely. They do not share the machine with the others.
+var clocked = []string{"TimesAreTheProgramsOwn", "UsageIsReported", "LeaseEnds", "RunLimit", "WarmRunsOneAttempt", "WarmEndsWithItsLease"}
+
+// Run runs the tests, most of them in parallel. fresh is called once for each test.
 func Run(t *testing.T, fresh func(*testing.T) Harness) {
 	tests := []struct {
 		name string
@@ -127,6 +131,9 @@ func Run(t *testing.T, fresh func(*testing.T) Harness) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
+			if !slices.Contains(clocked, tt.name) {
+				t.Parallel()
+			}
 			h := fresh(t)
 			tt.run(t, h)
 			if n := h.Count(t); n != 0 {

@@ -84,7 +84,7 @@ func TestAKeyThatIsRefusedOftenDelaysOnlyItself(t *testing.T) {
 // TestObedientCallersReturnWhenThereIsRoom simulates callers that a full queue has
 // refused, and that return when they were told to.
 func TestObedientCallersReturnWhenThereIsRoom(t *testing.T) {
-	seed := rand.Uint64()
+	const seed = 1
 	random := rand.New(rand.NewPCG(seed, 0))
 	for range 50 {
 		perSecond, callers := 1+random.IntN(500), 100+random.IntN(5000)

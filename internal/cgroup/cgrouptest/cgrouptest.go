@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -72,17 +73,24 @@ func enablePidsLimit(dir string) {
 	}
 }
 
+// made counts the cgroups of this process.
+var made atomic.Int64
+
 func makeIn(t testing.TB, tops ...string) *Group {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("cgroups need root")
 	}
 	g := new(Group)
-	name := fmt.Sprintf("ecs-test-%d-%d", os.Getpid(), time.Now().UnixNano())
+	name := fmt.Sprintf("ecs-test-%d-%d", os.Getpid(), made.Add(1))
 	t.Cleanup(func() { g.remove(t) })
 	for _, top := range tops {
 		dir := filepath.Join(top, name)
-		if err := os.MkdirAll(dir, 0o755); err != nil {
+		err := os.MkdirAll(dir, 0o755)
+		if errors.Is(err, fs.ErrNotExist) { // another test has just removed the common parent
+			err = os.MkdirAll(dir, 0o755)
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 		if filepath.Base(top) == parent {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"ecs/test/images"
+	"ecs/test/lock"
 )
 
 // Release is one of Debian's.
@@ -65,7 +65,7 @@ func recipe(release Release) []string {
 // EnsureImage makes the image of machines where there is none of this recipe, in about
 // a minute, and gives its name. test/run removes it, as it does all test images.
 func EnsureImage(ctx context.Context, release Release) (string, error) {
-	unlock, err := images.Lock(ctx, "machine of Debian "+string(release))
+	unlock, err := lock.Take(ctx, "machine of Debian "+string(release))
 	if err != nil {
 		return "", err
 	}
@@ -77,7 +77,7 @@ func EnsureImage(ctx context.Context, release Release) (string, error) {
 		return name, nil
 	}
 	if _, err := exec.LookPath("mmdebstrap"); err != nil {
-		return "", errors.New("mmdebstrap is missing; run: ops/setup/machine.sh")
+		return "", errors.New("mmdebstrap is missing; run: ops/setup/tools.sh mmdebstrap")
 	}
 	args = append(args, "-")
 	if mirror := debianMirror(ctx); mirror != "" {

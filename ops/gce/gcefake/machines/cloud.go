@@ -3,7 +3,7 @@
 // reaches only the others and the stand-in. A haproxy is the load balancer of a forwarding
 // rule.
 //
-// It needs root, Docker Engine, and haproxy (ops/setup/haproxy.sh).
+// It needs root, Docker Engine, and haproxy (ops/setup/tools.sh haproxy).
 package machines
 
 import (

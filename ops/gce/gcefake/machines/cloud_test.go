@@ -1,10 +1,11 @@
+//go:build full
+
 package machines
 
 import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"testing"
 	"time"
 
@@ -30,9 +31,6 @@ systemd-run --unit=web perl -MIO::Socket::INET -e '
 
 // TestMachinesOfInstances has two instances behind a forwarding rule, and takes one away.
 func TestMachinesOfInstances(t *testing.T) {
-	if os.Getenv("ECS_TEST_NO_ENGINE") == "1" {
-		t.Skip("ECS_TEST_NO_ENGINE=1")
-	}
 	c, err := New(t.Context(), Config{Project: "p", ProjectNumber: 7, Log: func(line string) { t.Log(line) }})
 	if err != nil {
 		t.Fatal(err)

@@ -80,7 +80,7 @@ func startProxy(ctx context.Context, file, settings string) (*haproxy, error) {
 	defer log.Close() // haproxy has its own copy
 	p.cmd.Stderr = log
 	if err := p.cmd.Start(); err != nil {
-		return nil, fmt.Errorf("start the load balancer (ops/setup/haproxy.sh installs haproxy): %w", err)
+		return nil, fmt.Errorf("start the load balancer (to install it, run: ops/setup/tools.sh haproxy): %w", err)
 	}
 	go func() { p.ended <- p.cmd.Wait() }()
 	ctx, cancel := context.WithTimeout(ctx, startWithin)

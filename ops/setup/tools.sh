@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# tools.sh PROGRAM...    makes sure that these programs are there. It names the packages of
+# those that are missing and installs them. If it may not, one line names the command to
+# run, exit 2.
+set -euo pipefail
+cd "$(dirname "$0")"
+. ./lib.sh
+
+packages=()
+for program; do
+	if command -v "$program" >/dev/null; then continue; fi
+	case $program in
+	chromium) command -v google-chrome >/dev/null || packages+=(chromium fonts-dejavu-core) ;;
+	ip) packages+=(iproute2) ;;
+	mkfs.ext4) packages+=(e2fsprogs) ;;
+	*) packages+=("$program") ;;
+	esac
+done
+if [ ${#packages[@]} = 0 ]; then exit 0; fi
+may_install || stop "Some programs are missing; run as root: apt-get install -y ${packages[*]}"
+
+# These packages start a server for the whole machine when they are new. Tests start their own.
+servers=()
+for package in docker-registry haproxy; do
+	if [[ " ${packages[*]} " == *" $package "* ]] && ! dpkg -s "$package" >/dev/null 2>&1; then servers+=("$package"); fi
+done
+install "${packages[@]}"
+if [ -d /run/systemd/system ] && [ ${#servers[@]} -gt 0 ]; then systemctl disable --now "${servers[@]}" >&2; fi
