@@ -65,7 +65,7 @@ func (w *world) watch(ctx context.Context, id task.ID, after string, each func(a
 func TestEventsTellStatesAndOutputInOrder(t *testing.T) {
 	w := newWorld(t)
 	id := w.submitted(hello)
-	ending := false
+	var running, printed, ended bool
 	play := func(e api.Event) {
 		switch {
 		case e.Type == api.EventState && e.Task.State == api.StatePending:
@@ -73,11 +73,17 @@ func TestEventsTellStatesAndOutputInOrder(t *testing.T) {
 			w.print(id, api.Stdout, "ä"[:1], false) // a character in two pieces
 			w.print(id, api.Stdout, "ä"[1:]+"x\n", false)
 			w.print(id, api.Stderr, "oops\xff", false)
-		case e.Type == api.EventOutput && e.Output.Stream == api.Stdout && !ending:
-			ending = true
+		case e.Type == api.EventState && e.Task.State == api.StateRunning:
+			running = true
+		case e.Type == api.EventOutput && e.Output.Stream == api.Stdout && !printed:
+			printed = true
 			if e.Output.Encoding != api.EncodingUTF8 {
 				t.Errorf("got %+v, want UTF-8 text sent as such", e.Output)
 			}
+		}
+		// Output may arrive before the state running, which would be left out if the task finished at once.
+		if running && printed && !ended {
+			ended = true
 			w.print(id, api.Stdout, "end\xc3", true)
 			w.print(id, api.Stderr, "", true)
 			w.finish(w.Snapshot().Task(id).Live().Token(id), exited(4))

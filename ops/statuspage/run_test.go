@@ -40,6 +40,13 @@ func (w *world) start(t *testing.T) (s *Settings, stop func()) {
 	return s, func() { cancel(); running.Wait() }
 }
 
+// pass lets time pass, and waits for the end of a round that begins at the same moment. Otherwise the test's next
+// step would meet that round halfway.
+func pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
 // complete checks that a metric has exactly one point for each interval between two times.
 func (w *world) complete(t *testing.T, metric string, every time.Duration, from, to time.Time) {
 	t.Helper()
@@ -66,15 +73,14 @@ func TestEachPointIsCopiedOnce(t *testing.T) {
 				began := time.Now()
 				s, stop := w.start(t)
 				defer stop()
-				time.Sleep(time.Hour)
-				synctest.Wait() // a round begins at this moment too, and the outage must not meet it halfway
+				pass(time.Hour)
 				w.SetFault(func(r *http.Request) standin.Fault {
 					if r.URL.Host == "status.test" {
 						return standin.Fault{Status: http.StatusBadGateway}
 					}
 					return standin.Fault{}
 				})
-				time.Sleep(time.Hour)
+				pass(time.Hour)
 				if said := w.heard(); !strings.Contains(said, "Cachet: GET https://status.test/api/") || strings.Count(said, "\n") > 3 {
 					t.Errorf("got %q, want the fault once", said)
 				}
@@ -84,19 +90,19 @@ func TestEachPointIsCopiedOnce(t *testing.T) {
 					}
 					return standin.Fault{}
 				})
-				time.Sleep(time.Hour)
+				pass(time.Hour)
 				requests := 0
 				w.SetFault(func(r *http.Request) standin.Fault { // each tenth answer is lost
 					requests++
 					return standin.Fault{Lost: requests%10 == 0 && r.URL.Host == "status.test"}
 				})
-				time.Sleep(time.Hour)
+				pass(time.Hour)
 				w.SetFault(nil)
-				time.Sleep(30*time.Minute + 30*time.Second)
+				pass(30*time.Minute + 30*time.Second)
 				w.leader.Store("c2")
-				time.Sleep(time.Hour)
+				pass(time.Hour)
 				w.heard()
-				time.Sleep(time.Hour)
+				pass(time.Hour)
 				if said := w.heard(); said != "" {
 					t.Errorf("got %q without a fault", said)
 				}
@@ -146,7 +152,7 @@ func TestComponentsFollowTheirChecksOnce(t *testing.T) {
 					{func() { w.cachet.SetStatus("ECS tasks", maintenance) }, maintenance},
 				} {
 					step.do()
-					time.Sleep(3 * time.Minute)
+					pass(3 * time.Minute)
 					if got := w.cachet.Components(); got["ECS tasks"] != step.want || got["ECS API"] != operational {
 						t.Errorf("step %d: got %v, want %d", i, got, step.want)
 					}
@@ -162,7 +168,7 @@ func TestAPauseIsRespected(t *testing.T) {
 		w := newWorld(3)
 		_, stop := w.start(t)
 		defer stop()
-		time.Sleep(5 * time.Minute)
+		pass(5 * time.Minute)
 		var asked atomic.Int64
 		w.SetFault(func(r *http.Request) standin.Fault {
 			if r.URL.Host != "api.pingdom.com" {
@@ -171,7 +177,7 @@ func TestAPauseIsRespected(t *testing.T) {
 			asked.Add(1)
 			return standin.Fault{Status: http.StatusTooManyRequests, Header: http.Header{"Retry-After": {"1800"}}}
 		})
-		time.Sleep(time.Hour)
+		pass(time.Hour)
 		if n := asked.Load(); n > 3 {
 			t.Errorf("Pingdom was asked %d times in an hour, after it wanted 30 min without a request", n)
 		}
