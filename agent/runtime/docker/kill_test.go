@@ -8,7 +8,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -65,6 +68,28 @@ func programsOf(t *testing.T, initPID int) []int {
 	return slices.DeleteFunc(pids, func(pid int) bool { return pid == initPID })
 }
 
+// stop sends SIGSTOP, and waits until every thread has stopped. On a busy machine the other threads go on until
+// the one that got the signal is scheduled, and may still answer.
+func stop(t *testing.T, pid int) {
+	t.Helper()
+	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	runs := func(file string) bool {
+		status, err := os.ReadFile(file)
+		return err == nil && !strings.Contains(string(status), "State:\tT")
+	}
+	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(time.Millisecond) {
+		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
+		if err == nil && !slices.ContainsFunc(threads, runs) {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("process %d does not stop: %v", pid, err)
+		}
+	}
+}
+
 // An init that is stopped does not answer, so its container is killed without it.
 func TestKillDoesNotNeedInit(t *testing.T) {
 	t.Parallel()
@@ -75,9 +100,7 @@ func TestKillDoesNotNeedInit(t *testing.T) {
 	made := started(t, r, o)
 	pid := inspect(t, c, o.Token).State.Pid
 	programs := programsOf(t, pid)
-	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	stop(t, pid)
 	if err := made.Kill(t.Context()); err != nil {
 		t.Errorf("kill: %v", err)
 	}
@@ -104,9 +127,7 @@ func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
 	made := started(t, r, o)
 	pid := inspect(t, c, o.Token).State.Pid
 	programs := programsOf(t, pid)
-	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	stop(t, pid)
 	exit, err := made.Wait(t.Context())
 	if err != nil || !exit.Lapsed || exit.Interrupted != "" {
 		t.Errorf("got %+v, %v; want lapsed", exit, err)
