@@ -14,13 +14,18 @@ import (
 
 	"ecs/internal/task"
 	"ecs/test/images"
+	"ecs/test/lock"
 )
 
 // world makes a network namespace with listeners on port 80 of the three addresses, so
 // that the result does not depend on the network of the machine.
 func world(t *testing.T) {
 	t.Helper()
-	alone(t)
+	unlock, err := lock.Take(t.Context(), "world") // the addresses are the same in every process
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(unlock)
 	ns := fmt.Sprintf("ecsworld%d", os.Getpid())
 	veth := fmt.Sprintf("ecsw%d", os.Getpid()%100000)
 	sh(t, "ip netns add "+ns)
@@ -59,21 +64,6 @@ func reachable(t *testing.T, addr string) {
 		}
 		if time.Now().After(deadline) {
 			t.Fatalf("the test's own %s can't be reached: %v", addr, err)
-		}
-	}
-}
-
-// alone prevents other processes from running the same test at the same time.
-func alone(t *testing.T) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		l, err := net.Listen("unix", "@ecs-test-world")
-		if err == nil {
-			t.Cleanup(func() { l.Close() })
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal(err)
 		}
 	}
 }
