@@ -1,0 +1,39 @@
+package lock_test
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"testing"
+
+	"ecs/test/lock"
+)
+
+func TestALockHasOneHolderAtATime(t *testing.T) {
+	name := rand.Text() // other checkouts on this machine share the locks
+	unlock, err := lock.Try(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := lock.Try(name); !errors.Is(err, lock.ErrHeld) {
+		t.Errorf("a second Try returned %v, want ErrHeld", err)
+	}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := lock.Take(ended, name); !errors.Is(err, context.Canceled) {
+		t.Errorf("Take with an ended context returned %v, want the context's error", err)
+	}
+
+	taken := make(chan error)
+	go func() {
+		unlock, err := lock.Take(t.Context(), name)
+		if err == nil {
+			unlock()
+		}
+		taken <- err
+	}()
+	unlock()
+	if err := <-taken; err != nil {
+		t.Errorf("Take after the release returned %v", err)
+	}
+}
