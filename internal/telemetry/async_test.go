@@ -120,33 +120,27 @@ func TestAFailedWriteIsReportedOnce(t *testing.T) {
 	})
 }
 
-// talkative logs another line during each write, a limited number of times.
-type talkative struct {
-	b     *AsyncWriter
-	times atomic.Int64
-}
-
-func (w *talkative) Write(p []byte) (int, error) {
-	if w.times.Add(1) < 100_000 {
-		_, _ = w.b.Write([]byte("more\n")) // can't fail: it is not closed yet
-	}
-	return len(p), nil
-}
-
 // Flush must not wait for lines that others log in the meantime, because there might
 // always be some.
 func TestFlushWaitsForNothingThatCameLater(t *testing.T) {
-	w := new(talkative)
-	w.b = NewAsyncWriter(w)
-	var run sync.WaitGroup
-	run.Go(w.b.Run)
-	if _, err := w.b.Write([]byte("first\n")); err != nil {
-		t.Fatal(err)
-	}
-	w.b.Flush()
-	if n := w.times.Load(); n >= 100_000 {
-		t.Errorf("Flush returned after %d writes", n)
-	}
-	w.b.Close()
-	run.Wait()
+	withAsyncWriter(t, func(b *AsyncWriter, g *gate) {
+		g.held = make(chan struct{})
+		defer close(g.held)
+		_, _ = b.Write([]byte("first\n"))
+		var flushed atomic.Bool
+		go func() {
+			b.Flush()
+			flushed.Store(true)
+		}()
+		synctest.Wait()
+		if flushed.Load() {
+			t.Error("Flush returned before the first line was written")
+		}
+		_, _ = b.Write([]byte("later\n"))
+		g.held <- struct{}{} // lets only the first line through
+		synctest.Wait()
+		if !flushed.Load() {
+			t.Error("Flush waits for a line that came after it was called")
+		}
+	})
 }
