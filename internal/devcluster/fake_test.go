@@ -74,8 +74,11 @@ func fakeDaemon(config string) int {
 		return 1
 	}
 	fault := ""
-	if os.Getenv(fakeWho) == settings.Name {
+	switch os.Getenv(fakeWho) {
+	case settings.Name:
 		fault = os.Getenv(fakeHow)
+	case settings.Name + fenceSuffix:
+		fault = late // otherwise Up could return before the fence has run at all
 	}
 	if fault == dies {
 		fmt.Println("the disk is on fire")

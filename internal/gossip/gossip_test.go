@@ -39,7 +39,7 @@ func inBubbleWith(t *testing.T, n int, tune func(*Config), f func(s *swarm)) {
 		for range n {
 			s.add()
 		}
-		s.until(20*time.Second, "everyone sees everyone", func() bool { return s.see(n, s.members...) })
+		s.until("everyone sees everyone", func() bool { return s.see(n, s.members...) })
 		f(s)
 	})
 }
@@ -90,8 +90,12 @@ func (s *swarm) see(n int, members ...*Members) bool {
 	return true
 }
 
-func (s *swarm) until(limit time.Duration, what string, ok func() bool) {
+// until waits for a condition. memberlist sends news to random members and cannot be seeded, so now and then
+// a member hears nothing until it exchanges its whole state with another one, which happens every 30 seconds.
+// The limit allows for many such exchanges. Time in a bubble costs nothing.
+func (s *swarm) until(what string, ok func() bool) {
 	s.t.Helper()
+	const limit = 5 * time.Minute
 	deadline := time.Now().Add(limit)
 	for !ok() {
 		if time.Now().After(deadline) {
@@ -105,7 +109,7 @@ func TestMembersFindEachOtherAndSpreadChanges(t *testing.T) {
 	inBubble(t, 20, func(s *swarm) {
 		changed := s.members[7].Changed()
 		s.members[3].Update(func(m *Member) { m.Draining = true })
-		s.until(10*time.Second, "the change is everywhere", func() bool {
+		s.until("the change is everywhere", func() bool {
 			for _, m := range s.members {
 				if !slices.ContainsFunc(m.Snapshot(), func(m Member) bool { return m.ID == "m3" && m.Draining }) {
 					return false
@@ -123,15 +127,21 @@ func TestMembersFindEachOtherAndSpreadChanges(t *testing.T) {
 
 func TestACrashIsSeenAndALeaveSooner(t *testing.T) {
 	inBubble(t, 6, func(s *swarm) {
-		start := time.Now()
+		// The first member that notices counts, because news reaches the last one by chance.
+		noticed := func(what string, rest []*Members) time.Duration {
+			start := time.Now()
+			s.until(what+" is seen", func() bool {
+				return slices.ContainsFunc(rest, func(m *Members) bool { return s.see(len(rest), m) })
+			})
+			took := time.Since(start)
+			s.until(what+" is seen everywhere", func() bool { return s.see(len(rest), rest...) })
+			return took
+		}
 		s.stops[5]()
-		s.until(5*time.Second, "the leave is seen", func() bool { return s.see(5, s.members[:5]...) })
-		left := time.Since(start)
-		start = time.Now()
+		left := noticed("the leave", s.members[:5])
 		s.net.Isolate("m4")
-		s.until(30*time.Second, "the loss is seen", func() bool { return s.see(4, s.members[:4]...) })
-		if lost := time.Since(start); lost < left {
-			t.Errorf("a loss was seen after %s, a leave after %s: want the leave sooner", lost, left)
+		if lost := noticed("the loss", s.members[:4]); lost < 2*left {
+			t.Errorf("a loss was seen after %s, a leave after %s: want the leave much sooner", lost, left)
 		}
 	})
 }
@@ -141,10 +151,10 @@ func TestACrashIsSeenAndALeaveSooner(t *testing.T) {
 func TestAPartitionHealsByItself(t *testing.T) {
 	inBubble(t, 6, func(s *swarm) {
 		s.net.Partition([]string{"m0", "m2", "m4"}, []string{"m1", "m3", "m5"})
-		s.until(time.Minute, "both sides declare each other dead", func() bool { return s.see(3, s.members...) })
+		s.until("both sides declare each other dead", func() bool { return s.see(3, s.members...) })
 		time.Sleep(2 * time.Minute)
 		s.net.HealAll()
-		s.until(time.Minute, "both sides see everyone again", func() bool { return s.see(6, s.members...) })
+		s.until("both sides see everyone again", func() bool { return s.see(6, s.members...) })
 	})
 }
 
@@ -156,12 +166,12 @@ func TestAPartitionHealsByTheAddressesOfTheRecord(t *testing.T) {
 	inBubbleWith(t, 6, func(c *Config) { c.Rejoin = record }, func(s *swarm) {
 		s.net.Host("m0").Crash(true)
 		s.net.Host("m1").Crash(true)
-		s.until(time.Minute, "the two are lost", func() bool { return s.see(4, s.members[2:]...) })
+		s.until("the two are lost", func() bool { return s.see(4, s.members[2:]...) })
 		s.net.Partition([]string{"m2", "m3"}, []string{"m4", "m5"})
-		s.until(time.Minute, "both sides declare each other dead", func() bool { return s.see(2, s.members[2:]...) })
+		s.until("both sides declare each other dead", func() bool { return s.see(2, s.members[2:]...) })
 		time.Sleep(10 * time.Minute)
 		s.net.HealAll()
-		s.until(time.Minute, "both sides see everyone again", func() bool { return s.see(4, s.members[2:]...) })
+		s.until("both sides see everyone again", func() bool { return s.see(4, s.members[2:]...) })
 	})
 }
 
@@ -206,10 +216,10 @@ func TestASecondNodeOfOneNameStaysOutUntilTheFirstIsGone(t *testing.T) {
 		}
 		s.net.Host("m3").Crash(true)
 		s.stops[3]()
-		s.until(2*time.Minute, "the second node has replaced the dead one", func() bool {
+		s.until("the second node has replaced the dead one", func() bool {
 			return slices.ContainsFunc(s.members[0].Snapshot(), func(m Member) bool { return m.ID == "m3" && m.Zone == "other" })
 		})
-		s.until(2*time.Minute, "the second node sees everyone", func() bool { return s.see(4, second) })
+		s.until("the second node sees everyone", func() bool { return s.see(4, second) })
 	})
 }
 
@@ -393,6 +403,6 @@ func TestMemberThatWaitsJoinsWhenItIsTold(t *testing.T) {
 		if err := late.Join(s.ctx, []string{"nowhere:7946", "m0:7946"}); err != nil {
 			t.Fatal(err)
 		}
-		s.until(20*time.Second, "everyone sees everyone", func() bool { return s.see(3, s.members...) })
+		s.until("everyone sees everyone", func() bool { return s.see(3, s.members...) })
 	})
 }

@@ -101,7 +101,7 @@ func TestAKeyRotatesUnderGossipAndTheOldOneIsLockedOut(t *testing.T) {
 		c.Keys = keyring(t, Ring{Keys: [][]byte{testKey(1)}})
 	}, func(s *swarm) {
 		s.net.Isolate("m5")
-		s.until(time.Minute, "the isolated member is gone", func() bool { return s.see(5, s.members[:5]...) })
+		s.until("the isolated member is gone", func() bool { return s.see(5, s.members[:5]...) })
 		for step, keys := range [][][]byte{{testKey(1), testKey(2)}, {testKey(2), testKey(1)}, {testKey(2)}} {
 			for i := range 5 {
 				if err := s.members[i].cfg.Keys.Install(Ring{Version: uint64(step + 1), Keys: keys}); err != nil {
@@ -122,7 +122,7 @@ func TestAKeyRotatesUnderGossipAndTheOldOneIsLockedOut(t *testing.T) {
 		if err := s.members[5].cfg.Keys.Install(Ring{Version: 3, Keys: [][]byte{testKey(2)}}); err != nil {
 			t.Fatal(err)
 		}
-		s.until(time.Minute, "the isolated member is back", func() bool { return s.see(6, s.members[:6]...) })
+		s.until("the isolated member is back", func() bool { return s.see(6, s.members[:6]...) })
 		if len(outsider.Snapshot()) > 2 {
 			t.Errorf("the outsider sees %d members", len(outsider.Snapshot()))
 		}
