@@ -13,12 +13,10 @@ const gib = 1 << 30
 // onDisk runs a test on a node whose disk has 100 GiB, of which so many bytes are free.
 func onDisk(t *testing.T, free int64, test func(c *cluster)) {
 	t.Helper()
-	inBubble(t, func(c *cluster) {
+	inBubbleAfter(t, func(c *cluster) {
 		c.engine.disk.Store(free)
-		h := c.agent.health
-		h.mu.Lock()
-		h.mu.disks = func(...string) []disk { return []disk{{"/d", c.engine.disk.Load(), 100 * gib}} }
-		h.mu.Unlock()
+		c.agent.health.mu.disks = func(...string) []disk { return []disk{{"/d", c.engine.disk.Load(), 100 * gib}} }
+	}, func(c *cluster) {
 		c.connected(5 * time.Second)
 		test(c)
 	})

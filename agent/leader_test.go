@@ -91,14 +91,23 @@ type status struct {
 	bill      task.Bill
 }
 
-// inBubble runs a test with an agent within synctest. Remaining goroutines fail the test.
+// inBubble runs a test with an agent within synctest. The agent has done all that it can do at once when
+// the test begins. Remaining goroutines fail the test.
 func inBubble(t *testing.T, test func(c *cluster), options ...func(*Config)) {
+	t.Helper()
+	inBubbleAfter(t, func(*cluster) {}, test, options...)
+}
+
+// inBubbleAfter is like inBubble, and calls prepare before the agent starts.
+func inBubbleAfter(t *testing.T, prepare, test func(c *cluster), options ...func(*Config)) {
 	t.Helper()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, dir, options...)
+		prepare(c)
 		c.run()
 		defer c.stop()
+		synctest.Wait()
 		test(c)
 	})
 }

@@ -144,15 +144,14 @@ func TestResultsAreHandedOverBeforeGoodbye(t *testing.T) {
 }
 
 func TestAgentThatNeverFoundItsEngineEnds(t *testing.T) {
-	inBubble(t, func(c *cluster) {
-		c.engine.hang("probe")
+	inBubbleAfter(t, func(c *cluster) { c.engine.hang("probe") }, func(c *cluster) {
 		time.Sleep(time.Minute)
 		c.cancel()
 		<-c.ended
 		if c.err != nil {
 			t.Errorf("got %v, want a clean end", c.err)
 		}
-	}, func(cfg *Config) { cfg.Runtime.(*engine).hang("probe") })
+	})
 }
 
 // A preempted machine is switched off 30 s after the notice. Before that the agent has told the

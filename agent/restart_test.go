@@ -38,6 +38,7 @@ func inRestarts(t *testing.T, test func(c *cluster, engine *fake.Engine), option
 			}
 			c.wantNoTrace()
 		}()
+		synctest.Wait()
 		test(c, engine)
 	})
 }

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"ecs/internal/task"
@@ -69,37 +68,28 @@ func TestDeadNodesCostLittle(t *testing.T) {
 }
 
 func TestUnreachableNodesCostLittle(t *testing.T) {
-	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, dir)
+	inBubbleAfter(t, func(c *cluster) {
 		c.net.Host("c1").Crash(true)
 		c.net.Host("c3").Crash(true)
-		c.settings(func() { c.leader, c.believed = "c2", "c2" })
-		c.run()
-		defer c.stop()
+		c.leader, c.believed = "c2", "c2"
+	}, func(c *cluster) {
 		c.helloNumber(1, 2200*time.Millisecond)
 	})
 }
 
 func TestRedirectIsFollowedAtOnce(t *testing.T) {
-	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, dir, func(cfg *Config) {
-			cfg.Controls = func() ([]string, <-chan struct{}) { return []string{"c1:7448"}, nil }
-		})
-		c.settings(func() { c.leader, c.believed = "c2", "c2" })
-		c.run()
-		defer c.stop()
+	inBubbleAfter(t, func(c *cluster) { c.leader, c.believed = "c2", "c2" }, func(c *cluster) {
 		h := c.helloNumber(1, firstRetry)
 		if h.control != "c2" {
 			t.Errorf("got hello at %s, want c2", h.control)
 		}
+	}, func(cfg *Config) {
+		cfg.Controls = func() ([]string, <-chan struct{}) { return []string{"c1:7448"}, nil }
 	})
 }
 
 func TestNodesWithoutALeaderAreTriedInTurn(t *testing.T) {
-	inBubble(t, func(c *cluster) {
-		c.settings(func() { c.leader, c.believed = "", "" })
+	inBubbleAfter(t, func(c *cluster) { c.leader, c.believed = "", "" }, func(c *cluster) {
 		time.Sleep(30 * time.Second)
 		c.seen(func() {
 			for _, name := range []string{"c1", "c2", "c3"} {
@@ -120,8 +110,7 @@ func TestNodesWithoutALeaderAreTriedInTurn(t *testing.T) {
 }
 
 func TestRedirectInACircleIsNotFollowedForEver(t *testing.T) {
-	inBubble(t, func(c *cluster) {
-		c.settings(func() { c.leader, c.believed = "", "c1" })
+	inBubbleAfter(t, func(c *cluster) { c.leader, c.believed = "", "c1" }, func(c *cluster) {
 		time.Sleep(10 * time.Second)
 		c.seen(func() {
 			if n := len(c.visits); n > 100 {
