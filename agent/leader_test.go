@@ -91,8 +91,8 @@ type status struct {
 	bill      task.Bill
 }
 
-// inBubble runs a test with an agent within synctest. The agent has done all that it can do at once when
-// the test begins. Remaining goroutines fail the test.
+// inBubble runs a test with an agent within synctest. When the test begins, the agent is idle and
+// normally has its session. Remaining goroutines fail the test.
 func inBubble(t *testing.T, test func(c *cluster), options ...func(*Config)) {
 	t.Helper()
 	inBubbleAfter(t, func(*cluster) {}, test, options...)

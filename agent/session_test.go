@@ -79,7 +79,7 @@ func TestUnreachableNodesCostLittle(t *testing.T) {
 
 func TestRedirectIsFollowedAtOnce(t *testing.T) {
 	inBubbleAfter(t, func(c *cluster) { c.leader, c.believed = "c2", "c2" }, func(c *cluster) {
-		h := c.helloNumber(1, firstRetry)
+		h := c.helloNumber(1, 0)
 		if h.control != "c2" {
 			t.Errorf("got hello at %s, want c2", h.control)
 		}

@@ -103,7 +103,7 @@ func TestForkBombEnds(t *testing.T) {
 func TestForkBombThenExit(t *testing.T) {
 	c := start(t, inPidsCgroup(t, 64))
 	s := c.accept(initwire.Position{})
-	s.send(shell("prog bomb & sleep 0.5; exit 3"))
+	s.send(shell("sleep 0.5 & s=$!; prog bomb & wait $s; exit 3")) // the shell cannot fork once the bomb runs
 	s.finish()
 	if s.exit == nil || s.exit.Code != 3 {
 		t.Fatalf("got %+v, %+v, want 3", s.exit, s.failed)

@@ -107,7 +107,7 @@ func TestRunLimitIsExact(t *testing.T) {
 // TestStopSignalComesBeforeTheKill runs programs into their limit that use their time, that
 // end with their signal, and that ignore it.
 func TestStopSignalComesBeforeTheKill(t *testing.T) {
-	const limit, grace = 500 * time.Millisecond, 2 * time.Second
+	const limit, grace = 1500 * time.Millisecond, 2 * time.Second // the shell must set its trap within the limit
 	for name, tt := range map[string]struct {
 		script       string
 		signal       syscall.Signal
@@ -144,8 +144,8 @@ func TestStopSignalComesBeforeTheKill(t *testing.T) {
 // lease.
 func TestGraceEndsWithTheLease(t *testing.T) {
 	o := shell("trap '' TERM; while :; do sleep 0.1; done")
-	o.RunLimit, o.StopSignal, o.Grace = 200*time.Millisecond, int(syscall.SIGTERM), time.Hour
-	o.Lease = boottime() + 2*time.Second
+	o.RunLimit, o.StopSignal, o.Grace = 1500*time.Millisecond, int(syscall.SIGTERM), time.Hour
+	o.Lease = boottime() + 4*time.Second
 	s := run(t, o)
 	if late := s.exit.Ended - o.Lease; s.exit.Cause != initwire.CauseLease || late < 0 || late > inTime {
 		t.Errorf("got %+v, %s after the lease's end, want the lease", s.exit, late)

@@ -203,7 +203,7 @@ func TestLivingAgentKeepsWhatAStartingFenceWouldEnd(t *testing.T) {
 	g := cgrouptest.Make(t)
 	g.Run(t, "sleep 60")
 	g.Await(t, 1)
-	e := mustAdd(t, c, "x", g, 500*time.Millisecond)
+	e := mustAdd(t, c, "x", g, 2*time.Second)
 	crash(first)
 	await(t, "the deadline", func() bool { return boottime() > e.Deadline })
 	e.Deadline = boottime() + 4*time.Second
@@ -262,7 +262,7 @@ func TestRenewMovesAndRemovePrevents(t *testing.T) {
 	removed.Run(t, "sleep 60")
 	moved.Await(t, 1)
 	removed.Await(t, 1)
-	e, gone := mustAdd(t, c, "moved", moved, time.Second), mustAdd(t, c, "removed", removed, time.Second)
+	e, gone := mustAdd(t, c, "moved", moved, 3*time.Second), mustAdd(t, c, "removed", removed, 3*time.Second)
 	for range 2 {
 		if err := c.Remove(soon(t), gone.ID); err != nil {
 			t.Fatal(err)

@@ -109,14 +109,19 @@ func TestMembersFindEachOtherAndSpreadChanges(t *testing.T) {
 	inBubble(t, 20, func(s *swarm) {
 		changed := s.members[7].Changed()
 		s.members[3].Update(func(m *Member) { m.Draining = true })
-		s.until("the change is everywhere", func() bool {
+		informed := func() (n int) {
 			for _, m := range s.members {
-				if !slices.ContainsFunc(m.Snapshot(), func(m Member) bool { return m.ID == "m3" && m.Draining }) {
-					return false
+				if slices.ContainsFunc(m.Snapshot(), func(m Member) bool { return m.ID == "m3" && m.Draining }) {
+					n++
 				}
 			}
-			return true
-		})
+			return n
+		}
+		time.Sleep(10 * time.Second)
+		if n := informed(); n < 15 {
+			t.Errorf("%d of 20 members know of the change after 10 s, want nearly all", n)
+		}
+		s.until("the change is everywhere", func() bool { return informed() == 20 })
 		select {
 		case <-changed:
 		default:

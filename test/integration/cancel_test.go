@@ -64,7 +64,10 @@ func TestCancelWhereverTheTaskIs(t *testing.T) {
 	wantCancelled("while pulling", pulling.ID)
 
 	running := c.start(t, 0, api.TaskRequest{Image: busybox, Command: sh("trap 'echo saved; exit 5' TERM; echo up; while :; do sleep 0.1; done")})
-	within(t, 20*time.Second, "it runs", func() bool { return c.task(0, running.ID).State == api.StateRunning })
+	within(t, 20*time.Second, "it has set its trap", func() bool {
+		out, _, _ := c.ecsctl("logs", running.ID)
+		return out == "up\n"
+	})
 	c.cancel(t, 1, running.ID)
 	wantCancelled("while running", running.ID)
 	if got := c.task(0, running.ID); string(content(t, got.Stdout)) != "up\nsaved\n" || got.ExitCode != nil || got.StopExitCode == nil || *got.StopExitCode != 5 {

@@ -43,7 +43,7 @@ run 'cat; exit 3' </dev/null`)
 func TestUndeliveredInputIsReportedWhateverTheTiming(t *testing.T) {
 	t.Parallel()
 	s := sharedCluster(t).script(t, `id=$(ecsctl run -d -l $GROUP $IMAGE true); ecsctl wait $id
-(sleep 1; echo late) | ecsctl attach $id; echo $?
+(sleep 0.3; echo late) | ecsctl attach $id; echo $?
 printf '%s\n' $id $id | while read n; do ecsctl attach $n; echo $?; done
 mkfifo silent; ecsctl attach $id <>silent; echo $?
 id=$(ecsctl run -di -l $GROUP $IMAGE sh -c 'cat; echo closed; sleep 3')

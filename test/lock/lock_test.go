@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"ecs/test/lock"
 )
@@ -24,16 +26,16 @@ func TestALockHasOneHolderAtATime(t *testing.T) {
 		t.Errorf("Take with an ended context returned %v, want the context's error", err)
 	}
 
-	taken := make(chan error)
-	go func() {
-		unlock, err := lock.Take(t.Context(), name)
-		if err == nil {
-			unlock()
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		time.AfterFunc(time.Second, unlock)
+		again, err := lock.Take(t.Context(), name)
+		if err != nil {
+			t.Fatalf("Take returned %v, want it to wait for the release", err)
 		}
-		taken <- err
-	}()
-	unlock()
-	if err := <-taken; err != nil {
-		t.Errorf("Take after the release returned %v", err)
-	}
+		again()
+		if waited := time.Since(start); waited < time.Second {
+			t.Errorf("Take returned after %s, before the release", waited)
+		}
+	})
 }

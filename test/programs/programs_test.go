@@ -1,6 +1,7 @@
 package programs_test
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,7 +25,7 @@ func TestProgram(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, err := exec.Command(dir + "/hello").CombinedOutput()
-	t.Logf("the program said %s (%v)", out, err)
+	t.Logf("the program in %s said %s (%v)", module, out, err)
 }
 `
 
@@ -58,7 +59,8 @@ func TestAChangeInAProgramEndsTheCachedResult(t *testing.T) {
 		write("test/"+name, string(source))
 	}
 	write("go.mod", "module ecs\n\ngo 1.26\n")
-	write("using/using_test.go", usingTest)
+	// The constant keeps runs of this test that share Go's cache from replacing each other's results.
+	write("using/using_test.go", usingTest+fmt.Sprintf("\nconst module = %q\n", module))
 	write("cmd/hello/main.go", "package main\n\nimport \"ecs/word\"\n\nfunc main() { print(word.Word) }\n")
 	write("word/word.go", "package word\n\nvar Word = \"first\"\n")
 

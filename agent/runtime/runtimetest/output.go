@@ -90,20 +90,17 @@ func stalledReader(t *testing.T, h Harness) {
 				t.Errorf("create: %v", err)
 				return
 			}
-			began := time.Now()
 			if err := a.c.Start(a.ctx); err != nil {
 				t.Errorf("start: %v", err)
 			} else if exit, err := a.wait(); err != nil || exit.Code != 0 {
 				t.Errorf("got %+v, %v; want code 0", exit, err)
+			} else if exit.Run >= stall {
+				t.Errorf("%d bytes: the program took %s, as long as its reader stood still", size, exit.Run)
 			}
-			took := time.Since(began)
 			a.remove()
 			relay.close()
 			if downstream.bytes != size || !bytes.Equal(downstream.hash.Sum(nil), spewHash(size)) {
 				t.Errorf("%d bytes: got %d, or others", size, downstream.bytes)
-			}
-			if took >= stall {
-				t.Errorf("%d bytes: the program took %s, as long as its reader stood still", size, took)
 			}
 		})
 	}
