@@ -92,7 +92,7 @@ type status struct {
 }
 
 // inBubble runs a test with an agent within synctest. When the test begins, the agent is idle and
-// normally has its session. Remaining goroutines fail the test.
+// has connected to the leader, if it can. The test fails if a goroutine is still running at its end.
 func inBubble(t *testing.T, test func(c *cluster), options ...func(*Config)) {
 	t.Helper()
 	inBubbleAfter(t, func(*cluster) {}, test, options...)

@@ -100,8 +100,8 @@ func build() error {
 	return nil
 }
 
-// staticSelf returns the path of this test binary, which is also the program in the containers. They have no
-// libraries, so a binary that was linked dynamically is built again in dir.
+// staticSelf returns the path of this test binary, which is also the program in the containers. The containers
+// have no shared libraries, so if this binary is linked dynamically, a static one is built in dir.
 func staticSelf(dir string) (string, error) {
 	self, err := elf.Open("/proc/self/exe")
 	if err != nil {

@@ -81,7 +81,7 @@ func TestEventsTellStatesAndOutputInOrder(t *testing.T) {
 				t.Errorf("got %+v, want UTF-8 text sent as such", e.Output)
 			}
 		}
-		// Output may arrive before the state running, which would be left out if the task finished at once.
+		// Output may arrive before the event "running". That event would be left out if the task finished at once.
 		if running && printed && !ended {
 			ended = true
 			w.print(id, api.Stdout, "end\xc3", true)

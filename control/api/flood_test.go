@@ -114,11 +114,11 @@ func TestOldestIdleConnectionIsClosedFirst(t *testing.T) {
 		pipes = append(pipes, a)
 		s.ConnState(a, http.StateNew)
 		switch len(pipes) {
-		case 2: // a valid key was sent over it
+		case 2: // the second connection has sent a valid key
 			d.requestStarted(a)
 			d.authenticated(a)
 			d.requestEnded(a)
-		case 4: // it has a request in progress
+		case 4: // the fourth connection has a request in progress
 			d.requestStarted(a)
 		}
 	}
@@ -182,7 +182,7 @@ func TestOnlyAcceptedRequestsAuthenticateAConnection(t *testing.T) {
 		return w.handler.limiters.keys.InProgress(alice) == 1
 	})
 	beyond := dial(noop, basic(alice, "a-secret"), http.StatusTooManyRequests)
-	time.Sleep(authenticateWithin) // the server's own clock: connections are safe for so long
+	time.Sleep(authenticateWithin) // the server does not close a connection that is younger than this
 	for range maxUnauthenticated {
 		c, err := net.Dial("tcp", addr)
 		if err != nil {

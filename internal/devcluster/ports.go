@@ -21,7 +21,8 @@ const (
 	highestPort = 29999
 	// portsPerHTTPPort is enough for the other ports of one control node and one agent.
 	portsPerHTTPPort = 10
-	// slots is not a round number, so that HTTP ports such as 8448 and 9448 get different ones.
+	// slots is the number of ports at which a search can begin. It is not a round number, so that clusters
+	// with HTTP ports such as 8448 and 9448 begin at different ones.
 	slots = 991
 )
 
@@ -31,7 +32,8 @@ func local(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(
 // among except.
 //
 // The search begins at a port that follows from the cluster's HTTP port. Clusters that exist at the same
-// time have different HTTP ports, so one is unlikely to take the ports of another one's node that is down.
+// time have different HTTP ports, so a new cluster is unlikely to take the ports of a stopped node of
+// another cluster.
 func FreePorts(n, httpPort int, except ...int) ([]int, error) {
 	var held []interface{ Close() error }
 	defer func() {

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// The full tier runs more seeds, which take about two minutes on two cores. It does not do so with the race
-// detector, with which a run takes ten times as long.
+// The full tier runs more seeds, which take about two minutes on two cores. These seeds are left out under
+// the race detector, which makes a run ten times as slow.
 func init() { *seeds = 100 }
 
 // mistakenSeeds is enough to find a mistake that one run in ten triggers: a fault has to

@@ -60,7 +60,7 @@ func TestTheJanitorRemovesWhatARunLeft(t *testing.T) {
 	if process.Process != nil {
 		_ = process.Wait() // it ends only if it is killed
 		if s, ok := process.ProcessState.Sys().(syscall.WaitStatus); !ok || s.Signal() != syscall.SIGKILL {
-			t.Errorf("its process ended by %v, want SIGKILL", process.ProcessState)
+			t.Errorf("the process that the run left behind ended with %v, want SIGKILL", process.ProcessState)
 		}
 	}
 	for _, look := range [][]string{{"ip", "netns", "list"}, {"ip", "-o", "link"}, {"iptables", "-w", "10", "-S", "FORWARD"}} {
@@ -106,10 +106,10 @@ func TestWhatAKilledEngineLeftIsRemoved(t *testing.T) {
 	}
 	_ = process.Wait() // it ends only if it is killed
 	if s, ok := process.ProcessState.Sys().(syscall.WaitStatus); !ok || s.Signal() != syscall.SIGKILL {
-		t.Errorf("its process ended by %v, want SIGKILL", process.ProcessState)
+		t.Errorf("the process that the run left behind ended with %v, want SIGKILL", process.ProcessState)
 	}
 	if _, err := os.Stat(filepath.Dir(group)); !os.IsNotExist(err) {
-		t.Errorf("its cgroup: got %v, want none", err)
+		t.Errorf("the cgroup of the run was not removed: Stat returned %v", err)
 	}
 	if text, err := os.ReadFile("/proc/self/mountinfo"); err != nil || strings.Contains(string(text), point) {
 		t.Errorf("%s is still mounted (%v)", point, err)

@@ -18,7 +18,7 @@ import (
 	"ecs/proto/api"
 )
 
-// lease is how long a program may run without contact at most.
+// lease is the longest time for which a program may run after its agent has lost contact with the leader.
 const lease = 10 * time.Second
 
 func signal(t *testing.T, pid int, s syscall.Signal) {

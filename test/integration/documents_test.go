@@ -42,7 +42,7 @@ func TestDocumentsNameCommandsThatExist(t *testing.T) {
 		}
 	}
 	if checked < 50 {
-		t.Errorf("only %d commands were found", checked)
+		t.Errorf("only %d ecsctl commands were found in the documents, want at least 50; the search for them seems to be broken", checked)
 	}
 }
 

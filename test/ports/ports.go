@@ -15,7 +15,7 @@ import (
 const Size = 10
 
 // The blocks lie below the ports that the kernel gives to outgoing connections and below those that a dev cluster
-// chooses. A dev cluster derives its other ports from its HTTP port, and these differ for all blocks.
+// chooses. A dev cluster derives its other ports from its HTTP port, so the clusters of two blocks start at different ports.
 const (
 	lowest = 10000
 	blocks = 99

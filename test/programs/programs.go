@@ -22,8 +22,8 @@ var All = []string{"ecs/cmd/ecs-agent", "ecs/cmd/ecs-control", "ecs/cmd/ecs-fenc
 // programs into the existing directory dir. They are linked statically and without the race detector. The
 // working directory must be inside this module, as it is in tests.
 //
-// Call Install from a test and not from TestMain. Only then does Go's test cache learn that the result
-// depends on the programs' sources.
+// Call Install from a test and not from TestMain. Go's test cache records only the files that are used
+// while tests run, so from TestMain it would miss changes in the programs' sources.
 func Install(ctx context.Context, dir string, packages ...string) error {
 	root, err := goCommand(ctx, "list", "-m", "-f", "{{.Dir}}")
 	if err != nil {
@@ -38,7 +38,7 @@ func Install(ctx context.Context, dir string, packages ...string) error {
 		return err
 	}
 	defer unlock()
-	// With the state of the repository in them, the programs would be linked again after every commit.
+	// Without -buildvcs=false the programs would contain the commit id, and be linked again after every commit.
 	if _, err := goCommand(ctx, append([]string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", built + "/"}, packages...)...); err != nil {
 		return err
 	}

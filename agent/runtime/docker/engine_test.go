@@ -87,7 +87,7 @@ func engine(t testing.TB) *client.Client {
 	return c
 }
 
-// signalsInit skips a test that sends signals to a container's init, unless it may.
+// signalsInit marks a test that sends signals to a container's init, and skips it if the user is not root.
 func signalsInit(t *testing.T) {
 	t.Helper()
 	if os.Geteuid() != 0 {

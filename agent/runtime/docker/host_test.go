@@ -154,6 +154,6 @@ func TestPullSettingsAreTheEngines(t *testing.T) {
 	got, err := newRuntime(t, c, newCluster(t, c), "n1", false).PullSettings(t.Context())
 	if err != nil || !slices.Equal(got.Insecure, []string{"named.test:5000"}) || !slices.Equal(got.Mirrors, []string{"http://127.0.0.1:1/"}) ||
 		!slices.Contains(got.InsecureNetworks, netip.MustParsePrefix("10.1.0.0/16")) {
-		t.Errorf("got %+v, %v, want the registry, the network and the mirror of the engine's flags", got, err)
+		t.Errorf("got %+v, %v, want the insecure registry, the insecure network and the mirror with which the engine was started", got, err)
 	}
 }

@@ -100,7 +100,8 @@ func (c *attempt) killContainer(ctx context.Context) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	// An agent that is not root may not kill the cgroup. That is no failure if the engine ends the container.
+	// An agent that is not root has no permission to kill the cgroup. The kill still succeeds if the engine
+	// ends the container.
 	if failed := c.backend().terminate(ctx); failed != nil {
 		return errors.Join(err, failed)
 	}

@@ -176,7 +176,8 @@ func leaseEnds(t *testing.T, h Harness) {
 			}
 		}
 		exit := a.exit()
-		// Without an agent the end is known only after the adoption, which may take any time.
+		// If the program ended while no agent was running, its end becomes known only when the container is
+		// adopted. That has no deadline, so the time is not checked then.
 		if late := h.Now() - (a.deadline() - task.OuterFenceAhead); late > 0 && !alone {
 			t.Errorf("known %s after the outer fence's deadline", late)
 		}

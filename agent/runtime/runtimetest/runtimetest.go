@@ -63,7 +63,7 @@ const (
 // patience limits each single wait of a test.
 const patience = time.Minute
 
-// clocked are the tests that compare durations closely. They do not share the machine with the others.
+// clocked are the tests that compare durations closely. They do not run in parallel with the other tests.
 var clocked = []string{"TimesAreTheProgramsOwn", "UsageIsReported", "LeaseEnds", "RunLimit", "WarmRunsOneAttempt", "WarmEndsWithItsLease"}
 
 // Run runs the tests, most of them in parallel. fresh is called once for each test.
