@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 // daemon's user can read.
 func TestRootRestoresForTheDaemonsUser(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("a directory of another user's needs root")
+		t.Skip("making a directory that belongs to another user needs root")
 	}
 	const other = 65534
 	dir := t.TempDir()
