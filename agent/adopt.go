@@ -42,17 +42,17 @@ func (r *runner) adopt(stdout, stderr int64) error {
 func (r *runner) adoptOnce(stdout, stderr int64) (runtime.Container, error) {
 	ctx, cancel := context.WithTimeout(r.base, startTimeout)
 	defer cancel()
-	return r.engine.Adopt(ctx, runtime.Adoption{Token: r.token, Spec: r.spec, Deadline: r.deadline,
+	return r.engine.Adopt(ctx, runtime.Adoption{AttemptID: r.attemptID, Spec: r.spec, Deadline: r.deadline,
 		Output: r.sink(), Stdout: stdout, Stderr: stderr})
 }
 
 // reopen reopens the output, and returns how much of each stream has been received.
 func (r *runner) reopen() (stdout, stderr int64) {
 	var err error
-	r.entry, stdout, stderr, err = r.spool.Reopen(r.token, r.left.Output, r.spec.MaxOutput)
+	r.entry, stdout, stderr, err = r.spool.Reopen(r.attemptID, r.left.Output, r.spec.MaxOutput)
 	if err != nil {
 		r.log.Error("the output from before the restart is lost", "err", err)
-		r.entry = r.spool.Create(r.token, r.spec.MaxOutput)
+		r.entry = r.spool.Create(r.attemptID, r.spec.MaxOutput)
 		return 0, 0
 	}
 	return stdout, stderr
@@ -72,12 +72,12 @@ func (r *runner) sink() runtime.Sink {
 	return runtime.Sink{Stdout: r.entry.Stdout(), Stderr: r.entry.Stderr()}
 }
 
-func (r *runner) deadline() time.Duration { return r.lease.end(r.token) }
+func (r *runner) deadline() time.Duration { return r.lease.end(r.attemptID) }
 
 // record returns the attempt's journal record.
 func (r *runner) record() journal.Record {
-	return journal.Record{Token: r.token, Spec: r.spec, CID: r.cid, Owner: r.owner, Begun: r.begun,
-		Digest: r.digest, Output: r.entry.Name(), Bill: r.bill}
+	return journal.Record{AttemptID: r.attemptID, Spec: r.spec, CID: r.cid, Owner: r.owner, Begun: r.begun,
+		Digest: r.digest, Output: r.entry.Name(), Timings: r.timings}
 }
 
 // writeJournal stores the attempt's state in the journal: that it may start, how it is
@@ -128,19 +128,19 @@ func (r *runner) writeResult(result *task.Result) {
 
 // forget deletes the data of an abandoned attempt that has ended.
 func (r *runner) forget() {
-	r.spool.Release(r.token)
+	r.spool.Release(r.attemptID)
 	if r.begun.IsZero() {
 		return
 	}
 	r.lease.save()
-	r.journal.Remove(r.token)
+	r.journal.Remove(r.attemptID)
 }
 
 // newAdopted makes the runner of an attempt that an earlier process started.
 func newAdopted(k *services, base context.Context, left journal.Record) *runner {
-	r := newRunner(k, base, order{token: left.Token, spec: left.Spec, cid: left.CID, owner: left.Owner})
+	r := newRunner(k, base, order{attemptID: left.AttemptID, spec: left.Spec, cid: left.CID, owner: left.Owner})
 	r.arrival = nil // it has its files
-	r.left, r.begun, r.digest, r.bill = &left, left.Begun, left.Digest, left.Bill
+	r.left, r.begun, r.digest, r.timings = &left, left.Begun, left.Digest, left.Timings
 	r.startedAt = left.Begun
 	if left.Stop != nil {
 		r.askToEnd(&stopped{outcome: left.Stop.Outcome, reason: left.Stop.Reason}, time.Until(left.Stop.KillAt))
@@ -194,7 +194,7 @@ func (a *Agent) recover() error {
 func (a *Agent) discard() error {
 	a.lease.save()
 	for _, record := range a.unwanted {
-		a.journal.Remove(record.Token)
+		a.journal.Remove(record.AttemptID)
 	}
 	a.unwanted = nil
 	if err := a.cfg.Spool.Sweep(); err != nil {
@@ -214,7 +214,7 @@ func (s *supervisor) adopt(left journal.Record) (taken bool, err error) {
 			taken = true
 			return
 		}
-		if taken = s.lease.adopt(left.Token, left.Spec.Lease, r.abandon); !taken {
+		if taken = s.lease.adopt(left.AttemptID, left.Spec.Lease, r.abandon); !taken {
 			r.abandon(nil)
 			r.log.Warn("the lease of an attempt of an earlier run has lapsed")
 			return
@@ -233,7 +233,7 @@ func (s *supervisor) restore(m *attempt, left journal.Record) {
 	if result.OutputAddr != "" {
 		result.OutputAddr, m.spooled = s.outputAddr, true
 	}
-	s.attempts[m.token] = m
-	s.reporter.finished(m.token, left.StartedAt, &result, left.Bill, left.EndedAt)
+	s.attempts[m.attemptID] = m
+	s.reporter.finished(m.attemptID, left.StartedAt, &result, left.Timings, left.EndedAt)
 	m.log.Info("reporting a result of an earlier run", "outcome", result.Outcome)
 }

@@ -242,8 +242,8 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	if errors.Is(context.Cause(ctx), ErrForGood) {
 		p.handOver = a.cfg.HandOver
 	}
-	if hurry := new(Hurry); errors.As(context.Cause(ctx), &hurry) {
-		p = p.hurried(hurry.Within, time.Now())
+	if hurry := new(Preempt); errors.As(context.Cause(ctx), &hurry) {
+		p = p.preempted(hurry.Within, time.Now())
 	}
 	if err := a.leave(life, p, hangUp, offline); err != nil {
 		return fmt.Errorf("leave: %w", err)

@@ -29,7 +29,7 @@ func TestProgramRunsAndIsReportedAndRemoved(t *testing.T) {
 		if r.ImageDigest != "sha256:program" || r.Attempt != 1 {
 			t.Errorf("got digest %q, attempt %d, want sha256:program, 1", r.ImageDigest, r.Attempt)
 		}
-		b := got.bill
+		b := got.timings
 		if b.Create != 8*time.Millisecond || b.Start != 170*time.Millisecond || b.Run != 300*time.Millisecond {
 			t.Errorf("got create %s, start %s, run %s, want 8ms, 170ms, 300ms", b.Create, b.Start, b.Run)
 		}
@@ -92,7 +92,7 @@ func TestRunningIsToldOnlyOfProgramsThatGoOn(t *testing.T) {
 		})
 		c.until("the report that it runs", 100*time.Millisecond, func() bool { return len(c.statuses) == 1 })
 		c.seen(func() {
-			if s := c.statuses[0]; s.token != tok || s.result != nil || s.startedAt.Before(began) {
+			if s := c.statuses[0]; s.attemptID != tok || s.result != nil || s.startedAt.Before(began) {
 				t.Errorf("got %+v, want that it runs", s)
 			}
 		})
@@ -317,9 +317,9 @@ func TestContainerThatCanNotBeRemovedIsLeftToTheSweeper(t *testing.T) {
 func TestContainerOfALostCreateIsSwept(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		tok := c.assign("t1", task.Spec{Image: "slow"}) // has an attempt
-		other := task.Token{Task: "t2", Attempt: 1, Epoch: tok.Epoch}
-		for _, made := range []task.Token{tok, other} {
-			if _, err := c.engine.Create(t.Context(), runtime.Order{Token: made}); err != nil {
+		other := task.AttemptID{Task: "t2", Attempt: 1, Epoch: tok.Epoch}
+		for _, made := range []task.AttemptID{tok, other} {
+			if _, err := c.engine.Create(t.Context(), runtime.StartRequest{AttemptID: made}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -341,8 +341,8 @@ func TestWhatACrashLeftIsGoneBeforeTheFirstHello(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, dir)
-		left := task.Token{Task: "old", Attempt: 1, Epoch: 3}
-		old, err := c.engine.Create(t.Context(), runtime.Order{Token: left, Spec: command("sleep 24h")})
+		left := task.AttemptID{Task: "old", Attempt: 1, Epoch: 3}
+		old, err := c.engine.Create(t.Context(), runtime.StartRequest{AttemptID: left, Spec: command("sleep 24h")})
 		if err != nil {
 			t.Fatal(err)
 		}

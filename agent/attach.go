@@ -13,7 +13,7 @@ var _ output.Attempts = (*Agent)(nil)
 
 // Input writes p to the standard input of an attempt's program, and closes it if eof is
 // set. See output.Attempts.
-func (a *Agent) Input(ctx context.Context, tok task.Token, p []byte, eof bool) error {
+func (a *Agent) Input(ctx context.Context, tok task.AttemptID, p []byte, eof bool) error {
 	c, err := a.supervisor.program(tok)
 	if err != nil {
 		return err
@@ -22,7 +22,7 @@ func (a *Agent) Input(ctx context.Context, tok task.Token, p []byte, eof bool) e
 }
 
 // Resize sets the size of an attempt's terminal, if it has one.
-func (a *Agent) Resize(ctx context.Context, tok task.Token, rows, cols uint16) error {
+func (a *Agent) Resize(ctx context.Context, tok task.AttemptID, rows, cols uint16) error {
 	c, err := a.supervisor.program(tok)
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func (a *Agent) Resize(ctx context.Context, tok task.Token, rows, cols uint16) e
 }
 
 // Signal sends a signal to an attempt's program.
-func (a *Agent) Signal(ctx context.Context, tok task.Token, signal syscall.Signal) error {
+func (a *Agent) Signal(ctx context.Context, tok task.AttemptID, signal syscall.Signal) error {
 	c, err := a.supervisor.program(tok)
 	if err != nil {
 		return err
@@ -41,7 +41,7 @@ func (a *Agent) Signal(ctx context.Context, tok task.Token, signal syscall.Signa
 
 // program returns the container in which the attempt's program runs, or
 // output.ErrNoAttempt.
-func (s *supervisor) program(tok task.Token) (runtime.Container, error) {
+func (s *supervisor) program(tok task.AttemptID) (runtime.Container, error) {
 	var live *runtime.Container
 	err := s.do(func() {
 		if m := s.attempts[tok]; m != nil && !m.ended {
@@ -56,6 +56,6 @@ func (s *supervisor) program(tok task.Token) (runtime.Container, error) {
 
 // programRuns records that the program runs in the runner's container.
 func (r *runner) programRuns() {
-	r.lease.bind(r.token, r.container.Renew)
+	r.lease.bind(r.attemptID, r.container.Renew)
 	r.live.Store(&r.container)
 }

@@ -70,7 +70,7 @@ func shake(c *cluster, random *rand.Rand, step int) {
 	default:
 		c.mu.Lock()
 		connected := c.line != nil
-		tok := task.Token{Task: task.ID(fmt.Sprint("t", step)), Attempt: 1, Epoch: c.epoch}
+		tok := task.AttemptID{Task: task.ID(fmt.Sprint("t", step)), Attempt: 1, Epoch: c.epoch}
 		c.mu.Unlock()
 		if connected {
 			c.assignAs(tok, command(fmt.Sprintf("sleep %ds", random.IntN(40))))
@@ -84,8 +84,8 @@ func checkHello(t *testing.T, engine *fake.Engine, h hello) {
 		return
 	}
 	for _, r := range engine.History() {
-		if r.EndedAt.IsZero() && !has(h.running, r.Token) {
-			t.Errorf("%v: got a registration that does not name %v, which runs", h.at, r.Token)
+		if r.EndedAt.IsZero() && !has(h.running, r.AttemptID) {
+			t.Errorf("%v: got a registration that does not name %v, which runs", h.at, r.AttemptID)
 		}
 	}
 }
@@ -94,18 +94,18 @@ func checkRuns(t *testing.T, c *cluster, runs []fake.Run) {
 	synctest.Wait()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	seen := map[task.Token]bool{}
+	seen := map[task.AttemptID]bool{}
 	for _, r := range runs {
-		if seen[r.Token] {
-			t.Errorf("got %v run twice, want once", r.Token)
+		if seen[r.AttemptID] {
+			t.Errorf("got %v run twice, want once", r.AttemptID)
 		}
-		seen[r.Token] = true
+		seen[r.AttemptID] = true
 		ended := r.EndedAt
 		if ended.IsZero() {
 			ended = time.Now()
 		}
-		if limit := c.answered[r.Token.Epoch].Add(task.DefaultLease); ended.After(limit) {
-			t.Errorf("got %v alive until %v, want its end by %v: its leader last answered %v", r.Token, ended, limit, c.answered[r.Token.Epoch])
+		if limit := c.answered[r.AttemptID.Epoch].Add(task.DefaultLease); ended.After(limit) {
+			t.Errorf("got %v alive until %v, want its end by %v: its leader last answered %v", r.AttemptID, ended, limit, c.answered[r.AttemptID.Epoch])
 		}
 	}
 	if len(runs) < 5 {
@@ -116,12 +116,12 @@ func checkRuns(t *testing.T, c *cluster, runs []fake.Run) {
 // checkContainers checks that no container was used twice.
 func checkContainers(t *testing.T, runs []fake.Run) {
 	t.Helper()
-	used := map[int64]task.Token{}
+	used := map[int64]task.AttemptID{}
 	for _, r := range runs {
 		if before, twice := used[r.Container]; twice {
-			t.Errorf("got container %d used by %v and %v", r.Container, before, r.Token)
+			t.Errorf("got container %d used by %v and %v", r.Container, before, r.AttemptID)
 		}
-		used[r.Container] = r.Token
+		used[r.Container] = r.AttemptID
 	}
 }
 
@@ -137,7 +137,7 @@ func TestKilledAgentTouchesNothing(t *testing.T) {
 			t.Errorf("got %v after %s, want %v at once", c.err, time.Since(killed), ErrKilled)
 		}
 		runs := engine.History()
-		if len(runs) != 1 || runs[0].Token != tok || !runs[0].EndedAt.IsZero() {
+		if len(runs) != 1 || runs[0].AttemptID != tok || !runs[0].EndedAt.IsZero() {
 			t.Errorf("got runs %+v, want one that continues", runs)
 		}
 		c.seen(func() {

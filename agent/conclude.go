@@ -64,7 +64,7 @@ func (r *runner) conclude(exit runtime.Exit, err error) *task.Result {
 	result.Outputs = r.collect(result.Outcome)
 	r.entry.KeepFor(r.spec.Retention)
 	stdout, stderr := r.entry.Finish()
-	if !r.lease.release(r.token) || r.life.Err() != nil {
+	if !r.lease.release(r.attemptID) || r.life.Err() != nil {
 		r.abandon(errLapsed)
 		r.log.Info("attempt abandoned", "why", context.Cause(r.life))
 		if r.ensureEnded(r.base) {
@@ -76,7 +76,7 @@ func (r *runner) conclude(exit runtime.Exit, err error) *task.Result {
 		r.endedAt = time.Now()
 	}
 	r.describe(result)
-	result.Attempt, result.ImageDigest = r.token.Attempt, r.digest
+	result.Attempt, result.ImageDigest = r.attemptID.Attempt, r.digest
 	result.Usage = exit.Usage
 	if r.spec.User == "" {
 		result.ImageUser = runtime.Reason(exit.User) // an image may name a very long one
@@ -91,7 +91,7 @@ func (r *runner) conclude(exit runtime.Exit, err error) *task.Result {
 	if !r.repeatable {
 		r.writeResult(result)
 	}
-	r.log.Info("attempt ended", "outcome", result.Outcome, "code", result.ExitCode, "reason", result.Reason, "ran", r.bill.Run)
+	r.log.Info("attempt ended", "outcome", result.Outcome, "code", result.ExitCode, "reason", result.Reason, "ran", r.timings.Run)
 	return result
 }
 
@@ -222,7 +222,7 @@ func (r *runner) remove(ctx context.Context) error {
 // report sends the result to the leader. It returns when that is committed, or after a
 // time limit once the result is in the journal.
 func (r *runner) report(result *task.Result) {
-	answered := r.reporter.finished(r.token, r.startedAt, result, r.bill, r.endedAt)
+	answered := r.reporter.finished(r.attemptID, r.startedAt, result, r.timings, r.endedAt)
 	if r.await(answered, quickAnswer) {
 		return
 	}
@@ -235,8 +235,8 @@ func (r *runner) report(result *task.Result) {
 }
 
 // await waits for an answer until the timeout or the end of the agent.
-func (r *runner) await(answered <-chan struct{}, patience time.Duration) bool {
-	wait := time.NewTimer(patience)
+func (r *runner) await(answered <-chan struct{}, timeout time.Duration) bool {
+	wait := time.NewTimer(timeout)
 	defer wait.Stop()
 	select {
 	case <-answered:
@@ -252,7 +252,7 @@ func (r *runner) clean(memory int64) {
 	if r.container == nil || r.removed {
 		return
 	}
-	r.endHurry()
+	r.endPreemption()
 	if r.work.Err() == nil && r.confirmedEnd { // not one that was stopped, for example because it fills the disk
 		r.burst.await(r.base, memory)
 	}

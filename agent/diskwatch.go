@@ -57,7 +57,7 @@ type diskWatch struct {
 	free    int64     // at the last look
 	shrunk  int64     // by how much the free space has shrunk in all, without what was freed
 	short   time.Time // since when the disk is nearly full; zero: it is not
-	writers map[task.Token]*writer
+	writers map[task.AttemptID]*writer
 	counts  chan counted
 	slots   chan struct{} // one for each count in progress
 	running sync.WaitGroup
@@ -71,20 +71,20 @@ type writer struct {
 	counted  bool          // at least once
 	at       int64         // shrunk when that began
 	next     time.Time     // not before that
-	patience time.Duration // for the next count
+	timeout  time.Duration // for the next count
 	over     time.Time     // since when it has ended, or is being ended; zero: it runs
 }
 
 // counted is the result of a count. It may be too low if err is not nil.
 type counted struct {
-	token task.Token
-	bytes int64
-	took  time.Duration
-	err   error
+	attemptID task.AttemptID
+	bytes     int64
+	took      time.Duration
+	err       error
 }
 
 func newDiskWatch(s *supervisor) *diskWatch {
-	return &diskWatch{supervisor: s, disk: s.health.containerDisk, log: s.log, writers: map[task.Token]*writer{}, counts: make(chan counted), slots: make(chan struct{}, countSlots)}
+	return &diskWatch{supervisor: s, disk: s.health.containerDisk, log: s.log, writers: map[task.AttemptID]*writer{}, counts: make(chan counted), slots: make(chan struct{}, countSlots)}
 }
 
 // containerDisk returns the file system with the engine's files; false: it is unknown.
@@ -150,7 +150,7 @@ func (w *diskWatch) judge(ctx context.Context, d disk) int64 {
 	if w.update() != nil {
 		return room // the supervisor has stopped
 	}
-	for token, t := range w.writers {
+	for attemptID, t := range w.writers {
 		if !t.over.IsZero() || t.m.live.Load() == nil {
 			continue
 		}
@@ -162,7 +162,7 @@ func (w *diskWatch) judge(ctx context.Context, d disk) int64 {
 			room = min(room, limit-t.bytes)
 		}
 		if w.isDue(t) {
-			w.count(ctx, token, t)
+			w.count(ctx, attemptID, t)
 		}
 	}
 	if !w.short.IsZero() {
@@ -174,17 +174,17 @@ func (w *diskWatch) judge(ctx context.Context, d disk) int64 {
 // update takes over the attempts of the supervisor whose files are there.
 func (w *diskWatch) update() error {
 	return w.supervisor.do(func() {
-		for token, m := range w.supervisor.attempts {
-			if !m.done && w.writers[token] == nil {
-				w.writers[token] = &writer{m: m, at: w.shrunk, patience: firstCount}
+		for attemptID, m := range w.supervisor.attempts {
+			if !m.done && w.writers[attemptID] == nil {
+				w.writers[attemptID] = &writer{m: m, at: w.shrunk, timeout: firstCount}
 			}
 		}
-		for token, t := range w.writers {
+		for attemptID, t := range w.writers {
 			if t.m.ended && t.over.IsZero() {
 				t.over = time.Now()
 			}
 			if t.m.done {
-				delete(w.writers, token)
+				delete(w.writers, attemptID)
 			}
 		}
 	})
@@ -205,9 +205,9 @@ func (w *diskWatch) isDue(t *writer) bool {
 }
 
 // count counts the files of a program in the background.
-func (w *diskWatch) count(ctx context.Context, token task.Token, t *writer) {
+func (w *diskWatch) count(ctx context.Context, attemptID task.AttemptID, t *writer) {
 	t.counting, t.at = true, w.shrunk
-	container, patience := *t.m.live.Load(), t.patience
+	container, timeout := *t.m.live.Load(), t.timeout
 	w.running.Go(func() {
 		select {
 		case w.slots <- struct{}{}:
@@ -215,26 +215,26 @@ func (w *diskWatch) count(ctx context.Context, token task.Token, t *writer) {
 		case <-ctx.Done():
 			return
 		}
-		limited, cancel := context.WithTimeout(ctx, patience)
+		limited, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		began := time.Now()
 		n, err := container.Written(limited)
 		select {
-		case w.counts <- counted{token, n, time.Since(began), err}:
+		case w.counts <- counted{attemptID, n, time.Since(began), err}:
 		case <-ctx.Done():
 		}
 	})
 }
 
 func (w *diskWatch) note(c counted) {
-	t := w.writers[c.token]
+	t := w.writers[c.attemptID]
 	if t == nil {
 		return
 	}
 	t.counting, t.counted, t.bytes = false, true, c.bytes
 	t.next = time.Now().Add(countShare * c.took)
 	if c.err != nil {
-		t.patience = min(2*t.patience, longestCount)
+		t.timeout = min(2*t.timeout, longestCount)
 		t.m.log.Warn("could not count all that a program has written", "bytes", c.bytes, "err", c.err)
 	}
 }

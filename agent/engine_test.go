@@ -24,7 +24,7 @@ import (
 // current sleep.
 type engine struct {
 	mu         sync.Mutex
-	containers map[task.Token]*container
+	containers map[task.AttemptID]*container
 	runs       []*ran
 	calls      []string // "create", "kill", ... in order
 	faults     map[string]func(context.Context) error
@@ -35,12 +35,12 @@ type engine struct {
 
 // ran is one run of a program.
 type ran struct {
-	token      task.Token
+	attemptID  task.AttemptID
 	start, end time.Time // end is zero while it runs
 }
 
 func newEngine() *engine {
-	return &engine{containers: map[task.Token]*container{}, faults: map[string]func(context.Context) error{},
+	return &engine{containers: map[task.AttemptID]*container{}, faults: map[string]func(context.Context) error{},
 		takes: map[string]time.Duration{}, engine: runtime.Engine{Description: "scripted", Egress: true}}
 }
 
@@ -105,23 +105,23 @@ func (e *engine) left() int {
 }
 
 // alive returns the attempts whose program runs.
-func (e *engine) alive() (tokens []task.Token) {
+func (e *engine) alive() (attemptIDs []task.AttemptID) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, r := range e.runs {
 		if r.end.IsZero() {
-			tokens = append(tokens, r.token)
+			attemptIDs = append(attemptIDs, r.attemptID)
 		}
 	}
-	return tokens
+	return attemptIDs
 }
 
 // history returns the runs of an attempt.
-func (e *engine) history(tok task.Token) (runs []ran) {
+func (e *engine) history(tok task.AttemptID) (runs []ran) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, r := range e.runs {
-		if r.token == tok {
+		if r.attemptID == tok {
 			runs = append(runs, *r)
 		}
 	}
@@ -132,14 +132,14 @@ func (e *engine) Probe(ctx context.Context) (runtime.Engine, error) {
 	return e.engine, e.enter(ctx, "probe")
 }
 
-func (e *engine) Create(ctx context.Context, o runtime.Order) (runtime.Container, error) {
+func (e *engine) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
 	if err := e.enter(ctx, "create"); err != nil {
 		return nil, err
 	}
-	c := &container{engine: e, order: o, killed: make(chan struct{}), ended: make(chan struct{}), signals: make(chan struct{}, 10)}
+	c := &container{engine: e, request: o, killed: make(chan struct{}), ended: make(chan struct{}), signals: make(chan struct{}, 10)}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.containers[o.Token] = c
+	e.containers[o.AttemptID] = c
 	return c, nil
 }
 
@@ -151,7 +151,7 @@ func (e *engine) StartWarm(ctx context.Context, _ runtime.WarmSpec) (runtime.War
 	return nil, errors.New("this engine has no warm containers")
 }
 
-func (e *engine) Reap(ctx context.Context, keep func(task.Token) bool) (int, error) {
+func (e *engine) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int, error) {
 	if err := e.enter(ctx, "reap"); err != nil {
 		return 0, err
 	}
@@ -198,7 +198,7 @@ func (c *container) Written(ctx context.Context) (int64, error) {
 type container struct {
 	written atomic.Int64
 	engine  *engine
-	order   runtime.Order
+	request runtime.StartRequest
 	once    sync.Once
 	killed  chan struct{}
 	ended   chan struct{}
@@ -212,8 +212,8 @@ func (c *container) Start(ctx context.Context) error {
 	if err := c.engine.enter(ctx, "turn"); err != nil {
 		return err
 	}
-	if c.order.CheckStart != nil {
-		if err := c.order.CheckStart(); err != nil {
+	if c.request.CheckStart != nil {
+		if err := c.request.CheckStart(); err != nil {
 			return err
 		}
 	}
@@ -244,11 +244,11 @@ func (c *container) begin() {
 	e := c.engine
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.containers[c.order.Token] != c || c.begun {
+	if e.containers[c.request.AttemptID] != c || c.begun {
 		return
 	}
 	c.begun = true
-	r := &ran{token: c.order.Token, start: time.Now()}
+	r := &ran{attemptID: c.request.AttemptID, start: time.Now()}
 	e.runs = append(e.runs, r)
 	go func() {
 		exit := c.program()
@@ -263,14 +263,14 @@ func (c *container) begin() {
 
 func (c *container) program() runtime.Exit {
 	traps := false
-	for _, step := range strings.Split(strings.Join(c.order.Spec.Command, " "), ";") {
+	for _, step := range strings.Split(strings.Join(c.request.Spec.Command, " "), ";") {
 		words := strings.Fields(step)
 		switch words[0] {
 		case "print":
-			fmt.Fprint(c.order.Output.Stdout, words[1])
+			fmt.Fprint(c.request.Output.Stdout, words[1])
 		case "spew":
 			n, _ := strconv.Atoi(words[1])
-			_, _ = c.order.Output.Stdout.Write(make([]byte, n))
+			_, _ = c.request.Output.Stdout.Write(make([]byte, n))
 		case "sleep":
 			d, _ := time.ParseDuration(words[1])
 			timer := time.NewTimer(d)
@@ -333,8 +333,8 @@ func (c *container) Remove(ctx context.Context) error {
 
 func (c *container) remove() {
 	c.engine.mu.Lock()
-	if c.engine.containers[c.order.Token] == c {
-		delete(c.engine.containers, c.order.Token)
+	if c.engine.containers[c.request.AttemptID] == c {
+		delete(c.engine.containers, c.request.AttemptID)
 		c.engine.disk.Add(c.written.Load())
 	}
 	c.engine.mu.Unlock()

@@ -221,7 +221,7 @@ func (r *runner) awaitFiles() (err error) {
 	case r.arrival == nil:
 		return nil
 	}
-	r.endHurry()
+	r.endPreemption()
 	r.tar, err = r.arrival.await(r.work)
 	if err != nil {
 		return err
@@ -264,7 +264,7 @@ func (r *runner) unpackTime() time.Duration {
 }
 
 // SendFiles implements output.Attempts.
-func (a *Agent) SendFiles(ctx context.Context, tok task.Token, begin func() error, next func(context.Context) ([]byte, error)) error {
+func (a *Agent) SendFiles(ctx context.Context, tok task.AttemptID, begin func() error, next func(context.Context) ([]byte, error)) error {
 	var to *arrival
 	found := false
 	err := a.supervisor.do(func() {

@@ -104,7 +104,7 @@ func TestFilesThatDoNotCome(t *testing.T) {
 		if err := c.agent.SendFiles(c.t.Context(), other, begun, nil); !errors.Is(err, output.ErrNotAwaited) {
 			t.Errorf("got %v, want %v", err, output.ErrNotAwaited)
 		}
-		if err := c.agent.SendFiles(c.t.Context(), task.Token{Task: "none"}, begun, nil); !errors.Is(err, output.ErrNoAttempt) {
+		if err := c.agent.SendFiles(c.t.Context(), task.AttemptID{Task: "none"}, begun, nil); !errors.Is(err, output.ErrNoAttempt) {
 			t.Errorf("got %v, want %v", err, output.ErrNoAttempt)
 		}
 		ended := make(chan error)
@@ -115,7 +115,7 @@ func TestFilesThatDoNotCome(t *testing.T) {
 			})
 		}()
 		c.cancelTask(stopped)
-		for tok, want := range map[task.Token]string{silent: "nothing came for 1m0s", refused: "not a complete tar", partly: "before that: they came only in part"} {
+		for tok, want := range map[task.AttemptID]string{silent: "nothing came for 1m0s", refused: "not a complete tar", partly: "before that: they came only in part"} {
 			if got := c.result(tok, 2*time.Minute).result; got.Outcome != task.StartFailed || !strings.Contains(got.Reason, want) {
 				t.Errorf("%s: got %+v, want %s", tok.Task, got, want)
 			}
@@ -153,7 +153,7 @@ func TestAnAttemptWithoutRoomIsGivenUp(t *testing.T) {
 	inRestarts(t, func(c *cluster, _ *fake.Engine) {
 		once, often := c.assign("t1", awaiting("exit 0")), c.assign("t2", awaiting("exit 0"))
 		time.Sleep(time.Second)
-		send := func(tok task.Token) error {
+		send := func(tok task.AttemptID) error {
 			return c.agent.SendFiles(c.t.Context(), tok, func() error { return nil }, pieces(nil, upload.ErrNoRoom))
 		}
 		began := time.Now()
@@ -163,7 +163,7 @@ func TestAnAttemptWithoutRoomIsGivenUp(t *testing.T) {
 		if took := time.Since(began); took < roomTimeout || took > 2*roomTimeout {
 			t.Errorf("the attempt waited for %s, want about %s", took, roomTimeout)
 		}
-		for _, tok := range []task.Token{once, often} {
+		for _, tok := range []task.AttemptID{once, often} {
 			if got := c.result(tok, time.Minute).result; got.Outcome != task.Interrupted || !strings.Contains(got.Reason, "no room") {
 				t.Errorf("%s: got %+v, want it interrupted for lack of room", tok.Task, got)
 			}

@@ -19,9 +19,9 @@ const (
 	// handOverSilence is how long it waits for the leader's first message about that,
 	// which covers an election. Leaders of earlier versions don't send any.
 	handOverSilence = 15 * time.Second
-	// grantPatience is how long a read may arrive before the leader's message that
+	// grantTimeout is how long a read may arrive before the leader's message that
 	// permits it, as they take different ways.
-	grantPatience = 5 * time.Second
+	grantTimeout = 5 * time.Second
 )
 
 // ErrForGood, as the cause of the end of Run's context, means that the node leaves its
@@ -61,8 +61,8 @@ type handover struct {
 // readGrant permits an agent to read an output. Several agents can have one for the same
 // output, as the leader asks another agent if the first is slow.
 type readGrant struct {
-	token task.Token
-	node  string
+	attemptID task.AttemptID
+	node      string
 }
 
 func newHandover() *handover {
@@ -132,15 +132,15 @@ func (h *handover) update(m *ecsv1.HandedOn) {
 func (h *handover) grant(m *ecsv1.Grant) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.mu.grants[readGrant{taskwire.ToToken(m.GetToken()), m.GetNode()}] = true
+	h.mu.grants[readGrant{taskwire.ToAttemptID(m.GetToken()), m.GetNode()}] = true
 	close(h.mu.granted)
 	h.mu.granted = make(chan struct{})
 }
 
 // MayRead implements output.Grants. It waits a short time for the leader's message.
-func (a *Agent) MayRead(ctx context.Context, node string, tok task.Token) error {
+func (a *Agent) MayRead(ctx context.Context, node string, tok task.AttemptID) error {
 	if isClosed(a.handover.asked) {
-		limited, cancel := context.WithTimeout(ctx, grantPatience)
+		limited, cancel := context.WithTimeout(ctx, grantTimeout)
 		defer cancel()
 		if a.handover.await(limited, node, tok) {
 			return nil
@@ -149,7 +149,7 @@ func (a *Agent) MayRead(ctx context.Context, node string, tok task.Token) error 
 	return fmt.Errorf("agent %s reads attempt %d of task %s: %w", node, tok.Attempt, tok.Task, errNotGranted)
 }
 
-func (h *handover) await(ctx context.Context, node string, tok task.Token) bool {
+func (h *handover) await(ctx context.Context, node string, tok task.AttemptID) bool {
 	for {
 		h.mu.Lock()
 		may, more := h.mu.grants[readGrant{tok, node}], h.mu.granted

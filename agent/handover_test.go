@@ -87,10 +87,10 @@ func TestHandoverIsBounded(t *testing.T) {
 func TestOnlyWhoTakesAnOutputMayReadIt(t *testing.T) {
 	handingOn(t, func(t *testing.T, a *Agent, _ <-chan struct{}) {
 		m := takeOf("t1", "", nil)
-		tok := taskwire.ToToken(m.GetToken())
+		tok := taskwire.ToAttemptID(m.GetToken())
 		early := make(chan error, 1)
 		go func() { early <- a.MayRead(t.Context(), "taker", tok) }()
-		time.Sleep(grantPatience - time.Second)
+		time.Sleep(grantTimeout - time.Second)
 		a.handover.grant(&ecsv1.Grant{Token: m.GetToken(), Node: "taker"})
 		if err := <-early; err != nil {
 			t.Errorf("before the grant: got %v, want it permitted", err)
@@ -100,14 +100,14 @@ func TestOnlyWhoTakesAnOutputMayReadIt(t *testing.T) {
 		other.Attempt++
 		for _, who := range []struct {
 			node string
-			tok  task.Token
+			tok  task.AttemptID
 		}{{"stranger", tok}, {"taker", other}} {
 			if err := a.MayRead(t.Context(), who.node, who.tok); !errors.Is(err, errNotGranted) {
 				t.Errorf("%s, attempt %d: got %v, want it refused", who.node, who.tok.Attempt, err)
 			}
 		}
-		if took := time.Since(began); took != 2*grantPatience {
-			t.Errorf("got refusals after %s, want %s", took, 2*grantPatience)
+		if took := time.Since(began); took != 2*grantTimeout {
+			t.Errorf("got refusals after %s, want %s", took, 2*grantTimeout)
 		}
 		// The leader may assign it to several agents, and all of them may read it.
 		a.handover.grant(&ecsv1.Grant{Token: m.GetToken(), Node: "second"})
@@ -122,8 +122,8 @@ func TestOnlyWhoTakesAnOutputMayReadIt(t *testing.T) {
 func TestAnAgentThatStaysGrantsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &Agent{handover: newHandover()}
-		tok := task.Token{Task: "t1", Attempt: 1, Epoch: 1}
-		a.handover.grant(&ecsv1.Grant{Token: taskwire.FromToken(tok), Node: "taker"})
+		tok := task.AttemptID{Task: "t1", Attempt: 1, Epoch: 1}
+		a.handover.grant(&ecsv1.Grant{Token: taskwire.FromAttemptID(tok), Node: "taker"})
 		began := time.Now()
 		if err := a.MayRead(t.Context(), "taker", tok); !errors.Is(err, errNotGranted) || time.Since(began) != 0 {
 			t.Errorf("got %v after %s, want it refused at once", err, time.Since(began))

@@ -71,7 +71,7 @@ func TestAnInterruptedAttemptTriggersAProbe(t *testing.T) {
 	})
 }
 
-func TestAnInterruptedAttemptDoesNotHurryASlowEngine(t *testing.T) {
+func TestAnInterruptedAttemptDoesNotPreemptionASlowEngine(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		c.connected(5 * time.Second)
 		c.engine.hang("probe")

@@ -54,7 +54,7 @@ type cluster struct {
 	noAcks    bool   // statuses are not acknowledged
 	stale     bool   // statuses are acknowledged as stale
 	refuse    string // why registrations are refused
-	forget    []task.Token
+	forget    []task.AttemptID
 	hellos    []hello
 	visits    []string // control nodes to which a stream was opened
 	beats     []*ecsv1.Heartbeat
@@ -79,16 +79,16 @@ type hello struct {
 	at      time.Time
 	control string
 	epoch   uint64
-	running []task.Token
+	running []task.AttemptID
 	node    *task.Node
 }
 
 type status struct {
 	at        time.Time
-	token     task.Token
+	attemptID task.AttemptID
 	startedAt time.Time
 	result    *task.Result
-	bill      task.Bill
+	timings   task.Timings
 }
 
 // inBubble runs a test with an agent within synctest. When the test begins, the agent is idle and
@@ -237,29 +237,29 @@ func (c *cluster) seen(read func()) {
 func (c *cluster) now() time.Time { return time.Now() }
 
 // assign gives the agent an attempt of the current epoch.
-func (c *cluster) assign(id string, spec task.Spec) task.Token {
+func (c *cluster) assign(id string, spec task.Spec) task.AttemptID {
 	c.t.Helper()
 	c.connected(10 * time.Second)
 	c.mu.Lock()
-	tok := task.Token{Task: task.ID(id), Attempt: 1, Epoch: c.epoch}
+	tok := task.AttemptID{Task: task.ID(id), Attempt: 1, Epoch: c.epoch}
 	c.mu.Unlock()
 	c.assignAs(tok, spec)
 	return tok
 }
 
-func (c *cluster) assignAs(tok task.Token, spec task.Spec) {
+func (c *cluster) assignAs(tok task.AttemptID, spec task.Spec) {
 	spec = spec.WithDefaults(task.V2, false)
 	c.say(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Assignment{Assignment: &ecsv1.Assignment{
-		Token: taskwire.FromToken(tok), Spec: taskwire.FromSpec(spec), Cid: "cid", Owner: "somebody"}}})
+		Token: taskwire.FromAttemptID(tok), Spec: taskwire.FromSpec(spec), Cid: "cid", Owner: "somebody"}}})
 	synctest.Wait()
 }
 
-func (c *cluster) cancelTask(tok task.Token) { c.stopTask(tok, 0) }
+func (c *cluster) cancelTask(tok task.AttemptID) { c.stopTask(tok, 0) }
 
 // stopTask cancels a task with another grace than its own; 0: its own.
-func (c *cluster) stopTask(tok task.Token, grace time.Duration) {
+func (c *cluster) stopTask(tok task.AttemptID, grace time.Duration) {
 	c.say(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Stop{Stop: &ecsv1.StopAttempt{
-		Token: taskwire.FromToken(tok), Outcome: string(task.Cancelled), Grace: int64(grace)}}})
+		Token: taskwire.FromAttemptID(tok), Outcome: string(task.Cancelled), Grace: int64(grace)}}})
 }
 
 // say sends a message on the open session, with its term and epoch.
@@ -280,12 +280,12 @@ func (c *cluster) send(line rpc.Sessions_SessionServer, m *ecsv1.ControlMessage)
 }
 
 // result waits for an attempt's result.
-func (c *cluster) result(tok task.Token, limit time.Duration) status {
+func (c *cluster) result(tok task.AttemptID, limit time.Duration) status {
 	c.t.Helper()
 	var found status
 	c.until(fmt.Sprintf("a result of %v", tok), limit, func() bool {
 		for _, s := range c.statuses {
-			if s.token == tok && s.result != nil {
+			if s.attemptID == tok && s.result != nil {
 				found = s
 				return true
 			}
@@ -296,10 +296,10 @@ func (c *cluster) result(tok task.Token, limit time.Duration) status {
 }
 
 // results counts the results that were reported for an attempt.
-func (c *cluster) results(tok task.Token) (n int) {
+func (c *cluster) results(tok task.AttemptID) (n int) {
 	c.seen(func() {
 		for _, s := range c.statuses {
-			if s.token == tok && s.result != nil {
+			if s.attemptID == tok && s.result != nil {
 				n++
 			}
 		}

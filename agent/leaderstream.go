@@ -20,11 +20,11 @@ const (
 	// silence is how long a leader may leave heartbeats unanswered before the node looks
 	// for another one.
 	silence = 2 * time.Second
-	// connectPatience limits the time to connect, resumePatience and registerPatience the
+	// connectPatience limits the time to connect, resumeTimeout and registerTimeout the
 	// wait for the answer to a Hello: a registration is committed before it is answered.
-	connectPatience  = time.Second
-	resumePatience   = 1500 * time.Millisecond
-	registerPatience = 5 * time.Second
+	connectPatience = time.Second
+	resumeTimeout   = 1500 * time.Millisecond
+	registerTimeout = 5 * time.Second
 )
 
 // leaderStream is one stream to one control node.
@@ -43,7 +43,7 @@ type leaderStream struct {
 }
 
 // open connects, sends the Hello and handles the answer.
-func (l *leaderStream) open(ctx context.Context, conn *connection, epoch uint64, running []task.Token) error {
+func (l *leaderStream) open(ctx context.Context, conn *connection, epoch uint64, running []task.AttemptID) error {
 	patience := time.AfterFunc(connectPatience, func() { l.cancel(errUnreachable) })
 	defer patience.Stop()
 	stream, err := rpc.NewSessionsClient(conn).Session(ctx)
@@ -51,15 +51,15 @@ func (l *leaderStream) open(ctx context.Context, conn *connection, epoch uint64,
 		return fmt.Errorf("open a session: %w", err)
 	}
 	l.stream = stream
-	limit := resumePatience
+	limit := resumeTimeout
 	if epoch == 0 {
-		limit = registerPatience
+		limit = registerTimeout
 	}
 	patience.Stop()
 	patience = time.AfterFunc(limit, func() { l.cancel(errSilent) })
 	defer patience.Stop()
 	sent := l.cfg.Now()
-	hello := &ecsv1.Hello{Node: taskwire.FromNode(l.node()), Epoch: epoch, Running: taskwire.FromTokens(running), Rules: version.Rules}
+	hello := &ecsv1.Hello{Node: taskwire.FromNode(l.node()), Epoch: epoch, Running: taskwire.FromAttemptIDs(running), Rules: version.Log}
 	if err := stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: hello}}); err != nil && !errors.Is(err, io.EOF) {
 		return fmt.Errorf("say hello: %w", err) // after io.EOF, Recv returns the reason
 	}
@@ -75,7 +75,7 @@ func (l *leaderStream) welcome(m *ecsv1.ControlMessage, resumed uint64, sent tim
 		return err
 	}
 	w := m.GetWelcome()
-	forget := taskwire.ToTokens(w.GetForget())
+	forget := taskwire.ToAttemptIDs(w.GetForget())
 	switch {
 	case w == nil:
 		return fmt.Errorf("%w to a hello: %T", errUnexpected, m.GetKind())
@@ -212,24 +212,24 @@ func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error
 	case *ecsv1.ControlMessage_Assignment:
 		return false, l.assign(kind.Assignment)
 	case *ecsv1.ControlMessage_Stop:
-		return false, l.supervisor.stop(taskwire.ToToken(kind.Stop.GetToken()), stopFor(kind.Stop), time.Duration(kind.Stop.GetGrace()))
+		return false, l.supervisor.stop(taskwire.ToAttemptID(kind.Stop.GetToken()), stopFor(kind.Stop), time.Duration(kind.Stop.GetGrace()))
 	case *ecsv1.ControlMessage_Take:
 		l.transfers.start(kind.Take)
 	case *ecsv1.ControlMessage_CallOff:
-		l.transfers.cancel(taskwire.ToToken(kind.CallOff.GetToken()))
+		l.transfers.cancel(taskwire.ToAttemptID(kind.CallOff.GetToken()))
 	case *ecsv1.ControlMessage_Grant:
 		l.handover.grant(kind.Grant)
 	case *ecsv1.ControlMessage_HandedOn:
 		l.handover.update(kind.HandedOn)
 	case *ecsv1.ControlMessage_Status:
 		a := kind.Status
-		return false, l.supervisor.answered(taskwire.ToToken(a.GetToken()), a.GetFinal(), a.GetStale())
+		return false, l.supervisor.answered(taskwire.ToAttemptID(a.GetToken()), a.GetFinal(), a.GetStale())
 	}
 	return false, nil // from a newer leader, which can't rely on unknown messages
 }
 
 func (l *leaderStream) assign(a *ecsv1.Assignment) error {
-	o := order{token: taskwire.ToToken(a.GetToken()), spec: taskwire.ToSpec(a.GetSpec()), cid: a.GetCid(), owner: a.GetOwner(), trace: a.GetTrace()}
+	o := order{attemptID: taskwire.ToAttemptID(a.GetToken()), spec: taskwire.ToSpec(a.GetSpec()), cid: a.GetCid(), owner: a.GetOwner(), trace: a.GetTrace()}
 	if secrets := taskwire.ToSecrets(a.GetSecrets()); secrets != nil {
 		o.secrets = *secrets
 	}

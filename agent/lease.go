@@ -49,7 +49,7 @@ type lease struct {
 		contact time.Duration
 		length  time.Duration // the registration's lease
 		epoch   uint64        // 0: not registered
-		held    map[task.Token]hold
+		held    map[task.AttemptID]hold
 		// void is closed when the last Hello, or the one being prepared, is no longer
 		// correct: the epoch or an attempt has lapsed.
 		void chan struct{}
@@ -72,7 +72,7 @@ type hold struct {
 
 func newLease(now func() time.Duration) *lease {
 	l := &lease{now: now, wake: make(chan struct{}, 1), unsaved: make(chan struct{}, 1)}
-	l.mu.held = map[task.Token]hold{}
+	l.mu.held = map[task.AttemptID]hold{}
 	l.mu.length = task.DefaultLease
 	l.mu.void = make(chan struct{})
 	l.pool = noPool{}
@@ -106,7 +106,7 @@ func (l *lease) begin() (epoch uint64, void <-chan struct{}) {
 // A registration was committed, so it counts as contact. A resumption was not, so contact
 // is only updated by the first heartbeat. Attempts in forget are abandoned first: they
 // may be placed elsewhere as soon as their current lease is over.
-func (l *lease) welcome(void <-chan struct{}, epoch uint64, sent, length time.Duration, forget ...task.Token) bool {
+func (l *lease) welcome(void <-chan struct{}, epoch uint64, sent, length time.Duration, forget ...task.AttemptID) bool {
 	defer l.extendAll()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -163,7 +163,7 @@ func (l *lease) revoke() {
 
 // hold adds an attempt to the lease. It returns false if the attempt does not belong to
 // the current epoch and must not be started.
-func (l *lease) hold(tok task.Token, length time.Duration, lapse context.CancelCauseFunc) bool {
+func (l *lease) hold(tok task.AttemptID, length time.Duration, lapse context.CancelCauseFunc) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.expireLocked()
@@ -177,7 +177,7 @@ func (l *lease) hold(tok task.Token, length time.Duration, lapse context.CancelC
 
 // holds reports whether the attempt may continue. It is checked before every call to the
 // engine that starts the program or keeps it running.
-func (l *lease) holds(tok task.Token) bool {
+func (l *lease) holds(tok task.AttemptID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.expireLocked()
@@ -187,7 +187,7 @@ func (l *lease) holds(tok task.Token) bool {
 
 // release removes an attempt whose program has ended from the lease. It returns false if
 // the lease lapsed before; the result must not be reported then.
-func (l *lease) release(tok task.Token) bool {
+func (l *lease) release(tok task.AttemptID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.expireLocked()
@@ -258,7 +258,7 @@ func (l *lease) expireLocked() {
 
 // lapseLocked abandons an attempt and invalidates the Hello in one step, so that no Hello
 // can name the attempt in between.
-func (l *lease) lapseLocked(tok task.Token, h hold) {
+func (l *lease) lapseLocked(tok task.AttemptID, h hold) {
 	delete(l.mu.held, tok)
 	h.lapse(errLapsed)
 	l.voidLocked()

@@ -33,7 +33,7 @@ func TestLostLeaseEndsEveryDefaultAttempt(t *testing.T) {
 		}
 		time.Sleep(task.Heartbeat + 100*time.Millisecond)
 		synctest.Wait() // init ends the program at the same moment
-		if alive := c.engine.alive(); !slices.Equal(alive, []task.Token{long}) {
+		if alive := c.engine.alive(); !slices.Equal(alive, []task.AttemptID{long}) {
 			t.Errorf("got %v alive %s after contact was lost, want the long lease only", alive, fenced)
 		}
 		runs := c.engine.history(short)
@@ -44,14 +44,14 @@ func TestLostLeaseEndsEveryDefaultAttempt(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		c.net.HealAll()
 		h := c.helloNumber(2, 10*time.Second)
-		if h.epoch != 0 || !slices.Equal(h.running, []task.Token{long}) {
+		if h.epoch != 0 || !slices.Equal(h.running, []task.AttemptID{long}) {
 			t.Errorf("got hello %+v, want a new registration that names the long lease only", h)
 		}
 		got := c.result(long, 2*time.Minute)
-		if got.result.ExitCode != 4 || got.token.Epoch != epoch {
+		if got.result.ExitCode != 4 || got.attemptID.Epoch != epoch {
 			t.Errorf("got %+v, want code 4 under the old epoch %d", got, epoch)
 		}
-		for _, tok := range []task.Token{short, pulling} {
+		for _, tok := range []task.AttemptID{short, pulling} {
 			if n := c.results(tok); n != 0 {
 				t.Errorf("got %d results of %v, want none: its lease lapsed", n, tok)
 			}
@@ -118,7 +118,7 @@ func TestLapseVoidsTheHelloThatNamedIt(t *testing.T) {
 	l := newLease(func() time.Duration { return now })
 	_, void := l.begin()
 	l.welcome(void, 7, 0, task.DefaultLease)
-	l.hold(task.Token{Task: "t", Attempt: 1, Epoch: 7}, time.Minute, func(error) {})
+	l.hold(task.AttemptID{Task: "t", Attempt: 1, Epoch: 7}, time.Minute, func(error) {})
 	now = 20 * time.Second
 	epoch, void := l.begin()
 	if epoch != 0 || isClosed(void) {
@@ -250,7 +250,7 @@ func TestAnswerThatComesAfterTheDeadlineSavesNothing(t *testing.T) {
 	_, void := l.begin()
 	l.welcome(void, 7, 0, task.DefaultLease)
 	lapsed := error(nil)
-	tok := task.Token{Task: "t", Attempt: 1, Epoch: 7}
+	tok := task.AttemptID{Task: "t", Attempt: 1, Epoch: 7}
 	if !l.hold(tok, task.DefaultLease, func(err error) { lapsed = err }) {
 		t.Fatal("got no hold, want one")
 	}
@@ -267,7 +267,7 @@ func TestExpiredEpochEndsAttemptsAndRegistersAnew(t *testing.T) {
 		c.settings(func() { c.expired = true })
 		c.say(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Refused{Refused: &ecsv1.Refused{Expired: true, Reason: "too late"}}})
 		h := c.helloNumber(2, time.Second)
-		if h.epoch != 0 || !slices.Equal(h.running, []task.Token{long}) {
+		if h.epoch != 0 || !slices.Equal(h.running, []task.AttemptID{long}) {
 			t.Errorf("got hello %+v, want a new registration that names the long lease only", h)
 		}
 		if alive := c.engine.alive(); has(alive, short) {

@@ -22,7 +22,7 @@ func (l *lease) resume(left journal.Lease) {
 
 // adopt adds an attempt of an earlier process to the lease. It returns false if its
 // deadline has passed.
-func (l *lease) adopt(tok task.Token, length time.Duration, lapse context.CancelCauseFunc) bool {
+func (l *lease) adopt(tok task.AttemptID, length time.Duration, lapse context.CancelCauseFunc) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	length = max(length, l.mu.length)
@@ -36,7 +36,7 @@ func (l *lease) adopt(tok task.Token, length time.Duration, lapse context.Cancel
 
 // end returns the current end of the attempt's lease, or the current time if the attempt
 // is not held.
-func (l *lease) end(tok task.Token) time.Duration {
+func (l *lease) end(tok task.AttemptID) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.expireLocked()
@@ -48,7 +48,7 @@ func (l *lease) end(tok task.Token) time.Duration {
 }
 
 // bind calls extend with the end of the attempt's lease, now and at every change.
-func (l *lease) bind(tok task.Token, extend func(end time.Duration)) {
+func (l *lease) bind(tok task.AttemptID, extend func(end time.Duration)) {
 	l.mu.Lock()
 	h, held := l.mu.held[tok]
 	if held {
@@ -86,7 +86,7 @@ func (l *lease) extendAll() {
 }
 
 // lapse ends the attempt's lease because its container reports that it is over.
-func (l *lease) lapse(tok task.Token) {
+func (l *lease) lapse(tok task.AttemptID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if h, held := l.mu.held[tok]; held {

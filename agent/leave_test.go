@@ -163,7 +163,7 @@ func TestAPreemptedNodeSaysGoodbyeInTime(t *testing.T) {
 		endless := c.assign("endless", command("sleep 1h"))
 		time.Sleep(time.Second)
 		began := c.now()
-		c.kill(&Hurry{Within: 30 * time.Second})
+		c.kill(&Preempt{Within: 30 * time.Second})
 		<-c.ended
 		if c.err != nil {
 			t.Errorf("got %v, want a clean end", c.err)

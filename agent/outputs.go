@@ -40,7 +40,7 @@ func (r *runner) collect(outcome task.Outcome) *task.Outputs {
 	kept, err := r.collectInTurn()
 	took := time.Since(began)
 	if !r.endedAt.IsZero() {
-		r.bill.Output += time.Since(r.endedAt)
+		r.timings.Output += time.Since(r.endedAt)
 		r.endedAt = time.Now()
 	}
 	switch {

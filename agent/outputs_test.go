@@ -26,7 +26,7 @@ func leaves(script string, outputs ...string) task.Spec {
 }
 
 // kept reads an attempt's tar from the spool, and returns "name content" for each file.
-func (c *cluster) kept(tok task.Token, want *task.Outputs) (files []string) {
+func (c *cluster) kept(tok task.AttemptID, want *task.Outputs) (files []string) {
 	c.t.Helper()
 	var b bytes.Buffer
 	err := c.spool.Read(context.Background(), tok, spool.Outputs, 0, 0, false, func(k spool.Chunk) error {
@@ -51,7 +51,7 @@ func (c *cluster) kept(tok task.Token, want *task.Outputs) (files []string) {
 	}
 }
 
-func (c *cluster) wantAlpha(tok task.Token, r *task.Result) {
+func (c *cluster) wantAlpha(tok task.AttemptID, r *task.Result) {
 	c.t.Helper()
 	if r.Outputs == nil || r.Outputs.Lost != "" {
 		c.t.Fatalf("got outputs %+v of %s, want them", r.Outputs, r.Outcome)
@@ -137,8 +137,8 @@ func TestEngineThatHangsLosesTheFilesAndNotTheOutcome(t *testing.T) {
 		if r.Outcome != task.Exited || r.ExitCode != 5 || r.Outputs == nil || r.Outputs.Lost == "" || r.Outputs.Bytes != 0 {
 			t.Errorf("got %s, %+v, want exited and the reason why there are no files", r.Outcome, r.Outputs)
 		}
-		if r.OutputAddr != "" || got.bill.Output < collectTimeout {
-			t.Errorf("got a node at %q and %s of output, want nothing to fetch and the time accounted", r.OutputAddr, got.bill.Output)
+		if r.OutputAddr != "" || got.timings.Output < collectTimeout {
+			t.Errorf("got a node at %q and %s of output, want nothing to fetch and the time accounted", r.OutputAddr, got.timings.Output)
 		}
 		engine.SlowCopy(0)
 		time.Sleep(time.Minute)
@@ -163,7 +163,7 @@ func (c *cluster) lostFor(r *task.Result, code int, why string) {
 func TestLeavingWhileItCollectsCostsOnlyTheFiles(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		engine.SlowCopy(time.Hour)
-		var toks []task.Token
+		var toks []task.AttemptID
 		for i := range collectSlots + 1 { // one of them has to wait
 			toks = append(toks, c.assign(fmt.Sprint("t", i), leaves(fmt.Sprint("sleep 1s;exit ", i), "/out")))
 		}
@@ -207,7 +207,7 @@ func TestAFewCollectAtOnce(t *testing.T) {
 		c.connected(5 * time.Second)
 		engine.SlowCopy(time.Hour)
 		began := time.Now()
-		var toks []task.Token
+		var toks []task.AttemptID
 		for i := range 2*collectSlots + 1 {
 			toks = append(toks, c.assign(fmt.Sprint("t", i), leaves("exit 0", "/out")))
 		}
@@ -215,7 +215,7 @@ func TestAFewCollectAtOnce(t *testing.T) {
 		busy := 0
 		for _, tok := range toks {
 			got := c.result(tok, 2*collectTimeout+10*time.Second)
-			took = append(took, got.bill.Output.Round(time.Second))
+			took = append(took, got.timings.Output.Round(time.Second))
 			if got.result.Outputs.Lost == errCollectTurn.Error() {
 				busy++
 			}
@@ -273,7 +273,7 @@ func TestAbandonedAttemptCollectsNothingMore(t *testing.T) {
 		time.Sleep(time.Minute)
 		c.seen(func() {
 			for _, s := range c.statuses {
-				if s.token == lost && s.result != nil {
+				if s.attemptID == lost && s.result != nil {
 					t.Errorf("got %+v reported of an attempt that was abandoned", s.result)
 				}
 			}

@@ -39,7 +39,7 @@ func TestLeaseDeadlines(t *testing.T) {
 				t.Fatal("the welcome was refused, want it accepted")
 			}
 			var lapsed error
-			tok := task.Token{Task: "t", Attempt: 1, Epoch: 7}
+			tok := task.AttemptID{Task: "t", Attempt: 1, Epoch: 7}
 			if !l.hold(tok, tc.length, func(err error) { lapsed = err }) {
 				t.Fatal("got no hold, want one")
 			}
@@ -64,7 +64,7 @@ func TestLeaseDeadlines(t *testing.T) {
 func TestLeaseTakesOnlyWhatIsOfItsEpoch(t *testing.T) {
 	l := newLease(func() time.Duration { return 0 })
 	ignore := func(error) {}
-	if l.hold(task.Token{Task: "t", Attempt: 1}, task.DefaultLease, ignore) {
+	if l.hold(task.AttemptID{Task: "t", Attempt: 1}, task.DefaultLease, ignore) {
 		t.Error("got a hold without a registration, want none")
 	}
 	_, void := l.begin()
@@ -74,7 +74,7 @@ func TestLeaseTakesOnlyWhatIsOfItsEpoch(t *testing.T) {
 	if !l.welcome(void, 7, 0, task.DefaultLease) || l.welcome(void, 8, 0, task.DefaultLease) {
 		t.Error("want epoch 7 accepted and then no other")
 	}
-	if l.hold(task.Token{Task: "t", Attempt: 1, Epoch: 6}, task.DefaultLease, ignore) {
+	if l.hold(task.AttemptID{Task: "t", Attempt: 1, Epoch: 6}, task.DefaultLease, ignore) {
 		t.Error("got a hold of another epoch, want none")
 	}
 	if l.renew(6, 0) {
@@ -95,21 +95,21 @@ func TestForgottenAttemptsGetNoNewLease(t *testing.T) {
 	l.welcome(void, 7, 0, task.DefaultLease)
 	var ended [2]error
 	var extended [2]time.Duration
-	tokens := []task.Token{{Task: "kept", Attempt: 1, Epoch: 7}, {Task: "forgotten", Attempt: 1, Epoch: 7}}
-	for i, tok := range tokens {
+	attemptIDs := []task.AttemptID{{Task: "kept", Attempt: 1, Epoch: 7}, {Task: "forgotten", Attempt: 1, Epoch: 7}}
+	for i, tok := range attemptIDs {
 		l.hold(tok, 5*time.Minute, func(err error) { ended[i] = err })
 		l.bind(tok, func(end time.Duration) { extended[i] = end })
 		extended[i] = 0
 	}
 	now = time.Minute
 	_, void = l.begin()
-	if !l.welcome(void, 8, now, task.DefaultLease, tokens[1]) {
+	if !l.welcome(void, 8, now, task.DefaultLease, attemptIDs[1]) {
 		t.Fatal("the welcome was refused, want it accepted")
 	}
-	if ended[0] != nil || !l.holds(tokens[0]) || extended[0] == 0 {
+	if ended[0] != nil || !l.holds(attemptIDs[0]) || extended[0] == 0 {
 		t.Errorf("got %v, extended to %s, want the known attempt to continue", ended[0], extended[0])
 	}
-	if !errors.Is(ended[1], errForgotten) || l.holds(tokens[1]) || extended[1] != 0 {
+	if !errors.Is(ended[1], errForgotten) || l.holds(attemptIDs[1]) || extended[1] != 0 {
 		t.Errorf("got %v, extended to %s, want the other one abandoned without a longer lease", ended[1], extended[1])
 	}
 }
@@ -163,17 +163,17 @@ func TestJudge(t *testing.T) {
 
 func TestReporterKeepsTheNewestAndRepeatsUntilAnswered(t *testing.T) {
 	r := newReporter()
-	a, b := task.Token{Task: "a", Attempt: 1, Epoch: 1}, task.Token{Task: "b", Attempt: 1, Epoch: 1}
+	a, b := task.AttemptID{Task: "a", Attempt: 1, Epoch: 1}, task.AttemptID{Task: "b", Attempt: 1, Epoch: 1}
 	start := time.Now()
 	r.running(a, start)
 	r.running(b, start)
-	answered := r.finished(a, start, &task.Result{Outcome: task.Exited}, task.Bill{}, start)
+	answered := r.finished(a, start, &task.Result{Outcome: task.Exited}, task.Timings{}, start)
 	r.running(a, start) // arrives late
-	if got := r.take(); got == nil || got.token != b {
+	if got := r.take(); got == nil || got.attemptID != b {
 		t.Fatalf("got %+v first, want that b runs", got)
 	}
 	got := r.take()
-	if got == nil || got.token != a || got.result == nil {
+	if got == nil || got.attemptID != a || got.result == nil {
 		t.Fatalf("got %+v, want the end of a", got)
 	}
 	if m := got.wire(); m.GetResult() == nil || m.GetBill().GetReported() <= 0 {
@@ -234,7 +234,7 @@ func TestTargets(t *testing.T) {
 				t.Errorf("got pause %s at try %d, want at most %s", pause, i, soonCeiling)
 			}
 		}
-		tg.failed(now.Add(hurryFor))
+		tg.failed(now.Add(preemptFor))
 		if _, pause := tg.next(addrs, now); pause < lateCeiling/2 || pause > lateCeiling {
 			t.Errorf("got pause %s when the lease is lost anyway, want about %s", pause, lateCeiling)
 		}
@@ -278,7 +278,7 @@ func TestTargets(t *testing.T) {
 
 func TestRecentIsBounded(t *testing.T) {
 	r := newRecent()
-	tok := func(i int) task.Token { return task.Token{Task: "t", Attempt: i, Epoch: 1} }
+	tok := func(i int) task.AttemptID { return task.AttemptID{Task: "t", Attempt: i, Epoch: 1} }
 	for i := range 3 * rememberedTokens {
 		r.add(tok(i))
 	}

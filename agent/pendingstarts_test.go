@@ -18,7 +18,7 @@ type slowOrders struct {
 	takes time.Duration
 }
 
-func (s slowOrders) Create(ctx context.Context, o runtime.Order) (runtime.Container, error) {
+func (s slowOrders) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
 	allowed := o.CheckStart
 	o.CheckStart = func() error {
 		err := allowed()
@@ -48,7 +48,7 @@ func TestRestartsInterruptNothing(t *testing.T) {
 				c.restartOn(slow(engine))
 				c.connected(5 * time.Second)
 				engine.Slow(50*time.Millisecond, 100*time.Millisecond)
-				specs := map[task.Token]task.Spec{}
+				specs := map[task.AttemptID]task.Spec{}
 				for round := range restarts {
 					for i := range tasks / restarts {
 						spec := command(fmt.Sprintf("echo one;sleep %s;echo two;exit 3", upTo(5*time.Second)))

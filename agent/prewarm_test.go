@@ -29,8 +29,8 @@ func TestWishesOfTheLeaderAreKept(t *testing.T) {
 		}
 		prewarm(3)
 		parked(10*time.Second, 3)
-		if r := c.result(c.assign("t1", command("exit 3")), 5*time.Second); r.bill.Warm != warm.Hit || r.result.ExitCode != 3 {
-			t.Errorf("got %+v, %s; want a hit", r.result, r.bill.Warm)
+		if r := c.result(c.assign("t1", command("exit 3")), 5*time.Second); r.timings.Warm != warm.Hit || r.result.ExitCode != 3 {
+			t.Errorf("got %+v, %s; want a hit", r.result, r.timings.Warm)
 		}
 		parked(10*time.Second, 3)
 		c.settings(func() { c.drain = true })

@@ -21,17 +21,17 @@ type reporter struct {
 
 	mu struct {
 		sync.Mutex
-		reports map[task.Token]*report
+		reports map[task.AttemptID]*report
 		queue   []*report // to be sent, oldest first; may contain superseded ones
 	}
 }
 
 // report is the newest status of one attempt.
 type report struct {
-	token     task.Token
+	attemptID task.AttemptID
 	startedAt time.Time
 	result    *task.Result // nil while the program runs
-	bill      task.Bill
+	timings   task.Timings
 	endedAt   time.Time // when the output was complete; Bill.Reported starts then
 
 	sent     bool
@@ -41,30 +41,30 @@ type report struct {
 
 func newReporter() *reporter {
 	r := &reporter{ready: make(chan struct{}, 1)}
-	r.mu.reports = map[task.Token]*report{}
+	r.mu.reports = map[task.AttemptID]*report{}
 	return r
 }
 
 // running reports that an attempt's program has been running since startedAt.
-func (r *reporter) running(tok task.Token, startedAt time.Time) {
-	r.put(&report{token: tok, startedAt: startedAt})
+func (r *reporter) running(tok task.AttemptID, startedAt time.Time) {
+	r.put(&report{attemptID: tok, startedAt: startedAt})
 }
 
 // finished reports an attempt's end. The returned channel is closed once the leader has
 // acknowledged it.
-func (r *reporter) finished(tok task.Token, startedAt time.Time, res *task.Result, bill task.Bill, endedAt time.Time) <-chan struct{} {
+func (r *reporter) finished(tok task.AttemptID, startedAt time.Time, res *task.Result, timings task.Timings, endedAt time.Time) <-chan struct{} {
 	answered := make(chan struct{})
-	r.put(&report{token: tok, startedAt: startedAt, result: res, bill: bill, endedAt: endedAt, answered: answered})
+	r.put(&report{attemptID: tok, startedAt: startedAt, result: res, timings: timings, endedAt: endedAt, answered: answered})
 	return answered
 }
 
 func (r *reporter) put(rep *report) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if old := r.mu.reports[rep.token]; old != nil && old.result != nil {
+	if old := r.mu.reports[rep.attemptID]; old != nil && old.result != nil {
 		return // the end is final
 	}
-	r.mu.reports[rep.token] = rep
+	r.mu.reports[rep.attemptID] = rep
 	r.mu.queue = append(r.mu.queue, rep)
 	notify(r.ready)
 }
@@ -77,7 +77,7 @@ func (r *reporter) take() *report {
 	for len(r.mu.queue) > 0 {
 		rep := r.mu.queue[0]
 		r.mu.queue = r.mu.queue[1:]
-		if r.mu.reports[rep.token] == rep && !rep.sent {
+		if r.mu.reports[rep.attemptID] == rep && !rep.sent {
 			rep.sent, rep.sentAt = true, time.Now()
 			return rep
 		}
@@ -87,14 +87,14 @@ func (r *reporter) take() *report {
 
 // wire returns the message for a status, with the time it took until now.
 func (rep *report) wire() *ecsv1.AttemptStatus {
-	m := &ecsv1.AttemptStatus{Token: taskwire.FromToken(rep.token)}
+	m := &ecsv1.AttemptStatus{Token: taskwire.FromAttemptID(rep.attemptID)}
 	if !rep.startedAt.IsZero() {
 		m.StartedAt = rep.startedAt.UnixNano()
 	}
 	if rep.result != nil {
-		bill := rep.bill
-		bill.Reported = max(0, time.Since(rep.endedAt))
-		m.Result, m.Bill = taskwire.FromResult(rep.result), taskwire.FromBill(bill)
+		timings := rep.timings
+		timings.Reported = max(0, time.Since(rep.endedAt))
+		m.Result, m.Bill = taskwire.FromResult(rep.result), taskwire.FromTimings(timings)
 	}
 	return m
 }
@@ -117,7 +117,7 @@ func (r *reporter) resend(age time.Duration) {
 
 // acknowledge removes a status that the leader has acknowledged: an attempt's end only if
 // final is set.
-func (r *reporter) acknowledge(tok task.Token, final bool) {
+func (r *reporter) acknowledge(tok task.AttemptID, final bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	rep := r.mu.reports[tok]

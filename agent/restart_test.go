@@ -76,11 +76,11 @@ func (c *cluster) wantNoTrace() {
 }
 
 // distinct counts the different results that were reported for an attempt.
-func (c *cluster) distinct(tok task.Token) int {
+func (c *cluster) distinct(tok task.AttemptID) int {
 	said := map[string]bool{}
 	c.seen(func() {
 		for _, s := range c.statuses {
-			if s.token == tok && s.result != nil {
+			if s.attemptID == tok && s.result != nil {
 				said[fmt.Sprint(*s.result)] = true
 			}
 		}
@@ -198,7 +198,7 @@ func TestSweepAfterARestartSparesWhatIsAboutToBeTakenUp(t *testing.T) {
 			want = append(want, byte(b%251))
 		}
 		want = append(want, "end\n"...)
-		var toks []task.Token
+		var toks []task.AttemptID
 		for i := range 40 {
 			toks = append(toks, c.assign(fmt.Sprintf("t%d", i), task.Spec{Image: "i", MaxOutput: 1 << 20,
 				Command: []string{"spew", fmt.Sprint(size), ";", "sleep", "10s", ";", "echo", "end"}}))
@@ -226,18 +226,18 @@ func TestProgramEndsByItsLeaseWithoutAnAgent(t *testing.T) {
 		time.Sleep(12 * time.Second)
 		for _, r := range engine.History() {
 			switch alive := r.EndedAt.Sub(killed); {
-			case r.Token == short && (alive > fenced || alive < fenced-task.Heartbeat-time.Millisecond):
+			case r.AttemptID == short && (alive > fenced || alive < fenced-task.Heartbeat-time.Millisecond):
 				t.Errorf("got its end %s after the kill, want within a heartbeat of %s", alive, fenced)
-			case r.Token == long && !r.EndedAt.IsZero():
+			case r.AttemptID == long && !r.EndedAt.IsZero():
 				t.Errorf("got the long lease ended after %s", alive)
 			}
 		}
 		c.restart(engine)
 		h := c.helloNumber(2, 5*time.Second)
-		if h.epoch != 0 || !slices.Equal(h.running, []task.Token{long}) {
+		if h.epoch != 0 || !slices.Equal(h.running, []task.AttemptID{long}) {
 			t.Errorf("got hello %+v, want a new registration that names the long lease only", h)
 		}
-		if got := c.result(long, time.Minute); got.result.ExitCode != 4 || got.token.Epoch != epoch {
+		if got := c.result(long, time.Minute); got.result.ExitCode != 4 || got.attemptID.Epoch != epoch {
 			t.Errorf("got %+v, want code 4 under the old epoch", got)
 		}
 		if n := c.results(short); n != 0 {
@@ -310,7 +310,7 @@ func TestRunLimitHoldsWithoutAnAgent(t *testing.T) {
 		c.result(watched, time.Second)
 		for _, r := range engine.History() {
 			if took := r.EndedAt.Sub(began); took > 5*time.Second {
-				t.Errorf("%v: got its end after %s, want 5s", r.Token, took)
+				t.Errorf("%v: got its end after %s, want 5s", r.AttemptID, took)
 			}
 		}
 	})

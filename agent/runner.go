@@ -38,12 +38,12 @@ const (
 
 // order is one attempt as the leader assigned it.
 type order struct {
-	token   task.Token
-	spec    task.Spec
-	secrets task.Secrets
-	cid     string
-	owner   string
-	trace   string // W3C traceparent, or empty
+	attemptID task.AttemptID
+	spec      task.Spec
+	secrets   task.Secrets
+	cid       string
+	owner     string
+	trace     string // W3C traceparent, or empty
 }
 
 // services are shared by all runners.
@@ -87,14 +87,14 @@ type runner struct {
 	killAt   atomic.Pointer[time.Time]
 	hastened chan struct{}
 
-	image     runtime.Image
-	arrival   *arrival // nil: the task does not wait for files
-	tar       string   // path of the files that were sent; empty: none
-	endHurry  func()   // lets the pool start warm containers again, and others be removed
-	entry     *spool.Entry
-	securing  sync.WaitGroup                    // calls of entry.Secure
-	container runtime.Container                 // nil until created
-	live      atomic.Pointer[runtime.Container] // the same, once the program runs
+	image         runtime.Image
+	arrival       *arrival // nil: the task does not wait for files
+	tar           string   // path of the files that were sent; empty: none
+	endPreemption func()   // lets the pool start warm containers again, and others be removed
+	entry         *spool.Entry
+	securing      sync.WaitGroup                    // calls of entry.Secure
+	container     runtime.Container                 // nil until created
+	live          atomic.Pointer[runtime.Container] // the same, once the program runs
 	// cancelCollect cancels the collection of files; nil before it starts.
 	cancelCollect atomic.Pointer[context.CancelCauseFunc]
 	// left is the record of an earlier process; nil: the attempt is new.
@@ -123,7 +123,7 @@ type runner struct {
 	digest    string
 	startedAt time.Time
 	endedAt   time.Time
-	bill      task.Bill
+	timings   task.Timings
 }
 
 // Limits of the task that an attempt has exceeded.
@@ -138,7 +138,7 @@ var errImageGone = errors.New("the image was removed between its pull and its us
 
 func newRunner(k *services, base context.Context, o order) *runner {
 	r := &runner{services: k, order: o, base: base, hastened: make(chan struct{}, 1),
-		log: k.log.With("task", o.token.Task, "attempt", o.token.Attempt, "cid", o.cid, "owner", o.owner)}
+		log: k.log.With("task", o.attemptID.Task, "attempt", o.attemptID.Attempt, "cid", o.cid, "owner", o.owner)}
 	if id := telemetry.TraceID(o.trace); id != "" {
 		r.log = r.log.With("trace", id)
 	}
@@ -156,9 +156,9 @@ func newRunner(k *services, base context.Context, o order) *runner {
 func (r *runner) run(ended func(*task.Result)) {
 	defer r.abandon(nil) // frees the contexts
 	defer r.securing.Wait()
-	calm, started := r.warm.Hurry(), r.burst.enter()
-	r.endHurry = func() { calm(); started() }
-	defer r.endHurry()
+	calm, started := r.warm.Preempt(), r.burst.enter()
+	r.endPreemption = func() { calm(); started() }
+	defer r.endPreemption()
 	exit, err := r.execute()
 	result := r.conclude(exit, err)
 	ended(result)
@@ -173,7 +173,7 @@ func (r *runner) run(ended func(*task.Result)) {
 // error of the engine.
 func (r *runner) execute() (runtime.Exit, error) {
 	if r.left != nil {
-		r.endHurry()
+		r.endPreemption()
 		stdout, stderr := r.reopen()
 		defer r.awaitReader()()
 		if err := r.adopt(stdout, stderr); err != nil {
@@ -181,7 +181,7 @@ func (r *runner) execute() (runtime.Exit, error) {
 		}
 		return r.wait()
 	}
-	r.entry = r.spool.Create(r.token, r.spec.MaxOutput)
+	r.entry = r.spool.Create(r.attemptID, r.spec.MaxOutput)
 	defer r.awaitReader()()
 	if err := r.launch(); err != nil {
 		return runtime.Exit{}, err
@@ -207,7 +207,7 @@ func (r *runner) launch() error {
 
 // checkAllowed is called before every step to check whether the attempt may continue.
 func (r *runner) checkAllowed() error {
-	if !r.lease.holds(r.token) {
+	if !r.lease.holds(r.attemptID) {
 		r.abandon(errLapsed)
 	}
 	return context.Cause(r.work)
@@ -265,15 +265,15 @@ func (r *runner) fetch() (err error) {
 }
 
 // runtimeOrder returns the order for the attempt's container.
-func (r *runner) runtimeOrder() runtime.Order {
-	return runtime.Order{Token: r.token, CID: r.cid, Spec: r.spec, SecretEnv: r.secrets.Env, Image: r.image,
+func (r *runner) runtimeOrder() runtime.StartRequest {
+	return runtime.StartRequest{AttemptID: r.attemptID, CID: r.cid, Spec: r.spec, SecretEnv: r.secrets.Env, Image: r.image,
 		Tar: r.tar, Output: r.sink(), Deadline: r.deadline, CheckStart: r.checkStart}
 }
 
 // create makes a new container for the attempt.
 func (r *runner) create() (err error) {
 	began := time.Now()
-	defer func() { r.bill.Create += time.Since(began) }()
+	defer func() { r.timings.Create += time.Since(began) }()
 	ctx, cancel := context.WithTimeout(r.life, createTimeout)
 	defer cancel()
 	r.container, err = r.engine.Create(ctx, r.runtimeOrder())
@@ -300,7 +300,7 @@ func (r *runner) pull() (runtime.Image, error) {
 	}
 	began := time.Now()
 	image, err := r.images.Ensure(ctx, images.Request{Ref: r.spec.Image, Owner: r.owner, Auth: r.secrets.Auth, Pull: r.spec.Pull})
-	r.bill.Image += time.Since(began)
+	r.timings.Image += time.Since(began)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return image, context.Cause(ctx)
@@ -323,13 +323,13 @@ func (r *runner) start() error {
 	hung.Stop() // started again when the engine begins the start
 	r.startTurn = func() { hung.Reset(startTimeout + r.unpackTime()) }
 	began := time.Now()
-	r.lease.bind(r.token, r.container.Renew) // a start may take as long as a lease
+	r.lease.bind(r.attemptID, r.container.Renew) // a start may take as long as a lease
 	err := r.container.Start(ctx)
 	if r.startPending {
 		r.startPending = false
 		r.starts.leave()
 	}
-	r.bill.Start = time.Since(began)
+	r.timings.Start = time.Since(began)
 	if err == nil {
 		r.startedAt = time.Now()
 		r.programRuns()

@@ -60,7 +60,7 @@ func TestDeadNodesCostLittle(t *testing.T) {
 		c.connected(5 * time.Second)
 		c.net.Host("c3").Crash(true)
 		c.elect("c2", true)
-		h := c.helloNumber(2, silence+task.Heartbeat+resumePatience+2*firstRetry)
+		h := c.helloNumber(2, silence+task.Heartbeat+resumeTimeout+2*firstRetry)
 		if h.control != "c2" || h.epoch == 0 {
 			t.Errorf("got hello %+v, want c2 to see the epoch resumed", h)
 		}
@@ -212,7 +212,7 @@ func TestOnlyAssignmentsOfThePresentEpochRunAndOnce(t *testing.T) {
 		c.result(tok, 5*time.Second)
 		time.Sleep(time.Second)
 		c.assignAs(tok, command("sleep 1s"))
-		stale := task.Token{Task: "t2", Attempt: 1, Epoch: tok.Epoch - 10}
+		stale := task.AttemptID{Task: "t2", Attempt: 1, Epoch: tok.Epoch - 10}
 		c.assignAs(stale, command("sleep 1s"))
 		time.Sleep(5 * time.Second)
 		if n := len(c.engine.history(tok)); n != 1 {
@@ -233,7 +233,7 @@ func TestForgottenAttemptsEndWithoutAReport(t *testing.T) {
 				tok := c.assign("t1", command("sleep 1h"))
 				time.Sleep(time.Second)
 				if how == "welcome" {
-					c.settings(func() { c.forget = []task.Token{tok} })
+					c.settings(func() { c.forget = []task.AttemptID{tok} })
 					c.elect("c2", false)
 					c.helloNumber(2, 5*time.Second)
 				}

@@ -26,7 +26,7 @@ type supervisor struct {
 	sweep   chan<- struct{}
 
 	base     context.Context
-	attempts map[task.Token]*attempt
+	attempts map[task.AttemptID]*attempt
 	recent   recent
 	live     int // runners whose goroutine has not ended
 	leaving  bool
@@ -55,7 +55,7 @@ type waiter struct {
 
 func newSupervisor(k *services, sweep chan<- struct{}) *supervisor {
 	return &supervisor{services: k, calls: make(chan func()), stopped: make(chan struct{}),
-		claims: newClaims(), sweep: sweep, attempts: map[task.Token]*attempt{}, recent: newRecent()}
+		claims: newClaims(), sweep: sweep, attempts: map[task.AttemptID]*attempt{}, recent: newRecent()}
 }
 
 // run handles calls until ctx has ended and then all runners have. Runners use ctx: what
@@ -140,13 +140,13 @@ func (s *supervisor) await(ctx context.Context, holds func() bool) error {
 // not belong to the current epoch.
 func (s *supervisor) assign(o order) error {
 	return s.do(func() {
-		if s.leaving || s.attempts[o.token] != nil || s.recent.has(o.token) {
+		if s.leaving || s.attempts[o.attemptID] != nil || s.recent.has(o.attemptID) {
 			return
 		}
 		r := newRunner(s.services, s.base, o)
-		if !s.lease.hold(o.token, o.spec.Lease, r.abandon) {
+		if !s.lease.hold(o.attemptID, o.spec.Lease, r.abandon) {
 			r.abandon(nil)
-			r.log.Warn("ignored an attempt of another epoch", "epoch", o.token.Epoch)
+			r.log.Warn("ignored an attempt of another epoch", "epoch", o.attemptID.Epoch)
 			return
 		}
 		r.log.Info("attempt started", "image", o.spec.Image)
@@ -156,8 +156,8 @@ func (s *supervisor) assign(o order) error {
 
 // launch starts a runner whose attempt is under the lease.
 func (s *supervisor) launch(m *attempt) {
-	s.attempts[m.token] = m
-	s.claims.add(m.token)
+	s.attempts[m.attemptID] = m
+	s.claims.add(m.attemptID)
 	s.live++
 	s.runners.Go(func() {
 		m.run(func(result *task.Result) { _ = s.do(func() { s.ended(m, result) }) })
@@ -175,7 +175,7 @@ func (s *supervisor) ended(m *attempt, result *task.Result) {
 	if result != nil {
 		outcome = string(result.Outcome)
 	} else {
-		s.reporter.acknowledge(m.token, true) // removes the report that it runs, if there is one
+		s.reporter.acknowledge(m.attemptID, true) // removes the report that it runs, if there is one
 	}
 	if errors.Is(context.Cause(m.life), errLapsed) {
 		count(s.metrics, metricLapsed, 1)
@@ -186,7 +186,7 @@ func (s *supervisor) ended(m *attempt, result *task.Result) {
 func (s *supervisor) done(m *attempt) {
 	m.done = true
 	s.live--
-	s.claims.drop(m.token)
+	s.claims.drop(m.attemptID)
 	if m.maybeLeft {
 		notify(s.sweep)
 	}
@@ -196,19 +196,19 @@ func (s *supervisor) done(m *attempt) {
 // forgetIfDone removes an attempt for which nothing is left to do.
 func (s *supervisor) forgetIfDone(m *attempt) {
 	if m.reported && m.acked {
-		s.journal.Remove(m.token)
+		s.journal.Remove(m.attemptID)
 		if !m.spooled {
-			s.spool.Release(m.token)
+			s.spool.Release(m.attemptID)
 		}
 	}
 	if m.done && (m.acked || !m.reported) {
-		delete(s.attempts, m.token)
-		s.recent.add(m.token)
+		delete(s.attempts, m.attemptID)
+		s.recent.add(m.attemptID)
 	}
 }
 
 // stop ends an attempt as the leader requests. grace is that of the request, or zero.
-func (s *supervisor) stop(tok task.Token, why *stopped, grace time.Duration) error {
+func (s *supervisor) stop(tok task.AttemptID, why *stopped, grace time.Duration) error {
 	return s.do(func() {
 		if m := s.attempts[tok]; m != nil {
 			m.askToEnd(why, m.spec.Timeouts.AfterStop(grace))
@@ -218,7 +218,7 @@ func (s *supervisor) stop(tok task.Token, why *stopped, grace time.Duration) err
 
 // answered handles the leader's answer to a status: final if the status was an attempt's
 // end, stale if the task does not wait for the attempt any more.
-func (s *supervisor) answered(tok task.Token, final, stale bool) error {
+func (s *supervisor) answered(tok task.AttemptID, final, stale bool) error {
 	return s.do(func() {
 		s.reporter.acknowledge(tok, final || stale)
 		m := s.attempts[tok]
@@ -234,8 +234,8 @@ func (s *supervisor) answered(tok task.Token, final, stale bool) error {
 }
 
 // forget ends attempts that the leader does not want any more.
-func (s *supervisor) forget(tokens []task.Token) error {
-	for _, tok := range tokens {
+func (s *supervisor) forget(attemptIDs []task.AttemptID) error {
+	for _, tok := range attemptIDs {
 		if err := s.answered(tok, false, true); err != nil {
 			return err
 		}
@@ -246,7 +246,7 @@ func (s *supervisor) forget(tokens []task.Token) error {
 // runningAttempts returns the attempts that run, and those whose result the leader has
 // not acknowledged. With sure set, it first waits until all abandoned attempts have
 // ended.
-func (s *supervisor) runningAttempts(ctx context.Context, sure bool) (running []task.Token, err error) {
+func (s *supervisor) runningAttempts(ctx context.Context, sure bool) (running []task.AttemptID, err error) {
 	err = s.await(ctx, func() bool {
 		running = running[:0]
 		for tok, m := range s.attempts {

@@ -16,28 +16,28 @@ const (
 // claims are the attempts that have a container, or may get one. Its methods are safe for
 // concurrent use.
 type claims struct {
-	mu     sync.Mutex
-	tokens map[task.Token]bool
+	mu         sync.Mutex
+	attemptIDs map[task.AttemptID]bool
 }
 
-func newClaims() *claims { return &claims{tokens: map[task.Token]bool{}} }
+func newClaims() *claims { return &claims{attemptIDs: map[task.AttemptID]bool{}} }
 
-func (c *claims) add(tok task.Token) {
+func (c *claims) add(tok task.AttemptID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.tokens[tok] = true
+	c.attemptIDs[tok] = true
 }
 
-func (c *claims) drop(tok task.Token) {
+func (c *claims) drop(tok task.AttemptID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.tokens, tok)
+	delete(c.attemptIDs, tok)
 }
 
-func (c *claims) has(tok task.Token) bool {
+func (c *claims) has(tok task.AttemptID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.tokens[tok]
+	return c.attemptIDs[tok]
 }
 
 // sweep removes what is no longer needed, regularly and on request: old output, and
@@ -78,16 +78,16 @@ const rememberedTokens = 4096
 // recent remembers ended attempts, so that an attempt that is assigned twice does not run
 // twice. Attempts of earlier epochs are refused anyway.
 type recent struct {
-	ring []task.Token
+	ring []task.AttemptID
 	next int
-	set  map[task.Token]bool
+	set  map[task.AttemptID]bool
 }
 
 func newRecent() recent {
-	return recent{ring: make([]task.Token, 0, 64), set: map[task.Token]bool{}}
+	return recent{ring: make([]task.AttemptID, 0, 64), set: map[task.AttemptID]bool{}}
 }
 
-func (r *recent) add(tok task.Token) {
+func (r *recent) add(tok task.AttemptID) {
 	if len(r.ring) < rememberedTokens {
 		r.ring = append(r.ring, tok)
 	} else {
@@ -98,4 +98,4 @@ func (r *recent) add(tok task.Token) {
 	r.set[tok] = true
 }
 
-func (r *recent) has(tok task.Token) bool { return r.set[tok] }
+func (r *recent) has(tok task.AttemptID) bool { return r.set[tok] }

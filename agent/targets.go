@@ -12,8 +12,8 @@ const (
 	firstRetry  = 50 * time.Millisecond
 	soonCeiling = 500 * time.Millisecond
 	lateCeiling = 2 * time.Second
-	// hurryFor is how long after the last contact the shorter limit applies.
-	hurryFor = 10 * time.Second
+	// preemptFor is how long after the last contact the shorter limit applies.
+	preemptFor = 10 * time.Second
 	// maxHops is how many consecutive redirects are followed without a pause.
 	maxHops = 3
 	// A control node that did not answer is skipped for skipSilentFor if there are
@@ -99,7 +99,7 @@ func (t *targets) fellSilent(addr string, now time.Time) {
 // failed is called after any other failure.
 func (t *targets) failed(now time.Time) {
 	ceiling := lateCeiling
-	if now.Sub(t.lastContact) < hurryFor {
+	if now.Sub(t.lastContact) < preemptFor {
 		ceiling = soonCeiling
 	}
 	t.pause(min(firstRetry<<min(t.fails, 10), ceiling))

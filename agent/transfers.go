@@ -42,7 +42,7 @@ type transfers struct {
 
 	mu struct {
 		sync.Mutex
-		active  map[task.Token]*transfer
+		active  map[task.AttemptID]*transfer
 		answers []*ecsv1.Taken
 		cancel  context.CancelFunc // ends run
 		leaving bool
@@ -59,7 +59,7 @@ var errCalledOff = errors.New("the leader has cancelled the transfer")
 
 func newTransfers(cfg *Config) *transfers {
 	t := &transfers{spool: cfg.Spool, dial: cfg.DialAgent, log: cfg.Log, orders: make(chan *ecsv1.Take, maxWaitingTransfers), ready: make(chan struct{}, 1)}
-	t.mu.active = map[task.Token]*transfer{}
+	t.mu.active = map[task.AttemptID]*transfer{}
 	return t
 }
 
@@ -82,7 +82,7 @@ func (t *transfers) run(ctx context.Context) {
 		select {
 		case m := <-t.orders:
 			t.mu.Lock()
-			delete(t.mu.active, taskwire.ToToken(m.GetToken()))
+			delete(t.mu.active, taskwire.ToAttemptID(m.GetToken()))
 			t.answerLocked(m, &ecsv1.Taken{Problem: "this agent is leaving too", Busy: true})
 			t.mu.Unlock()
 		default:
@@ -104,7 +104,7 @@ func (t *transfers) leave() {
 // start begins a transfer. If there is one for the attempt already, it is answered once,
 // to the leader that asked last.
 func (t *transfers) start(m *ecsv1.Take) {
-	tok := taskwire.ToToken(m.GetToken())
+	tok := taskwire.ToAttemptID(m.GetToken())
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
@@ -127,7 +127,7 @@ func (t *transfers) start(m *ecsv1.Take) {
 
 // cancel cancels a transfer, or removes the output that was received, because another
 // agent has it according to the replicated state.
-func (t *transfers) cancel(tok task.Token) {
+func (t *transfers) cancel(tok task.AttemptID) {
 	t.mu.Lock()
 	u := t.mu.active[tok]
 	if u != nil {
@@ -194,7 +194,7 @@ func (t *transfers) work(ctx context.Context) {
 
 // runTransfer receives one output and stores the result.
 func (t *transfers) runTransfer(ctx context.Context, from *source, m *ecsv1.Take) {
-	tok := taskwire.ToToken(m.GetToken())
+	tok := taskwire.ToAttemptID(m.GetToken())
 	size := m.GetStdout().GetKept() + m.GetStderr().GetKept() + m.GetOutputs().GetKept()
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout+time.Duration(size/transferRate)*time.Second)
 	defer cancel()
@@ -235,7 +235,7 @@ func resultFor(err error) *ecsv1.Taken {
 }
 
 func (t *transfers) receive(ctx context.Context, from *source, m *ecsv1.Take) error {
-	taking, err := t.spool.Receive(taskwire.ToToken(m.GetToken()), taskwire.ToTime(m.GetFinishedAt()),
+	taking, err := t.spool.Receive(taskwire.ToAttemptID(m.GetToken()), taskwire.ToTime(m.GetFinishedAt()),
 		toHeld(m.GetStdout()), toHeld(m.GetStderr()), toHeld(m.GetOutputs()))
 	if err != nil || taking == nil {
 		return err

@@ -37,8 +37,8 @@ func (r *runner) wait() (runtime.Exit, error) {
 		case e := <-ended:
 			return e.exit, r.programEnded(e)
 		case <-running.C:
-			r.endHurry()
-			r.reporter.running(r.token, r.startedAt)
+			r.endPreemption()
+			r.reporter.running(r.attemptID, r.startedAt)
 			r.securing.Go(r.entry.Secure) // in case the agent ends, and then the container
 		case <-limit:
 			if r.entry.Flow() { // the program may have ended long ago, and its last output waited for a reader
@@ -80,7 +80,7 @@ func (r *runner) programEnded(e waitResult) error {
 	}
 	r.confirmedEnd = e.exit.Interrupted == ""
 	if e.exit.Lapsed {
-		r.lease.lapse(r.token)
+		r.lease.lapse(r.attemptID)
 		r.abandon(errLapsed)
 		return errLapsed
 	}
@@ -91,17 +91,17 @@ func (r *runner) programEnded(e waitResult) error {
 // after the program has started, or even ended, and report the end later. No time is
 // counted twice.
 func (r *runner) noteTimes(e waitResult) {
-	asked, now := r.startedAt.Add(-r.bill.Start), time.Now()
-	r.bill.Run, r.bill.Output = e.exit.Run, e.exit.Output
-	if r.bill.Run <= 0 {
-		r.bill.Run = now.Sub(r.startedAt)
+	asked, now := r.startedAt.Add(-r.timings.Start), time.Now()
+	r.timings.Run, r.timings.Output = e.exit.Run, e.exit.Output
+	if r.timings.Run <= 0 {
+		r.timings.Run = now.Sub(r.startedAt)
 	}
 	r.endedAt = now
 	if began := e.exit.StartedAt; !began.IsZero() {
 		r.startedAt = began
-		if last := began.Add(r.bill.Run + r.bill.Output); last.After(asked) && last.Before(now) {
+		if last := began.Add(r.timings.Run + r.timings.Output); last.After(asked) && last.Before(now) {
 			r.endedAt = now.Add(-now.Sub(last))
 		}
 	}
-	r.bill.Start = max(0, min(r.bill.Start, r.endedAt.Sub(asked)-r.bill.Run-r.bill.Output))
+	r.timings.Start = max(0, min(r.timings.Start, r.endedAt.Sub(asked)-r.timings.Run-r.timings.Output))
 }

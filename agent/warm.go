@@ -13,12 +13,12 @@ import (
 // loses some time. An error is a *runtime.Failure.
 func (r *runner) takeWarm() (taken bool, err error) {
 	parked, why := r.warm.Take(&r.spec, r.image.ID)
-	r.bill.Warm = why
+	r.timings.Warm = why
 	if parked == nil {
 		return false, nil
 	}
 	began := time.Now()
-	defer func() { r.bill.Create += time.Since(began) }()
+	defer func() { r.timings.Create += time.Since(began) }()
 	ctx, cancel := context.WithTimeout(r.life, createTimeout)
 	defer cancel()
 	container, err := parked.Bind(ctx, r.runtimeOrder())
@@ -28,12 +28,12 @@ func (r *runner) takeWarm() (taken bool, err error) {
 				r.log.Warn("could not remove a warm container", "err", err)
 			}
 		}
-		r.bill.Warm = "" // none was used
+		r.timings.Warm = "" // none was used
 		return false, f
 	}
 	if err != nil {
 		r.warm.Drop(parked)
-		r.bill.Warm = warm.Ended
+		r.timings.Warm = warm.Ended
 		r.log.Debug("could not use a warm container", "err", err)
 		return false, nil
 	}
@@ -47,7 +47,7 @@ func (r *runner) startCold() error {
 		return err
 	}
 	r.log.Info("the warm container ended before its task started")
-	r.bill.Warm = warm.Ended
+	r.timings.Warm = warm.Ended
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(r.life, removeTimeout)
 	err := r.container.Remove(ctx)
@@ -57,7 +57,7 @@ func (r *runner) startCold() error {
 		r.log.Warn("could not remove a warm container", "err", err)
 	}
 	r.maybeStarted = false
-	r.bill.Create += time.Since(began)
+	r.timings.Create += time.Since(began)
 	if err = r.create(); errors.Is(err, errImageGone) {
 		if err = r.fetch(); err == nil {
 			err = r.create()

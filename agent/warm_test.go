@@ -36,10 +36,10 @@ func TestThirdTaskIsWarm(t *testing.T) {
 		for i, want := range []string{warm.First, warm.First, warm.Hit, warm.Hit} {
 			tok := c.assign(string(rune('a'+i)), command("print x; exit 3"))
 			r := c.result(tok, 5*time.Second)
-			if r.result.ExitCode != 3 || string(r.result.Stdout.Head) != "x" || r.bill.Warm != want {
-				t.Errorf("got %+v, %s; want code 3, %s", r.result, r.bill.Warm, want)
+			if r.result.ExitCode != 3 || string(r.result.Stdout.Head) != "x" || r.timings.Warm != want {
+				t.Errorf("got %+v, %s; want code 3, %s", r.result, r.timings.Warm, want)
 			}
-			if took := r.bill.Create + r.bill.Start; (took == 0) != (want == warm.Hit) {
+			if took := r.timings.Create + r.timings.Start; (took == 0) != (want == warm.Hit) {
 				t.Errorf("%s: create and start took %s", want, took)
 			}
 			time.Sleep(2 * time.Second)
@@ -67,7 +67,7 @@ func (s *striker) StartWarm(ctx context.Context, p runtime.WarmSpec) (runtime.Wa
 	return struck{c, s.engine}, err
 }
 
-func (s struck) Bind(ctx context.Context, o runtime.Order) (runtime.Container, error) {
+func (s struck) Bind(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
 	c, err := s.WarmContainer.Bind(ctx, o)
 	s.engine.KillWarm("n1")
 	return c, err
@@ -81,8 +81,8 @@ func TestParkedThatEndsCostsNoAttempt(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		tok := c.assign("t2", command("print x; exit 3"))
 		r := c.result(tok, 5*time.Second)
-		if r.result.ExitCode != 3 || string(r.result.Stdout.Head) != "x" || r.bill.Warm != warm.Ended {
-			t.Errorf("got %+v, %s; want code 3, %s", r.result, r.bill.Warm, warm.Ended)
+		if r.result.ExitCode != 3 || string(r.result.Stdout.Head) != "x" || r.timings.Warm != warm.Ended {
+			t.Errorf("got %+v, %s; want code 3, %s", r.result, r.timings.Warm, warm.Ended)
 		}
 		if runs := engine.History(); len(runs) != 3 {
 			t.Errorf("got %d runs, want 3", len(runs))
@@ -98,15 +98,15 @@ func TestBadOrdersCostNoContainer(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		before := engine.Containers("")
 		r := c.result(c.assign("t1", command("")), 5*time.Second)
-		if r.result.Outcome != task.StartFailed || r.bill.Warm != "" {
-			t.Errorf("got %+v, %q; want start_failed", r.result, r.bill.Warm)
+		if r.result.Outcome != task.StartFailed || r.timings.Warm != "" {
+			t.Errorf("got %+v, %q; want start_failed", r.result, r.timings.Warm)
 		}
 		left := engine.Containers("")
 		if len(before) != 2 || !slices.Equal(before, left[:min(2, len(left))]) {
 			t.Errorf("got %v, want %v still", left, before)
 		}
-		if r := c.result(c.assign("t2", command("exit 3")), 5*time.Second); r.bill.Warm != warm.Hit || r.result.ExitCode != 3 {
-			t.Errorf("got %+v, %s; want a hit", r.result, r.bill.Warm)
+		if r := c.result(c.assign("t2", command("exit 3")), 5*time.Second); r.timings.Warm != warm.Hit || r.result.ExitCode != 3 {
+			t.Errorf("got %+v, %s; want a hit", r.result, r.timings.Warm)
 		}
 	}, warmed)
 }
@@ -117,7 +117,7 @@ type forgetful struct {
 	creates int
 }
 
-func (f *forgetful) Create(ctx context.Context, o runtime.Order) (runtime.Container, error) {
+func (f *forgetful) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
 	if f.creates++; f.creates == 3 { // after two tasks that made the pool learn the shape
 		return nil, &runtime.Failure{Outcome: task.ImageNotFound, Reason: "gone", Err: runtime.ErrNoImage}
 	}
@@ -131,8 +131,8 @@ func TestColdStartAfterAParkedOneGetsTheImageAgain(t *testing.T) {
 		learn(c)
 		time.Sleep(2 * time.Second)
 		r := c.result(c.assign("t1", command("exit 3")), 5*time.Second)
-		if r.result.Outcome != task.Exited || r.result.ExitCode != 3 || r.bill.Warm != warm.Ended || f.creates != 4 {
-			t.Errorf("got %+v, %s after %d creates; want code 3, %s after 4", r.result, r.bill.Warm, f.creates, warm.Ended)
+		if r.result.Outcome != task.Exited || r.result.ExitCode != 3 || r.timings.Warm != warm.Ended || f.creates != 4 {
+			t.Errorf("got %+v, %s after %d creates; want code 3, %s after 4", r.result, r.timings.Warm, f.creates, warm.Ended)
 		}
 	}, warmed, func(cfg *Config) { f.Runtime, cfg.Runtime = cfg.Runtime, f })
 }
@@ -150,8 +150,8 @@ func TestParkedIsGoneAfterARestart(t *testing.T) {
 		if left := engine.Containers(""); len(left) != 0 {
 			t.Errorf("got %v left, want none", left)
 		}
-		if r := c.result(c.assign("t2", command("exit 0")), 5*time.Second); r.bill.Warm != warm.First {
-			t.Errorf("got %s, want %s", r.bill.Warm, warm.First)
+		if r := c.result(c.assign("t2", command("exit 0")), 5*time.Second); r.timings.Warm != warm.First {
+			t.Errorf("got %s, want %s", r.timings.Warm, warm.First)
 		}
 	}, warmed)
 }
@@ -250,7 +250,7 @@ func (s *slowToGo) StartWarm(ctx context.Context, p runtime.WarmSpec) (runtime.W
 	return lingering{c, s}, err
 }
 
-func (s *slowToGo) Reap(ctx context.Context, keep func(task.Token) bool) (int, error) {
+func (s *slowToGo) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int, error) {
 	s.reaps.Add(1)
 	return s.Runtime.Reap(ctx, keep)
 }

@@ -43,8 +43,8 @@ func (s *Server) MakeToken(ctx context.Context, r protoapi.TokenRequest, by stri
 		return protoapi.JoinToken{}, time.Time{}, api.NoAuthority()
 	}
 	ttl := time.Duration(r.TTL)
-	if s.store.Snapshot().Rules() < 3 && (r.Uses > 1 || ttl > firstTokenTTL) {
-		return protoapi.JoinToken{}, time.Time{}, state.ErrRulesPending("a join token for several nodes, or for more than an hour,")
+	if s.store.Snapshot().LogVersion() < 3 && (r.Uses > 1 || ttl > firstTokenTTL) {
+		return protoapi.JoinToken{}, time.Time{}, state.ErrLogVersionPending("a join token for several nodes, or for more than an hour,")
 	}
 	var token protoapi.JoinToken
 	var err error
@@ -148,7 +148,7 @@ const longestToken = firstTokenTTL + 5*time.Minute
 // it was used up by this very request before.
 func admissible(sn *state.Snapshot, use state.SpendToken, now time.Time) (again bool, err error) {
 	t := sn.Token(use.Hash)
-	if t == nil || t.Role != use.Role || !now.Before(t.ExpiresAt) || sn.Rules() < 3 && now.Sub(t.CreatedAt) > longestToken {
+	if t == nil || t.Role != use.Role || !now.Before(t.ExpiresAt) || sn.LogVersion() < 3 && now.Sub(t.CreatedAt) > longestToken {
 		return false, api.TokenRefused()
 	}
 	again = t.Admitted(use.Node, use.Request)

@@ -30,7 +30,7 @@ func (s *Server) SendFiles(ctx context.Context, t *task.Task, tar io.Reader) err
 	}
 	stream, err := rpc.NewAttachClient(conn).SendFiles(ctx)
 	if err == nil {
-		err = stream.Send(&ecsv1.FilesPiece{Token: taskwire.FromToken(live.Token(t.ID))})
+		err = stream.Send(&ecsv1.FilesPiece{Token: taskwire.FromAttemptID(live.AttemptID(t.ID))})
 	}
 	if err != nil {
 		return fmt.Errorf("send the files of task %s: %w", t.ID, err)

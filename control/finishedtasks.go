@@ -107,7 +107,7 @@ func (s *Server) logFinished(ctx context.Context, e finishedTask) {
 func finishedAttrs(t *task.Task) []slog.Attr {
 	attrs := []slog.Attr{
 		slog.String("task", string(t.ID)), slog.Int("attempt", t.Result.Attempt), slog.String("cid", t.CID), slog.String("owner", t.Owner),
-		slog.String("outcome", string(t.Result.Outcome)), slog.Duration("total", t.Bill.LeaderTotal), slog.Duration("ran", t.Bill.Run),
+		slog.String("outcome", string(t.Result.Outcome)), slog.Duration("total", t.Timings.LeaderTotal), slog.Duration("ran", t.Timings.Run),
 	}
 	if t.Result.HasExit {
 		attrs = append(attrs, slog.Int("code", t.Result.ExitCode))

@@ -226,7 +226,7 @@ func (p *peerServer) authorize(ctx context.Context) error {
 	if err := p.requireControl(ctx); err != nil {
 		return err
 	}
-	return p.s.checkLineage(ctx)
+	return p.s.checkIncarnation(ctx)
 }
 
 func (p *peerServer) requireControl(ctx context.Context) error {

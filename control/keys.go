@@ -14,13 +14,13 @@ import (
 
 // PutKey creates an API key with a random secret.
 func (s *Server) PutKey(ctx context.Context, k access.Key, secret string) (err error) {
-	if k.Role == access.Backup && s.store.Snapshot().Rules() < 4 {
-		return state.ErrRulesPending("a key with the role backup")
+	if k.Role == access.Backup && s.store.Snapshot().LogVersion() < 4 {
+		return state.ErrLogVersionPending("a key with the role backup")
 	}
-	if rules := s.store.Snapshot().Rules(); rules < 5 && k.Team != "" {
-		return state.ErrRulesPending("a team")
-	} else if rules < 5 && !k.Ceilings.None() {
-		return state.ErrRulesPending("a ceiling or weight of a key")
+	if logVersion := s.store.Snapshot().LogVersion(); logVersion < 5 && k.Team != "" {
+		return state.ErrLogVersionPending("a team")
+	} else if logVersion < 5 && !k.Ceilings.None() {
+		return state.ErrLogVersionPending("a ceiling or weight of a key")
 	}
 	if k.Hash, err = s.hashSecret(secret); err != nil {
 		return fmt.Errorf("hash a key's secret: %w", err)
@@ -31,7 +31,7 @@ func (s *Server) PutKey(ctx context.Context, k access.Key, secret string) (err e
 // hashSecret returns a hash that every control node can check. Other versions may support
 // only bcrypt.
 func (s *Server) hashSecret(secret string) (string, error) {
-	if s.store.Snapshot().Rules() < 3 || !s.oneVersion() {
+	if s.store.Snapshot().LogVersion() < 3 || !s.oneVersion() {
 		return auth.HashForFirstRelease(secret)
 	}
 	return auth.HashSecret(secret), nil
@@ -52,8 +52,8 @@ func (s *Server) oneVersion() bool {
 
 // UpdateKey changes fields of an API key.
 func (s *Server) UpdateKey(ctx context.Context, k access.Key, fields []string) error {
-	if s.store.Snapshot().Rules() < 5 {
-		return state.ErrRulesPending("a change of a key's limits and ceilings")
+	if s.store.Snapshot().LogVersion() < 5 {
+		return state.ErrLogVersionPending("a change of a key's limits and ceilings")
 	}
 	return s.change(ctx, state.UpdateKey{Key: k, Fields: fields}, "change key "+k.ID)
 }

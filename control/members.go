@@ -29,7 +29,7 @@ func (p *peerServer) Join(ctx context.Context, req *ecsv1.JoinRequest) (*ecsv1.J
 		return nil, err
 	}
 	err = p.s.admit(ctx, peer.ID, req)
-	past := p.s.replica.Lineage()
+	past := p.s.replica.Incarnation()
 	answer := &ecsv1.JoinAnswer{Cluster: past.Cluster, Recovery: past.Recovery}
 	if refusal, err := asRefusal(err); err != nil {
 		return nil, err

@@ -232,10 +232,10 @@ func (s *Server) pause(ctx context.Context, d time.Duration, wake ...<-chan stru
 
 // askToJoin asks the known control nodes until the leader has admitted this node. It
 // returns the lineage of the leader's state.
-func (s *Server) askToJoin(ctx context.Context, empty bool) (past state.Lineage, err error) {
+func (s *Server) askToJoin(ctx context.Context, empty bool) (past state.Incarnation, err error) {
 	sn := s.store.Snapshot()
 	req := &ecsv1.JoinRequest{RaftAddr: s.cfg.RaftAdvertise, Empty: empty, Cluster: sn.Cluster(), Incarnation: sn.Incarnation(), Recovery: sn.Recovery(),
-		Rules: version.Rules, Version: s.cfg.Version}
+		Rules: version.Log, Version: s.cfg.Version}
 	last := error(errNoLeader)
 	asked := make(map[string]bool)
 	var addrs []string
@@ -261,7 +261,7 @@ func (s *Server) askToJoin(ctx context.Context, empty bool) (past state.Lineage,
 		}
 		refusal := taskwire.ToError(answer.GetRefusal())
 		if refusal == nil {
-			return state.Lineage{Cluster: answer.GetCluster(), Recovery: answer.GetRecovery()}, nil
+			return state.Incarnation{Cluster: answer.GetCluster(), Recovery: answer.GetRecovery()}, nil
 		}
 		last = refusal
 		if refusal.Code != task.CodeNoLeader {

@@ -21,10 +21,10 @@ func TestOptionsWaitForTheirRules(t *testing.T) {
 			t.Errorf("%s with rules 5: got %v", option, err)
 		}
 	}
-	for rules, want := range map[uint32]task.TTYSize{4: {}, 5: {Rows: 50, Cols: 100}} {
+	for logVersion, want := range map[uint32]task.TTYSize{4: {}, 5: {Rows: 50, Cols: 100}} {
 		s := task.Spec{TTY: true, TTYSize: task.TTYSize{Rows: 50, Cols: 100}, AwaitReader: true}
-		if err := checkOptions(&s, rules); err != nil || s.TTYSize != want || s.AwaitReader != (rules == 5) {
-			t.Errorf("a terminal's size and a reader with rules %d: got %+v, %v, %v, want %+v", rules, s.TTYSize, s.AwaitReader, err, want)
+		if err := checkOptions(&s, logVersion); err != nil || s.TTYSize != want || s.AwaitReader != (logVersion == 5) {
+			t.Errorf("a terminal's size and a reader with rules %d: got %+v, %v, %v, want %+v", logVersion, s.TTYSize, s.AwaitReader, err, want)
 		}
 	}
 	for option, s := range map[string]task.Spec{"pull": {Pull: task.PullNever}, "files_tar": {FilesTarSize: 1}} {

@@ -64,7 +64,7 @@ func (s *Server) readLive(ctx context.Context, t *task.Task, q *ecsv1.OutputRequ
 	if node == nil || node.OutputAddr == "" {
 		return outputLost(t, "the address of its node is unknown")
 	}
-	return s.unreachable(t, s.fetch(ctx, t, node.OutputAddr, live.Token(t.ID), q, send))
+	return s.unreachable(t, s.fetch(ctx, t, node.OutputAddr, live.AttemptID(t.ID), q, send))
 }
 
 // maxMoves is how often one read follows output that moves to another node.
@@ -90,9 +90,9 @@ func (s *Server) readFinished(ctx context.Context, t *task.Task, q *ecsv1.Output
 		if t.Result.OutputAddr == "" {
 			return outputLost(t, "the node that ran it is gone")
 		}
-		tok := task.Token{Task: t.ID, Attempt: t.Result.Attempt}
+		tok := task.AttemptID{Task: t.ID, Attempt: t.Result.Attempt}
 		if n := len(t.Attempts); n > 0 {
-			tok = t.Attempts[n-1].Token(t.ID)
+			tok = t.Attempts[n-1].AttemptID(t.ID)
 		}
 		q.Offset = next
 		if limit > 0 {
@@ -157,14 +157,14 @@ func fromHead(st *task.Stream, offset, limit int64) api.OutputChunk {
 	return api.OutputChunk{Offset: offset, Data: data, End: true, Truncated: st.Truncated, Bytes: st.Bytes}
 }
 
-func (s *Server) fetch(ctx context.Context, t *task.Task, addr string, tok task.Token, q *ecsv1.OutputRequest, send func(api.OutputChunk) error) error {
+func (s *Server) fetch(ctx context.Context, t *task.Task, addr string, tok task.AttemptID, q *ecsv1.OutputRequest, send func(api.OutputChunk) error) error {
 	conn, err := s.outputs.to(addr)
 	if err != nil {
 		return fmt.Errorf("dial the output of task %s at %s: %w", t.ID, addr, err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends the stream when send fails
-	q.Token = taskwire.FromToken(tok)
+	q.Token = taskwire.FromAttemptID(tok)
 	chunks, err := rpc.NewOutputClient(conn).Read(ctx, q)
 	if err != nil {
 		return &fetchError{err}

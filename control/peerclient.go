@@ -21,24 +21,24 @@ const (
 
 // peerClient returns a client for another control node.
 func (s *Server) peerClient(conn grpc.ClientConnInterface) rpc.PeersClient {
-	return rpc.NewPeersClient(lineageConn{conn, s.replica})
+	return rpc.NewPeersClient(incarnationConn{conn, s.replica})
 }
 
-// lineageConn adds the caller's lineage to each call.
-type lineageConn struct {
+// incarnationConn adds the caller's lineage to each call.
+type incarnationConn struct {
 	grpc.ClientConnInterface
 	replica *replica.Node
 }
 
 // Invoke implements grpc.ClientConnInterface; Peers has no streams.
-func (i lineageConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	l := i.replica.Lineage()
+func (i incarnationConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	l := i.replica.Incarnation()
 	ctx = metadata.AppendToOutgoingContext(ctx, headerCluster, l.Cluster, headerRecovery, l.Recovery)
 	return i.ClientConnInterface.Invoke(ctx, method, args, reply, opts...)
 }
 
-// checkLineage refuses calls from a node whose state has another history.
-func (s *Server) checkLineage(ctx context.Context) error {
+// checkIncarnation refuses calls from a node whose state has another history.
+func (s *Server) checkIncarnation(ctx context.Context) error {
 	md, _ := metadata.FromIncomingContext(ctx)
 	first := func(key string) string {
 		if all := md.Get(key); len(all) > 0 {
@@ -46,8 +46,8 @@ func (s *Server) checkLineage(ctx context.Context) error {
 		}
 		return ""
 	}
-	theirs := state.Lineage{Cluster: first(headerCluster), Recovery: first(headerRecovery)}
-	if ours := s.replica.Lineage(); ours.Foreign(theirs) {
+	theirs := state.Incarnation{Cluster: first(headerCluster), Recovery: first(headerRecovery)}
+	if ours := s.replica.Incarnation(); ours.Foreign(theirs) {
 		return status.Errorf(codes.FailedPrecondition, "a control node of cluster %s, recovery %q, called one of cluster %s, recovery %q: "+
 			"remove the directory raft in its data directory and start it again (runbook: Lost majority)", theirs.Cluster, theirs.Recovery, ours.Cluster, ours.Recovery)
 	}

@@ -22,11 +22,11 @@ type carried struct {
 
 func (c carried) Invoke(ctx context.Context, _ string, _, _ any, _ ...grpc.CallOption) error {
 	sent, _ := metadata.FromOutgoingContext(ctx)
-	return c.server.checkLineage(metadata.NewIncomingContext(context.Background(), sent))
+	return c.server.checkIncarnation(metadata.NewIncomingContext(context.Background(), sent))
 }
 
 func TestCallsFromForeignControlNodesAreRefused(t *testing.T) {
-	of := func(l state.Lineage) *Server {
+	of := func(l state.Incarnation) *Server {
 		s := &Server{store: state.NewStore(state.Limits{})}
 		s.replica = replica.New(replica.Config{Store: s.store})
 		if l.Cluster == "" {
@@ -44,16 +44,16 @@ func TestCallsFromForeignControlNodesAreRefused(t *testing.T) {
 		}
 		return s
 	}
-	ours := of(state.Lineage{Cluster: "one", Recovery: "r"})
+	ours := of(state.Incarnation{Cluster: "one", Recovery: "r"})
 	for _, tt := range []struct {
 		name   string
-		caller state.Lineage
+		caller state.Incarnation
 		want   bool
 	}{
-		{"the same history", state.Lineage{Cluster: "one", Recovery: "r"}, true},
-		{"a node without state", state.Lineage{}, true},
-		{"a node from before the recovery", state.Lineage{Cluster: "one"}, false},
-		{"a node of another cluster", state.Lineage{Cluster: "two", Recovery: "r"}, false},
+		{"the same history", state.Incarnation{Cluster: "one", Recovery: "r"}, true},
+		{"a node without state", state.Incarnation{}, true},
+		{"a node from before the recovery", state.Incarnation{Cluster: "one"}, false},
+		{"a node of another cluster", state.Incarnation{Cluster: "two", Recovery: "r"}, false},
 	} {
 		_, err := of(tt.caller).peerClient(carried{server: ours}).Go(t.Context(), &ecsv1.GoRequest{})
 		if (err == nil) != tt.want {

@@ -146,7 +146,7 @@ func (s *Server) compose(batch []state.Command) (settled func([]state.Outcome)) 
 	if len(placed) == 0 && waiting == 0 {
 		return func([]state.Outcome) {}
 	}
-	s.sessions.Chosen(tokensOf(placed), chosen)
+	s.sessions.Chosen(attemptIDsOf(placed), chosen)
 	return func(outcomes []state.Outcome) {
 		p.settle(placed, waiting)
 		s.recordPlacements(placed, outcomes)
@@ -194,26 +194,26 @@ func (p *placer) submissions(batch []state.Command) (placed []state.Decision, wa
 
 // recordPlacements records the outcomes of the decisions for submitted tasks.
 func (s *Server) recordPlacements(placed []state.Decision, outcomes []state.Outcome) {
-	tokens := tokensOf(placed)
+	attemptIDs := attemptIDsOf(placed)
 	accepted := make([]task.ID, 0, len(placed))
 	for _, out := range outcomes {
 		if out.Task != nil && !out.Existed && out.Task.State == task.Assigned {
 			accepted = append(accepted, out.Task.ID)
 		}
 	}
-	s.sessions.Committed(tokens, time.Now())
-	if len(accepted) < len(tokens) {
-		s.sessions.Dropped(refusedTokens(tokens, accepted))
+	s.sessions.Committed(attemptIDs, time.Now())
+	if len(accepted) < len(attemptIDs) {
+		s.sessions.Dropped(refusedAttemptIDs(attemptIDs, accepted))
 	}
 	s.cfg.Metrics.IncrCounter([]string{"scheduler", "placed"}, float32(len(accepted)))
 }
 
-func tokensOf(decisions []state.Decision) []task.Token {
-	tokens := make([]task.Token, len(decisions))
+func attemptIDsOf(decisions []state.Decision) []task.AttemptID {
+	attemptIDs := make([]task.AttemptID, len(decisions))
 	for i, d := range decisions {
-		tokens[i] = task.Token{Task: d.Task, Attempt: d.Attempt, Epoch: d.Epoch}
+		attemptIDs[i] = task.AttemptID{Task: d.Task, Attempt: d.Attempt, Epoch: d.Epoch}
 	}
-	return tokens
+	return attemptIDs
 }
 
 // placeHints converts the hints of the sessions. Nodes that are not connected to this

@@ -42,7 +42,7 @@ func TestABackoffIsNotLongerUnderALeaderWithAnotherClock(t *testing.T) {
 	n := r.apply(ahead, state.Register{Node: task.Node{ID: "n1", Name: "n1", Zone: "a", Capacity: task.Capacity{MilliCPU: 4000, Memory: 4 << 30}}}).Node
 	spec := task.Spec{Image: "busybox:1", ProgramRetries: 3, RetryBackoff: 4 * time.Second}.WithDefaults(task.V2, false)
 	r.apply(ahead, state.Submit{Task: &task.Task{ID: "t1", Owner: "ann", Spec: spec}, Node: "n1", Epoch: n.Epoch})
-	r.apply(ahead, state.Finish{Token: task.Token{Task: "t1", Attempt: 1, Epoch: n.Epoch}, Node: "n1",
+	r.apply(ahead, state.Finish{AttemptID: task.AttemptID{Task: "t1", Attempt: 1, Epoch: n.Epoch}, Node: "n1",
 		Result: task.Result{Outcome: task.Exited, ExitCode: 3, HasExit: true}})
 	sn := r.store.Snapshot()
 	pauses := backingOff(sn, now)

@@ -90,28 +90,28 @@ func (s *Server) place(ctx context.Context, p *placer, sn *state.Snapshot, decis
 			d.Queued = max(0, chosen.Sub(state.QueuedSince(t))) // without the time of earlier attempts
 		}
 	}
-	tokens := tokensOf(decisions)
-	s.sessions.Chosen(tokens, chosen)
+	attemptIDs := attemptIDsOf(decisions)
+	s.sessions.Chosen(attemptIDs, chosen)
 	out, err := s.replica.Propose(ctx, state.Place{Decisions: decisions})
 	p.settle(decisions, 0)
 	if err != nil {
 		return fmt.Errorf("place %d tasks: %w", len(decisions), err)
 	}
-	s.sessions.Committed(tokens, time.Now())
+	s.sessions.Committed(attemptIDs, time.Now())
 	if len(out.Placed) < len(decisions) {
-		s.sessions.Dropped(refusedTokens(tokens, out.Placed))
+		s.sessions.Dropped(refusedAttemptIDs(attemptIDs, out.Placed))
 	}
 	s.cfg.Metrics.IncrCounter([]string{"scheduler", "placed"}, float32(len(out.Placed)))
 	return nil
 }
 
-func refusedTokens(tokens []task.Token, placed []task.ID) []task.Token {
+func refusedAttemptIDs(attemptIDs []task.AttemptID, placed []task.ID) []task.AttemptID {
 	accepted := make(map[task.ID]bool, len(placed))
 	for _, id := range placed {
 		accepted[id] = true
 	}
-	var refused []task.Token
-	for _, tok := range tokens {
+	var refused []task.AttemptID
+	for _, tok := range attemptIDs {
 		if !accepted[tok.Task] {
 			refused = append(refused, tok)
 		}

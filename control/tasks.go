@@ -21,7 +21,7 @@ const syncWithin = 5 * time.Second
 // Submit commits a task. The task already has its ID, so that a repeated proposal does
 // not create a second task.
 func (s *Server) Submit(ctx context.Context, t *task.Task, quota int) (*task.Task, bool, error) {
-	if err := checkOptions(&t.Spec, s.store.Snapshot().Rules()); err != nil {
+	if err := checkOptions(&t.Spec, s.store.Snapshot().LogVersion()); err != nil {
 		return nil, false, err
 	}
 	if known, err := s.possible(ctx, t); known != nil || err != nil {

@@ -34,10 +34,10 @@ type announcements struct {
 }
 
 type announced struct {
-	name    string
-	version string
-	rules   uint32
-	since   time.Time
+	name       string
+	version    string
+	logVersion uint32
+	since      time.Time
 }
 
 // note records what gossip shows. An absent node keeps its entry: it returns with the
@@ -49,8 +49,8 @@ func (a *announcements) note(members []gossip.Member, now time.Time) {
 		a.byID = make(map[string]announced)
 	}
 	for _, m := range members {
-		next := announced{name: m.Name, version: m.Version, rules: version.KnownRules(m.Rules), since: now}
-		if old := a.byID[m.ID]; m.Role == roleControl && (old.version != next.version || old.rules != next.rules) {
+		next := announced{name: m.Name, version: m.Version, logVersion: version.KnownLog(m.LogVersion), since: now}
+		if old := a.byID[m.ID]; m.Role == roleControl && (old.version != next.version || old.logVersion != next.logVersion) {
 			a.byID[m.ID] = next
 		}
 	}
@@ -72,13 +72,13 @@ func (s *Server) Upgrade(context.Context) protoapi.Upgrade {
 		shown[m.ID] = m
 	}
 	sn := s.store.Snapshot()
-	u := protoapi.Upgrade{Rules: sn.Rules(), RulesVersion: sn.RulesVersion(), Known: version.Rules}
+	u := protoapi.Upgrade{Rules: sn.LogVersion(), RulesVersion: sn.LogVersionRelease(), Known: version.Log}
 	since, missing := s.started, false
 	for _, v := range s.replica.Voters() {
 		_, seen := shown[v.ID]
 		word := s.announced.of(v.ID)
-		u.Nodes = append(u.Nodes, protoapi.UpgradeNode{ID: v.ID, Name: word.name, Role: roleControl, Version: word.version, Rules: word.rules, Seen: seen})
-		u.Known = min(u.Known, word.rules)
+		u.Nodes = append(u.Nodes, protoapi.UpgradeNode{ID: v.ID, Name: word.name, Role: roleControl, Version: word.version, Rules: word.logVersion, Seen: seen})
+		u.Known = min(u.Known, word.logVersion)
 		missing = missing || !seen
 		if word.since.After(since) {
 			since = word.since
@@ -91,7 +91,7 @@ func (s *Server) Upgrade(context.Context) protoapi.Upgrade {
 		}
 		agent := protoapi.UpgradeNode{ID: string(n.ID), Name: n.Name, Role: roleAgent, Version: n.Version, Seen: seen}
 		if seen { // the replicated state has the version at registration; the session may have been resumed by a newer one
-			agent.Version, agent.Rules = m.Version, version.KnownRules(m.Rules)
+			agent.Version, agent.Rules = m.Version, version.KnownLog(m.LogVersion)
 		}
 		u.Nodes = append(u.Nodes, agent)
 	}
@@ -129,7 +129,7 @@ func (s *Server) finalize(ctx context.Context) error {
 		if u.Known <= u.Rules {
 			return nil
 		}
-		out, err := s.replica.Propose(ctx, state.UseRules{Rules: u.Known, Version: s.cfg.Version})
+		out, err := s.replica.Propose(ctx, state.UseLogVersion{LogVersion: u.Known, Version: s.cfg.Version})
 		if err == nil {
 			err = out.Err
 		}
@@ -201,7 +201,7 @@ func (p *peerServer) Upgrade(ctx context.Context, _ *ecsv1.UpgradeRequest) (*ecs
 	if err != nil {
 		return nil, err
 	}
-	answer := &ecsv1.UpgradeAnswer{Rules: p.s.store.Snapshot().Rules()}
+	answer := &ecsv1.UpgradeAnswer{Rules: p.s.store.Snapshot().LogVersion()}
 	if refusal != nil {
 		answer.Refusal = taskwire.FromError(refusal)
 	}
@@ -210,12 +210,12 @@ func (p *peerServer) Upgrade(ctx context.Context, _ *ecsv1.UpgradeRequest) (*ecs
 
 // checkRules refuses a joining control node that does not support the rules in use.
 func (s *Server) checkRules(id string, req *ecsv1.JoinRequest) error {
-	sn, known := s.store.Snapshot(), version.KnownRules(req.GetRules())
-	if known >= sn.Rules() {
+	sn, known := s.store.Snapshot(), version.KnownLog(req.GetRules())
+	if known >= sn.LogVersion() {
 		return nil
 	}
 	// The first release publishes its version only in gossip.
 	theirs := cmp.Or(req.GetVersion(), s.announced.of(id).version, "an early one")
 	return membershipError("node %s runs version %s, which supports rules up to %d, but the cluster uses rules %d since version %s: install version %s on the node",
-		id, theirs, known, sn.Rules(), sn.RulesVersion(), s.cfg.Version)
+		id, theirs, known, sn.LogVersion(), sn.LogVersionRelease(), s.cfg.Version)
 }

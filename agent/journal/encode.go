@@ -56,7 +56,7 @@ type body struct {
 	Begun     int64  `json:"begun"`
 	Digest    string `json:"digest,omitempty"`
 	Output    string `json:"output,omitempty"`
-	Bill      []byte `json:"bill,omitempty"`
+	Timings   []byte `json:"bill,omitempty"`
 	Stop      *Stop  `json:"stop,omitempty"`
 	Result    []byte `json:"result,omitempty"`
 	StartedAt int64  `json:"started_at,omitempty"`
@@ -70,9 +70,9 @@ func encode(r Record) ([]byte, error) {
 		from proto.Message
 		into *[]byte
 	}{
-		{taskwire.FromToken(r.Token), &b.Token},
+		{taskwire.FromAttemptID(r.AttemptID), &b.Token},
 		{taskwire.FromSpec(r.Spec.Wiped()), &b.Spec},
-		{taskwire.FromBill(r.Bill), &b.Bill},
+		{taskwire.FromTimings(r.Timings), &b.Timings},
 		{taskwire.FromResult(r.Result), &b.Result},
 	}
 	for _, m := range messages {
@@ -111,24 +111,24 @@ func decode(file []byte) (Record, error) {
 	}
 	var token ecsv1.Token
 	var spec ecsv1.Spec
-	var bill ecsv1.Bill
+	var timings ecsv1.Bill
 	var result ecsv1.Result
 	for _, m := range []struct {
 		from []byte
 		into proto.Message
-	}{{b.Token, &token}, {b.Spec, &spec}, {b.Bill, &bill}, {b.Result, &result}} {
+	}{{b.Token, &token}, {b.Spec, &spec}, {b.Timings, &timings}, {b.Result, &result}} {
 		if err := proto.Unmarshal(m.from, m.into); err != nil {
 			return Record{}, err
 		}
 	}
-	r := Record{Token: taskwire.ToToken(&token), Spec: taskwire.ToSpec(&spec).Wiped(), CID: b.CID, Owner: b.Owner,
-		Begun: taskwire.ToTime(b.Begun), Digest: b.Digest, Output: b.Output, Bill: taskwire.ToBill(&bill), Stop: b.Stop,
+	r := Record{AttemptID: taskwire.ToAttemptID(&token), Spec: taskwire.ToSpec(&spec).Wiped(), CID: b.CID, Owner: b.Owner,
+		Begun: taskwire.ToTime(b.Begun), Digest: b.Digest, Output: b.Output, Timings: taskwire.ToTimings(&timings), Stop: b.Stop,
 		StartedAt: taskwire.ToTime(b.StartedAt), EndedAt: taskwire.ToTime(b.EndedAt)}
 	if b.Result != nil {
 		r.Result = taskwire.ToResult(&result)
 	}
-	if r.Token.Task == "" || r.Token.Attempt <= 0 || r.Token.Epoch == 0 {
-		return Record{}, fmt.Errorf("%v is not a valid attempt", r.Token)
+	if r.AttemptID.Task == "" || r.AttemptID.Attempt <= 0 || r.AttemptID.Epoch == 0 {
+		return Record{}, fmt.Errorf("%v is not a valid attempt", r.AttemptID)
 	}
 	return r, nil
 }

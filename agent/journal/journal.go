@@ -39,13 +39,13 @@ const (
 
 // Record describes one attempt that may have started.
 type Record struct {
-	Token      task.Token
+	AttemptID  task.AttemptID
 	Spec       task.Spec // without its secrets
 	CID, Owner string
-	Begun      time.Time // when its program was about to start
-	Digest     string    // the digest of its image
-	Output     string    // the name of its entry in the spool
-	Bill       task.Bill // so far
+	Begun      time.Time    // when its program was about to start
+	Digest     string       // the digest of its image
+	Output     string       // the name of its entry in the spool
+	Timings    task.Timings // so far
 	// Stop is set if the agent was ending the attempt.
 	Stop *Stop
 	// Result is set once the attempt has ended, with the times below.
@@ -78,7 +78,7 @@ type Journal struct {
 
 	mu struct {
 		sync.Mutex
-		records map[task.Token]bool
+		records map[task.AttemptID]bool
 		failed  error // the error of the last Put
 	}
 	lease struct {
@@ -90,7 +90,7 @@ type Journal struct {
 // New makes a journal in dir. Nothing is read or written before Load.
 func New(dir string, log *slog.Logger) *Journal {
 	j := &Journal{dir: dir, log: log}
-	j.mu.records = map[task.Token]bool{}
+	j.mu.records = map[task.AttemptID]bool{}
 	return j
 }
 
@@ -151,12 +151,12 @@ func (j *Journal) register(name string, r Record) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch {
-	case fileName(r.Token) != name:
-		return fmt.Errorf("its content belongs to %v, whose file has another name", r.Token)
+	case fileName(r.AttemptID) != name:
+		return fmt.Errorf("its content belongs to %v, whose file has another name", r.AttemptID)
 	case len(j.mu.records) >= maxRecords:
 		return fmt.Errorf("there are already %d records", maxRecords)
 	}
-	j.mu.records[r.Token] = true
+	j.mu.records[r.AttemptID] = true
 	return nil
 }
 
@@ -185,7 +185,7 @@ func (j *Journal) drop(name string) error {
 }
 
 // fileName returns the name of an attempt's file.
-func fileName(tok task.Token) string {
+func fileName(tok task.AttemptID) string {
 	sum := sha256.Sum256([]byte(tok.Task))
 	return fmt.Sprintf("%s-%d-%d%s", hex.EncodeToString(sum[:16]), tok.Attempt, tok.Epoch, suffixRecord)
 }
@@ -212,22 +212,22 @@ func (j *Journal) put(r Record) error {
 		return err
 	}
 	j.mu.Lock()
-	known := j.mu.records[r.Token]
+	known := j.mu.records[r.AttemptID]
 	full := !known && len(j.mu.records) >= maxRecords
 	if !full {
-		j.mu.records[r.Token] = true
+		j.mu.records[r.AttemptID] = true
 	}
 	j.mu.Unlock()
 	if full {
 		return fmt.Errorf("it is full, with %d attempts", maxRecords)
 	}
-	err = j.write(fileName(r.Token), data)
+	err = j.write(fileName(r.AttemptID), data)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if err == nil {
-		j.mu.records[r.Token] = true // there may have been a Remove meanwhile
+		j.mu.records[r.AttemptID] = true // there may have been a Remove meanwhile
 	} else if !known {
-		delete(j.mu.records, r.Token)
+		delete(j.mu.records, r.AttemptID)
 	}
 	return err
 }
@@ -242,7 +242,7 @@ func (j *Journal) write(name string, data []byte) error {
 }
 
 // Remove deletes an attempt's record.
-func (j *Journal) Remove(tok task.Token) {
+func (j *Journal) Remove(tok task.AttemptID) {
 	j.mu.Lock()
 	known := j.mu.records[tok] && !j.abandoned.Load()
 	if known {

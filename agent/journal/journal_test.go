@@ -27,15 +27,15 @@ func load(t *testing.T, dir string) (*Journal, []Record, Lease) {
 	return j, left.Records, left.Lease
 }
 
-func token(n int) task.Token { return task.Token{Task: "../../t", Attempt: n, Epoch: 7} }
+func attemptID(n int) task.AttemptID { return task.AttemptID{Task: "../../t", Attempt: n, Epoch: 7} }
 
 // record returns a record with all fields set.
 func record(n int) Record {
 	now := time.Unix(1_700_000_000, 5).UTC()
-	return Record{Token: token(n), CID: "cid", Owner: "key", Begun: now, Digest: "sha256:1", Output: "name-1-7-1",
+	return Record{AttemptID: attemptID(n), CID: "cid", Owner: "key", Begun: now, Digest: "sha256:1", Output: "name-1-7-1",
 		Spec: task.Spec{Image: "busybox:1", Command: []string{"echo", "hi"}, Secrets: []byte("sealed"), Stdin: []byte("typed"),
 			Files: []task.File{{Path: "/f", Content: []byte("hidden")}}}.WithDefaults(task.V2, true),
-		Bill: task.Bill{Image: 1, Create: 2}, Stop: &Stop{Outcome: task.Cancelled, Reason: "asked"},
+		Timings: task.Timings{Image: 1, Create: 2}, Stop: &Stop{Outcome: task.Cancelled, Reason: "asked"},
 		Result:    &task.Result{Outcome: task.Exited, HasExit: true, ExitCode: 3, Stdout: task.Stream{Head: []byte("hi"), Bytes: 2, Kept: 2}},
 		StartedAt: now.Add(1), EndedAt: now.Add(2)}
 }
@@ -43,7 +43,7 @@ func record(n int) Record {
 func TestRecordsComeBackWithoutSecrets(t *testing.T) {
 	dir := t.TempDir()
 	j, _, _ := load(t, dir)
-	full, bare := record(1), Record{Token: token(2), Begun: time.Unix(1, 0).UTC()}
+	full, bare := record(1), Record{AttemptID: attemptID(2), Begun: time.Unix(1, 0).UTC()}
 	for _, r := range []Record{full, bare} {
 		if err := j.Put(r); err != nil {
 			t.Fatal(err)
@@ -70,8 +70,8 @@ func TestRecordsComeBackWithoutSecrets(t *testing.T) {
 			t.Errorf("%s: got mode %v, %v, want 0600", f, info.Mode(), err)
 		}
 	}
-	j.Remove(token(1))
-	j.Remove(token(2))
+	j.Remove(attemptID(1))
+	j.Remove(attemptID(2))
 	if _, records, _ := load(t, dir); len(records) != 0 {
 		t.Errorf("got %v after their removal, want none", records)
 	}
@@ -106,7 +106,7 @@ func TestDamagedFilesAreRefusedAndRemoved(t *testing.T) {
 	if err := j.SetLease(Lease{Boot: "b", Epoch: 1, Length: time.Second}); err != nil {
 		t.Fatal(err)
 	}
-	path := func(n int) string { return filepath.Join(dir, fileName(token(n))) }
+	path := func(n int) string { return filepath.Join(dir, fileName(attemptID(n))) }
 	for _, err := range []error{
 		os.Truncate(path(1), 100), os.WriteFile(path(2), nil, 0o600), os.Rename(path(3), path(5)),
 		os.WriteFile(path(4)+suffixTemp, []byte("half"), 0o600), os.Truncate(filepath.Join(dir, leaseName), 20),
@@ -117,7 +117,7 @@ func TestDamagedFilesAreRefusedAndRemoved(t *testing.T) {
 		}
 	}
 	left, err := at(dir).Load()
-	if err != nil || len(left.Records) != 1 || left.Records[0].Token != token(4) || left.Lease.Of("b") || left.Refused != 3 {
+	if err != nil || len(left.Records) != 1 || left.Records[0].AttemptID != attemptID(4) || left.Lease.Of("b") || left.Refused != 3 {
 		t.Errorf("got %+v, %v, want the one whole record and 3 refused", left, err)
 	}
 	files, _ := os.ReadDir(dir)
@@ -146,12 +146,12 @@ func TestABrokenDirectoryIsSaidUntilItIsMended(t *testing.T) {
 func TestTheJournalIsBounded(t *testing.T) {
 	j, _, _ := load(t, t.TempDir())
 	for n := range maxRecords {
-		j.mu.records[token(n+10)] = true
+		j.mu.records[attemptID(n+10)] = true
 	}
 	if err := j.Put(record(1)); err == nil || j.Check() == nil {
 		t.Error("got one more attempt than there may be, want an error")
 	}
-	delete(j.mu.records, token(10))
+	delete(j.mu.records, attemptID(10))
 	j.mu.failed = nil
 	large := record(2)
 	large.Spec.Env = []string{strings.Repeat("x", maxRecord)}
@@ -176,9 +176,9 @@ func TestNoFileStaysOfWhatIsWrittenAndForgottenAtOnce(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		both.Go(func() { j.Remove(r.Token) })
+		both.Go(func() { j.Remove(r.AttemptID) })
 		both.Wait()
-		j.Remove(r.Token)
+		j.Remove(r.AttemptID)
 	}
 	if files, _ := filepath.Glob(filepath.Join(dir, "*"+suffixRecord)); len(files) > 0 || j.Attempts() != 0 {
 		t.Errorf("got %d files and %d attempts, want none", len(files), j.Attempts())
@@ -192,12 +192,12 @@ func TestAnAbandonedJournalIsNotTouched(t *testing.T) {
 		t.Fatal(err)
 	}
 	j.Abandon()
-	j.Remove(token(1))
+	j.Remove(attemptID(1))
 	if err := errors.Join(j.Put(record(2)), j.SetLease(Lease{Boot: "b", Epoch: 1, Length: 1})); err != nil {
 		t.Fatal(err)
 	}
 	_, records, lease := load(t, dir)
-	if len(records) != 1 || records[0].Token != token(1) || lease.Epoch != 0 {
+	if len(records) != 1 || records[0].AttemptID != attemptID(1) || lease.Epoch != 0 {
 		t.Errorf("got %+v and %+v, want what was there", records, lease)
 	}
 }
@@ -207,7 +207,7 @@ func TestWithoutADirectoryNothingIsKept(t *testing.T) {
 	if err := errors.Join(j.Put(record(1)), j.SetLease(Lease{Epoch: 1}), j.Check()); err != nil || len(records) != 0 || lease.Of("") {
 		t.Errorf("got %v, %v, %v, want nothing", err, records, lease)
 	}
-	j.Remove(token(1))
+	j.Remove(attemptID(1))
 }
 
 func BenchmarkPut(b *testing.B) {
@@ -220,7 +220,7 @@ func BenchmarkPut(b *testing.B) {
 		if err := j.Put(r); err != nil {
 			b.Fatal(err)
 		}
-		j.Remove(r.Token)
+		j.Remove(r.AttemptID)
 	}
 }
 
@@ -244,14 +244,14 @@ func FuzzDecode(f *testing.F) {
 			if err != nil {
 				continue
 			}
-			if r.Token.Task == "" || r.Spec.Secrets != nil {
+			if r.AttemptID.Task == "" || r.Spec.Secrets != nil {
 				t.Errorf("got %+v, want a token and no secrets", r)
 			}
 			again, err := encode(r)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if back, err := decode(again); err != nil || back.Token != r.Token {
+			if back, err := decode(again); err != nil || back.AttemptID != r.AttemptID {
 				t.Errorf("got %+v, %v after a round trip, want %+v", back, err, r)
 			}
 		}

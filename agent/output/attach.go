@@ -37,16 +37,16 @@ type Attempts interface {
 	// Input writes p to a program's standard input and closes it if eof is set. It blocks
 	// while the program does not read. It takes all of p, or nothing if it fails, so that
 	// the call can be repeated.
-	Input(ctx context.Context, tok task.Token, p []byte, eof bool) error
+	Input(ctx context.Context, tok task.AttemptID, p []byte, eof bool) error
 	// Resize sets the size of a program's terminal, if it has one.
-	Resize(ctx context.Context, tok task.Token, rows, cols uint16) error
+	Resize(ctx context.Context, tok task.AttemptID, rows, cols uint16) error
 	// Signal sends a signal to a program.
-	Signal(ctx context.Context, tok task.Token, signal syscall.Signal) error
+	Signal(ctx context.Context, tok task.AttemptID, signal syscall.Signal) error
 	// SendFiles stores the tar that an attempt waits for. It calls begin once the attempt is
 	// ready, and then next for each piece, until that returns io.EOF. It also returns
 	// ErrNotAwaited, ErrReplaced, *upload.Refused, upload.ErrNoRoom and the errors of begin and
 	// next.
-	SendFiles(ctx context.Context, tok task.Token, begin func() error, next func(context.Context) ([]byte, error)) error
+	SendFiles(ctx context.Context, tok task.AttemptID, begin func() error, next func(context.Context) ([]byte, error)) error
 }
 
 // Limits of the input for one program.
@@ -72,7 +72,7 @@ type AttachServer struct {
 
 // writer is a client that sends input to one attempt, over any number of connections.
 type writer struct {
-	tok  task.Token
+	tok  task.AttemptID
 	name string
 }
 
@@ -108,7 +108,7 @@ func (s *AttachServer) Attach(stream grpc.BidiStreamingServer[ecsv1.AttachInput,
 	case err := <-over:
 		return ended(err)
 	}
-	w := writer{tok: taskwire.ToToken(first.GetToken()), name: first.GetWriter()}
+	w := writer{tok: taskwire.ToAttemptID(first.GetToken()), name: first.GetWriter()}
 	if len(w.name) > maxName {
 		return status.Errorf(codes.InvalidArgument, "the writer's name has %d bytes, at most %d are possible", len(w.name), maxName)
 	}
@@ -145,7 +145,7 @@ func receive(ctx context.Context, stream grpc.BidiStreamingServer[ecsv1.AttachIn
 }
 
 // dispatch queues a piece of input. A resize or a signal takes effect at once.
-func (s *AttachServer) dispatch(ctx context.Context, tok task.Token, m *ecsv1.AttachInput, pieces chan<- *ecsv1.InputData) error {
+func (s *AttachServer) dispatch(ctx context.Context, tok task.AttemptID, m *ecsv1.AttachInput, pieces chan<- *ecsv1.InputData) error {
 	switch m.GetKind().(type) {
 	case *ecsv1.AttachInput_Data:
 		if n := len(m.GetData().GetData()); n > maxPiece {
@@ -196,7 +196,7 @@ func (s *AttachServer) writePieces(ctx context.Context, w writer, pieces <-chan 
 // writePiece writes the part of a piece that the program does not have yet. An offset
 // beyond the known progress is accepted, because the writer may have been connected to an
 // earlier process of the agent.
-func (s *AttachServer) writePiece(ctx context.Context, tok task.Token, p *progress, piece *ecsv1.InputData) error {
+func (s *AttachServer) writePiece(ctx context.Context, tok task.AttemptID, p *progress, piece *ecsv1.InputData) error {
 	if piece.GetOffset() < 0 {
 		return status.Errorf(codes.InvalidArgument, "the input's offset is negative: %d", piece.GetOffset())
 	}

@@ -39,7 +39,7 @@ type program struct {
 	fails   error
 }
 
-func (p *program) Input(ctx context.Context, got task.Token, b []byte, eof bool) error {
+func (p *program) Input(ctx context.Context, got task.AttemptID, b []byte, eof bool) error {
 	if got != tok {
 		return fmt.Errorf("attempt %d: %w", got.Attempt, output.ErrNoAttempt)
 	}
@@ -66,14 +66,14 @@ func (p *program) Input(ctx context.Context, got task.Token, b []byte, eof bool)
 	return nil
 }
 
-func (p *program) Resize(_ context.Context, _ task.Token, rows, cols uint16) error {
+func (p *program) Resize(_ context.Context, _ task.AttemptID, rows, cols uint16) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.happens = append(p.happens, fmt.Sprintf("%dx%d", rows, cols))
 	return nil
 }
 
-func (p *program) Signal(_ context.Context, got task.Token, s syscall.Signal) error {
+func (p *program) Signal(_ context.Context, got task.AttemptID, s syscall.Signal) error {
 	if got != tok {
 		return output.ErrNoAttempt
 	}
@@ -83,7 +83,7 @@ func (p *program) Signal(_ context.Context, got task.Token, s syscall.Signal) er
 	return nil
 }
 
-func (p *program) SendFiles(ctx context.Context, got task.Token, begin func() error, next func(context.Context) ([]byte, error)) error {
+func (p *program) SendFiles(ctx context.Context, got task.AttemptID, begin func() error, next func(context.Context) ([]byte, error)) error {
 	if got != tok {
 		return output.ErrNoAttempt
 	}
@@ -138,11 +138,11 @@ func attachable(t *testing.T, p *program) rpc.AttachClient {
 func TestSentFiles(t *testing.T) {
 	p := &program{}
 	client := attachable(t, p)
-	send := func(tok task.Token, pieces ...string) codes.Code {
+	send := func(tok task.AttemptID, pieces ...string) codes.Code {
 		t.Helper()
 		stream, err := client.SendFiles(t.Context())
 		if err == nil {
-			err = stream.Send(&ecsv1.FilesPiece{Token: taskwire.FromToken(tok)})
+			err = stream.Send(&ecsv1.FilesPiece{Token: taskwire.FromAttemptID(tok)})
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -158,7 +158,7 @@ func TestSentFiles(t *testing.T) {
 	if got := send(tok, "one ", "two"); got != codes.OK || p.read.String() != "one two" {
 		t.Errorf("got %v and %q", got, p.read.String())
 	}
-	if got := send(task.Token{}); got != codes.NotFound {
+	if got := send(task.AttemptID{}); got != codes.NotFound {
 		t.Errorf("another attempt: got %v", got)
 	}
 	for err, want := range map[error]codes.Code{output.ErrNotAwaited: codes.FailedPrecondition, output.ErrReplaced: codes.Aborted,

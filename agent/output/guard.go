@@ -16,7 +16,7 @@ import (
 type Grants interface {
 	// MayRead returns nil if the leader has assigned the attempt's output to that node.
 	// It may wait a short time for the leader's message, and ends with ctx.
-	MayRead(ctx context.Context, node string, tok task.Token) error
+	MayRead(ctx context.Context, node string, tok task.AttemptID) error
 }
 
 // Guard decides who may make which requests on an agent's output port: control nodes all
@@ -63,7 +63,7 @@ func (g *Guard) Control(ctx context.Context) error {
 }
 
 // read returns an error unless the caller may read the attempt's output.
-func (g *Guard) read(ctx context.Context, tok task.Token) error {
+func (g *Guard) read(ctx context.Context, tok task.AttemptID) error {
 	peer, err := g.peer(ctx)
 	switch {
 	case err != nil:

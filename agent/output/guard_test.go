@@ -19,7 +19,7 @@ import (
 // granted permits one node to read one attempt's output.
 type granted string
 
-func (g granted) MayRead(_ context.Context, node string, asked task.Token) error {
+func (g granted) MayRead(_ context.Context, node string, asked task.AttemptID) error {
 	if node != string(g) || asked != tok {
 		return errors.New("not assigned")
 	}

@@ -38,7 +38,7 @@ func New(s *spool.Spool, guard *Guard) *Server { return &Server{spool: s, guard:
 // With follow it continues until the stream ends, and an attached caller also gets what is not
 // kept. It ends at once when the caller disconnects.
 func (s *Server) Read(q *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ecsv1.OutputChunk]) error {
-	tok := task.Token{
+	tok := task.AttemptID{
 		Task:    task.ID(q.GetToken().GetTask()),
 		Attempt: int(q.GetToken().GetAttempt()),
 		Epoch:   q.GetToken().GetEpoch(),

@@ -22,7 +22,7 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-var tok = task.Token{Task: "01t", Attempt: 2, Epoch: 9}
+var tok = task.AttemptID{Task: "01t", Attempt: 2, Epoch: 9}
 
 func wire() *ecsv1.Token { return &ecsv1.Token{Task: "01t", Attempt: 2, Epoch: 9} }
 

@@ -29,7 +29,7 @@ type Runtime interface {
 	// *Failure where the outcome is known: StartFailed, or ImageNotFound with ErrNoImage
 	// when the image was removed meanwhile (pulling it again may help). Any other error
 	// is the engine's and counts as Interrupted.
-	Create(ctx context.Context, o Order) (Container, error)
+	Create(ctx context.Context, o StartRequest) (Container, error)
 	// StartWarm makes and starts a warm container: it has no attempt yet, and its init
 	// waits for an order. Every Start of an attempt goes first. Errors are as for Create.
 	StartWarm(ctx context.Context, p WarmSpec) (WarmContainer, error)
@@ -43,7 +43,7 @@ type Runtime interface {
 	// that was bound belongs to its attempt. One that was not is kept until Remove if
 	// this process made it, and removed if an earlier process did. A process's first call may
 	// only end the containers if there are many, and leave their removal to the next.
-	Reap(ctx context.Context, keep func(task.Token) bool) (int, error)
+	Reap(ctx context.Context, keep func(task.AttemptID) bool) (int, error)
 }
 
 // Engine describes a container engine.
@@ -63,9 +63,9 @@ type Engine struct {
 	DirectWhy   string // why none does although that was asked for
 }
 
-// Order is the input of Create.
-type Order struct {
-	Token     task.Token
+// StartRequest is the input of Create.
+type StartRequest struct {
+	AttemptID task.AttemptID
 	CID       string
 	Spec      task.Spec
 	SecretEnv []string
@@ -85,9 +85,9 @@ type Order struct {
 
 // Adoption is the input of Adopt.
 type Adoption struct {
-	Token    task.Token
-	Spec     task.Spec
-	Deadline func() time.Duration // as in Order
+	AttemptID task.AttemptID
+	Spec      task.Spec
+	Deadline  func() time.Duration // as in Order
 	// Output receives the rest of the streams, beginning at the offsets Stdout and
 	// Stderr: the number of bytes that an earlier process has stored or dropped. If the
 	// container no longer holds the first of these bytes (a disk was full), they are

@@ -29,7 +29,7 @@ type WarmContainer interface {
 	// A *Failure, as from Create, means that the order is wrong; the container can still
 	// be used. After any other error the caller removes it. That error is ErrWarmGone if
 	// the container has ended or was bound before.
-	Bind(ctx context.Context, o Order) (Container, error)
+	Bind(ctx context.Context, o StartRequest) (Container, error)
 	// Gone is closed when the container can't be bound any more: it has ended, was bound
 	// or was removed.
 	Gone() <-chan struct{}

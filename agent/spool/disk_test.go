@@ -17,7 +17,7 @@ import (
 func TestLeftoversAreRemovedAndStrangersStay(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, big)
-	e := s.Create(token(1), big)
+	e := s.Create(attemptID(1), big)
 	write(t, e.Stdout(), noise(1, 100_000), 8000)
 	stranger := filepath.Join(dir, "README")
 	if err := os.WriteFile(stranger, nil, 0o600); err != nil {
@@ -40,20 +40,20 @@ func TestFinishedEntriesSurviveARestart(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, big)
 	out, errs := noise(1, 100_000), noise(2, 77)
-	odd := task.Token{Task: "../../etc/x", Attempt: 3, Epoch: 1 << 63}
-	for _, tok := range []task.Token{token(1), odd} {
+	odd := task.AttemptID{Task: "../../etc/x", Attempt: 3, Epoch: 1 << 63}
+	for _, tok := range []task.AttemptID{attemptID(1), odd} {
 		e := s.Create(tok, 90_000)
 		write(t, e.Stdout(), out, 8000)
 		write(t, e.Stderr(), errs, 8000)
 		e.Finish()
 	}
-	small := s.Create(token(2), big)
+	small := s.Create(attemptID(2), big)
 	write(t, small.Stdout(), errs, 10)
 	small.Secure()
 	small.Finish()
 
 	again := open(t, dir, big)
-	for _, tok := range []task.Token{token(1), odd} {
+	for _, tok := range []task.AttemptID{attemptID(1), odd} {
 		got, last, err := read(again, tok, spool.Stdout, 0, 0, true)
 		if err != nil || !bytes.Equal(got, out[:90_000]) || last.Bytes != 100_000 || !last.Truncated || !last.End {
 			t.Errorf("%v: got %d bytes, %+v, %v after a restart", tok, len(got), last.Bytes, err)
@@ -66,7 +66,7 @@ func TestFinishedEntriesSurviveARestart(t *testing.T) {
 	if _, disk := again.Usage(); disk != 2*(90_000+77) {
 		t.Errorf("got %d bytes in use, want %d", disk, 2*(90_000+77))
 	}
-	again.Release(token(1))
+	again.Release(attemptID(1))
 	again.Release(odd)
 	if err := again.Sweep(); err != nil { // removes the small one, which the task's record contains
 		t.Fatal(err)
@@ -78,7 +78,7 @@ func TestDamagedEntriesAreDroppedAtOpen(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, big)
 	for i := range 2 {
-		e := s.Create(token(i), big)
+		e := s.Create(attemptID(i), big)
 		write(t, e.Stdout(), noise(1, 50_000), 8000)
 		e.Finish()
 	}
@@ -103,15 +103,15 @@ func TestDamagedEntriesAreDroppedAtOpen(t *testing.T) {
 func TestTheOldestFinishedGoesFirstAndTheLiveNever(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, 100_000)
-	live := s.Create(token(0), big)
+	live := s.Create(attemptID(0), big)
 	write(t, live.Stdout(), noise(0, 30_000), 8000)
 	for i := 1; i <= 4; i++ {
-		e := s.Create(token(i), big)
+		e := s.Create(attemptID(i), big)
 		write(t, e.Stdout(), noise(uint64(i), 30_000), 8000)
 		e.Finish()
 	}
 	for i := range 5 {
-		got, _, err := read(s, token(i), spool.Stdout, 0, 0, false)
+		got, _, err := read(s, attemptID(i), spool.Stdout, 0, 0, false)
 		if i == 1 || i == 2 {
 			if !errors.Is(err, spool.ErrLost) {
 				t.Errorf("entry %d: got %v, want ErrLost", i, err)
@@ -122,10 +122,10 @@ func TestTheOldestFinishedGoesFirstAndTheLiveNever(t *testing.T) {
 	}
 	// The order survives a restart, and a lower limit takes effect.
 	again := open(t, dir, 40_000)
-	if _, _, err := read(again, token(3), spool.Stdout, 0, 0, false); !errors.Is(err, spool.ErrLost) {
+	if _, _, err := read(again, attemptID(3), spool.Stdout, 0, 0, false); !errors.Is(err, spool.ErrLost) {
 		t.Errorf("got %v for the older one, want ErrLost", err)
 	}
-	if got, _, err := read(again, token(4), spool.Stdout, 0, 0, false); err != nil || len(got) != 30_000 {
+	if got, _, err := read(again, attemptID(4), spool.Stdout, 0, 0, false); err != nil || len(got) != 30_000 {
 		t.Errorf("got %d bytes, %v for the newer one, want all", len(got), err)
 	}
 }
@@ -133,7 +133,7 @@ func TestTheOldestFinishedGoesFirstAndTheLiveNever(t *testing.T) {
 func TestAtTheLimitWithOnlyLiveEntriesOutputIsCutNotBlocked(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, 50_000)
-	a, b := s.Create(token(1), big), s.Create(token(2), big)
+	a, b := s.Create(attemptID(1), big), s.Create(attemptID(2), big)
 	data := noise(1, 60_000)
 	write(t, a.Stdout(), data[:40_000], 8000)
 	write(t, b.Stdout(), data, 6000)
@@ -142,7 +142,7 @@ func TestAtTheLimitWithOnlyLiveEntriesOutputIsCutNotBlocked(t *testing.T) {
 	outB, _ := b.Finish()
 	wantStream(t, outA, data, data[:40_000])
 	wantStream(t, outB, data, data[:task.HeadBytes])
-	if got, _, err := read(s, token(2), spool.Stdout, 0, 0, false); err != nil || !bytes.Equal(got, data[:task.HeadBytes]) {
+	if got, _, err := read(s, attemptID(2), spool.Stdout, 0, 0, false); err != nil || !bytes.Equal(got, data[:task.HeadBytes]) {
 		t.Errorf("got %d bytes, %v, want the head", len(got), err)
 	}
 	if _, disk := s.Usage(); disk > 50_000 {
@@ -156,7 +156,7 @@ func TestALostDirectoryDoesNotHurtTheProgram(t *testing.T) {
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	e := s.Create(token(1), big)
+	e := s.Create(attemptID(1), big)
 	data := noise(1, 50_000)
 	write(t, e.Stdout(), data, 8000)
 	out, _ := e.Finish()
@@ -168,13 +168,13 @@ func TestALostDirectoryDoesNotHurtTheProgram(t *testing.T) {
 
 func TestReadersThatHaveBegunOutliveEviction(t *testing.T) {
 	s := open(t, t.TempDir(), big)
-	e := s.Create(token(1), big)
+	e := s.Create(attemptID(1), big)
 	data := noise(1, 10*spool.ChunkBytes)
 	write(t, e.Stdout(), data, 8000)
 	e.Finish()
 	var got []byte
-	err := s.Read(context.Background(), token(1), spool.Stdout, 0, 0, false, func(c spool.Chunk) error {
-		s.Release(token(1))
+	err := s.Read(context.Background(), attemptID(1), spool.Stdout, 0, 0, false, func(c spool.Chunk) error {
+		s.Release(attemptID(1))
 		got = append(got, c.Data...)
 		return nil
 	})
@@ -188,17 +188,17 @@ func TestFinishedHeadsAreBounded(t *testing.T) {
 	head := noise(1, task.HeadBytes)
 	const many = 6000 // 48 MiB of heads
 	for i := range many {
-		e := s.Create(token(i), big)
+		e := s.Create(attemptID(i), big)
 		write(t, e.Stdout(), head, len(head))
 		e.Finish()
 	}
 	if entries, _ := s.Usage(); entries > 4100 || entries < 3000 {
 		t.Errorf("got %d entries in memory, want about 32 MiB of them", entries)
 	}
-	if _, _, err := read(s, token(0), spool.Stdout, 0, 0, false); !errors.Is(err, spool.ErrLost) {
+	if _, _, err := read(s, attemptID(0), spool.Stdout, 0, 0, false); !errors.Is(err, spool.ErrLost) {
 		t.Errorf("got %v for the oldest, want ErrLost", err)
 	}
-	if _, _, err := read(s, token(many-1), spool.Stdout, 0, 0, false); err != nil {
+	if _, _, err := read(s, attemptID(many-1), spool.Stdout, 0, 0, false); err != nil {
 		t.Errorf("got %v for the newest, want its output", err)
 	}
 }
@@ -211,7 +211,7 @@ func TestChurnAtTheLimit(t *testing.T) {
 	for w := range 8 {
 		all.Go(func() {
 			for i := 0; time.Now().Before(deadline); i++ {
-				tok := token(w*1_000_000 + i)
+				tok := attemptID(w*1_000_000 + i)
 				data := noise(uint64(i), 100_000)
 				e := s.Create(tok, big)
 				write(t, e.Stdout(), data, 32<<10)

@@ -70,7 +70,7 @@ func (e *Entry) InHead() bool {
 // record is the part of an entry that the spool keeps.
 type record struct {
 	spool   *Spool
-	tok     task.Token
+	tok     task.AttemptID
 	name    string // of its files, without the suffix
 	streams [2]*stream
 	tar     *stream // see Tar; its writer does not use the stream's Write
@@ -85,7 +85,7 @@ type record struct {
 	at           time.Time // when it finished
 }
 
-func newRecord(s *Spool, tok task.Token, name string, maxOutput int64) *record {
+func newRecord(s *Spool, tok task.AttemptID, name string, maxOutput int64) *record {
 	r := &record{spool: s, tok: tok, name: name, keep: MaxAge}
 	for i, suffix := range []string{suffixStdout, suffixStderr} {
 		r.streams[i] = newStream(r, suffix, maxOutput)

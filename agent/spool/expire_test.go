@@ -22,7 +22,7 @@ func TestOutputIsKeptAsLongAsTheRecordOfItsTask(t *testing.T) {
 	retentions := map[task.ID]time.Duration{"hour": time.Hour, "week": MaxAge, "live": time.Second}
 	for id, retention := range retentions {
 		for attempt, size := range []int{100, 2 * task.HeadBytes} { // in memory and in a file
-			e := s.Create(task.Token{Task: id, Attempt: attempt}, 1<<20)
+			e := s.Create(task.AttemptID{Task: id, Attempt: attempt}, 1<<20)
 			e.Stdout().Write(make([]byte, size))
 			e.KeepFor(retention)
 			if id != "live" {
@@ -31,7 +31,7 @@ func TestOutputIsKeptAsLongAsTheRecordOfItsTask(t *testing.T) {
 		}
 	}
 	has := func(s *Spool, id task.ID, attempt int) bool {
-		err := s.Read(t.Context(), task.Token{Task: id, Attempt: attempt}, Stdout, 0, 0, false, func(Chunk) error { return nil })
+		err := s.Read(t.Context(), task.AttemptID{Task: id, Attempt: attempt}, Stdout, 0, 0, false, func(Chunk) error { return nil })
 		if err != nil && !errors.Is(err, ErrLost) {
 			t.Fatal(err)
 		}

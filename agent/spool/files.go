@@ -39,7 +39,7 @@ func suffixes() []string {
 
 // fileName returns a name that no other entry has, now or after a restart. The serial
 // number makes it unique among entries of the same token.
-func fileName(tok task.Token, serial uint64) string {
+func fileName(tok task.AttemptID, serial uint64) string {
 	return fmt.Sprintf("%s-%d-%d-%d", safe(string(tok.Task)), tok.Attempt, tok.Epoch, serial)
 }
 
@@ -184,7 +184,7 @@ func (s *Spool) loadOne(name string) (loaded, error) {
 	if err != nil {
 		return loaded{}, fmt.Errorf("decode %s: %w", name+suffixMeta, err)
 	}
-	tok := task.Token{Task: task.ID(m.Task), Attempt: m.Attempt, Epoch: m.Epoch}
+	tok := task.AttemptID{Task: task.ID(m.Task), Attempt: m.Attempt, Epoch: m.Epoch}
 	r := newRecord(s, tok, name, 0)
 	r.foundOnDisk()
 	if m.Keep > 0 {

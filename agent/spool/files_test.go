@@ -38,7 +38,7 @@ func FuzzFileNamesStayInTheDirectory(f *testing.F) {
 	f.Add("01abc", uint64(1))
 	f.Add("../../etc/passwd", uint64(2))
 	f.Fuzz(func(t *testing.T, id string, serial uint64) {
-		name := fileName(task.Token{Task: task.ID(id), Attempt: 1, Epoch: 2}, serial)
+		name := fileName(task.AttemptID{Task: task.ID(id), Attempt: 1, Epoch: 2}, serial)
 		for _, c := range name {
 			if c == '/' || c == '.' || c == 0 {
 				t.Errorf("got name %q for id %q", name, id)

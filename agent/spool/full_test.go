@@ -31,7 +31,7 @@ func TestAFullDiskDoesNotMakeTheWriterForget(t *testing.T) {
 		dir := smallDisk(t, "4k")
 		s := open(t, dir, big)
 		const max = 5000 // more than the disk has
-		e := s.Create(token(1), max)
+		e := s.Create(attemptID(1), max)
 		data := noise(1, 9000)
 		write(t, e.Stdout(), data[:6000], 1000)
 		if secured {
@@ -40,7 +40,7 @@ func TestAFullDiskDoesNotMakeTheWriterForget(t *testing.T) {
 		write(t, e.Stdout(), data[6000:], 1000)
 		s.Abandon()
 		s = open(t, dir, big)
-		e, stdout, _, err := s.Reopen(token(1), e.Name(), max)
+		e, stdout, _, err := s.Reopen(attemptID(1), e.Name(), max)
 		if err != nil || stdout != 0 {
 			t.Fatalf("secured: %t: got %d bytes taken, %v, want none", secured, stdout, err)
 		}
@@ -54,22 +54,22 @@ func TestAFullDiskCutsOutputAndNothingElse(t *testing.T) {
 	dir := smallDisk(t, "256k")
 	s := open(t, dir, big)
 	data := noise(1, 1<<20)
-	first := s.Create(token(1), big)
+	first := s.Create(attemptID(1), big)
 	write(t, first.Stdout(), data, 30_000)
 	out, _ := first.Finish()
 	if out.Kept < 200_000 || out.Kept > 256<<10 {
 		t.Fatalf("got %d bytes kept on a disk of 256 KiB", out.Kept)
 	}
 	wantStream(t, out, data, data[:out.Kept])
-	if got, last, err := read(s, token(1), "stdout", 0, 0, false); err != nil || len(got) != int(out.Kept) || !last.Truncated {
+	if got, last, err := read(s, attemptID(1), "stdout", 0, 0, false); err != nil || len(got) != int(out.Kept) || !last.Truncated {
 		t.Errorf("got %d bytes, truncated %v, %v, want %d", len(got), last.Truncated, err, out.Kept)
 	}
 	// The accounting matches the disk, so that released space can be used again.
 	if _, disk := s.Usage(); disk != out.Kept {
 		t.Errorf("got %d bytes accounted, want %d", disk, out.Kept)
 	}
-	s.Release(token(1))
-	second := s.Create(token(2), big)
+	s.Release(attemptID(1))
+	second := s.Create(attemptID(2), big)
 	write(t, second.Stdout(), data[:100_000], 30_000)
 	out, _ = second.Finish()
 	wantStream(t, out, data[:100_000], data[:100_000])

@@ -21,10 +21,10 @@ const (
 	// windowHeader is the size of a window's header: the offset of the first byte that was
 	// written to it.
 	windowHeader = 4 << 10
-	// readerPatience is how long the writer waits for an attached reader that takes nothing.
-	readerPatience = time.Minute
-	// returnPatience is how long it waits for one that was announced or has disconnected.
-	returnPatience = 30 * time.Second
+	// readerTimeout is how long the writer waits for an attached reader that takes nothing.
+	readerTimeout = time.Minute
+	// returnTimeout is how long it waits for one that was announced or has disconnected.
+	returnTimeout = 30 * time.Second
 )
 
 // live is the state of a stream's attached readers, who get every byte. What the stream does not
@@ -44,7 +44,7 @@ type live struct {
 // Attach sends a stream of an attempt like Read with follow, but also what is not kept: the
 // writer waits for a reader that is behind. If the reader takes nothing for a minute, the
 // writer continues. Then a later chunk may start after the end of the previous one.
-func (s *Spool) Attach(ctx context.Context, tok task.Token, stream string, offset int64, send func(Chunk) error) error {
+func (s *Spool) Attach(ctx context.Context, tok task.AttemptID, stream string, offset int64, send func(Chunk) error) error {
 	st, err := s.find(tok, stream, offset, 0)
 	if err != nil {
 		return err
@@ -61,7 +61,7 @@ func (s *Spool) Attach(ctx context.Context, tok task.Token, stream string, offse
 func (e *Entry) AwaitReader() {
 	for _, s := range e.record.streams {
 		s.mu.Lock()
-		s.mu.live.until = time.Now().Add(returnPatience)
+		s.mu.live.until = time.Now().Add(returnTimeout)
 		s.mu.Unlock()
 	}
 }
@@ -107,7 +107,7 @@ func (s *stream) detach(r *reader, complete bool) {
 	l := &s.mu.live
 	delete(l.readers, r)
 	if !complete && len(l.readers) == 0 { // otherwise it may have returned already
-		l.awaited, l.until = r.taken, time.Now().Add(returnPatience)
+		l.awaited, l.until = r.taken, time.Now().Add(returnTimeout)
 	}
 	l.wake()
 	ended := s.mu.ended
@@ -172,7 +172,7 @@ func (s *stream) behind(now time.Time) (moved <-chan struct{}, until time.Time) 
 		if r.behind.IsZero() {
 			r.behind = now
 		}
-		consider(r.behind.Add(readerPatience))
+		consider(r.behind.Add(readerTimeout))
 	}
 	if tooFar(l.awaited) {
 		consider(l.until)
@@ -352,6 +352,6 @@ func (s *stream) resumeWindow() error {
 	l := &s.mu.live
 	// The earlier process may have overwritten some more bytes than it has counted.
 	l.open, l.base = true, max(from, s.mu.bytes-size/4*3)
-	l.awaited, l.until = l.base, time.Now().Add(returnPatience)
+	l.awaited, l.until = l.base, time.Now().Add(returnTimeout)
 	return nil
 }

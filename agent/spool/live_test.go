@@ -20,7 +20,7 @@ const (
 	fewKept     = 10_000
 )
 
-var liveToken = task.Token{Task: "01live", Attempt: 1, Epoch: 1}
+var liveAttemptID = task.AttemptID{Task: "01live", Attempt: 1, Epoch: 1}
 
 func openLive(t *testing.T, dir string) *Spool {
 	s := openAt(t, dir, 1<<30)
@@ -58,7 +58,7 @@ var errBroken = errors.New("the connection broke")
 // attachedOnce reads until the end or until about `most` more bytes have come.
 func attachedOnce(t *testing.T, s *Spool, got *[]byte, most int) error {
 	end := len(*got) + most
-	return s.Attach(t.Context(), liveToken, Stdout, int64(len(*got)), func(c Chunk) error {
+	return s.Attach(t.Context(), liveAttemptID, Stdout, int64(len(*got)), func(c Chunk) error {
 		if c.Offset != int64(len(*got)) {
 			t.Errorf("got a chunk at %d, want one at %d", c.Offset, len(*got))
 		}
@@ -77,7 +77,7 @@ func TestAttachedReaderGetsEverything(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		dir := t.TempDir()
 		s := openLive(t, dir)
-		e := s.Create(liveToken, fewKept)
+		e := s.Create(liveAttemptID, fewKept)
 		e.AwaitReader()
 		data := filler(rng.IntN(20*smallWindow), byte(seed))
 		var writing sync.WaitGroup
@@ -107,7 +107,7 @@ func TestAttachedReaderContinuesAfterARestart(t *testing.T) {
 	dir, rng := t.TempDir(), rand.New(rand.NewPCG(1, 1))
 	data := filler(10*smallWindow, 3)
 	s := openLive(t, dir)
-	e := s.Create(liveToken, fewKept)
+	e := s.Create(liveAttemptID, fewKept)
 	e.AwaitReader()
 	written := fewKept + smallWindow/2
 	writeAll(e.Stdout(), data[:written], rng)
@@ -117,7 +117,7 @@ func TestAttachedReaderContinuesAfterARestart(t *testing.T) {
 	}
 	s.Abandon()
 	s = openLive(t, dir)
-	e, stdout, _, err := s.Reopen(liveToken, e.Name(), fewKept)
+	e, stdout, _, err := s.Reopen(liveAttemptID, e.Name(), fewKept)
 	if err != nil || stdout != int64(written) {
 		t.Fatalf("got %d bytes, %v, want %d", stdout, err, written)
 	}
@@ -139,18 +139,18 @@ func TestWriterWaitsForReadersOnlyForAWhile(t *testing.T) {
 		want    time.Duration
 	}{
 		"nobody":    {want: 0},
-		"announced": {prepare: (*Entry).AwaitReader, want: returnPatience},
-		"gone":      {reader: func(read func(func(Chunk) error)) { read(func(Chunk) error { return errBroken }) }, want: returnPatience},
+		"announced": {prepare: (*Entry).AwaitReader, want: returnTimeout},
+		"gone":      {reader: func(read func(func(Chunk) error)) { read(func(Chunk) error { return errBroken }) }, want: returnTimeout},
 		"stalled": {reader: func(read func(func(Chunk) error)) {
 			read(func(Chunk) error { time.Sleep(time.Hour); return nil })
-		}, want: readerPatience},
+		}, want: readerTimeout},
 		"told to flow": {prepare: func(e *Entry) { e.AwaitReader(); time.AfterFunc(time.Second, func() { e.Flow() }) }, want: time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {
 				s := openLive(t, dir)
-				e := s.Create(liveToken, fewKept)
+				e := s.Create(liveAttemptID, fewKept)
 				if tc.prepare != nil {
 					tc.prepare(e)
 				}
@@ -158,7 +158,7 @@ func TestWriterWaitsForReadersOnlyForAWhile(t *testing.T) {
 				if tc.reader != nil {
 					_, _ = e.Stdout().Write(data[:1])
 					reading.Go(func() {
-						tc.reader(func(send func(Chunk) error) { _ = s.Attach(t.Context(), liveToken, Stdout, 0, send) })
+						tc.reader(func(send func(Chunk) error) { _ = s.Attach(t.Context(), liveAttemptID, Stdout, 0, send) })
 					})
 					synctest.Wait()
 				}
@@ -169,7 +169,7 @@ func TestWriterWaitsForReadersOnlyForAWhile(t *testing.T) {
 				}
 				e.Finish()
 				reading.Wait()
-				s.Expire(time.Now().Add(returnPatience), MaxAge)
+				s.Expire(time.Now().Add(returnTimeout), MaxAge)
 				wantNoWindow(t, s, dir, fewKept)
 			})
 		})
@@ -181,14 +181,14 @@ func TestGapOfAReaderThatStalled(t *testing.T) {
 	dir, data := t.TempDir(), filler(10*smallWindow, 7)
 	synctest.Test(t, func(t *testing.T) {
 		s := openLive(t, dir)
-		e := s.Create(liveToken, fewKept)
+		e := s.Create(liveAttemptID, fewKept)
 		_, _ = e.Stdout().Write(data[:1])
 		var reading sync.WaitGroup
 		next, missing := int64(0), int64(0)
 		reading.Go(func() {
-			err := s.Attach(t.Context(), liveToken, Stdout, 0, func(c Chunk) error {
+			err := s.Attach(t.Context(), liveAttemptID, Stdout, 0, func(c Chunk) error {
 				if next == 0 {
-					time.Sleep(2 * readerPatience)
+					time.Sleep(2 * readerTimeout)
 				}
 				missing += c.Offset - next
 				next = c.Offset + int64(len(c.Data))
@@ -215,11 +215,11 @@ func TestGapOfAReaderThatStalled(t *testing.T) {
 func TestWindowWithoutRoomEvictsNothing(t *testing.T) {
 	s := openAt(t, t.TempDir(), 4*fewKept)
 	s.window = smallWindow
-	other := task.Token{Task: "01other", Attempt: 1, Epoch: 1}
+	other := task.AttemptID{Task: "01other", Attempt: 1, Epoch: 1}
 	e := s.Create(other, fewKept)
 	_, _ = e.Stdout().Write(filler(fewKept, 1))
 	e.Finish()
-	e = s.Create(liveToken, fewKept)
+	e = s.Create(liveAttemptID, fewKept)
 	e.AwaitReader()
 	_, _ = e.Stdout().Write(filler(2*fewKept, 2))
 	if out, _ := e.Finish(); out.Kept != fewKept || out.Bytes != 2*fewKept {
@@ -236,12 +236,12 @@ func TestSilenceAndOtherReadersCostNothing(t *testing.T) {
 	dir, data := t.TempDir(), filler(10*smallWindow, 9)
 	synctest.Test(t, func(t *testing.T) {
 		s := openLive(t, dir)
-		e := s.Create(liveToken, fewKept)
+		e := s.Create(liveAttemptID, fewKept)
 		_, _ = e.Stdout().Write(data[:1])
 		var reading sync.WaitGroup
 		var got []byte
 		reading.Go(func() {
-			err := s.Attach(t.Context(), liveToken, Stdout, 0, func(c Chunk) error {
+			err := s.Attach(t.Context(), liveAttemptID, Stdout, 0, func(c Chunk) error {
 				time.Sleep(time.Millisecond)
 				got = append(got, c.Data...)
 				return nil
@@ -251,13 +251,13 @@ func TestSilenceAndOtherReadersCostNothing(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		time.Sleep(5 * readerPatience)
-		_ = s.Attach(t.Context(), liveToken, Stdout, 0, func(Chunk) error { return errBroken })
+		time.Sleep(5 * readerTimeout)
+		_ = s.Attach(t.Context(), liveAttemptID, Stdout, 0, func(Chunk) error { return errBroken })
 		began := time.Now() // of the clock of synctest
 		writeAll(e.Stdout(), data[1:], rand.New(rand.NewPCG(1, 1)))
 		e.Finish()
 		reading.Wait()
-		if took := time.Since(began); !bytes.Equal(got, data) || took >= returnPatience {
+		if took := time.Since(began); !bytes.Equal(got, data) || took >= returnTimeout {
 			t.Errorf("got %d bytes within %s, want %d at once", len(got), took, len(data))
 		}
 	})
@@ -266,7 +266,7 @@ func TestSilenceAndOtherReadersCostNothing(t *testing.T) {
 func TestWindowOfAnEndedStreamSurvivesARestart(t *testing.T) {
 	dir, data := t.TempDir(), filler(fewKept+smallWindow/2, 4)
 	s := openLive(t, dir)
-	e := s.Create(liveToken, fewKept)
+	e := s.Create(liveAttemptID, fewKept)
 	e.AwaitReader()
 	writeAll(e.Stdout(), data, rand.New(rand.NewPCG(1, 1)))
 	var got []byte
@@ -285,13 +285,13 @@ func TestWindowOfAnEndedStreamSurvivesARestart(t *testing.T) {
 
 func TestAttachedReaderPassesLostBytes(t *testing.T) {
 	s := openLive(t, t.TempDir())
-	e := s.Create(liveToken, fewKept)
+	e := s.Create(liveAttemptID, fewKept)
 	e.AwaitReader()
 	_, _ = e.Stdout().Write(filler(2*fewKept, 6))
 	e.Stdout().(*stream).Skip(5)
 	e.Finish()
 	next := int64(0)
-	err := s.Attach(t.Context(), liveToken, Stdout, 0, func(c Chunk) error {
+	err := s.Attach(t.Context(), liveAttemptID, Stdout, 0, func(c Chunk) error {
 		next = c.Offset + int64(len(c.Data))
 		return nil
 	})

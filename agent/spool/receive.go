@@ -59,7 +59,7 @@ func partNames() [3]string { return [3]string{Stdout, Stderr, Outputs} }
 // ErrFull. Until Keep, the output exceeds the spool's limit. Only one output at a time
 // may do so; others get ErrBusy. If Receive returns neither a Transfer nor an error, the
 // spool already has the output.
-func (s *Spool) Receive(tok task.Token, finished time.Time, stdout, stderr, outputs Held) (*Transfer, error) {
+func (s *Spool) Receive(tok task.AttemptID, finished time.Time, stdout, stderr, outputs Held) (*Transfer, error) {
 	want := [3]Held{stdout, stderr, outputs}
 	size := int64(0)
 	for _, h := range want {

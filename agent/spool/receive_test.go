@@ -36,7 +36,7 @@ func openAt(t *testing.T, dir string, limit int64) *Spool {
 }
 
 // all reads a whole stream.
-func all(t *testing.T, s *Spool, tok task.Token, stream string) []byte {
+func all(t *testing.T, s *Spool, tok task.AttemptID, stream string) []byte {
 	t.Helper()
 	var got bytes.Buffer
 	if err := s.Read(t.Context(), tok, stream, 0, 0, false, func(c Chunk) error { got.Write(c.Data); return nil }); err != nil {
@@ -60,7 +60,7 @@ func leftovers(t *testing.T, dir string) (names []string) {
 func TestTakenOutputIsReadAlsoAfterARestart(t *testing.T) {
 	dir := t.TempDir()
 	s := openAt(t, dir, 1<<20)
-	tok := task.Token{Task: "t1", Attempt: 2, Epoch: 7}
+	tok := task.AttemptID{Task: "t1", Attempt: 2, Epoch: 7}
 	out, tar := filler(100_000, 1), filler(5000, 2)
 	truncated := heldOf(out)
 	truncated.Bytes = 1 << 30
@@ -112,7 +112,7 @@ func TestNothingStaysOfWhatDidNotComeWhole(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		s := openAt(t, dir, 1<<20)
-		taking, err := s.Receive(task.Token{Task: "t1", Attempt: 1, Epoch: 1}, time.Now(), heldOf(out), Held{}, Held{})
+		taking, err := s.Receive(task.AttemptID{Task: "t1", Attempt: 1, Epoch: 1}, time.Now(), heldOf(out), Held{}, Held{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -134,7 +134,7 @@ func TestNothingStaysOfWhatDidNotComeWhole(t *testing.T) {
 func TestOutputThatWasOnItsWayIsSweptAfterACrash(t *testing.T) {
 	dir := t.TempDir()
 	s := openAt(t, dir, 1<<20)
-	taking, err := s.Receive(task.Token{Task: "t1", Attempt: 1, Epoch: 1}, time.Now(), heldOf(filler(9000, 1)), Held{}, Held{})
+	taking, err := s.Receive(task.AttemptID{Task: "t1", Attempt: 1, Epoch: 1}, time.Now(), heldOf(filler(9000, 1)), Held{}, Held{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +157,7 @@ func TestOnlyOlderOutputMakesRoomForWhatIsTaken(t *testing.T) {
 	now := time.Now()
 	take := func(id task.ID, age time.Duration, size int) error {
 		out := filler(size, 1)
-		taking, err := s.Receive(task.Token{Task: id, Attempt: 1, Epoch: 1}, now.Add(-age), heldOf(out), Held{}, Held{})
+		taking, err := s.Receive(task.AttemptID{Task: id, Attempt: 1, Epoch: 1}, now.Add(-age), heldOf(out), Held{}, Held{})
 		if err != nil {
 			return err
 		}
@@ -189,7 +189,7 @@ func TestOnlyOlderOutputMakesRoomForWhatIsTaken(t *testing.T) {
 		}
 	}
 	for _, id := range []task.ID{"hour", "new", "middle"} {
-		all(t, s, task.Token{Task: id, Attempt: 1, Epoch: 1}, Stdout)
+		all(t, s, task.AttemptID{Task: id, Attempt: 1, Epoch: 1}, Stdout)
 	}
 	if metas, _ := filepath.Glob(filepath.Join(dir, "*"+suffixMeta)); len(metas) != 3 {
 		t.Errorf("got the files %v, want three entries'", metas)
@@ -198,12 +198,12 @@ func TestOnlyOlderOutputMakesRoomForWhatIsTaken(t *testing.T) {
 
 // crowded returns a full spool: three outputs of 10,000 bytes that finished one, two and
 // three hours ago.
-func crowded(t *testing.T) (dir string, s *Spool, tokens []task.Token) {
+func crowded(t *testing.T) (dir string, s *Spool, attemptIDs []task.AttemptID) {
 	t.Helper()
 	dir = t.TempDir()
 	s = openAt(t, dir, 30_000)
 	for i, id := range []task.ID{"one", "two", "three"} {
-		tok, out := task.Token{Task: id, Attempt: 1, Epoch: 1}, filler(10_000, byte(i))
+		tok, out := task.AttemptID{Task: id, Attempt: 1, Epoch: 1}, filler(10_000, byte(i))
 		taking, err := s.Receive(tok, time.Now().Add(-time.Duration(i+1)*time.Hour), heldOf(out), Held{}, Held{})
 		if err == nil {
 			err = errors.Join(taking.Write(Stdout, out), taking.Keep())
@@ -211,27 +211,27 @@ func crowded(t *testing.T) (dir string, s *Spool, tokens []task.Token) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		tokens = append(tokens, tok)
+		attemptIDs = append(attemptIDs, tok)
 	}
-	return dir, s, tokens
+	return dir, s, attemptIDs
 }
 
-var comes = task.Token{Task: "comes", Attempt: 1, Epoch: 1}
+var comes = task.AttemptID{Task: "comes", Attempt: 1, Epoch: 1}
 
-func wantHeld(t *testing.T, s *Spool, tokens ...task.Token) {
+func wantHeld(t *testing.T, s *Spool, attemptIDs ...task.AttemptID) {
 	t.Helper()
-	for _, tok := range tokens {
+	for _, tok := range attemptIDs {
 		if got := all(t, s, tok, Stdout); len(got) != 10_000 {
 			t.Errorf("got %d bytes of %s, want all", len(got), tok.Task)
 		}
 	}
-	if n, disk := s.Usage(); n != len(tokens) || disk != int64(10_000*len(tokens)) {
-		t.Errorf("got %d entries of %d bytes, want %d", n, disk, len(tokens))
+	if n, disk := s.Usage(); n != len(attemptIDs) || disk != int64(10_000*len(attemptIDs)) {
+		t.Errorf("got %d entries of %d bytes, want %d", n, disk, len(attemptIDs))
 	}
 }
 
 func TestRoomIsMadeOnlyWhenAllHasCome(t *testing.T) {
-	dir, s, tokens := crowded(t)
+	dir, s, attemptIDs := crowded(t)
 	out := filler(10_000, 9)
 	for _, spoilt := range []bool{true, false} {
 		taking, err := s.Receive(comes, time.Now(), heldOf(out), Held{}, Held{})
@@ -241,8 +241,8 @@ func TestRoomIsMadeOnlyWhenAllHasCome(t *testing.T) {
 		if err := taking.Write(Stdout, out[:9000]); err != nil {
 			t.Fatal(err)
 		}
-		wantHeld(t, s, tokens...)
-		if _, err := s.Receive(task.Token{Task: "other", Attempt: 1, Epoch: 1}, time.Now(), heldOf(out), Held{}, Held{}); !errors.Is(err, ErrBusy) {
+		wantHeld(t, s, attemptIDs...)
+		if _, err := s.Receive(task.AttemptID{Task: "other", Attempt: 1, Epoch: 1}, time.Now(), heldOf(out), Held{}, Held{}); !errors.Is(err, ErrBusy) {
 			t.Errorf("a second one without room: got %v, want ErrBusy", err)
 		}
 		if spoilt {
@@ -250,18 +250,18 @@ func TestRoomIsMadeOnlyWhenAllHasCome(t *testing.T) {
 				t.Error("got a part kept")
 			}
 			taking.Drop()
-			wantHeld(t, s, tokens...)
+			wantHeld(t, s, attemptIDs...)
 			continue
 		}
 		if err := errors.Join(taking.Write(Stdout, out[9000:]), taking.Keep()); err != nil {
 			t.Fatal(err)
 		}
-		wantHeld(t, s, tokens[0], tokens[1], comes)
+		wantHeld(t, s, attemptIDs[0], attemptIDs[1], comes)
 	}
 	if metas, _ := filepath.Glob(filepath.Join(dir, "*"+suffixMeta)); len(metas) != 3 {
 		t.Errorf("got the files %v, want three entries'", metas)
 	}
-	if taking, err := s.Receive(task.Token{Task: "other", Attempt: 1, Epoch: 1}, time.Now(), heldOf(out), Held{}, Held{}); err != nil {
+	if taking, err := s.Receive(task.AttemptID{Task: "other", Attempt: 1, Epoch: 1}, time.Now(), heldOf(out), Held{}, Held{}); err != nil {
 		t.Errorf("the next one: got %v, want it accepted", err)
 	} else {
 		taking.Drop()
@@ -271,8 +271,8 @@ func TestRoomIsMadeOnlyWhenAllHasCome(t *testing.T) {
 // A spool with the maximum number of entries accepts none that is older than all of them,
 // as it would be the first to be evicted.
 func TestTheNumberOfEntriesIsARoom(t *testing.T) {
-	_, s, tokens := crowded(t)
-	s.entries, s.limit = len(tokens), 100_000
+	_, s, attemptIDs := crowded(t)
+	s.entries, s.limit = len(attemptIDs), 100_000
 	out := filler(10_000, 9)
 	keep := func(age time.Duration) error {
 		taking, err := s.Receive(comes, time.Now().Add(-age), heldOf(out), Held{}, Held{})
@@ -284,22 +284,22 @@ func TestTheNumberOfEntriesIsARoom(t *testing.T) {
 	if err := keep(1000 * time.Hour); !errors.Is(err, ErrFull) {
 		t.Errorf("got %v of what is older than all, want ErrFull", err)
 	}
-	wantHeld(t, s, tokens...)
+	wantHeld(t, s, attemptIDs...)
 	if err := keep(0); err != nil {
 		t.Errorf("got %v of what is newer than all", err)
 	}
-	wantHeld(t, s, append(tokens[:2], comes)...) // the third is the oldest
+	wantHeld(t, s, append(attemptIDs[:2], comes)...) // the third is the oldest
 }
 
 // Meanwhile, other output has replaced the entries that are older than the received one.
 func TestWhatHasNoRoomAfterAllIsDropped(t *testing.T) {
-	dir, s, tokens := crowded(t)
+	dir, s, attemptIDs := crowded(t)
 	out := filler(10_000, 9)
 	taking, err := s.Receive(comes, time.Now().Add(-150*time.Minute), heldOf(out), Held{}, Held{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := s.Create(task.Token{Task: "live", Attempt: 1, Epoch: 1}, 20_000)
+	e := s.Create(task.AttemptID{Task: "live", Attempt: 1, Epoch: 1}, 20_000)
 	if n, err := e.Stdout().Write(filler(10_000, 3)); n != 10_000 || err != nil {
 		t.Fatal(n, err)
 	}
@@ -308,7 +308,7 @@ func TestWhatHasNoRoomAfterAllIsDropped(t *testing.T) {
 	}
 	taking.Drop()
 	e.Finish()
-	wantHeld(t, s, tokens[0], tokens[1], task.Token{Task: "live", Attempt: 1, Epoch: 1})
+	wantHeld(t, s, attemptIDs[0], attemptIDs[1], task.AttemptID{Task: "live", Attempt: 1, Epoch: 1})
 	if left, _ := filepath.Glob(filepath.Join(dir, "comes*")); len(left) != 0 {
 		t.Errorf("got the files %v left", left)
 	}
@@ -317,7 +317,7 @@ func TestWhatHasNoRoomAfterAllIsDropped(t *testing.T) {
 // A crash at any step of Keep leaves either the old output, or the new output and what
 // fits beside it.
 func TestACrashWhileRoomIsMadeLosesNothingNew(t *testing.T) {
-	dir, s, tokens := crowded(t)
+	dir, s, attemptIDs := crowded(t)
 	out := filler(10_000, 9)
 	taking, err := s.Receive(comes, time.Now(), heldOf(out), Held{}, Held{})
 	if err != nil {
@@ -347,7 +347,7 @@ func TestACrashWhileRoomIsMadeLosesNothingNew(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, crashed := range []string{before, after} { // a copy has new modification times
-		for i, tok := range tokens {
+		for i, tok := range attemptIDs {
 			at := time.Now().Add(-time.Duration(i+1) * time.Hour)
 			old, _ := filepath.Glob(filepath.Join(crashed, string(tok.Task)+"*"+suffixMeta))
 			if err := os.Chtimes(old[0], at, at); err != nil {
@@ -359,10 +359,10 @@ func TestACrashWhileRoomIsMadeLosesNothingNew(t *testing.T) {
 	if err := s.Sweep(); err != nil {
 		t.Fatal(err)
 	}
-	wantHeld(t, s, tokens...)
+	wantHeld(t, s, attemptIDs...)
 	s = openAt(t, after, 30_000)
 	if err := s.Sweep(); err != nil {
 		t.Fatal(err)
 	}
-	wantHeld(t, s, tokens[0], tokens[1], comes)
+	wantHeld(t, s, attemptIDs[0], attemptIDs[1], comes)
 }

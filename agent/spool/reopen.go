@@ -85,7 +85,7 @@ func (c *counts) read(path string) (taken [2]int64, err error) {
 // Reopen continues the entry of that name, which an earlier process created for the
 // attempt. It returns how many bytes of each stream the entry has received and secured. A
 // tar is dropped. If there is no such entry, a new one is created.
-func (s *Spool) Reopen(tok task.Token, name string, maxOutput int64) (e *Entry, stdout, stderr int64, err error) {
+func (s *Spool) Reopen(tok task.AttemptID, name string, maxOutput int64) (e *Entry, stdout, stderr int64, err error) {
 	if name != fileName(tok, serialOf(name)) {
 		return nil, 0, 0, fmt.Errorf("reopen output: %q is not the name of an entry of %v", name, tok)
 	}

@@ -19,9 +19,9 @@ func reopen(t *testing.T, dir string, before *spool.Spool, e *spool.Entry, max i
 	before.Abandon()
 	write(t, e.Stdout(), noise(99, 5000), 999) // from a process that has ended
 	e.Finish()
-	before.Release(token(1))
+	before.Release(attemptID(1))
 	s := open(t, dir, big)
-	again, stdout, stderr, err := s.Reopen(token(1), name, max)
+	again, stdout, stderr, err := s.Reopen(attemptID(1), name, max)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func TestOfWhatIsNotSecuredOnlyMoreThanAHeadIsTaken(t *testing.T) {
 func goOn(t *testing.T, first, second, max, secured int) {
 	dir := t.TempDir()
 	s := open(t, dir, big)
-	e := s.Create(token(1), int64(max))
+	e := s.Create(attemptID(1), int64(max))
 	wrote := noise(7, first+second)
 	write(t, e.Stdout(), wrote[:first/2], 3000)
 	if secured == midway {
@@ -103,11 +103,11 @@ func goOn(t *testing.T, first, second, max, secured int) {
 	out, errs := e.Finish()
 	wantStream(t, out, wrote, wrote[:min(len(wrote), max)])
 	wantStream(t, errs, []byte("err"), []byte("err")[:min(3, max)])
-	got, last, err := read(s, token(1), spool.Stdout, 0, 0, true)
+	got, last, err := read(s, attemptID(1), spool.Stdout, 0, 0, true)
 	if err != nil || !bytes.Equal(got, wrote[:min(len(wrote), max)]) || last.Bytes != int64(len(wrote)) {
 		t.Errorf("read: got %d bytes of %d, %v, want all that is kept", len(got), last.Bytes, err)
 	}
-	s.Release(token(1))
+	s.Release(attemptID(1))
 	wantEmpty(t, s, dir)
 }
 
@@ -121,7 +121,7 @@ func wantNoFile(t *testing.T, dir string) {
 func TestAnEntryThatHadJustFinishedCanBeReopened(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, big)
-	e := s.Create(token(1), 20_000)
+	e := s.Create(attemptID(1), 20_000)
 	data := noise(1, 30_000)
 	write(t, e.Stdout(), data, 7000)
 	first, _ := e.Finish()
@@ -139,7 +139,7 @@ func TestAnEntryThatHadJustFinishedCanBeReopened(t *testing.T) {
 
 func TestWhatIsSkippedIsCountedAndEndsTheKeeping(t *testing.T) {
 	s := open(t, t.TempDir(), big)
-	e := s.Create(token(1), big)
+	e := s.Create(attemptID(1), big)
 	write(t, e.Stdout(), []byte("kept"), 9)
 	e.Stdout().(interface{ Skip(int64) }).Skip(10)
 	write(t, e.Stdout(), []byte("more"), 9)
@@ -155,7 +155,7 @@ func TestOnlyAnEntrysOwnNameReopensIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"", "../precious", "precious", "01task2-1-7-1", "01task1-1-7-x"} {
-		if _, _, _, err := s.Reopen(token(1), name, big); err == nil {
+		if _, _, _, err := s.Reopen(attemptID(1), name, big); err == nil {
 			t.Errorf("%q: got none, want an error", name)
 		}
 	}
@@ -167,13 +167,13 @@ func TestOnlyAnEntrysOwnNameReopensIt(t *testing.T) {
 func TestNamesAreNotUsedAgainWhileOrphansWait(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, big)
-	e := s.Create(token(1), big)
+	e := s.Create(attemptID(1), big)
 	e.Secure()
 	write(t, e.Stdout(), []byte("old"), 9)
 	old := e.Name()
 	s.Abandon()
 	s = open(t, dir, big)
-	e = s.Create(token(1), big)
+	e = s.Create(attemptID(1), big)
 	write(t, e.Stdout(), []byte("new"), 9)
 	if e.Name() == old {
 		t.Errorf("got the name %s twice", old)
@@ -189,7 +189,7 @@ func TestNamesAreNotUsedAgainWhileOrphansWait(t *testing.T) {
 func TestSweepSparesWhatIsKeptToBeReopened(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, big)
-	e := s.Create(token(1), 60_000)
+	e := s.Create(attemptID(1), 60_000)
 	wrote := noise(5, 100_000)
 	write(t, e.Stdout(), wrote[:80_000], 8000)
 	s.Abandon()
@@ -198,14 +198,14 @@ func TestSweepSparesWhatIsKeptToBeReopened(t *testing.T) {
 	if err := s.Sweep(); err != nil {
 		t.Fatal(err)
 	}
-	e, stdout, _, err := s.Reopen(token(1), e.Name(), 60_000)
+	e, stdout, _, err := s.Reopen(attemptID(1), e.Name(), 60_000)
 	if err != nil || stdout != 80_000 {
 		t.Fatalf("got %d bytes taken, %v, want 80000", stdout, err)
 	}
 	write(t, e.Stdout(), wrote[80_000:], 8000)
 	out, _ := e.Finish()
 	wantStream(t, out, wrote, wrote[:60_000])
-	s.Release(token(1))
+	s.Release(attemptID(1))
 	wantEmpty(t, s, dir)
 }
 
@@ -217,12 +217,12 @@ func BenchmarkShortOutput(b *testing.B) {
 		b.Fatal(err)
 	}
 	for b.Loop() {
-		e := s.Create(token(1), big)
+		e := s.Create(attemptID(1), big)
 		if _, err := io.WriteString(e.Stdout(), "hi\n"); err != nil {
 			b.Fatal(err)
 		}
 		e.Finish()
-		s.Release(token(1))
+		s.Release(attemptID(1))
 	}
 }
 
@@ -232,14 +232,14 @@ func FuzzCounts(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		dir := t.TempDir()
 		s := open(t, dir, big)
-		e := s.Create(token(1), 1)
+		e := s.Create(attemptID(1), 1)
 		write(t, e.Stdout(), []byte("ab"), 2)
 		e.Secure()
 		s.Abandon()
 		if err := os.WriteFile(filepath.Join(dir, e.Name()+".counts"), data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		again, stdout, stderr, err := open(t, dir, big).Reopen(token(1), e.Name(), 1)
+		again, stdout, stderr, err := open(t, dir, big).Reopen(attemptID(1), e.Name(), 1)
 		if err == nil && (stdout < 1 || stderr < 0) {
 			t.Errorf("got %d and %d bytes taken", stdout, stderr)
 		}

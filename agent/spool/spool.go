@@ -69,7 +69,7 @@ type Spool struct {
 
 	mu struct {
 		sync.Mutex
-		records map[task.Token]*record
+		records map[task.AttemptID]*record
 		// Finished records, in the order in which they finished.
 		inFiles, inMemory list.List
 		disk              int64 // bytes in files, including those of live records
@@ -90,7 +90,7 @@ type Spool struct {
 // Receive.
 func Open(dir string, limit int64, log *slog.Logger) (*Spool, error) {
 	s := &Spool{dir: dir, limit: limit, entries: heldEntries, window: windowBytes, log: log}
-	s.mu.records, s.mu.orphans = map[task.Token]*record{}, map[string]bool{}
+	s.mu.records, s.mu.orphans = map[task.AttemptID]*record{}, map[string]bool{}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make the output spool: %w", err)
 	}
@@ -102,7 +102,7 @@ func Open(dir string, limit int64, log *slog.Logger) (*Spool, error) {
 
 // Create makes the entry of an attempt, which keeps the first maxOutput bytes of each
 // stream. An existing entry of the token is dropped.
-func (s *Spool) Create(tok task.Token, maxOutput int64) *Entry {
+func (s *Spool) Create(tok task.AttemptID, maxOutput int64) *Entry {
 	s.Release(tok)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,7 +118,7 @@ func (s *Spool) Abandon() { s.abandoned.Store(true) }
 
 // Release drops an attempt's output: the task's record contains it, or the task was
 // deleted. Reads in progress get what is still available.
-func (s *Spool) Release(tok task.Token) {
+func (s *Spool) Release(tok task.AttemptID) {
 	s.mu.Lock()
 	r := s.mu.records[tok]
 	if r != nil {
@@ -144,7 +144,7 @@ func (s *Spool) Usage() (entries int, disk int64) {
 //
 // It returns ErrLost if the output is not available, ErrRequest if the request is
 // invalid, and any error of send or ctx.
-func (s *Spool) Read(ctx context.Context, tok task.Token, stream string, offset, limit int64, follow bool, send func(Chunk) error) error {
+func (s *Spool) Read(ctx context.Context, tok task.AttemptID, stream string, offset, limit int64, follow bool, send func(Chunk) error) error {
 	st, err := s.find(tok, stream, offset, limit)
 	if err != nil {
 		return err
@@ -155,7 +155,7 @@ func (s *Spool) Read(ctx context.Context, tok task.Token, stream string, offset,
 }
 
 // find checks a request and returns its stream.
-func (s *Spool) find(tok task.Token, name string, offset, limit int64) (*stream, error) {
+func (s *Spool) find(tok task.AttemptID, name string, offset, limit int64) (*stream, error) {
 	if offset < 0 || limit < 0 {
 		return nil, fmt.Errorf("%w: offset %d, limit %d", ErrRequest, offset, limit)
 	}

@@ -30,8 +30,8 @@ func open(t *testing.T, dir string, limit int64) *spool.Spool {
 
 func discard() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-func token(n int) task.Token {
-	return task.Token{Task: task.ID(fmt.Sprintf("01task%d", n)), Attempt: 1, Epoch: 7}
+func attemptID(n int) task.AttemptID {
+	return task.AttemptID{Task: task.ID(fmt.Sprintf("01task%d", n)), Attempt: 1, Epoch: 7}
 }
 
 // noise returns n random bytes, the same for the same seed.
@@ -56,7 +56,7 @@ func write(t *testing.T, w io.Writer, data []byte, piece int) {
 }
 
 // read collects the chunks of a Read and checks their order.
-func read(s *spool.Spool, tok task.Token, stream string, offset, limit int64, follow bool) (data []byte, last spool.Chunk, err error) {
+func read(s *spool.Spool, tok task.AttemptID, stream string, offset, limit int64, follow bool) (data []byte, last spool.Chunk, err error) {
 	next := offset
 	err = s.Read(context.Background(), tok, stream, offset, limit, follow, func(c spool.Chunk) error {
 		if c.Offset != next || len(c.Data) > spool.ChunkBytes {
@@ -94,7 +94,7 @@ func TestBytesAreKeptExactly(t *testing.T) {
 			t.Run(fmt.Sprintf("%d by %d", size, piece), func(t *testing.T) {
 				dir := t.TempDir()
 				s := open(t, dir, big)
-				e := s.Create(token(1), max)
+				e := s.Create(attemptID(1), max)
 				wrote := noise(uint64(size), size)
 				kept := wrote[:min(size, max)]
 				write(t, e.Stdout(), wrote, piece)
@@ -110,14 +110,14 @@ func TestBytesAreKeptExactly(t *testing.T) {
 				if _, disk := s.Usage(); e.InHead() && disk > 0 {
 					t.Errorf("got %d bytes accounted for output that fits the head, want none", disk)
 				}
-				got, last, err := read(s, token(1), spool.Stdout, 0, 0, false)
+				got, last, err := read(s, attemptID(1), spool.Stdout, 0, 0, false)
 				if err != nil || !bytes.Equal(got, kept) {
 					t.Fatalf("got %d bytes, %v, want %d equal bytes", len(got), err, len(kept))
 				}
 				if !last.End || last.Bytes != int64(size) || last.Truncated != (size > max) {
 					t.Errorf("got last chunk end %v, bytes %d, truncated %v", last.End, last.Bytes, last.Truncated)
 				}
-				s.Release(token(1))
+				s.Release(attemptID(1))
 				wantEmpty(t, s, dir)
 			})
 		}
@@ -126,7 +126,7 @@ func TestBytesAreKeptExactly(t *testing.T) {
 
 func TestFinishIsIdempotentAndFinal(t *testing.T) {
 	s := open(t, t.TempDir(), big)
-	e := s.Create(token(1), big)
+	e := s.Create(attemptID(1), big)
 	write(t, e.Stderr(), []byte("one"), 9)
 	_, first := e.Finish()
 	write(t, e.Stderr(), []byte("two"), 9)
@@ -138,7 +138,7 @@ func TestFinishIsIdempotentAndFinal(t *testing.T) {
 
 func TestRangesOfAStream(t *testing.T) {
 	s := open(t, t.TempDir(), big)
-	e := s.Create(token(1), big)
+	e := s.Create(attemptID(1), big)
 	data := noise(3, 3*spool.ChunkBytes)
 	write(t, e.Stdout(), data, 5000)
 	e.Finish()
@@ -154,7 +154,7 @@ func TestRangesOfAStream(t *testing.T) {
 		if c.limit > 0 {
 			want = want[:min(c.limit, int64(len(want)))]
 		}
-		got, last, err := read(s, token(1), spool.Stdout, c.offset, c.limit, false)
+		got, last, err := read(s, attemptID(1), spool.Stdout, c.offset, c.limit, false)
 		if err != nil || !bytes.Equal(got, want) || last.End != c.end {
 			t.Errorf("read %d at %d: got %d bytes, end %v, %v; want %d, %v", c.limit, c.offset, len(got), last.End, err, len(want), c.end)
 		}
@@ -163,26 +163,26 @@ func TestRangesOfAStream(t *testing.T) {
 
 func TestBadRequestsAreRefused(t *testing.T) {
 	s := open(t, t.TempDir(), big)
-	s.Create(token(1), big)
+	s.Create(attemptID(1), big)
 	for _, c := range []struct {
 		stream        string
 		offset, limit int64
 	}{{"stdin", 0, 0}, {"", 0, 0}, {spool.Stdout, -1, 0}, {spool.Stdout, 0, -1}} {
-		if _, _, err := read(s, token(1), c.stream, c.offset, c.limit, false); !errors.Is(err, spool.ErrRequest) {
+		if _, _, err := read(s, attemptID(1), c.stream, c.offset, c.limit, false); !errors.Is(err, spool.ErrRequest) {
 			t.Errorf("read %q %d %d: got %v, want ErrRequest", c.stream, c.offset, c.limit, err)
 		}
 	}
-	if _, _, err := read(s, token(2), spool.Stdout, 0, 0, false); !errors.Is(err, spool.ErrLost) {
+	if _, _, err := read(s, attemptID(2), spool.Stdout, 0, 0, false); !errors.Is(err, spool.ErrLost) {
 		t.Errorf("got %v for an unknown attempt, want ErrLost", err)
 	}
 }
 
 func TestReadOfALiveStreamDoesNotWait(t *testing.T) {
 	s := open(t, t.TempDir(), big)
-	e := s.Create(token(1), 20_000)
+	e := s.Create(attemptID(1), 20_000)
 	data := noise(5, 30_000)
 	write(t, e.Stdout(), data, 4096)
-	got, last, err := read(s, token(1), spool.Stdout, 0, 0, false)
+	got, last, err := read(s, attemptID(1), spool.Stdout, 0, 0, false)
 	if err != nil || !bytes.Equal(got, data[:20_000]) {
 		t.Fatalf("got %d bytes, %v, want 20000", len(got), err)
 	}
@@ -195,13 +195,13 @@ func TestReadOfALiveStreamDoesNotWait(t *testing.T) {
 // end.
 func TestFollowersSeeEveryByteAcrossTheHeadsBorder(t *testing.T) {
 	s := open(t, t.TempDir(), big)
-	e := s.Create(token(1), big)
+	e := s.Create(attemptID(1), big)
 	data := noise(9, 5*task.HeadBytes+123)
 	var followers sync.WaitGroup
 	for i := range 8 {
 		offset := int64(i * 1500)
 		followers.Go(func() {
-			got, last, err := read(s, token(1), spool.Stderr, offset, 0, true)
+			got, last, err := read(s, attemptID(1), spool.Stderr, offset, 0, true)
 			if err != nil || !bytes.Equal(got, data[offset:]) || !last.End {
 				t.Errorf("from %d: got %d bytes, end %v, %v; want %d", offset, len(got), last.End, err, len(data)-int(offset))
 			}
@@ -214,9 +214,9 @@ func TestFollowersSeeEveryByteAcrossTheHeadsBorder(t *testing.T) {
 
 func TestFollowStopsAtItsLimit(t *testing.T) {
 	s := open(t, t.TempDir(), big)
-	e := s.Create(token(1), big)
+	e := s.Create(attemptID(1), big)
 	write(t, e.Stdout(), noise(1, 100), 100)
-	got, last, err := read(s, token(1), spool.Stdout, 0, 40, true)
+	got, last, err := read(s, attemptID(1), spool.Stdout, 0, 40, true)
 	if err != nil || len(got) != 40 || last.End {
 		t.Errorf("got %d bytes, end %v, %v, want 40 of a live stream", len(got), last.End, err)
 	}
@@ -224,15 +224,15 @@ func TestFollowStopsAtItsLimit(t *testing.T) {
 
 func TestFollowEndsWithItsContextAndWithSend(t *testing.T) {
 	s := open(t, t.TempDir(), big)
-	e := s.Create(token(1), big)
+	e := s.Create(attemptID(1), big)
 	write(t, e.Stdout(), []byte("x"), 1)
 	ctx, cancel := context.WithCancel(context.Background())
-	err := s.Read(ctx, token(1), spool.Stdout, 0, 0, true, func(spool.Chunk) error { cancel(); return nil })
+	err := s.Read(ctx, attemptID(1), spool.Stdout, 0, 0, true, func(spool.Chunk) error { cancel(); return nil })
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want the context's error", err)
 	}
 	full := errors.New("full")
-	err = s.Read(context.Background(), token(1), spool.Stdout, 0, 0, true, func(spool.Chunk) error { return full })
+	err = s.Read(context.Background(), attemptID(1), spool.Stdout, 0, 0, true, func(spool.Chunk) error { return full })
 	if !errors.Is(err, full) {
 		t.Errorf("got %v, want send's error", err)
 	}
@@ -240,13 +240,13 @@ func TestFollowEndsWithItsContextAndWithSend(t *testing.T) {
 
 func TestAStalledReaderDoesNotStallTheProgram(t *testing.T) {
 	s := open(t, t.TempDir(), big)
-	e := s.Create(token(1), big)
+	e := s.Create(attemptID(1), big)
 	stalled, release := make(chan struct{}), make(chan struct{})
 	read := make(chan error)
 	write(t, e.Stdout(), []byte("first"), 9)
 	go func() {
 		once := sync.OnceFunc(func() { close(stalled); <-release })
-		read <- s.Read(context.Background(), token(1), spool.Stdout, 0, 0, true, func(spool.Chunk) error { once(); return nil })
+		read <- s.Read(context.Background(), attemptID(1), spool.Stdout, 0, 0, true, func(spool.Chunk) error { once(); return nil })
 	}()
 	<-stalled
 	data := noise(2, 3<<20)
@@ -265,12 +265,12 @@ func TestReleasedOutputIsGone(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, big)
 	for i, size := range []int{10, 100_000} {
-		e := s.Create(token(i), big)
+		e := s.Create(attemptID(i), big)
 		write(t, e.Stdout(), noise(1, size), 8000)
 		e.Finish()
-		s.Release(token(i))
-		s.Release(token(i))
-		if _, _, err := read(s, token(i), spool.Stdout, 0, 0, false); !errors.Is(err, spool.ErrLost) {
+		s.Release(attemptID(i))
+		s.Release(attemptID(i))
+		if _, _, err := read(s, attemptID(i), spool.Stdout, 0, 0, false); !errors.Is(err, spool.ErrLost) {
 			t.Errorf("got %v after release, want ErrLost", err)
 		}
 	}
@@ -291,16 +291,16 @@ func wantEmpty(t *testing.T, s *spool.Spool, dir string) {
 func TestReleaseOfALiveEntryFreesItAndEndsFollowers(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, big)
-	e := s.Create(token(1), big)
+	e := s.Create(attemptID(1), big)
 	write(t, e.Stdout(), noise(1, 100_000), 8000)
 	write(t, e.Stderr(), noise(1, 10), 10)
 	began, ended := make(chan struct{}), make(chan error)
 	go func() {
 		once := sync.OnceFunc(func() { close(began) })
-		ended <- s.Read(context.Background(), token(1), spool.Stdout, 0, 0, true, func(spool.Chunk) error { once(); return nil })
+		ended <- s.Read(context.Background(), attemptID(1), spool.Stdout, 0, 0, true, func(spool.Chunk) error { once(); return nil })
 	}()
 	<-began
-	s.Release(token(1))
+	s.Release(attemptID(1))
 	if err := <-ended; !errors.Is(err, spool.ErrLost) {
 		t.Errorf("got %v, want ErrLost", err)
 	}
@@ -320,7 +320,7 @@ func TestThousandEntriesAtOnce(t *testing.T) {
 	for i := range 1000 {
 		all.Go(func() {
 			out, errs := noise(uint64(i), 3000+i*20), noise(uint64(i)+5000, i)
-			e := s.Create(token(i), 20_000)
+			e := s.Create(attemptID(i), 20_000)
 			var both sync.WaitGroup
 			both.Go(func() { write(t, e.Stdout(), out, 1021) })
 			both.Go(func() { write(t, e.Stderr(), errs, 100) })
@@ -328,11 +328,11 @@ func TestThousandEntriesAtOnce(t *testing.T) {
 			gotOut, gotErr := e.Finish()
 			wantStream(t, gotOut, out, out[:min(len(out), 20_000)])
 			wantStream(t, gotErr, errs, errs)
-			got, _, err := read(s, token(i), spool.Stdout, 0, 0, true)
+			got, _, err := read(s, attemptID(i), spool.Stdout, 0, 0, true)
 			if err != nil || !bytes.Equal(got, out[:min(len(out), 20_000)]) {
 				t.Errorf("entry %d: got %d bytes, %v, want %d", i, len(got), err, len(out))
 			}
-			s.Release(token(i))
+			s.Release(attemptID(i))
 		})
 	}
 	all.Wait()
@@ -341,7 +341,7 @@ func TestThousandEntriesAtOnce(t *testing.T) {
 
 func TestMemoryDoesNotGrowWithOutput(t *testing.T) {
 	s := open(t, t.TempDir(), big)
-	e := s.Create(token(1), 64<<20)
+	e := s.Create(attemptID(1), 64<<20)
 	piece := noise(1, 32<<10)
 	write(t, e.Stdout(), piece, len(piece)) // creates the file
 	per := testing.AllocsPerRun(200, func() { write(t, e.Stdout(), piece, len(piece)) })

@@ -29,9 +29,9 @@ func collected(t *testing.T, e *spool.Entry, data []byte) {
 func TestTarIsReadInRangesAndSurvivesARestart(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, big)
-	e := s.Create(token(1), big)
+	e := s.Create(attemptID(1), big)
 	write(t, e.Stdout(), []byte("out"), 3)
-	if _, _, err := read(s, token(1), spool.Outputs, 0, 0, false); !errors.Is(err, spool.ErrLost) {
+	if _, _, err := read(s, attemptID(1), spool.Outputs, 0, 0, false); !errors.Is(err, spool.ErrLost) {
 		t.Errorf("got %v of a tar that is not there, want ErrLost", err)
 	}
 	data := noise(3, 100_000)
@@ -41,31 +41,31 @@ func TestTarIsReadInRangesAndSurvivesARestart(t *testing.T) {
 		t.Error("got it all in the record, want the tar to be fetched")
 	}
 	for _, s := range []*spool.Spool{s, open(t, dir, big)} {
-		got, last, err := read(s, token(1), spool.Outputs, 0, 0, false)
+		got, last, err := read(s, attemptID(1), spool.Outputs, 0, 0, false)
 		if err != nil || !bytes.Equal(got, data) || !last.End || last.Bytes != 100_000 {
 			t.Errorf("got %d bytes, %+v, %v", len(got), last, err)
 		}
-		if got, _, err := read(s, token(1), spool.Outputs, 70_000, 7, false); err != nil || !bytes.Equal(got, data[70_000:70_007]) {
+		if got, _, err := read(s, attemptID(1), spool.Outputs, 70_000, 7, false); err != nil || !bytes.Equal(got, data[70_000:70_007]) {
 			t.Errorf("got %d bytes of a range, %v, want 7", len(got), err)
 		}
-		if got, _, err := read(s, token(1), spool.Stdout, 0, 0, false); err != nil || string(got) != "out" {
+		if got, _, err := read(s, attemptID(1), spool.Stdout, 0, 0, false); err != nil || string(got) != "out" {
 			t.Errorf("got %q, %v beside the tar", got, err)
 		}
 		if _, disk := s.Usage(); disk != 100_003 {
 			t.Errorf("got %d bytes accounted, want 100003: unused reservations are released", disk)
 		}
 	}
-	s.Release(token(1))
+	s.Release(attemptID(1))
 	wantEmpty(t, s, dir)
 }
 
 func TestTarIsChargedToTheSpool(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, 10_000)
-	old := s.Create(token(2), big)
+	old := s.Create(attemptID(2), big)
 	write(t, old.Stdout(), noise(1, 9000), 9000)
 	old.Finish()
-	e := s.Create(token(1), big)
+	e := s.Create(attemptID(1), big)
 	tar, err := e.Tar()
 	if err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func TestTarIsChargedToTheSpool(t *testing.T) {
 	if !tar.Reserve(8000) || tar.Reserve(2001) {
 		t.Error("want room for 8000 bytes, the oldest finished entry's, and no more")
 	}
-	if _, _, err := read(s, token(2), spool.Stdout, 0, 0, false); !errors.Is(err, spool.ErrLost) {
+	if _, _, err := read(s, attemptID(2), spool.Stdout, 0, 0, false); !errors.Is(err, spool.ErrLost) {
 		t.Errorf("got %v, want the finished entry evicted", err)
 	}
 	if _, err := tar.Write(make([]byte, 8001)); err == nil {
@@ -84,19 +84,19 @@ func TestTarIsChargedToTheSpool(t *testing.T) {
 	if _, disk := s.Usage(); disk != 0 || !e.InHead() {
 		t.Errorf("got %d bytes accounted for a tar that was dropped", disk)
 	}
-	s.Release(token(1))
+	s.Release(attemptID(1))
 	wantEmpty(t, s, dir)
 }
 
 func TestReleasedEntryTakesNoTar(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, big)
-	e := s.Create(token(1), big)
+	e := s.Create(attemptID(1), big)
 	tar, err := e.Tar()
 	if err != nil || !tar.Reserve(100) {
 		t.Fatal(err)
 	}
-	s.Release(token(1))
+	s.Release(attemptID(1))
 	if _, err := tar.Write(make([]byte, 10)); !errors.Is(err, spool.ErrLost) {
 		t.Errorf("got %v, want ErrLost", err)
 	}
@@ -117,7 +117,7 @@ func TestTarIsMadeAgainByTheNextProcess(t *testing.T) {
 	for _, kept := range []bool{false, true} {
 		dir := t.TempDir()
 		s := open(t, dir, big)
-		e := s.Create(token(1), big)
+		e := s.Create(attemptID(1), big)
 		write(t, e.Stdout(), noise(5, 20_000), 5000)
 		if kept {
 			collected(t, e, noise(1, 5000))
@@ -137,13 +137,13 @@ func TestTarIsMadeAgainByTheNextProcess(t *testing.T) {
 		again := noise(2, 3000)
 		collected(t, e, again)
 		e.Finish()
-		if got, _, err := read(s, token(1), spool.Outputs, 0, 0, false); err != nil || !bytes.Equal(got, again) {
+		if got, _, err := read(s, attemptID(1), spool.Outputs, 0, 0, false); err != nil || !bytes.Equal(got, again) {
 			t.Errorf("kept: %v: got %d bytes, %v, want the second tar", kept, len(got), err)
 		}
 		if _, disk := s.Usage(); disk != 23_000 {
 			t.Errorf("kept: %v: got %d bytes accounted, want 23000", kept, disk)
 		}
-		s.Release(token(1))
+		s.Release(attemptID(1))
 		wantEmpty(t, s, dir)
 	}
 }
@@ -151,7 +151,7 @@ func TestTarIsMadeAgainByTheNextProcess(t *testing.T) {
 func TestHalfATarIsSweptWithItsEntry(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, big)
-	tar, err := s.Create(token(1), big).Tar()
+	tar, err := s.Create(attemptID(1), big).Tar()
 	if err != nil || !tar.Reserve(100) {
 		t.Fatal(err)
 	}

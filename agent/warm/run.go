@@ -90,7 +90,7 @@ func (p *Pool) next(now time.Time) job {
 	if p.mu.wanted.IsZero() {
 		p.mu.wanted = now
 	}
-	if wait := maxHurryDelay - now.Sub(p.mu.wanted); p.mu.urgent > 0 && wait > 0 {
+	if wait := maxPreemptionDelay - now.Sub(p.mu.wanted); p.mu.urgent > 0 && wait > 0 {
 		j.again = min(j.again, wait)
 		return j
 	}

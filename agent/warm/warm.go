@@ -33,8 +33,8 @@ const (
 	renewStep = 3 * time.Second
 	// leastLease is the minimum remaining lease for starting a warm container.
 	leastLease = task.FenceAhead + 2*renewStep/3
-	// maxHurryDelay is how long urgent attempts can delay the start of warm containers.
-	maxHurryDelay = 2 * time.Second
+	// maxPreemptionDelay is how long urgent attempts can delay the start of warm containers.
+	maxPreemptionDelay = 2 * time.Second
 	// checkInterval is how often the decaying demand is checked.
 	checkInterval = 5 * time.Second
 
@@ -235,9 +235,9 @@ func (p *Pool) Prewarm(prewarms []PrewarmRequest) {
 	notify(p.wake)
 }
 
-// Hurry marks the start of an urgent attempt: starting a warm container now would take
+// Preempt marks the start of an urgent attempt: starting a warm container now would take
 // CPU time from it. calm ends that and can be called several times.
-func (p *Pool) Hurry() (calm func()) {
+func (p *Pool) Preempt() (calm func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.urgent++

@@ -75,14 +75,14 @@ var tasks int
 // run runs a task like the agent's runner and returns the result of Take.
 func (b *bench) run(s *task.Spec) string {
 	b.Helper()
-	calm := b.Hurry()
+	calm := b.Preempt()
 	defer calm()
 	c, why := b.Take(s, "sha256:00")
 	if c == nil {
 		return why
 	}
 	tasks++
-	bound, err := c.Bind(b.Context(), runtime.Order{Token: task.Token{Task: task.ID(fmt.Sprint("t", tasks)), Attempt: 1, Epoch: 1},
+	bound, err := c.Bind(b.Context(), runtime.StartRequest{AttemptID: task.AttemptID{Task: task.ID(fmt.Sprint("t", tasks)), Attempt: 1, Epoch: 1},
 		Spec: *s, Output: runtime.Sink{Stdout: io.Discard, Stderr: io.Discard}})
 	if err == nil {
 		err = bound.Start(b.Context())
@@ -235,9 +235,9 @@ func TestBudgetGoesToWhereDemandIs(t *testing.T) {
 }
 
 // Urgent attempts are not delayed, but can't starve the pool.
-func TestHurryHoldsTheRefill(t *testing.T) {
+func TestPreemptionHoldsTheRefill(t *testing.T) {
 	inBubble(t, 8, func(b *bench) {
-		calm := b.Hurry() // before there is any demand
+		calm := b.Preempt() // before there is any demand
 		b.learn(spec(64 << 20))
 		time.Sleep(time.Second)
 		b.parked(0)
@@ -245,7 +245,7 @@ func TestHurryHoldsTheRefill(t *testing.T) {
 		calm()
 		time.Sleep(time.Second)
 		b.parked(2)
-		calm = b.Hurry()
+		calm = b.Preempt()
 		defer calm()
 		b.run(spec(64 << 20))
 		time.Sleep(1900 * time.Millisecond)

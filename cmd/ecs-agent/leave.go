@@ -47,7 +47,7 @@ func (l *leaving) begin(reason error) (began bool) {
 // migration is no reason: task.FenceAhead says which pause the tasks survive.
 func (l *leaving) notices() daemon.Notices {
 	nothing := func() {}
-	return daemon.Notices{Ends: func(within time.Duration) { l.begin(&agent.Hurry{Within: within}) }, Pauses: nothing, Over: nothing}
+	return daemon.Notices{Ends: func(within time.Duration) { l.begin(&agent.Preempt{Within: within}) }, Pauses: nothing, Over: nothing}
 }
 
 func (l *leaving) ended(err error) {
@@ -67,7 +67,7 @@ func (l *leaving) left() bool {
 }
 
 // hurried reports, after ended, whether the agent has left because its machine ends.
-func (l *leaving) hurried() bool { return l.left() && errors.As(l.reason, new(*agent.Hurry)) }
+func (l *leaving) hurried() bool { return l.left() && errors.As(l.reason, new(*agent.Preempt)) }
 
 // adminNode implements the operator's commands for an agent.
 type adminNode struct {

@@ -22,7 +22,7 @@ import (
 
 const (
 	testNonce = "a nonce"
-	patience  = 30 * time.Second
+	timeout   = 30 * time.Second
 )
 
 // container is a container under test with the agent's end of its connection.
@@ -143,7 +143,7 @@ func (c *container) accept(from initwire.Position) *session {
 // greet accepts the next connection and checks its Hello, without an answer.
 func (c *container) greet() *session {
 	c.t.Helper()
-	if err := c.l.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.l.SetDeadline(time.Now().Add(timeout)); err != nil {
 		c.t.Fatal(err)
 	}
 	conn, err := c.l.AcceptUnix()
@@ -173,7 +173,7 @@ func (s *session) send(messages ...initwire.Message) {
 }
 
 func (s *session) next() (initwire.Frame, error) {
-	if err := s.conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := s.conn.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		s.t.Fatal(err)
 	}
 	return s.r.Next()
@@ -275,19 +275,19 @@ func (c *container) ends(code int) {
 		if got := c.cmd.ProcessState.ExitCode(); got != code {
 			c.t.Errorf("init ended with %d, want %d", got, code)
 		}
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		c.t.Error("init did not end")
 	}
 }
 
-func order(argv ...string) initwire.Order {
-	return initwire.Order{Argv: argv, Lease: boottime() + time.Minute, Umask: 0o022}
+func order(argv ...string) initwire.StartRequest {
+	return initwire.StartRequest{Argv: argv, Lease: boottime() + time.Minute, Umask: 0o022}
 }
 
-func shell(script string) initwire.Order { return order("sh", "-c", script) }
+func shell(script string) initwire.StartRequest { return order("sh", "-c", script) }
 
 // run gives a new container an order and reads until the program has ended.
-func run(t testing.TB, o initwire.Order, options ...option) *session {
+func run(t testing.TB, o initwire.StartRequest, options ...option) *session {
 	t.Helper()
 	c := start(t, options...)
 	s := c.accept(initwire.Position{})

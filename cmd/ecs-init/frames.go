@@ -31,7 +31,7 @@ func (p *pid1) handle(f initwire.Frame) error {
 		}
 		p.in.write()
 		return nil
-	case initwire.KindOrder:
+	case initwire.KindStartRequest:
 		p.begin(f)
 		return nil
 	}
@@ -88,13 +88,13 @@ func (p *pid1) handleMessage(m initwire.Message) error {
 // begin passes the order to the second stage before it parses it, so that the program
 // starts as soon as possible.
 func (p *pid1) begin(f initwire.Frame) {
-	if p.order != nil || p.cause != "" || p.ended {
+	if p.request != nil || p.cause != "" || p.ended {
 		return
 	}
 	_ = p.stage.sendOrder(f) // if the second stage has ended, the reaper reports it
-	o, err := initwire.ParseOrder(f.Payload)
+	o, err := initwire.ParseStartRequest(f.Payload)
 	if err != nil {
-		o = initwire.Order{Lease: p.lease.end} // the second stage reports the error
+		o = initwire.StartRequest{Lease: p.lease.end} // the second stage reports the error
 	}
 	p.lease.extend(o.Lease)
 	for i := range p.out {
@@ -111,7 +111,7 @@ func (p *pid1) begin(f initwire.Frame) {
 		p.out[1].buf = newRing()
 	}
 	p.in.begin(o)
-	p.order = &initwire.Order{TTY: o.TTY, RunLimit: o.RunLimit, StopSignal: o.StopSignal, Grace: o.Grace, Caps: o.Caps}
+	p.request = &initwire.StartRequest{TTY: o.TTY, RunLimit: o.RunLimit, StopSignal: o.StopSignal, Grace: o.Grace, Caps: o.Caps}
 	if o.StopSignal > 0 { // the engine sends it too when it stops the container
 		signal.Notify(p.forwarded, syscall.Signal(o.StopSignal))
 	}

@@ -23,7 +23,7 @@ type input struct {
 var errInput = errors.New("input out of order or beyond the window")
 
 // begin starts the input as the order specifies.
-func (in *input) begin(o initwire.Order) {
+func (in *input) begin(o initwire.StartRequest) {
 	in.open, in.first, in.tty, in.last = true, o.Input, o.TTY != nil, '\n'
 	switch o.Stdin {
 	case initwire.StdinStream:

@@ -13,7 +13,7 @@ import (
 
 const manyLines = 470_000 // over 5 MB
 
-func numbersOrder() initwire.Order { return order("prog", "numbers", strconv.Itoa(manyLines)) }
+func numbersOrder() initwire.StartRequest { return order("prog", "numbers", strconv.Itoa(manyLines)) }
 
 func checkNumbers(t *testing.T, stdout, stderr []byte) {
 	t.Helper()

@@ -38,8 +38,8 @@ type pid1 struct {
 	in  input
 	out [2]stream
 
-	order       *initwire.Order // only the fields that PID 1 needs
-	large       bool            // the order took much memory
+	request     *initwire.StartRequest // only the fields that PID 1 needs
+	large       bool                   // the order took much memory
 	started     *initwire.Started
 	startedSent bool           // Started was sent on this connection
 	stopped     bool           // the program got its stop signal at its run limit
@@ -92,10 +92,10 @@ func (p *pid1) run() int {
 		switch {
 		case p.done:
 			return exitDone
-		case now >= p.lease.end+resultTimeout, now >= p.lease.end && p.order == nil:
+		case now >= p.lease.end+resultTimeout, now >= p.lease.end && p.request == nil:
 			killAll()
 			return exitLapsed
-		case p.warm && p.ended && p.order == nil && p.cause == "":
+		case p.warm && p.ended && p.request == nil && p.cause == "":
 			return exitFault // the second stage has ended, and no agent waits for a result
 		}
 		if err := p.wait(now); err != nil {
@@ -112,19 +112,19 @@ func (p *pid1) enforce(now time.Duration) {
 	limit, limited := p.runLimit()
 	switch {
 	case !limited || now < limit:
-	case now >= limit+p.order.Grace:
+	case now >= limit+p.request.Grace:
 		p.kill(initwire.CauseRunLimit)
 	case !p.stopped && !p.reaper.gone.Load():
 		p.stopped = true
-		p.reaper.signal(syscall.Signal(p.order.StopSignal))
+		p.reaper.signal(syscall.Signal(p.request.StopSignal))
 	}
 }
 
 func (p *pid1) runLimit() (time.Duration, bool) {
-	if p.started == nil || p.order == nil || p.order.RunLimit <= 0 {
+	if p.started == nil || p.request == nil || p.request.RunLimit <= 0 {
 		return 0, false
 	}
-	return p.started.Boottime + p.order.RunLimit, true
+	return p.started.Boottime + p.request.RunLimit, true
 }
 
 // kill ends all other processes. The first cause is kept.
@@ -148,7 +148,7 @@ func (p *pid1) update() {
 		return
 	}
 	for i := range p.out {
-		if p.order == nil {
+		if p.request == nil {
 			p.out[i].close() // no program ran, so there is no output
 		}
 		if p.out[i].read(true); p.out[i].fd >= 0 {
@@ -257,7 +257,7 @@ func (p *pid1) connect(now time.Duration) {
 	}
 	p.startedSent, p.resultSent = false, false
 	p.link.dial(initwire.Hello{Version: initwire.Version, Nonce: p.nonce,
-		Ordered: p.order != nil, Started: p.started != nil, Ended: p.ended,
+		Ordered: p.request != nil, Started: p.started != nil, Ended: p.ended,
 		Stdout: p.out[0].base, Stderr: p.out[1].base, Stdin: p.in.end, Clock: ownClock()})
 }
 

@@ -99,7 +99,7 @@ func (p *pid1) nextDeadline(now time.Duration) time.Duration {
 	}
 	if limit, limited := p.runLimit(); limited {
 		if now >= limit {
-			limit += p.order.Grace
+			limit += p.request.Grace
 		}
 		if limit > now {
 			next = min(next, limit)

@@ -54,7 +54,7 @@ func fileMapping(line []byte) (start, size, advice uintptr, ok bool) {
 // for the first real one are ready.
 func warmUp() {
 	var frames bytes.Buffer
-	o := initwire.Order{Argv: []string{"sh"}, Env: completeEnv(nil, "/", false)}
+	o := initwire.StartRequest{Argv: []string{"sh"}, Env: completeEnv(nil, "/", false)}
 	if initwire.NewWriter(&frames).Send(initwire.Resume{}, o) != nil {
 		return
 	}
@@ -118,10 +118,10 @@ func prepareEarly(from io.Reader) (preparation, *initwire.Reader) {
 	_, _ = capget()
 	_, _ = lookPath("sh", []string{"PATH=" + defaultPath})
 	var first bytes.Buffer
-	_ = initwire.NewWriter(&first).Send(initwire.Order{Argv: []string{"sh"}, Env: completeEnv(nil, "/", false)})
+	_ = initwire.NewWriter(&first).Send(initwire.StartRequest{Argv: []string{"sh"}, Env: completeEnv(nil, "/", false)})
 	in := initwire.NewReader(io.MultiReader(&first, from))
 	if f, err := in.Next(); err == nil {
-		_, _ = initwire.ParseOrder(f.Payload)
+		_, _ = initwire.ParseStartRequest(f.Payload)
 	}
 	return b, in
 }

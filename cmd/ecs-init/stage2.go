@@ -69,9 +69,9 @@ func becomeProgram() {
 	if err != nil {
 		os.Exit(exitFault) // PID 1 has ended
 	}
-	order, err := initwire.ParseOrder(f.Payload)
+	request, err := initwire.ParseStartRequest(f.Payload)
 	if err == nil {
-		err = prepare(&order, known, up)
+		err = prepare(&request, known, up)
 	}
 	var why *failure
 	if !errors.As(err, &why) {
@@ -82,7 +82,7 @@ func becomeProgram() {
 }
 
 // prepare returns only if the program can't be executed.
-func prepare(o *initwire.Order, known preparation, up *stageConn) error {
+func prepare(o *initwire.StartRequest, known preparation, up *stageConn) error {
 	if len(o.Argv) == 0 || o.Argv[0] == "" {
 		return &failure{initwire.NoCommand, "no command was given", nil}
 	}
@@ -168,7 +168,7 @@ func setLimits(limits []initwire.Rlimit) error {
 
 // connectStreams gives the program its own session and its standard streams: the existing
 // pipes, or the terminal.
-func connectStreams(o *initwire.Order, null int, up *stageConn) error {
+func connectStreams(o *initwire.StartRequest, null int, up *stageConn) error {
 	if _, err := syscall.Setsid(); err != nil {
 		return &failure{initwire.BadOther, "start a session", err}
 	}

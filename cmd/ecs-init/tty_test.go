@@ -9,7 +9,7 @@ import (
 	"ecs/internal/initwire"
 )
 
-func terminal(o initwire.Order) initwire.Order {
+func terminal(o initwire.StartRequest) initwire.StartRequest {
 	o.TTY, o.Stdin = &initwire.Size{Rows: 24, Cols: 80}, initwire.StdinStream
 	return o
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // sent puts a tar into the container's directory, as an agent does, and runs the script.
-func sent(t *testing.T, script string, change func(*initwire.Order), entries ...tar.Header) *session {
+func sent(t *testing.T, script string, change func(*initwire.StartRequest), entries ...tar.Header) *session {
 	t.Helper()
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
@@ -69,7 +69,7 @@ func TestUnpack(t *testing.T) {
 		echo new >made && busybox touch /tmp/deep/too && echo fine`
 	for user, name := range map[string]string{"": "0", "app": "1000"} {
 		t.Run(name, func(t *testing.T) {
-			s := sent(t, strings.ReplaceAll(look, "%U", "%u"), func(o *initwire.Order) { o.User, o.Workdir = user, "/src" }, tree...)
+			s := sent(t, strings.ReplaceAll(look, "%U", "%u"), func(o *initwire.StartRequest) { o.User, o.Workdir = user, "/src" }, tree...)
 			want := ". 750 U\nclosed 555 U\nclosed/in 400 U\nempty 700 U\nrun 755 U\nhard 755 U\n/tmp 1777 U\n/tmp/deep 755 U\nin" +
 				"ran\n1000000000\nreplacedfine\n"
 			if got := s.stdout.String(); s.failed != nil || got != strings.ReplaceAll(want, "U", name) {
@@ -84,7 +84,7 @@ func TestUnpackOverWhatExists(t *testing.T) {
 	into := map[string]string{initwire.NameRecord: "job.sh"}
 	s := sent(t, `busybox touch /etc/built && busybox stat -c '%n %a %u' /etc /tmp/job.sh && busybox stat -c '%n %Y' /zones /lib2 &&
 		cat /zones/UTC /localtime /zones/same /new /zones/job.sh /zones/more /gone/a && busybox readlink /lib2`,
-		func(o *initwire.Order) { o.User = "app" },
+		func(o *initwire.StartRequest) { o.User = "app" },
 		tar.Header{Typeflag: tar.TypeDir, Name: "zones/", Mode: 0o755},
 		tar.Header{Typeflag: tar.TypeReg, Name: "zones/UTC", Mode: 0o644, Uname: "UTC "},
 		tar.Header{Typeflag: tar.TypeLink, Name: "zones/same", Linkname: "zones/UTC"},
@@ -113,7 +113,7 @@ func TestWhatCantBeUnpacked(t *testing.T) {
 		`unpack "/l": operation not permitted`:    {{Typeflag: tar.TypeSymlink, Name: "l", Linkname: "/proc/self"}, {Typeflag: tar.TypeDir, Name: "l/", Mode: 0o555}},
 		`unpack "/.ecs/x": read-only file system`: {{Typeflag: tar.TypeReg, Name: ".ecs/x"}},
 	} {
-		s := sent(t, "echo started", func(*initwire.Order) {}, entries...)
+		s := sent(t, "echo started", func(*initwire.StartRequest) {}, entries...)
 		if s.failed == nil || s.failed.Reason != initwire.BadFile || s.failed.Text != want {
 			t.Errorf("got %+v and %q, want %s", s.failed, s.stdout.String(), want)
 		}

@@ -28,8 +28,8 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// trialWithin is how long the restored control node may take to lead and be ready.
-const trialWithin = time.Minute
+// probeWithin is how long the restored control node may take to lead and be ready.
+const probeWithin = time.Minute
 
 func (a *app) backupTest() *cobra.Command {
 	c := &cobra.Command{Use: "test FILE|DIRECTORY", Short: "Restore a backup, or the latest one in a directory, into a trial cluster", Args: exactlyOne("a backup"),
@@ -56,7 +56,7 @@ func (a *app) backupTest() *cobra.Command {
 			return fmt.Errorf("%s: %w", from, err)
 		}
 		began := time.Now()
-		if err := a.trial(c.Context(), binary, files); err != nil {
+		if err := a.probe(c.Context(), binary, files); err != nil {
 			return fmt.Errorf("the backup %s can't be restored: %w", from, err)
 		}
 		return a.done(fmt.Sprintf("%s is good: a control node was ready %.1f s after it was restored, with %s", from, time.Since(began).Seconds(), describe(sn)))
@@ -81,9 +81,9 @@ func controlProgram(given string) (string, error) {
 	return found, nil
 }
 
-// trial restores a backup into a temporary directory and runs a control node there until it
+// probe restores a backup into a temporary directory and runs a control node there until it
 // is ready.
-func (a *app) trial(ctx context.Context, binary string, files []backup.File) (err error) {
+func (a *app) probe(ctx context.Context, binary string, files []backup.File) (err error) {
 	dir, err := os.MkdirTemp("", "ecs-trial-")
 	if err != nil {
 		return err
@@ -203,7 +203,7 @@ var errEnded = errors.New("the control node ended")
 
 // untilReady waits until the control node with its data in a directory leads and is ready.
 func untilReady(ctx context.Context, data string, ended chan error) error {
-	ctx, cancel := context.WithTimeout(ctx, trialWithin)
+	ctx, cancel := context.WithTimeout(ctx, probeWithin)
 	defer cancel()
 	client, err := admin.NewClient(data).API()
 	if err != nil {
@@ -222,7 +222,7 @@ func untilReady(ctx context.Context, data string, ended chan error) error {
 			ended <- err
 			return errEnded
 		case <-ctx.Done():
-			return fmt.Errorf("it was not ready within %s", trialWithin)
+			return fmt.Errorf("it was not ready within %s", probeWithin)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // A trial that met the cluster's agents would disturb the cluster.
-func TestATrialFindsNoAgents(t *testing.T) {
+func TestAProbeFindsNoAgents(t *testing.T) {
 	store := state.NewStore(state.Limits{})
 	for i, id := range []task.NodeID{"a1", "a2"} {
 		node := state.Register{Node: task.Node{ID: id, Name: string(id), GossipAddr: "10.0.0.7:7947", Capacity: task.Capacity{MilliCPU: 1000, Memory: 1 << 30}}}

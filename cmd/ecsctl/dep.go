@@ -47,7 +47,7 @@ func (a *app) deployment(ctx context.Context, path string) (*gce.Deployment, *gc
 
 // fleet returns a client for the running cluster.
 func (a *app) fleet(ctx context.Context, d *gce.Deployment, m *gce.Manager) (*api.Client, error) {
-	door, err := m.Door(ctx)
+	endpoint, err := m.Endpoint(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (a *app) fleet(ctx context.Context, d *gce.Deployment, m *gce.Manager) (*ap
 	if err != nil {
 		return nil, err
 	}
-	return api.New([]string{door.URL()}, key, secret, api.WithTransport(door.Transport()), api.WithPatience(time.Minute))
+	return api.New([]string{endpoint.URL()}, key, secret, api.WithTransport(endpoint.Transport()), api.WithPatience(time.Minute))
 }
 
 // depKey returns an admin key of the cluster: the one in flags or environment, else the

@@ -48,7 +48,7 @@ func (a *app) depCreate() *cobra.Command {
 
 // checkDeployment waits until the cluster answers, and verifies it.
 func (a *app) checkDeployment(ctx context.Context, d *gce.Deployment, m *gce.Manager, wait time.Duration, image string) error {
-	door, err := m.AwaitCluster(ctx, wait)
+	endpoint, err := m.AwaitCluster(ctx, wait)
 	if err != nil {
 		return fmt.Errorf("%w\nRun the same command again to go on waiting", err)
 	}
@@ -66,9 +66,9 @@ func (a *app) checkDeployment(ctx context.Context, d *gce.Deployment, m *gce.Man
 	if err != nil {
 		return err
 	}
-	transport := door.Transport()
+	transport := endpoint.Transport()
 	defer transport.CloseIdleConnections()
-	target := verify.Target{Endpoint: door.URL(), Key: key, Secret: secret, Image: image, HTTP: &http.Client{Transport: transport}}
+	target := verify.Target{Endpoint: endpoint.URL(), Key: key, Secret: secret, Image: image, HTTP: &http.Client{Transport: transport}}
 	if err := verify.Run(ctx, target, a.tellCheck); err != nil {
 		return fmt.Errorf("the cluster runs, but does not work as it should: %w", err)
 	}

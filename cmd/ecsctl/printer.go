@@ -16,10 +16,10 @@ import (
 // printer prints a task's stdout on stdout and its stderr on stderr, each byte once, and says
 // what is missing. Its methods return only errors that end the command.
 type printer struct {
-	client   *api.Client
-	to       map[string]io.Writer // by stream; other streams are left out
-	say      func(format string, args ...any)
-	patience time.Duration // with output that can't be reached; 0: that of the client
+	client  *api.Client
+	to      map[string]io.Writer // by stream; other streams are left out
+	say     func(format string, args ...any)
+	timeout time.Duration // with output that can't be reached; 0: that of the client
 
 	attempt    int              // whose output is printed
 	shown      map[string]int64 // by stream: the offset of the next byte of that attempt
@@ -165,7 +165,7 @@ const soFar = math.MaxInt64
 // rest, as long as that brings something. resumed reports whether it did.
 func (p *printer) download(ctx context.Context, w io.Writer, id, stream string, from, to int64) (resumed bool, err error) {
 	for ; from < to; resumed = true {
-		r, err := p.client.Output(ctx, id, stream, api.OutputOptions{Offset: from, Patience: p.patience})
+		r, err := p.client.Output(ctx, id, stream, api.OutputOptions{Offset: from, Patience: p.timeout})
 		if err != nil {
 			return resumed, err
 		}

@@ -69,7 +69,7 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 			return err
 		}
 	}
-	return showBill(w, t)
+	return showTimings(w, t)
 }
 
 func showSpec(s sheet, spec api.Spec) {
@@ -191,13 +191,13 @@ func attemptTable(attempts []api.Attempt, now time.Time) *table {
 	return t
 }
 
-// showBill prints the durations of the task's steps in chronological order.
-func showBill(w io.Writer, t *api.Task) error {
+// showTimings prints the durations of the task's steps in chronological order.
+func showTimings(w io.Writer, t *api.Task) error {
 	if t.Times == nil {
 		return nil
 	}
 	b := t.Times
-	bill := &table{header: []string{"MILLISECONDS", "PART", "WHAT"}}
+	timings := &table{header: []string{"MILLISECONDS", "PART", "WHAT"}}
 	for _, part := range []struct {
 		ms         *float64
 		name, what string
@@ -220,14 +220,14 @@ func showBill(w io.Writer, t *api.Task) error {
 		{b.Total, "total", "from the request to the answer"},
 	} {
 		if part.ms != nil {
-			bill.add(fmt.Sprintf("%12s", strconv.FormatFloat(*part.ms, 'f', 2, 64)), part.name, part.what)
+			timings.add(fmt.Sprintf("%12s", strconv.FormatFloat(*part.ms, 'f', 2, 64)), part.name, part.what)
 		}
 	}
-	if len(bill.rows) == 0 {
+	if len(timings.rows) == 0 {
 		return nil
 	}
 	fmt.Fprintln(w, "\nDurations:")
-	return bill.print(w)
+	return timings.print(w)
 }
 
 // words quotes arguments so that they can be distinguished.

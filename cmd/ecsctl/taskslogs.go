@@ -12,9 +12,9 @@ import (
 	"ecs/proto/api"
 )
 
-// logsPatience is how long logs waits for an agent that can't be reached. Unlike run, it can
+// logsTimeout is how long logs waits for an agent that can't be reached. Unlike run, it can
 // simply be repeated.
-const logsPatience = 3 * time.Second
+const logsTimeout = 3 * time.Second
 
 func (a *app) tasksLogs() *cobra.Command {
 	var follow bool
@@ -45,7 +45,7 @@ func (a *app) tasksLogs() *cobra.Command {
 			p.to = map[string]io.Writer{only: p.to[only]}
 		}
 		if !follow {
-			p.patience = logsPatience
+			p.timeout = logsTimeout
 		}
 		if err := printLogs(c.Context(), &p, ids[0], lines, follow); err != nil {
 			return fmt.Errorf("output of task %s: %w", ids[0], named(err, listsTasks))
@@ -66,7 +66,7 @@ func printLogs(ctx context.Context, p *printer, id string, lines int, follow boo
 	}
 	switch {
 	case task.Finished():
-		p.patience = logsPatience
+		p.timeout = logsTimeout
 	case !follow:
 		return printSoFar(ctx, p, task, lines)
 	default:

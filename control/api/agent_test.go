@@ -98,7 +98,7 @@ func (w *world) Attached(ctx context.Context, t *task.Task, name string, offset 
 }
 
 // start places a pending task and starts its program.
-func (w *world) start(id task.ID) task.Token {
+func (w *world) start(id task.ID) task.AttemptID {
 	w.t.Helper()
 	t := w.Snapshot().Task(id)
 	node := w.Snapshot().Node("a1")
@@ -106,8 +106,8 @@ func (w *world) start(id task.ID) task.Token {
 	if len(out.Placed) != 1 {
 		w.t.Fatalf("task %s was not placed", id)
 	}
-	tok := w.Snapshot().Task(id).Live().Token(id)
-	if out := w.apply(state.Progress{Token: tok, StartedAt: time.Now()}); out.Err != nil {
+	tok := w.Snapshot().Task(id).Live().AttemptID(id)
+	if out := w.apply(state.Progress{AttemptID: tok, StartedAt: time.Now()}); out.Err != nil {
 		w.t.Fatal(out.Err)
 	}
 	return tok
@@ -115,12 +115,12 @@ func (w *world) start(id task.ID) task.Token {
 
 // finish ends a running task with a result. Its streams are what was printed, truncated
 // at max_output.
-func (w *world) finish(tok task.Token, r task.Result) {
+func (w *world) finish(tok task.AttemptID, r task.Result) {
 	w.t.Helper()
 	t := w.Snapshot().Task(tok.Task)
 	r.Attempt, r.Node, r.OutputAddr = tok.Attempt, "a1", "a1:1"
 	r.Stdout, r.Stderr = w.kept(tok.Task, api.Stdout, t.Spec.MaxOutput), w.kept(tok.Task, api.Stderr, t.Spec.MaxOutput)
-	out := w.apply(state.Finish{Token: tok, Result: r, Bill: task.Bill{Run: 30 * time.Millisecond, Start: time.Millisecond}})
+	out := w.apply(state.Finish{AttemptID: tok, Result: r, Timings: task.Timings{Run: 30 * time.Millisecond, Start: time.Millisecond}})
 	if out.Err != nil {
 		w.t.Fatal(out.Err)
 	}

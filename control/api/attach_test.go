@@ -260,7 +260,7 @@ func TestNextAttemptIsAnnouncedAndReadFromItsBeginning(t *testing.T) {
 	c := w.attach(id, "")
 	w.print(id, api.Stdout, "first", false)
 	c.readUntil("the first attempt", func() bool { return c.text[1] == "first" })
-	w.apply(state.LoseAttempt{Token: tok, Reason: "its node is gone"})
+	w.apply(state.LoseAttempt{AttemptID: tok, Reason: "its node is gone"})
 	tok = w.start(id)
 	w.print(id, api.Stdout, "second", true)
 	w.finish(tok, exited(0))

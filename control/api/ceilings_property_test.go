@@ -32,11 +32,11 @@ var ceilingSeeds = flag.Uint64("ceiling-seeds", 10, "how many seeds the property
 // task. Before rules 7 only the follower checks the ceilings, so there they change between requests,
 // and the follower learns of that at once.
 func TestNoOrderOfEventsPassesACeiling(t *testing.T) {
-	for _, rules := range []uint32{version.ReleasedRules, 6, version.Rules} {
-		t.Run(fmt.Sprint("rules ", rules), func(t *testing.T) {
+	for _, logVersion := range []uint32{version.FirstReleasedLog, 6, version.Log} {
+		t.Run(fmt.Sprint("rules ", logVersion), func(t *testing.T) {
 			seen := make(map[string]int)
 			for seed := range *ceilingSeeds {
-				f := newLaggingNode(t, seed, rules)
+				f := newLaggingNode(t, seed, logVersion)
 				for i := 0; i < 300 && !t.Failed(); i++ {
 					f.step(seen)
 				}
@@ -56,10 +56,10 @@ func TestNoOrderOfEventsPassesACeiling(t *testing.T) {
 // laggingNode is a control node's API with the state of a leader, and its own state, which has applied
 // only a part of the leader's log.
 type laggingNode struct {
-	t       *testing.T
-	rng     *rand.Rand
-	rules   uint32
-	handler *Handler
+	t          *testing.T
+	rng        *rand.Rand
+	logVersion uint32
+	handler    *Handler
 
 	leader, own *state.Store
 	log         [][]byte
@@ -80,13 +80,13 @@ var clusterRegistries = []string{"a.example", "b.example"}
 
 var ownersOfKeys = map[string]string{"ann": "ann", "ben": "team:ci", "cem": "team:ci"}
 
-func newLaggingNode(t *testing.T, seed uint64, rules uint32) *laggingNode {
-	f := &laggingNode{t: t, rng: rand.New(rand.NewPCG(seed, 0)), rules: rules, sent: make(map[task.ID]trial),
+func newLaggingNode(t *testing.T, seed uint64, logVersion uint32) *laggingNode {
+	f := &laggingNode{t: t, rng: rand.New(rand.NewPCG(seed, 0)), logVersion: logVersion, sent: make(map[task.ID]trial),
 		leader: state.NewStore(state.Limits{}), own: state.NewStore(state.Limits{})}
-	f.commit(state.UseRules{Rules: rules})
+	f.commit(state.UseLogVersion{LogVersion: logVersion})
 	for _, k := range []access.Key{{ID: "ann"}, {ID: "ben"}, {ID: "cem"}} {
 		k.Role, k.Hash = access.Run, auth.HashSecret("secret")
-		if team, ok := access.TeamOf(ownersOfKeys[k.ID]); ok && rules >= 5 {
+		if team, ok := access.TeamOf(ownersOfKeys[k.ID]); ok && logVersion >= 5 {
 			k.Team = team
 		}
 		f.commit(state.PutKey{Key: k})
@@ -109,7 +109,7 @@ func (keysOf) CaughtUp() bool              { return true }
 
 func (f *laggingNode) commit(c state.Command) state.Outcome {
 	m := state.ToWire(c, time.Unix(1_700_000_000, 0))
-	state.Stamp(m, f.rules)
+	state.Stamp(m, f.logVersion)
 	entry, err := proto.Marshal(&ecsv1.Entry{Commands: []*ecsv1.Command{m}})
 	if err != nil {
 		f.t.Fatal(err)
@@ -157,8 +157,8 @@ func (f *laggingNode) expire() {
 }
 
 func (f *laggingNode) changeCeilings() {
-	logDecides := f.rules >= 7
-	if f.rules < 5 || !logDecides && f.current != nil {
+	logDecides := f.logVersion >= 7
+	if f.logVersion < 5 || !logDecides && f.current != nil {
 		return
 	}
 	k := access.Key{ID: oneOf(f, "ann", "ben", "cem"), Ceilings: access.Ceilings{

@@ -169,7 +169,7 @@ func TestMetricsAndDocsAreServed(t *testing.T) {
 
 func TestStepTimesAddUp(t *testing.T) {
 	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
-	tk := &task.Task{Attempts: []task.Attempt{{}}, Bill: task.Bill{Accepted: ms(1), Queued: ms(7), Placed: ms(3), Assigned: ms(1), Image: ms(2),
+	tk := &task.Task{Attempts: []task.Attempt{{}}, Timings: task.Timings{Accepted: ms(1), Queued: ms(7), Placed: ms(3), Assigned: ms(1), Image: ms(2),
 		Create: ms(8), Start: ms(100), Run: ms(50), Output: ms(20), Reported: ms(1), LeaderTotal: ms(200)}}
 	sum := func(t api.Times) float64 {
 		total := 0.0
@@ -189,12 +189,12 @@ func TestStepTimesAddUp(t *testing.T) {
 	if *own.Total != 214 || sum(own) != 214 || *own.Queued != 2 || *own.Committed != 5 || *own.Answered != 4 || overhead != ms(164) {
 		t.Errorf("got %+v and overhead %v, want 214 ms in total, with the commit subtracted from queued", own, overhead)
 	}
-	tk.Bill.Queued, tk.Bill.Placed, tk.Bill.LeaderTotal = 0, ms(4), ms(194) // placed as soon as it was accepted
+	tk.Timings.Queued, tk.Timings.Placed, tk.Timings.LeaderTotal = 0, ms(4), ms(194) // placed as soon as it was accepted
 	own, _ = stepTimes(tk, &nodeTimes{start: start, committed: ms(5), finished: start.Add(ms(200)), answered: start.Add(ms(201))})
 	if *own.Total != 201 || sum(own) != 201 || *own.Placed != 0 || *own.Committed != 5 {
 		t.Errorf("got %+v, want the commit counted once", own)
 	}
-	tk.Bill.LeaderTotal = ms(10) // the clocks of the machines differ
+	tk.Timings.LeaderTotal = ms(10) // the clocks of the machines differ
 	if odd, overhead := stepTimes(tk, nil); *odd.Transfer != 0 || overhead < 0 {
 		t.Errorf("got transfer %v and overhead %v, want neither negative", *odd.Transfer, overhead)
 	}

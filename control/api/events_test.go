@@ -86,7 +86,7 @@ func TestEventsTellStatesAndOutputInOrder(t *testing.T) {
 			ended = true
 			w.print(id, api.Stdout, "end\xc3", true)
 			w.print(id, api.Stderr, "", true)
-			w.finish(w.Snapshot().Task(id).Live().Token(id), exited(4))
+			w.finish(w.Snapshot().Task(id).Live().AttemptID(id), exited(4))
 		}
 	}
 	got := w.watch(context.Background(), id, "", play)
@@ -126,7 +126,7 @@ func TestEventsTellALostAttemptAndTheNext(t *testing.T) {
 			w.start(id)
 			w.print(id, api.Stdout, "first", false)
 		case e.Type == api.EventOutput && step.CompareAndSwap(1, 2):
-			w.apply(state.LoseAttempt{Token: w.Snapshot().Task(id).Live().Token(id), Reason: "gone"})
+			w.apply(state.LoseAttempt{AttemptID: w.Snapshot().Task(id).Live().AttemptID(id), Reason: "gone"})
 		case e.Type == api.EventState && e.Task.State == api.StatePending && step.CompareAndSwap(2, 3):
 			tok := w.start(id)
 			w.print(id, api.Stdout, "second", true)

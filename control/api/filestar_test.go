@@ -25,7 +25,7 @@ func TestThePullPolicyIsStoredUnlessItIsTheDefault(t *testing.T) {
 
 func TestATarIsSealedCountedAndWiped(t *testing.T) {
 	w := newWorld(t)
-	w.apply(state.UseRules{Rules: version.Rules})
+	w.apply(state.UseLogVersion{LogVersion: version.Log})
 	text := strings.Repeat("confidential", 1000)
 	a := w.do(http.MethodPost, "/v2/tasks", `{"image":"a:1","files_tar":"`+text+`"}`)
 	id := task.ID(w.task(a).ID)

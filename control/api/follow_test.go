@@ -51,9 +51,9 @@ func (r *following) has(attempt int, want string) {
 }
 
 // fail ends a running attempt with an exit code for which the task is retried.
-func (w *world) fail(tok task.Token) {
+func (w *world) fail(tok task.AttemptID) {
 	w.t.Helper()
-	if out := w.apply(state.Finish{Token: tok, Result: exited(1)}); out.Err != nil || !out.Task.BackingOff {
+	if out := w.apply(state.Finish{AttemptID: tok, Result: exited(1)}); out.Err != nil || !out.Task.BackingOff {
 		w.t.Fatalf("got %+v, want it to back off", out)
 	}
 }

@@ -243,8 +243,8 @@ func TestFollowingALostAttemptEndsWithAnError(t *testing.T) {
 	if _, err := io.ReadFull(resp.Body, got); err != nil {
 		t.Fatal(err)
 	}
-	for _, lost := range []task.Token{tok, other} {
-		w.apply(state.LoseAttempt{Token: lost, Reason: "its node is gone"})
+	for _, lost := range []task.AttemptID{tok, other} {
+		w.apply(state.LoseAttempt{AttemptID: lost, Reason: "its node is gone"})
 		again := w.start(lost.Task)
 		w.print(lost.Task, api.Stdout, "of the second attempt", true)
 		w.finish(again, exited(0))

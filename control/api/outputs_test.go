@@ -88,7 +88,7 @@ func TestOutputsThatAreNotThereSayWhy(t *testing.T) {
 	w.problem(get(never), http.StatusNotFound, api.CodeNoOutputs)
 
 	gone := w.submitted(`{"image":"busybox:1","outputs":["/out"],"delivery":"at_most_once"}`)
-	w.apply(state.LoseAttempt{Token: w.start(gone), Reason: "its node is gone"})
+	w.apply(state.LoseAttempt{AttemptID: w.start(gone), Reason: "its node is gone"})
 	w.problem(get(gone), http.StatusGone, api.CodeOutputLost)
 }
 

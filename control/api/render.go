@@ -70,7 +70,7 @@ func renderResult(v *api.Task, t *task.Task) {
 		return
 	}
 	v.Outcome, v.Signal, v.Reason, v.ImageDigest = string(r.Outcome), r.Signal, r.Reason, r.ImageDigest
-	v.ImageUser, v.Warm = r.ImageUser, t.Bill.Warm
+	v.ImageUser, v.Warm = r.ImageUser, t.Timings.Warm
 	v.StopExitCode, v.Exceeded = r.StopExitCode, r.Exceeded
 	if r.HasExit {
 		v.ExitCode = &r.ExitCode

@@ -34,7 +34,7 @@ func NewServer(handler http.Handler) *http.Server {
 		MaxHeaderBytes:    maxHeaderBytes,
 		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
 	}
-	(&connTracker{idle: connlimit.NewPatient(maxUnauthenticated, maxArriving, authenticateWithin)}).install(s)
+	(&connTracker{idle: connlimit.NewWithGrace(maxUnauthenticated, maxArriving, authenticateWithin)}).install(s)
 	return s
 }
 

@@ -134,14 +134,14 @@ func (h *Handler) propose(r *http.Request, t task.Task, req request, waiting boo
 	if err := permit(h.cfg.Registries, ceilings, &t); err != nil {
 		return nil, nil, err
 	}
-	if sn.Rules() >= 5 { // earlier ones would lose it
+	if sn.LogVersion() >= 5 { // earlier ones would lose it
 		t.Spec.HideInput(&req.secrets)
 	}
 	if err := h.seal(&t, req.secrets); err != nil {
 		return nil, nil, err
 	}
 	proposed := h.cfg.Now()
-	t.Bill.Accepted = proposed.Sub(x.start)
+	t.Timings.Accepted = proposed.Sub(x.start)
 	committed, existed, err := h.cfg.Tasks.Submit(r.Context(), &t, h.quota(x))
 	if err != nil || existed {
 		return committed, nil, err

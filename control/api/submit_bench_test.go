@@ -33,7 +33,7 @@ func (instant) Submit(_ context.Context, t *task.Task, _ int) (*task.Task, bool,
 	t.Attempts = []task.Attempt{{Number: 1, Node: "a1", Zone: "a", Outcome: task.Exited, PlacedAt: now, StartedAt: now, EndedAt: now}}
 	t.Result = &task.Result{Outcome: task.Exited, HasExit: true, Node: "a1", Attempt: 1, ImageDigest: fmt.Sprintf("sha256:%064d", 1),
 		Stdout: task.Stream{Head: out, Bytes: int64(len(out)), Kept: int64(len(out)), SHA256: sha256.Sum256(out)}}
-	t.Bill.Run, t.Bill.LeaderTotal = time.Millisecond, 2*time.Millisecond
+	t.Timings.Run, t.Timings.LeaderTotal = time.Millisecond, 2*time.Millisecond
 	return t, false, nil
 }
 

@@ -27,7 +27,7 @@ type nodeTimes struct {
 // time in committed is subtracted from queued and placed; both are 0 for a task that was
 // placed as soon as it was accepted. Time that belongs to no step is transfer.
 func stepTimes(t *task.Task, own *nodeTimes) (api.Times, time.Duration) {
-	b := t.Bill
+	b := t.Timings
 	parts := []time.Duration{b.Accepted, b.Queued, b.Placed, b.Assigned, b.Image, b.Create, b.Start, b.Run, b.Output, b.Reported}
 	total := b.Accepted + b.LeaderTotal
 	var times api.Times

@@ -19,7 +19,7 @@ type taskView struct {
 	Badge    badge
 	Command  string
 	Labels   []string
-	Bill     *waterfall
+	Timings  *waterfall
 	Attempts []attemptView
 	Streams  []streamView
 	Spec     string // as JSON
@@ -54,7 +54,7 @@ func (t *request) task(id string) error {
 		v.Attempts = append(v.Attempts, attemptView{a, outcome(a.Outcome, a.ExitCode)})
 	}
 	if v.Times != nil {
-		v.Bill = waterfallOf(v.Times)
+		v.Timings = waterfallOf(v.Times)
 	}
 	if !v.Finished() {
 		v.Events = v.At + "/events"

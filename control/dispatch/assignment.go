@@ -9,9 +9,9 @@ import (
 
 // assignment returns the message that assigns an attempt to the session's agent. If there can be
 // none, it returns the result with which the attempt ends instead.
-func (s *session) assignment(t *task.Task, tok task.Token) (*ecsv1.ControlMessage, *task.Result) {
+func (s *session) assignment(t *task.Task, tok task.AttemptID) (*ecsv1.ControlMessage, *task.Result) {
 	spec := t.Spec
-	a := &ecsv1.Assignment{Token: taskwire.FromToken(tok), Cid: t.CID, Owner: t.Owner, Trace: t.Trace}
+	a := &ecsv1.Assignment{Token: taskwire.FromAttemptID(tok), Cid: t.CID, Owner: t.Owner, Trace: t.Trace}
 	if len(spec.Secrets) > 0 {
 		secrets, err := s.cfg.OpenSecrets(t.ID, spec.Secrets)
 		if err != nil {
@@ -23,10 +23,10 @@ func (s *session) assignment(t *task.Task, tok task.Token) (*ecsv1.ControlMessag
 		a.Secrets = taskwire.FromSecrets(&secrets)
 		spec.Secrets = nil
 	}
-	if s.rules < state.RulesFilesTar && spec.FilesTarSize > 0 {
+	if s.logVersion < state.LogVersionFilesTar && spec.FilesTarSize > 0 {
 		spec = withListedFiles(spec)
 	}
-	if lacks := lacking(&spec, s.rules); lacks != "" {
+	if lacks := lacking(&spec, s.logVersion); lacks != "" {
 		return nil, &task.Result{Outcome: task.Interrupted, Reason: "the agent's version can't " + lacks + ": install a newer one on it"}
 	}
 	a.Spec = taskwire.FromSpec(spec)
@@ -35,15 +35,15 @@ func (s *session) assignment(t *task.Task, tok task.Token) (*ecsv1.ControlMessag
 
 // lacking returns what a task needs and an agent of these rules would ignore, or "". Another one may
 // run it.
-func lacking(s *task.Spec, rules uint32) string {
+func lacking(s *task.Spec, logVersion uint32) string {
 	switch {
-	case rules < state.RulesFilesTar && s.Pull != "":
+	case logVersion < state.LogVersionFilesTar && s.Pull != "":
 		return "follow a task's pull policy (pull)"
-	case rules < state.RulesFilesTar && s.FilesTarSize > 0:
+	case logVersion < state.LogVersionFilesTar && s.FilesTarSize > 0:
 		return "unpack a tar of files that has links, empty directories, or more than a few small files (files_tar)"
-	case rules < state.RulesLabels && s.Isolation != "":
+	case logVersion < state.LogVersionLabels && s.Isolation != "":
 		return "run a task in gVisor (isolation)"
-	case rules >= 5:
+	case logVersion >= 5:
 		return ""
 	case s.AwaitFiles:
 		return "receive files for a task (await_files)"

@@ -20,23 +20,23 @@ import (
 // register makes this handover receive the answers about an output. It replaces an
 // earlier handover of the same agent, which is about to end.
 func (h *handover) register(p *outputMove) {
-	h.open[p.token] = p
+	h.open[p.attemptID] = p
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.mu.handovers[p.token] = h
+	h.mu.handovers[p.attemptID] = h
 }
 
 // release is the inverse of register. It also ends the orders in progress.
 func (h *handover) release(p *outputMove) {
-	delete(h.open, p.token)
+	delete(h.open, p.attemptID)
 	for node := range p.asked {
-		if o := h.orders[orderKey{node, p.token}]; o != nil {
+		if o := h.orders[orderKey{node, p.attemptID}]; o != nil {
 			h.end(o)
 		}
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.unregisterLocked(p.token)
+	h.unregisterLocked(p.attemptID)
 }
 
 // unregister releases all remaining outputs when the handover ends.
@@ -48,7 +48,7 @@ func (h *handover) unregister() {
 	}
 }
 
-func (h *handover) unregisterLocked(tok task.Token) {
+func (h *handover) unregisterLocked(tok task.AttemptID) {
 	if h.mu.handovers[tok] == h {
 		delete(h.mu.handovers, tok)
 	}
@@ -56,7 +56,7 @@ func (h *handover) unregisterLocked(tok task.Token) {
 
 // handleTaken passes an agent's answer to the handover that ordered the copy.
 func (s *session) handleTaken(ctx context.Context, g *errgroup.Group, m *ecsv1.Taken) {
-	tok := taskwire.ToToken(m.GetToken())
+	tok := taskwire.ToAttemptID(m.GetToken())
 	if m.GetProblem() == "" && !s.ordered(tok, m.GetProof()) {
 		s.dropCopy(s.node, tok)
 		return
@@ -78,7 +78,7 @@ func (s *session) handleTaken(ctx context.Context, g *errgroup.Group, m *ecsv1.T
 // ordered reports whether the agent was ordered to copy the output that it reports: its
 // proof contains data that only the order has. Without this check an agent could claim
 // any output, and the real copies would be deleted.
-func (s *session) ordered(tok task.Token, proof []byte) bool {
+func (s *session) ordered(tok task.AttemptID, proof []byte) bool {
 	t := s.cfg.Snapshot().Task(tok.Task)
 	if !resultOf(t, tok) {
 		return false // the task was forgotten, so its output is not needed
@@ -91,13 +91,13 @@ func (s *session) ordered(tok task.Token, proof []byte) bool {
 }
 
 // resultOf reports whether a task's result is that attempt's.
-func resultOf(t *task.Task, tok task.Token) bool {
+func resultOf(t *task.Task, tok task.AttemptID) bool {
 	return t != nil && t.Result != nil && t.Result.Attempt == tok.Attempt &&
-		tok.Attempt >= 1 && tok.Attempt <= len(t.Attempts) && t.Attempts[tok.Attempt-1].Token(t.ID) == tok
+		tok.Attempt >= 1 && tok.Attempt <= len(t.Attempts) && t.Attempts[tok.Attempt-1].AttemptID(t.ID) == tok
 }
 
 // settleCopy decides about a copy that no handover waits for.
-func (s *session) settleCopy(ctx context.Context, tok task.Token) error {
+func (s *session) settleCopy(ctx context.Context, tok task.AttemptID) error {
 	var cmd state.MoveOutputs
 	if m, missing := s.needed(tok); missing {
 		cmd.Moves = append(cmd.Moves, m)
@@ -115,7 +115,7 @@ func (s *session) settleCopy(ctx context.Context, tok task.Token) error {
 // needed reports whether a copy of an output is needed, because its recorded holder
 // accepts no tasks: that node may be leaving, or has left, with the only recorded copy.
 // It also returns the move to record.
-func (s *session) needed(tok task.Token) (state.MovedOutput, bool) {
+func (s *session) needed(tok task.AttemptID) (state.MovedOutput, bool) {
 	sn := s.cfg.Snapshot()
 	t := sn.Task(tok.Task)
 	if !resultOf(t, tok) || t.Result.OutputAddr == "" {
@@ -129,7 +129,7 @@ func (s *session) needed(tok task.Token) (state.MovedOutput, bool) {
 
 // dropCopy makes a connected agent delete its copy of an output, unless it is the
 // recorded holder.
-func (t *leadership) dropCopy(node task.NodeID, tok task.Token) {
+func (t *leadership) dropCopy(node task.NodeID, tok task.AttemptID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if s := t.mu.sessions[node]; s != nil {
@@ -146,7 +146,7 @@ func (s *session) sendDrops() error {
 	// Read the snapshot after locking: it then contains every move on which a dropCopy
 	// was based.
 	sn := s.cfg.Snapshot()
-	var drop []task.Token
+	var drop []task.AttemptID
 	for tok := range s.copiesToDrop {
 		t := sn.Task(tok.Task)
 		holds := t != nil && t.Result != nil && t.Result.Attempt == tok.Attempt && t.Result.Holder() == s.node
@@ -157,7 +157,7 @@ func (s *session) sendDrops() error {
 	clear(s.copiesToDrop)
 	s.mu.Unlock()
 	for _, tok := range drop {
-		if err := s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_CallOff{CallOff: &ecsv1.CallOff{Token: taskwire.FromToken(tok)}}})); err != nil {
+		if err := s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_CallOff{CallOff: &ecsv1.CallOff{Token: taskwire.FromAttemptID(tok)}}})); err != nil {
 			return err
 		}
 	}

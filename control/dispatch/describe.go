@@ -12,7 +12,7 @@ import (
 // after a restart. While the rules in use don't allow that, it leaves it to a later call.
 func (s *session) describe(ctx context.Context) error {
 	sn, now := s.cfg.Snapshot(), s.description
-	if now == nil || sn.Rules() < state.RulesLabels {
+	if now == nil || sn.LogVersion() < state.LogVersionLabels {
 		return nil
 	}
 	s.description = nil

@@ -83,9 +83,9 @@ type leadership struct {
 		sync.Mutex
 		leases      map[task.NodeID]*lease
 		sessions    map[task.NodeID]*session
-		times       map[task.Token]*attemptTimes
-		handovers   map[task.Token]*handover // by the output that is being handed over
-		warmVersion uint64                   // see Hints
+		times       map[task.AttemptID]*attemptTimes
+		handovers   map[task.AttemptID]*handover // by the output that is being handed over
+		warmVersion uint64                       // see Hints
 		shares      prewarmShares
 		// changed is closed when the result of Hints may have changed.
 		changed chan struct{}
@@ -108,8 +108,8 @@ func (s *Server) Lead(ctx context.Context, term uint64) error {
 	t := &leadership{Server: s, term: term, ctx: ctx, checks: newChecks(s.cfg.Log.VerifyAtNextBeat, s.slowCheck)}
 	t.mu.leases = make(map[task.NodeID]*lease)
 	t.mu.sessions = make(map[task.NodeID]*session)
-	t.mu.times = make(map[task.Token]*attemptTimes)
-	t.mu.handovers = make(map[task.Token]*handover)
+	t.mu.times = make(map[task.AttemptID]*attemptTimes)
+	t.mu.handovers = make(map[task.AttemptID]*handover)
 	t.mu.changed = make(chan struct{})
 	t.mu.rearm = make(chan struct{})
 	t.adoptLocked(s.cfg.Snapshot(), s.cfg.Now()) // t is not shared yet, so the lock is not needed
@@ -185,21 +185,21 @@ func (s *Server) Session(stream rpc.Sessions_SessionServer) error {
 // oldestAgents are the oldest rules of agents that work with this version. Rules 3 and 4
 // change nothing that agents see. An agent that is older than rules 5 ignores the options
 // that they added.
-const oldestAgents = version.ReleasedRules
+const oldestAgents = version.FirstReleasedLog
 
 // outdated returns why an agent's version is too far from this one's, or "". Agents may be one
 // version of the rules newer, and as old as oldestAgents.
 func outdated(hello *ecsv1.Hello) string {
-	known := version.KnownRules(hello.GetRules())
-	if known >= oldestAgents && known <= version.Rules+1 {
+	known := version.KnownLog(hello.GetRules())
+	if known >= oldestAgents && known <= version.Log+1 {
 		return ""
 	}
 	older := "the agent"
-	if known > version.Rules {
+	if known > version.Log {
 		older = "the control nodes"
 	}
 	return fmt.Sprintf("the agent runs version %s (rules %d) and this control node %s (rules %d), which works with agents of rules %d to %d: install a newer version on %s",
-		hello.GetNode().GetVersion(), known, version.String(), version.Rules, oldestAgents, version.Rules+1, older)
+		hello.GetNode().GetVersion(), known, version.String(), version.Log, oldestAgents, version.Log+1, older)
 }
 
 func refuse(stream rpc.Sessions_SessionServer, reason string) error {

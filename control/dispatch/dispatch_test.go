@@ -161,19 +161,19 @@ func (a *fakeAgent) Recv() (*ecsv1.AgentMessage, error) {
 
 var _ rpc.Sessions_SessionServer = (*fakeAgent)(nil)
 
-func (b *bench) connect(id string, epoch uint64, running ...task.Token) *fakeAgent {
+func (b *bench) connect(id string, epoch uint64, running ...task.AttemptID) *fakeAgent {
 	return b.connectWithRules(id, 0, epoch, running...)
 }
 
 // connectWithRules connects an agent that announces these rules.
-func (b *bench) connectWithRules(id string, rules uint32, epoch uint64, running ...task.Token) *fakeAgent {
+func (b *bench) connectWithRules(id string, logVersion uint32, epoch uint64, running ...task.AttemptID) *fakeAgent {
 	ctx, cancel := context.WithCancel(context.WithValue(b.ctx, peerKey{}, id))
 	a := &fakeAgent{ctx: ctx, in: make(chan *ecsv1.AgentMessage, 10), done: make(chan struct{})}
 	a.cut = func() { cancel(); <-a.done }
 	node := taskwire.FromNode(&task.Node{ID: task.NodeID(id), Name: id, Zone: "z", OutputAddr: id + ":7451", Capacity: task.Capacity{MilliCPU: 4000, Memory: 4 << 30}})
-	hello := &ecsv1.Hello{Node: node, Epoch: epoch, Rules: rules}
+	hello := &ecsv1.Hello{Node: node, Epoch: epoch, Rules: logVersion}
 	for _, tok := range running {
-		hello.Running = append(hello.Running, taskwire.FromToken(tok))
+		hello.Running = append(hello.Running, taskwire.FromAttemptID(tok))
 	}
 	a.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: hello}}
 	b.done.Go(func() {
@@ -339,10 +339,10 @@ func TestAReportIsAcknowledgedAfterItsCommit(t *testing.T) {
 		a := b.connect("a1", 0)
 		spec := task.Spec{Image: "i:1"}.WithDefaults(task.V2, false)
 		b.propose(state.Submit{Task: &task.Task{ID: "t1", Spec: spec}})
-		tok := task.Token{Task: "t1", Attempt: 1, Epoch: b.epoch("a1")}
+		tok := task.AttemptID{Task: "t1", Attempt: 1, Epoch: b.epoch("a1")}
 		b.propose(state.Place{Decisions: []state.Decision{{Task: "t1", Attempt: 1, Node: "a1", Epoch: tok.Epoch}}})
-		report := &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: taskwire.FromToken(tok), StartedAt: 5,
-			Result: taskwire.FromResult(&task.Result{Outcome: task.Exited, HasExit: true}), Bill: taskwire.FromBill(task.Bill{Run: time.Second})}}}
+		report := &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: taskwire.FromAttemptID(tok), StartedAt: 5,
+			Result: taskwire.FromResult(&task.Result{Outcome: task.Exited, HasExit: true}), Bill: taskwire.FromTimings(task.Timings{Run: time.Second})}}}
 		a.in <- report
 		synctest.Wait()
 		a.in <- report // as after a lost acknowledgement
@@ -351,8 +351,8 @@ func TestAReportIsAcknowledgedAfterItsCommit(t *testing.T) {
 		if len(answers) != 2 || !answers[0].GetFinal() || answers[0].GetStale() || !answers[1].GetStale() {
 			t.Errorf("got %v, want the first final and the second stale", answers)
 		}
-		if got := b.log.store.Snapshot().Task("t1"); got.State != task.Finished || got.Bill.Run != time.Second || got.Attempts[0].StartedAt.UnixNano() != 5 {
-			t.Errorf("got %s %+v, want finished with its bill", got.State, got.Bill)
+		if got := b.log.store.Snapshot().Task("t1"); got.State != task.Finished || got.Timings.Run != time.Second || got.Attempts[0].StartedAt.UnixNano() != 5 {
+			t.Errorf("got %s %+v, want finished with its bill", got.State, got.Timings)
 		}
 	})
 }
@@ -376,9 +376,9 @@ func TestAnAgentCannotFinishAttemptsOfOthers(t *testing.T) {
 		b.connect("a1", 0)
 		other := b.connect("a2", 0)
 		b.propose(state.Submit{Task: &task.Task{ID: "t1", Spec: task.Spec{Image: "i:1"}.WithDefaults(task.V2, false)}})
-		tok := task.Token{Task: "t1", Attempt: 1, Epoch: b.epoch("a1")}
+		tok := task.AttemptID{Task: "t1", Attempt: 1, Epoch: b.epoch("a1")}
 		b.propose(state.Place{Decisions: []state.Decision{{Task: "t1", Attempt: 1, Node: "a1", Epoch: tok.Epoch}}})
-		other.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: taskwire.FromToken(tok),
+		other.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: taskwire.FromAttemptID(tok),
 			Result: taskwire.FromResult(&task.Result{Outcome: task.Exited, HasExit: true})}}}
 		synctest.Wait()
 		if got := b.log.store.Snapshot().Task("t1").State; got != task.Assigned {

@@ -46,7 +46,7 @@ const (
 // outputMove is the output of one result that is to be copied to another agent.
 type outputMove struct {
 	move       state.MovedOutput // To is set once an agent has a copy
-	token      task.Token
+	attemptID  task.AttemptID
 	take       *ecsv1.Take
 	size       int64
 	openOrders int
@@ -62,8 +62,8 @@ type outputMove struct {
 type handover struct {
 	*session
 	queue         []*outputMove // waiting for an order
-	open          map[task.Token]*outputMove
-	seen          map[task.Token]bool
+	open          map[task.AttemptID]*outputMove
+	seen          map[task.AttemptID]bool
 	orders        map[orderKey]*order
 	ordersInTime  int // that are not overdue
 	assignedBytes map[task.NodeID]int64
@@ -105,7 +105,7 @@ func (h *handover) finish() {
 	copies := make(map[orderKey]bool)
 	for _, p := range h.open {
 		if p.move.To != "" {
-			copies[orderKey{p.move.To, p.token}] = true
+			copies[orderKey{p.move.To, p.attemptID}] = true
 		}
 	}
 	h.mu.Lock()
@@ -126,7 +126,7 @@ func (h *handover) finish() {
 			if s == nil {
 				continue // the copy is deleted when it gets old
 			}
-			if err := s.settleCopy(h.leadership.ctx, key.token); err != nil && h.leadership.ctx.Err() == nil {
+			if err := s.settleCopy(h.leadership.ctx, key.attemptID); err != nil && h.leadership.ctx.Err() == nil {
 				h.cfg.Logger.Warn("could not decide whether copies made by an interrupted handover are needed", "err", err)
 			}
 		}
@@ -134,7 +134,7 @@ func (h *handover) finish() {
 }
 
 func newHandover(s *session) *handover {
-	return &handover{session: s, open: map[task.Token]*outputMove{}, seen: map[task.Token]bool{}, orders: map[orderKey]*order{},
+	return &handover{session: s, open: map[task.AttemptID]*outputMove{}, seen: map[task.AttemptID]bool{}, orders: map[orderKey]*order{},
 		assignedBytes: map[task.NodeID]int64{}, ordersOf: map[task.NodeID]int{}, backoffs: map[task.NodeID]backoff{}, full: map[task.NodeID]spoolFull{},
 		progress: &ecsv1.HandedOn{}, commits: make(chan func()), answerReady: make(chan struct{}, 1), answers: map[orderKey]*ecsv1.Taken{}}
 }
@@ -219,10 +219,10 @@ func (h *handover) findOutputs() (found bool) {
 			continue
 		}
 		p := newOutputMove(t, n.OutputAddr)
-		if h.seen[p.token] || p.size == 0 {
+		if h.seen[p.attemptID] || p.size == 0 {
 			continue
 		}
-		h.seen[p.token], found = true, true
+		h.seen[p.attemptID], found = true, true
 		h.register(p)
 		h.enqueue(p)
 		h.progress.Total++
@@ -232,10 +232,10 @@ func (h *handover) findOutputs() (found bool) {
 }
 
 func newOutputMove(t *task.Task, addr string) *outputMove {
-	r, tok := t.Result, t.Attempts[t.Result.Attempt-1].Token(t.ID)
-	p := &outputMove{token: tok, asked: map[task.NodeID]bool{}, failed: map[task.NodeID]int{},
+	r, tok := t.Result, t.Attempts[t.Result.Attempt-1].AttemptID(t.ID)
+	p := &outputMove{attemptID: tok, asked: map[task.NodeID]bool{}, failed: map[task.NodeID]int{},
 		move: state.MovedOutput{Task: t.ID, Attempt: r.Attempt, From: r.Holder(), FromAddr: r.OutputAddr},
-		take: &ecsv1.Take{Token: taskwire.FromToken(tok), Addr: addr, FinishedAt: taskwire.FromTime(t.FinishedAt),
+		take: &ecsv1.Take{Token: taskwire.FromAttemptID(tok), Addr: addr, FinishedAt: taskwire.FromTime(t.FinishedAt),
 			Stdout: streamInfo(&r.Stdout), Stderr: streamInfo(&r.Stderr)}}
 	p.size = r.Stdout.Kept + r.Stderr.Kept
 	if r.Outputs != nil && r.Outputs.Lost == "" {
@@ -253,7 +253,7 @@ func streamInfo(s *task.Stream) *ecsv1.Held {
 // failed. Orders in progress may still succeed.
 func (h *handover) enqueue(p *outputMove) {
 	switch {
-	case p.queued || p.move.To != "" || h.open[p.token] != p:
+	case p.queued || p.move.To != "" || h.open[p.attemptID] != p:
 	case !p.missing && p.failures < maxTries:
 		p.queued = true
 		h.queue = append(h.queue, p)
@@ -316,7 +316,7 @@ func (h *handover) committed(batch []*outputMove) {
 		// can no longer become the holder through this handover.
 		for node := range p.asked {
 			if node != p.move.To {
-				h.dropCopy(node, p.token)
+				h.dropCopy(node, p.attemptID)
 			}
 		}
 	}

@@ -37,29 +37,29 @@ func (b *bench) receiving(id string, epoch uint64) *fakeAgent {
 }
 
 // leaving is a draining agent that has the output of some tasks and asks to hand it over.
-func (b *bench) leaving(id string, outputs int) (a *fakeAgent, tokens []task.Token) {
+func (b *bench) leaving(id string, outputs int) (a *fakeAgent, attemptIDs []task.AttemptID) {
 	b.t.Helper()
 	a = b.receiving(id, 0)
 	for i := range outputs {
-		tok := task.Token{Task: task.ID(fmt.Sprintf("%s-t%d", id, i)), Attempt: 1, Epoch: b.epoch(id)}
+		tok := task.AttemptID{Task: task.ID(fmt.Sprintf("%s-t%d", id, i)), Attempt: 1, Epoch: b.epoch(id)}
 		spec := task.Spec{Image: "i:1"}.WithDefaults(task.V2, false)
 		b.propose(state.Submit{Task: &task.Task{ID: tok.Task, Spec: spec}})
 		b.propose(state.Place{Decisions: []state.Decision{{Task: tok.Task, Attempt: 1, Node: task.NodeID(id), Epoch: tok.Epoch}}})
-		b.propose(state.Finish{Token: tok, Node: task.NodeID(id), Result: task.Result{Outcome: task.Exited, HasExit: true, Attempt: 1,
+		b.propose(state.Finish{AttemptID: tok, Node: task.NodeID(id), Result: task.Result{Outcome: task.Exited, HasExit: true, Attempt: 1,
 			Node: task.NodeID(id), OutputAddr: id + ":7451", Stdout: task.Stream{Bytes: 1 << 20, Kept: 1 << 20}}})
 		if got := b.holder(tok); got != id {
 			b.t.Fatalf("the output of %s is at %q", tok.Task, got)
 		}
-		tokens = append(tokens, tok)
+		attemptIDs = append(attemptIDs, tok)
 	}
 	unfit := "leaving"
 	b.propose(state.SetNode{Node: task.NodeID(id), Unfit: &unfit, Epoch: b.epoch(id)})
 	a.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_HandOn{HandOn: &ecsv1.HandOn{}}}
 	synctest.Wait()
-	return a, tokens
+	return a, attemptIDs
 }
 
-func (b *bench) holder(tok task.Token) string {
+func (b *bench) holder(tok task.AttemptID) string {
 	t := b.log.store.Snapshot().Task(tok.Task)
 	if t == nil || t.Result == nil {
 		return ""
@@ -70,8 +70,8 @@ func (b *bench) holder(tok task.Token) string {
 // proof is what an agent knows if it was ordered to copy the output in these tests.
 var proof = taskwire.TakeProof(&ecsv1.Take{Stdout: &ecsv1.Held{Sha256: make([]byte, 32)}, Stderr: &ecsv1.Held{Sha256: make([]byte, 32)}})
 
-func (a *fakeAgent) answer(tok task.Token, taken *ecsv1.Taken) {
-	taken.Token = taskwire.FromToken(tok)
+func (a *fakeAgent) answer(tok task.AttemptID, taken *ecsv1.Taken) {
+	taken.Token = taskwire.FromAttemptID(tok)
 	if taken.Proof == nil {
 		taken.Proof = proof
 	}
@@ -104,7 +104,7 @@ func (b *bench) wantOver(leaver *fakeAgent, moved, lost uint32) {
 func TestABusyReceiverIsAskedAgainAfterABackoff(t *testing.T) {
 	leading(t, func(b *bench) {
 		only := b.receiving("only", 0)
-		leaver, tokens := b.leaving("leaver", 1)
+		leaver, attemptIDs := b.leaving("leaver", 1)
 		began := time.Now()
 		for asked := 1; time.Since(began) < time.Minute; asked++ {
 			for wait := time.Now(); ordersTo(only) < asked; time.Sleep(100 * time.Millisecond) {
@@ -112,7 +112,7 @@ func TestABusyReceiverIsAskedAgainAfterABackoff(t *testing.T) {
 					t.Fatalf("got no order %d after %s", asked, time.Since(wait))
 				}
 			}
-			only.answer(tokens[0], busyNow())
+			only.answer(attemptIDs[0], busyNow())
 		}
 		if n := ordersTo(only); n < 5 || n > 9 {
 			t.Errorf("got %d orders in a minute, want one after each backoff", n)
@@ -126,8 +126,8 @@ func TestABusyReceiverIsAskedAgainAfterABackoff(t *testing.T) {
 		for n := ordersTo(only); ordersTo(only) == n; {
 			time.Sleep(time.Second)
 		}
-		only.answer(tokens[0], &ecsv1.Taken{})
-		if at := b.holder(tokens[0]); at != "only" {
+		only.answer(attemptIDs[0], &ecsv1.Taken{})
+		if at := b.holder(attemptIDs[0]); at != "only" {
 			t.Errorf("the output is at %s, want it moved", at)
 		}
 		b.wantOver(leaver, 1, 0)
@@ -140,13 +140,13 @@ func TestOtherReceiversAreTriedBeforeARetry(t *testing.T) {
 		for _, id := range []string{"a", "b", "c"} {
 			agents[id] = b.receiving(id, 0)
 		}
-		leaver, tokens := b.leaving("leaver", 1)
+		leaver, attemptIDs := b.leaving("leaver", 1)
 		refused := map[string]bool{}
 		for range agents {
 			for id, a := range agents {
 				if ordersTo(a) == 1 && !refused[id] {
 					refused[id] = true
-					a.answer(tokens[0], busyNow())
+					a.answer(attemptIDs[0], busyNow())
 					break
 				}
 			}
@@ -159,8 +159,8 @@ func TestOtherReceiversAreTriedBeforeARetry(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		for id, a := range agents {
 			if ordersTo(a) == 2 {
-				a.answer(tokens[0], &ecsv1.Taken{})
-				if at := b.holder(tokens[0]); at != id {
+				a.answer(attemptIDs[0], &ecsv1.Taken{})
+				if at := b.holder(attemptIDs[0]); at != id {
 					t.Errorf("the output is at %s, want %s", at, id)
 				}
 			}
@@ -172,7 +172,7 @@ func TestOtherReceiversAreTriedBeforeARetry(t *testing.T) {
 func TestAReceiverIsAskedAgainOnItsNextSession(t *testing.T) {
 	leading(t, func(b *bench) {
 		only := b.receiving("only", 0)
-		leaver, tokens := b.leaving("leaver", 1)
+		leaver, attemptIDs := b.leaving("leaver", 1)
 		if ordersTo(only) != 1 {
 			t.Fatalf("got %d orders, want 1", ordersTo(only))
 		}
@@ -186,7 +186,7 @@ func TestAReceiverIsAskedAgainOnItsNextSession(t *testing.T) {
 		if ordersTo(only) != 1 {
 			t.Fatalf("got %d orders on the new session, want 1", ordersTo(only))
 		}
-		only.answer(tokens[0], &ecsv1.Taken{})
+		only.answer(attemptIDs[0], &ecsv1.Taken{})
 		b.wantOver(leaver, 1, 0)
 	})
 }
@@ -195,12 +195,12 @@ func TestAReceiverIsAskedAgainOnItsNextSession(t *testing.T) {
 func TestAnAnswerIsAcceptedOnAnotherSession(t *testing.T) {
 	leading(t, func(b *bench) {
 		before := b.receiving("only", 0)
-		leaver, tokens := b.leaving("leaver", 1)
+		leaver, attemptIDs := b.leaving("leaver", 1)
 		before.cut()
 		only := b.receiving("only", b.epoch("only"))
-		only.answer(tokens[0], &ecsv1.Taken{})
+		only.answer(attemptIDs[0], &ecsv1.Taken{})
 		b.wantOver(leaver, 1, 0)
-		if at := b.holder(tokens[0]); at != "only" || ordersTo(only) != 0 || calledOff(only) != 0 {
+		if at := b.holder(attemptIDs[0]); at != "only" || ordersTo(only) != 0 || calledOff(only) != 0 {
 			t.Errorf("the output is at %s, %d orders, %d copies dropped; want the answer accepted", at, ordersTo(only), calledOff(only))
 		}
 	})
@@ -209,11 +209,11 @@ func TestAnAnswerIsAcceptedOnAnotherSession(t *testing.T) {
 func TestTheHandoverDoesNotWaitForALostReceiver(t *testing.T) {
 	leading(t, func(b *bench) {
 		before := b.receiving("only", 0)
-		leaver, tokens := b.leaving("leaver", 1)
+		leaver, attemptIDs := b.leaving("leaver", 1)
 		before.cut()
 		time.Sleep(task.DefaultLease + task.LeaseMargin + 2*time.Second)
 		b.wantOver(leaver, 0, 1)
-		if at := b.holder(tokens[0]); at != "leaver" {
+		if at := b.holder(attemptIDs[0]); at != "leaver" {
 			t.Errorf("the output is at %s, want it unmoved", at)
 		}
 	})
@@ -222,14 +222,14 @@ func TestTheHandoverDoesNotWaitForALostReceiver(t *testing.T) {
 func TestALateAnswerIsAccepted(t *testing.T) {
 	leading(t, func(b *bench) {
 		only := b.receiving("only", 0)
-		leaver, tokens := b.leaving("leaver", 1)
+		leaver, attemptIDs := b.leaving("leaver", 1)
 		time.Sleep(3 * orderWithin)
 		if ordersTo(only) != 1 || toldOf(leaver).GetOver() {
 			t.Fatalf("got %d orders, %v; want one in progress", ordersTo(only), toldOf(leaver))
 		}
-		only.answer(tokens[0], &ecsv1.Taken{})
+		only.answer(attemptIDs[0], &ecsv1.Taken{})
 		b.wantOver(leaver, 1, 0)
-		if at := b.holder(tokens[0]); at != "only" {
+		if at := b.holder(attemptIDs[0]); at != "only" {
 			t.Errorf("the output is at %s, want only", at)
 		}
 	})
@@ -241,7 +241,7 @@ func TestALateCopyIsDroppedIfAnotherAgentWasFaster(t *testing.T) {
 		for _, id := range []string{"a", "b"} {
 			agents[id] = b.receiving(id, 0)
 		}
-		leaver, tokens := b.leaving("leaver", 1)
+		leaver, attemptIDs := b.leaving("leaver", 1)
 		slow, quick := agents["a"], agents["b"]
 		if ordersTo(slow) == 0 {
 			slow, quick = quick, slow
@@ -250,16 +250,16 @@ func TestALateCopyIsDroppedIfAnotherAgentWasFaster(t *testing.T) {
 		if ordersTo(quick) != 1 {
 			t.Fatalf("got %d orders to the other when the first was overdue, want 1", ordersTo(quick))
 		}
-		quick.answer(tokens[0], &ecsv1.Taken{})
+		quick.answer(attemptIDs[0], &ecsv1.Taken{})
 		b.wantOver(leaver, 1, 0)
 		if calledOff(slow) != 1 || calledOff(quick) != 0 {
 			t.Fatalf("%d and %d copies dropped, want only the slow agent's", calledOff(slow), calledOff(quick))
 		}
-		slow.answer(tokens[0], &ecsv1.Taken{}) // sent before it received the order to drop
-		if calledOff(slow) != 2 || agents[b.holder(tokens[0])] != quick {
-			t.Errorf("%d copies dropped, the output is at %s", calledOff(slow), b.holder(tokens[0]))
+		slow.answer(attemptIDs[0], &ecsv1.Taken{}) // sent before it received the order to drop
+		if calledOff(slow) != 2 || agents[b.holder(attemptIDs[0])] != quick {
+			t.Errorf("%d copies dropped, the output is at %s", calledOff(slow), b.holder(attemptIDs[0]))
 		}
-		quick.answer(tokens[0], &ecsv1.Taken{}) // a repeated answer
+		quick.answer(attemptIDs[0], &ecsv1.Taken{}) // a repeated answer
 		if calledOff(quick) != 0 {
 			t.Error("the recorded copy was dropped")
 		}
@@ -270,17 +270,17 @@ func TestALateCopyIsDroppedIfAnotherAgentWasFaster(t *testing.T) {
 func TestCopiesAreRecordedAfterTheHandoverWasInterrupted(t *testing.T) {
 	leading(t, func(b *bench) {
 		only := b.receiving("only", 0)
-		leaver, tokens := b.leaving("leaver", 1)
+		leaver, attemptIDs := b.leaving("leaver", 1)
 		b.log.mu.Lock()
 		b.log.stuck = true
 		b.log.mu.Unlock()
-		only.answer(tokens[0], &ecsv1.Taken{})
-		if at := b.holder(tokens[0]); at != "leaver" {
+		only.answer(attemptIDs[0], &ecsv1.Taken{})
+		if at := b.holder(attemptIDs[0]); at != "leaver" {
 			t.Fatalf("the output is at %s before the move was committed", at)
 		}
 		leaver.cut()
 		synctest.Wait()
-		if at := b.holder(tokens[0]); at != "only" {
+		if at := b.holder(attemptIDs[0]); at != "only" {
 			t.Errorf("the output is at %s, want it at its copy", at)
 		}
 	})
@@ -290,16 +290,16 @@ func TestCopiesAreRecordedAfterTheHandoverWasInterrupted(t *testing.T) {
 func TestOnlyAnOrderedCopyIsAccepted(t *testing.T) {
 	leading(t, func(b *bench) {
 		thief := b.receiving("thief", 0)
-		leaver, tokens := b.leaving("a1", 2)
-		for _, tok := range tokens {
+		leaver, attemptIDs := b.leaving("a1", 2)
+		for _, tok := range attemptIDs {
 			thief.answer(tok, &ecsv1.Taken{Proof: []byte("a guess")})
 		}
-		if at := b.holder(tokens[0]); at != "a1" {
+		if at := b.holder(attemptIDs[0]); at != "a1" {
 			t.Errorf("the output is at %s, want it unmoved", at)
 		}
 		leaver.cut()
-		thief.answer(tokens[0], &ecsv1.Taken{Proof: []byte("a guess")})
-		if at := b.holder(tokens[0]); at != "a1" || calledOff(thief) != 1 {
+		thief.answer(attemptIDs[0], &ecsv1.Taken{Proof: []byte("a guess")})
+		if at := b.holder(attemptIDs[0]); at != "a1" || calledOff(thief) != 1 {
 			t.Errorf("the output is at %s after the session, %d copies dropped", at, calledOff(thief))
 		}
 	})
@@ -310,20 +310,20 @@ func TestOnlyAnOrderedCopyIsAccepted(t *testing.T) {
 func TestAnUnexpectedCopyIsRecordedIfItIsNeeded(t *testing.T) {
 	leading(t, func(b *bench) {
 		only := b.receiving("only", 0)
-		leaver, tokens := b.leaving("leaver", 1)
+		leaver, attemptIDs := b.leaving("leaver", 1)
 		leaver.cut()
-		only.answer(tokens[0], &ecsv1.Taken{})
-		if at := b.holder(tokens[0]); at != "only" || calledOff(only) != 0 {
+		only.answer(attemptIDs[0], &ecsv1.Taken{})
+		if at := b.holder(attemptIDs[0]); at != "only" || calledOff(only) != 0 {
 			t.Errorf("the output is at %s, %d copies dropped; want the copy recorded", at, calledOff(only))
 		}
 		fit := ""
 		b.propose(state.SetNode{Node: "only", Unfit: &fit, Epoch: b.epoch("only")})
 		other := b.receiving("other", 0)
-		other.answer(tokens[0], &ecsv1.Taken{})
-		if at := b.holder(tokens[0]); at != "only" || calledOff(other) != 1 {
+		other.answer(attemptIDs[0], &ecsv1.Taken{})
+		if at := b.holder(attemptIDs[0]); at != "only" || calledOff(other) != 1 {
 			t.Errorf("the output is at %s, %d copies dropped; want the second copy dropped", at, calledOff(other))
 		}
-		other.answer(task.Token{Task: "unknown", Attempt: 1, Epoch: 1}, &ecsv1.Taken{})
+		other.answer(task.AttemptID{Task: "unknown", Attempt: 1, Epoch: 1}, &ecsv1.Taken{})
 		if calledOff(other) != 2 {
 			t.Errorf("%d copies dropped, want that of an unknown task dropped too", calledOff(other))
 		}
@@ -333,12 +333,12 @@ func TestAnUnexpectedCopyIsRecordedIfItIsNeeded(t *testing.T) {
 func TestOutputThatCannotBeCopiedIsGivenUp(t *testing.T) {
 	leading(t, func(b *bench) {
 		only := b.receiving("only", 0)
-		leaver, tokens := b.leaving("leaver", 2)
+		leaver, attemptIDs := b.leaving("leaver", 2)
 		began, failed := time.Now(), 0
 		for answered := 0; !toldOf(leaver).GetOver() && time.Since(began) < 10*time.Minute; time.Sleep(100 * time.Millisecond) {
 			for _, m := range got(only, (*ecsv1.ControlMessage).GetTake)[answered:] {
 				answered++
-				if tok := taskwire.ToToken(m.GetToken()); tok == tokens[0] {
+				if tok := taskwire.ToAttemptID(m.GetToken()); tok == attemptIDs[0] {
 					failed++
 					only.answer(tok, &ecsv1.Taken{Problem: "another hash came"})
 				} else {
@@ -383,7 +383,7 @@ func TestTwoLeavingAgentsShareOneReceiver(t *testing.T) {
 			if open := len(waiting) - answered; open < 1 || open > 2*ordersPerAgent {
 				t.Fatalf("got %d open orders after %d answers, want at most %d", open, answered, 2*ordersPerAgent)
 			}
-			only.answer(taskwire.ToToken(waiting[answered].GetToken()), &ecsv1.Taken{})
+			only.answer(taskwire.ToAttemptID(waiting[answered].GetToken()), &ecsv1.Taken{})
 			answered++
 		}
 		b.wantOver(first, 5, 0)

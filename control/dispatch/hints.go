@@ -57,9 +57,9 @@ func (s *Server) Hints() Hints {
 type attemptTimes struct{ chosen, committed, sent time.Time }
 
 // Chosen records when nodes were chosen for attempts, before the placement is proposed.
-func (s *Server) Chosen(tokens []task.Token, at time.Time) {
+func (s *Server) Chosen(attemptIDs []task.AttemptID, at time.Time) {
 	s.withLeadership(func(t *leadership) {
-		for _, tok := range tokens {
+		for _, tok := range attemptIDs {
 			t.mu.times[tok] = &attemptTimes{chosen: at}
 		}
 	})
@@ -67,9 +67,9 @@ func (s *Server) Chosen(tokens []task.Token, at time.Time) {
 
 // Committed records when the placement was committed. The attempts may have ended by
 // then.
-func (s *Server) Committed(tokens []task.Token, at time.Time) {
+func (s *Server) Committed(attemptIDs []task.AttemptID, at time.Time) {
 	s.withLeadership(func(t *leadership) {
-		for _, tok := range tokens {
+		for _, tok := range attemptIDs {
 			if m := t.mu.times[tok]; m != nil {
 				m.committed = at
 			}
@@ -78,9 +78,9 @@ func (s *Server) Committed(tokens []task.Token, at time.Time) {
 }
 
 // Dropped removes the times of attempts whose placement was refused.
-func (s *Server) Dropped(tokens []task.Token) {
+func (s *Server) Dropped(attemptIDs []task.AttemptID) {
 	s.withLeadership(func(t *leadership) {
-		for _, tok := range tokens {
+		for _, tok := range attemptIDs {
 			delete(t.mu.times, tok)
 		}
 		t.mu.warmVersion++ // warm containers that were reserved for them are available again
@@ -101,7 +101,7 @@ func (s *Server) withLeadership(do func(*leadership)) {
 
 // assignmentSent records when an assignment was sent, and counts the warm container that
 // it will use.
-func (s *session) assignmentSent(tok task.Token, spec *task.Spec) {
+func (s *session) assignmentSent(tok task.AttemptID, spec *task.Spec) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.warm) > 0 {
@@ -112,8 +112,8 @@ func (s *session) assignmentSent(tok task.Token, spec *task.Spec) {
 	}
 }
 
-// fillBill adds an attempt's times to its bill.
-func (t *leadership) fillBill(tok task.Token, b *task.Bill) {
+// fillTimings adds an attempt's times to its bill.
+func (t *leadership) fillTimings(tok task.AttemptID, b *task.Timings) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	m := t.mu.times[tok]
@@ -133,7 +133,7 @@ func (t *leadership) pruneTimesLocked(sn *state.Snapshot) {
 	if len(t.mu.times) < 10_000 {
 		return
 	}
-	maps.DeleteFunc(t.mu.times, func(tok task.Token, m *attemptTimes) bool { return !m.committed.IsZero() && !live(sn, tok) })
+	maps.DeleteFunc(t.mu.times, func(tok task.AttemptID, m *attemptTimes) bool { return !m.committed.IsZero() && !live(sn, tok) })
 }
 
 func between(from, to time.Time) time.Duration {

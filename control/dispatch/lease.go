@@ -101,8 +101,8 @@ func (t *leadership) due() (due []loss, next time.Duration, rearm <-chan struct{
 					continue
 				}
 				due = append(due, loss{node: id, cmd: state.LoseAttempt{
-					Token:  lost.Live().Token(lost.ID),
-					Reason: fmt.Sprintf("no contact with node %s for its lease of %s", n.Name, lost.Spec.Lease),
+					AttemptID: lost.Live().AttemptID(lost.ID),
+					Reason:    fmt.Sprintf("no contact with node %s for its lease of %s", n.Name, lost.Spec.Lease),
 				}})
 				soon(proposeInterval)
 			}

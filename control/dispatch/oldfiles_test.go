@@ -106,16 +106,16 @@ func TestOtherTarsStayAsTheyAre(t *testing.T) {
 func TestAgentsGetOnlyWhatTheirRulesHave(t *testing.T) {
 	files, link := tarOf(t, fileEntry("a", 1)), tarOf(t, tar.Header{Typeflag: tar.TypeSymlink, Name: "l", Linkname: "a"})
 	for name, tt := range map[string]struct {
-		spec  task.Spec
-		rules uint32
-		want  task.Spec // with an image if it is assigned
-		lacks string
+		spec       task.Spec
+		logVersion uint32
+		want       task.Spec // with an image if it is assigned
+		lacks      string
 	}{
-		"a tar":                     {spec: withTar(link), rules: version.Rules, want: withTar(link)},
-		"pull":                      {spec: task.Spec{Image: "i:1", Pull: task.PullAlways}, rules: version.Rules, want: task.Spec{Image: "i:1", Pull: task.PullAlways}},
-		"files for an older agent":  {spec: withTar(files), rules: 6, want: withTar(nil, task.File{Path: "/a", Mode: 0o644, Content: []byte("x"), Size: 1})},
-		"a link for an older agent": {spec: withTar(link), rules: 6, lacks: "(files_tar)"},
-		"always for an older agent": {spec: task.Spec{Pull: task.PullAlways}, rules: 6, lacks: "(pull)"},
+		"a tar":                     {spec: withTar(link), logVersion: version.Log, want: withTar(link)},
+		"pull":                      {spec: task.Spec{Image: "i:1", Pull: task.PullAlways}, logVersion: version.Log, want: task.Spec{Image: "i:1", Pull: task.PullAlways}},
+		"files for an older agent":  {spec: withTar(files), logVersion: 6, want: withTar(nil, task.File{Path: "/a", Mode: 0o644, Content: []byte("x"), Size: 1})},
+		"a link for an older agent": {spec: withTar(link), logVersion: 6, lacks: "(files_tar)"},
+		"always for an older agent": {spec: task.Spec{Pull: task.PullAlways}, logVersion: 6, lacks: "(pull)"},
 		"never for the first one":   {spec: task.Spec{Pull: task.PullNever}, lacks: "(pull)"},
 	} {
 		leading(t, func(b *bench) {
@@ -124,7 +124,7 @@ func TestAgentsGetOnlyWhatTheirRulesHave(t *testing.T) {
 			spec.HideInput(&secrets)
 			spec.Secrets = []byte("sealed")
 			b.srv.cfg.OpenSecrets = func(task.ID, []byte) (task.Secrets, error) { return secrets, nil }
-			a := b.connectWithRules("a1", tt.rules, 0)
+			a := b.connectWithRules("a1", tt.logVersion, 0)
 			b.propose(state.Submit{Task: &task.Task{ID: "t1", Spec: spec}, Node: "a1", Epoch: b.epoch("a1")})
 
 			sent, result := got(a, (*ecsv1.ControlMessage).GetAssignment), b.log.store.Snapshot().Task("t1").Result

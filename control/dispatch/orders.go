@@ -11,8 +11,8 @@ import (
 
 // orderKey identifies an order by the receiving agent and the output.
 type orderKey struct {
-	node  task.NodeID
-	token task.Token
+	node      task.NodeID
+	attemptID task.AttemptID
 }
 
 // order is an order to copy an output that the agent has not answered yet.
@@ -80,7 +80,7 @@ func (h *handover) order(ctx context.Context, p *outputMove, to *session) error 
 		return nil
 	}
 	o := &order{outputMove: p, to: to, due: time.Now().Add(orderWithin + time.Duration(p.size/minRate)*time.Second)}
-	h.orders[orderKey{to.node, p.token}] = o
+	h.orders[orderKey{to.node, p.attemptID}] = o
 	h.reviewBy(o.due)
 	p.asked[to.node] = true
 	p.openOrders++
@@ -92,7 +92,7 @@ func (h *handover) order(ctx context.Context, p *outputMove, to *session) error 
 
 // end removes an order that has ended.
 func (h *handover) end(o *order) {
-	delete(h.orders, orderKey{o.to.node, o.token})
+	delete(h.orders, orderKey{o.to.node, o.attemptID})
 	o.openOrders--
 	h.ordersOf[o.to.node]--
 	if !o.overdue {
@@ -147,9 +147,9 @@ func (h *handover) handleAnswers() {
 // answered handles one answer. It may arrive after its order was overdue, or after the
 // session has ended on which the order was sent.
 func (h *handover) answered(key orderKey, a *ecsv1.Taken) {
-	p, o := h.open[key.token], h.orders[key]
+	p, o := h.open[key.attemptID], h.orders[key]
 	if p == nil {
-		h.dropCopy(key.node, key.token) // another agent holds the output by now
+		h.dropCopy(key.node, key.attemptID) // another agent holds the output by now
 		return
 	}
 	if a.GetProblem() == "" {
@@ -157,7 +157,7 @@ func (h *handover) answered(key orderKey, a *ecsv1.Taken) {
 		return
 	}
 	delete(p.asked, key.node)
-	h.cfg.Logger.Info("output not copied", "task", p.token.Task, "attempt", p.token.Attempt, "from", h.node, "by", key.node, "err", a.GetProblem())
+	h.cfg.Logger.Info("output not copied", "task", p.attemptID.Task, "attempt", p.attemptID.Attempt, "from", h.node, "by", key.node, "err", a.GetProblem())
 	if o == nil {
 		return // another agent was asked in the meantime
 	}

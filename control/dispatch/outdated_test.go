@@ -10,12 +10,12 @@ import (
 
 func TestAgentsOfOtherVersionsAreAcceptedWithinBounds(t *testing.T) {
 	for announced, older := range map[uint32]string{
-		version.ReleasedRules - 1: "newer version on the agent",
-		0:                         "", // an agent of the first release announces none
-		version.ReleasedRules:     "",
-		version.Rules:             "",
-		version.Rules + 1:         "",
-		version.Rules + 2:         "newer version on the control nodes",
+		version.FirstReleasedLog - 1: "newer version on the agent",
+		0:                            "", // an agent of the first release announces none
+		version.FirstReleasedLog:     "",
+		version.Log:                  "",
+		version.Log + 1:              "",
+		version.Log + 2:              "newer version on the control nodes",
 	} {
 		why := outdated(&ecsv1.Hello{Node: &ecsv1.Node{Version: "v-agent"}, Rules: announced})
 		if older == "" && why != "" || !strings.Contains(why, older) || why != "" && !strings.Contains(why, "v-agent") {

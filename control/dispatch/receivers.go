@@ -57,7 +57,7 @@ func (h *handover) receiver(p *outputMove) (to *session, wait bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for n := range sn.Nodes() {
-		if n.ID == h.node || !n.AcceptsTasks() || n.OutputAddr == "" || h.orders[orderKey{n.ID, p.token}] != nil {
+		if n.ID == h.node || !n.AcceptsTasks() || n.OutputAddr == "" || h.orders[orderKey{n.ID, p.attemptID}] != nil {
 			continue
 		}
 		other, pause := h.mu.sessions[n.ID], h.backoffs[n.ID].until

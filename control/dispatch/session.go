@@ -31,12 +31,12 @@ type session struct {
 	stream      rpc.Sessions_SessionServer
 	node        task.NodeID
 	epoch       uint64
-	rules       uint32     // the newest that the agent knows
+	logVersion  uint32     // the newest that the agent knows
 	description *task.Node // from its Hello, until describe has compared it
 	cancel      context.CancelCauseFunc
 	out         chan *ecsv1.ControlMessage
-	beats       chan heartbeat      // one slot, for the newest
-	sent        map[task.Token]bool // attempts that the agent has; used only by write
+	beats       chan heartbeat          // one slot, for the newest
+	sent        map[task.AttemptID]bool // attempts that the agent has; used only by write
 
 	// guarded by leadership.mu
 	images        map[string]bool
@@ -47,7 +47,7 @@ type session struct {
 	takesSpool   bool
 	spoolFree    int64
 	opened       time.Time
-	copiesToDrop map[task.Token]bool // output whose copy the agent may have to delete
+	copiesToDrop map[task.AttemptID]bool // output whose copy the agent may have to delete
 
 	dropReady chan struct{} // one slot: there are copiesToDrop
 
@@ -66,10 +66,10 @@ func (t *leadership) serve(stream rpc.Sessions_SessionServer, hello *ecsv1.Hello
 	stop := context.AfterFunc(t.ctx, func() { cancel(context.Canceled) })
 	defer stop()
 
-	s := &session{leadership: t, stream: stream, node: task.NodeID(hello.GetNode().GetId()), rules: version.KnownRules(hello.GetRules()), cancel: cancel,
+	s := &session{leadership: t, stream: stream, node: task.NodeID(hello.GetNode().GetId()), logVersion: version.KnownLog(hello.GetRules()), cancel: cancel,
 		out: make(chan *ecsv1.ControlMessage, 64), beats: make(chan heartbeat, 1),
-		sent: make(map[task.Token]bool), unfit: hello.GetNode().GetUnfit(), done: make(chan struct{}),
-		opened: time.Now(), copiesToDrop: make(map[task.Token]bool), dropReady: make(chan struct{}, 1)}
+		sent: make(map[task.AttemptID]bool), unfit: hello.GetNode().GetUnfit(), done: make(chan struct{}),
+		opened: time.Now(), copiesToDrop: make(map[task.AttemptID]bool), dropReady: make(chan struct{}, 1)}
 	welcome, err := s.open(ctx, hello)
 	if err != nil || welcome == nil {
 		return err
@@ -125,9 +125,9 @@ func (s *session) receive(ctx context.Context, to chan<- *ecsv1.AgentMessage, fa
 // open resumes or begins a registration. If welcome is nil, the agent was refused and has
 // been told why.
 func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome, error) {
-	running := make([]task.Token, 0, len(hello.GetRunning()))
+	running := make([]task.AttemptID, 0, len(hello.GetRunning()))
 	for _, r := range hello.GetRunning() {
-		running = append(running, taskwire.ToToken(r))
+		running = append(running, taskwire.ToAttemptID(r))
 	}
 	welcome := &ecsv1.Welcome{Lease: int64(task.DefaultLease)}
 	if epoch := hello.GetEpoch(); epoch != 0 {
@@ -140,7 +140,7 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 			if live(sn, tok) {
 				s.sent[tok] = true
 			} else {
-				welcome.Forget = append(welcome.Forget, taskwire.FromToken(tok))
+				welcome.Forget = append(welcome.Forget, taskwire.FromAttemptID(tok))
 			}
 		}
 		if n := sn.Node(s.node); n != nil {
@@ -166,16 +166,16 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 	}
 	for _, tok := range out.Forget {
 		delete(s.sent, tok)
-		welcome.Forget = append(welcome.Forget, taskwire.FromToken(tok))
+		welcome.Forget = append(welcome.Forget, taskwire.FromAttemptID(tok))
 	}
 	s.cfg.Logger.Info("agent registered", "node", s.node, "name", node.Name, "zone", node.Zone, "epoch", s.epoch, "term", s.term)
 	return welcome, nil
 }
 
 // live reports whether this attempt has not ended according to the replicated state.
-func live(sn *state.Snapshot, tok task.Token) bool {
+func live(sn *state.Snapshot, tok task.AttemptID) bool {
 	t := sn.Task(tok.Task)
-	return t != nil && t.Live() != nil && t.Live().Token(t.ID) == tok
+	return t != nil && t.Live() != nil && t.Live().AttemptID(t.ID) == tok
 }
 
 func (s *session) message(m *ecsv1.ControlMessage) *ecsv1.ControlMessage {
@@ -196,7 +196,7 @@ func (s *session) send(ctx context.Context, m *ecsv1.ControlMessage) error {
 // write is the only goroutine that sends. It sends assignments and stops as soon as the
 // replicated state changes, and the messages that others queued. It ends after a refusal.
 func (s *session) write(ctx context.Context, g *errgroup.Group) error {
-	stopped := make(map[task.Token]time.Duration)
+	stopped := make(map[task.AttemptID]time.Duration)
 	for {
 		sn := s.cfg.Snapshot()
 		changed := sn.WatchOn(s.node)
@@ -233,10 +233,10 @@ func (s *session) write(ctx context.Context, g *errgroup.Group) error {
 // sync sends every assignment and stop that the agent does not know yet. stopped has the
 // stops that were sent, with their grace, which can be shortened. It returns the attempts
 // that it can't send, with their results: only these fail.
-func (s *session) sync(sn *state.Snapshot, stopped map[task.Token]time.Duration) (failed map[task.Token]task.Result, err error) {
-	failed, present := make(map[task.Token]task.Result), make(map[task.Token]bool)
+func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Duration) (failed map[task.AttemptID]task.Result, err error) {
+	failed, present := make(map[task.AttemptID]task.Result), make(map[task.AttemptID]bool)
 	for t := range sn.On(s.node) {
-		tok := t.Live().Token(t.ID)
+		tok := t.Live().AttemptID(t.ID)
 		present[tok] = true
 		if !s.sent[tok] {
 			if tok.Epoch != s.epoch {
@@ -258,19 +258,19 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.Token]time.Duration)
 		if grace, sent := stopped[tok]; t.StopAs != "" && (!sent || grace != t.StopGrace) {
 			stopped[tok] = t.StopGrace
 			if err := s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Stop{Stop: &ecsv1.StopAttempt{
-				Token: taskwire.FromToken(tok), Outcome: string(t.StopAs), Reason: t.StopReason, Grace: int64(t.StopGrace)}}})); err != nil {
+				Token: taskwire.FromAttemptID(tok), Outcome: string(t.StopAs), Reason: t.StopReason, Grace: int64(t.StopGrace)}}})); err != nil {
 				return nil, err
 			}
 		}
 	}
-	maps.DeleteFunc(s.sent, func(tok task.Token, _ bool) bool { return !present[tok] })
-	maps.DeleteFunc(stopped, func(tok task.Token, _ time.Duration) bool { return !present[tok] })
+	maps.DeleteFunc(s.sent, func(tok task.AttemptID, _ bool) bool { return !present[tok] })
+	maps.DeleteFunc(stopped, func(tok task.AttemptID, _ time.Duration) bool { return !present[tok] })
 	return failed, nil
 }
 
 // fail ends an attempt that was never sent to the agent.
-func (s *session) fail(ctx context.Context, tok task.Token, result task.Result) error {
-	_, err := s.cfg.Log.Propose(ctx, state.Finish{Token: tok, Node: s.node, Result: result})
+func (s *session) fail(ctx context.Context, tok task.AttemptID, result task.Result) error {
+	_, err := s.cfg.Log.Propose(ctx, state.Finish{AttemptID: tok, Node: s.node, Result: result})
 	return err
 }
 
@@ -322,17 +322,17 @@ func (s *session) read(ctx context.Context, g *errgroup.Group) error {
 
 // report commits a status and acknowledges it.
 func (s *session) report(ctx context.Context, st *ecsv1.AttemptStatus, received time.Time) error {
-	tok := taskwire.ToToken(st.GetToken())
+	tok := taskwire.ToAttemptID(st.GetToken())
 	var cmd state.Command
 	final := st.GetResult() != nil
 	if final {
-		bill := taskwire.ToBill(st.GetBill())
-		s.fillBill(tok, &bill)
+		timings := taskwire.ToTimings(st.GetBill())
+		s.fillTimings(tok, &timings)
 		result := *taskwire.ToResult(st.GetResult())
 		result.Attempt, result.Node = tok.Attempt, s.node
-		cmd = state.Finish{Token: tok, Node: s.node, Result: result, Bill: bill, StartedAt: taskwire.ToTime(st.GetStartedAt())}
+		cmd = state.Finish{AttemptID: tok, Node: s.node, Result: result, Timings: timings, StartedAt: taskwire.ToTime(st.GetStartedAt())}
 	} else {
-		cmd = state.Progress{Token: tok, Node: s.node, StartedAt: taskwire.ToTime(st.GetStartedAt())}
+		cmd = state.Progress{AttemptID: tok, Node: s.node, StartedAt: taskwire.ToTime(st.GetStartedAt())}
 	}
 	out, err := s.cfg.Log.Propose(ctx, cmd)
 	if err != nil {

@@ -84,8 +84,8 @@ func TestExplainSaysWhenAFailedProgramIsRetried(t *testing.T) {
 	w := newWorld(t)
 	w.node("n1", "a")
 	w.put("t", "n1", func(s *task.Spec) { s.ProgramRetries, s.RetryBackoff = 1, time.Minute })
-	tok := w.sn().Task("t").Live().Token("t")
-	w.all(state.Finish{Token: tok, Result: task.Result{Outcome: task.Exited, ExitCode: 3, HasExit: true}})
+	tok := w.sn().Task("t").Live().AttemptID("t")
+	w.all(state.Finish{AttemptID: tok, Result: task.Result{Outcome: task.Exited, ExitCode: 3, HasExit: true}})
 	at := w.sn().Task("t").RetryAt().UTC().Format("2006-01-02T15:04:05.999Z")
 	want := "attempt 1 exited with code 3, the next may begin at " + at + " (1 of at most 1 retry of the program)"
 	if got, position := place.Explain(w.sn(), place.Hints{}, "t"); got != want || position != 0 {
@@ -98,7 +98,7 @@ func TestExplainSaysWhenALostAttemptIsRetried(t *testing.T) {
 	w.node("n1", "a")
 	w.put("t", "n1", func(s *task.Spec) { s.InfrastructureRetries = 3 })
 	lose := func() {
-		w.all(state.Finish{Token: w.sn().Task("t").Live().Token("t"), Result: task.Result{Outcome: task.Interrupted}})
+		w.all(state.Finish{AttemptID: w.sn().Task("t").Live().AttemptID("t"), Result: task.Result{Outcome: task.Interrupted}})
 	}
 	lose()
 	w.all(state.Place{Decisions: []state.Decision{{Task: "t", Attempt: 2, Node: "n1", Epoch: w.sn().Node("n1").Epoch}}})

@@ -21,7 +21,7 @@ func (w *world) finishOne() {
 			first = t
 		}
 	}
-	w.all(state.Finish{Token: first.Live().Token(first.ID), Result: task.Result{Outcome: task.Exited, HasExit: true}})
+	w.all(state.Finish{AttemptID: first.Live().AttemptID(first.ID), Result: task.Result{Outcome: task.Exited, HasExit: true}})
 }
 
 // Somebody who asks for little gets the next free room, however many tasks of others wait.
@@ -215,7 +215,7 @@ func TestNoNodeWithALongTaskIsKept(t *testing.T) {
 	for i := range 100 {
 		next := task.ID(fmt.Sprint("small", i))
 		w.submit(next, size(3000, 1<<30))
-		w.all(state.Finish{Token: w.sn().Task(last).Live().Token(last), Result: task.Result{Outcome: task.Exited, HasExit: true}})
+		w.all(state.Finish{AttemptID: w.sn().Task(last).Live().AttemptID(last), Result: task.Result{Outcome: task.Exited, HasExit: true}})
 		p.Update(w.sn())
 		w.place(p.Place(0))
 		if w.sn().Task(next).State == task.Pending {

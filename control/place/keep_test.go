@@ -60,7 +60,7 @@ func (b *busy) schedule() {
 func (b *busy) step() bool {
 	for _, id := range b.order {
 		if t := b.sn().UnfinishedTask(id); t != nil && t.State != task.Pending && !strings.HasPrefix(string(id), "service") {
-			b.all(state.Finish{Token: t.Live().Token(id), Result: task.Result{Outcome: task.Exited, HasExit: true}})
+			b.all(state.Finish{AttemptID: t.Live().AttemptID(id), Result: task.Result{Outcome: task.Exited, HasExit: true}})
 			b.schedule()
 			return true
 		}

@@ -14,12 +14,12 @@ import (
 // Admit lets this node accept connections from the cluster's peers. The leader has
 // decided that the node is new, and has not acknowledged anything before; l is the
 // lineage of the leader's state. See Config.Closed.
-func (n *Node) Admit(l state.Lineage) error {
+func (n *Node) Admit(l state.Incarnation) error {
 	up := n.up.Load()
 	if up == nil {
 		return nil
 	}
-	if err := n.storeLineage(l, up.stable, up.gate); err != nil {
+	if err := n.storeIncarnation(l, up.stable, up.gate); err != nil {
 		return err
 	}
 	up.gate.open.Store(true)

@@ -17,7 +17,7 @@ import (
 )
 
 // aGate returns an open gate of a node with the given lineage.
-func aGate(t *testing.T, net *memnet.Net, name string, l state.Lineage) *gate {
+func aGate(t *testing.T, net *memnet.Net, name string, l state.Incarnation) *gate {
 	t.Helper()
 	store := state.NewStore(state.Limits{})
 	if l.Cluster != "" {
@@ -46,17 +46,17 @@ func aGate(t *testing.T, net *memnet.Net, name string, l state.Lineage) *gate {
 func TestForeignPeersAreRefused(t *testing.T) {
 	for _, tt := range []struct {
 		name           string
-		caller, called state.Lineage
+		caller, called state.Incarnation
 		want           bool
 	}{
-		{"the same history", state.Lineage{Cluster: "one", Recovery: "r"}, state.Lineage{Cluster: "one", Recovery: "r"}, true},
-		{"caller from before the recovery", state.Lineage{Cluster: "one"}, state.Lineage{Cluster: "one", Recovery: "r"}, false},
-		{"called node from before the recovery", state.Lineage{Cluster: "one", Recovery: "r"}, state.Lineage{Cluster: "one"}, false},
-		{"recovered separately", state.Lineage{Cluster: "one", Recovery: "q"}, state.Lineage{Cluster: "one", Recovery: "r"}, false},
-		{"caller of another cluster", state.Lineage{Cluster: "two"}, state.Lineage{Cluster: "one"}, false},
-		{"new called node", state.Lineage{Cluster: "one", Recovery: "r"}, state.Lineage{}, true},
-		{"new caller", state.Lineage{}, state.Lineage{Cluster: "one"}, true},
-		{"new caller, recovered called node", state.Lineage{}, state.Lineage{Cluster: "one", Recovery: "r"}, false},
+		{"the same history", state.Incarnation{Cluster: "one", Recovery: "r"}, state.Incarnation{Cluster: "one", Recovery: "r"}, true},
+		{"caller from before the recovery", state.Incarnation{Cluster: "one"}, state.Incarnation{Cluster: "one", Recovery: "r"}, false},
+		{"called node from before the recovery", state.Incarnation{Cluster: "one", Recovery: "r"}, state.Incarnation{Cluster: "one"}, false},
+		{"recovered separately", state.Incarnation{Cluster: "one", Recovery: "q"}, state.Incarnation{Cluster: "one", Recovery: "r"}, false},
+		{"caller of another cluster", state.Incarnation{Cluster: "two"}, state.Incarnation{Cluster: "one"}, false},
+		{"new called node", state.Incarnation{Cluster: "one", Recovery: "r"}, state.Incarnation{}, true},
+		{"new caller", state.Incarnation{}, state.Incarnation{Cluster: "one"}, true},
+		{"new caller, recovered called node", state.Incarnation{}, state.Incarnation{Cluster: "one", Recovery: "r"}, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			net := memnet.New(1)
@@ -99,7 +99,7 @@ func TestForeignPeersAreRefused(t *testing.T) {
 func TestAPeerThatBecomesForeignIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := memnet.New(1)
-		caller, called := aGate(t, net, "c1", state.Lineage{Cluster: "one"}), aGate(t, net, "c2", state.Lineage{})
+		caller, called := aGate(t, net, "c1", state.Incarnation{Cluster: "one"}), aGate(t, net, "c2", state.Incarnation{})
 		defer caller.Close()
 		defer called.Close()
 		heard := make(chan string)
@@ -127,7 +127,7 @@ func TestAPeerThatBecomesForeignIsIgnored(t *testing.T) {
 			t.Fatalf("%v, want data accepted from a peer that is not known to be foreign", err)
 		}
 		synctest.Wait() // it continues to read
-		if err := called.node.storeLineage(state.Lineage{Cluster: "two"}, raft.NewInmemStore(), called); err != nil {
+		if err := called.node.storeIncarnation(state.Incarnation{Cluster: "two"}, raft.NewInmemStore(), called); err != nil {
 			t.Fatal(err)
 		}
 		_, err = conn.Write([]byte("later"))
@@ -138,10 +138,10 @@ func TestAPeerThatBecomesForeignIsIgnored(t *testing.T) {
 }
 
 // A node that was new when it dialed dials again when it knows its cluster.
-func TestConnectionsWithAnOldLineageAreClosed(t *testing.T) {
+func TestConnectionsWithAnOldIncarnationAreClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := memnet.New(1)
-		caller, called := aGate(t, net, "c1", state.Lineage{}), aGate(t, net, "c2", state.Lineage{})
+		caller, called := aGate(t, net, "c1", state.Incarnation{}), aGate(t, net, "c2", state.Incarnation{})
 		defer caller.Close()
 		defer called.Close()
 		conn, err := caller.Dial(raft.ServerAddress(called.Addr().String()), time.Second)
@@ -150,22 +150,22 @@ func TestConnectionsWithAnOldLineageAreClosed(t *testing.T) {
 		}
 		defer conn.Close()
 		stable := raft.NewInmemStore()
-		want := state.Lineage{Cluster: "one", Recovery: "r"}
-		if err := caller.node.storeLineage(want, stable, caller); err != nil {
+		want := state.Incarnation{Cluster: "one", Recovery: "r"}
+		if err := caller.node.storeIncarnation(want, stable, caller); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := conn.Write([]byte("x")); err == nil {
 			t.Error("the old connection still works")
 		}
 		again := &Node{cfg: caller.node.cfg}
-		if err := again.loadLineage(stable); err != nil || again.Lineage() != want {
-			t.Errorf("got %+v, %v after a restart, want %+v", again.Lineage(), err, want)
+		if err := again.loadIncarnation(stable); err != nil || again.Incarnation() != want {
+			t.Errorf("got %+v, %v after a restart, want %+v", again.Incarnation(), err, want)
 		}
 	})
 }
 
 func TestPrefaceIsReadAsWritten(t *testing.T) {
-	want := state.Lineage{Cluster: "one", Recovery: strings.Repeat("r", 255)}
+	want := state.Incarnation{Cluster: "one", Recovery: strings.Repeat("r", 255)}
 	whole := appendPreface(nil, want)
 	if got, err := readPreface(bytes.NewReader(whole)); err != nil || got != want {
 		t.Errorf("got %+v, %v, want %+v", got, err, want)

@@ -246,11 +246,11 @@ func (n *Node) compose(batch []*proposal) (done func([]state.Outcome)) {
 
 // send stamps a batch with time and rules, and proposes it to Raft.
 func (n *Node) send(r *raft.Raft, batch []*proposal) (raft.ApplyFuture, error) {
-	now, rules := taskwire.FromTime(time.Now()), n.cfg.Store.Snapshot().Rules()
+	now, logVersion := taskwire.FromTime(time.Now()), n.cfg.Store.Snapshot().LogVersion()
 	entry := &ecsv1.Entry{Commands: make([]*ecsv1.Command, len(batch))}
 	for i, p := range batch {
 		p.command.Now = now
-		state.Stamp(p.command, rules)
+		state.Stamp(p.command, logVersion)
 		entry.Commands[i] = p.command
 	}
 	data, err := proto.Marshal(entry)

@@ -183,8 +183,8 @@ type Node struct {
 	up      atomic.Pointer[running]
 	started time.Time
 	log     *parallelLog // set by Run
-	// lineage is known before the state is read from disk; nil on a node without state.
-	lineage atomic.Pointer[state.Lineage]
+	// incarnation is known before the state is read from disk; nil on a node without state.
+	incarnation atomic.Pointer[state.Incarnation]
 
 	proposals proposals
 	applied   signal // fires after each entry applied
@@ -290,7 +290,7 @@ func (n *Node) start(stores *Stores) (*running, error) {
 	})
 	up.transport.awaitDisk = n.log.awaitDisk
 	up.transport.beat = n.cfg.HeartbeatTimeout / beatsPerTimeout
-	err := errors.Join(n.dropOutdatedLog(stores), n.loadLineage(stores.Stable))
+	err := errors.Join(n.dropOutdatedLog(stores), n.loadIncarnation(stores.Stable))
 	if err == nil {
 		up.raft, err = raft.NewRaft(n.raftConfig(logger), &fsm{node: n, transport: up.transport, gate: up.gate, stable: stores.Stable},
 			stores.Log, stores.Stable, stores.Snapshots, up.transport)
@@ -301,7 +301,7 @@ func (n *Node) start(stores *Stores) (*running, error) {
 	}
 	up.stable = stores.Stable
 	if !up.hasState() {
-		n.lineage.Store(nil) // it was admitted once, but never received state
+		n.incarnation.Store(nil) // it was admitted once, but never received state
 	}
 	if !n.cfg.Closed || up.hasState() {
 		up.gate.open.Store(true)

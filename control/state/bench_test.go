@@ -32,7 +32,7 @@ func crowd(b *testing.B, tasks int) *world {
 			n := w.node(task.NodeID(fmt.Sprintf("node%03d", j%100)))
 			submits = append(submits, state.Submit{Task: aTask(id, keyed(string(id)))})
 			place.Decisions = append(place.Decisions, state.Decision{Task: id, Attempt: 1, Node: n.ID, Epoch: n.Epoch})
-			finishes = append(finishes, state.Finish{Token: task.Token{Task: id, Attempt: 1, Epoch: n.Epoch},
+			finishes = append(finishes, state.Finish{AttemptID: task.AttemptID{Task: id, Attempt: 1, Epoch: n.Epoch},
 				Result: task.Result{Outcome: task.Exited, HasExit: true, ImageDigest: "sha256:" + string(make([]byte, 64)),
 					Stdout: task.Stream{Head: make([]byte, 200), Bytes: 200, Kept: 200, SHA256: [32]byte{1}}}})
 		}
@@ -74,11 +74,11 @@ func lives(b *testing.B, now time.Time, n *task.Node, first, count int) [][]byte
 	steps := make([][]state.Command, 4)
 	for i := range count {
 		id := taskID(first + i)
-		tok := task.Token{Task: id, Attempt: 1, Epoch: n.Epoch}
+		tok := task.AttemptID{Task: id, Attempt: 1, Epoch: n.Epoch}
 		steps[0] = append(steps[0], state.Submit{Task: aTask(id, keyed(string(id)))})
 		steps[1] = append(steps[1], state.Place{Decisions: []state.Decision{{Task: id, Attempt: 1, Node: n.ID, Epoch: n.Epoch}}})
-		steps[2] = append(steps[2], state.Progress{Token: tok, StartedAt: now})
-		steps[3] = append(steps[3], state.Finish{Token: tok, Result: task.Result{Outcome: task.Exited}})
+		steps[2] = append(steps[2], state.Progress{AttemptID: tok, StartedAt: now})
+		steps[3] = append(steps[3], state.Finish{AttemptID: tok, Result: task.Result{Outcome: task.Exited}})
 	}
 	var out [][]byte
 	for _, s := range steps {

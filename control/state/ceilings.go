@@ -19,7 +19,7 @@ func (cmd UpdateKey) apply(c *change) Outcome {
 	switch {
 	case !ok:
 		return refuse(task.CodeNotFound, "there is no such key")
-	case c.rules < rulesTeams:
+	case c.logVersion < logVersionTeams:
 		return refuse(task.CodeBadRequest, "these rules have no changes of keys")
 	}
 	next := *old

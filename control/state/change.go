@@ -12,8 +12,8 @@ import (
 // stamped is a command with the time and the rules that its proposer gave it.
 type stamped struct {
 	Command
-	now   time.Time
-	rules uint32
+	now        time.Time
+	logVersion uint32
 }
 
 // change collects what the commands of one log entry do to the previous snapshot. Its
@@ -24,7 +24,7 @@ type change struct {
 	index        uint64
 	ordinal      uint64 // of the command that is being applied
 	now          time.Time
-	rules        uint32 // of that command
+	logVersion   uint32 // of that command
 	counts       Counts
 	justFinished []*task.Task // by this entry, like departed
 	departed     []Departures
@@ -35,7 +35,7 @@ type change struct {
 	incarnation uint64
 	recovery    string
 	recoveredAt uint64
-	inUse       rulesInUse
+	inUse       logVersionInUse
 	lastQueued  uint64
 	recent      *ownerChange
 
@@ -156,12 +156,12 @@ func (c *change) liveOn(node task.NodeID) []*task.Task {
 }
 
 // liveTask returns the task whose live attempt the token names, or nil.
-func (c *change) liveTask(tok task.Token) *task.Task {
+func (c *change) liveTask(tok task.AttemptID) *task.Task {
 	t := c.task(tok.Task)
 	if t == nil {
 		return nil
 	}
-	if live := t.Live(); live == nil || tokensChecked && live.Token(t.ID) != tok {
+	if live := t.Live(); live == nil || tokensChecked && live.AttemptID(t.ID) != tok {
 		return nil
 	}
 	return t

@@ -36,7 +36,7 @@ type Submit struct {
 // still runs. All its other attempts have ended.
 type Register struct {
 	Node    task.Node
-	Running []task.Token
+	Running []task.AttemptID
 }
 
 // Place starts the next attempts of pending tasks.
@@ -55,17 +55,17 @@ type Decision struct {
 
 // Progress reports that an attempt's program has started.
 type Progress struct {
-	Token     task.Token
+	AttemptID task.AttemptID
 	Node      task.NodeID // the reporting node, which must be the attempt's own; empty: not checked
 	StartedAt time.Time   // the agent's clock
 }
 
 // Finish reports how an attempt ended.
 type Finish struct {
-	Token  task.Token
-	Node   task.NodeID // the reporting node, which must be the attempt's own; empty: not checked
-	Result task.Result
-	Bill   task.Bill // the agent's and the leader's parts
+	AttemptID task.AttemptID
+	Node      task.NodeID // the reporting node, which must be the attempt's own; empty: not checked
+	Result    task.Result
+	Timings   task.Timings // the agent's and the leader's parts
 	// StartedAt is when the program started, by the agent's clock; zero if it never did.
 	// A short program can end before its Progress is reported.
 	StartedAt time.Time
@@ -94,8 +94,8 @@ type LoseNode struct {
 
 // LoseAttempt ends one attempt that has a longer lease of its own, which has expired.
 type LoseAttempt struct {
-	Token  task.Token
-	Reason string
+	AttemptID task.AttemptID
+	Reason    string
 }
 
 // SetNode sets whether a node is drained (by an operator) and why it is unfit (by its
@@ -179,9 +179,9 @@ type Outcome struct {
 	Placed  []task.ID  // Place: the tasks whose decisions were accepted
 	// Forget lists the attempts of Register.Running that are no longer live. The agent
 	// ends them without a report.
-	Forget []task.Token
-	Lost   []task.Token // attempts that ended because their node is lost
-	Ended  []task.ID    // Expire, Forget, Resume and MoveOutputs: the tasks that were changed
+	Forget []task.AttemptID
+	Lost   []task.AttemptID // attempts that ended because their node is lost
+	Ended  []task.ID        // Expire, Forget, Resume and MoveOutputs: the tasks that were changed
 	// Err is why the command was refused, always a *task.Error, or nil.
 	Err error
 	// Committed is the time from the proposal until the command was applied. It is set

@@ -42,7 +42,7 @@ func (c *change) retry(t *task.Task, r *task.Result) bool {
 		return false
 	}
 	lost, failed := t.Failures()
-	if c.rules >= rulesFreeMoves {
+	if c.logVersion >= logVersionFreeMoves {
 		lost -= t.Moved()
 	}
 	switch {
@@ -50,7 +50,7 @@ func (c *change) retry(t *task.Task, r *task.Result) bool {
 		if lost > t.Spec.InfrastructureRetries {
 			return false
 		}
-		if c.rules >= rulesBackOffLost {
+		if c.logVersion >= logVersionBackOffLost {
 			c.backOffLost(t, lost)
 		}
 	case !t.Spec.ProgramFailed(r) || failed > t.Spec.ProgramRetries:
@@ -108,7 +108,7 @@ func (c *change) finish(t *task.Task, r task.Result) {
 	t.Result = &r
 	t.FinishedAt = c.now
 	t.Spec = t.Spec.Wiped()
-	t.Bill.LeaderTotal = max(0, c.now.Sub(t.SubmittedAt)) // two leaders' clocks may differ
+	t.Timings.LeaderTotal = max(0, c.now.Sub(t.SubmittedAt)) // two leaders' clocks may differ
 	c.justFinished = append(c.justFinished, t)
 }
 
@@ -120,7 +120,7 @@ func stopReason(t *task.Task, o task.Outcome) string {
 }
 
 // stale refuses a token that does not name a live attempt.
-func (c *change) stale(tok task.Token) Outcome {
+func (c *change) stale(tok task.AttemptID) Outcome {
 	out := refuse(task.CodeStale, fmt.Sprintf("attempt %d of task %s in epoch %d is not live", tok.Attempt, tok.Task, tok.Epoch))
 	out.Task = c.task(tok.Task)
 	return out
@@ -128,8 +128,8 @@ func (c *change) stale(tok task.Token) Outcome {
 
 // merged adds the parts of a bill that come with a result to those that are already
 // known.
-func merged(b, with task.Bill) task.Bill {
-	return task.Bill{
+func merged(b, with task.Timings) task.Timings {
+	return task.Timings{
 		Accepted:  cmp.Or(with.Accepted, b.Accepted),
 		Committed: cmp.Or(with.Committed, b.Committed),
 		Queued:    cmp.Or(with.Queued, b.Queued),

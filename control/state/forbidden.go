@@ -58,7 +58,7 @@ func ForbiddenCapability(c *access.Ceilings, s *task.Spec) string {
 // refuseForbidden refuses a new task that the ceilings of its owner forbid. Its proposer has
 // checked that as well, but may not have known the newest ones.
 func (c *change) refuseForbidden(t *task.Task) error {
-	if c.rules < rulesCeilings {
+	if c.logVersion < logVersionCeilings {
 		return nil
 	}
 	ceilings, _ := c.access.ceilings.Get([]byte(t.Owner))

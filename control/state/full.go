@@ -10,15 +10,15 @@ import (
 // occupied is how much of the queue is taken, by all owners and by one.
 type occupied struct {
 	Counts
-	owner  string
-	own    Waiting
-	limits Limits
-	rules  uint32
+	owner      string
+	own        Waiting
+	limits     Limits
+	logVersion uint32
 }
 
 func (c *change) occupied(owner string) occupied {
 	own := c.waitingOf(owner)
-	return occupied{Counts: c.counts, owner: owner, own: own, limits: c.limits, rules: c.rules}
+	return occupied{Counts: c.counts, owner: owner, own: own, limits: c.limits, logVersion: c.logVersion}
 }
 
 // Full returns the refusal that a new task gets because too many tasks wait, or nil. quota
@@ -26,7 +26,7 @@ func (c *change) occupied(owner string) occupied {
 // placed at once although those of others wait.
 func (s *Store) Full(t *task.Task, quota int) error {
 	sn := s.Snapshot()
-	o := occupied{Counts: sn.counts, owner: t.Owner, own: sn.WaitingOf(t.Owner), limits: s.limits, rules: sn.Rules()}
+	o := occupied{Counts: sn.counts, owner: t.Owner, own: sn.WaitingOf(t.Owner), limits: s.limits, logVersion: sn.LogVersion()}
 	if err := o.refuseRetries(quota); err != nil || o.own.Tasks == 0 {
 		return err
 	}
@@ -49,7 +49,7 @@ func (o *occupied) refuseRetries(quota int) error {
 		return nil
 	}
 	failed, size := o.own.Failed, o.own.FailedBytes
-	if o.rules < rulesFailedQuota {
+	if o.logVersion < logVersionFailedQuota {
 		failed, size = o.own.BackingOff, o.own.BackingOffBytes
 	}
 	if failed >= quota || size >= o.limits.MaxPendingBytes/2 {

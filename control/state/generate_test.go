@@ -18,7 +18,7 @@ func (m *model) command() state.Command {
 	case n < 44:
 		return m.place()
 	case n < 54:
-		return state.Progress{Token: m.token(), StartedAt: m.w.now}
+		return state.Progress{AttemptID: m.attemptID(), StartedAt: m.w.now}
 	case n < 72:
 		return m.finish()
 	case n < 77:
@@ -28,7 +28,7 @@ func (m *model) command() state.Command {
 	case n < 86:
 		return m.loseNode()
 	case n < 90:
-		return state.LoseAttempt{Token: m.token(), Reason: "drawn"}
+		return state.LoseAttempt{AttemptID: m.attemptID(), Reason: "drawn"}
 	case n < 93:
 		return m.setNode()
 	case n < 95:
@@ -147,9 +147,9 @@ func (m *model) finish() state.Command {
 	all := task.Outcomes()
 	o := pick(m, task.Exited, task.Exited, task.Exited, task.Interrupted, task.Cancelled, all[m.rng.IntN(len(all))])
 	return state.Finish{
-		Token:     m.token(),
+		AttemptID: m.attemptID(),
 		Result:    task.Result{Outcome: o, ExitCode: m.rng.IntN(3), HasExit: o == task.Exited, Reason: "drawn", Stdout: task.Stream{Head: []byte("out"), Bytes: 3, Kept: 3}},
-		Bill:      task.Bill{Run: time.Duration(m.rng.IntN(1000))},
+		Timings:   task.Timings{Run: time.Duration(m.rng.IntN(1000))},
 		StartedAt: time.Unix(int64(m.rng.IntN(3)), 0).UTC(),
 	}
 }
@@ -170,11 +170,11 @@ func (m *model) register() state.Command {
 	c := state.Register{Node: n}
 	for t := range m.w.sn().On(n.ID) {
 		if m.rng.IntN(4) > 0 {
-			c.Running = append(c.Running, t.Live().Token(t.ID))
+			c.Running = append(c.Running, t.Live().AttemptID(t.ID))
 		}
 	}
 	if m.rng.IntN(4) == 0 {
-		c.Running = append(c.Running, m.token())
+		c.Running = append(c.Running, m.attemptID())
 	}
 	return c
 }
@@ -209,20 +209,20 @@ func (m *model) setNode() state.Command {
 
 func (m *model) nodeID() task.NodeID { return pick[task.NodeID](m, "n1", "n2", "n3", "n4", "n12") }
 
-// token returns the token of a live attempt if there is one, or of an earlier one.
-func (m *model) token() task.Token {
-	if len(m.tokens) == 0 {
-		return task.Token{Task: "t1", Attempt: 1, Epoch: 1}
+// attemptID returns the token of a live attempt if there is one, or of an earlier one.
+func (m *model) attemptID() task.AttemptID {
+	if len(m.attemptIDs) == 0 {
+		return task.AttemptID{Task: "t1", Attempt: 1, Epoch: 1}
 	}
 	if m.rng.IntN(4) > 0 {
 		node := m.nodeID()
 		for t := range m.w.sn().On(node) {
 			if m.rng.IntN(3) == 0 {
-				return t.Live().Token(t.ID)
+				return t.Live().AttemptID(t.ID)
 			}
 		}
 	}
-	tok := m.tokens[m.rng.IntN(len(m.tokens))]
+	tok := m.attemptIDs[m.rng.IntN(len(m.attemptIDs))]
 	switch m.rng.IntN(8) {
 	case 0:
 		tok.Epoch++

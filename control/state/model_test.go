@@ -46,11 +46,11 @@ type model struct {
 	w   *world
 	rng *rand.Rand
 
-	accepted map[task.ID]*task.Task // every accepted task that was not removed
-	finished map[task.ID]*task.Task // finished tasks
-	tokens   []task.Token           // every attempt ever placed
-	allowed  map[task.NodeID]task.Capacity
-	seen     map[string]int // number of commands that had an effect, by kind
+	accepted   map[task.ID]*task.Task // every accepted task that was not removed
+	finished   map[task.ID]*task.Task // finished tasks
+	attemptIDs []task.AttemptID       // every attempt ever placed
+	allowed    map[task.NodeID]task.Capacity
+	seen       map[string]int // number of commands that had an effect, by kind
 
 	follower *state.Store // applies every entry
 	restored *state.Store // is restored from a snapshot now and then, and then applies every entry
@@ -130,7 +130,7 @@ func (m *model) learn(c state.Command, out state.Outcome, after *state.Snapshot)
 		if !out.Existed {
 			m.accepted[out.Task.ID] = out.Task
 			if live := out.Task.Live(); live != nil {
-				m.tokens = append(m.tokens, live.Token(out.Task.ID))
+				m.attemptIDs = append(m.attemptIDs, live.AttemptID(out.Task.ID))
 				m.seen["placed at once"]++
 			}
 		}
@@ -138,7 +138,7 @@ func (m *model) learn(c state.Command, out state.Outcome, after *state.Snapshot)
 		for _, id := range out.Placed {
 			if t := after.Task(id); t != nil && len(t.Attempts) > 0 {
 				a := &t.Attempts[len(t.Attempts)-1]
-				m.tokens = append(m.tokens, a.Token(id))
+				m.attemptIDs = append(m.attemptIDs, a.AttemptID(id))
 			}
 		}
 		m.seen["placed"] += len(out.Placed)
@@ -258,22 +258,22 @@ func (m *model) capacity(after *state.Snapshot) {
 
 // decided checks that only valid reports are accepted, and that idempotency keys work.
 func (m *model) decided(before *state.Snapshot, c state.Command, out state.Outcome) {
-	live := func(tok task.Token) bool {
+	live := func(tok task.AttemptID) bool {
 		t := before.Task(tok.Task)
-		return t != nil && t.Live() != nil && t.Live().Token(t.ID) == tok
+		return t != nil && t.Live() != nil && t.Live().AttemptID(t.ID) == tok
 	}
 	switch c := c.(type) {
 	case state.Finish:
-		if got, want := out.Err == nil, live(c.Token); got != want {
-			m.Errorf("result of %+v: accepted %v, live %v", c.Token, got, want)
+		if got, want := out.Err == nil, live(c.AttemptID); got != want {
+			m.Errorf("result of %+v: accepted %v, live %v", c.AttemptID, got, want)
 		}
 	case state.Progress:
-		if got, want := out.Err == nil, live(c.Token); got != want {
-			m.Errorf("progress of %+v: accepted %v, live %v", c.Token, got, want)
+		if got, want := out.Err == nil, live(c.AttemptID); got != want {
+			m.Errorf("progress of %+v: accepted %v, live %v", c.AttemptID, got, want)
 		}
 	case state.LoseAttempt:
-		if got, want := out.Err == nil, live(c.Token); got != want {
-			m.Errorf("loss of %+v: accepted %v, live %v", c.Token, got, want)
+		if got, want := out.Err == nil, live(c.AttemptID); got != want {
+			m.Errorf("loss of %+v: accepted %v, live %v", c.AttemptID, got, want)
 		}
 	case state.Submit:
 		known := before.Task(c.Task.ID)

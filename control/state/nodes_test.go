@@ -11,8 +11,8 @@ import (
 func TestNodeIsForgottenInTheEntryThatEndsItsLastAttempt(t *testing.T) {
 	w := newWorld(t)
 	n := w.register("n1")
-	token := w.live("t1", "n1")
-	w.all(state.LoseNode{Node: n.ID, Epoch: n.Epoch, Left: true}, state.LoseAttempt{Token: token},
+	attemptID := w.live("t1", "n1")
+	w.all(state.LoseNode{Node: n.ID, Epoch: n.Epoch, Left: true}, state.LoseAttempt{AttemptID: attemptID},
 		state.ForgetNodes{Nodes: []state.GoneNode{{Node: n.ID, Epoch: n.Epoch}}})
 	if got, changed := w.sn().Node(n.ID), slices.Collect(w.sn().NodesSince(0)); got != nil || len(changed) > 0 {
 		t.Errorf("Node returns %+v and NodesSince %d nodes, want nil and 0", got, len(changed))

@@ -19,20 +19,20 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// The formats of a snapshot's stream. The first release reads only formatWithoutRules and
+// The formats of a snapshot's stream. The first release reads only formatWithoutLogVersion and
 // ignores rules in snapshots. State of newer rules is therefore written in
-// formatWithRules: an old version refuses it, instead of silently dropping what it does
+// formatWithLogVersion: an old version refuses it, instead of silently dropping what it does
 // not know.
 const (
-	formatWithoutRules = 1 // for rules 2 and older
-	formatWithRules    = 2 // the header contains the version of the rules
+	formatWithoutLogVersion = 1 // for rules 2 and older
+	formatWithLogVersion    = 2 // the header contains the version of the rules
 )
 
 func (sn *Snapshot) format() uint32 {
-	if sn.Rules() > version.ReleasedRules {
-		return formatWithRules
+	if sn.LogVersion() > version.FirstReleasedLog {
+		return formatWithLogVersion
 	}
-	return formatWithoutRules
+	return formatWithoutLogVersion
 }
 
 // Write writes the whole state: a header, the nodes by ID, the tasks by Seq, the prewarm
@@ -60,7 +60,7 @@ func (sn *Snapshot) Write(w io.Writer) error {
 		GossipKeys:    sn.GossipKeys() != nil,
 		GossipHolders: uint64(sn.holders.Len()),
 
-		Rules:        sn.inUse.rules,
+		Rules:        sn.inUse.logVersion,
 		RulesVersion: sn.inUse.version,
 	}
 	err := writeRecord(out, &ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Header{Header: header}})
@@ -158,14 +158,14 @@ func (c *change) read(r *bufio.Reader) error {
 		return fmt.Errorf("header: %w", err)
 	}
 	header := first.GetHeader()
-	switch rules := header.GetRules(); {
-	case rules > version.Rules:
-		return errTooOld(rules, header.GetRulesVersion())
-	case header.GetFormat() < formatWithoutRules || header.GetFormat() > formatWithRules:
+	switch logVersion := header.GetRules(); {
+	case logVersion > version.Log:
+		return errTooOld(logVersion, header.GetRulesVersion())
+	case header.GetFormat() < formatWithoutLogVersion || header.GetFormat() > formatWithLogVersion:
 		return fmt.Errorf("header: format %d, but this version (%s) reads formats up to %d: install a later version on this node",
-			header.GetFormat(), version.String(), formatWithRules)
+			header.GetFormat(), version.String(), formatWithLogVersion)
 	}
-	c.inUse = rulesInUse{rules: header.GetRules(), version: header.GetRulesVersion()}
+	c.inUse = logVersionInUse{logVersion: header.GetRules(), version: header.GetRulesVersion()}
 	c.index = header.GetIndex()
 	c.cluster, c.incarnation, c.recovery = header.GetCluster(), header.GetIncarnation(), header.GetRecovery()
 	c.recoveredAt = header.GetRecoveredAt()

@@ -40,10 +40,10 @@ func busy(t testing.TB) *world {
 	w.must(state.ConfirmGossipKey{Node: "n1", Version: 1})
 	w.must(state.ConfirmGossipKey{Node: "c1", Version: 1})
 	w.live("assigned", "n1", keyed("ka"))
-	w.must(state.Progress{Token: w.live("running", "n1", lasting(time.Minute)), StartedAt: w.now})
+	w.must(state.Progress{AttemptID: w.live("running", "n1", lasting(time.Minute)), StartedAt: w.now})
 	w.must(state.Stop{Task: "running", Outcome: task.Cancelled})
-	w.must(state.LoseAttempt{Token: w.live("again", "n1")})
-	w.must(state.Finish{Token: w.live("finished", "n1", owned("bob"), keyed("kp")), Result: task.Result{
+	w.must(state.LoseAttempt{AttemptID: w.live("again", "n1")})
+	w.must(state.Finish{AttemptID: w.live("finished", "n1", owned("bob"), keyed("kp")), Result: task.Result{
 		Outcome: task.Exited, HasExit: true, ExitCode: 7,
 		Stdout: task.Stream{Head: []byte{0, 255}, Bytes: 2, Kept: 2, SHA256: [32]byte{9}},
 	}})

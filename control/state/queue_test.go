@@ -63,7 +63,7 @@ func (m *model) changeQueue(step int) {
 		m.w.must(state.Stop{Task: waiting[m.rng.IntN(len(waiting))].ID, Outcome: task.Cancelled})
 	default: // the task waits again, and its stale entry may still be in the queue
 		last := live[len(live)-1]
-		m.w.must(state.LoseAttempt{Token: last.Live().Token(last.ID)})
+		m.w.must(state.LoseAttempt{AttemptID: last.Live().AttemptID(last.ID)})
 	}
 }
 

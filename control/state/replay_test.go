@@ -34,7 +34,7 @@ func TestOldLogsGiveTheSameState(t *testing.T) {
 		t.Fatal(err)
 	}
 	if *addReplay {
-		logs = append(logs, writeReplay(t, filepath.Join(replays, fmt.Sprintf("%04d-rules%d.log", len(logs)+1, version.Rules))))
+		logs = append(logs, writeReplay(t, filepath.Join(replays, fmt.Sprintf("%04d-rules%d.log", len(logs)+1, version.Log))))
 	}
 	if len(logs) == 0 {
 		t.Fatalf("no logs in %s", replays)
@@ -63,7 +63,7 @@ func TestOldLogsGiveTheSameState(t *testing.T) {
 func writeReplay(t *testing.T, name string) string {
 	t.Helper()
 	m := newModel(t, 1)
-	m.apply(m.w.sn(), []state.Command{state.UseRules{Rules: version.Rules, Version: "test"}}) // like a new cluster
+	m.apply(m.w.sn(), []state.Command{state.UseLogVersion{LogVersion: version.Log, Version: "test"}}) // like a new cluster
 	for range 400 {
 		m.step()
 	}

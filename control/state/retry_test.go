@@ -18,9 +18,9 @@ func rerun(n int, codes ...int) func(*task.Task) {
 	}
 }
 
-func (w *world) exit(tok task.Token, code int) *task.Task {
+func (w *world) exit(tok task.AttemptID, code int) *task.Task {
 	w.t.Helper()
-	return w.must(state.Finish{Token: tok, Result: task.Result{Outcome: task.Exited, ExitCode: code, HasExit: true}}).Task
+	return w.must(state.Finish{AttemptID: tok, Result: task.Result{Outcome: task.Exited, ExitCode: code, HasExit: true}}).Task
 }
 
 // resume waits for the end of a backoff and ends it.
@@ -200,17 +200,17 @@ func TestLossesInOldEntriesCauseNoBackoff(t *testing.T) {
 	w.register("n1")
 	w.finish(w.live("t1", "n1", retrying(3)), task.Interrupted)
 	tok := w.place("t1", "n1")
-	w.byRules(0, state.LoseAttempt{Token: tok})
+	w.byRules(0, state.LoseAttempt{AttemptID: tok})
 	if got := w.task("t1"); got.BackingOff || got.State != task.Pending || len(got.Attempts) != 2 {
 		t.Errorf("got %+v, want it in the queue at once", got)
 	}
 }
 
 // byRules applies a command as if a version with those rules had proposed it.
-func (w *world) byRules(rules uint32, c state.Command) state.Outcome {
+func (w *world) byRules(logVersion uint32, c state.Command) state.Outcome {
 	w.t.Helper()
 	old := state.ToWire(c, w.now)
-	old.Rules = rules
+	old.Rules = logVersion
 	b, err := proto.Marshal(&ecsv1.Entry{Commands: []*ecsv1.Command{old}})
 	if err != nil {
 		w.t.Fatal(err)

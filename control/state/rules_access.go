@@ -69,10 +69,10 @@ func (cmd PutKey) apply(c *change) Outcome {
 	if _, err := access.ParseRole(string(k.Role)); err != nil {
 		return refuse(task.CodeBadRequest, "a key's role: "+err.Error())
 	}
-	if k.Role == access.Backup && c.rules < rulesBackupRole {
+	if k.Role == access.Backup && c.logVersion < logVersionBackupRole {
 		return refuse(task.CodeBadRequest, "a key's role: these rules have no role "+string(k.Role))
 	}
-	if (k.Team != "" || !k.Ceilings.None()) && c.rules < rulesTeams {
+	if (k.Team != "" || !k.Ceilings.None()) && c.logVersion < logVersionTeams {
 		return refuse(task.CodeBadRequest, "these rules have no teams and no ceilings")
 	}
 	keys := c.access.keysByID
@@ -144,7 +144,7 @@ func (cmd RevokeKey) apply(c *change) Outcome {
 
 func (cmd PutToken) apply(c *change) Outcome {
 	t := cmd.Token
-	if c.rules < rulesMultiUseToken {
+	if c.logVersion < logVersionMultiUseToken {
 		t.Uses = 0
 	} else if cmd.TTL > 0 {
 		t.ExpiresAt = c.now.Add(cmd.TTL)

@@ -182,7 +182,7 @@ func TestFailedTasksThatBackOffAreLimitedPerOwner(t *testing.T) {
 	}
 	for _, id := range []task.ID{"t1", "t2"} {
 		placed := place(id, "ann").Task
-		w.exit(placed.Live().Token(id), 1)
+		w.exit(placed.Live().AttemptID(id), 1)
 	}
 	if got := w.sn().WaitingOf("ann"); got.BackingOff != 2 || got.Tasks != 0 {
 		t.Errorf("got %+v, want two that back off", got)
@@ -206,21 +206,21 @@ func TestFailedTasksThatBackOffAreLimitedPerOwner(t *testing.T) {
 
 // Control nodes with older rules know no role for backups.
 func TestTheRoleBackupNeedsNewRules(t *testing.T) {
-	for rules, accepted := range map[uint32]bool{3: false, 4: true} {
+	for logVersion, accepted := range map[uint32]bool{3: false, 4: true} {
 		w := newWorld(t)
-		w.byRules(rules, state.PutKey{Key: access.Key{ID: "b", Role: access.Backup, Hash: "h"}})
+		w.byRules(logVersion, state.PutKey{Key: access.Key{ID: "b", Role: access.Backup, Hash: "h"}})
 		if got := w.sn().Key("b"); (got != nil) != accepted {
-			t.Errorf("rules %d: got %+v", rules, got)
+			t.Errorf("rules %d: got %+v", logVersion, got)
 		}
 	}
 }
 
 func TestTeamsNeedNewRules(t *testing.T) {
-	for rules, accepted := range map[uint32]bool{4: false, 5: true} {
+	for logVersion, accepted := range map[uint32]bool{4: false, 5: true} {
 		w := newWorld(t)
-		w.byRules(rules, state.PutKey{Key: access.Key{ID: "b", Role: access.Run, Hash: "h", Team: "crawlers"}})
+		w.byRules(logVersion, state.PutKey{Key: access.Key{ID: "b", Role: access.Run, Hash: "h", Team: "crawlers"}})
 		if got := w.sn().Key("b"); (got != nil) != accepted {
-			t.Errorf("rules %d: got %+v", rules, got)
+			t.Errorf("rules %d: got %+v", logVersion, got)
 		}
 	}
 }

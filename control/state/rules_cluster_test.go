@@ -78,11 +78,11 @@ func TestReportsFromAnOldIncarnationAreRefused(t *testing.T) {
 			t.Errorf("%s: got uncertain %v, want %v", id, got, want)
 		}
 	}
-	for _, tok := range []task.Token{once, often} {
+	for _, tok := range []task.AttemptID{once, often} {
 		wantCode(t, w.finish(tok, task.Exited).Err, task.CodeStale)
 	}
 	wantCode(t, w.do(state.LoseNode{Node: "n1", Epoch: n.Epoch, Left: true}).Err, task.CodeStale)
-	if out := w.must(state.Register{Node: aNode("n1"), Running: []task.Token{once, often}}); len(out.Forget) != 2 {
+	if out := w.must(state.Register{Node: aNode("n1"), Running: []task.AttemptID{once, often}}); len(out.Forget) != 2 {
 		t.Errorf("got %v to forget, want both old attempts", out.Forget)
 	}
 	if got := w.task("once"); got.Result == nil || got.Result.Outcome != task.NodeLost {

@@ -23,7 +23,7 @@ func (cmd Register) apply(c *change) Outcome {
 	c.putNode(&n)
 
 	out := Outcome{}
-	claimed := make(map[task.Token]bool, len(cmd.Running))
+	claimed := make(map[task.AttemptID]bool, len(cmd.Running))
 	for _, tok := range cmd.Running {
 		if t := c.liveTask(tok); t == nil || t.Live().Node != n.ID {
 			out.Forget = append(out.Forget, tok)
@@ -32,7 +32,7 @@ func (cmd Register) apply(c *change) Outcome {
 		claimed[tok] = true
 	}
 	for _, t := range c.liveOn(n.ID) {
-		if tok := t.Live().Token(t.ID); !claimed[tok] {
+		if tok := t.Live().AttemptID(t.ID); !claimed[tok] {
 			c.loseAttempt(t, "the node came back without it")
 			out.Lost = append(out.Lost, tok)
 		}
@@ -72,7 +72,7 @@ func (cmd LoseNode) apply(c *change) Outcome {
 		if !cmd.Left && t.Spec.Lease > cmd.Lease {
 			continue // its program may still run; LoseAttempt ends it later
 		}
-		out.Lost = append(out.Lost, t.Live().Token(t.ID))
+		out.Lost = append(out.Lost, t.Live().AttemptID(t.ID))
 		c.loseAttempt(t, reason)
 	}
 	out.Node = c.node(n.ID)
@@ -90,7 +90,7 @@ func (cmd SetNode) apply(c *change) Outcome {
 		out.Node = old
 		return out
 	}
-	if d := cmd.Description; d != nil && c.rules >= RulesLabels {
+	if d := cmd.Description; d != nil && c.logVersion >= LogVersionLabels {
 		n.Attributes, n.Version, n.Engine = d.Attributes, d.Version, d.Engine
 	}
 	if cmd.Unfit != nil {

@@ -47,16 +47,16 @@ func TestRegisterKeepsTheAttemptsThatTheAgentStillRuns(t *testing.T) {
 	other := w.live("other", "n2")
 	done := w.live("done", "n1")
 	w.finish(done, task.Exited)
-	w.must(state.Progress{Token: kept, StartedAt: w.now})
+	w.must(state.Progress{AttemptID: kept, StartedAt: w.now})
 	old := w.node("n1").Epoch
-	wrong := task.Token{Task: "gone", Attempt: 1, Epoch: gone.Epoch - 1}
+	wrong := task.AttemptID{Task: "gone", Attempt: 1, Epoch: gone.Epoch - 1}
 
-	out := w.must(state.Register{Node: aNode("n1"), Running: []task.Token{kept, other, done, wrong}})
+	out := w.must(state.Register{Node: aNode("n1"), Running: []task.AttemptID{kept, other, done, wrong}})
 
-	if want := []task.Token{other, done, wrong}; !slices.Equal(out.Forget, want) {
+	if want := []task.AttemptID{other, done, wrong}; !slices.Equal(out.Forget, want) {
 		t.Errorf("forget: got %v, want %v", out.Forget, want)
 	}
-	if want := []task.Token{gone, once}; !slices.Equal(out.Lost, want) {
+	if want := []task.AttemptID{gone, once}; !slices.Equal(out.Lost, want) {
 		t.Errorf("lost: got %v, want %v", out.Lost, want)
 	}
 	if got := w.task("kept"); got.State != task.Running || got.Live().Epoch != old {
@@ -75,7 +75,7 @@ func TestRegisterKeepsTheAttemptsThatTheAgentStillRuns(t *testing.T) {
 	if n := out.Node; n.Attempts != 1 || n.Reserved.MilliCPU != taskCPU {
 		t.Errorf("got %d attempts with %+v, want one", n.Attempts, n.Reserved)
 	}
-	w.must(state.Finish{Token: kept, Result: task.Result{Outcome: task.Exited}})
+	w.must(state.Finish{AttemptID: kept, Result: task.Result{Outcome: task.Exited}})
 }
 
 func TestDrainingOutlastsRegistrations(t *testing.T) {
@@ -123,7 +123,7 @@ func TestLoseNodeEndsAttemptsWhoseLeaseHasExpired(t *testing.T) {
 		wantCode(t, w.do(c).Err, task.CodeStale)
 	}
 	out := w.must(state.LoseNode{Node: "n1", Epoch: n.Epoch, Lease: 10 * time.Second})
-	if want := []task.Token{short}; !slices.Equal(out.Lost, want) {
+	if want := []task.AttemptID{short}; !slices.Equal(out.Lost, want) {
 		t.Errorf("lost: got %v, want %v", out.Lost, want)
 	}
 	if out.Node.Status != task.Lost || out.Node.AcceptsTasks() || out.Node.Attempts != 1 {
@@ -133,12 +133,12 @@ func TestLoseNodeEndsAttemptsWhoseLeaseHasExpired(t *testing.T) {
 		t.Errorf("long lease: got %v, want it live", got.State)
 	}
 
-	w.must(state.LoseAttempt{Token: long, Reason: "its lease ended"})
+	w.must(state.LoseAttempt{AttemptID: long, Reason: "its lease ended"})
 	got := w.task("long")
 	if got.State != task.Pending || got.Attempts[0].Outcome != task.NodeLost || got.Attempts[0].Reason != "its lease ended" {
 		t.Errorf("got %+v, want pending again", got)
 	}
-	wantCode(t, w.do(state.LoseAttempt{Token: long}).Err, task.CodeStale)
+	wantCode(t, w.do(state.LoseAttempt{AttemptID: long}).Err, task.CodeStale)
 	if n := w.node("n1"); n.Attempts != 0 || n.Reserved != (task.Capacity{}) {
 		t.Errorf("got %d attempts, %+v reserved, want none", n.Attempts, n.Reserved)
 	}
@@ -204,20 +204,20 @@ func TestALostAttemptIsRetriedWithinTheLimit(t *testing.T) {
 				for run := 1; run <= tt.runs; run++ {
 					w.register("n1")
 					tok := w.place("t1", "n1")
-					w.must(state.Progress{Token: tok, StartedAt: w.now})
+					w.must(state.Progress{AttemptID: tok, StartedAt: w.now})
 					switch way {
 					case "node":
 						w.must(state.LoseNode{Node: "n1", Epoch: tok.Epoch, Lease: time.Hour})
 					case "attempt":
-						w.must(state.LoseAttempt{Token: tok, Reason: "gone"})
+						w.must(state.LoseAttempt{AttemptID: tok, Reason: "gone"})
 					case "report":
 						want = task.Interrupted
-						w.must(state.Finish{Token: tok, Bill: task.Bill{Run: 7}, Result: task.Result{
+						w.must(state.Finish{AttemptID: tok, Timings: task.Timings{Run: 7}, Result: task.Result{
 							Outcome: task.Interrupted, Reason: "removed from outside", Stdout: task.Stream{Bytes: 9}}})
 					}
 					got := w.task("t1")
 					if run < tt.runs {
-						if got.State != task.Pending || got.Result != nil || got.Seq != seq || got.Bill.Run != 0 {
+						if got.State != task.Pending || got.Result != nil || got.Seq != seq || got.Timings.Run != 0 {
 							t.Fatalf("after attempt %d: got %+v, want pending again", run, got)
 						}
 						if got.BackingOff != (run > 1) {
@@ -238,8 +238,8 @@ func TestALostAttemptIsRetriedWithinTheLimit(t *testing.T) {
 				if got.State != task.Finished || got.Result.Outcome != want || got.Result.Attempt != tt.runs || len(got.Attempts) != tt.runs {
 					t.Fatalf("got %v, %+v after %d attempts, want %s after %d", got.State, got.Result, len(got.Attempts), want, tt.runs)
 				}
-				if way == "report" && (got.Result.Stdout.Bytes != 9 || got.Bill.Run != 7) {
-					t.Errorf("got %+v and %+v, want the last attempt's output and bill", got.Result, got.Bill)
+				if way == "report" && (got.Result.Stdout.Bytes != 9 || got.Timings.Run != 7) {
+					t.Errorf("got %+v and %+v, want the last attempt's output and bill", got.Result, got.Timings)
 				}
 				if got.Result.Reason == "" || got.Spec.Secrets != nil {
 					t.Errorf("got reason %q, secrets %q, want a reason and no secrets", got.Result.Reason, got.Spec.Secrets)
@@ -275,9 +275,9 @@ func TestAttemptsAreNotShared(t *testing.T) {
 	for range 6 {
 		tok := w.place("t1", "n1")
 		keep()
-		w.must(state.Progress{Token: tok, StartedAt: w.now})
+		w.must(state.Progress{AttemptID: tok, StartedAt: w.now})
 		keep()
-		w.must(state.LoseAttempt{Token: tok})
+		w.must(state.LoseAttempt{AttemptID: tok})
 		keep()
 		if w.task("t1").BackingOff {
 			w.resume("t1")

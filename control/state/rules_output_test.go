@@ -13,7 +13,7 @@ import (
 func (w *world) spooled(id task.ID, node task.NodeID) {
 	w.t.Helper()
 	tok := w.live(id, node)
-	w.must(state.Finish{Token: tok, Node: node, Result: task.Result{Outcome: task.Exited, HasExit: true, Node: node,
+	w.must(state.Finish{AttemptID: tok, Node: node, Result: task.Result{Outcome: task.Exited, HasExit: true, Node: node,
 		OutputAddr: string(node) + ":7451", Stdout: task.Stream{Head: []byte("o"), Bytes: 9000, Kept: 9000}}})
 }
 

@@ -56,7 +56,7 @@ func TestPlaceChecksEveryDecisionAgain(t *testing.T) {
 				return
 			}
 			want := task.Attempt{Number: 1, Node: "n1", Zone: "zone-1", Epoch: d.Epoch, PlacedAt: w.now}
-			if after.State != task.Assigned || len(after.Attempts) != 1 || after.Attempts[0] != want || after.Bill.Queued != time.Second {
+			if after.State != task.Assigned || len(after.Attempts) != 1 || after.Attempts[0] != want || after.Timings.Queued != time.Second {
 				t.Errorf("got %+v, want assigned with %+v", after, want)
 			}
 		})
@@ -145,7 +145,7 @@ func TestOnePlaceCommandCannotOverfillANode(t *testing.T) {
 }
 
 func TestProcessIDsAreReservedSinceRules5(t *testing.T) {
-	for rules, want := range map[uint32]int{4: 1, 5: 0} {
+	for logVersion, want := range map[uint32]int{4: 1, 5: 0} {
 		w := newWorld(t)
 		n := aNode("n1")
 		n.Capacity.Pids = 300
@@ -154,8 +154,8 @@ func TestProcessIDsAreReservedSinceRules5(t *testing.T) {
 		w.live("t1", "n1", most)
 		w.submit("t2", most)
 		d := state.Decision{Task: "t2", Attempt: 1, Node: "n1", Epoch: w.node("n1").Epoch}
-		if out := w.byRules(rules, state.Place{Decisions: []state.Decision{d}}); len(out.Placed) != want {
-			t.Errorf("by rules %d: %d tasks were placed, want %d", rules, len(out.Placed), want)
+		if out := w.byRules(logVersion, state.Place{Decisions: []state.Decision{d}}); len(out.Placed) != want {
+			t.Errorf("by rules %d: %d tasks were placed, want %d", logVersion, len(out.Placed), want)
 		}
 	}
 }

@@ -82,7 +82,7 @@ func (cmd Place) apply(c *change) Outcome {
 			continue
 		}
 		next := c.assigned(t, n)
-		next.Bill.Queued = d.Queued
+		next.Timings.Queued = d.Queued
 		c.put(t, next)
 		out.Placed = append(out.Placed, t.ID)
 	}
@@ -110,10 +110,10 @@ func (c *change) assign(t *task.Task, n *task.Node) {
 
 func (c *change) decisionValid(d Decision, t *task.Task, n *task.Node) bool {
 	room := n.Free().Fits(t.Spec.Resources)
-	if c.rules >= rulesPids {
+	if c.logVersion >= logVersionPids {
 		room = n.HasRoom(t.Spec.Resources)
 	}
-	if c.rules >= RulesLabels && (!OpenTo(n, t.Owner) || !n.Offers(t.Spec.Isolation) || n.Unmet(t.Spec.Placement.Constraints) != nil) {
+	if c.logVersion >= LogVersionLabels && (!OpenTo(n, t.Owner) || !n.Offers(t.Spec.Isolation) || n.Unmet(t.Spec.Placement.Constraints) != nil) {
 		return false
 	}
 	return t.State == task.Pending && !t.BackingOff && t.StopAs == "" && d.Attempt == len(t.Attempts)+1 &&
@@ -121,9 +121,9 @@ func (c *change) decisionValid(d Decision, t *task.Task, n *task.Node) bool {
 }
 
 func (cmd Progress) apply(c *change) Outcome {
-	t := c.liveTask(cmd.Token)
+	t := c.liveTask(cmd.AttemptID)
 	if t == nil || !mayReport(cmd.Node, t) {
-		return c.stale(cmd.Token)
+		return c.stale(cmd.AttemptID)
 	}
 	if t.State == task.Running {
 		return Outcome{Task: t}
@@ -143,9 +143,9 @@ func mayReport(node task.NodeID, t *task.Task) bool {
 }
 
 func (cmd Finish) apply(c *change) Outcome {
-	t := c.liveTask(cmd.Token)
+	t := c.liveTask(cmd.AttemptID)
 	if t == nil || !mayReport(cmd.Node, t) {
-		return c.stale(cmd.Token)
+		return c.stale(cmd.AttemptID)
 	}
 	if !slices.Contains(task.Outcomes(), cmd.Result.Outcome) {
 		return refuse(task.CodeBadRequest, fmt.Sprintf("%q is not an outcome", cmd.Result.Outcome))
@@ -155,9 +155,9 @@ func (cmd Finish) apply(c *change) Outcome {
 		ended.StartedAt = cmd.StartedAt
 	}
 	result := cmd.Result
-	result.Attempt = cmd.Token.Attempt
+	result.Attempt = cmd.AttemptID.Attempt
 	if !c.retry(next, &result) {
-		next.Bill = merged(next.Bill, cmd.Bill)
+		next.Timings = merged(next.Timings, cmd.Timings)
 		c.finish(next, finalResult(next, result))
 	}
 	c.put(t, next)
@@ -165,12 +165,12 @@ func (cmd Finish) apply(c *change) Outcome {
 }
 
 func (cmd LoseAttempt) apply(c *change) Outcome {
-	t := c.liveTask(cmd.Token)
+	t := c.liveTask(cmd.AttemptID)
 	if t == nil {
-		return c.stale(cmd.Token)
+		return c.stale(cmd.AttemptID)
 	}
 	reason := cmp.Or(cmd.Reason, "its lease ended while its node was out of contact")
-	return Outcome{Task: c.loseAttempt(t, reason), Lost: []task.Token{cmd.Token}}
+	return Outcome{Task: c.loseAttempt(t, reason), Lost: []task.AttemptID{cmd.AttemptID}}
 }
 
 func (cmd Stop) apply(c *change) Outcome {
@@ -186,10 +186,10 @@ func (cmd Stop) apply(c *change) Outcome {
 	}
 	next := *t
 	next.StopAs = cmd.Outcome
-	if c.rules >= rulesGrace && t.State != task.Pending {
+	if c.logVersion >= logVersionGrace && t.State != task.Pending {
 		next.StopGrace = cmd.Grace
 	}
-	if c.rules >= rulesStopReason && t.State != task.Pending { // a pending task has it in its result
+	if c.logVersion >= logVersionStopReason && t.State != task.Pending { // a pending task has it in its result
 		next.StopReason = cmd.Reason
 	}
 	if t.State == task.Pending {
@@ -206,7 +206,7 @@ func (cmd Stop) apply(c *change) Outcome {
 // hasten shortens the time that the program of a task that is being stopped still has.
 func (c *change) hasten(t *task.Task, grace time.Duration) *task.Task {
 	limits := t.Spec.Timeouts
-	if c.rules < rulesGrace || t.State == task.Finished || grace == 0 || limits.AfterStop(grace) >= limits.AfterStop(t.StopGrace) {
+	if c.logVersion < logVersionGrace || t.State == task.Finished || grace == 0 || limits.AfterStop(grace) >= limits.AfterStop(t.StopGrace) {
 		return t
 	}
 	next := *t
@@ -267,7 +267,7 @@ func (cmd Resume) apply(c *change) Outcome {
 func (c *change) resume(t *task.Task) {
 	next := *t
 	next.BackingOff = false
-	if c.rules >= rulesFailedQuota || c.now.Before(t.RetryAt()) {
+	if c.logVersion >= logVersionFailedQuota || c.now.Before(t.RetryAt()) {
 		next.Attempts = slices.Clone(t.Attempts)
 		next.Attempts[len(next.Attempts)-1].RetryAt = c.now
 	}

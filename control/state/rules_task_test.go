@@ -32,8 +32,8 @@ func TestSubmitAcceptsATask(t *testing.T) {
 	if !got.SubmittedAt.Equal(w.now) {
 		t.Errorf("submitted at: got %v, want %v", got.SubmittedAt, w.now)
 	}
-	if string(got.Spec.Secrets) != "sealed" || got.Bill.Accepted != time.Millisecond {
-		t.Errorf("got secrets %q, accepted %v, want those of the request", got.Spec.Secrets, got.Bill.Accepted)
+	if string(got.Spec.Secrets) != "sealed" || got.Timings.Accepted != time.Millisecond {
+		t.Errorf("got secrets %q, accepted %v, want those of the request", got.Spec.Secrets, got.Timings.Accepted)
 	}
 }
 
@@ -143,7 +143,7 @@ func TestTheQueueIsLimited(t *testing.T) {
 		w.register("n1")
 		tok := w.live("t1", "n1")
 		w.submit("t2")
-		w.must(state.LoseAttempt{Token: tok})
+		w.must(state.LoseAttempt{AttemptID: tok})
 		if got := w.sn().Counts().Pending; got != 2 {
 			t.Errorf("pending: got %d, want 2", got)
 		}
@@ -154,30 +154,30 @@ func TestProgressNamesTheLiveAttempt(t *testing.T) {
 	w := newWorld(t)
 	w.register("n1")
 	tok := w.live("t1", "n1")
-	for _, bad := range []task.Token{
+	for _, bad := range []task.AttemptID{
 		{Task: "t1", Attempt: tok.Attempt + 1, Epoch: tok.Epoch},
 		{Task: "t1", Attempt: tok.Attempt, Epoch: tok.Epoch - 1},
 		{Task: "t9", Attempt: tok.Attempt, Epoch: tok.Epoch},
 		{},
 	} {
-		wantCode(t, w.do(state.Progress{Token: bad, StartedAt: w.now}).Err, task.CodeStale)
+		wantCode(t, w.do(state.Progress{AttemptID: bad, StartedAt: w.now}).Err, task.CodeStale)
 	}
 	started := w.now.Add(-time.Second)
-	w.must(state.Progress{Token: tok, StartedAt: started})
-	w.must(state.Progress{Token: tok, StartedAt: w.now}) // repeated: no effect
+	w.must(state.Progress{AttemptID: tok, StartedAt: started})
+	w.must(state.Progress{AttemptID: tok, StartedAt: w.now}) // repeated: no effect
 	got := w.task("t1")
 	if got.State != task.Running || !got.Live().StartedAt.Equal(started) {
 		t.Errorf("got %v since %v, want running since %v", got.State, got.Live().StartedAt, started)
 	}
 	w.finish(tok, task.Exited)
-	wantCode(t, w.do(state.Progress{Token: tok}).Err, task.CodeStale)
+	wantCode(t, w.do(state.Progress{AttemptID: tok}).Err, task.CodeStale)
 }
 
 func TestFinishSetsTheOnlyResult(t *testing.T) {
 	w := newWorld(t)
 	w.register("n1")
 	tok := w.live("t1", "n1")
-	w.must(state.Progress{Token: tok, StartedAt: w.now})
+	w.must(state.Progress{AttemptID: tok, StartedAt: w.now})
 	result := task.Result{
 		Outcome:  task.Exited,
 		ExitCode: 3,
@@ -187,7 +187,7 @@ func TestFinishSetsTheOnlyResult(t *testing.T) {
 		Attempt:  77, // ignored: the token decides
 	}
 	submitted := w.task("t1").SubmittedAt
-	w.must(state.Finish{Token: tok, Result: result, Bill: task.Bill{Run: 5, Assigned: 6}})
+	w.must(state.Finish{AttemptID: tok, Result: result, Timings: task.Timings{Run: 5, Assigned: 6}})
 	got := w.task("t1")
 	result.Attempt = 1
 	if got.State != task.Finished || !reflect.DeepEqual(*got.Result, result) {
@@ -199,9 +199,9 @@ func TestFinishSetsTheOnlyResult(t *testing.T) {
 	if f := got.Spec.Files[0]; got.Spec.Stdin != nil || got.Spec.StdinSize != 5 || f.Content != nil || f.Path != "/a" || f.Size != 7 {
 		t.Errorf("got stdin %q and file %+v, want their contents deleted", got.Spec.Stdin, f)
 	}
-	wantBill := task.Bill{Accepted: time.Millisecond, Run: 5, Assigned: 6, LeaderTotal: w.now.Sub(submitted)}
-	if got.Bill != wantBill {
-		t.Errorf("bill: got %+v, want %+v", got.Bill, wantBill)
+	wantTimings := task.Timings{Accepted: time.Millisecond, Run: 5, Assigned: 6, LeaderTotal: w.now.Sub(submitted)}
+	if got.Timings != wantTimings {
+		t.Errorf("bill: got %+v, want %+v", got.Timings, wantTimings)
 	}
 	last := got.Attempts[0]
 	if last.Outcome != task.Exited || !last.EndedAt.Equal(w.now) || !got.FinishedAt.Equal(w.now) {
@@ -218,7 +218,7 @@ func TestFinishSetsTheOnlyResult(t *testing.T) {
 	}
 	w.must(state.Stop{Task: "t1", Outcome: task.Cancelled})
 	w.must(state.Expire{Tasks: []task.ID{"t1"}})
-	wantCode(t, w.do(state.LoseAttempt{Token: tok}).Err, task.CodeStale)
+	wantCode(t, w.do(state.LoseAttempt{AttemptID: tok}).Err, task.CodeStale)
 	w.must(state.LoseNode{Node: "n1", Epoch: tok.Epoch, Left: true})
 	if !alike(w.task("t1"), got) {
 		t.Errorf("a finished task was changed: got %+v", w.task("t1"))
@@ -241,11 +241,11 @@ func TestOnlyTheNodeOfAnAttemptMayReportOnIt(t *testing.T) {
 	w.register("n1")
 	w.register("n2")
 	tok := w.live("t1", "n1")
-	for _, c := range []state.Command{state.Progress{Token: tok, Node: "n2"}, state.Finish{Token: tok, Node: "n2", Result: task.Result{Outcome: task.Exited}}} {
+	for _, c := range []state.Command{state.Progress{AttemptID: tok, Node: "n2"}, state.Finish{AttemptID: tok, Node: "n2", Result: task.Result{Outcome: task.Exited}}} {
 		wantCode(t, w.do(c).Err, task.CodeStale)
 	}
-	w.must(state.Progress{Token: tok, Node: "n1", StartedAt: w.now})
-	w.must(state.Finish{Token: tok, Node: "n1", Result: task.Result{Outcome: task.Exited}})
+	w.must(state.Progress{AttemptID: tok, Node: "n1", StartedAt: w.now})
+	w.must(state.Finish{AttemptID: tok, Node: "n1", Result: task.Result{Outcome: task.Exited}})
 }
 
 // The outcome of a task that was asked to stop, for every way in which its attempt can
@@ -258,7 +258,7 @@ func TestAStoppedTaskEndsAsRequested(t *testing.T) {
 				w.register("n1")
 				tok := w.live("t1", "n1")
 				w.must(state.Stop{Task: "t1", Outcome: stop})
-				w.must(state.Finish{Token: tok, Result: task.Result{Outcome: o, Stdout: task.Stream{Bytes: 7}}})
+				w.must(state.Finish{AttemptID: tok, Result: task.Result{Outcome: o, Stdout: task.Stream{Bytes: 7}}})
 				want := stop
 				switch o {
 				case task.Exited, task.OOMKilled, task.TimedOut:
@@ -305,7 +305,7 @@ func TestStop(t *testing.T) {
 	if again := w.must(state.Stop{Task: "r", Outcome: task.Cancelled}).Task; again.StopAs != task.DeadlineExceeded {
 		t.Errorf("second request: got %q, want the first one to decide", again.StopAs)
 	}
-	w.must(state.Progress{Token: tok, StartedAt: w.now})
+	w.must(state.Progress{AttemptID: tok, StartedAt: w.now})
 	if got := w.task("r"); got.State != task.Running || got.StopAs != task.DeadlineExceeded {
 		t.Errorf("got %v, to stop as %q, want running, still to stop", got.State, got.StopAs)
 	}
@@ -357,13 +357,13 @@ func TestCommandsKeepTheirTimesInTheLog(t *testing.T) {
 	}
 }
 
-func TestABillIsNeverNegativeIfTheClockChanges(t *testing.T) {
+func TestATimingsIsNeverNegativeIfTheClockChanges(t *testing.T) {
 	w := newWorld(t)
 	w.register("n1")
 	tok := w.live("t1", "n1")
 	w.now = w.now.Add(-time.Hour) // another leader's clock
 	w.finish(tok, task.Exited)
-	if got := w.task("t1").Bill.LeaderTotal; got != 0 {
+	if got := w.task("t1").Timings.LeaderTotal; got != 0 {
 		t.Errorf("leader total: got %v, want 0", got)
 	}
 }

@@ -30,30 +30,30 @@ func headerOf(t *testing.T, sn *state.Snapshot) *ecsv1.SnapshotHeader {
 // only while the state contains nothing newer.
 func TestTheSnapshotFormatDependsOnTheRules(t *testing.T) {
 	w := busy(t)
-	if h := headerOf(t, w.sn()); h.GetFormat() != 1 || h.GetRules() != 0 || w.sn().Rules() != version.ReleasedRules {
+	if h := headerOf(t, w.sn()); h.GetFormat() != 1 || h.GetRules() != 0 || w.sn().LogVersion() != version.FirstReleasedLog {
 		t.Errorf("before the switch: got format %d, rules %d in it and %d in use, want 1, 0 and %d",
-			h.GetFormat(), h.GetRules(), w.sn().Rules(), version.ReleasedRules)
+			h.GetFormat(), h.GetRules(), w.sn().LogVersion(), version.FirstReleasedLog)
 	}
-	w.must(state.UseRules{Rules: version.Rules, Version: "v3"})
-	if h := headerOf(t, w.sn()); h.GetFormat() != 2 || h.GetRules() != version.Rules {
-		t.Errorf("after the switch: got format %d and rules %d, want 2 and %d", h.GetFormat(), h.GetRules(), version.Rules)
+	w.must(state.UseLogVersion{LogVersion: version.Log, Version: "v3"})
+	if h := headerOf(t, w.sn()); h.GetFormat() != 2 || h.GetRules() != version.Log {
+		t.Errorf("after the switch: got format %d and rules %d, want 2 and %d", h.GetFormat(), h.GetRules(), version.Log)
 	}
 	other := state.NewStore(state.Limits{})
 	if err := other.Restore(bytes.NewReader(written(t, w.sn()))); err != nil {
 		t.Fatal(err)
 	}
 	same(t, other.Snapshot(), w.sn())
-	if got := other.Snapshot(); got.Rules() != version.Rules || got.RulesVersion() != "v3" {
-		t.Errorf("restored: got rules %d of %q, want %d of v3", got.Rules(), got.RulesVersion(), version.Rules)
+	if got := other.Snapshot(); got.LogVersion() != version.Log || got.LogVersionRelease() != "v3" {
+		t.Errorf("restored: got rules %d of %q, want %d of v3", got.LogVersion(), got.LogVersionRelease(), version.Log)
 	}
-	if out := w.must(state.UseRules{Rules: version.ReleasedRules}); !out.Existed || w.sn().Rules() != version.Rules {
-		t.Errorf("after a switch to older rules: got rules %d, want %d", w.sn().Rules(), version.Rules)
+	if out := w.must(state.UseLogVersion{LogVersion: version.FirstReleasedLog}); !out.Existed || w.sn().LogVersion() != version.Log {
+		t.Errorf("after a switch to older rules: got rules %d, want %d", w.sn().LogVersion(), version.Log)
 	}
 }
 
 func TestASnapshotOfLaterRulesIsRefusedWithAnInstruction(t *testing.T) {
 	w := newWorld(t)
-	b := snapshotOf(t, &ecsv1.SnapshotHeader{Format: 2, Index: 7, Rules: version.Rules + 1, RulesVersion: "v9"}, nil, nil)
+	b := snapshotOf(t, &ecsv1.SnapshotHeader{Format: 2, Index: 7, Rules: version.Log + 1, RulesVersion: "v9"}, nil, nil)
 	err := w.store.Restore(bytes.NewReader(b))
 	if err == nil || !strings.Contains(err.Error(), "install v9 or a later version") {
 		t.Errorf("got %v, want it refused, with version v9 in the message", err)
@@ -68,7 +68,7 @@ func TestStampKeepsToTheRulesInUse(t *testing.T) {
 		want uint32
 	}{
 		"a command":  {state.Found{Cluster: "one"}, 2},
-		"the switch": {state.UseRules{Rules: 3}, 3},
+		"the switch": {state.UseLogVersion{LogVersion: 3}, 3},
 	} {
 		m := state.ToWire(c.cmd, time.Now())
 		state.Stamp(m, 2)
@@ -83,32 +83,32 @@ func TestOlderRulesGetSmallerResults(t *testing.T) {
 	outputs := task.Outputs{Truncated: true, Missing: []int{0}}
 	more := outputs
 	more.LeftOut, more.LeftOutCount = []task.LeftOut{{Path: "/core", Bytes: 9}}, 3
-	for rules, want := range map[uint32]task.Outputs{4: outputs, 5: more} {
+	for logVersion, want := range map[uint32]task.Outputs{4: outputs, 5: more} {
 		given := more
 		m := state.ToWire(state.Finish{Result: task.Result{Outputs: &given}}, time.Now())
-		state.Stamp(m, rules)
+		state.Stamp(m, logVersion)
 		if got := *taskwire.ToResult(m.GetFinish().GetResult()).Outputs; !reflect.DeepEqual(got, want) {
-			t.Errorf("by rules %d: got %+v, want %+v", rules, got, want)
+			t.Errorf("by rules %d: got %+v, want %+v", logVersion, got, want)
 		}
 	}
 }
 
 func TestAStoppedTaskKeepsTheGivenReason(t *testing.T) {
-	for rules, want := range map[uint32]string{2: "stopped on request", 3: "cancelled by an operator"} {
+	for logVersion, want := range map[uint32]string{2: "stopped on request", 3: "cancelled by an operator"} {
 		w := newWorld(t)
 		w.register("n1")
 		tok := w.live("t1", "n1")
-		w.byRules(rules, state.Stop{Task: "t1", Outcome: task.Cancelled, Reason: "cancelled by an operator"})
-		w.byRules(rules, state.Finish{Token: tok, Result: task.Result{Outcome: task.Cancelled, Reason: "stopped on request"}})
+		w.byRules(logVersion, state.Stop{Task: "t1", Outcome: task.Cancelled, Reason: "cancelled by an operator"})
+		w.byRules(logVersion, state.Finish{AttemptID: tok, Result: task.Result{Outcome: task.Cancelled, Reason: "stopped on request"}})
 		if got := w.task("t1").Result; got.Outcome != task.Cancelled || got.Reason != want {
-			t.Errorf("by rules %d: got %s, %q, want cancelled, %q", rules, got.Outcome, got.Reason, want)
+			t.Errorf("by rules %d: got %s, %q, want cancelled, %q", logVersion, got.Outcome, got.Reason, want)
 		}
 	}
 }
 
 // TestAStopCanOnlyBeHastened: a later request shortens the time that a program still has.
 func TestAStopCanOnlyBeHastened(t *testing.T) {
-	for rules, want := range map[uint32][]time.Duration{
+	for logVersion, want := range map[uint32][]time.Duration{
 		4: {0, 0, 0, 0},
 		5: {time.Minute, time.Minute, 5 * time.Second, task.NoGrace},
 	} {
@@ -116,9 +116,9 @@ func TestAStopCanOnlyBeHastened(t *testing.T) {
 		w.register("n1")
 		w.live("t1", "n1")
 		for i, grace := range []time.Duration{time.Minute, 0, 5 * time.Second, task.NoGrace} {
-			w.byRules(rules, state.Stop{Task: "t1", Outcome: task.Cancelled, Grace: grace})
+			w.byRules(logVersion, state.Stop{Task: "t1", Outcome: task.Cancelled, Grace: grace})
 			if got := w.task("t1").StopGrace; got != want[i] {
-				t.Errorf("by rules %d, request %d: got %s, want %s", rules, i+1, got, want[i])
+				t.Errorf("by rules %d, request %d: got %s, want %s", logVersion, i+1, got, want[i])
 			}
 		}
 	}

@@ -24,7 +24,7 @@ type Snapshot struct {
 	incarnation uint64
 	recovery    string
 	recoveredAt uint64
-	inUse       rulesInUse
+	inUse       logVersionInUse
 
 	tasks    *iradix.Tree[*task.Task] // unfinished tasks by ID
 	on       *iradix.Tree[*task.Task] // live tasks by node, zero byte, task ID; nil at every node's prefix

@@ -71,8 +71,8 @@ func TestListsAreSorted(t *testing.T) {
 	check("on a, which begins another's name", taskIDs(slices.Collect(w.sn().On("a"))), "[t4]")
 	check("on an unknown node", taskIDs(slices.Collect(w.sn().On("abc"))), "[]")
 
-	w.finish(w.task("t4").Live().Token("t4"), task.Exited)
-	w.finish(w.task("t1").Live().Token("t1"), task.Exited)
+	w.finish(w.task("t4").Live().AttemptID("t4"), task.Exited)
+	w.finish(w.task("t1").Live().AttemptID("t1"), task.Exited)
 	w.must(state.Stop{Task: "t3", Outcome: task.Cancelled})
 	check("ended", taskIDs(slices.Collect(w.sn().Ended())), "[t4 t1 t3]")
 	unfinished := slices.SortedFunc(w.sn().Unfinished(), func(a, b *task.Task) int { return cmp.Compare(a.ID, b.ID) })
@@ -137,7 +137,7 @@ func TestDeadlinesAreSorted(t *testing.T) {
 	w.must(state.Stop{Task: "total", Outcome: task.DeadlineExceeded})
 	check("asked to stop", "[queue+1h0m0s]")
 
-	w.must(state.LoseAttempt{Token: tok})
+	w.must(state.LoseAttempt{AttemptID: tok})
 	if got, want := state.QueuedSince(w.task("queue")), w.now; !got.Equal(want) {
 		t.Errorf("queued since: got %v, want %v", got, want)
 	}
@@ -168,7 +168,7 @@ func TestCountsMatchTheTasks(t *testing.T) {
 	check(2, 0, 0)
 	tok := w.place("t1", "n1")
 	check(1, 1, 0)
-	w.must(state.LoseAttempt{Token: tok})
+	w.must(state.LoseAttempt{AttemptID: tok})
 	check(2, 0, 0)
 	w.finish(w.place("t1", "n1"), task.Exited)
 	check(1, 0, 1)
@@ -231,7 +231,7 @@ func TestWatchChannelsCloseOnRelevantChanges(t *testing.T) {
 	w.place("t3", "n9")
 	check("node that had nothing", empty, true)
 	last := w.sn().WatchOn("n9")
-	w.finish(w.task("t3").Live().Token("t3"), task.Exited)
+	w.finish(w.task("t3").Live().AttemptID("t3"), task.Exited)
 	check("node that has nothing any more", last, true)
 }
 
@@ -351,7 +351,7 @@ func TestAWokenReaderFindsTheChange(t *testing.T) {
 	for i := range tasks {
 		id := task.ID(fmt.Sprint("t", i))
 		tok := w.place(id, "n1")
-		w.must(state.Progress{Token: tok, StartedAt: w.now})
+		w.must(state.Progress{AttemptID: tok, StartedAt: w.now})
 		w.finish(tok, task.Exited)
 	}
 	readers.Wait()

@@ -80,7 +80,7 @@ func (s *Store) Apply(index uint64, entry []byte) ([]Outcome, error) {
 	c := newChange(before, s.indexes, s.limits, index)
 	outcomes := make([]Outcome, len(commands))
 	for i, cmd := range commands {
-		c.now, c.rules, c.ordinal = cmd.now, cmd.rules, uint64(i)
+		c.now, c.logVersion, c.ordinal = cmd.now, cmd.logVersion, uint64(i)
 		outcomes[i] = cmd.Command.apply(c)
 		outcomes[i].Index = index
 	}
@@ -103,14 +103,14 @@ func decode(entry []byte) ([]stamped, error) {
 	for i, cm := range m.GetCommands() {
 		// A switch to unknown rules is refused even if its stamp is known, because this version
 		// could not restore a snapshot with those rules.
-		if rules := max(cm.GetRules(), cm.GetUseRules().GetRules()); rules > version.Rules {
-			return nil, errTooOld(rules, cm.GetUseRules().GetVersion())
+		if logVersion := max(cm.GetRules(), cm.GetUseRules().GetRules()); logVersion > version.Log {
+			return nil, errTooOld(logVersion, cm.GetUseRules().GetVersion())
 		}
 		cmd, now, err := FromWire(cm)
 		if err != nil {
 			return nil, fmt.Errorf("decode command %d: %w", i, err)
 		}
-		commands[i] = stamped{Command: cmd, now: now, rules: cm.GetRules()}
+		commands[i] = stamped{Command: cmd, now: now, logVersion: cm.GetRules()}
 	}
 	return commands, nil
 }

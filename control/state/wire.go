@@ -13,7 +13,7 @@ import (
 // ToWire converts a command for the log. It adds the proposer's wall clock and the newest
 // rules that this version supports. See Stamp for the rules in use.
 func ToWire(c Command, now time.Time) *ecsv1.Command {
-	m := &ecsv1.Command{Now: taskwire.FromTime(now), Rules: version.Rules}
+	m := &ecsv1.Command{Now: taskwire.FromTime(now), Rules: version.Log}
 	switch c := c.(type) {
 	case Submit:
 		m.Kind = &ecsv1.Command_Submit{Submit: &ecsv1.Submit{
@@ -25,22 +25,22 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 	case Register:
 		m.Kind = &ecsv1.Command_Register{Register: &ecsv1.Register{
 			Node:    taskwire.FromNode(&c.Node),
-			Running: taskwire.FromTokens(c.Running),
+			Running: taskwire.FromAttemptIDs(c.Running),
 		}}
 	case Place:
 		m.Kind = &ecsv1.Command_Place{Place: &ecsv1.Place{Decisions: fromDecisions(c.Decisions)}}
 	case Progress:
 		m.Kind = &ecsv1.Command_Progress{Progress: &ecsv1.Progress{
-			Token:     taskwire.FromToken(c.Token),
+			Token:     taskwire.FromAttemptID(c.AttemptID),
 			Node:      string(c.Node),
 			StartedAt: taskwire.FromTime(c.StartedAt),
 		}}
 	case Finish:
 		m.Kind = &ecsv1.Command_Finish{Finish: &ecsv1.Finish{
-			Token:     taskwire.FromToken(c.Token),
+			Token:     taskwire.FromAttemptID(c.AttemptID),
 			Node:      string(c.Node),
 			Result:    taskwire.FromResult(&c.Result),
-			Bill:      taskwire.FromBill(c.Bill),
+			Bill:      taskwire.FromTimings(c.Timings),
 			StartedAt: taskwire.FromTime(c.StartedAt),
 		}}
 	case Stop:
@@ -60,7 +60,7 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 		}}
 	case LoseAttempt:
 		m.Kind = &ecsv1.Command_LoseAttempt{LoseAttempt: &ecsv1.LoseAttempt{
-			Token:  taskwire.FromToken(c.Token),
+			Token:  taskwire.FromAttemptID(c.AttemptID),
 			Reason: c.Reason,
 		}}
 	case SetNode:
@@ -79,8 +79,8 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 		m.Kind = &ecsv1.Command_ForgetNodes{ForgetNodes: fromForgetNodes(c)}
 	case MoveOutputs:
 		m.Kind = &ecsv1.Command_MoveOutputs{MoveOutputs: fromMoveOutputs(c)}
-	case UseRules:
-		m.Kind = &ecsv1.Command_UseRules{UseRules: &ecsv1.UseRules{Rules: c.Rules, Version: c.Version}}
+	case UseLogVersion:
+		m.Kind = &ecsv1.Command_UseRules{UseRules: &ecsv1.UseRules{Rules: c.LogVersion, Version: c.Version}}
 	default:
 		accessToWire(c, m)
 		gossipKeysToWire(c, m)
@@ -110,7 +110,7 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 			Quota: int(k.Submit.GetQuota()),
 		}, now, nil
 	case *ecsv1.Command_Register:
-		c := Register{Running: taskwire.ToTokens(k.Register.GetRunning())}
+		c := Register{Running: taskwire.ToAttemptIDs(k.Register.GetRunning())}
 		if n := taskwire.ToNode(k.Register.GetNode()); n != nil {
 			c.Node = *n
 		}
@@ -119,15 +119,15 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 		return Place{Decisions: toDecisions(k.Place.GetDecisions())}, now, nil
 	case *ecsv1.Command_Progress:
 		return Progress{
-			Token:     taskwire.ToToken(k.Progress.GetToken()),
+			AttemptID: taskwire.ToAttemptID(k.Progress.GetToken()),
 			Node:      task.NodeID(k.Progress.GetNode()),
 			StartedAt: taskwire.ToTime(k.Progress.GetStartedAt()),
 		}, now, nil
 	case *ecsv1.Command_Finish:
 		c := Finish{
-			Token:     taskwire.ToToken(k.Finish.GetToken()),
+			AttemptID: taskwire.ToAttemptID(k.Finish.GetToken()),
 			Node:      task.NodeID(k.Finish.GetNode()),
-			Bill:      taskwire.ToBill(k.Finish.GetBill()),
+			Timings:   taskwire.ToTimings(k.Finish.GetBill()),
 			StartedAt: taskwire.ToTime(k.Finish.GetStartedAt()),
 		}
 		if r := taskwire.ToResult(k.Finish.GetResult()); r != nil {
@@ -151,8 +151,8 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 		}, now, nil
 	case *ecsv1.Command_LoseAttempt:
 		return LoseAttempt{
-			Token:  taskwire.ToToken(k.LoseAttempt.GetToken()),
-			Reason: k.LoseAttempt.GetReason(),
+			AttemptID: taskwire.ToAttemptID(k.LoseAttempt.GetToken()),
+			Reason:    k.LoseAttempt.GetReason(),
 		}, now, nil
 	case *ecsv1.Command_SetNode:
 		return toSetNode(k.SetNode), now, nil
@@ -171,7 +171,7 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 	case *ecsv1.Command_MoveOutputs:
 		return toMoveOutputs(k.MoveOutputs), now, nil
 	case *ecsv1.Command_UseRules:
-		return UseRules{Rules: k.UseRules.GetRules(), Version: k.UseRules.GetVersion()}, now, nil
+		return UseLogVersion{LogVersion: k.UseRules.GetRules(), Version: k.UseRules.GetVersion()}, now, nil
 	}
 	if c := accessFromWire(m); c != nil {
 		return c, now, nil

@@ -17,17 +17,17 @@ import (
 )
 
 func everyCommand() []state.Command {
-	tok := task.Token{Task: "t1", Attempt: 2, Epoch: 3}
+	tok := task.AttemptID{Task: "t1", Attempt: 2, Epoch: 3}
 	at := time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
 	return []state.Command{
 		state.Submit{Task: aTask("t1")},
-		state.Register{Node: aNode("n1"), Running: []task.Token{tok, {Task: "t2", Attempt: 1, Epoch: 9}}},
+		state.Register{Node: aNode("n1"), Running: []task.AttemptID{tok, {Task: "t2", Attempt: 1, Epoch: 9}}},
 		state.Place{Decisions: []state.Decision{{Task: "t1", Attempt: 2, Node: "n1", Epoch: 3, Queued: 4}}},
-		state.Progress{Token: tok, Node: "n1", StartedAt: at},
-		state.Finish{Token: tok, Node: "n1", Result: task.Result{Outcome: task.Exited, ExitCode: 3}, Bill: task.Bill{Run: 5}},
+		state.Progress{AttemptID: tok, Node: "n1", StartedAt: at},
+		state.Finish{AttemptID: tok, Node: "n1", Result: task.Result{Outcome: task.Exited, ExitCode: 3}, Timings: task.Timings{Run: 5}},
 		state.Stop{Task: "t1", Outcome: task.Cancelled, Reason: "why", Owner: "ann"},
 		state.LoseNode{Node: "n1", Epoch: 3, Left: true, Lease: time.Second},
-		state.LoseAttempt{Token: tok, Reason: "why"},
+		state.LoseAttempt{AttemptID: tok, Reason: "why"},
 		state.SetNode{Node: "n1", Drain: new(false), Unfit: new(""), Epoch: 3},
 		state.SetNode{Node: "n1", Drain: new(true), Unfit: new("disk full"), Epoch: 3},
 		state.SetNode{Node: "n1"},
@@ -48,7 +48,7 @@ func everyCommand() []state.Command {
 		state.RevokeCertificate{Certificate: access.Revoked{Serial: "ab", Node: "n1", RevokedBy: "k1", ExpiresAt: at}},
 		state.RotateGossipKey{Old: gossipKey("g1"), New: gossipKey("g2"), Version: 7, By: "k1"},
 		state.ConfirmGossipKey{Node: "n1", Version: 7},
-		state.UseRules{Rules: version.Rules, Version: "v3"},
+		state.UseLogVersion{LogVersion: version.Log, Version: "v3"},
 		state.AdvanceGossipKey{Version: 7, Step: state.RotationUse, Skipped: []string{"n1", "n2"}},
 	}
 }

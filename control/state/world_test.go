@@ -79,7 +79,7 @@ func (w *world) node(id task.NodeID) *task.Node {
 }
 
 // register adds a node with room for 4 tasks of spec.
-func (w *world) register(id task.NodeID, running ...task.Token) *task.Node {
+func (w *world) register(id task.NodeID, running ...task.AttemptID) *task.Node {
 	w.t.Helper()
 	return w.must(state.Register{Node: aNode(id), Running: running}).Node
 }
@@ -90,26 +90,26 @@ func (w *world) submit(id task.ID, edit ...func(*task.Task)) *task.Task {
 }
 
 // place starts the next attempt of a pending task on a node.
-func (w *world) place(id task.ID, node task.NodeID) task.Token {
+func (w *world) place(id task.ID, node task.NodeID) task.AttemptID {
 	w.t.Helper()
 	t, n := w.task(id), w.node(node)
 	d := state.Decision{Task: id, Attempt: len(t.Attempts) + 1, Node: node, Epoch: n.Epoch}
 	if out := w.must(state.Place{Decisions: []state.Decision{d}}); len(out.Placed) != 1 {
 		w.t.Fatalf("place %s on %s: it was not placed", id, node)
 	}
-	return w.task(id).Live().Token(id)
+	return w.task(id).Live().AttemptID(id)
 }
 
 // live submits a task and places it.
-func (w *world) live(id task.ID, node task.NodeID, edit ...func(*task.Task)) task.Token {
+func (w *world) live(id task.ID, node task.NodeID, edit ...func(*task.Task)) task.AttemptID {
 	w.t.Helper()
 	w.submit(id, edit...)
 	return w.place(id, node)
 }
 
-func (w *world) finish(tok task.Token, o task.Outcome) state.Outcome {
+func (w *world) finish(tok task.AttemptID, o task.Outcome) state.Outcome {
 	w.t.Helper()
-	return w.do(state.Finish{Token: tok, Result: task.Result{Outcome: o}})
+	return w.do(state.Finish{AttemptID: tok, Result: task.Result{Outcome: o}})
 }
 
 // copy replays the whole log in another store.
@@ -169,7 +169,7 @@ func aTask(id task.ID, edit ...func(*task.Task)) *task.Task {
 
 			InfrastructureRetries: 2,
 		}.WithDefaults(task.V2, false),
-		Bill: task.Bill{Accepted: time.Millisecond},
+		Timings: task.Timings{Accepted: time.Millisecond},
 	}
 	for _, e := range edit {
 		e(t)

@@ -28,12 +28,12 @@ type place struct {
 }
 
 // New returns an empty set for limit connections, at least 1.
-func New(limit int) *Set { return NewPatient(limit, limit, 0) }
+func New(limit int) *Set { return NewWithGrace(limit, limit, 0) }
 
-// NewPatient returns an empty set for limit connections, at least 1. While clients that are
+// NewWithGrace returns an empty set for limit connections, at least 1. While clients that are
 // about to authenticate arrive together, it holds up to most: only connections that have been
 // in the set for longer than grace make room for others before that.
-func NewPatient(limit, most int, grace time.Duration) *Set {
+func NewWithGrace(limit, most int, grace time.Duration) *Set {
 	limit = max(limit, 1)
 	return &Set{limit: limit, most: max(limit, most), grace: grace, conns: make(map[net.Conn]place), froms: make(map[string]*list.List)}
 }

@@ -54,7 +54,7 @@ func TestAFloodMakesRoomAtItsOwnExpense(t *testing.T) {
 }
 
 func TestClientsThatArriveTogetherAreSpared(t *testing.T) {
-	s := connlimit.NewPatient(2, 5, time.Hour)
+	s := connlimit.NewWithGrace(2, 5, time.Hour)
 	for i := range 5 {
 		if got := s.Add(&conn{from: "192.0.2.1:1"}); got != nil {
 			t.Errorf("connection %d: got %v closed, want none so early", i+1, got)
@@ -63,7 +63,7 @@ func TestClientsThatArriveTogetherAreSpared(t *testing.T) {
 	if got := s.Add(&conn{from: "192.0.2.1:1"}); len(got) != 1 || s.Len() != 5 {
 		t.Errorf("got %d closed and %d kept, want 1 and 5", len(got), s.Len())
 	}
-	s = connlimit.NewPatient(2, 5, time.Nanosecond)
+	s = connlimit.NewWithGrace(2, 5, time.Nanosecond)
 	for range 5 {
 		s.Add(&conn{from: "192.0.2.1:1"})
 		time.Sleep(time.Microsecond) // longer than the grace

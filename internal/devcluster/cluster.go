@@ -44,8 +44,8 @@ const (
 // cluster is the content of the record file in a cluster's directory.
 type cluster struct {
 	dir string // not in the record, because the directory may be moved
-	// patience is how long processes may take to end.
-	patience time.Duration
+	// timeout is how long processes may take to end.
+	timeout time.Duration
 
 	Name       string `json:"cluster"` // in the CA's certificate and in the labels of containers
 	Key        string `json:"key"`
@@ -101,7 +101,7 @@ func plan(o Options) (*cluster, error) {
 		return local(port)
 	}
 	credentials := clusterfiles.NewCredentials()
-	c := &cluster{dir: o.Dir, patience: termWithin, Name: "dev-" + credentials.Key[:8], DockerHost: o.DockerHost,
+	c := &cluster{dir: o.Dir, timeout: termWithin, Name: "dev-" + credentials.Key[:8], DockerHost: o.DockerHost,
 		Key: credentials.Key, Secret: credentials.Secret,
 		Fenced: os.Geteuid() == 0, Zones: o.Zones, Limited: o.Limits,
 		Agents: agentSettings{CPUs: o.AgentCPUs, Memory: o.AgentMemory, WarmCount: o.WarmCount, Runtime: o.Runtime,
@@ -225,7 +225,7 @@ func open(dir string) (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{dir: dir, patience: termWithin}
+	c := &cluster{dir: dir, timeout: termWithin}
 	if err := json.Unmarshal(text, c); err != nil {
 		return nil, fmt.Errorf("read %s: %w", filepath.Join(dir, recordFile), err)
 	}

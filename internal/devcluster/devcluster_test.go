@@ -247,7 +247,7 @@ func TestDownEndsWhatDoesNotEndByItself(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.patience = 100 * time.Millisecond
+	c.timeout = 100 * time.Millisecond
 	if err := c.down(context.Background()); err != nil {
 		t.Fatal(err)
 	}

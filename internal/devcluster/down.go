@@ -81,8 +81,8 @@ func (c *cluster) stop(ctx context.Context) error {
 		which  func(process) bool
 		within time.Duration
 	}{
-		{syscall.SIGTERM, agents, c.patience},
-		{syscall.SIGTERM, nodes, c.patience},
+		{syscall.SIGTERM, agents, c.timeout},
+		{syscall.SIGTERM, nodes, c.timeout},
 		{syscall.SIGKILL, nodes, killWithin},
 		{syscall.SIGTERM, all, killWithin},
 		{syscall.SIGKILL, all, killWithin},

@@ -183,9 +183,9 @@ func (c *Cluster) leases(host string, runs []fake.Run) {
 		}
 		switch {
 		case r.Lease.IsZero():
-			c.watch.problem("S17: task %s ran on %s without a lease", r.Token.Task, host)
+			c.watch.problem("S17: task %s ran on %s without a lease", r.AttemptID.Task, host)
 		case end.After(r.Lease.Add(late)):
-			c.watch.problem("S17: task %s ran on %s until %s, its lease ended %s", r.Token.Task, host,
+			c.watch.problem("S17: task %s ran on %s until %s, its lease ended %s", r.AttemptID.Task, host,
 				end.Format(time.StampMilli), r.Lease.Format(time.StampMilli))
 		}
 	}
@@ -206,19 +206,19 @@ func (c *Cluster) runs() {
 	for _, a := range append(slices.Clone(c.Agents), c.former...) {
 		history := a.engine.History()
 		c.leases(a.host.Name(), history)
-		used := make(map[int64]task.Token)
+		used := make(map[int64]task.AttemptID)
 		for _, h := range history {
 			if before, twice := used[h.Container]; twice {
-				c.watch.problem("S13: a container on %s was used by %v and by %v", a.host.Name(), before, h.Token)
+				c.watch.problem("S13: a container on %s was used by %v and by %v", a.host.Name(), before, h.AttemptID)
 			}
-			used[h.Container] = h.Token
+			used[h.Container] = h.AttemptID
 		}
 		for _, h := range history {
 			end := h.EndedAt
 			if end.IsZero() {
 				end = time.Now().Add(time.Hour)
 			}
-			byTask[h.Token.Task] = append(byTask[h.Token.Task], run{h.Token.Task, h.Token.Attempt, a.host.Name(), h.StartedAt, end})
+			byTask[h.AttemptID.Task] = append(byTask[h.AttemptID.Task], run{h.AttemptID.Task, h.AttemptID.Attempt, a.host.Name(), h.StartedAt, end})
 		}
 	}
 	sn := c.Controls[0].server.Snapshot()

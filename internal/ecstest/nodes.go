@@ -181,7 +181,7 @@ func (n *Control) Start() {
 		c.T.Fatalf("control node %s: %v", h.Name(), err)
 	}
 	if c.opts.Released(h.Name()) {
-		server.Members().Update(func(m *gossip.Member) { m.Rules = version.ReleasedRules })
+		server.Members().Update(func(m *gossip.Member) { m.LogVersion = version.FirstReleasedLog })
 	}
 	n.server = server
 	c.watch.control(n)

@@ -15,23 +15,23 @@ func TestNewerRulesComeInByThemselves(t *testing.T) {
 	var upgraded atomic.Bool
 	old := func(node string) bool { return node == "c3" && !upgraded.Load() }
 	ecstest.Bubble(t, ecstest.Options{Released: old}, func(c *ecstest.Cluster) {
-		want := func(when string, rules uint32) {
+		want := func(when string, logVersion uint32) {
 			t.Helper()
 			for _, n := range c.Controls {
-				if got := n.Snapshot().Rules(); got != rules {
-					t.Errorf("%s: got rules %d on %s, want %d", when, got, n.Name(), rules)
+				if got := n.Snapshot().LogVersion(); got != logVersion {
+					t.Errorf("%s: got rules %d on %s, want %d", when, got, n.Name(), logVersion)
 				}
 			}
 		}
 		time.Sleep(2 * ecstest.FinalizeAfter)
-		want("with one node of the previous version", version.ReleasedRules)
+		want("with one node of the previous version", version.FirstReleasedLog)
 		upgraded.Store(true)
 		c.Controls[2].Crash()
 		time.Sleep(20 * time.Second)
 		c.Controls[2].Restart()
 		time.Sleep(ecstest.FinalizeAfter / 2)
-		want("soon after the last one was upgraded", version.ReleasedRules)
+		want("soon after the last one was upgraded", version.FirstReleasedLog)
 		time.Sleep(ecstest.FinalizeAfter)
-		want("a while after that", version.Rules)
+		want("a while after that", version.Log)
 	})
 }

@@ -87,7 +87,7 @@ func New(cfg Config) *Members {
 	if cfg.Name == "" {
 		cfg.Name = cfg.Self.ID
 	}
-	cfg.Self.Rules = version.Rules
+	cfg.Self.LogVersion = version.Log
 	m := &Members{cfg: cfg, times: timingOf(cfg.Fast), ready: make(chan struct{}),
 		update: make(chan struct{}, 1), conflicts: make(chan conflict, 1)}
 	m.mu.self = cfg.Self

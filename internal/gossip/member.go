@@ -23,9 +23,9 @@ type Member struct {
 	Founders    uint64
 	Incarnation uint64 // of the cluster that a control node belongs to
 	Recovery    string // the recovery that created this incarnation
-	// Rules are the newest rules that it knows, see package version. 0: it is of the
+	// LogVersion are the newest rules that it knows, see package version. 0: it is of the
 	// first release, which does not publish them.
-	Rules uint32
+	LogVersion uint32
 	// Capacity of agents, only a hint.
 	MilliCPU, Memory int64
 	// CertificateEnds is when its certificate expires, in seconds of Unix time; 0:
@@ -70,7 +70,7 @@ func marshal(m Member) ([]byte, error) {
 		RpcAddr: m.RPCAddr, RaftAddr: m.RaftAddr, HttpAddr: m.HTTPAddr,
 		Expect: uint32(m.Expect), Bootstrapped: m.Bootstrapped, Draining: m.Draining,
 		MilliCpu: m.MilliCPU, Memory: m.Memory, CertificateEnds: m.CertificateEnds,
-		Name: m.Name, Founders: m.Founders, Incarnation: m.Incarnation, Recovery: m.Recovery, Rules: m.Rules,
+		Name: m.Name, Founders: m.Founders, Incarnation: m.Incarnation, Recovery: m.Recovery, Rules: m.LogVersion,
 		Problem: m.Problem,
 	})
 }
@@ -85,7 +85,7 @@ func decode(meta []byte) (Member, error) {
 		RPCAddr: m.GetRpcAddr(), RaftAddr: m.GetRaftAddr(), HTTPAddr: m.GetHttpAddr(),
 		Expect: int(m.GetExpect()), Bootstrapped: m.GetBootstrapped(), Draining: m.GetDraining(),
 		MilliCPU: m.GetMilliCpu(), Memory: m.GetMemory(), CertificateEnds: m.GetCertificateEnds(),
-		Name: m.GetName(), Founders: m.GetFounders(), Incarnation: m.GetIncarnation(), Recovery: m.GetRecovery(), Rules: m.GetRules(),
+		Name: m.GetName(), Founders: m.GetFounders(), Incarnation: m.GetIncarnation(), Recovery: m.GetRecovery(), LogVersion: m.GetRules(),
 		Problem: m.GetProblem(),
 	}, nil
 }

@@ -113,7 +113,7 @@ const (
 // Frames sent by an agent.
 const (
 	KindResume Kind = iota + 64
-	KindOrder
+	KindStartRequest
 	KindLease
 	KindAck
 	KindStdin

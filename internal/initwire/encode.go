@@ -226,7 +226,7 @@ func parse(k Kind, payload []byte) (Message, error) {
 		m = Resume(d.position())
 	case KindAck:
 		m = Ack(d.position())
-	case KindOrder:
+	case KindStartRequest:
 		m = d.order()
 	case KindLease:
 		m = Lease{d.duration()}

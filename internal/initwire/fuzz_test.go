@@ -47,16 +47,16 @@ func FuzzMessage(f *testing.F) {
 // FuzzOrder decodes any order, as the second stage does.
 func FuzzOrder(f *testing.F) {
 	for _, m := range everyMessage() {
-		if o, ok := m.(Order); ok {
-			f.Add(AppendOrder(nil, o))
+		if o, ok := m.(StartRequest); ok {
+			f.Add(AppendStartRequest(nil, o))
 		}
 	}
 	f.Fuzz(func(t *testing.T, p []byte) {
-		o, err := ParseOrder(p)
+		o, err := ParseStartRequest(p)
 		if err != nil {
 			return
 		}
-		if back, err := ParseOrder(AppendOrder(nil, o)); err != nil || !reflect.DeepEqual(back, o) {
+		if back, err := ParseStartRequest(AppendStartRequest(nil, o)); err != nil || !reflect.DeepEqual(back, o) {
 			t.Fatalf("got %#v, %v, want %#v", back, err, o)
 		}
 	})

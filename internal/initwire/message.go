@@ -127,8 +127,8 @@ const (
 	StdinStream                  // the order's Input, then Stdin frames
 )
 
-// Order describes the program to run.
-type Order struct {
+// StartRequest describes the program to run.
+type StartRequest struct {
 	// Argv is the whole command line. Argv[0] is looked up like in Docker, in the
 	// container and in Env's PATH.
 	Argv []string
@@ -194,7 +194,7 @@ func (StdinTaken) Kind() Kind { return KindStdinTaken }
 func (Resume) Kind() Kind { return KindResume }
 
 // Kind of the message.
-func (Order) Kind() Kind { return KindOrder }
+func (StartRequest) Kind() Kind { return KindStartRequest }
 
 // Kind of the message.
 func (Lease) Kind() Kind { return KindLease }

@@ -22,8 +22,8 @@ func everyMessage() []Message {
 		Exit{Code: 137, Signal: 9, Cause: CauseLease, Started: 1, Ended: 2, StartedAt: 3, Stdout: 4, Stderr: 5, Passed: true},
 		StdinTaken{Offset: 9, Closed: true},
 		Resume{1, 2}, Ack{3, 4}, Lease{time.Minute}, StdinClose{}, Resize{24, 80}, Signal{15}, Kill{}, Done{},
-		Order{},
-		Order{Argv: []string{"sh", "-c", ""}, Env: []string{"A=b"}, Workdir: "/w", User: "u:g", Groups: []string{"1"},
+		StartRequest{},
+		StartRequest{Argv: []string{"sh", "-c", ""}, Env: []string{"A=b"}, Workdir: "/w", User: "u:g", Groups: []string{"1"},
 			TTY: &Size{1, 2}, Stdin: StdinStream, Input: []byte("in"),
 			Files:    []File{{"f", 0o640, []byte("x")}, {Path: "e"}},
 			Rlimits:  []Rlimit{{7, 1, 1<<64 - 1}},
@@ -74,13 +74,13 @@ func TestPassedIsSentOnlyWhereItIsTrue(t *testing.T) {
 // During an upgrade, an earlier agent starts containers with the new init. Its orders end before
 // the stop signal.
 func TestAnOrderOfAnEarlierAgentIsUnderstood(t *testing.T) {
-	want := Order{Argv: []string{"sh"}, RunLimit: 5, Lease: 6, OOMScoreAdj: 500, Caps: 7, Umask: 0o22}
-	payload := AppendOrder(nil, want)
+	want := StartRequest{Argv: []string{"sh"}, RunLimit: 5, Lease: 6, OOMScoreAdj: 500, Caps: 7, Umask: 0o22}
+	payload := AppendStartRequest(nil, want)
 	earlier := payload[:len(payload)-8-8-1]
-	if got, err := ParseOrder(earlier); err != nil || !reflect.DeepEqual(got, want) {
+	if got, err := ParseStartRequest(earlier); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v, want %+v", got, err, want)
 	}
-	if _, err := ParseOrder(payload[:len(payload)-1]); err == nil {
+	if _, err := ParseStartRequest(payload[:len(payload)-1]); err == nil {
 		t.Error("an incomplete order was accepted")
 	}
 }
@@ -99,7 +99,7 @@ func (w *writes) Write(p []byte) (int, error) {
 func TestMessagesSentTogetherAreWrittenTogether(t *testing.T) {
 	var to writes
 	w := NewWriter(&to)
-	if err := w.Send(Resume{Stdout: 1}, Order{Argv: []string{"sh"}}, Lease{Deadline: 5}); err != nil {
+	if err := w.Send(Resume{Stdout: 1}, StartRequest{Argv: []string{"sh"}}, Lease{Deadline: 5}); err != nil {
 		t.Fatal(err)
 	}
 	var kinds []Kind
@@ -110,10 +110,10 @@ func TestMessagesSentTogetherAreWrittenTogether(t *testing.T) {
 		}
 		kinds = append(kinds, f.Kind)
 	}
-	if want := []Kind{KindResume, KindOrder, KindLease}; to.n != 1 || !slices.Equal(kinds, want) {
+	if want := []Kind{KindResume, KindStartRequest, KindLease}; to.n != 1 || !slices.Equal(kinds, want) {
 		t.Errorf("got %v with %d writes, want %v with one", kinds, to.n, want)
 	}
-	large := Order{Argv: []string{strings.Repeat("x", KindOrder.MaxPayload())}}
+	large := StartRequest{Argv: []string{strings.Repeat("x", KindStartRequest.MaxPayload())}}
 	if err := w.Send(Resume{}, large); err == nil || to.n != 1 {
 		t.Errorf("got %v after %d writes, want a refusal and nothing written", err, to.n)
 	}
@@ -121,7 +121,7 @@ func TestMessagesSentTogetherAreWrittenTogether(t *testing.T) {
 
 func TestFramesArePassedOnAsTheyAre(t *testing.T) {
 	var first, second bytes.Buffer
-	if err := NewWriter(&first).Send(Order{Argv: []string{"sh"}, Input: []byte("x")}); err != nil {
+	if err := NewWriter(&first).Send(StartRequest{Argv: []string{"sh"}, Input: []byte("x")}); err != nil {
 		t.Fatal(err)
 	}
 	want := bytes.Clone(first.Bytes())
@@ -170,16 +170,16 @@ func TestFaultyFramesAreRefused(t *testing.T) {
 		"unknown kind":    {frame(0, 0, ""), "unknown kind 0"},
 		"kind between":    {frame(KindStdinTaken+1, 0, ""), "unknown kind"},
 		"long output":     {frame(KindStdout, 9+MaxOutput, ""), "are allowed"},
-		"long message":    {frame(KindOrder, MaxPayload+1, ""), "are allowed"},
-		"longest length":  {frame(KindOrder, 1<<32-1, ""), "are allowed"},
+		"long message":    {frame(KindStartRequest, MaxPayload+1, ""), "are allowed"},
+		"longest length":  {frame(KindStartRequest, 1<<32-1, ""), "are allowed"},
 		"cut header":      {frame(KindKill, 0, "")[:4], "unexpected EOF"},
 		"cut payload":     {frame(KindLease, 8, "1234567"), "unexpected EOF"},
 		"short payload":   {frame(KindLease, 7, "1234567"), "malformed"},
 		"long payload":    {frame(KindLease, 9, "123456789"), "malformed"},
 		"data no offset":  {frame(KindStdout, 7, "1234567"), "malformed"},
 		"data before 0":   {frame(KindStdout, 8, "\xff\xff\xff\xff\xff\xff\xff\xff"), "malformed"},
-		"too many args":   {frame(KindOrder, 3, "\xff\xff\x03"), "malformed"},
-		"overlong varint": {frame(KindOrder, 11, strings.Repeat("\xff", 11)), "malformed"},
+		"too many args":   {frame(KindStartRequest, 3, "\xff\xff\x03"), "malformed"},
+		"overlong varint": {frame(KindStartRequest, 11, strings.Repeat("\xff", 11)), "malformed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, err := NewReader(bytes.NewReader(c.stream)).Next()
@@ -197,7 +197,7 @@ func TestFaultyFramesAreRefused(t *testing.T) {
 
 // TestLongFramesCostWhatArrives checks that the length alone does not allocate memory.
 func TestLongFramesCostWhatArrives(t *testing.T) {
-	r := NewReader(bytes.NewReader(append(binary.LittleEndian.AppendUint32([]byte{byte(KindOrder)}, MaxPayload), "abc"...)))
+	r := NewReader(bytes.NewReader(append(binary.LittleEndian.AppendUint32([]byte{byte(KindStartRequest)}, MaxPayload), "abc"...)))
 	if _, err := r.Next(); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Fatalf("got %v, want an unexpected EOF", err)
 	}
@@ -209,7 +209,7 @@ func TestLongFramesCostWhatArrives(t *testing.T) {
 func TestReaderForgetsLongFrames(t *testing.T) {
 	var stream bytes.Buffer
 	w := NewWriter(&stream)
-	if err := errors.Join(w.Send(Order{Input: make([]byte, MaxPayload/2)}), w.Send(Kill{})); err != nil {
+	if err := errors.Join(w.Send(StartRequest{Input: make([]byte, MaxPayload/2)}), w.Send(Kill{})); err != nil {
 		t.Fatal(err)
 	}
 	r := NewReader(&stream)

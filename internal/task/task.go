@@ -17,9 +17,9 @@ type ID string
 // NodeID is the permanent id of an agent's node. It survives restarts of the agent.
 type NodeID string
 
-// Token identifies one attempt under one lease epoch. Results, progress and output with
+// AttemptID identifies one attempt under one lease epoch. Results, progress and output with
 // an older token than the replicated state's are refused.
-type Token struct {
+type AttemptID struct {
 	Task    ID
 	Attempt int    // 1 for the first
 	Epoch   uint64 // lease epoch of the node's registration, see Node.Epoch
@@ -173,7 +173,7 @@ type Task struct {
 
 	SubmittedAt time.Time // leader's wall clock when proposed
 	FinishedAt  time.Time
-	Bill        Bill
+	Timings     Timings
 }
 
 // Live returns the attempt that has or may have a container, or nil.
@@ -204,8 +204,10 @@ type Attempt struct {
 	RetryAt time.Time
 }
 
-// Token returns the token of the attempt of the given task.
-func (a *Attempt) Token(id ID) Token { return Token{Task: id, Attempt: a.Number, Epoch: a.Epoch} }
+// AttemptID returns the token of the attempt of the given task.
+func (a *Attempt) AttemptID(id ID) AttemptID {
+	return AttemptID{Task: id, Attempt: a.Number, Epoch: a.Epoch}
+}
 
 // Result is the final result of a task, or the result of one attempt.
 type Result struct {
@@ -270,8 +272,8 @@ type Stream struct {
 	Tail []byte
 }
 
-// Bill holds the durations of a task's steps. Each is measured with one clock.
-type Bill struct {
+// Timings holds the durations of a task's steps. Each is measured with one clock.
+type Timings struct {
 	Accepted  time.Duration // receiving node: request read until proposed
 	Committed time.Duration // receiving node: proposed until committed
 	Queued    time.Duration // leader: accepted, or back in the queue, until a node was chosen

@@ -170,8 +170,8 @@ func ToStream(m *ecsv1.Stream) task.Stream {
 	}
 }
 
-// FromBill returns the message of a bill.
-func FromBill(b task.Bill) *ecsv1.Bill {
+// FromTimings returns the message of a bill.
+func FromTimings(b task.Timings) *ecsv1.Bill {
 	return &ecsv1.Bill{
 		Accepted:    int64(b.Accepted),
 		Committed:   int64(b.Committed),
@@ -189,9 +189,9 @@ func FromBill(b task.Bill) *ecsv1.Bill {
 	}
 }
 
-// ToBill returns the bill of a message.
-func ToBill(m *ecsv1.Bill) task.Bill {
-	return task.Bill{
+// ToTimings returns the bill of a message.
+func ToTimings(m *ecsv1.Bill) task.Timings {
+	return task.Timings{
 		Accepted:    time.Duration(m.GetAccepted()),
 		Committed:   time.Duration(m.GetCommitted()),
 		Queued:      time.Duration(m.GetQueued()),

@@ -38,7 +38,7 @@ func FromTask(t *task.Task) *ecsv1.Task {
 		Result:      FromResult(t.Result),
 		SubmittedAt: FromTime(t.SubmittedAt),
 		FinishedAt:  FromTime(t.FinishedAt),
-		Bill:        FromBill(t.Bill),
+		Bill:        FromTimings(t.Timings),
 		BackingOff:  t.BackingOff,
 		Trace:       t.Trace,
 		SubmittedBy: t.SubmittedBy,
@@ -68,7 +68,7 @@ func ToTask(m *ecsv1.Task) *task.Task {
 		Result:      ToResult(m.GetResult()),
 		SubmittedAt: ToTime(m.GetSubmittedAt()),
 		FinishedAt:  ToTime(m.GetFinishedAt()),
-		Bill:        ToBill(m.GetBill()),
+		Timings:     ToTimings(m.GetBill()),
 		BackingOff:  m.GetBackingOff(),
 		Trace:       m.GetTrace(),
 		SubmittedBy: m.GetSubmittedBy(),
@@ -76,14 +76,14 @@ func ToTask(m *ecsv1.Task) *task.Task {
 	}
 }
 
-// FromToken returns the message of an attempt's token.
-func FromToken(t task.Token) *ecsv1.Token {
+// FromAttemptID returns the message of an attempt's token.
+func FromAttemptID(t task.AttemptID) *ecsv1.Token {
 	return &ecsv1.Token{Task: string(t.Task), Attempt: int32(t.Attempt), Epoch: t.Epoch}
 }
 
-// ToToken returns the token of a message.
-func ToToken(m *ecsv1.Token) task.Token {
-	return task.Token{Task: task.ID(m.GetTask()), Attempt: int(m.GetAttempt()), Epoch: m.GetEpoch()}
+// ToAttemptID returns the token of a message.
+func ToAttemptID(m *ecsv1.Token) task.AttemptID {
+	return task.AttemptID{Task: task.ID(m.GetTask()), Attempt: int(m.GetAttempt()), Epoch: m.GetEpoch()}
 }
 
 // TakeProof proves that an agent received the order to fetch an output: SHA-256 over the
@@ -96,11 +96,13 @@ func TakeProof(m *ecsv1.Take) []byte {
 	return sum.Sum(nil)
 }
 
-// FromTokens returns the messages of several tokens.
-func FromTokens(tokens []task.Token) []*ecsv1.Token { return each(tokens, FromToken) }
+// FromAttemptIDs returns the messages of several tokens.
+func FromAttemptIDs(attemptIDs []task.AttemptID) []*ecsv1.Token {
+	return each(attemptIDs, FromAttemptID)
+}
 
-// ToTokens returns the tokens of several messages.
-func ToTokens(messages []*ecsv1.Token) []task.Token { return each(messages, ToToken) }
+// ToAttemptIDs returns the tokens of several messages.
+func ToAttemptIDs(messages []*ecsv1.Token) []task.AttemptID { return each(messages, ToAttemptID) }
 
 // FromError returns the message of a refusal, or nil. Faults are merged into the text;
 // they are found before a request is forwarded.

@@ -60,14 +60,14 @@ func pairs() []pair {
 		{"Stream", &task.Stream{}, func(t *testing.T, v any) any {
 			return new(taskwire.ToStream(over(t, taskwire.FromStream(*v.(*task.Stream)))))
 		}},
-		{"Bill", &task.Bill{}, func(t *testing.T, v any) any {
-			return new(taskwire.ToBill(over(t, taskwire.FromBill(*v.(*task.Bill)))))
+		{"Bill", &task.Timings{}, func(t *testing.T, v any) any {
+			return new(taskwire.ToTimings(over(t, taskwire.FromTimings(*v.(*task.Timings)))))
 		}},
 		{"Node", &task.Node{}, func(t *testing.T, v any) any {
 			return taskwire.ToNode(over(t, taskwire.FromNode(v.(*task.Node))))
 		}},
-		{"Token", &task.Token{}, func(t *testing.T, v any) any {
-			return new(taskwire.ToToken(over(t, taskwire.FromToken(*v.(*task.Token)))))
+		{"Token", &task.AttemptID{}, func(t *testing.T, v any) any {
+			return new(taskwire.ToAttemptID(over(t, taskwire.FromAttemptID(*v.(*task.AttemptID)))))
 		}},
 		{"APIKey", &access.Key{}, func(t *testing.T, v any) any {
 			return taskwire.ToKey(over(t, taskwire.FromKey(v.(*access.Key))))
@@ -137,8 +137,8 @@ func TestNoFieldOfAMessageIsForgotten(t *testing.T) {
 			messages[p.name] = taskwire.FromNode(v)
 		case *task.Secrets:
 			messages[p.name] = taskwire.FromSecrets(v)
-		case *task.Token:
-			messages[p.name] = taskwire.FromToken(*v)
+		case *task.AttemptID:
+			messages[p.name] = taskwire.FromAttemptID(*v)
 		}
 	}
 	for name, m := range messages {

@@ -29,7 +29,7 @@ func (t *Tracer) Task(done *task.Task, recorded time.Time) {
 	if !trace.SpanContextFromContext(ctx).IsSampled() {
 		return
 	}
-	b := done.Bill
+	b := done.Timings
 	ctx, span := t.tracer.Start(ctx, "task", trace.WithTimestamp(done.SubmittedAt.Add(-b.Accepted)), trace.WithAttributes(taskAttributes(done)...))
 	line := timeline{t: t, ctx: ctx, at: done.SubmittedAt.Add(-b.Accepted)}
 	line.next("accepted", b.Accepted)
@@ -55,7 +55,7 @@ func (t *Tracer) attempt(ctx context.Context, done *task.Task, i int) {
 		attribute.Int("ecs.attempt", a.Number), attribute.String("ecs.node", string(a.Node)), attribute.String("ecs.zone", a.Zone),
 		attribute.String("ecs.outcome", string(a.Outcome))))
 	if i == len(done.Attempts)-1 {
-		b := done.Bill
+		b := done.Timings
 		line := timeline{t: t, ctx: ctx, at: a.PlacedAt}
 		for _, part := range []struct {
 			name string
@@ -96,8 +96,8 @@ func taskAttributes(t *task.Task) []attribute.KeyValue {
 	if t.Result.HasExit {
 		attrs = append(attrs, attribute.Int("ecs.exit_code", t.Result.ExitCode))
 	}
-	if t.Bill.Warm != "" {
-		attrs = append(attrs, attribute.String("ecs.warm", t.Bill.Warm))
+	if t.Timings.Warm != "" {
+		attrs = append(attrs, attribute.String("ecs.warm", t.Timings.Warm))
 	}
 	return attrs
 }

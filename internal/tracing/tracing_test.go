@@ -96,7 +96,7 @@ func TestATasksLifeIsOneTrace(t *testing.T) {
 		Attempts: []task.Attempt{{Number: 1, Node: "a1", PlacedAt: at, EndedAt: at.Add(ms(100)), Outcome: task.NodeLost},
 			{Number: 2, Node: "a2", PlacedAt: at.Add(ms(200)), EndedAt: at.Add(ms(1000)), Outcome: task.Exited}},
 		Result: &task.Result{Outcome: task.Exited, HasExit: true, ImageDigest: "sha256:1"},
-		Bill: task.Bill{Accepted: ms(1), Queued: ms(5), Placed: ms(2), Assigned: ms(3), Image: ms(4), Create: ms(20), Start: ms(170), Run: ms(500),
+		Timings: task.Timings{Accepted: ms(1), Queued: ms(5), Placed: ms(2), Assigned: ms(3), Image: ms(4), Create: ms(20), Start: ms(170), Run: ms(500),
 			Output: ms(6), Reported: ms(7)}}
 	spans := collected(t, func(tr *Tracer) {
 		tr.Task(done, at.Add(ms(1010)))

@@ -22,19 +22,19 @@ import (
 // of the cluster's own authority, also if it has another one for its callers.
 const controlName = "control.ecs.internal"
 
-// Door is how a running cluster is reached from outside: its public address, and the hash
+// Endpoint is how a running cluster is reached from outside: its public address, and the hash
 // of the authority that signs the certificates of its control nodes.
-type Door struct {
+type Endpoint struct {
 	Address   string
 	Authority [32]byte
 }
 
 // URL returns the address of the HTTP API.
-func (d Door) URL() string { return "https://" + net.JoinHostPort(d.Address, "443") }
+func (d Endpoint) URL() string { return "https://" + net.JoinHostPort(d.Address, "443") }
 
 // Transport returns a transport that accepts only control nodes of this cluster. The load
 // balancer keeps connections to machines that are gone, so pings find out.
-func (d Door) Transport() *http.Transport {
+func (d Endpoint) Transport() *http.Transport {
 	return &http.Transport{
 		DialContext:         (&net.Dialer{Timeout: 5 * time.Second, KeepAlive: 5 * time.Second}).DialContext,
 		TLSHandshakeTimeout: 5 * time.Second, ForceAttemptHTTP2: true, TLSClientConfig: d.trust(nil),
@@ -44,7 +44,7 @@ func (d Door) Transport() *http.Transport {
 
 // trust checks certificates by the authority and not by host names. saw is called with
 // each accepted chain; it may be nil.
-func (d Door) trust(saw func([]*x509.Certificate)) *tls.Config {
+func (d Endpoint) trust(saw func([]*x509.Certificate)) *tls.Config {
 	return &tls.Config{ServerName: controlName, InsecureSkipVerify: true, VerifyConnection: func(state tls.ConnectionState) error {
 		if err := pki.VerifyPublic(state.PeerCertificates, d.Authority, time.Now()); err != nil {
 			return err
@@ -58,7 +58,7 @@ func (d Door) trust(saw func([]*x509.Certificate)) *tls.Config {
 
 // saveAuthority writes the certificate of the cluster's authority to a file, for other
 // clients. It fails while no control node answers.
-func (d Door) saveAuthority(ctx context.Context, file string) error {
+func (d Endpoint) saveAuthority(ctx context.Context, file string) error {
 	var authority *x509.Certificate
 	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: 5 * time.Second}, Config: d.trust(func(chain []*x509.Certificate) {
 		if i := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return sha256.Sum256(c.Raw) == d.Authority }); i >= 0 {
@@ -79,25 +79,25 @@ func (d Door) saveAuthority(ctx context.Context, file string) error {
 	return nil
 }
 
-// Door returns how to reach the running cluster. It does not wait for it.
-func (m *Manager) Door(ctx context.Context) (Door, error) {
+// Endpoint returns how to reach the running cluster. It does not wait for it.
+func (m *Manager) Endpoint(ctx context.Context) (Endpoint, error) {
 	address, err := m.Address(ctx)
 	if err != nil {
-		return Door{}, err
+		return Endpoint{}, err
 	}
 	all, err := m.Instances(ctx)
 	if err != nil {
-		return Door{}, err
+		return Endpoint{}, err
 	}
 	for _, i := range ofRole(all, roleControl) {
 		if pin := gce.ParseAuthority(i.Authority); pin != nil && address != "" {
-			return Door{address, *pin}, nil
+			return Endpoint{address, *pin}, nil
 		}
 	}
 	if len(all) == 0 {
-		return Door{}, fmt.Errorf("the project %s has no cluster %s: create it with `ecsctl dep create %s`", m.d.Project, m.d.Name, m.d.Path)
+		return Endpoint{}, fmt.Errorf("the project %s has no cluster %s: create it with `ecsctl dep create %s`", m.d.Project, m.d.Name, m.d.Path)
 	}
-	return Door{}, fmt.Errorf("%w. %s", errNotFormed, m.whereToLook(all))
+	return Endpoint{}, fmt.Errorf("%w. %s", errNotFormed, m.whereToLook(all))
 }
 
 var errNotFormed = errors.New("the cluster has not formed yet: no control instance has a certificate")
@@ -119,20 +119,20 @@ func (m *Manager) logOf(i *Instance) string {
 
 // AwaitCluster waits until the cluster answers at its public address, and saves the
 // certificate of its authority beside deployment.json.
-func (m *Manager) AwaitCluster(ctx context.Context, within time.Duration) (Door, error) {
+func (m *Manager) AwaitCluster(ctx context.Context, within time.Duration) (Endpoint, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, within, errTooLong)
 	defer cancel()
 	told, last := "", error(errNotFormed)
 	for {
 		state := "the first control node makes the cluster"
-		door, err := m.Door(ctx)
+		endpoint, err := m.Endpoint(ctx)
 		if err == nil {
-			state = "the cluster answers at " + door.URL()
-			if err = door.saveAuthority(ctx, m.d.AuthorityFile()); err == nil {
-				return door, nil
+			state = "the cluster answers at " + endpoint.URL()
+			if err = endpoint.saveAuthority(ctx, m.d.AuthorityFile()); err == nil {
+				return endpoint, nil
 			}
 		} else if !errors.Is(err, errNotFormed) && ctx.Err() == nil {
-			return Door{}, err
+			return Endpoint{}, err
 		}
 		if ctx.Err() == nil {
 			last = err
@@ -143,9 +143,9 @@ func (m *Manager) AwaitCluster(ctx context.Context, within time.Duration) (Door,
 		}
 		if sleep(ctx, m.lookEvery) != nil {
 			if context.Cause(ctx) == errTooLong {
-				return Door{}, fmt.Errorf("after %s: %w", within, last)
+				return Endpoint{}, fmt.Errorf("after %s: %w", within, last)
 			}
-			return Door{}, context.Cause(ctx)
+			return Endpoint{}, context.Cause(ctx)
 		}
 	}
 }

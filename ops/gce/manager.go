@@ -137,7 +137,7 @@ func (m *Manager) settle(ctx context.Context) error {
 
 // ensure makes a resource as it is wanted. With dryRun it only says what it would do.
 func (m *Manager) ensure(ctx context.Context, r *resource, dryRun bool) error {
-	end, created, updated := time.Now().Add(patience), false, false
+	end, created, updated := time.Now().Add(timeout), false, false
 	for pause := firstPause; ; pause = min(2*pause, lastPause) {
 		f, err := r.look(ctx)
 		switch {

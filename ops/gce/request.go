@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// patience is how long a request is repeated that may succeed later. The removal of a
+	// timeout is how long a request is repeated that may succeed later. The removal of a
 	// network waits for the instances in it, and a new account is known everywhere only
 	// after a minute or more.
-	patience = 5 * time.Minute
+	timeout = 5 * time.Minute
 	// Between two attempts is a pause from firstPause to lastPause.
 	firstPause = 100 * time.Millisecond
 	lastPause  = 5 * time.Second
@@ -35,7 +35,7 @@ func (m *Manager) shared(ctx context.Context, what string, send func() error) er
 }
 
 func (m *Manager) repeat(ctx context.Context, what string, passes func(error) bool, send func() error) error {
-	end, told := time.Now().Add(patience), false
+	end, told := time.Now().Add(timeout), false
 	for pause := firstPause; ; pause = min(2*pause, lastPause) {
 		err := send()
 		if err == nil {
@@ -48,7 +48,7 @@ func (m *Manager) repeat(ctx context.Context, what string, passes func(error) bo
 			return err
 		}
 		if pause == lastPause && !told {
-			m.say("%v; trying again for up to %s", err, patience)
+			m.say("%v; trying again for up to %s", err, timeout)
 			told = true
 		}
 		if err := sleep(ctx, pause/2+rand.N(pause)); err != nil {
@@ -72,7 +72,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 // ended. It repeats both if the error may pass. Each repetition of one request has the
 // same id, so that Google carries it out once.
 func (m *Manager) change(ctx context.Context, what string, send func(id string) (*compute.Operation, error)) error {
-	end := time.Now().Add(patience)
+	end := time.Now().Add(timeout)
 	for pause := firstPause; ; pause = min(2*pause, lastPause) {
 		id := uuid.NewString()
 		var op *compute.Operation

@@ -124,7 +124,7 @@ func absolute(name, text string) (*url.URL, error) {
 }
 
 // pingdom returns the client of the account.
-func (s *Settings) pingdom(patience time.Duration, transport http.RoundTripper) (*pingdom.Client, error) {
+func (s *Settings) pingdom(timeout time.Duration, transport http.RoundTripper) (*pingdom.Client, error) {
 	if err := required(map[string]string{"pingdom.token": s.Pingdom.Token}); err != nil {
 		return nil, err
 	}
@@ -133,11 +133,11 @@ func (s *Settings) pingdom(patience time.Duration, transport http.RoundTripper) 
 			return nil, err
 		}
 	}
-	return pingdom.New(s.Pingdom.URL, s.Pingdom.Token, patience, transport), nil
+	return pingdom.New(s.Pingdom.URL, s.Pingdom.Token, timeout, transport), nil
 }
 
 // cachet returns the client of the status page.
-func (s *Settings) cachet(patience time.Duration, transport http.RoundTripper) (*cachet.Client, error) {
+func (s *Settings) cachet(timeout time.Duration, transport http.RoundTripper) (*cachet.Client, error) {
 	if err := required(map[string]string{"cachet.url": s.Cachet.URL, "cachet.token": s.Cachet.Token}); err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func (s *Settings) cachet(patience time.Duration, transport http.RoundTripper) (
 		return nil, fmt.Errorf("cachet.timezone: %w", err)
 	}
 	client, err := cachet.New(cachet.Config{URL: s.Cachet.URL, Version: s.Cachet.Version, Token: s.Cachet.Token,
-		Zone: zone, Patience: patience, Transport: transport})
+		Zone: zone, Timeout: timeout, Transport: transport})
 	if err != nil {
 		return nil, fmt.Errorf("cachet.version: %w", err)
 	}

@@ -13,8 +13,8 @@ import (
 	"ecs/ops/statuspage/rest"
 )
 
-// patience is how long an operator's command waits when a service asks for a pause.
-const patience = time.Minute
+// timeout is how long an operator's command waits when a service asks for a pause.
+const timeout = time.Minute
 
 // Setup makes the checks at Pingdom, and the components and metrics of the status page if
 // there is one in the settings. What exists is taken over, so it can be repeated. It reports
@@ -24,13 +24,13 @@ func Setup(ctx context.Context, s *Settings, transport http.RoundTripper, say fu
 	if err != nil {
 		return err
 	}
-	checks, err := s.pingdom(patience, transport)
+	checks, err := s.pingdom(timeout, transport)
 	if err != nil {
 		return err
 	}
 	var page *cachet.Client
 	if s.Cachet.URL != "" {
-		if page, err = s.cachet(patience, transport); err != nil {
+		if page, err = s.cachet(timeout, transport); err != nil {
 			return err
 		}
 	}
@@ -157,13 +157,13 @@ func Remove(ctx context.Context, s *Settings, transport http.RoundTripper, say f
 	if err != nil {
 		return err
 	}
-	checks, err := s.pingdom(patience, transport)
+	checks, err := s.pingdom(timeout, transport)
 	if err != nil {
 		return err
 	}
 	faults := []error{s.removeChecks(ctx, checks, service.Hostname(), say)}
 	if s.Cachet.URL != "" {
-		page, err := s.cachet(patience, transport)
+		page, err := s.cachet(timeout, transport)
 		if err != nil {
 			return errors.Join(append(faults, err)...)
 		}

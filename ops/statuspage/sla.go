@@ -59,7 +59,7 @@ func (a *Availability) Percent() (float64, bool) {
 
 // Measure computes the availability between two times from Pingdom's results.
 func Measure(ctx context.Context, s *Settings, transport http.RoundTripper, from, to time.Time) (*Availability, error) {
-	client, err := s.pingdom(patience, transport)
+	client, err := s.pingdom(timeout, transport)
 	if err != nil {
 		return nil, err
 	}

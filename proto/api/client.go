@@ -36,7 +36,7 @@ type Client struct {
 	key, secret string
 	http        *http.Client
 	upgrades    *http.Client // HTTP/1.1 only, which WebSockets need
-	patience    time.Duration
+	timeout     time.Duration
 	last        atomic.Uint32 // the endpoint that answered last
 }
 
@@ -58,12 +58,12 @@ func WithRoots(roots *x509.CertPool) Option {
 
 // WithPatience sets how long a call is repeated while no endpoint can serve it. The
 // default of 20s is much longer than the election of a leader takes.
-func WithPatience(d time.Duration) Option { return func(c *Client) { c.patience = d } }
+func WithPatience(d time.Duration) Option { return func(c *Client) { c.timeout = d } }
 
 // New returns a client of the control nodes at endpoints, such as
 // "http://127.0.0.1:8448". It opens no connection.
 func New(endpoints []string, key, secret string, options ...Option) (*Client, error) {
-	c := &Client{key: key, secret: secret, patience: 20 * time.Second, http: &http.Client{Transport: transport()}}
+	c := &Client{key: key, secret: secret, timeout: 20 * time.Second, http: &http.Client{Transport: transport()}}
 	for i, e := range endpoints {
 		if u, err := url.Parse(e); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 			// The text is not quoted, because it may contain a password.
@@ -129,7 +129,7 @@ type Endpoint struct {
 // Reach calls try with one endpoint after the other, in the same way as all calls, until
 // it succeeds or repeating cannot help.
 func (c *Client) Reach(ctx context.Context, try func(context.Context, Endpoint) error) error {
-	return c.repeat(ctx, c.patience, func(endpoint string) error {
+	return c.repeat(ctx, c.timeout, func(endpoint string) error {
 		req, err := http.NewRequest(http.MethodGet, endpoint, nil)
 		if err != nil {
 			return err
@@ -157,8 +157,8 @@ type call struct {
 	body         []byte
 	// wait is how long the service may delay the answer.
 	wait time.Duration
-	// patience replaces that of the client, unless it is 0.
-	patience time.Duration
+	// timeout replaces that of the client, unless it is 0.
+	timeout time.Duration
 	// once: the call creates something each time it arrives. It is not repeated if it may
 	// have arrived.
 	once bool
@@ -167,8 +167,8 @@ type call struct {
 	into any
 }
 
-// noPatience has a call try each endpoint once.
-const noPatience time.Duration = -1
+// noTimeout has a call try each endpoint once.
+const noTimeout time.Duration = -1
 
 // Uncertain is the error of a call that was not repeated because it may have succeeded.
 type Uncertain struct{ Err error }
@@ -199,7 +199,7 @@ const answerWithin = 30 * time.Second
 // do repeats the call until it is answered. The response's body is open only if call.into
 // is nil.
 func (c *Client) do(ctx context.Context, q call) (resp *http.Response, err error) {
-	err = c.repeat(ctx, cmp.Or(q.patience, c.patience), func(endpoint string) error {
+	err = c.repeat(ctx, cmp.Or(q.timeout, c.timeout), func(endpoint string) error {
 		resp, err = c.once(ctx, endpoint, q)
 		if err != nil && q.once && uncertain(err) {
 			return &Uncertain{err}
@@ -213,8 +213,8 @@ func (c *Client) do(ctx context.Context, q call) (resp *http.Response, err error
 }
 
 // repeat tries endpoints until one succeeds, repeating cannot help, or patience ends.
-func (c *Client) repeat(ctx context.Context, patience time.Duration, try func(endpoint string) error) error {
-	deadline := time.Now().Add(patience)
+func (c *Client) repeat(ctx context.Context, timeout time.Duration, try func(endpoint string) error) error {
+	deadline := time.Now().Add(timeout)
 	for round := 0; ; round++ {
 		pause, err := c.round(ctx, try)
 		if err == nil || pause < 0 {

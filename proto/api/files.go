@@ -48,7 +48,7 @@ func (c *Client) SendFiles(ctx context.Context, id string, write func(io.Writer)
 			return err
 		case problem != nil && (problem.Code == CodeNotReady && sent == 0 || problem.Code == CodeBusy), sent > longest:
 			longest, since, round = max(longest, sent), time.Now(), 0
-		case time.Since(since) > c.patience:
+		case time.Since(since) > c.timeout:
 			return err
 		}
 		c.Elsewhere()

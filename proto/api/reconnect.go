@@ -67,7 +67,7 @@ const waitAtOnce = 50 * time.Second
 func (c *Client) Wait(ctx context.Context, id string) (*Task, error) {
 	for hold := waitAtOnce; ; {
 		began := time.Now()
-		t, err := c.task(ctx, call{method: http.MethodGet, path: taskPath(id), query: waiting(hold), wait: hold, patience: noPatience})
+		t, err := c.task(ctx, call{method: http.MethodGet, path: taskPath(id), query: waiting(hold), wait: hold, timeout: noTimeout})
 		if lasted := time.Since(began); err != nil {
 			if lasted > 2*idleEvery {
 				// Stay below the proxy's limit: it may take an answer that it has cut for a

@@ -28,7 +28,7 @@ type OutputOptions struct {
 // unexpected end, for example of a followed attempt that was lost, is an error of Read,
 // never a clean end.
 func (c *Client) Output(ctx context.Context, id, stream string, o OutputOptions) (*OutputReader, error) {
-	q := call{method: http.MethodGet, path: taskPath(id) + "/output", query: url.Values{"stream": {stream}}, patience: o.Patience}
+	q := call{method: http.MethodGet, path: taskPath(id) + "/output", query: url.Values{"stream": {stream}}, timeout: o.Patience}
 	if o.Follow {
 		q.query.Set("follow", "true")
 	}

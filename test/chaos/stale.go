@@ -23,13 +23,13 @@ const (
 // The reports are sent in the agent's session, between its own messages.
 type staleReporter struct {
 	mu      sync.Mutex
-	running map[task.Token]bool   // attempts of this registration, as far as known
-	stale   []*ecsv1.AgentMessage // to be sent several times
+	running map[task.AttemptID]bool // attempts of this registration, as far as known
+	stale   []*ecsv1.AgentMessage   // to be sent several times
 }
 
 // option makes every session of an agent go through it.
 func (g *staleReporter) option() grpc.DialOption {
-	g.running = make(map[task.Token]bool)
+	g.running = make(map[task.AttemptID]bool)
 	return grpc.WithChainStreamInterceptor(func(ctx context.Context, d *grpc.StreamDesc, conn *grpc.ClientConn, method string,
 		open grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
 		s, err := open(ctx, d, conn, method, options...)
@@ -64,7 +64,7 @@ func (s *reportingStream) RecvMsg(m any) error {
 	if heard, ok := m.(*ecsv1.ControlMessage); ok && err == nil && heard.GetStatus().GetFinal() {
 		s.g.mu.Lock()
 		defer s.g.mu.Unlock()
-		delete(s.g.running, taskwire.ToToken(heard.GetStatus().GetToken()))
+		delete(s.g.running, taskwire.ToAttemptID(heard.GetStatus().GetToken()))
 	}
 	return err
 }
@@ -75,9 +75,9 @@ func (g *staleReporter) after(m *ecsv1.AgentMessage) (more []*ecsv1.AgentMessage
 	defer g.mu.Unlock()
 	switch {
 	case m.GetHello() != nil && m.GetHello().GetEpoch() == 0:
-		claimed := make(map[task.Token]bool) // those with a longer lease continue
+		claimed := make(map[task.AttemptID]bool) // those with a longer lease continue
 		for _, tok := range m.GetHello().GetRunning() {
-			claimed[taskwire.ToToken(tok)] = true
+			claimed[taskwire.ToAttemptID(tok)] = true
 		}
 		for tok := range g.running {
 			if claimed[tok] {
@@ -90,7 +90,7 @@ func (g *staleReporter) after(m *ecsv1.AgentMessage) (more []*ecsv1.AgentMessage
 		}
 		g.stale = g.stale[max(0, len(g.stale)-mostStale):]
 	case m.GetStatus() != nil && len(g.running) < mostStale:
-		g.running[taskwire.ToToken(m.GetStatus().GetToken())] = true
+		g.running[taskwire.ToAttemptID(m.GetStatus().GetToken())] = true
 	case m.GetHeartbeat() != nil: // the registration is committed, and its attempts will soon run elsewhere
 		n := (len(g.stale) + staleTimes - 1) / staleTimes
 		more, g.stale = g.stale[:n:n], g.stale[n:]
@@ -99,7 +99,7 @@ func (g *staleReporter) after(m *ecsv1.AgentMessage) (more []*ecsv1.AgentMessage
 }
 
 // ended returns a report that an attempt exited with a code that no program uses.
-func ended(tok task.Token) *ecsv1.AgentMessage {
-	return &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: taskwire.FromToken(tok),
+func ended(tok task.AttemptID) *ecsv1.AgentMessage {
+	return &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: taskwire.FromAttemptID(tok),
 		Result: &ecsv1.Result{Outcome: "exited", ExitCode: check.StaleExit, HasExit: true}}}}
 }

@@ -80,8 +80,8 @@ type answer struct {
 	Times      map[string]float64 `json:"times"`
 }
 
-// bill returns the average duration of each step since the last call, in milliseconds.
-func (c *caller) bill() map[string]float64 {
+// timings returns the average duration of each step since the last call, in milliseconds.
+func (c *caller) timings() map[string]float64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	means := make(map[string]float64, len(c.mu.parts))

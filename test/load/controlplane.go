@@ -206,7 +206,7 @@ func measureControlPlane(ctx context.Context, o options) (*controlPlane, error) 
 func closedRuns(ctx context.Context, c *caller, inFlight int, o options) (closedRun, error) {
 	run := closedRun{InFlight: inFlight}
 	var rates, all []float64
-	c.bill() // reset
+	c.timings() // reset
 	for range o.repeats {
 		times, took, err := c.closed(ctx, inFlight, o.span)
 		if err != nil {
@@ -219,7 +219,7 @@ func closedRuns(ctx context.Context, c *caller, inFlight int, o options) (closed
 	slices.Sort(all)
 	n := len(rates)
 	run.Lowest, run.PerSec, run.Highest = rates[0], (rates[(n-1)/2]+rates[n/2])/2, rates[n-1]
-	run.Parts = c.bill()
+	run.Parts = c.timings()
 	run.Tasks, run.P50, run.P99 = len(all), at(all, 0.5), at(all, 0.99)
 	return run, nil
 }

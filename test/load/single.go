@@ -35,7 +35,7 @@ type row struct {
 	// step, and the share of tasks that used a warm container.
 	OverheadP50 *float64           `json:"overhead_p50_ms,omitempty"`
 	Hits        *float64           `json:"hits,omitempty"`
-	Bill        map[string]float64 `json:"bill_p50_ms,omitempty"`
+	Timings     map[string]float64 `json:"bill_p50_ms,omitempty"`
 }
 
 // rawName is the row with which the others are compared.
@@ -112,10 +112,10 @@ func (r *row) hear(answers []answer) {
 	slices.Sort(overhead)
 	median := at(overhead, 0.5)
 	hits /= float64(len(answers))
-	r.OverheadP50, r.Hits, r.Bill = &median, &hits, map[string]float64{}
+	r.OverheadP50, r.Hits, r.Timings = &median, &hits, map[string]float64{}
 	for part, ms := range parts {
 		slices.Sort(ms)
-		r.Bill[part] = at(ms, 0.5)
+		r.Timings[part] = at(ms, 0.5)
 	}
 }
 
@@ -141,25 +141,25 @@ func printRows(w *strings.Builder, rows []row) {
 		t.row("%s\t%.1f\t%.1f\t%.1f\t%.3f\t%.3f\t%s\t%s\t%d", r.Name, r.P50, r.P90, r.P99, r.P50ToRaw, r.P99ToRaw, overhead, hits, r.Rounds)
 	}
 	t.end()
-	printBills(w, rows)
+	printTimingss(w, rows)
 }
 
-// billParts are the steps in chronological order.
-var billParts = []string{"accepted", "committed", "queued", "placed", "assigned", "image", "create", "start", "run", "output", "reported", "transfer", "answered"}
+// timingsParts are the steps in chronological order.
+var timingsParts = []string{"accepted", "committed", "queued", "placed", "assigned", "image", "create", "start", "run", "output", "reported", "transfer", "answered"}
 
-func printBills(w *strings.Builder, rows []row) {
-	if !slices.ContainsFunc(rows, func(r row) bool { return r.Bill != nil }) {
+func printTimingss(w *strings.Builder, rows []row) {
+	if !slices.ContainsFunc(rows, func(r row) bool { return r.Timings != nil }) {
 		return
 	}
 	fmt.Fprintf(w, "durations of the steps according to the answers, p50, milliseconds\n\n")
-	t := newTable(w, append([]string{""}, billParts...)...)
+	t := newTable(w, append([]string{""}, timingsParts...)...)
 	for _, r := range rows {
-		if r.Bill == nil {
+		if r.Timings == nil {
 			continue
 		}
 		columns := []string{r.Name}
-		for _, part := range billParts {
-			columns = append(columns, fmt.Sprintf("%.2f", r.Bill[part+"_ms"]))
+		for _, part := range timingsParts {
+			columns = append(columns, fmt.Sprintf("%.2f", r.Timings[part+"_ms"]))
 		}
 		t.row("%s", strings.Join(columns, "\t"))
 	}

@@ -32,10 +32,10 @@ func TestOneAtATime(t *testing.T) {
 	if want := slices.Repeat([]string{"raw", "ready", "warm"}, 5); !slices.Equal(calls, want) {
 		t.Errorf("got %v, want %v", calls, want)
 	}
-	if r := rows[0]; r.Rounds != 4 || r.Hits != nil || r.Bill != nil {
+	if r := rows[0]; r.Rounds != 4 || r.Hits != nil || r.Timings != nil {
 		t.Errorf("raw: got %+v, want 4 rounds and no durations of steps", r)
 	}
-	if r := rows[1]; r.Hits == nil || *r.Hits != 0.75 || *r.OverheadP50 != 3 || r.Bill["start_ms"] != 2 {
+	if r := rows[1]; r.Hits == nil || *r.Hits != 0.75 || *r.OverheadP50 != 3 || r.Timings["start_ms"] != 2 {
 		t.Errorf("warm: got %+v, want 3 hits of 4 and the medians", r)
 	}
 	w := &strings.Builder{}

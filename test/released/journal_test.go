@@ -24,7 +24,7 @@ func TestJournalsOpenWhole(t *testing.T) {
 		for _, name := range []string{"a1", "a2"} {
 			_, left := openJournal(t, filepath.Join(dir, name, "data"))
 			for _, record := range left.Records {
-				got = append(got, string(record.Token.Task)+" of "+record.Owner)
+				got = append(got, string(record.AttemptID.Task)+" of "+record.Owner)
 			}
 		}
 		slices.Sort(got)

@@ -96,8 +96,8 @@ func (r release) checkBackup(t *testing.T, dir string) {
 // contains the cluster's files.
 func (r release) checkRecord(t *testing.T, sn *state.Snapshot, dir string) {
 	t.Helper()
-	if sn.Rules() != r.Rules {
-		t.Errorf("got rules %d, want %d", sn.Rules(), r.Rules)
+	if sn.LogVersion() != r.LogVersion {
+		t.Errorf("got rules %d, want %d", sn.LogVersion(), r.LogVersion)
 	}
 	for _, fault := range lost("", readJSON[any](t, r, "record.json"), asJSON(t, map[string]any{
 		"keys": slices.Collect(sn.Keys()), "tokens": slices.Collect(sn.Tokens()),

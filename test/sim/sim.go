@@ -123,7 +123,7 @@ func (c *cluster) fill(nodes, tasks, owners int) error {
 func (c *cluster) end(decisions []state.Decision) error {
 	var ends []state.Command
 	for _, d := range decisions {
-		ends = append(ends, state.Finish{Token: task.Token{Task: d.Task, Attempt: d.Attempt, Epoch: d.Epoch},
+		ends = append(ends, state.Finish{AttemptID: task.AttemptID{Task: d.Task, Attempt: d.Attempt, Epoch: d.Epoch},
 			Result: task.Result{Outcome: task.Exited, HasExit: true}})
 	}
 	_, _, err := c.apply(ends...)

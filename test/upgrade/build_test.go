@@ -18,7 +18,7 @@ import (
 // programs are the programs of one version, in a directory.
 type programs struct {
 	version, dir string
-	rules        uint32 // the newest that they know
+	logVersion   uint32 // the newest that they know
 }
 
 func (p programs) path(name string) string { return filepath.Join(p.dir, name) }
@@ -37,24 +37,24 @@ func (b *builder) released(ctx context.Context, r releases.Release) (programs, e
 			return programs{}, err
 		}
 	}
-	return b.build(ctx, source, r.Commit, r.Rules)
+	return b.build(ctx, source, r.Commit, r.LogVersion)
 }
 
 // today builds the programs of this working tree.
 func (b *builder) today(ctx context.Context) (programs, error) {
-	return b.build(ctx, "../..", "today", version.Rules)
+	return b.build(ctx, "../..", "today", version.Log)
 }
 
 // next builds them as a version with newer rules.
 func (b *builder) next(ctx context.Context) (programs, error) {
-	return b.build(ctx, "../..", "next", version.Rules+1, "-tags", "ecs_next_rules")
+	return b.build(ctx, "../..", "next", version.Log+1, "-tags", "ecs_next_rules")
 }
 
-func (b *builder) build(ctx context.Context, source, name string, rules uint32, flags ...string) (programs, error) {
+func (b *builder) build(ctx context.Context, source, name string, logVersion uint32, flags ...string) (programs, error) {
 	if p, made := b.made[name]; made {
 		return p, nil
 	}
-	p := programs{name, filepath.Join(b.dir, name), rules}
+	p := programs{name, filepath.Join(b.dir, name), logVersion}
 	// The same flag as in make build, so that the build cache is used.
 	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w -X ecs/internal/version.linked=" + name, "-o", p.dir + "/"}, flags...)
 	cmd := exec.CommandContext(ctx, "go", append(args, "./cmd/...")...)

@@ -15,13 +15,13 @@ import (
 
 // newMember is a member of a task that the log may hold only from some rules on.
 type newMember struct {
-	name    string
-	rules   uint32
-	request api.TaskRequest // its program prints name
+	name       string
+	logVersion uint32
+	request    api.TaskRequest // its program prints name
 }
 
 // membersSince returns the members that rules up to the given ones don't have.
-func membersSince(t *testing.T, rules uint32) (later []newMember) {
+func membersSince(t *testing.T, logVersion uint32) (later []newMember) {
 	t.Helper()
 	var files bytes.Buffer
 	w := tar.NewWriter(&files)
@@ -34,7 +34,7 @@ func membersSince(t *testing.T, rules uint32) (later []newMember) {
 		{"pull", 7, api.TaskRequest{Image: image, Command: []string{"printf", "pull"}, Pull: api.PullNever}},
 		{"files_tar", 7, api.TaskRequest{Image: image, Command: []string{"cat", "/tmp/sent"}, FilesTar: new(api.NewContent(files.Bytes()))}},
 	} {
-		if m.rules > rules {
+		if m.logVersion > logVersion {
 			later = append(later, m)
 		}
 	}

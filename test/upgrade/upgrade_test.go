@@ -42,13 +42,13 @@ func TestUpgrade(t *testing.T) {
 		}
 	})
 	if *everything {
-		t.Run("to the next rules", upgradeToTheNextRules)
+		t.Run("to the next rules", upgradeToTheNextLogVersion)
 	}
 }
 
-// upgradeToTheNextRules upgrades a cluster of the current programs to an artificial
+// upgradeToTheNextLogVersion upgrades a cluster of the current programs to an artificial
 // version with newer rules.
-func upgradeToTheNextRules(t *testing.T) {
+func upgradeToTheNextLogVersion(t *testing.T) {
 	today, err := builds.today(life)
 	if err != nil {
 		t.Fatal(err)
@@ -77,9 +77,9 @@ func upgrade(t *testing.T, old, fresh programs, place int, back bool) {
 	defer l.stop()
 
 	c.roll(t, fresh, place)
-	newRules := fresh.rules > old.rules // otherwise there is nothing to finalize
+	newLogVersion := fresh.logVersion > old.logVersion // otherwise there is nothing to finalize
 	c.status(t, fresh, func(u *api.Upgrade) bool {
-		return u.Rules == old.rules && u.Known == fresh.rules && u.Reversible == newRules && u.FinalizeAt.IsZero() != newRules
+		return u.Rules == old.logVersion && u.Known == fresh.logVersion && u.Reversible == newLogVersion && u.FinalizeAt.IsZero() != newLogVersion
 	})
 	if back {
 		c.roll(t, old, len(c.controls())-1) // a new version is the leader of old ones until the end
@@ -88,8 +88,8 @@ func upgrade(t *testing.T, old, fresh programs, place int, back bool) {
 		c.roll(t, fresh, place)
 	}
 	c.upgradeAgents(t, l, fresh)
-	if newRules {
-		members := membersSince(t, old.rules)
+	if newLogVersion {
+		members := membersSince(t, old.logVersion)
 		c.refuses(t, members)
 		c.finalize(t, fresh)
 		c.runs(t, members)
@@ -101,7 +101,7 @@ func upgrade(t *testing.T, old, fresh programs, place int, back bool) {
 	c.admits(life, t)
 	w.check(t, l)
 
-	if newRules {
+	if newLogVersion {
 		c.oldNodeEnds(t, old, fresh)
 		c.oldNodeIsRefused(t, old, fresh)
 	}
@@ -166,7 +166,7 @@ func (c *cluster) finalize(t *testing.T, p programs) {
 		t.Fatalf("ecsctl cluster upgrade finalize: %v\n%s", err, said)
 	}
 	c.status(t, p, func(u *api.Upgrade) bool {
-		return !u.Reversible && u.Rules == p.rules && u.RulesVersion == p.version && len(u.Nodes) == len(c.nodes) && strings.HasPrefix(u.Next, "none")
+		return !u.Reversible && u.Rules == p.logVersion && u.RulesVersion == p.version && len(u.Nodes) == len(c.nodes) && strings.HasPrefix(u.Next, "none")
 	})
 }
 

@@ -31,19 +31,19 @@ func (r *Runtime) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contai
 			c.finish(err)
 			c.tasks.Wait()
 			if c.warm != nil {
-				r.warm.remove(c.warm.token) // the record names the attempt
+				r.warm.remove(c.warm.attemptID) // the record names the attempt
 			}
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("adopt container %s: %w", containerName(a.Token, a.Spec.Network), err)
+		return nil, fmt.Errorf("adopt container %s: %w", containerName(a.AttemptID, a.Spec.Network), err)
 	}
 	return c, nil
 }
 
 // find looks up the attempt's record and checks that its container exists.
 func (r *Runtime) find(ctx context.Context, a runtime.Adoption) (*attempt, error) {
-	h, rec, err := r.dirs.find(a.Token)
+	h, rec, err := r.dirs.find(a.AttemptID)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, runtime.ErrGone
 	}
@@ -54,19 +54,19 @@ func (r *Runtime) find(ctx context.Context, a runtime.Adoption) (*attempt, error
 	if err != nil {
 		return nil, err
 	}
-	if !ok || t != a.Token && !isWarmToken(t) {
+	if !ok || t != a.AttemptID && !isWarmAttemptID(t) {
 		return nil, errors.Join(runtime.ErrGone, h.remove())
 	}
 	c := newAttempt(r, rec.Container, h)
-	c.assign(runtime.Order{Token: a.Token, Spec: a.Spec, Output: a.Output, Deadline: a.Deadline}, nil)
+	c.assign(runtime.StartRequest{AttemptID: a.AttemptID, Spec: a.Spec, Output: a.Output, Deadline: a.Deadline}, nil)
 	c.nonce, c.cgroup, c.cpuBefore, c.gvisor = rec.Nonce, rec.Cgroup, rec.CPU, rec.GVisor
 	c.stopSignal = stopSignal(a.Spec, imageSignal)
 	if rec.Direct != "" {
 		c.setDirect(directState{direct.At(rec.Direct), rec.Template, rec.StopSignal})
 	}
-	if isWarmToken(t) { // the record binds it to the attempt
-		c.warm = &warmState{token: t}
-		r.warm.bind(t, a.Token)
+	if isWarmAttemptID(t) { // the record binds it to the attempt
+		c.warm = &warmState{attemptID: t}
+		r.warm.bind(t, a.AttemptID)
 	}
 	c.mu.phase = running
 	close(c.startDone)
@@ -75,10 +75,10 @@ func (r *Runtime) find(ctx context.Context, a runtime.Adoption) (*attempt, error
 
 // identify returns the token with which the container of a record was made, and its image's stop signal. ok is
 // false if this agent has no such container.
-func (r *Runtime) identify(ctx context.Context, rec record) (t task.Token, stopSignal string, ok bool, err error) {
+func (r *Runtime) identify(ctx context.Context, rec record) (t task.AttemptID, stopSignal string, ok bool, err error) {
 	if rec.Direct != "" {
 		if _, err := os.Stat(rec.Direct); !errors.Is(err, fs.ErrNotExist) {
-			t, ok = tokenOfDir(rec.Container)
+			t, ok = attemptIDOfDir(rec.Container)
 		}
 		return t, rec.StopSignal, ok, nil
 	}
@@ -89,7 +89,7 @@ func (r *Runtime) identify(ctx context.Context, rec record) (t task.Token, stopS
 	if err != nil || found.Config == nil || !r.owns(found.Config.Labels) {
 		return t, "", false, err
 	}
-	t, ok = tokenOf(found.Config.Labels)
+	t, ok = attemptIDOf(found.Config.Labels)
 	return t, found.Config.StopSignal, ok, nil
 }
 
@@ -139,8 +139,8 @@ func (c *attempt) awaitAdoptedInit(ctx context.Context, from initwire.Position) 
 		return nil, err
 	}
 	defer d.close()
-	for patience := firstRedial; ; patience = min(2*patience, longestRedial) {
-		short, cancel := context.WithTimeout(ctx, patience)
+	for timeout := firstRedial; ; timeout = min(2*timeout, longestRedial) {
+		short, cancel := context.WithTimeout(ctx, timeout)
 		l, _, err := d.accept(short, c)
 		cancel()
 		switch {

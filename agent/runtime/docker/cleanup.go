@@ -107,7 +107,7 @@ func cleanDirect(ctx context.Context, c *client.Client, cluster, node string) (r
 // hostPaths returns a container's directory and record on this machine.
 func hostPaths(c container.Summary) (found []string) {
 	for _, m := range c.Mounts {
-		if _, ok := tokenOfDir(filepath.Base(m.Source)); ok && m.Destination == initwire.Dir && filepath.IsAbs(m.Source) {
+		if _, ok := attemptIDOfDir(filepath.Base(m.Source)); ok && m.Destination == initwire.Dir && filepath.IsAbs(m.Source) {
 			found = append(found, (&hostDirs{root: filepath.Dir(m.Source)}).related(m.Source)...)
 		}
 	}

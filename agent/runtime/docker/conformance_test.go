@@ -66,7 +66,7 @@ func harness(t *testing.T, c *client.Client, cluster string, start func(testing.
 			return imageOf(t, c, images.Busybox), []string{"sh", "-ec", leave(sleep, files)}
 		},
 		Missing: []string{"/no/such/command", "--flag"},
-		Strike: func(t *testing.T, tok task.Token, how runtimetest.Strike) {
+		Strike: func(t *testing.T, tok task.AttemptID, how runtimetest.Strike) {
 			t.Helper()
 			var err error
 			switch how {

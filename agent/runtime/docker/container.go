@@ -42,9 +42,9 @@ type attempt struct {
 	ulimits    bool // the task has limits of its own, which the engine may refuse
 	gvisor     bool // it runs in gVisor
 	sink       runtime.Sink
-	order      *initwire.Order // nil once init has it
-	tar        string          // runtime.Order.Tar
-	argv0      string          // the order's command and user; empty after an adoption
+	request    *initwire.StartRequest // nil once init has it
+	tar        string                 // runtime.Order.Tar
+	argv0      string                 // the order's command and user; empty after an adoption
 	user       string
 	stopSignal syscall.Signal
 	deadline   func() time.Duration
@@ -104,13 +104,13 @@ func newAttempt(r *Runtime, id string, h hostDir) *attempt {
 }
 
 // assign gives the container an order, and thereby its attempt.
-func (c *attempt) assign(o runtime.Order, order *initwire.Order) {
-	c.sink, c.deadline, c.checkStart, c.order, c.tar = o.Output, o.Deadline, o.CheckStart, order, o.Tar
-	if order != nil {
-		c.stopSignal = syscall.Signal(order.StopSignal)
+func (c *attempt) assign(o runtime.StartRequest, request *initwire.StartRequest) {
+	c.sink, c.deadline, c.checkStart, c.request, c.tar = o.Output, o.Deadline, o.CheckStart, request, o.Tar
+	if request != nil {
+		c.stopSignal = syscall.Signal(request.StopSignal)
 	}
 	c.input = newInput(o.Spec.OpenStdin, int64(len(o.Spec.Stdin)))
-	c.log = c.r.log.With("task", o.Token.Task, "attempt", o.Token.Attempt)
+	c.log = c.r.log.With("task", o.AttemptID.Task, "attempt", o.AttemptID.Attempt)
 	if o.CID != "" {
 		c.log = c.log.With("cid", o.CID)
 	}
@@ -275,7 +275,7 @@ func (c *attempt) Remove(ctx context.Context) error {
 		return fmt.Errorf("remove the directory of container %s: %w", short(c.id), err)
 	}
 	if c.warm != nil {
-		c.r.warm.remove(c.warm.token)
+		c.r.warm.remove(c.warm.attemptID)
 	}
 	return nil
 }

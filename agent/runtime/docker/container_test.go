@@ -32,7 +32,7 @@ type result struct {
 }
 
 // runOrder runs one order and removes its container.
-func runOrder(t testing.TB, r *docker.Runtime, o runtime.Order) result {
+func runOrder(t testing.TB, r *docker.Runtime, o runtime.StartRequest) result {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -54,12 +54,12 @@ func runOrder(t testing.TB, r *docker.Runtime, o runtime.Order) result {
 }
 
 // orderOf returns an attempt with the API's defaults.
-func orderOf(image runtime.Image, s task.Spec) runtime.Order {
-	return runtime.Order{Token: task.Token{Task: task.ID("u" + time.Now().Format("150405.000000000")), Attempt: 1, Epoch: 3},
+func orderOf(image runtime.Image, s task.Spec) runtime.StartRequest {
+	return runtime.StartRequest{AttemptID: task.AttemptID{Task: task.ID("u" + time.Now().Format("150405.000000000")), Attempt: 1, Epoch: 3},
 		Spec: s.WithDefaults(task.V2, true), Image: image}
 }
 
-func inspect(t *testing.T, c *client.Client, tok task.Token) container.InspectResponse {
+func inspect(t *testing.T, c *client.Client, tok task.AttemptID) container.InspectResponse {
 	t.Helper()
 	all, err := c.ContainerList(t.Context(), container.ListOptions{All: true, Filters: filters.NewArgs(
 		filters.Arg("label", "ecs.task="+string(tok.Task)), filters.Arg("label", fmt.Sprintf("ecs.attempt=%d", tok.Attempt)))})
@@ -83,7 +83,7 @@ func TestContainersAreClosedAndBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	found := inspect(t, c, o.Token)
+	found := inspect(t, c, o.AttemptID)
 	h := found.HostConfig
 	for name, ok := range map[string]bool{
 		"capabilities dropped": slices.Equal(h.CapDrop, []string{"ALL"}) && slices.Equal(capNames(h.CapAdd), task.DockerCaps()),
@@ -102,7 +102,7 @@ func TestContainersAreClosedAndBounded(t *testing.T) {
 		"init and no other":    slices.Equal(found.Config.Entrypoint, []string{"/.ecs/init"}) && found.Config.User == "0:0" && (h.Init == nil || !*h.Init),
 		"nothing attached":     !found.Config.AttachStdout && !found.Config.AttachStderr && !found.Config.OpenStdin,
 		"labels": found.Config.Labels["ecs.cluster"] == cluster && found.Config.Labels["ecs.node"] == "n1" &&
-			found.Config.Labels["ecs.task"] == string(o.Token.Task) && found.Config.Labels["ecs.attempt"] == "1" &&
+			found.Config.Labels["ecs.task"] == string(o.AttemptID.Task) && found.Config.Labels["ecs.attempt"] == "1" &&
 			found.Config.Labels["ecs.epoch"] == "3",
 	} {
 		if !ok {
@@ -300,7 +300,7 @@ func TestNameOfAnotherIsLeftAlone(t *testing.T) {
 	if _, err := mine.Create(t.Context(), o); err == nil || errors.As(err, &f) {
 		t.Errorf("got %v, want an error that is not the caller's fault", err)
 	}
-	inspect(t, c, o.Token)
+	inspect(t, c, o.AttemptID)
 	if err := theirs.Remove(t.Context()); err != nil {
 		t.Error(err)
 	}
@@ -319,14 +319,14 @@ func TestPausedFromOutside(t *testing.T) {
 	if err := made.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.ContainerPause(t.Context(), nameOf(o.Token)); err != nil {
+	if err := c.ContainerPause(t.Context(), nameOf(o.AttemptID)); err != nil {
 		t.Fatal(err)
 	}
 	exit, err := made.Wait(t.Context())
 	if err != nil || exit.Interrupted == "" {
 		t.Errorf("got %+v, %v; want interrupted", exit, err)
 	}
-	if found := inspect(t, c, o.Token); found.State.Running {
+	if found := inspect(t, c, o.AttemptID); found.State.Running {
 		t.Errorf("state: got %s, want ended", found.State.Status)
 	}
 	if err := made.Remove(t.Context()); err != nil {

@@ -23,35 +23,35 @@ var fullID = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 
 // Create implements runtime.Runtime. It needs one call to the engine, unless the task
 // needs a network, the container's name is in use or the image was not used before.
-func (r *Runtime) Create(ctx context.Context, o runtime.Order) (runtime.Container, error) {
+func (r *Runtime) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
 	if !fullID.MatchString(o.Image.ID) {
 		return nil, fmt.Errorf("create container: image %q is not a full id", o.Image.ID)
 	}
 	if f := refuse(o); f != nil {
 		return nil, f
 	}
-	order, err := r.initOrder(ctx, o)
+	request, err := r.initOrder(ctx, o)
 	if err != nil {
 		return nil, fmt.Errorf("create container: %w", err)
 	}
 	shape := o.Spec.Shape()
 	shape.Image = o.Image.ID
-	c, err := r.build(ctx, o.Token, shape)
+	c, err := r.build(ctx, o.AttemptID, shape)
 	if err != nil {
 		return nil, err
 	}
-	c.assign(o, order)
+	c.assign(o, request)
 	return c, nil
 }
 
 // build makes the container of a token, and its directory.
-func (r *Runtime) build(ctx context.Context, t task.Token, s task.Shape) (*attempt, error) {
+func (r *Runtime) build(ctx context.Context, t task.AttemptID, s task.Shape) (*attempt, error) {
 	engine, err := r.info(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("create container: %w", err)
 	}
-	if !isTemplateToken(t) {
-		r.awaitDirectTrial(ctx, s, engine.Info)
+	if !isTemplateAttemptID(t) {
+		r.awaitDirectProbe(ctx, s, engine.Info)
 	}
 	h, err := r.makeDir(t, rootOf(engine.Info))
 	if err != nil {
@@ -59,7 +59,7 @@ func (r *Runtime) build(ctx context.Context, t task.Token, s task.Shape) (*attem
 	}
 	nonce := rand.Text()
 	var c *attempt
-	directly := !isTemplateToken(t) && r.startsDirectly(s, engine)
+	directly := !isTemplateAttemptID(t) && r.startsDirectly(s, engine)
 	if directly {
 		c, err = r.buildDirect(ctx, t, s, h, nonce, engine)
 	}
@@ -67,7 +67,7 @@ func (r *Runtime) build(ctx context.Context, t task.Token, s task.Shape) (*attem
 		c, err = r.buildInEngine(ctx, t, s, h, nonce, engine)
 	}
 	if err != nil {
-		r.startTrial(err)
+		r.startProbe(err)
 		return nil, errors.Join(fmt.Errorf("create container %s: %w", containerName(t, s.Network), err), h.remove())
 	}
 	c.nonce, c.ulimits = nonce, s.Ulimits != ""
@@ -75,7 +75,7 @@ func (r *Runtime) build(ctx context.Context, t task.Token, s task.Shape) (*attem
 }
 
 // buildInEngine has the engine make a container with the directory h.
-func (r *Runtime) buildInEngine(ctx context.Context, t task.Token, s task.Shape, h hostDir, nonce string, engine facts) (*attempt, error) {
+func (r *Runtime) buildInEngine(ctx context.Context, t task.AttemptID, s task.Shape, h hostDir, nonce string, engine facts) (*attempt, error) {
 	gvisor, err := ociRuntime(engine.Info, s.Isolation)
 	if err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func (r *Runtime) buildInEngine(ctx context.Context, t task.Token, s task.Shape,
 				return "", err
 			}
 		}
-		if isTemplateToken(t) {
+		if isTemplateAttemptID(t) {
 			config.Cmd, config.StopSignal = []string{initwire.Hold}, "SIGKILL"
 		}
 		return r.create(ctx, containerName(t, s.Network), config, host)
@@ -119,7 +119,7 @@ func (r *Runtime) buildInEngine(ctx context.Context, t task.Token, s task.Shape,
 
 // makeDir makes the container's directory and replaces one of an earlier Create. root is
 // the container's user 0 as seen on this machine.
-func (r *Runtime) makeDir(t task.Token, root owner) (hostDir, error) {
+func (r *Runtime) makeDir(t task.AttemptID, root owner) (hostDir, error) {
 	binary, err := r.dirs.install()
 	if err == nil {
 		err = chownBinary(binary, root)

@@ -64,7 +64,7 @@ func TestDirectConformance(t *testing.T) {
 		h := harness(t, c, cluster, func(t testing.TB, cfg docker.Config) *docker.Runtime {
 			cfg.Mode = docker.ModeDirect
 			r := runtimeWith(t, cfg)
-			r.SkipDirectTrial(tried)
+			r.SkipDirectProbe(tried)
 			return r
 		})
 		each := func(t *testing.T, prefix string, do func(*direct.Container, context.Context) error) {
@@ -76,7 +76,7 @@ func TestDirectConformance(t *testing.T) {
 				}
 			}
 		}
-		h.Strike = func(t *testing.T, tok task.Token, how runtimetest.Strike) {
+		h.Strike = func(t *testing.T, tok task.AttemptID, how runtimetest.Strike) {
 			if each(t, string(tok.Task), (*direct.Container).Kill); how == runtimetest.RemoveIt {
 				each(t, string(tok.Task), (*direct.Container).Remove)
 			}
@@ -90,17 +90,17 @@ func TestDirectConformance(t *testing.T) {
 // waiting is a program that has started and continues with the rest of its script after finish.
 type waiting struct {
 	runtime.Container
-	order runtime.Order
-	out   strings.Builder
+	request runtime.StartRequest
+	out     strings.Builder
 }
 
 func startWaiting(t *testing.T, r *docker.Runtime, in runtime.Image, s task.Spec, rest string) *waiting {
 	t.Helper()
 	s.OpenStdin, s.Command = true, []string{"sh", "-c", "exec 2>&1; read line; " + rest}
-	w := &waiting{order: orderOf(in, s)}
-	w.order.Output = runtime.Sink{Stdout: &w.out, Stderr: io.Discard}
+	w := &waiting{request: orderOf(in, s)}
+	w.request.Output = runtime.Sink{Stdout: &w.out, Stderr: io.Discard}
 	var err error
-	if w.Container, err = r.Create(t.Context(), w.order); err != nil {
+	if w.Container, err = r.Create(t.Context(), w.request); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -175,7 +175,7 @@ func TestDirectIsolationIsTheEngines(t *testing.T) {
 		cd /sys/fs/cgroup; cat memory.max pids.max cpu.max memory/memory.limit_in_bytes pids/pids.max cpu/cpu.cfs_quota_us; touch -c pids.max pids/pids.max`
 	r := directRuntime(t, c, cluster)
 	theirs, ours := startWaiting(t, newRuntime(t, c, cluster, "n2", false), busybox, s, view), startWaiting(t, r, busybox, s, view)
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", inspect(t, c, theirs.order.Token).State.Pid))
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", inspect(t, c, theirs.request.AttemptID).State.Pid))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -282,7 +282,7 @@ func TestDirectTaskIsAdoptedInAnotherMode(t *testing.T) {
 	cfg.Mode = docker.ModeDocker
 	next := runtimeWith(t, cfg)
 	templatesAfterReap := func(keep bool) int {
-		_, err := next.Reap(t.Context(), func(tok task.Token) bool { return keep && tok == w.order.Token })
+		_, err := next.Reap(t.Context(), func(tok task.AttemptID) bool { return keep && tok == w.request.AttemptID })
 		left, failed := c.ContainerList(t.Context(), container.ListOptions{All: true, Filters: of(cfg.Cluster, "n1")})
 		if err != nil || failed != nil {
 			t.Fatal(err, failed)
@@ -292,7 +292,7 @@ func TestDirectTaskIsAdoptedInAnotherMode(t *testing.T) {
 	if n := min(templatesAfterReap(true), templatesAfterReap(true)); n != 1 || err != nil {
 		t.Errorf("got %d templates and %v, want 1", n, err)
 	}
-	adopted, err := next.Adopt(t.Context(), runtime.Adoption{Token: w.order.Token, Spec: w.order.Spec, Output: w.order.Output})
+	adopted, err := next.Adopt(t.Context(), runtime.Adoption{AttemptID: w.request.AttemptID, Spec: w.request.Spec, Output: w.request.Output})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -312,11 +312,11 @@ func TestFirstTaskAfterARestartIsStartedDirectly(t *testing.T) {
 		r := runtimeWith(t, cfg)
 		_, err := r.Probe(t.Context())
 		w := startWaiting(t, r, imageOf(t, c, images.Busybox), task.Spec{}, "true")
-		if err = errors.Join(err, r.Close(t.Context())); err != nil || len(directDirs(t, c, cfg.Cluster, string(w.order.Token.Task))) != 1 {
+		if err = errors.Join(err, r.Close(t.Context())); err != nil || len(directDirs(t, c, cfg.Cluster, string(w.request.AttemptID.Task))) != 1 {
 			t.Errorf("after %d restarts the task was not started directly: %v", i, err)
 		}
 	}
-	if _, err := runtimeWith(t, cfg).Reap(t.Context(), func(task.Token) bool { return false }); err != nil {
+	if _, err := runtimeWith(t, cfg).Reap(t.Context(), func(task.AttemptID) bool { return false }); err != nil {
 		t.Error(err)
 	}
 }
@@ -335,7 +335,7 @@ func TestFirstReapOnlyEndsManyContainers(t *testing.T) {
 	}
 	next := runtimeWith(t, cfg)
 	for _, want := range []int{0, many} {
-		if n, err := next.Reap(t.Context(), func(task.Token) bool { return false }); n != want || err != nil {
+		if n, err := next.Reap(t.Context(), func(task.AttemptID) bool { return false }); n != want || err != nil {
 			t.Errorf("%d were removed (%v), want %d", n, err, want)
 		}
 		for _, dir := range directDirs(t, c, cfg.Cluster, "") {

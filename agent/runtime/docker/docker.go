@@ -105,8 +105,8 @@ type Runtime struct {
 	starts         *startQueue
 	warm           warmOwners
 	egress         *egress
-	trial          trial
-	gvisor         featureTrial
+	probe          probe
+	gvisor         featureProbe
 	direct         directChoice
 	templates      templates
 	unanswered     atomic.Int32 // consecutive calls without an answer in time
@@ -250,7 +250,7 @@ func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtim
 			return err
 		}
 	}
-	if err := r.trial.verdict(); err != nil {
+	if err := r.probe.verdict(); err != nil {
 		return noStart(err)
 	}
 	return r.probeGVisor(ctx, engine, mayTry, e)

@@ -180,4 +180,4 @@ func boottime() time.Duration {
 	return time.Duration(now.Nano())
 }
 
-func nameOf(tok task.Token) string { return fmt.Sprintf("ecs-%s-%d", tok.Task, tok.Attempt) }
+func nameOf(tok task.AttemptID) string { return fmt.Sprintf("ecs-%s-%d", tok.Task, tok.Attempt) }

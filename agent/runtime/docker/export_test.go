@@ -2,9 +2,9 @@
 
 package docker
 
-// SkipDirectTrial takes the result of another Runtime's trial, which saves half a second in each test.
-func (r *Runtime) SkipDirectTrial(tried *Runtime) {
+// SkipDirectProbe takes the result of another Runtime's trial, which saves half a second in each test.
+func (r *Runtime) SkipDirectProbe(tried *Runtime) {
 	r.direct.program.Store(tried.direct.program.Load())
-	r.direct.trial.last.Store(tried.direct.trial.last.Load())
+	r.direct.probe.last.Store(tried.direct.probe.last.Load())
 	r.direct.on.Store(tried.direct.on.Load())
 }

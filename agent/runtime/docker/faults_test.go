@@ -30,7 +30,7 @@ import (
 
 // started starts a program that runs until something ends it, and waits for its first
 // output.
-func started(t *testing.T, r *docker.Runtime, o runtime.Order) runtime.Container {
+func started(t *testing.T, r *docker.Runtime, o runtime.StartRequest) runtime.Container {
 	t.Helper()
 	up := make(chan struct{}, 1)
 	o.Output = runtime.Sink{Stdout: writerFunc(func(b []byte) {
@@ -54,7 +54,7 @@ type writerFunc func([]byte)
 
 func (f writerFunc) Write(b []byte) (int, error) { f(b); return len(b), nil }
 
-func sleeper(t *testing.T, c *client.Client) runtime.Order {
+func sleeper(t *testing.T, c *client.Client) runtime.StartRequest {
 	return orderOf(imageOf(t, c, images.Prog), task.Spec{Command: []string{"prog", "print", "up", ";", "sleep", "2m"}})
 }
 
@@ -83,7 +83,7 @@ func TestLostEngineEndsNothing(t *testing.T) {
 	o := sleeper(t, c)
 	cluster := newCluster(t, c)
 	made := started(t, g.runtime(t, cluster), o)
-	pid := inspect(t, c, o.Token).State.Pid
+	pid := inspect(t, c, o.AttemptID).State.Pid
 	g.stop()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
@@ -118,7 +118,7 @@ func TestContainerThatEndsWithoutAWord(t *testing.T) {
 		if cut {
 			g.cut()
 		}
-		if err := syscall.Kill(inspect(t, c, o.Token).State.Pid, syscall.SIGKILL); err != nil {
+		if err := syscall.Kill(inspect(t, c, o.AttemptID).State.Pid, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
 		exit, err := made.Wait(t.Context())
@@ -265,7 +265,7 @@ func TestEngineThatIsNotThere(t *testing.T) {
 		if err := r.Pull(t.Context(), "busybox@sha256:"+strings.Repeat("0", 64), nil, func() {}); err == nil || errors.As(err, &f) {
 			t.Errorf("%s: pull: got %v, want an error of the engine's", host, err)
 		}
-		if _, err := r.Reap(t.Context(), func(task.Token) bool { return false }); err == nil {
+		if _, err := r.Reap(t.Context(), func(task.AttemptID) bool { return false }); err == nil {
 			t.Errorf("%s: reap: got none, want an error", host)
 		}
 	}
@@ -278,7 +278,7 @@ func TestSignalFromOutsideInterrupts(t *testing.T) {
 	for signal, code := range map[string]int{"TERM": 143, "KILL": 137} {
 		o := sleeper(t, c)
 		made := started(t, r, o)
-		if err := c.ContainerKill(t.Context(), nameOf(o.Token), signal); err != nil {
+		if err := c.ContainerKill(t.Context(), nameOf(o.AttemptID), signal); err != nil {
 			t.Fatal(err)
 		}
 		exit, err := made.Wait(t.Context())
@@ -292,7 +292,7 @@ func TestSignalFromOutsideInterrupts(t *testing.T) {
 	// A program may handle the signal and exit as it likes.
 	o := orderOf(imageOf(t, c, images.Prog), task.Spec{Command: []string{"prog", "trap", "1m", ";", "exit", "4"}})
 	made := started(t, r, o)
-	if err := c.ContainerKill(t.Context(), nameOf(o.Token), "TERM"); err != nil {
+	if err := c.ContainerKill(t.Context(), nameOf(o.AttemptID), "TERM"); err != nil {
 		t.Fatal(err)
 	}
 	exit, err := made.Wait(t.Context())

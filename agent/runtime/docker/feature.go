@@ -7,30 +7,30 @@ import (
 	"time"
 )
 
-// featureTrial tests whether an optional feature (gVisor or direct starts) works, by starting a container with
+// featureProbe tests whether an optional feature (gVisor or direct starts) works, by starting a container with
 // it. On a slow or busy machine that can take longer than Probe's timeout, so the trial runs in the background.
 // The zero value is ready to use.
-type featureTrial struct {
-	last atomic.Pointer[trialResult] // nil: there is no result yet
+type featureProbe struct {
+	last atomic.Pointer[probeResult] // nil: there is no result yet
 
 	mu   sync.Mutex
 	done chan struct{} // closed at the end of the running trial; nil: none runs
 }
 
-type trialResult struct {
+type probeResult struct {
 	err   error
 	final bool // no further trial is needed
 }
 
 // needed reports whether another trial has to run.
-func (t *featureTrial) needed() bool {
+func (t *featureProbe) needed() bool {
 	last := t.last.Load()
 	return last == nil || !last.final
 }
 
-// runTrial calls try unless a trial is running already, and waits for the end of that trial or of ctx. try
+// runProbe calls try unless a trial is running already, and waits for the end of that trial or of ctx. try
 // returns nil if it was interrupted before it had a result.
-func (r *Runtime) runTrial(ctx context.Context, t *featureTrial, try func(context.Context) *trialResult) {
+func (r *Runtime) runProbe(ctx context.Context, t *featureProbe, try func(context.Context) *probeResult) {
 	t.mu.Lock()
 	if t.done == nil && r.life.Err() == nil {
 		t.done = make(chan struct{})

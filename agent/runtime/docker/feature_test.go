@@ -14,15 +14,15 @@ import (
 )
 
 // If a trial start takes longer than Probe's timeout, Probe succeeds meanwhile and does not begin a second trial.
-func TestSlowTrialOutlastsProbes(t *testing.T) {
+func TestSlowProbeOutlastsProbes(t *testing.T) {
 	c := rootEngine(t)
 	g := newGate(t, c)
-	var trials atomic.Int32
+	var probes atomic.Int32
 	slow, proceed := context.WithCancel(t.Context())
 	defer proceed()
 	g.spoil(func(_ http.Handler, _ http.ResponseWriter, r *http.Request) bool {
 		if strings.HasSuffix(r.URL.Path, "/images/create") {
-			trials.Add(1)
+			probes.Add(1)
 		} else if strings.HasSuffix(r.URL.Path, "/start") {
 			<-slow.Done()
 		}
@@ -37,7 +37,7 @@ func TestSlowTrialOutlastsProbes(t *testing.T) {
 		}
 	}
 	proceed()
-	if e, err := r.Probe(t.Context()); err != nil || e.Direct == "" || trials.Load() != 1 {
-		t.Errorf("got %+v, %v after %d trials; want direct starts to be available after 1 trial", e, err, trials.Load())
+	if e, err := r.Probe(t.Context()); err != nil || e.Direct == "" || probes.Load() != 1 {
+		t.Errorf("got %+v, %v after %d trials; want direct starts to be available after 1 trial", e, err, probes.Load())
 	}
 }

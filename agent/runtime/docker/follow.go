@@ -160,8 +160,8 @@ func (c *attempt) reconnect(have, acked initwire.Position, until time.Duration) 
 		return nil, errors.Join(err, c.lostCause(until))
 	}
 	defer d.close()
-	for patience := firstRedial; ; patience = min(2*patience, longestRedial) {
-		ctx, cancel := context.WithTimeout(c.life, patience)
+	for timeout := firstRedial; ; timeout = min(2*timeout, longestRedial) {
+		ctx, cancel := context.WithTimeout(c.life, timeout)
 		l, _, err := d.accept(ctx, c)
 		cancel()
 		if err == nil {

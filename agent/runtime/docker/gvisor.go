@@ -83,9 +83,9 @@ func (r *Runtime) probeGVisor(ctx context.Context, engine system.Info, mayTry bo
 	name, err := gvisorRuntime(engine)
 	always := isGVisor(engine, engine.DefaultRuntime)
 	if name != "" && mayTry && r.gvisor.needed() {
-		r.runTrial(ctx, &r.gvisor, func(ctx context.Context) *trialResult {
+		r.runProbe(ctx, &r.gvisor, func(ctx context.Context) *probeResult {
 			err := r.tryStart(ctx, task.IsolationGVisor)
-			return &trialResult{err: err, final: err == nil || isEngineFault(err) && !always}
+			return &probeResult{err: err, final: err == nil || isEngineFault(err) && !always}
 		})
 	}
 	if found := r.gvisor.last.Load(); name != "" && found != nil && found.err != nil {

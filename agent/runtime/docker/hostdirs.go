@@ -167,7 +167,7 @@ type hostDir struct{ path, record string }
 func hostDirAt(path string) hostDir { return hostDir{path, path + recordEnd} }
 
 // build makes the directory of an attempt, with a link to the program that is PID 1.
-func (h *hostDirs) build(t task.Token, binary string) (hostDir, error) {
+func (h *hostDirs) build(t task.AttemptID, binary string) (hostDir, error) {
 	if err := h.forget(t); err != nil {
 		return hostDir{}, fmt.Errorf("forget an earlier container: %w", err)
 	}
@@ -184,7 +184,7 @@ func (h *hostDirs) build(t task.Token, binary string) (hostDir, error) {
 
 // assign renames the record of a warm container for its attempt, which had no container
 // before.
-func (h *hostDirs) assign(parked hostDir, t task.Token) (hostDir, error) {
+func (h *hostDirs) assign(parked hostDir, t task.AttemptID) (hostDir, error) {
 	to := filepath.Join(h.root, dirPrefix(t)+suffixOf(parked.path)[1:]+recordEnd)
 	if err := os.Rename(parked.record, to); err != nil {
 		return hostDir{}, fmt.Errorf("give the container's record to the attempt: %w", err)
@@ -200,7 +200,7 @@ func suffixOf(name string) string { return filepath.Ext(strings.TrimSuffix(name,
 func (h *hostDirs) related(name string) (found []string) {
 	entries, _ := os.ReadDir(h.root) // the directory was removed, or is on another machine
 	for _, e := range entries {
-		if _, ok := tokenOfDir(e.Name()); ok && suffixOf(e.Name()) == suffixOf(name) {
+		if _, ok := attemptIDOfDir(e.Name()); ok && suffixOf(e.Name()) == suffixOf(name) {
 			found = append(found, filepath.Join(h.root, e.Name()))
 		}
 	}
@@ -210,10 +210,10 @@ func (h *hostDirs) related(name string) (found []string) {
 // dirPrefix is the prefix of the names of an attempt's record and directory (a warm
 // container's directory keeps its first name). A random number follows, as an attempt can
 // have several containers.
-func dirPrefix(t task.Token) string { return fmt.Sprintf("%s.%d.%d.", t.Task, t.Attempt, t.Epoch) }
+func dirPrefix(t task.AttemptID) string { return fmt.Sprintf("%s.%d.%d.", t.Task, t.Attempt, t.Epoch) }
 
-// tokenOfDir parses the name of a directory or record.
-func tokenOfDir(name string) (t task.Token, ok bool) {
+// attemptIDOfDir parses the name of a directory or record.
+func attemptIDOfDir(name string) (t task.AttemptID, ok bool) {
 	var part [3]string // number, epoch, attempt; from the end, as a task id may contain dots
 	name = strings.TrimSuffix(name, recordEnd)
 	for i := range part {
@@ -225,11 +225,11 @@ func tokenOfDir(name string) (t task.Token, ok bool) {
 	}
 	attempt, err1 := strconv.Atoi(part[2])
 	epoch, err2 := strconv.ParseUint(part[1], 10, 64)
-	return task.Token{Task: task.ID(name), Attempt: attempt, Epoch: epoch}, err1 == nil && err2 == nil
+	return task.AttemptID{Task: task.ID(name), Attempt: attempt, Epoch: epoch}, err1 == nil && err2 == nil
 }
 
 // sweep removes the directories and records of all attempts for which keep returns false.
-func (h *hostDirs) sweep(keep func(task.Token) bool) error {
+func (h *hostDirs) sweep(keep func(task.AttemptID) bool) error {
 	if h.root == "" {
 		return nil
 	}
@@ -242,12 +242,12 @@ func (h *hostDirs) sweep(keep func(task.Token) bool) error {
 	}
 	claimed := map[string]bool{} // by number: a warm container's directory is not named after its attempt
 	for _, e := range entries {
-		if t, ok := tokenOfDir(e.Name()); ok && keep(t) {
+		if t, ok := attemptIDOfDir(e.Name()); ok && keep(t) {
 			claimed[suffixOf(e.Name())] = true
 		}
 	}
 	for _, e := range entries {
-		if _, ok := tokenOfDir(e.Name()); ok && !claimed[suffixOf(e.Name())] {
+		if _, ok := attemptIDOfDir(e.Name()); ok && !claimed[suffixOf(e.Name())] {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(h.root, e.Name())))
 		}
 	}

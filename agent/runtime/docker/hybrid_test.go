@@ -28,7 +28,7 @@ func TestDirectLeavesNothingUnderTheMountsOfCgroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Close(fd)
-	if left, err := filepath.Glob(fmt.Sprintf("/proc/self/fd/%d/*/ecs/%s.*", fd, w.order.Token.Task)); err != nil || len(left) > 0 {
+	if left, err := filepath.Glob(fmt.Sprintf("/proc/self/fd/%d/*/ecs/%s.*", fd, w.request.AttemptID.Task)); err != nil || len(left) > 0 {
 		t.Errorf("got %v and %v, want nothing", left, err)
 	}
 }

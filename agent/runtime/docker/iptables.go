@@ -143,7 +143,7 @@ func removeRules(ctx context.Context, cluster, bridge string) (int, error) {
 		if err != nil {
 			continue // without the program or chain there are no rules
 		}
-		for _, words := range rulesMarked(list, ruleComment(cluster)) {
+		for _, words := range logVersionMarked(list, ruleComment(cluster)) {
 			if bridge != "" && !slices.Contains(words, bridge) {
 				continue
 			}
@@ -157,9 +157,9 @@ func removeRules(ctx context.Context, cluster, bridge string) (int, error) {
 	return removed, errors.Join(errs...)
 }
 
-// rulesMarked returns the rules with this comment in a listing, as arguments that delete
+// logVersionMarked returns the rules with this comment in a listing, as arguments that delete
 // them.
-func rulesMarked(listing, comment string) [][]string {
+func logVersionMarked(listing, comment string) [][]string {
 	var found [][]string
 	for line := range strings.Lines(listing) {
 		words := strings.Fields(line)

@@ -31,7 +31,7 @@ func TestKillDoesNotNeedTheEngine(t *testing.T) {
 	o := sleeper(t, c)
 	r := g.runtime(t, newCluster(t, c))
 	made := started(t, r, o)
-	programs := programsOf(t, inspect(t, c, o.Token).State.Pid)
+	programs := programsOf(t, inspect(t, c, o.AttemptID).State.Pid)
 	g.spoil(func(_ http.Handler, w http.ResponseWriter, r *http.Request) bool {
 		<-r.Context().Done() // the engine hangs
 		return true
@@ -98,7 +98,7 @@ func TestKillDoesNotNeedInit(t *testing.T) {
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	o := sleeper(t, c)
 	made := started(t, r, o)
-	pid := inspect(t, c, o.Token).State.Pid
+	pid := inspect(t, c, o.AttemptID).State.Pid
 	programs := programsOf(t, pid)
 	stop(t, pid)
 	if err := made.Kill(t.Context()); err != nil {
@@ -125,7 +125,7 @@ func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
 	// The lease begins when the runtime first reads it, so that a slow start does not use it up.
 	o.Deadline = sync.OnceValue(func() time.Duration { return boottime() + 5*time.Second })
 	made := started(t, r, o)
-	pid := inspect(t, c, o.Token).State.Pid
+	pid := inspect(t, c, o.AttemptID).State.Pid
 	programs := programsOf(t, pid)
 	stop(t, pid)
 	exit, err := made.Wait(t.Context())

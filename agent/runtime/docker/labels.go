@@ -29,7 +29,7 @@ const (
 // container whose creation was not confirmed is found again. On a network it does not show the
 // task: the engine's name server tells every container the names of its neighbours' addresses
 // (moby, libnetwork, Network.ResolveIP).
-func containerName(t task.Token, on task.Network) string {
+func containerName(t task.AttemptID, on task.Network) string {
 	name := fmt.Sprintf("%s-%d", t.Task, t.Attempt)
 	if on == task.NetworkEgress {
 		sum := sha256.Sum256([]byte(name))
@@ -38,7 +38,7 @@ func containerName(t task.Token, on task.Network) string {
 	return "ecs-" + name
 }
 
-func (r *Runtime) labels(t task.Token) map[string]string {
+func (r *Runtime) labels(t task.AttemptID) map[string]string {
 	labels := map[string]string{
 		labelCluster: r.cfg.Cluster,
 		labelNode:    r.cfg.Node,
@@ -46,25 +46,25 @@ func (r *Runtime) labels(t task.Token) map[string]string {
 		labelAttempt: strconv.Itoa(t.Attempt),
 		labelEpoch:   strconv.FormatUint(t.Epoch, 10),
 	}
-	if isTemplateToken(t) {
+	if isTemplateAttemptID(t) {
 		labels[labelTemplate] = "true"
-	} else if isWarmToken(t) {
+	} else if isWarmAttemptID(t) {
 		labels[labelParked] = "true"
 	}
 	return labels
 }
 
-// tokenOf reads an attempt's token from labels; ok is false if they contain none.
-func tokenOf(labels map[string]string) (t task.Token, ok bool) {
+// attemptIDOf reads an attempt's token from labels; ok is false if they contain none.
+func attemptIDOf(labels map[string]string) (t task.AttemptID, ok bool) {
 	attempt, err := strconv.Atoi(labels[labelAttempt])
 	if err != nil {
-		return task.Token{}, false
+		return task.AttemptID{}, false
 	}
 	epoch, err := strconv.ParseUint(labels[labelEpoch], 10, 64)
 	if err != nil {
-		return task.Token{}, false
+		return task.AttemptID{}, false
 	}
-	return task.Token{Task: task.ID(labels[labelTask]), Attempt: attempt, Epoch: epoch}, labels[labelTask] != ""
+	return task.AttemptID{Task: task.ID(labels[labelTask]), Attempt: attempt, Epoch: epoch}, labels[labelTask] != ""
 }
 
 // owns reports whether the labels are this agent's.

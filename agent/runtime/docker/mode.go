@@ -36,7 +36,7 @@ type directChoice struct {
 	on      atomic.Bool
 	trying  atomic.Value           // the id of the image of a trial that is under way, or ""
 	used    atomic.Pointer[string] // the directory of the containers, once there were some
-	trial   featureTrial
+	probe   featureProbe
 }
 
 // current returns the path of the OCI runtime, or "".
@@ -82,11 +82,11 @@ func DirectContainers(engine system.Info, cluster, node string) ([]string, error
 func (r *Runtime) probeDirect(ctx context.Context, engine system.Info, e *runtime.Engine) error {
 	direct.CollectOrphans() // those of containers that are not removed soon
 	d := &r.direct
-	if d.trial.needed() || d.on.Load() && r.trial.verdict() != nil { // for example after an upgrade of the engine
+	if d.probe.needed() || d.on.Load() && r.probe.verdict() != nil { // for example after an upgrade of the engine
 		r.chooseDirect(ctx, engine)
 	}
-	switch found := d.trial.last.Load(); {
-	case found == nil: // see awaitDirectTrial
+	switch found := d.probe.last.Load(); {
+	case found == nil: // see awaitDirectProbe
 	case found.err == nil:
 		e.Direct = filepath.Base(d.current())
 	case found.final:
@@ -97,23 +97,23 @@ func (r *Runtime) probeDirect(ctx context.Context, engine system.Info, e *runtim
 	return nil
 }
 
-// awaitDirectTrial waits for the first trial before a new container, which the engine would start otherwise.
+// awaitDirectProbe waits for the first trial before a new container, which the engine would start otherwise.
 // The next Probe reports the result.
-func (r *Runtime) awaitDirectTrial(ctx context.Context, s task.Shape, engine system.Info) {
-	if d := &r.direct; r.wantsDirect() && d.trial.last.Load() == nil && d.trying.Load() != s.Image {
+func (r *Runtime) awaitDirectProbe(ctx context.Context, s task.Shape, engine system.Info) {
+	if d := &r.direct; r.wantsDirect() && d.probe.last.Load() == nil && d.trying.Load() != s.Image {
 		r.chooseDirect(ctx, engine)
 	}
 }
 
 // chooseDirect runs the trial that decides whether containers are started directly. It waits for it until ctx ends.
 func (r *Runtime) chooseDirect(ctx context.Context, engine system.Info) {
-	r.runTrial(ctx, &r.direct.trial, func(ctx context.Context) *trialResult {
+	r.runProbe(ctx, &r.direct.probe, func(ctx context.Context) *probeResult {
 		err := r.tryDirect(ctx, engine)
 		r.direct.on.Store(err == nil)
 		if err != nil && (ctx.Err() != nil || r.engineAway(ctx)) {
 			return nil
 		}
-		return &trialResult{err: err, final: err == nil || r.cfg.Mode == ModeAuto}
+		return &probeResult{err: err, final: err == nil || r.cfg.Mode == ModeAuto}
 	})
 }
 

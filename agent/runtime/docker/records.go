@@ -30,15 +30,15 @@ type record struct {
 // owners returns the attempts of containers by container id, as recorded. A record can be
 // unreadable after a power failure. That is an error only if keep returns true for its
 // attempt.
-func (h *hostDirs) owners(keep func(task.Token) bool) (map[string]task.Token, error) {
-	found := map[string]task.Token{}
-	return found, h.eachRecord(keep, func(t task.Token, r record) { found[r.Container] = t })
+func (h *hostDirs) owners(keep func(task.AttemptID) bool) (map[string]task.AttemptID, error) {
+	found := map[string]task.AttemptID{}
+	return found, h.eachRecord(keep, func(t task.AttemptID, r record) { found[r.Container] = t })
 }
 
 // templates returns the templates of the attempts for which keep returns true, or nil if they are not all known.
-func (h *hostDirs) templates(keep func(task.Token) bool) map[string]bool {
+func (h *hostDirs) templates(keep func(task.AttemptID) bool) map[string]bool {
 	found := map[string]bool{}
-	if h.eachRecord(keep, func(_ task.Token, r record) { found[r.Template] = true }) != nil {
+	if h.eachRecord(keep, func(_ task.AttemptID, r record) { found[r.Template] = true }) != nil {
 		return nil
 	}
 	return found
@@ -46,17 +46,17 @@ func (h *hostDirs) templates(keep func(task.Token) bool) map[string]bool {
 
 // hasAttempts reports whether there is a record of an attempt.
 func (h *hostDirs) hasAttempts() (some bool) {
-	_ = h.eachRecord(func(t task.Token) bool { some = some || !isWarmToken(t); return false }, nil) // Reap reports errors
+	_ = h.eachRecord(func(t task.AttemptID) bool { some = some || !isWarmAttemptID(t); return false }, nil) // Reap reports errors
 	return some
 }
 
-func (h *hostDirs) eachRecord(keep func(task.Token) bool, do func(task.Token, record)) error {
+func (h *hostDirs) eachRecord(keep func(task.AttemptID) bool, do func(task.AttemptID, record)) error {
 	entries, err := os.ReadDir(h.root)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	for _, e := range entries {
-		t, ok := tokenOfDir(e.Name())
+		t, ok := attemptIDOfDir(e.Name())
 		if !ok || !strings.HasSuffix(e.Name(), recordEnd) || !keep(t) {
 			continue
 		}
@@ -79,7 +79,7 @@ func readRecord(path string) (r record, err error) {
 }
 
 // find returns the record of an attempt that may have started.
-func (h *hostDirs) find(t task.Token) (hostDir, record, error) {
+func (h *hostDirs) find(t task.AttemptID) (hostDir, record, error) {
 	names, err := h.records(t)
 	if err != nil || len(names) == 0 {
 		return hostDir{}, record{}, errors.Join(err, fs.ErrNotExist)
@@ -95,7 +95,7 @@ func (h *hostDirs) find(t task.Token) (hostDir, record, error) {
 }
 
 // forget removes the records of earlier containers of the same attempt.
-func (h *hostDirs) forget(t task.Token) error {
+func (h *hostDirs) forget(t task.AttemptID) error {
 	names, err := h.records(t)
 	for _, name := range names {
 		if gone := os.Remove(name); gone != nil && !errors.Is(gone, fs.ErrNotExist) {
@@ -105,14 +105,14 @@ func (h *hostDirs) forget(t task.Token) error {
 	return err
 }
 
-func (h *hostDirs) records(t task.Token) ([]string, error) {
+func (h *hostDirs) records(t task.AttemptID) ([]string, error) {
 	entries, err := os.ReadDir(h.root)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	var found []string
 	for _, e := range entries {
-		if of, ok := tokenOfDir(e.Name()); ok && of == t && strings.HasSuffix(e.Name(), recordEnd) {
+		if of, ok := attemptIDOfDir(e.Name()); ok && of == t && strings.HasSuffix(e.Name(), recordEnd) {
 			found = append(found, filepath.Join(h.root, e.Name()))
 		}
 	}

@@ -39,7 +39,7 @@ const (
 func (r *Runtime) remove(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, removeWithin)
 	defer cancel()
-	if _, isDirect := tokenOfDir(id); isDirect { // whoever knows such an id has found the directory
+	if _, isDirect := attemptIDOfDir(id); isDirect { // whoever knows such an id has found the directory
 		return r.removeDirect(ctx, direct.At(filepath.Join(*r.direct.used.Load(), id)))
 	}
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
@@ -57,7 +57,7 @@ func (r *Runtime) remove(ctx context.Context, id string) error {
 }
 
 // Reap implements runtime.Runtime.
-func (r *Runtime) Reap(ctx context.Context, keep func(task.Token) bool) (int, error) {
+func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int, error) {
 	r.dropTemplates(ctx, nil)
 	containers, templates, err := r.list(ctx)
 	if err != nil {
@@ -70,15 +70,15 @@ func (r *Runtime) Reap(ctx context.Context, keep func(task.Token) bool) (int, er
 	needed := r.neededTemplates(keep)
 	if !r.reaped.Swap(true) && r.dirs.hasAttempts() {
 		// The leases of adopted attempts are renewed only after the first call, so it leaves what takes long to the next.
-		unclaimed, needed = r.killIfMany(ctx, unclaimed), func(task.Token) bool { return true }
+		unclaimed, needed = r.killIfMany(ctx, unclaimed), func(task.AttemptID) bool { return true }
 	}
 	gone, err := r.removeAll(ctx, unclaimed)
 	err = errors.Join(unread, err, r.reapTemplates(ctx, templates, needed))
-	if left := r.dirs.sweep(func(t task.Token) bool {
-		if isTemplateToken(t) {
+	if left := r.dirs.sweep(func(t task.AttemptID) bool {
+		if isTemplateAttemptID(t) {
 			return needed(t)
 		}
-		if isWarmToken(t) {
+		if isWarmAttemptID(t) {
 			_, parked := r.warm.owner(t)
 			return parked
 		}
@@ -103,7 +103,7 @@ func (r *Runtime) list(ctx context.Context) (containers, templates []container.S
 		return nil, nil, fmt.Errorf("list containers: %w", err)
 	}
 	for _, c := range found {
-		if t, _ := tokenOf(c.Labels); isTemplateToken(t) { // not by labelTemplate, which an image can set
+		if t, _ := attemptIDOf(c.Labels); isTemplateAttemptID(t) { // not by labelTemplate, which an image can set
 			templates = append(templates, c)
 		} else {
 			containers = append(containers, c)
@@ -119,7 +119,7 @@ func (r *Runtime) killIfMany(ctx context.Context, ids []string) []string {
 		return ids
 	}
 	groups := map[string]string{} // a container without a readable record is removed
-	_ = r.dirs.eachRecord(func(task.Token) bool { return true }, func(_ task.Token, rec record) { groups[rec.Container] = rec.Cgroup })
+	_ = r.dirs.eachRecord(func(task.AttemptID) bool { return true }, func(_ task.AttemptID, rec record) { groups[rec.Container] = rec.Cgroup })
 	var all sync.WaitGroup
 	for i, id := range ids {
 		all.Go(func() {
@@ -136,13 +136,13 @@ func (r *Runtime) killIfMany(ctx context.Context, ids []string) []string {
 // attempt of a container that was warm is known to this process, or recorded by an
 // earlier one. If the records can't be read, such a container is left out, because it may
 // have an attempt.
-func (r *Runtime) unclaimed(found []container.Summary, keep func(task.Token) bool) (ids []string, err error) {
-	var recorded map[string]task.Token // read once, if needed
+func (r *Runtime) unclaimed(found []container.Summary, keep func(task.AttemptID) bool) (ids []string, err error) {
+	var recorded map[string]task.AttemptID // read once, if needed
 	for _, c := range found {
-		t, ok := tokenOf(c.Labels)
-		if ok && isWarmToken(t) {
+		t, ok := attemptIDOf(c.Labels)
+		if ok && isWarmAttemptID(t) {
 			owner, known := r.warm.owner(t)
-			if known && owner == (task.Token{}) {
+			if known && owner == (task.AttemptID{}) {
 				continue
 			}
 			if !known && recorded == nil && err == nil {

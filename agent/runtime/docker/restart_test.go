@@ -152,7 +152,7 @@ func TestEngineThatEnds(t *testing.T) {
 			plain := orderOf(imageOf(t, c, images.Prog), task.Spec{Command: []string{"prog", "print", "up", ";", "sleep", "2m"}})
 			polite := orderOf(imageOf(t, c, images.Prog), task.Spec{Command: []string{"prog", "trap", "2m", ";", "exit", "3"}})
 			all := []runtime.Container{started(t, r, plain), started(t, r, polite)}
-			pids := []int{inspect(t, c, plain.Token).State.Pid, inspect(t, c, polite.Token).State.Pid}
+			pids := []int{inspect(t, c, plain.AttemptID).State.Pid, inspect(t, c, polite.AttemptID).State.Pid}
 			began := time.Now()
 			d.stop(tt.with)
 			if !tt.atOnce {
@@ -173,7 +173,7 @@ func TestEngineThatEnds(t *testing.T) {
 			if tt.atOnce {
 				d.start()
 			}
-			if n, err := r.Reap(t.Context(), func(task.Token) bool { return false }); err != nil || n != 2 {
+			if n, err := r.Reap(t.Context(), func(task.AttemptID) bool { return false }); err != nil || n != 2 {
 				t.Errorf("reap afterwards: got %d, %v; want 2", n, err)
 			}
 			for _, pid := range pids {

@@ -35,7 +35,7 @@ const (
 
 // refuse rejects orders that the engine would accept and then report as a failure of the
 // program: if the kernel refuses an argument, the engine reports exit code 1.
-func refuse(o runtime.Order) *runtime.Failure {
+func refuse(o runtime.StartRequest) *runtime.Failure {
 	if len(o.Spec.Entrypoint) > 0 && len(o.Spec.Entrypoint[0]) >= maxPath {
 		return startFailed(fmt.Sprintf("the command's path has %d bytes; it must have fewer than %d", len(o.Spec.Entrypoint[0]), maxPath), nil)
 	}
@@ -64,7 +64,7 @@ func programCaps(s task.Shape) []string {
 }
 
 // initOrder returns the order for init, without the lease.
-func (r *Runtime) initOrder(ctx context.Context, o runtime.Order) (*initwire.Order, error) {
+func (r *Runtime) initOrder(ctx context.Context, o runtime.StartRequest) (*initwire.StartRequest, error) {
 	image, err := r.imageConfig(ctx, o.Image.ID)
 	if err != nil {
 		return nil, err
@@ -80,26 +80,26 @@ func (r *Runtime) initOrder(ctx context.Context, o runtime.Order) (*initwire.Ord
 	if isTini(in.argv[0]) {
 		in.env = append(in.env, tiniVariable)
 	}
-	order := &initwire.Order{Argv: in.argv, Env: in.env, Workdir: in.workdir, User: in.user, RunLimit: o.Spec.Timeouts.Run,
+	request := &initwire.StartRequest{Argv: in.argv, Env: in.env, Workdir: in.workdir, User: in.user, RunLimit: o.Spec.Timeouts.Run,
 		StopSignal: int(stopSignal(o.Spec, image.stopSignal)), Grace: o.Spec.Timeouts.AfterStop(0),
 		OOMScoreAdj: oomScore, Caps: caps, Umask: umask, Input: o.Spec.Stdin, Rlimits: rlimits(o.Spec.Ulimits),
 		Unpack: o.Tar != ""}
 	switch {
 	case o.Spec.OpenStdin:
-		order.Stdin = initwire.StdinStream
+		request.Stdin = initwire.StdinStream
 	case len(o.Spec.Stdin) > 0:
-		order.Stdin = initwire.StdinInline
+		request.Stdin = initwire.StdinInline
 	}
 	if o.Spec.TTY {
-		order.TTY = &initwire.Size{Rows: cmp.Or(o.Spec.TTYSize.Rows, defaultRows), Cols: cmp.Or(o.Spec.TTYSize.Cols, defaultCols)}
+		request.TTY = &initwire.Size{Rows: cmp.Or(o.Spec.TTYSize.Rows, defaultRows), Cols: cmp.Or(o.Spec.TTYSize.Cols, defaultCols)}
 	}
 	for _, f := range o.Spec.Files {
-		order.Files = append(order.Files, initwire.File{Path: f.Path, Mode: f.Mode, Content: f.Content})
+		request.Files = append(request.Files, initwire.File{Path: f.Path, Mode: f.Mode, Content: f.Content})
 	}
-	if n := len(initwire.AppendOrder(nil, *order)); n > initwire.MaxPayload {
+	if n := len(initwire.AppendStartRequest(nil, *request)); n > initwire.MaxPayload {
 		return nil, startFailed(fmt.Sprintf("arguments, variables, input and files have %d bytes together; at most %d are possible", n, initwire.MaxPayload), nil)
 	}
-	return order, nil
+	return request, nil
 }
 
 // tiniVariable makes tini, an init that many images have as their entry point, collect
@@ -123,7 +123,7 @@ var initEnv = []string{"GODEBUG", "GOGC", "GOMAXPROCS", "GOMEMLIMIT", "GORACE", 
 // a loopback interface, as for the network "none", but Engine 20.10 to 27 need not start
 // a copy of dockerd that registers the namespace. That took 38 % of the CPU time of a
 // short task.
-func (r *Runtime) containerConfig(t task.Token, s task.Shape, nonce string) *container.Config {
+func (r *Runtime) containerConfig(t task.AttemptID, s task.Shape, nonce string) *container.Config {
 	network := initwire.OfflineEnv // without a value: removed
 	if s.Network != task.NetworkEgress {
 		network += "=1"

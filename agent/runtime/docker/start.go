@@ -104,7 +104,7 @@ func (c *attempt) startInit(ctx context.Context, lowPriority bool) (*initConn, p
 		l, err = c.awaitInit(ctx, d)
 	}
 	if err != nil && ctx.Err() == nil {
-		c.r.startTrial(err)
+		c.r.startProbe(err)
 	}
 	return l, after, err
 }
@@ -239,19 +239,19 @@ func (c *attempt) fence(ctx context.Context) error {
 }
 
 // finalOrder returns the order with the current lease.
-func (c *attempt) finalOrder(l *initConn) initwire.Order {
-	c.order.Lease = c.lease() - task.FenceAhead
-	order := *c.order
-	order.Lease -= l.behind
-	return order
+func (c *attempt) finalOrder(l *initConn) initwire.StartRequest {
+	c.request.Lease = c.lease() - task.FenceAhead
+	request := *c.request
+	request.Lease -= l.behind
+	return request
 }
 
 // awaitProgram waits until init, which has its order, reports that the program runs or
 // could not be started.
 func (c *attempt) awaitProgram(ctx context.Context, l *initConn) error {
-	told := c.order.Lease
-	c.argv0, c.user = c.order.Argv[0], c.order.User
-	c.order = nil // frees files and input, which may be large
+	told := c.request.Lease
+	c.argv0, c.user = c.request.Argv[0], c.request.User
+	c.request = nil // frees files and input, which may be large
 	c.setConnection(l)
 	c.input.attach(l)
 	if end := c.lease() - task.FenceAhead; end > told { // renewed meanwhile

@@ -26,7 +26,7 @@ const (
 	maxIdleTemplates = 16
 )
 
-func isTemplateToken(t task.Token) bool {
+func isTemplateAttemptID(t task.AttemptID) bool {
 	return t.Attempt == 0 && strings.HasPrefix(string(t.Task), templatePrefix)
 }
 
@@ -34,9 +34,9 @@ func isTemplateToken(t task.Token) bool {
 // directly copy its configuration and use its layers. It keeps running, because `docker system prune` removes
 // stopped containers and then their images.
 type template struct {
-	shape task.Shape
-	token task.Token
-	ready chan struct{} // closed when the next fields are set
+	shape     task.Shape
+	attemptID task.AttemptID
+	ready     chan struct{} // closed when the next fields are set
 
 	*direct.Template
 	original   *attempt // nil if it could not be made
@@ -68,7 +68,7 @@ func (ts *templates) use(s task.Shape, id string) (t *template, isNew bool) {
 		t = ts.all[i]
 	} else {
 		name := templatePrefix + strings.ToLower(rand.Text())
-		t, isNew = &template{shape: s, token: task.Token{Task: task.ID(name)}, ready: make(chan struct{}), users: 1}, true
+		t, isNew = &template{shape: s, attemptID: task.AttemptID{Task: task.ID(name)}, ready: make(chan struct{}), users: 1}, true
 		ts.all, ts.usedBy[name] = append(ts.all, t), t
 	}
 	t.users++
@@ -93,10 +93,10 @@ func (ts *templates) retire(t *template) {
 }
 
 // has reports whether this process has the template of a token.
-func (ts *templates) has(tok task.Token) bool {
+func (ts *templates) has(tok task.AttemptID) bool {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	return slices.ContainsFunc(ts.all, func(t *template) bool { return t.token == tok })
+	return slices.ContainsFunc(ts.all, func(t *template) bool { return t.attemptID == tok })
 }
 
 // takeUnused forgets and returns the templates without users that are due, or for which also is true.
@@ -131,7 +131,7 @@ func (r *Runtime) useTemplate(ctx context.Context, s task.Shape, id string) (*te
 			} else if t.err != nil {
 				r.templates.retire(t)
 			}
-			r.templates.release(string(t.token.Task))
+			r.templates.release(string(t.attemptID.Task))
 			close(t.ready)
 			r.dropTemplates(r.life, nil)
 		})
@@ -155,7 +155,7 @@ func (r *Runtime) makeTemplate(ctx context.Context, t *template) error {
 	if err != nil {
 		return err
 	}
-	c, err := r.build(ctx, t.token, t.shape)
+	c, err := r.build(ctx, t.attemptID, t.shape)
 	if err != nil {
 		return err
 	}
@@ -202,15 +202,17 @@ func (r *Runtime) dropTemplatesOf(ctx context.Context, image string) {
 }
 
 // neededTemplates returns whether this process has a template, or a container of an earlier one uses it.
-func (r *Runtime) neededTemplates(keep func(task.Token) bool) func(task.Token) bool {
+func (r *Runtime) neededTemplates(keep func(task.AttemptID) bool) func(task.AttemptID) bool {
 	recorded := sync.OnceValue(func() map[string]bool { return r.dirs.templates(keep) })
-	return func(t task.Token) bool { return r.templates.has(t) || recorded() == nil || recorded()[string(t.Task)] }
+	return func(t task.AttemptID) bool {
+		return r.templates.has(t) || recorded() == nil || recorded()[string(t.Task)]
+	}
 }
 
 // reapTemplates removes templates that are not needed, and starts needed ones again that ended with the engine.
-func (r *Runtime) reapTemplates(ctx context.Context, found []container.Summary, needed func(task.Token) bool) (err error) {
+func (r *Runtime) reapTemplates(ctx context.Context, found []container.Summary, needed func(task.AttemptID) bool) (err error) {
 	for _, c := range found {
-		switch t, _ := tokenOf(c.Labels); {
+		switch t, _ := attemptIDOf(c.Labels); {
 		case !needed(t):
 			err = errors.Join(err, r.remove(ctx, c.ID))
 		case c.State == container.StateExited:

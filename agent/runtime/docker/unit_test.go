@@ -37,14 +37,14 @@ func TestLimitsAreNeverLeftOpen(t *testing.T) {
 
 func TestTokensSurviveLabels(t *testing.T) {
 	r := &Runtime{cfg: Config{Cluster: "c", Node: "n"}}
-	want := task.Token{Task: "t1", Attempt: 3, Epoch: 1 << 63}
-	if got, ok := tokenOf(r.labels(want)); !ok || got != want {
+	want := task.AttemptID{Task: "t1", Attempt: 3, Epoch: 1 << 63}
+	if got, ok := attemptIDOf(r.labels(want)); !ok || got != want {
 		t.Errorf("got %+v, %v; want %+v", got, ok, want)
 	}
 	for _, broken := range []string{labelTask, labelAttempt, labelEpoch} {
 		labels := r.labels(want)
 		labels[broken] = ""
-		if got, ok := tokenOf(labels); ok {
+		if got, ok := attemptIDOf(labels); ok {
 			t.Errorf("without %s: got %+v, want none", broken, got)
 		}
 	}
@@ -153,12 +153,12 @@ func TestRulesAreFoundByTheirMark(t *testing.T) {
 -A INPUT -p tcp -m comment --comment "of somebody else" -j ACCEPT
 -A INPUT -m comment --comment
 `
-	got := rulesMarked(listing, ruleComment("dev"))
+	got := logVersionMarked(listing, ruleComment("dev"))
 	want := strings.Fields("INPUT -i ecs-dev -m comment --comment ecs.cluster=dev -j REJECT --reject-with icmp-port-unreachable")
 	if len(got) != 1 || !slices.Equal(got[0], want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if got := rulesMarked(listing, ruleComment("dev2")); len(got) != 1 || slices.ContainsFunc(got[0], func(w string) bool { return strings.Contains(w, `"`) }) {
+	if got := logVersionMarked(listing, ruleComment("dev2")); len(got) != 1 || slices.ContainsFunc(got[0], func(w string) bool { return strings.Contains(w, `"`) }) {
 		t.Errorf("quoted: got %q, want one without quotes", got)
 	}
 }

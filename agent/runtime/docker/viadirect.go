@@ -20,7 +20,7 @@ import (
 
 // buildDirect makes a container without the engine, unless there is no template of its shape yet. Its id is the
 // name of its directory h, and so begins with its token. The error may be a direct.Unsupported.
-func (r *Runtime) buildDirect(ctx context.Context, t task.Token, s task.Shape, h hostDir, nonce string, engine facts) (*attempt, error) {
+func (r *Runtime) buildDirect(ctx context.Context, t task.AttemptID, s task.Shape, h hostDir, nonce string, engine facts) (*attempt, error) {
 	dir, id := r.directDir(engine.Info), filepath.Base(h.path)
 	r.direct.used.Store(&dir)
 	earlier, err := direct.List(dir)
@@ -42,7 +42,7 @@ func (r *Runtime) buildDirect(ctx context.Context, t task.Token, s task.Shape, h
 		return nil, err
 	}
 	c := newAttempt(r, id, h)
-	c.setDirect(directState{made, string(from.token.Task), from.stopSignal})
+	c.setDirect(directState{made, string(from.attemptID.Task), from.stopSignal})
 	return c, nil
 }
 
@@ -67,7 +67,7 @@ func (r *Runtime) listDirect(ctx context.Context) (found []container.Summary, er
 		return nil, nil // only root makes them
 	}
 	for _, id := range ids {
-		if t, ok := tokenOfDir(id); ok {
+		if t, ok := attemptIDOfDir(id); ok {
 			r.direct.used.Store(&dir)
 			found = append(found, container.Summary{ID: id, Labels: r.labels(t)})
 		}

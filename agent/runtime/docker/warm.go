@@ -33,11 +33,11 @@ const (
 // has sent Hello and got no answer, so it sends nothing more until it ends. It does get
 // lease renewals.
 type warmState struct {
-	token task.Token // the token in its labels, which can't change
-	conn  *initConn
-	gone  chan struct{} // closed when the container can't be bound any more
-	ended chan struct{} // closed when watchWarm has ended
-	lost  bool          // the container has ended; read after ended is closed
+	attemptID task.AttemptID // the token in its labels, which can't change
+	conn      *initConn
+	gone      chan struct{} // closed when the container can't be bound any more
+	ended     chan struct{} // closed when watchWarm has ended
+	lost      bool          // the container has ended; read after ended is closed
 
 	mu        sync.Mutex
 	used      bool // by a Bind, successful or not, or by Remove
@@ -54,17 +54,17 @@ func (r *Runtime) StartWarm(ctx context.Context, p runtime.WarmSpec) (runtime.Wa
 	if !fullID.MatchString(p.Shape.Image) {
 		return nil, fmt.Errorf("start a warm container: image %q is not a full id", p.Shape.Image)
 	}
-	b := &warmState{token: task.Token{Task: task.ID(warmPrefix + strings.ToLower(rand.Text()))},
+	b := &warmState{attemptID: task.AttemptID{Task: task.ID(warmPrefix + strings.ToLower(rand.Text()))},
 		gone: make(chan struct{}), ended: make(chan struct{})}
-	r.warm.add(b.token) // so that Reap does not remove it
-	c, err := r.build(ctx, b.token, p.Shape)
+	r.warm.add(b.attemptID) // so that Reap does not remove it
+	c, err := r.build(ctx, b.attemptID, p.Shape)
 	if err != nil {
-		r.warm.remove(b.token)
+		r.warm.remove(b.attemptID)
 		return nil, err
 	}
 	c.deadline = p.Deadline
 	if err := c.prepareWarm(ctx, b); err != nil {
-		r.warm.remove(b.token) // Reap removes it if the removal fails here
+		r.warm.remove(b.attemptID) // Reap removes it if the removal fails here
 		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), shortCall)
 		defer cancel()
 		return nil, errors.Join(fmt.Errorf("start warm container %s: %w", short(c.id), err), c.Remove(undo))
@@ -208,18 +208,18 @@ func (p warmContainer) Remove(ctx context.Context) error {
 		return nil
 	}
 	b.markGone()
-	p.c.r.warm.remove(b.token) // from now on Reap may remove it too
+	p.c.r.warm.remove(b.attemptID) // from now on Reap may remove it too
 	return p.c.Remove(ctx)
 }
 
 // Bind implements runtime.WarmContainer.
-func (p warmContainer) Bind(ctx context.Context, o runtime.Order) (runtime.Container, error) {
+func (p warmContainer) Bind(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
 	c, b := p.c, p.c.warm
 	// An error in the order does not make the container unusable.
 	if f := refuse(o); f != nil {
 		return nil, f
 	}
-	order, err := c.r.initOrder(ctx, o)
+	request, err := c.r.initOrder(ctx, o)
 	if f := new(runtime.Failure); errors.As(err, &f) {
 		return nil, f
 	}
@@ -229,17 +229,17 @@ func (p warmContainer) Bind(ctx context.Context, o runtime.Order) (runtime.Conta
 	}
 	var moved hostDir
 	if err == nil { // this call is now the only user of the container
-		moved, err = c.r.dirs.assign(c.dir, o.Token)
+		moved, err = c.r.dirs.assign(c.dir, o.AttemptID)
 	}
 	if err != nil {
 		if first {
-			c.r.warm.remove(b.token) // from now on Reap may remove it too
+			c.r.warm.remove(b.attemptID) // from now on Reap may remove it too
 		}
 		return nil, fmt.Errorf("bind container %s: %w", short(c.id), err)
 	}
 	c.dir = moved
-	c.assign(o, order)
-	c.r.warm.bind(b.token, o.Token)
+	c.assign(o, request)
+	c.r.warm.bind(b.attemptID, o.AttemptID)
 	b.mu.Lock()
 	b.bound = true
 	b.mu.Unlock()

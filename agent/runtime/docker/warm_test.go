@@ -23,13 +23,15 @@ import (
 // attempts that are still wanted.
 func TestUnreadableRecords(t *testing.T) {
 	r := &Runtime{cfg: Config{Cluster: "c", Node: "n"}, dirs: hostDirs{root: t.TempDir()}}
-	mine, other := task.Token{Task: "mine", Attempt: 1, Epoch: 2}, task.Token{Task: "other", Attempt: 1, Epoch: 2}
-	homeOf := func(tok task.Token) hostDir { return hostDirAt(r.dirs.root + "/" + dirPrefix(tok) + string(tok.Task)) }
+	mine, other := task.AttemptID{Task: "mine", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "other", Attempt: 1, Epoch: 2}
+	homeOf := func(tok task.AttemptID) hostDir {
+		return hostDirAt(r.dirs.root + "/" + dirPrefix(tok) + string(tok.Task))
+	}
 	parked := func(id string) container.Summary {
-		return container.Summary{ID: id, Labels: r.labels(task.Token{Task: task.ID(warmPrefix + id)})}
+		return container.Summary{ID: id, Labels: r.labels(task.AttemptID{Task: task.ID(warmPrefix + id)})}
 	}
 	found := []container.Summary{parked("p1"), parked("p2"), {ID: "m", Labels: r.labels(mine)}, {ID: "o", Labels: r.labels(other)}}
-	claims := func(tok task.Token) bool { return tok == mine }
+	claims := func(tok task.AttemptID) bool { return tok == mine }
 	expect := func(what string, fails bool, want ...string) {
 		t.Helper()
 		got, err := r.unclaimed(found, claims)
@@ -64,10 +66,10 @@ func TestParkedHomeBecomesAnAttempts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mine, other := task.Token{Task: "a.b", Attempt: 1, Epoch: 2}, task.Token{Task: "other", Attempt: 1, Epoch: 2}
-	given := map[task.Token]hostDir{}
-	for _, tok := range []task.Token{mine, other} {
-		parked, err := h.build(task.Token{Task: task.ID(warmPrefix + tok.Task)}, binary)
+	mine, other := task.AttemptID{Task: "a.b", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "other", Attempt: 1, Epoch: 2}
+	given := map[task.AttemptID]hostDir{}
+	for _, tok := range []task.AttemptID{mine, other} {
+		parked, err := h.build(task.AttemptID{Task: task.ID(warmPrefix + tok.Task)}, binary)
 		if err == nil {
 			err = parked.write(record{Container: string(tok.Task)})
 		}
@@ -78,7 +80,7 @@ func TestParkedHomeBecomesAnAttempts(t *testing.T) {
 			t.Fatalf("got %+v, %v, want the directory %s", given[tok], err, parked.path)
 		}
 	}
-	if err := h.sweep(func(tok task.Token) bool { return tok == mine }); err != nil {
+	if err := h.sweep(func(tok task.AttemptID) bool { return tok == mine }); err != nil {
 		t.Fatal(err)
 	}
 	if found, rec, err := h.find(mine); err != nil || found != given[mine] || rec.Container != "a.b" {
@@ -101,11 +103,11 @@ func TestParkedHomeBecomesAnAttempts(t *testing.T) {
 // TestClaimsEnd: Reap removes a warm container's owner when the attempt is not kept.
 func TestClaimsEnd(t *testing.T) {
 	r := &Runtime{cfg: Config{Cluster: "c", Node: "n"}, dirs: hostDirs{root: t.TempDir()}}
-	place, owner := task.Token{Task: warmPrefix + "p"}, task.Token{Task: "t", Attempt: 1, Epoch: 1}
+	place, owner := task.AttemptID{Task: warmPrefix + "p"}, task.AttemptID{Task: "t", Attempt: 1, Epoch: 1}
 	found := []container.Summary{{ID: "p", Labels: r.labels(place)}}
 	r.warm.bind(place, owner)
 	for _, claimed := range []bool{true, false} {
-		ids, err := r.unclaimed(found, func(tok task.Token) bool { return claimed && tok == owner })
+		ids, err := r.unclaimed(found, func(tok task.AttemptID) bool { return claimed && tok == owner })
 		if _, known := r.warm.owner(place); err != nil || known != claimed || (len(ids) == 0) != claimed {
 			t.Errorf("claimed %v: got %v, %v, known %v", claimed, ids, err, known)
 		}
@@ -210,8 +212,8 @@ func TestCutOrderIsNeverCompleted(t *testing.T) {
 	go l.write() // as in a warm container
 	ctx, cancel := context.WithCancel(t.Context())
 	sent := make(chan error, 1)
-	order := initwire.Order{Argv: []string{"sh"}, Input: make([]byte, initwire.KindOrder.MaxPayload()-1000)} // more than a socket takes
-	go func() { sent <- l.resume(ctx, initwire.Position{}, order) }()
+	request := initwire.StartRequest{Argv: []string{"sh"}, Input: make([]byte, initwire.KindStartRequest.MaxPayload()-1000)} // more than a socket takes
+	go func() { sent <- l.resume(ctx, initwire.Position{}, request) }()
 	in := initwire.NewReader(theirs)
 	if f, err := in.Next(); err != nil || f.Kind != initwire.KindResume {
 		t.Fatalf("got %v, %v", f.Kind, err)

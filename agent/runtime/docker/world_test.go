@@ -99,7 +99,7 @@ func TestEgressReachesTheWorldAndNothingOfOurs(t *testing.T) {
 	neighbour := orderOf(imageOf(t, c, images.Prog), task.Spec{Command: []string{"prog", "listen", ":80"}, Network: task.NetworkEgress,
 		CapAdd: []string{"NET_BIND_SERVICE"}})
 	listening := started(t, r, neighbour)
-	at := inspect(t, c, neighbour.Token).NetworkSettings.Networks
+	at := inspect(t, c, neighbour.AttemptID).NetworkSettings.Networks
 	var ip, gateway string
 	for _, n := range at {
 		ip, gateway = n.IPAddress, n.Gateway
@@ -127,7 +127,7 @@ func TestEgressReachesTheWorldAndNothingOfOurs(t *testing.T) {
 		}
 	}
 	asked := runOrder(t, r, orderOf(imageOf(t, c, images.Busybox), task.Spec{Network: task.NetworkEgress, Command: []string{"nslookup", ip}}))
-	if !strings.Contains(asked.stdout, "name = ") || strings.Contains(asked.stdout, string(neighbour.Token.Task)) {
+	if !strings.Contains(asked.stdout, "name = ") || strings.Contains(asked.stdout, string(neighbour.AttemptID.Task)) {
 		t.Errorf("the name of another task's address: got %q, want one without its id", asked.stdout)
 	}
 	// The program can't change its network. Engines from 26 on leave ::1 on the loopback

@@ -26,7 +26,7 @@ type container struct {
 	number  int64
 	node    string
 	warm    *warmState // nil unless it was started as a warm container
-	tok     task.Token
+	tok     task.AttemptID
 	spec    task.Spec
 	streams [2]*stream
 	input   *input
@@ -58,12 +58,12 @@ type container struct {
 	}
 }
 
-func newContainer(ctx context.Context, v view, o runtime.Order) *container {
+func newContainer(ctx context.Context, v view, o runtime.StartRequest) *container {
 	v.e.mu.Lock()
 	v.e.mu.made++
 	number := v.e.mu.made
 	v.e.mu.Unlock()
-	c := &container{e: v.e, number: number, node: v.node, tok: o.Token, spec: o.Spec, done: make(chan struct{}), input: newInput(o.Spec),
+	c := &container{e: v.e, number: number, node: v.node, tok: o.AttemptID, spec: o.Spec, done: make(chan struct{}), input: newInput(o.Spec),
 		streams: [2]*stream{newStream(o.Output.Stdout), newStream(o.Output.Stderr)}}
 	// The program outlives the call: it ends by itself, or by Kill, Remove or Crash.
 	c.life, c.abort = context.WithCancel(context.WithoutCancel(ctx))
@@ -94,7 +94,7 @@ func (c *container) begin(script []string, end time.Duration) error {
 		return errors.New("start container: it was started before")
 	}
 	c.mu.started, c.mu.program = true, make(chan struct{})
-	c.mu.run = &Run{Token: c.tok, Container: c.number, StartedAt: time.Now()}
+	c.mu.run = &Run{AttemptID: c.tok, Container: c.number, StartedAt: time.Now()}
 	c.e.mu.history = append(c.e.mu.history, c.mu.run)
 	if c.mu.lease = max(c.mu.lease, end); c.mu.lease > 0 {
 		c.mu.run.Lease = time.Now().Add(c.mu.lease - now)

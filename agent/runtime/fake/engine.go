@@ -70,7 +70,7 @@ type name struct {
 
 // Run is one run of a program.
 type Run struct {
-	Token     task.Token
+	AttemptID task.AttemptID
 	Container int64 // the container's number
 	StartedAt time.Time
 	EndedAt   time.Time // zero while it runs
@@ -200,13 +200,13 @@ func (e *Engine) SlowKill(most time.Duration, seed uint64) {
 
 // KillFromOutside kills a program like another client of the engine, and reports whether
 // it was running.
-func (e *Engine) KillFromOutside(tok task.Token) bool {
+func (e *Engine) KillFromOutside(tok task.AttemptID) bool {
 	c := e.find(tok)
 	return c != nil && c.interrupt("the container was killed from outside ECS (SIGKILL)")
 }
 
 // RemoveFromOutside does the same and also removes the container.
-func (e *Engine) RemoveFromOutside(tok task.Token) bool {
+func (e *Engine) RemoveFromOutside(tok task.AttemptID) bool {
 	c := e.find(tok)
 	if c == nil {
 		return false
@@ -217,7 +217,7 @@ func (e *Engine) RemoveFromOutside(tok task.Token) bool {
 }
 
 // Forget makes a container ignore lease renewals from now on.
-func (e *Engine) Forget(tok task.Token) {
+func (e *Engine) Forget(tok task.AttemptID) {
 	if c := e.find(tok); c != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -227,24 +227,24 @@ func (e *Engine) Forget(tok task.Token) {
 
 // Containers returns the attempts of a node that have a container, or those of all nodes
 // if node is empty.
-func (e *Engine) Containers(node string) []task.Token {
+func (e *Engine) Containers(node string) []task.AttemptID {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	var tokens []task.Token
+	var attemptIDs []task.AttemptID
 	for _, c := range e.mu.containers {
 		if node == "" || c.node == node {
-			tokens = append(tokens, c.tok)
+			attemptIDs = append(attemptIDs, c.tok)
 		}
 	}
-	slices.SortFunc(tokens, compare)
-	return tokens
+	slices.SortFunc(attemptIDs, compare)
+	return attemptIDs
 }
 
-func compare(a, b task.Token) int {
+func compare(a, b task.AttemptID) int {
 	return cmp.Or(cmp.Compare(a.Task, b.Task), cmp.Compare(a.Attempt, b.Attempt))
 }
 
-func (e *Engine) find(tok task.Token) *container {
+func (e *Engine) find(tok task.AttemptID) *container {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.mu.containers[name{tok.Task, tok.Attempt}]
@@ -266,7 +266,7 @@ func (e *Engine) Probe(ctx context.Context) (runtime.Engine, error) {
 }
 
 // Create implements runtime.Runtime.
-func (e *Engine) Create(ctx context.Context, o runtime.Order) (runtime.Container, error) {
+func (e *Engine) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
 	return e.For(defaultNode).Create(ctx, o)
 }
 
@@ -281,7 +281,7 @@ func (e *Engine) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contain
 }
 
 // Reap implements runtime.Runtime.
-func (e *Engine) Reap(ctx context.Context, keep func(task.Token) bool) (int, error) {
+func (e *Engine) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int, error) {
 	return e.For(defaultNode).Reap(ctx, keep)
 }
 

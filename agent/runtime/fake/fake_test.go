@@ -29,7 +29,7 @@ func TestConformance(t *testing.T) {
 				return runtime.Image{ID: "sha256:00"}, leave(sleep, files)
 			},
 			Missing: []string{"/no/such/command"},
-			Strike: func(t *testing.T, tok task.Token, how runtimetest.Strike) {
+			Strike: func(t *testing.T, tok task.AttemptID, how runtimetest.Strike) {
 				strike := e.KillFromOutside
 				if how == runtimetest.RemoveIt {
 					strike = e.RemoveFromOutside
@@ -63,12 +63,12 @@ func leave(sleep string, files []runtimetest.File) []string {
 	return append(script, "print", "left", ";", "sleep", sleep)
 }
 
-func order(id string, attempt int, script ...string) runtime.Order {
-	return runtime.Order{Token: task.Token{Task: task.ID(id), Attempt: attempt, Epoch: 1},
+func order(id string, attempt int, script ...string) runtime.StartRequest {
+	return runtime.StartRequest{AttemptID: task.AttemptID{Task: task.ID(id), Attempt: attempt, Epoch: 1},
 		Spec: task.Spec{Command: script}, Output: runtime.Sink{Stdout: io.Discard, Stderr: io.Discard}}
 }
 
-func start(t *testing.T, e runtime.Runtime, o runtime.Order) runtime.Container {
+func start(t *testing.T, e runtime.Runtime, o runtime.StartRequest) runtime.Container {
 	t.Helper()
 	c, err := e.Create(t.Context(), o)
 	if err != nil {
@@ -121,7 +121,7 @@ func TestHistoryTellsWhatRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := fake.NewEngine()
 		c := start(t, e, order("t1", 1, "sleep", "1m"))
-		if runs := e.History(); len(runs) != 1 || !runs[0].EndedAt.IsZero() || runs[0].Token.Task != "t1" {
+		if runs := e.History(); len(runs) != 1 || !runs[0].EndedAt.IsZero() || runs[0].AttemptID.Task != "t1" {
 			t.Errorf("while it runs: got %+v, want one without an end", runs)
 		}
 		if exit, err := c.Wait(t.Context()); err != nil || exit.Run != time.Minute {
@@ -167,7 +167,7 @@ func TestDownEngineFailsEveryCall(t *testing.T) {
 		e.SetDown(down)
 		_, probe := e.Probe(t.Context())
 		_, create := e.Create(t.Context(), order("t2", 1, "exit", "0"))
-		_, reap := e.Reap(t.Context(), func(task.Token) bool { return false })
+		_, reap := e.Reap(t.Context(), func(task.AttemptID) bool { return false })
 		for call, err := range map[string]error{"probe": probe, "create": create, "reap": reap,
 			"kill": c.Kill(t.Context()), "remove": c.Remove(t.Context())} {
 			if !errors.Is(err, down) {
@@ -243,7 +243,7 @@ func TestAProgramThatEndsAtOnceRanUnderItsLease(t *testing.T) {
 	}
 	for _, r := range e.History() {
 		if left := time.Until(r.Lease); left < 50*time.Second || left > time.Minute {
-			t.Fatalf("attempt %d ran under a lease that ends in %s, want a minute", r.Token.Attempt, left)
+			t.Fatalf("attempt %d ran under a lease that ends in %s, want a minute", r.AttemptID.Attempt, left)
 		}
 	}
 }

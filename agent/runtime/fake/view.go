@@ -52,14 +52,14 @@ func (v view) Probe(ctx context.Context) (runtime.Engine, error) {
 	return runtime.Engine{Description: "fake engine", Version: "1", APIVersion: "1", MilliCPU: 64_000, Memory: 64 << 30, Egress: true}, nil
 }
 
-func (v view) Create(ctx context.Context, o runtime.Order) (runtime.Container, error) {
+func (v view) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
 	if err := v.call(ctx, v.e.delays().create); err != nil {
 		return nil, fmt.Errorf("create container: %w", err)
 	}
 	if len(o.Spec.Entrypoint)+len(o.Spec.Command) == 0 {
 		return nil, startFailed("no command specified")
 	}
-	key := name{o.Token.Task, o.Token.Attempt}
+	key := name{o.AttemptID.Task, o.AttemptID.Attempt}
 	h := &handle{view: v, container: newContainer(ctx, v, o), checkStart: o.CheckStart, deadline: o.Deadline, tar: o.Tar}
 	for {
 		v.e.mu.Lock()
@@ -83,8 +83,8 @@ func (v view) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Container,
 	if err := v.call(ctx, 0); err != nil {
 		return nil, fmt.Errorf("adopt container: %w", err)
 	}
-	c := v.e.find(a.Token)
-	if c == nil || c.node != v.node || c.tok != a.Token || !c.begun() {
+	c := v.e.find(a.AttemptID)
+	if c == nil || c.node != v.node || c.tok != a.AttemptID || !c.begun() {
 		return nil, fmt.Errorf("adopt container: %w", runtime.ErrGone)
 	}
 	c.readoptEnd()
@@ -98,7 +98,7 @@ func (v view) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Container,
 	return v.handle(c), nil
 }
 
-func (v view) Reap(ctx context.Context, keep func(task.Token) bool) (int, error) {
+func (v view) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int, error) {
 	if err := v.call(ctx, 0); err != nil {
 		return 0, fmt.Errorf("list containers: %w", err)
 	}

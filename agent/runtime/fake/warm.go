@@ -35,8 +35,8 @@ func (v view) StartWarm(ctx context.Context, p runtime.WarmSpec) (runtime.WarmCo
 	if err := v.call(ctx, d.create+d.start); err != nil {
 		return nil, fmt.Errorf("start a warm container: %w", err)
 	}
-	c := newContainer(ctx, v, runtime.Order{})
-	c.tok = task.Token{Task: task.ID(fmt.Sprintf("parked-%d", c.number))}
+	c := newContainer(ctx, v, runtime.StartRequest{})
+	c.tok = task.AttemptID{Task: task.ID(fmt.Sprintf("parked-%d", c.number))}
 	c.warm = &warmState{gone: make(chan struct{}), by: v.process}
 	v.e.mu.Lock()
 	v.e.mu.containers[name{task: c.tok.Task}] = c
@@ -113,7 +113,7 @@ func (p warmContainer) Renew(end time.Duration) {
 }
 
 // Bind implements runtime.WarmContainer.
-func (p warmContainer) Bind(ctx context.Context, o runtime.Order) (runtime.Container, error) {
+func (p warmContainer) Bind(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
 	c, b := p.c, p.c.warm
 	if len(o.Spec.Entrypoint)+len(o.Spec.Command) == 0 {
 		return nil, startFailed("no command specified")
@@ -137,7 +137,7 @@ func (p warmContainer) Bind(ctx context.Context, o runtime.Order) (runtime.Conta
 	} else {
 		delete(p.e.mu.containers, key)
 	}
-	c.tok, c.spec, c.input = o.Token, o.Spec, newInput(o.Spec)
+	c.tok, c.spec, c.input = o.AttemptID, o.Spec, newInput(o.Spec)
 	c.streams = [2]*stream{newStream(o.Output.Stdout), newStream(o.Output.Stderr)}
 	p.e.mu.containers[name{c.tok.Task, c.tok.Attempt}] = c
 	b.by = nil

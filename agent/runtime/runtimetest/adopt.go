@@ -19,9 +19,9 @@ import (
 func (a *attempt) adopt(r runtime.Runtime) (*attempt, error) {
 	next := *a
 	next.h.Runtime = r
-	ctx, cancel := context.WithTimeout(a.ctx, patience)
+	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
-	c, err := r.Adopt(ctx, runtime.Adoption{Token: a.tok, Spec: a.spec, Deadline: a.deadline,
+	c, err := r.Adopt(ctx, runtime.Adoption{AttemptID: a.tok, Spec: a.spec, Deadline: a.deadline,
 		Output: runtime.Sink{Stdout: next.stdout, Stderr: next.stderr}, Stdout: next.stdout.bytes, Stderr: next.stderr.bytes})
 	next.c = c
 	return &next, err
@@ -146,7 +146,7 @@ func nothingToAdopt(t *testing.T, h Harness) {
 			t.Errorf("%s: got %v, want ErrGone", name, err)
 		}
 	}
-	if _, err := next.Reap(t.Context(), func(task.Token) bool { return false }); err != nil {
+	if _, err := next.Reap(t.Context(), func(task.AttemptID) bool { return false }); err != nil {
 		t.Error(err)
 	}
 }

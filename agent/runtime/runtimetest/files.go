@@ -43,7 +43,7 @@ func (a *archive) Reserve(n int64) bool { a.room -= n; return a.room >= 0 }
 // or "path -> target".
 func (a *attempt) collected(l collect.Limits, paths ...string) (task.Outputs, string) {
 	a.t.Helper()
-	ctx, cancel := context.WithTimeout(a.ctx, patience)
+	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
 	to := &archive{room: 1 << 30}
 	done, err := collect.Run(ctx, a.c, paths, to, l)

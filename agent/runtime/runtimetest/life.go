@@ -144,7 +144,7 @@ func reap(t *testing.T, h Harness) {
 	other.Runtime = h.Other
 	foreign := create(t, other, spec(h, "sleep", "1m")).start()
 
-	gone, err := h.Runtime.Reap(t.Context(), func(tok task.Token) bool { return tok == kept.tok })
+	gone, err := h.Runtime.Reap(t.Context(), func(tok task.AttemptID) bool { return tok == kept.tok })
 	if err != nil || gone != 3 {
 		t.Errorf("got %d, %v; want 3 removed", gone, err)
 	}
@@ -155,10 +155,10 @@ func reap(t *testing.T, h Harness) {
 	if exit := kept.exit(); exit.Code != 137 || exit.Interrupted != "" {
 		t.Errorf("the claimed one: got %+v, want it to run until we killed it", exit)
 	}
-	if gone, err := h.Runtime.Reap(t.Context(), func(task.Token) bool { return false }); err != nil || gone != 1 {
+	if gone, err := h.Runtime.Reap(t.Context(), func(task.AttemptID) bool { return false }); err != nil || gone != 1 {
 		t.Errorf("Reap with nothing claimed: removed %d containers, %v; want 1", gone, err)
 	}
-	if gone, err := h.Other.Reap(t.Context(), func(task.Token) bool { return false }); err != nil || gone != 1 {
+	if gone, err := h.Other.Reap(t.Context(), func(task.AttemptID) bool { return false }); err != nil || gone != 1 {
 		t.Errorf("the other agent's own: got %d, %v; want 1", gone, err)
 	}
 	kept.remove()

@@ -43,7 +43,7 @@ type Harness struct {
 	// Missing is a command that the image does not have.
 	Missing []string
 	// Strike kills or removes a container like another client of the engine.
-	Strike func(t *testing.T, tok task.Token, how Strike)
+	Strike func(t *testing.T, tok task.AttemptID, how Strike)
 	// KillWarm kills every warm container of Runtime's agent, and every bound one
 	// that was not started, like another client of the engine.
 	KillWarm func(t *testing.T)
@@ -60,8 +60,8 @@ const (
 	RemoveIt Strike = "remove"
 )
 
-// patience limits each single wait of a test.
-const patience = time.Minute
+// timeout limits each single wait of a test.
+const timeout = time.Minute
 
 // clocked are the tests that compare durations closely. They do not run in parallel with the other tests.
 var clocked = []string{"TimesAreTheProgramsOwn", "UsageIsReported", "LeaseEnds", "RunLimit", "WarmRunsOneAttempt", "WarmEndsWithItsLease"}
@@ -148,7 +148,7 @@ type attempt struct {
 	t          *testing.T
 	h          Harness
 	ctx        context.Context
-	tok        task.Token
+	tok        task.AttemptID
 	c          runtime.Container
 	stdout     *capture
 	stderr     *capture
@@ -166,8 +166,8 @@ func spec(h Harness, script ...string) task.Spec {
 
 var numbers atomic.Int64
 
-func newToken() task.Token {
-	return task.Token{Task: task.ID(fmt.Sprintf("t%d-%d", time.Now().UnixNano(), numbers.Add(1))), Attempt: 1, Epoch: 7}
+func newAttemptID() task.AttemptID {
+	return task.AttemptID{Task: task.ID(fmt.Sprintf("t%d-%d", time.Now().UnixNano(), numbers.Add(1))), Attempt: 1, Epoch: 7}
 }
 
 // create makes a container. The test removes it.
@@ -181,14 +181,14 @@ func create(t *testing.T, h Harness, s task.Spec) *attempt {
 }
 
 func prepare(t *testing.T, h Harness) *attempt {
-	return &attempt{t: t, h: h, ctx: t.Context(), tok: newToken(), stdout: newCapture(1 << 20), stderr: newCapture(1 << 20)}
+	return &attempt{t: t, h: h, ctx: t.Context(), tok: newAttemptID(), stdout: newCapture(1 << 20), stderr: newCapture(1 << 20)}
 }
 
 // create makes the container, with stdout going to the given writer.
 func (a *attempt) create(s task.Spec, stdout io.Writer) error {
-	ctx, cancel := context.WithTimeout(a.ctx, patience)
+	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
-	c, err := a.h.Runtime.Create(ctx, runtime.Order{Token: a.tok, CID: "conformance", Spec: s, Image: a.h.Image, Tar: a.tar,
+	c, err := a.h.Runtime.Create(ctx, runtime.StartRequest{AttemptID: a.tok, CID: "conformance", Spec: s, Image: a.h.Image, Tar: a.tar,
 		Output: runtime.Sink{Stdout: stdout, Stderr: a.stderr}, Deadline: a.deadline, CheckStart: a.checkStart})
 	a.spec = s
 	if err == nil {
@@ -199,7 +199,7 @@ func (a *attempt) create(s task.Spec, stdout io.Writer) error {
 
 func (a *attempt) start() *attempt {
 	a.t.Helper()
-	ctx, cancel := context.WithTimeout(a.ctx, patience)
+	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
 	if err := a.c.Start(ctx); err != nil {
 		a.t.Fatalf("start: %v", err)
@@ -208,7 +208,7 @@ func (a *attempt) start() *attempt {
 }
 
 func (a *attempt) wait() (runtime.Exit, error) {
-	ctx, cancel := context.WithTimeout(a.ctx, patience)
+	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
 	return a.c.Wait(ctx)
 }
@@ -225,7 +225,7 @@ func (a *attempt) exit() runtime.Exit {
 
 func (a *attempt) kill() {
 	a.t.Helper()
-	ctx, cancel := context.WithTimeout(a.ctx, patience)
+	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
 	if err := a.c.Kill(ctx); err != nil {
 		a.t.Errorf("kill: %v", err)
@@ -234,7 +234,7 @@ func (a *attempt) kill() {
 
 func (a *attempt) remove() {
 	a.t.Helper()
-	ctx, cancel := context.WithTimeout(a.ctx, patience)
+	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
 	if err := a.c.Remove(ctx); err != nil {
 		a.t.Errorf("remove: %v", err)
@@ -246,7 +246,7 @@ func (a *attempt) until(text string) {
 	a.t.Helper()
 	select {
 	case <-a.stdout.has(text):
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		a.t.Fatalf("the program did not write %q", text)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // startWarm makes a warm container for s with a lease of that length.
 func startWarm(t *testing.T, h Harness, s task.Spec, lease time.Duration) runtime.WarmContainer {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	shape := s.Shape()
 	shape.Image = h.Image.ID
@@ -37,9 +37,9 @@ func bind(t *testing.T, h Harness, p runtime.WarmContainer, s task.Spec) *attemp
 }
 
 func (a *attempt) bind(p runtime.WarmContainer, s task.Spec) error {
-	ctx, cancel := context.WithTimeout(a.ctx, patience)
+	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
-	c, err := p.Bind(ctx, runtime.Order{Token: a.tok, CID: "conformance", Spec: s, Image: a.h.Image, Tar: a.tar,
+	c, err := p.Bind(ctx, runtime.StartRequest{AttemptID: a.tok, CID: "conformance", Spec: s, Image: a.h.Image, Tar: a.tar,
 		Output: runtime.Sink{Stdout: a.stdout, Stderr: a.stderr}, Deadline: a.deadline, CheckStart: a.checkStart})
 	a.spec = s
 	if err == nil {
@@ -52,7 +52,7 @@ func gone(t *testing.T, p runtime.WarmContainer) {
 	t.Helper()
 	select {
 	case <-p.Gone():
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatal("it is not gone")
 	}
 }
@@ -215,7 +215,7 @@ func warmEndsWithItsLease(t *testing.T, h Harness) {
 	}
 }
 
-func keepNone(task.Token) bool { return false }
+func keepNone(task.AttemptID) bool { return false }
 
 func warmAfterRestart(t *testing.T, h Harness) {
 	p := startWarm(t, h, spec(h, "exit", "0"), time.Hour)
@@ -241,7 +241,7 @@ func boundStaysWithItsAttempt(t *testing.T, h Harness) {
 	s := spec(h, "print", "a", ";", "sleep", "2s", ";", "print", "b")
 	a := bind(t, h, startWarm(t, h, s, time.Hour), s).start()
 	a.until("a")
-	keep := func(tok task.Token) bool { return tok == a.tok }
+	keep := func(tok task.AttemptID) bool { return tok == a.tok }
 	next := h.Restart(t)
 	if gone, err := next.Reap(t.Context(), keep); err != nil || gone != 0 {
 		t.Errorf("claimed: got %d, %v; want none removed", gone, err)

@@ -43,7 +43,7 @@ type Config struct {
 	// Zone is the time zone of a status page of version 3, its setting APP_TIMEZONE; nil is
 	// UTC.
 	Zone      *time.Location
-	Patience  time.Duration // see rest.Client
+	Timeout   time.Duration // see rest.Client
 	Transport http.RoundTripper
 }
 
@@ -58,7 +58,7 @@ func New(c Config) (*Client, error) {
 		zone = time.UTC
 	}
 	return &Client{dialect: d, zone: zone, api: rest.Client{
-		Service: "Cachet", Base: strings.TrimRight(c.URL, "/") + d.prefix, Transport: c.Transport, Patience: c.Patience,
+		Service: "Cachet", Base: strings.TrimRight(c.URL, "/") + d.prefix, Transport: c.Transport, Timeout: c.Timeout,
 		Header: d.header(c.Token), Reason: reason, Remedy: d.remedy,
 	}}, nil
 }

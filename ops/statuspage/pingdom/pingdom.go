@@ -42,9 +42,9 @@ type Client struct{ api rest.Client }
 
 // New returns a client. An empty base is URL; patience is that of rest.Client. The token
 // needs the access level "Read/Write" for changes of checks.
-func New(base, token string, patience time.Duration, transport http.RoundTripper) *Client {
+func New(base, token string, timeout time.Duration, transport http.RoundTripper) *Client {
 	return &Client{rest.Client{
-		Service: "Pingdom", Base: strings.TrimRight(cmp.Or(base, URL), "/"), Transport: transport, Patience: patience,
+		Service: "Pingdom", Base: strings.TrimRight(cmp.Or(base, URL), "/"), Transport: transport, Timeout: timeout,
 		Header: http.Header{"Authorization": {"Bearer " + token}},
 		Reason: reason, Remedy: remedy, After: untilReset,
 	}}

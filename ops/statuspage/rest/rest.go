@@ -34,9 +34,9 @@ type Client struct {
 	Header  http.Header // for authentication, sent with each request
 	// Transport is nil for Go's default.
 	Transport http.RoundTripper
-	// Patience limits a single pause that the service asks for with 429 or 503, before the
+	// Timeout limits a single pause that the service asks for with 429 or 503, before the
 	// request is repeated. Zero: the request fails at once, and Error.After has the pause.
-	Patience time.Duration
+	Timeout time.Duration
 	// Reason returns the service's own words in the body of an error, or "".
 	Reason func(body []byte) string
 	// Remedy returns what an operator can do about a status, or "".
@@ -112,12 +112,12 @@ func (c *Client) Do(ctx context.Context, method, path string, query url.Values, 
 
 // mayHelp reports whether a request should be sent again.
 func (c *Client) mayHelp(method string, e *Error) bool {
-	if e.After > c.Patience {
+	if e.After > c.Timeout {
 		return false
 	}
 	switch {
 	case e.Status == http.StatusTooManyRequests:
-		return c.Patience > 0 // it was not executed
+		return c.Timeout > 0 // it was not executed
 	case e.Status == 0, e.Status >= 500:
 		return method != http.MethodPost
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // service answers {"ok":true}, after the faults in the order of the requests.
-func service(patience time.Duration, faults ...standin.Fault) (*rest.Client, *standin.Net) {
+func service(timeout time.Duration, faults ...standin.Fault) (*rest.Client, *standin.Net) {
 	n := standin.NewNet(map[string]http.Handler{"service.test": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = w.Write([]byte(`{"ok":true}`))
 	})})
@@ -26,7 +26,7 @@ func service(patience time.Duration, faults ...standin.Fault) (*rest.Client, *st
 		faults = faults[1:]
 		return next
 	})
-	return &rest.Client{Service: "Service", Base: "https://service.test", Transport: n, Patience: patience,
+	return &rest.Client{Service: "Service", Base: "https://service.test", Transport: n, Timeout: timeout,
 		Reason: func([]byte) string { return "" }, Remedy: func(status int) string {
 			if status == http.StatusForbidden {
 				return "get the right"
@@ -40,15 +40,15 @@ func TestFailedRequestsAreRepeatedIfThatIsSafe(t *testing.T) {
 	down := standin.Fault{Status: http.StatusBadGateway}
 	for name, c := range map[string]struct {
 		method   string
-		patience time.Duration
+		timeout  time.Duration
 		faults   []standin.Fault
 		requests int
 		took     time.Duration
 		wrong    string // in the error
 	}{
 		"at once":                    {method: http.MethodGet, requests: 1},
-		"busy":                       {method: http.MethodPost, patience: time.Minute, faults: []standin.Fault{busy}, requests: 2, took: 20 * time.Second},
-		"busy for too long":          {method: http.MethodGet, patience: time.Second, faults: []standin.Fault{busy}, requests: 1, wrong: "it accepts requests again in 20s"},
+		"busy":                       {method: http.MethodPost, timeout: time.Minute, faults: []standin.Fault{busy}, requests: 2, took: 20 * time.Second},
+		"busy for too long":          {method: http.MethodGet, timeout: time.Second, faults: []standin.Fault{busy}, requests: 1, wrong: "it accepts requests again in 20s"},
 		"down for a moment":          {method: http.MethodGet, faults: []standin.Fault{down, down}, requests: 3, took: 3 * time.Second},
 		"down":                       {method: http.MethodGet, faults: []standin.Fault{down, down, down, down}, requests: 4, took: 7 * time.Second, wrong: "502 Bad Gateway"},
 		"down when it was to create": {method: http.MethodPost, faults: []standin.Fault{down}, requests: 1, wrong: "502 Bad Gateway"},
@@ -60,7 +60,7 @@ func TestFailedRequestsAreRepeatedIfThatIsSafe(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				client, n := service(c.patience, c.faults...)
+				client, n := service(c.timeout, c.faults...)
 				began := time.Now()
 				var answer struct{ OK bool }
 				err := client.Do(t.Context(), c.method, "/path", nil, map[string]int{"a": 1}, &answer)

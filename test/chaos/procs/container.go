@@ -27,7 +27,7 @@ const sigkilled = 137
 type container struct {
 	dir     string
 	program []string
-	order   *runtime.Order
+	request *runtime.StartRequest
 	from    int64 // how much of its output an earlier agent has read
 	mu      sync.Mutex
 	pid     int
@@ -38,8 +38,8 @@ type container struct {
 
 // Start implements runtime.Container.
 func (c *container) Start(context.Context) error {
-	if c.order.CheckStart != nil {
-		if err := c.order.CheckStart(); err != nil {
+	if c.request.CheckStart != nil {
+		if err := c.request.CheckStart(); err != nil {
 			return err
 		}
 	}
@@ -48,10 +48,10 @@ func (c *container) Start(context.Context) error {
 	if c.dead {
 		return errors.New("killed before its start")
 	}
-	if len(c.order.Spec.Command) == 0 || c.order.Spec.Command[0] != "beat" {
+	if len(c.request.Spec.Command) == 0 || c.request.Spec.Command[0] != "beat" {
 		return &runtime.Failure{Outcome: "start_failed", Reason: "no such command"}
 	}
-	c.end = max(c.end, c.order.Deadline())
+	c.end = max(c.end, c.request.Deadline())
 	if err := writeLease(c.dir, c.end); err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func (c *container) Wait(ctx context.Context) (runtime.Exit, error) {
 		defer f.Close()
 		_, err = f.Seek(c.from, io.SeekStart)
 		if err == nil {
-			_, err = io.Copy(c.order.Output.Stdout, f)
+			_, err = io.Copy(c.request.Output.Stdout, f)
 		}
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {

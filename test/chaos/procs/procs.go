@@ -79,17 +79,17 @@ func (r *Runtime) StartWarm(context.Context, runtime.WarmSpec) (runtime.WarmCont
 	return nil, errors.New("this engine has no warm containers")
 }
 
-func (r *Runtime) dir(tok task.Token) string {
+func (r *Runtime) dir(tok task.AttemptID) string {
 	return filepath.Join(r.cfg.Dir, fmt.Sprintf("%s.%d.%d", tok.Task, tok.Attempt, tok.Epoch))
 }
 
 // Create implements runtime.Runtime.
-func (r *Runtime) Create(ctx context.Context, o runtime.Order) (runtime.Container, error) {
-	c := &container{dir: r.dir(o.Token), program: r.cfg.Program, order: &o}
+func (r *Runtime) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
+	c := &container{dir: r.dir(o.AttemptID), program: r.cfg.Program, request: &o}
 	if err := (&container{dir: c.dir}).Remove(ctx); err != nil {
 		return nil, fmt.Errorf("replace what is there: %w", err)
 	}
-	text, err := json.Marshal(Order{Task: string(o.Token.Task), Attempt: o.Token.Attempt, Epoch: o.Token.Epoch, Node: r.cfg.Node,
+	text, err := json.Marshal(Order{Task: string(o.AttemptID.Task), Attempt: o.AttemptID.Attempt, Epoch: o.AttemptID.Epoch, Node: r.cfg.Node,
 		Witness: r.cfg.Witness, Command: o.Spec.Command, Limit: o.Spec.Timeouts.Run})
 	if err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ func (r *Runtime) Create(ctx context.Context, o runtime.Order) (runtime.Containe
 
 // Adopt implements runtime.Runtime.
 func (r *Runtime) Adopt(_ context.Context, a runtime.Adoption) (runtime.Container, error) {
-	c := &container{dir: r.dir(a.Token), program: r.cfg.Program, order: &runtime.Order{Token: a.Token, Output: a.Output}, from: a.Stdout}
+	c := &container{dir: r.dir(a.AttemptID), program: r.cfg.Program, request: &runtime.StartRequest{AttemptID: a.AttemptID, Output: a.Output}, from: a.Stdout}
 	if err := c.find(); err != nil {
 		return nil, fmt.Errorf("adopt %s: %w (%w)", c.dir, runtime.ErrGone, err)
 	}
@@ -113,7 +113,7 @@ func (r *Runtime) Adopt(_ context.Context, a runtime.Adoption) (runtime.Containe
 }
 
 // Reap implements runtime.Runtime.
-func (r *Runtime) Reap(ctx context.Context, keep func(task.Token) bool) (int, error) {
+func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int, error) {
 	entries, err := os.ReadDir(r.cfg.Dir)
 	if err != nil {
 		return 0, err
@@ -121,7 +121,7 @@ func (r *Runtime) Reap(ctx context.Context, keep func(task.Token) bool) (int, er
 	reaped := 0
 	var errs []error
 	for _, e := range entries {
-		tok, err := tokenOf(e.Name())
+		tok, err := attemptIDOf(e.Name())
 		if err != nil || keep(tok) {
 			errs = append(errs, err)
 			continue
@@ -132,14 +132,14 @@ func (r *Runtime) Reap(ctx context.Context, keep func(task.Token) bool) (int, er
 	return reaped, errors.Join(errs...)
 }
 
-func tokenOf(name string) (task.Token, error) {
+func attemptIDOf(name string) (task.AttemptID, error) {
 	parts := strings.Split(name, ".")
 	if len(parts) != 3 {
-		return task.Token{}, fmt.Errorf("%s is not an attempt's directory", name)
+		return task.AttemptID{}, fmt.Errorf("%s is not an attempt's directory", name)
 	}
 	attempt, err := strconv.Atoi(parts[1])
 	epoch, err2 := strconv.ParseUint(parts[2], 10, 64)
-	return task.Token{Task: task.ID(parts[0]), Attempt: attempt, Epoch: epoch}, errors.Join(err, err2)
+	return task.AttemptID{Task: task.ID(parts[0]), Attempt: attempt, Epoch: epoch}, errors.Join(err, err2)
 }
 
 // writeLease replaces the end of the lease atomically.

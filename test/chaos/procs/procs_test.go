@@ -49,12 +49,12 @@ func (w *world) engine() {
 	}
 }
 
-var tok = task.Token{Task: "t", Attempt: 1, Epoch: 7}
+var tok = task.AttemptID{Task: "t", Attempt: 1, Epoch: 7}
 
 func (w *world) start(lease time.Duration, out *bytes.Buffer, command ...string) runtime.Container {
 	w.Helper()
 	end := daemon.Boottime() + lease
-	c, err := w.r.Create(w.Context(), runtime.Order{Token: tok, Spec: task.Spec{Command: command}, Output: runtime.Sink{Stdout: out, Stderr: out},
+	c, err := w.r.Create(w.Context(), runtime.StartRequest{AttemptID: tok, Spec: task.Spec{Command: command}, Output: runtime.Sink{Stdout: out, Stderr: out},
 		Deadline: func() time.Duration { return end }})
 	if err == nil {
 		err = c.Start(w.Context())
@@ -109,14 +109,14 @@ func TestAnotherAgentTakesTheProgramUp(t *testing.T) {
 	w.start(time.Minute, new(bytes.Buffer), "beat", "1s", "4", "10")
 	w.engine()
 	var out bytes.Buffer
-	c, err := w.r.Adopt(t.Context(), runtime.Adoption{Token: tok, Output: runtime.Sink{Stdout: &out, Stderr: &out}, Stdout: 4})
+	c, err := w.r.Adopt(t.Context(), runtime.Adoption{AttemptID: tok, Output: runtime.Sink{Stdout: &out, Stderr: &out}, Stdout: 4})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if e := w.wait(c); e.Code != 4 || !bytes.Equal(out.Bytes(), Output(10)[4:]) {
 		t.Errorf("got %+v and %q", e, out.Bytes())
 	}
-	if _, err := w.r.Adopt(t.Context(), runtime.Adoption{Token: task.Token{Task: "other"}}); !errors.Is(err, runtime.ErrGone) {
+	if _, err := w.r.Adopt(t.Context(), runtime.Adoption{AttemptID: task.AttemptID{Task: "other"}}); !errors.Is(err, runtime.ErrGone) {
 		t.Errorf("got %v, want %v", err, runtime.ErrGone)
 	}
 }
@@ -125,10 +125,10 @@ func TestReapEndsWhatNobodyClaims(t *testing.T) {
 	w := newWorld(t)
 	c := w.start(time.Minute, new(bytes.Buffer), "beat", "1m", "0", "0")
 	w.engine()
-	if n, err := w.r.Reap(t.Context(), func(task.Token) bool { return true }); n != 0 || err != nil {
+	if n, err := w.r.Reap(t.Context(), func(task.AttemptID) bool { return true }); n != 0 || err != nil {
 		t.Errorf("reaped %d, %v although they are claimed", n, err)
 	}
-	if n, err := w.r.Reap(t.Context(), func(task.Token) bool { return false }); n != 1 || err != nil {
+	if n, err := w.r.Reap(t.Context(), func(task.AttemptID) bool { return false }); n != 1 || err != nil {
 		t.Errorf("reaped %d, %v of the unclaimed", n, err)
 	}
 	w.wait(c) // it has ended

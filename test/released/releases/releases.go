@@ -6,8 +6,8 @@ import "testing"
 
 // Release is a version that all later ones stay compatible with.
 type Release struct {
-	Commit string // also the name of its folder in test/released/testdata
-	Rules  uint32 // the newest rules that it knows
+	Commit     string // also the name of its folder in test/released/testdata
+	LogVersion uint32 // the newest rules that it knows
 	// Lacks are the files of later releases' folders that it could not write yet.
 	Lacks []string
 }
@@ -15,8 +15,8 @@ type Release struct {
 // All returns the releases, the oldest first.
 func All() []Release {
 	return []Release{
-		{Commit: "3cfa8d8", Rules: 2, Lacks: []string{"cluster.backup", "contexts.yaml"}},
-		{Commit: "7d91bcc", Rules: 6},
+		{Commit: "3cfa8d8", LogVersion: 2, Lacks: []string{"cluster.backup", "contexts.yaml"}},
+		{Commit: "7d91bcc", LogVersion: 6},
 	}
 }
 

@@ -72,7 +72,7 @@ func TestImageThatDoesNotStartLeavesTheNodeFit(t *testing.T) {
 	c := engine(t)
 	g := newGate(t, c)
 	r := g.runtime(t, newCluster(t, c))
-	tried := trials(g, nil)
+	tried := probes(g, nil)
 	var files bytes.Buffer
 	if err := tar.NewWriter(&files).Close(); err != nil {
 		t.Fatal(err)
@@ -106,7 +106,7 @@ func TestOneFailedStartLeavesTheNodeFit(t *testing.T) {
 	g := newGate(t, c)
 	r := g.runtime(t, newCluster(t, c))
 	first := true
-	tried := trials(g, func(w http.ResponseWriter) bool {
+	tried := probes(g, func(w http.ResponseWriter) bool {
 		defer func() { first = false }()
 		if first {
 			http.Error(w, `{"message":"device or resource busy"}`, http.StatusInternalServerError)
@@ -123,7 +123,7 @@ func TestOneFailedStartLeavesTheNodeFit(t *testing.T) {
 	}
 }
 
-func TestCleanupTakesTheImageOfATrial(t *testing.T) {
+func TestCleanupTakesTheImageOfAProbe(t *testing.T) {
 	c := engine(t)
 	g := newGate(t, c)
 	cluster := newCluster(t, c)
@@ -160,9 +160,9 @@ func TestCleanupTakesTheImageOfATrial(t *testing.T) {
 	}
 }
 
-// trials reports each end of a trial, whose last step is to remove its image. start, if
+// probes reports each end of a trial, whose last step is to remove its image. start, if
 // set, sees every start of a container first, as gate.fault does.
-func trials(g *gate, start func(http.ResponseWriter) bool) <-chan struct{} {
+func probes(g *gate, start func(http.ResponseWriter) bool) <-chan struct{} {
 	ended := make(chan struct{}, 8)
 	g.spoil(func(pass http.Handler, w http.ResponseWriter, r *http.Request) bool {
 		switch {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-func (o Order) append(b []byte) []byte {
+func (o StartRequest) append(b []byte) []byte {
 	b = putStrings(putStrings(b, o.Argv), o.Env)
 	b = putStrings(putBytes(putBytes(b, o.Workdir), o.User), o.Groups)
 	b = putBools(b, o.TTY != nil)
@@ -26,8 +26,8 @@ func (o Order) append(b []byte) []byte {
 	return putBools(putInt(putInt(b, int64(o.StopSignal)), int64(o.Grace)), o.Unpack)
 }
 
-func (d *decoder) order() Order {
-	o := Order{Argv: d.strings(), Env: d.strings(), Workdir: d.string(), User: d.string(), Groups: d.strings()}
+func (d *decoder) order() StartRequest {
+	o := StartRequest{Argv: d.strings(), Env: d.strings(), Workdir: d.string(), User: d.string(), Groups: d.strings()}
 	var tty bool
 	if d.bools(&tty); tty {
 		o.TTY = &Size{d.size(), d.size()}
@@ -61,15 +61,15 @@ func (d *decoder) uint32() uint32 {
 	return uint32(v)
 }
 
-// AppendOrder appends an encoded order, as the second stage of init gets it.
-func AppendOrder(to []byte, o Order) []byte { return o.append(to) }
+// AppendStartRequest appends an encoded order, as the second stage of init gets it.
+func AppendStartRequest(to []byte, o StartRequest) []byte { return o.append(to) }
 
-// ParseOrder decodes an order encoded by AppendOrder.
-func ParseOrder(p []byte) (Order, error) {
+// ParseStartRequest decodes an order encoded by AppendStartRequest.
+func ParseStartRequest(p []byte) (StartRequest, error) {
 	d := decoder{rest: p}
 	o := d.order()
 	if d.failed || len(d.rest) != 0 {
-		return Order{}, fmt.Errorf("order of %d bytes: %w", len(p), errMalformed)
+		return StartRequest{}, fmt.Errorf("order of %d bytes: %w", len(p), errMalformed)
 	}
 	return o, nil
 }

@@ -4,12 +4,12 @@ import "ecs/proto/api"
 
 // waterfall is a chart of a task's time: each part has its start and duration.
 type waterfall struct {
-	Parts []billPart
+	Parts []timingsPart
 	Total float64 // milliseconds
 }
 
-// billPart is one line of the chart. Begin and Width are parts of 1000.
-type billPart struct {
+// timingsPart is one line of the chart. Begin and Width are parts of 1000.
+type timingsPart struct {
 	Name, Means  string
 	MS           float64
 	Begin, Width float64
@@ -44,7 +44,7 @@ func waterfallOf(t *api.Times) *waterfall {
 		{"transfer", "network transfer, between the clocks of two machines", "gap", t.Transfer},
 	} {
 		if p.ms != nil {
-			w.Parts = append(w.Parts, billPart{Name: p.name, Means: p.means, MS: *p.ms, Tone: p.tone})
+			w.Parts = append(w.Parts, timingsPart{Name: p.name, Means: p.means, MS: *p.ms, Tone: p.tone})
 		}
 	}
 	sum := 0.0

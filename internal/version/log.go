@@ -2,7 +2,7 @@
 
 package version
 
-// Rules is the newest version of the cluster's rules that this build knows. The rules
+// Log is the newest version of the cluster's rules that this build knows. The rules
 // define how log entries are applied, and what snapshots and messages between nodes may
 // contain. A cluster uses the rules that it was last switched to. They are never newer
 // than those that its oldest control node knows.
@@ -15,4 +15,4 @@ package version
 //	   ids are reserved
 //	6  constraints, reserved nodes and gVisor; an agent that restarts can change its labels
 //	7  tasks have a pull policy and a tar of files; the log decides on the ceilings of a new task
-const Rules = 7
+const Log = 7

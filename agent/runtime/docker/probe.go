@@ -19,30 +19,30 @@ import (
 	"ecs/internal/task"
 )
 
-// trialInterval is the pause between trial starts.
-const trialInterval = 5 * time.Second
+// probeInterval is the pause between trial starts.
+const probeInterval = 5 * time.Second
 
 // errSilentInit: the container runs, but its init did not connect.
 var errSilentInit = fmt.Errorf("its init did not connect in %s", initTimeout)
 
-// trial finds out whether the engine can start any container. After a failed start, it
+// probe finds out whether the engine can start any container. After a failed start, it
 // starts a container of an empty image without network. If that fails too, Probe returns
 // an error until a trial succeeds. The zero value assumes that the engine works.
-type trial struct {
+type probe struct {
 	mu      sync.Mutex
 	running bool
 	failed  error // the result of the last trial; nil: containers start
 }
 
 // verdict returns why no container starts, or nil.
-func (t *trial) verdict() error {
+func (t *probe) verdict() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.failed
 }
 
 // begin reports whether the caller has to run a trial, as none is running.
-func (t *trial) begin() bool {
+func (t *probe) begin() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	first := !t.running
@@ -51,7 +51,7 @@ func (t *trial) begin() bool {
 }
 
 // end records the result of a trial and reports whether another one is needed.
-func (t *trial) end(err error) (again bool) {
+func (t *probe) end(err error) (again bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err == nil || isEngineFault(err) {
@@ -61,12 +61,12 @@ func (t *trial) end(err error) (again bool) {
 	return t.running
 }
 
-// startTrial starts trials if the error of a failed start may be the engine's fault.
-func (r *Runtime) startTrial(err error) {
+// startProbe starts trials if the error of a failed start may be the engine's fault.
+func (r *Runtime) startProbe(err error) {
 	if image, _ := r.direct.trying.Load().(string); image != "" {
 		return // that trial goes on to the next OCI runtime
 	}
-	if !isEngineFault(err) || r.life.Err() != nil || !r.trial.begin() {
+	if !isEngineFault(err) || r.life.Err() != nil || !r.probe.begin() {
 		return
 	}
 	r.tasks.Go(func() {
@@ -75,7 +75,7 @@ func (r *Runtime) startTrial(err error) {
 			if err != nil && r.life.Err() == nil {
 				r.log.Log(r.life, level, "no container can be started", "err", err)
 			}
-			if !r.trial.end(err) || !sleep(r.life, trialInterval) {
+			if !r.probe.end(err) || !sleep(r.life, probeInterval) {
 				return
 			}
 		}
