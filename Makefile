@@ -15,12 +15,12 @@ help: ## list the targets
 
 .PHONY: build
 build: ## build the programs into bin/
-	@ops/setup/go.sh
+	@test/scripts/setup/go.sh
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-X ecs/internal/version.linked=$(VERSION)' -o bin/ ./cmd/...
 
 .PHONY: dist
 dist: ## make packages for Debian and Ubuntu, tar archives and container images in dist/
-	@ops/setup/go.sh
+	@test/scripts/setup/go.sh
 	@VERSION=$(if $(filter file,$(origin VERSION)),,$(VERSION)) ops/package/dist dist
 
 # Where `make install` puts things: $(DESTDIR)$(PREFIX), settings in $(DESTDIR)/etc/ecs.
@@ -48,10 +48,10 @@ DEMO_GCE ?=
 
 .PHONY: demo-gce
 demo-gce: ## show the life of a cluster on Google Compute Engine, with a stand-in for Google (DEMO_GCE='-drains 3')
-	@ops/setup/go.sh
-	@ops/setup/engine.sh up
-	@ops/setup/busybox.sh
-	@ops/setup/tools.sh mmdebstrap haproxy
+	@test/scripts/setup/go.sh
+	@test/scripts/setup/engine.sh up
+	@test/scripts/setup/busybox.sh
+	@test/scripts/setup/tools.sh mmdebstrap haproxy
 	$(GO) build -o bin/tools/ ./test/gce
 	bin/tools/gce $(DEMO_GCE)
 
@@ -71,7 +71,7 @@ test-all: ## all tests, as root: also the race detector, machines, upgrades, the
 check: export GOGC := 400
 check: export GOMEMLIMIT := 4GiB
 check: ## gofmt, vet, staticcheck, tidy go.mod
-	@ops/setup/go.sh
+	@test/scripts/setup/go.sh
 	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$unformatted" ] || { echo "gofmt would change:" $$unformatted; exit 1; }
 	$(GO) vet -tags full,measure ./...
 	$(GO) vet ./agent/images ./agent/runtime/docker ./cmd/ecs-init # `make test` compiles these only with a tag
@@ -83,22 +83,22 @@ BENCH ?= -json docs/bench.json -svg docs/bench.svg
 
 .PHONY: bench
 bench: build ## measure ECS beside the raw engine and its peers (BENCH='-quick -only ...', PEER_NOMAD=path)
-	@ops/setup/engine.sh up
-	@ops/setup/busybox.sh
-	@ops/setup/tools.sh crun
-	$(GO) build -o bin/tools/ ./test/load
+	@test/scripts/setup/engine.sh up
+	@test/scripts/setup/busybox.sh
+	@test/scripts/setup/tools.sh crun
+	$(GO) build -o bin/tools/ ./test/bench/load
 	bin/tools/load $(BENCH) $(if $(PEER_NOMAD),-nomad $(PEER_NOMAD))
-	$(GO) run ./test/load/describe docs/bench.json proto/api/openapi.yaml
+	$(GO) run ./test/bench/load/describe docs/bench.json proto/api/openapi.yaml
 
 # How long `make soak` takes; see `bin/tools/load soak -h`.
 SOAK ?= -tasks 20000 -span 1h
 
 .PHONY: soak
 soak: build ## run warm and cold tasks mixed for an hour and look for leaks (SOAK='-tasks 300 -span 1m')
-	@ops/setup/engine.sh up
-	@ops/setup/busybox.sh
-	@ops/setup/tools.sh crun
-	$(GO) build -o bin/tools/ ./test/load
+	@test/scripts/setup/engine.sh up
+	@test/scripts/setup/busybox.sh
+	@test/scripts/setup/tools.sh crun
+	$(GO) build -o bin/tools/ ./test/bench/load
 	bin/tools/load soak $(SOAK)
 
 # How a run of `make chaos` goes; see `go run ./test/chaos -h`.
@@ -106,9 +106,9 @@ CHAOS ?= -for 200s
 
 .PHONY: chaos
 chaos: ## break a cluster of real processes on purpose and check its promises (CHAOS='-seed N -for 200s')
-	@ops/setup/go.sh
-	@ops/setup/engine.sh up
-	@ops/setup/busybox.sh
+	@test/scripts/setup/go.sh
+	@test/scripts/setup/engine.sh up
+	@test/scripts/setup/busybox.sh
 	$(GO) build -o bin/tools/ ./test/chaos
 	bin/tools/chaos $(CHAOS)
 
@@ -117,14 +117,14 @@ UPGRADE ?= -count 1
 
 .PHONY: test-upgrade
 test-upgrade: ## upgrade clusters of every release node by node, in every order, and to an invented next version (UPGRADE='-count 10')
-	@ops/setup/go.sh
-	@ops/setup/engine.sh up
-	@ops/setup/busybox.sh
+	@test/scripts/setup/go.sh
+	@test/scripts/setup/engine.sh up
+	@test/scripts/setup/busybox.sh
 	$(GO) test -tags full -v -timeout 3h $(UPGRADE) ./test/upgrade -all
 
 .PHONY: test-dist
 test-dist: ## make and check the packages for amd64 and arm64; `make test-all` does so for this machine's only
-	@ops/setup/go.sh
+	@test/scripts/setup/go.sh
 	$(GO) test -tags full -count 1 -timeout 30m -run '^TestPackages$$' ./test/machine -architectures amd64,arm64
 
 .PHONY: test-runtimes
@@ -133,8 +133,8 @@ test-runtimes: ## the long tests of gVisor and of direct starts: conformance, es
 
 .PHONY: sim
 sim: ## place 100,000 tasks on 100, 1,000 and 10,000 simulated nodes
-	$(GO) run ./test/sim/table
-	$(GO) run ./test/sim/table -owners 1000
+	$(GO) run ./test/bench/placement/table
+	$(GO) run ./test/bench/placement/table -owners 1000
 
 .PHONY: fuzz
 fuzz: ## run every fuzz target for FUZZTIME (default 15s)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -37,14 +37,14 @@ func (n *control) Session(stream rpc.Sessions_SessionServer) error {
 	}
 	h := first.GetHello()
 	said := hello{at: time.Now(), control: n.name, epoch: h.GetEpoch(),
-		running: taskwire.ToAttemptIDs(h.GetRunning()), node: taskwire.ToNode(h.GetNode())}
+		running: wire.ToAttemptIDs(h.GetRunning()), node: wire.ToNode(h.GetNode())}
 	c.hellos, c.parked = append(c.hellos, said), nil
 	if c.onHello != nil {
 		c.onHello(said)
 	}
 	c.judgeLease()
 	answer := &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Welcome{Welcome: &ecsv1.Welcome{
-		Lease: int64(task.DefaultLease), Forget: taskwire.FromAttemptIDs(c.forget)}}}
+		Lease: int64(task.DefaultLease), Forget: wire.FromAttemptIDs(c.forget)}}}
 	switch {
 	case c.refuse != "":
 		answer = &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Refused{Refused: &ecsv1.Refused{Reason: c.refuse}}}
@@ -112,8 +112,8 @@ func (c *cluster) hear(stream rpc.Sessions_SessionServer, m *ecsv1.AgentMessage)
 		}
 	case m.GetStatus() != nil:
 		st := m.GetStatus()
-		c.statuses = append(c.statuses, status{at: time.Now(), attemptID: taskwire.ToAttemptID(st.GetToken()),
-			startedAt: taskwire.ToTime(st.GetStartedAt()), result: taskwire.ToResult(st.GetResult()), timings: taskwire.ToTimings(st.GetBill())})
+		c.statuses = append(c.statuses, status{at: time.Now(), attemptID: wire.ToAttemptID(st.GetToken()),
+			startedAt: wire.ToTime(st.GetStartedAt()), result: wire.ToResult(st.GetResult()), timings: wire.ToTimings(st.GetBill())})
 		if !c.noAcks {
 			answer.Kind = &ecsv1.ControlMessage_Status{Status: &ecsv1.StatusAnswer{Token: st.GetToken(),
 				Final: st.GetResult() != nil || c.stale, Stale: c.stale}}

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -37,7 +37,7 @@ func controlMessages(text []byte) (all []*ecsv1.ControlMessage) {
 // survive, reconnect, and then run a task.
 func FuzzControlStream(f *testing.F) {
 	tok := &ecsv1.Token{Task: "t1", Attempt: 1, Epoch: 10}
-	spec := taskwire.FromSpec(command("exit 0").WithDefaults(task.V2, false))
+	spec := wire.FromSpec(command("exit 0").WithDefaults(task.V2, false))
 	assignment := &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Assignment{Assignment: &ecsv1.Assignment{Token: tok, Spec: spec, Cid: "c", Owner: "o"}}}
 	held := &ecsv1.Held{Bytes: 3, Kept: 3, Sha256: make([]byte, 32)}
 	add := func(all ...*ecsv1.ControlMessage) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -132,7 +132,7 @@ func (h *handover) update(m *ecsv1.HandedOn) {
 func (h *handover) grant(m *ecsv1.Grant) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.mu.grants[readGrant{taskwire.ToAttemptID(m.GetToken()), m.GetNode()}] = true
+	h.mu.grants[readGrant{wire.ToAttemptID(m.GetToken()), m.GetNode()}] = true
 	close(h.mu.granted)
 	h.mu.granted = make(chan struct{})
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -87,7 +87,7 @@ func TestHandoverIsBounded(t *testing.T) {
 func TestOnlyWhoTakesAnOutputMayReadIt(t *testing.T) {
 	handingOn(t, func(t *testing.T, a *Agent, _ <-chan struct{}) {
 		m := takeOf("t1", "", nil)
-		tok := taskwire.ToAttemptID(m.GetToken())
+		tok := wire.ToAttemptID(m.GetToken())
 		early := make(chan error, 1)
 		go func() { early <- a.MayRead(t.Context(), "taker", tok) }()
 		time.Sleep(grantTimeout - time.Second)
@@ -123,7 +123,7 @@ func TestAnAgentThatStaysGrantsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &Agent{handover: newHandover()}
 		tok := task.AttemptID{Task: "t1", Attempt: 1, Epoch: 1}
-		a.handover.grant(&ecsv1.Grant{Token: taskwire.FromAttemptID(tok), Node: "taker"})
+		a.handover.grant(&ecsv1.Grant{Token: wire.FromAttemptID(tok), Node: "taker"})
 		began := time.Now()
 		if err := a.MayRead(t.Context(), "taker", tok); !errors.Is(err, errNotGranted) || time.Since(began) != 0 {
 			t.Errorf("got %v after %s, want it refused at once", err, time.Since(began))

@@ -15,12 +15,12 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"ecs/agent/spool"
-	"ecs/internal/memnet"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	"ecs/internal/telemetry"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
+	"ecs/test/simulation/memnet"
 )
 
 const rpcPort = 7448
@@ -250,7 +250,7 @@ func (c *cluster) assign(id string, spec task.Spec) task.AttemptID {
 func (c *cluster) assignAs(tok task.AttemptID, spec task.Spec) {
 	spec = spec.WithDefaults(task.V2, false)
 	c.say(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Assignment{Assignment: &ecsv1.Assignment{
-		Token: taskwire.FromAttemptID(tok), Spec: taskwire.FromSpec(spec), Cid: "cid", Owner: "somebody"}}})
+		Token: wire.FromAttemptID(tok), Spec: wire.FromSpec(spec), Cid: "cid", Owner: "somebody"}}})
 	synctest.Wait()
 }
 
@@ -259,7 +259,7 @@ func (c *cluster) cancelTask(tok task.AttemptID) { c.stopTask(tok, 0) }
 // stopTask cancels a task with another grace than its own; 0: its own.
 func (c *cluster) stopTask(tok task.AttemptID, grace time.Duration) {
 	c.say(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Stop{Stop: &ecsv1.StopAttempt{
-		Token: taskwire.FromAttemptID(tok), Outcome: string(task.Cancelled), Grace: int64(grace)}}})
+		Token: wire.FromAttemptID(tok), Outcome: string(task.Cancelled), Grace: int64(grace)}}})
 }
 
 // say sends a message on the open session, with its term and epoch.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	"ecs/internal/version"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
@@ -59,7 +59,7 @@ func (l *leaderStream) open(ctx context.Context, conn *connection, epoch uint64,
 	patience = time.AfterFunc(limit, func() { l.cancel(errSilent) })
 	defer patience.Stop()
 	sent := l.cfg.Now()
-	hello := &ecsv1.Hello{Node: taskwire.FromNode(l.node()), Epoch: epoch, Running: taskwire.FromAttemptIDs(running), Rules: version.Log}
+	hello := &ecsv1.Hello{Node: wire.FromNode(l.node()), Epoch: epoch, Running: wire.FromAttemptIDs(running), Rules: version.Log}
 	if err := stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: hello}}); err != nil && !errors.Is(err, io.EOF) {
 		return fmt.Errorf("say hello: %w", err) // after io.EOF, Recv returns the reason
 	}
@@ -75,7 +75,7 @@ func (l *leaderStream) welcome(m *ecsv1.ControlMessage, resumed uint64, sent tim
 		return err
 	}
 	w := m.GetWelcome()
-	forget := taskwire.ToAttemptIDs(w.GetForget())
+	forget := wire.ToAttemptIDs(w.GetForget())
 	switch {
 	case w == nil:
 		return fmt.Errorf("%w to a hello: %T", errUnexpected, m.GetKind())
@@ -212,25 +212,25 @@ func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error
 	case *ecsv1.ControlMessage_Assignment:
 		return false, l.assign(kind.Assignment)
 	case *ecsv1.ControlMessage_Stop:
-		return false, l.supervisor.stop(taskwire.ToAttemptID(kind.Stop.GetToken()), stopFor(kind.Stop), time.Duration(kind.Stop.GetGrace()))
+		return false, l.supervisor.stop(wire.ToAttemptID(kind.Stop.GetToken()), stopFor(kind.Stop), time.Duration(kind.Stop.GetGrace()))
 	case *ecsv1.ControlMessage_Take:
 		l.transfers.start(kind.Take)
 	case *ecsv1.ControlMessage_CallOff:
-		l.transfers.cancel(taskwire.ToAttemptID(kind.CallOff.GetToken()))
+		l.transfers.cancel(wire.ToAttemptID(kind.CallOff.GetToken()))
 	case *ecsv1.ControlMessage_Grant:
 		l.handover.grant(kind.Grant)
 	case *ecsv1.ControlMessage_HandedOn:
 		l.handover.update(kind.HandedOn)
 	case *ecsv1.ControlMessage_Status:
 		a := kind.Status
-		return false, l.supervisor.answered(taskwire.ToAttemptID(a.GetToken()), a.GetFinal(), a.GetStale())
+		return false, l.supervisor.answered(wire.ToAttemptID(a.GetToken()), a.GetFinal(), a.GetStale())
 	}
 	return false, nil // from a newer leader, which can't rely on unknown messages
 }
 
 func (l *leaderStream) assign(a *ecsv1.Assignment) error {
-	o := order{attemptID: taskwire.ToAttemptID(a.GetToken()), spec: taskwire.ToSpec(a.GetSpec()), cid: a.GetCid(), owner: a.GetOwner(), trace: a.GetTrace()}
-	if secrets := taskwire.ToSecrets(a.GetSecrets()); secrets != nil {
+	o := order{attemptID: wire.ToAttemptID(a.GetToken()), spec: wire.ToSpec(a.GetSpec()), cid: a.GetCid(), owner: a.GetOwner(), trace: a.GetTrace()}
+	if secrets := wire.ToSecrets(a.GetSecrets()); secrets != nil {
 		o.secrets = *secrets
 	}
 	l.supervisor.warm.Assigned() // the leader has counted it already

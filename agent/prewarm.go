@@ -11,7 +11,7 @@ import (
 	"ecs/agent/images"
 	"ecs/agent/warm"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -53,7 +53,7 @@ func newPrewarmer(images Images, pool *warm.Pool, log *slog.Logger) *prewarmer {
 func (w *prewarmer) update(list []*ecsv1.Wish) {
 	var all []prewarmRequest
 	for _, m := range list[:min(len(list), maxPrewarmRequests)] {
-		all = append(all, prewarmRequest{spec: taskwire.ToSpec(m.GetSpec()), owner: m.GetOwner(), count: int(min(m.GetCount(), MaxWarmCount))})
+		all = append(all, prewarmRequest{spec: wire.ToSpec(m.GetSpec()), owner: m.GetOwner(), count: int(min(m.GetCount(), MaxWarmCount))})
 	}
 	w.mu.Lock()
 	same := slices.EqualFunc(all, w.all, func(a, b prewarmRequest) bool {

@@ -7,7 +7,7 @@ import (
 	"ecs/agent/runtime/fake"
 	"ecs/agent/warm"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -17,7 +17,7 @@ func TestWishesOfTheLeaderAreKept(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		prewarm := func(n uint32) {
 			c.settings(func() {
-				c.prewarms = []*ecsv1.Wish{{Spec: taskwire.FromSpec(command("exit 0").WithDefaults(task.V2, false)), Count: n, Owner: "ann"}}
+				c.prewarms = []*ecsv1.Wish{{Spec: wire.FromSpec(command("exit 0").WithDefaults(task.V2, false)), Count: n, Owner: "ann"}}
 			})
 		}
 		parked := func(after time.Duration, want int) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -87,14 +87,14 @@ func (r *reporter) take() *report {
 
 // wire returns the message for a status, with the time it took until now.
 func (rep *report) wire() *ecsv1.AttemptStatus {
-	m := &ecsv1.AttemptStatus{Token: taskwire.FromAttemptID(rep.attemptID)}
+	m := &ecsv1.AttemptStatus{Token: wire.FromAttemptID(rep.attemptID)}
 	if !rep.startedAt.IsZero() {
 		m.StartedAt = rep.startedAt.UnixNano()
 	}
 	if rep.result != nil {
 		timings := rep.timings
 		timings.Reported = max(0, time.Since(rep.endedAt))
-		m.Result, m.Bill = taskwire.FromResult(rep.result), taskwire.FromTimings(timings)
+		m.Result, m.Bill = wire.FromResult(rep.result), wire.FromTimings(timings)
 	}
 	return m
 }

@@ -15,7 +15,7 @@ import (
 
 	"ecs/agent/spool"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -82,7 +82,7 @@ func (t *transfers) run(ctx context.Context) {
 		select {
 		case m := <-t.orders:
 			t.mu.Lock()
-			delete(t.mu.active, taskwire.ToAttemptID(m.GetToken()))
+			delete(t.mu.active, wire.ToAttemptID(m.GetToken()))
 			t.answerLocked(m, &ecsv1.Taken{Problem: "this agent is leaving too", Busy: true})
 			t.mu.Unlock()
 		default:
@@ -104,7 +104,7 @@ func (t *transfers) leave() {
 // start begins a transfer. If there is one for the attempt already, it is answered once,
 // to the leader that asked last.
 func (t *transfers) start(m *ecsv1.Take) {
-	tok := taskwire.ToAttemptID(m.GetToken())
+	tok := wire.ToAttemptID(m.GetToken())
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
@@ -144,7 +144,7 @@ func (t *transfers) cancel(tok task.AttemptID) {
 }
 
 func (t *transfers) answerLocked(m *ecsv1.Take, a *ecsv1.Taken) {
-	a.Token, a.Proof = m.GetToken(), taskwire.TakeProof(m)
+	a.Token, a.Proof = m.GetToken(), wire.TakeProof(m)
 	t.mu.answers = append(t.mu.answers, a)
 	notify(t.ready)
 }
@@ -194,7 +194,7 @@ func (t *transfers) work(ctx context.Context) {
 
 // runTransfer receives one output and stores the result.
 func (t *transfers) runTransfer(ctx context.Context, from *source, m *ecsv1.Take) {
-	tok := taskwire.ToAttemptID(m.GetToken())
+	tok := wire.ToAttemptID(m.GetToken())
 	size := m.GetStdout().GetKept() + m.GetStderr().GetKept() + m.GetOutputs().GetKept()
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout+time.Duration(size/transferRate)*time.Second)
 	defer cancel()
@@ -235,7 +235,7 @@ func resultFor(err error) *ecsv1.Taken {
 }
 
 func (t *transfers) receive(ctx context.Context, from *source, m *ecsv1.Take) error {
-	taking, err := t.spool.Receive(taskwire.ToAttemptID(m.GetToken()), taskwire.ToTime(m.GetFinishedAt()),
+	taking, err := t.spool.Receive(wire.ToAttemptID(m.GetToken()), wire.ToTime(m.GetFinishedAt()),
 		toHeld(m.GetStdout()), toHeld(m.GetStderr()), toHeld(m.GetOutputs()))
 	if err != nil || taking == nil {
 		return err

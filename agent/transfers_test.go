@@ -24,7 +24,7 @@ import (
 	"ecs/agent/spool"
 	"ecs/internal/pki"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -134,13 +134,13 @@ func heldBy(p []byte) *ecsv1.Held {
 
 func takeOf(id, from string, out []byte) *ecsv1.Take {
 	tok := task.AttemptID{Task: task.ID(id), Attempt: 1, Epoch: 3}
-	return &ecsv1.Take{Token: taskwire.FromAttemptID(tok), Addr: from, FinishedAt: taskwire.FromTime(time.Now().Add(-time.Minute)), Stdout: heldBy(out)}
+	return &ecsv1.Take{Token: wire.FromAttemptID(tok), Addr: from, FinishedAt: wire.FromTime(time.Now().Add(-time.Minute)), Stdout: heldBy(out)}
 }
 
 func wantWhole(t *testing.T, s *spool.Spool, m *ecsv1.Take, stream string, want []byte) {
 	t.Helper()
 	var got bytes.Buffer
-	err := s.Read(t.Context(), taskwire.ToAttemptID(m.GetToken()), stream, 0, 0, false, func(c spool.Chunk) error { got.Write(c.Data); return nil })
+	err := s.Read(t.Context(), wire.ToAttemptID(m.GetToken()), stream, 0, 0, false, func(c spool.Chunk) error { got.Write(c.Data); return nil })
 	if err != nil || !bytes.Equal(got.Bytes(), want) {
 		t.Errorf("%s of %s: got %d bytes, %v, want %d", stream, m.GetToken().GetTask(), got.Len(), err, len(want))
 	}
@@ -157,7 +157,7 @@ func wantNothing(t *testing.T, s *spool.Spool, dir string) {
 // finished adds an attempt's output to the spool of an agent that leaves.
 func finished(t *testing.T, s *spool.Spool, m *ecsv1.Take, out []byte) {
 	t.Helper()
-	e := s.Create(taskwire.ToAttemptID(m.GetToken()), 16<<20)
+	e := s.Create(wire.ToAttemptID(m.GetToken()), 16<<20)
 	if _, err := e.Stdout().Write(out); err != nil {
 		t.Fatal(err)
 	}
@@ -405,8 +405,8 @@ func TestCalledOffOrdersLeaveNothing(t *testing.T) {
 	}
 	// A waiting transfer, and then a running one, after which another may start.
 	waits, works := orders[maxTransfers], orders[0]
-	r.cancel(taskwire.ToAttemptID(waits.GetToken()))
-	r.cancel(taskwire.ToAttemptID(works.GetToken()))
+	r.cancel(wire.ToAttemptID(waits.GetToken()))
+	r.cancel(wire.ToAttemptID(works.GetToken()))
 	for range 2 {
 		if a := r.await(); !a.GetBusy() || a.GetToken().GetTask() == orders[1].GetToken().GetTask() {
 			t.Errorf("got %v, want it cancelled", a)
@@ -417,7 +417,7 @@ func TestCalledOffOrdersLeaveNothing(t *testing.T) {
 		t.Errorf("got %v, want the other one received", a)
 	}
 	wantWhole(t, s, orders[1], spool.Stdout, out)
-	r.cancel(taskwire.ToAttemptID(orders[1].GetToken()))
+	r.cancel(wire.ToAttemptID(orders[1].GetToken()))
 	wantNothing(t, s, dir)
 }
 

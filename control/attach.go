@@ -11,7 +11,7 @@ import (
 
 	"ecs/control/api"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -26,7 +26,7 @@ func (s *Server) Input(ctx context.Context, t *task.Task, writer string) (api.In
 	ctx, cancel := context.WithCancel(ctx)
 	stream, err := rpc.NewAttachClient(conn).Attach(ctx)
 	if err == nil {
-		err = stream.Send(&ecsv1.AttachInput{Token: taskwire.FromAttemptID(live.AttemptID(t.ID)), Writer: writer})
+		err = stream.Send(&ecsv1.AttachInput{Token: wire.FromAttemptID(live.AttemptID(t.ID)), Writer: writer})
 	}
 	if err != nil {
 		cancel()

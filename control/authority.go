@@ -17,7 +17,7 @@ import (
 	"ecs/internal/access"
 	"ecs/internal/pki"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	protoapi "ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
@@ -238,10 +238,10 @@ func (c *certificates) Renew(ctx context.Context, req *ecsv1.RenewRequest) (*ecs
 	if a == nil {
 		var refusal *task.Error
 		errors.As(api.NoAuthority(), &refusal)
-		return &ecsv1.RenewAnswer{Refusal: taskwire.FromError(refusal)}, nil
+		return &ecsv1.RenewAnswer{Refusal: wire.FromError(refusal)}, nil
 	}
 	if err := c.sync(ctx); err != nil {
-		return &ecsv1.RenewAnswer{Refusal: taskwire.FromError(errNoLeader)}, nil
+		return &ecsv1.RenewAnswer{Refusal: wire.FromError(errNoLeader)}, nil
 	}
 	if c.s.revoked(present) {
 		return nil, status.Errorf(codes.PermissionDenied, "renew the certificate of %s: %v", id, pki.ErrRevoked)
@@ -285,7 +285,7 @@ func (c *certificates) Revoked(_ *ecsv1.WatchRevoked, stream rpc.Certificates_Re
 		changed := sn.WatchRevoked()
 		all := ecsv1.RevokedCertificates{Incarnation: sn.Incarnation(), Index: sn.Index()}
 		for r := range sn.Revoked() {
-			all.Certificates = append(all.Certificates, taskwire.FromRevoked(r))
+			all.Certificates = append(all.Certificates, wire.FromRevoked(r))
 		}
 		if err := stream.Send(&all); err != nil {
 			return err

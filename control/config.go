@@ -17,14 +17,14 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"ecs/control/api"
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/control/replica"
+	"ecs/control/tracing"
 	"ecs/internal/access"
 	"ecs/internal/gossip"
 	"ecs/internal/pki"
-	"ecs/internal/seal"
+	"ecs/internal/pki/seal"
 	"ecs/internal/telemetry"
-	"ecs/internal/tracing"
 )
 
 // Config configures a control node. All listeners and dial functions are passed in, so

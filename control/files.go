@@ -11,7 +11,7 @@ import (
 
 	"ecs/control/api"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -30,7 +30,7 @@ func (s *Server) SendFiles(ctx context.Context, t *task.Task, tar io.Reader) err
 	}
 	stream, err := rpc.NewAttachClient(conn).SendFiles(ctx)
 	if err == nil {
-		err = stream.Send(&ecsv1.FilesPiece{Token: taskwire.FromAttemptID(live.AttemptID(t.ID))})
+		err = stream.Send(&ecsv1.FilesPiece{Token: wire.FromAttemptID(live.AttemptID(t.ID))})
 	}
 	if err != nil {
 		return fmt.Errorf("send the files of task %s: %w", t.ID, err)

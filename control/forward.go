@@ -15,7 +15,7 @@ import (
 	"ecs/internal/gossip"
 	"ecs/internal/pki"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -247,7 +247,7 @@ func (p *peerServer) ReadIndex(ctx context.Context, _ *ecsv1.ReadIndexRequest) (
 	}
 	index, err := p.s.replica.ReadIndex(ctx)
 	if err != nil {
-		return &ecsv1.ReadIndexAnswer{Refusal: taskwire.FromError(errNoLeader)}, nil
+		return &ecsv1.ReadIndexAnswer{Refusal: wire.FromError(errNoLeader)}, nil
 	}
 	return &ecsv1.ReadIndexAnswer{Index: index}, nil
 }
@@ -260,7 +260,7 @@ func (p *peerServer) Explain(ctx context.Context, req *ecsv1.ExplainRequest) (*e
 	because, position, err := p.s.explainHere(task.ID(req.GetTask()))
 	var refusal *task.Error
 	if errors.As(err, &refusal) {
-		return &ecsv1.ExplainAnswer{Refusal: taskwire.FromError(refusal)}, nil
+		return &ecsv1.ExplainAnswer{Refusal: wire.FromError(refusal)}, nil
 	}
 	return &ecsv1.ExplainAnswer{Because: because, Position: int32(position)}, err
 }

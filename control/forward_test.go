@@ -13,11 +13,11 @@ import (
 	"ecs/control/replica"
 	"ecs/control/state"
 	"ecs/internal/gossip"
-	"ecs/internal/memnet"
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/test/simulation/memnet"
 )
 
 func TestControlNodesAreRememberedAfterGossipDropsThem(t *testing.T) {

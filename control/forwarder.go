@@ -14,7 +14,7 @@ import (
 	"ecs/control/replica"
 	"ecs/control/state"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -267,7 +267,7 @@ func (f *forwarder) refuseWaiting() {
 
 // toDecision converts the leader's answer to a command.
 func toDecision(cmd state.Command, p *ecsv1.Forwarded) (decision, error) {
-	refusal := taskwire.ToError(p.GetRefusal())
+	refusal := wire.ToError(p.GetRefusal())
 	if refusal != nil {
 		switch refusal.Code {
 		case task.CodeNoLeader:
@@ -280,14 +280,14 @@ func toDecision(cmd state.Command, p *ecsv1.Forwarded) (decision, error) {
 	}
 	d := decision{Outcome: state.Outcome{Index: p.GetIndex(), Existed: p.GetExisted(), Committed: time.Duration(p.GetCommitted())}}
 	if m := p.GetMade(); m != nil {
-		d.Task = taskwire.ToTask(m)
+		d.Task = wire.ToTask(m)
 		if own, ok := cmd.(state.Submit); ok {
 			d.Task.Spec = own.Task.Spec
 		}
 	}
 	d.taskID = task.ID(p.GetTask())
 	if p.GetNode() != nil {
-		d.Node = taskwire.ToNode(p.GetNode())
+		d.Node = wire.ToNode(p.GetNode())
 	}
 	if refusal != nil {
 		d.Err = refusal
@@ -343,28 +343,28 @@ func fromProposed(cmd state.Command, fate replica.Proposed) *ecsv1.Forwarded {
 	switch {
 	case fate.Err == nil:
 	case errors.Is(fate.Err, replica.ErrNotLeader):
-		return &ecsv1.Forwarded{Refusal: taskwire.FromError(errNoLeader)}
+		return &ecsv1.Forwarded{Refusal: wire.FromError(errNoLeader)}
 	case errors.Is(fate.Err, replica.ErrTooBig):
-		return &ecsv1.Forwarded{Refusal: taskwire.FromError(tooLarge(fate.Err))}
+		return &ecsv1.Forwarded{Refusal: wire.FromError(tooLarge(fate.Err))}
 	default:
-		return &ecsv1.Forwarded{Refusal: taskwire.FromError(errUnknown)}
+		return &ecsv1.Forwarded{Refusal: wire.FromError(errUnknown)}
 	}
 	m := &ecsv1.Forwarded{Index: fate.Index, Existed: fate.Existed, Committed: int64(fate.Committed)}
 	if t := fate.Task; t != nil {
 		if _, ok := cmd.(state.Submit); ok && !fate.Existed {
 			made := *t
 			made.Spec = task.Spec{} // the caller has it
-			m.Made = taskwire.FromTask(&made)
+			m.Made = wire.FromTask(&made)
 		} else {
 			m.Task = string(t.ID)
 		}
 	}
 	if fate.Node != nil {
-		m.Node = taskwire.FromNode(fate.Node)
+		m.Node = wire.FromNode(fate.Node)
 	}
 	var refusal *task.Error
 	if errors.As(fate.Outcome.Err, &refusal) {
-		m.Refusal = taskwire.FromError(refusal)
+		m.Refusal = wire.FromError(refusal)
 	}
 	return m
 }

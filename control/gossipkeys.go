@@ -7,9 +7,9 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/gossip"
-	"ecs/internal/seal"
+	"ecs/internal/pki/seal"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -58,13 +58,13 @@ func (k *gossipKeys) Ring(ctx context.Context, held *ecsv1.GossipHeld) (*ecsv1.G
 	}
 	if id, _ := k.s.replica.Leader(); id == "" {
 		// This node's state may be outdated.
-		return &ecsv1.GossipRing{Refusal: taskwire.FromError(errNoLeader)}, nil
+		return &ecsv1.GossipRing{Refusal: wire.FromError(errNoLeader)}, nil
 	}
 	switch refusal, err := asRefusal(k.s.confirmRing(ctx, peer.ID, held.GetVersion())); {
 	case err != nil:
 		return nil, err
 	case refusal != nil:
-		return &ecsv1.GossipRing{Refusal: taskwire.FromError(refusal)}, nil
+		return &ecsv1.GossipRing{Refusal: wire.FromError(refusal)}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, rpc.RingHold)
 	defer cancel()

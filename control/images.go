@@ -11,7 +11,7 @@ import (
 	"ecs/control/dispatch"
 	"ecs/control/state"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -49,7 +49,7 @@ func (s *Server) Images(ctx context.Context, node task.NodeID) (api.Images, erro
 	if err != nil {
 		return api.Images{}, fmt.Errorf("ask the leader for images: %w", err)
 	}
-	if refusal := taskwire.ToError(answer.GetRefusal()); refusal != nil {
+	if refusal := wire.ToError(answer.GetRefusal()); refusal != nil {
 		return api.Images{}, refusal
 	}
 	found := api.Images{More: answer.GetMore()}
@@ -106,7 +106,7 @@ func (p *peerServer) Images(ctx context.Context, req *ecsv1.ImagesRequest) (*ecs
 	found, err := p.s.imagesHere(task.NodeID(req.GetNode()))
 	var refusal *task.Error
 	if errors.As(err, &refusal) {
-		return &ecsv1.ImagesAnswer{Refusal: taskwire.FromError(refusal)}, nil
+		return &ecsv1.ImagesAnswer{Refusal: wire.FromError(refusal)}, nil
 	}
 	answer := &ecsv1.ImagesAnswer{More: found.More}
 	for _, c := range found.Counts {

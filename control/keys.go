@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"ecs/control/api"
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/control/replica"
 	"ecs/control/state"
 	"ecs/internal/access"

@@ -10,7 +10,7 @@ import (
 	"ecs/control/replica"
 	"ecs/control/state"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -107,7 +107,7 @@ func (s *Server) askLeader(ctx context.Context, req *ecsv1.LeaveRequest) error {
 	if err != nil {
 		return fmt.Errorf("ask the leader: %w", err)
 	}
-	if refusal := taskwire.ToError(answer.GetRefusal()); refusal != nil {
+	if refusal := wire.ToError(answer.GetRefusal()); refusal != nil {
 		return refusal
 	}
 	return nil
@@ -256,7 +256,7 @@ func (p *peerServer) Leave(ctx context.Context, req *ecsv1.LeaveRequest) (*ecsv1
 	}
 	answer := &ecsv1.LeaveAnswer{Detail: detail}
 	if refusal != nil {
-		answer.Refusal = taskwire.FromError(refusal)
+		answer.Refusal = wire.FromError(refusal)
 	}
 	return answer, nil
 }
@@ -314,7 +314,7 @@ func (s *Server) RequestLeave(ctx context.Context, id string, force bool) (strin
 	if err != nil {
 		return "", fmt.Errorf("ask the leader to make %s leave: %w", id, err)
 	}
-	if refusal := taskwire.ToError(answer.GetRefusal()); refusal != nil {
+	if refusal := wire.ToError(answer.GetRefusal()); refusal != nil {
 		return "", refusal
 	}
 	return answer.GetDetail(), nil

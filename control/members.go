@@ -8,7 +8,7 @@ import (
 	"ecs/control/replica"
 	"ecs/control/state"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 
 	"github.com/oklog/ulid/v2"
@@ -29,12 +29,12 @@ func (p *peerServer) Join(ctx context.Context, req *ecsv1.JoinRequest) (*ecsv1.J
 		return nil, err
 	}
 	err = p.s.admit(ctx, peer.ID, req)
-	past := p.s.replica.Incarnation()
+	past := p.s.replica.IncarnationID()
 	answer := &ecsv1.JoinAnswer{Cluster: past.Cluster, Recovery: past.Recovery}
 	if refusal, err := asRefusal(err); err != nil {
 		return nil, err
 	} else if refusal != nil {
-		answer.Refusal = taskwire.FromError(refusal)
+		answer.Refusal = wire.FromError(refusal)
 		_, answer.LeaderAddr = p.s.leaderAddr()
 	}
 	return answer, nil

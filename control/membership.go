@@ -10,7 +10,7 @@ import (
 	"ecs/internal/gossip"
 	"ecs/internal/pki"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	"ecs/internal/version"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -232,7 +232,7 @@ func (s *Server) pause(ctx context.Context, d time.Duration, wake ...<-chan stru
 
 // askToJoin asks the known control nodes until the leader has admitted this node. It
 // returns the lineage of the leader's state.
-func (s *Server) askToJoin(ctx context.Context, empty bool) (past state.Incarnation, err error) {
+func (s *Server) askToJoin(ctx context.Context, empty bool) (past state.IncarnationID, err error) {
 	sn := s.store.Snapshot()
 	req := &ecsv1.JoinRequest{RaftAddr: s.cfg.RaftAdvertise, Empty: empty, Cluster: sn.Cluster(), Incarnation: sn.Incarnation(), Recovery: sn.Recovery(),
 		Rules: version.Log, Version: s.cfg.Version}
@@ -259,9 +259,9 @@ func (s *Server) askToJoin(ctx context.Context, empty bool) (past state.Incarnat
 			last = err
 			continue
 		}
-		refusal := taskwire.ToError(answer.GetRefusal())
+		refusal := wire.ToError(answer.GetRefusal())
 		if refusal == nil {
-			return state.Incarnation{Cluster: answer.GetCluster(), Recovery: answer.GetRecovery()}, nil
+			return state.IncarnationID{Cluster: answer.GetCluster(), Recovery: answer.GetRecovery()}, nil
 		}
 		last = refusal
 		if refusal.Code != task.CodeNoLeader {

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/internal/access"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"ecs/control/api"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	papi "ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
@@ -164,7 +164,7 @@ func (s *Server) fetch(ctx context.Context, t *task.Task, addr string, tok task.
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends the stream when send fails
-	q.Token = taskwire.FromAttemptID(tok)
+	q.Token = wire.FromAttemptID(tok)
 	chunks, err := rpc.NewOutputClient(conn).Read(ctx, q)
 	if err != nil {
 		return &fetchError{err}

@@ -32,7 +32,7 @@ type incarnationConn struct {
 
 // Invoke implements grpc.ClientConnInterface; Peers has no streams.
 func (i incarnationConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	l := i.replica.Incarnation()
+	l := i.replica.IncarnationID()
 	ctx = metadata.AppendToOutgoingContext(ctx, headerCluster, l.Cluster, headerRecovery, l.Recovery)
 	return i.ClientConnInterface.Invoke(ctx, method, args, reply, opts...)
 }
@@ -46,8 +46,8 @@ func (s *Server) checkIncarnation(ctx context.Context) error {
 		}
 		return ""
 	}
-	theirs := state.Incarnation{Cluster: first(headerCluster), Recovery: first(headerRecovery)}
-	if ours := s.replica.Incarnation(); ours.Foreign(theirs) {
+	theirs := state.IncarnationID{Cluster: first(headerCluster), Recovery: first(headerRecovery)}
+	if ours := s.replica.IncarnationID(); ours.Foreign(theirs) {
 		return status.Errorf(codes.FailedPrecondition, "a control node of cluster %s, recovery %q, called one of cluster %s, recovery %q: "+
 			"remove the directory raft in its data directory and start it again (runbook: Lost majority)", theirs.Cluster, theirs.Recovery, ours.Cluster, ours.Recovery)
 	}

@@ -26,7 +26,7 @@ func (c carried) Invoke(ctx context.Context, _ string, _, _ any, _ ...grpc.CallO
 }
 
 func TestCallsFromForeignControlNodesAreRefused(t *testing.T) {
-	of := func(l state.Incarnation) *Server {
+	of := func(l state.IncarnationID) *Server {
 		s := &Server{store: state.NewStore(state.Limits{})}
 		s.replica = replica.New(replica.Config{Store: s.store})
 		if l.Cluster == "" {
@@ -44,16 +44,16 @@ func TestCallsFromForeignControlNodesAreRefused(t *testing.T) {
 		}
 		return s
 	}
-	ours := of(state.Incarnation{Cluster: "one", Recovery: "r"})
+	ours := of(state.IncarnationID{Cluster: "one", Recovery: "r"})
 	for _, tt := range []struct {
 		name   string
-		caller state.Incarnation
+		caller state.IncarnationID
 		want   bool
 	}{
-		{"the same history", state.Incarnation{Cluster: "one", Recovery: "r"}, true},
-		{"a node without state", state.Incarnation{}, true},
-		{"a node from before the recovery", state.Incarnation{Cluster: "one"}, false},
-		{"a node of another cluster", state.Incarnation{Cluster: "two", Recovery: "r"}, false},
+		{"the same history", state.IncarnationID{Cluster: "one", Recovery: "r"}, true},
+		{"a node without state", state.IncarnationID{}, true},
+		{"a node from before the recovery", state.IncarnationID{Cluster: "one"}, false},
+		{"a node of another cluster", state.IncarnationID{Cluster: "two", Recovery: "r"}, false},
 	} {
 		_, err := of(tt.caller).peerClient(carried{server: ours}).Go(t.Context(), &ecsv1.GoRequest{})
 		if (err == nil) != tt.want {

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"ecs/control/api"
-	"ecs/internal/clusterfiles"
+	"ecs/control/api/publictls"
 	"ecs/internal/pki"
-	"ecs/internal/publictls"
+	"ecs/internal/pki/clusterfiles"
 )
 
 // publicSource returns a source with a certificate of its own.

@@ -10,7 +10,7 @@ import (
 	"ecs/control/api"
 	"ecs/control/state"
 	"ecs/internal/gossip"
-	"ecs/internal/seal"
+	"ecs/internal/pki/seal"
 	"ecs/internal/task"
 )
 

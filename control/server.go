@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	"ecs/control/api"
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/control/dispatch"
 	"ecs/control/replica"
 	"ecs/control/state"

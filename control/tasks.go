@@ -11,7 +11,7 @@ import (
 	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -189,7 +189,7 @@ func (s *Server) readIndex(ctx context.Context) (uint64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("ask the leader for its commit index: %w", err)
 	}
-	if refusal := taskwire.ToError(answer.GetRefusal()); refusal != nil {
+	if refusal := wire.ToError(answer.GetRefusal()); refusal != nil {
 		return 0, refusal
 	}
 	return answer.GetIndex(), nil
@@ -209,7 +209,7 @@ func (s *Server) Explain(ctx context.Context, id task.ID) (string, int, error) {
 	if err != nil {
 		return "", 0, fmt.Errorf("ask the leader why task %s waits: %w", id, err)
 	}
-	if refusal := taskwire.ToError(answer.GetRefusal()); refusal != nil {
+	if refusal := wire.ToError(answer.GetRefusal()); refusal != nil {
 		return "", 0, refusal
 	}
 	return answer.GetBecause(), int(answer.GetPosition()), nil
@@ -240,5 +240,5 @@ func (s *Server) openSecrets(id task.ID, sealed []byte) (task.Secrets, error) {
 	if err := proto.Unmarshal(plain, &m); err != nil {
 		return task.Secrets{}, errors.New("the decrypted secrets have an unexpected format")
 	}
-	return *taskwire.ToSecrets(&m), nil
+	return *wire.ToSecrets(&m), nil
 }

@@ -16,7 +16,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/gossip"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	"ecs/internal/version"
 	protoapi "ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
@@ -186,7 +186,7 @@ func (s *Server) FinalizeUpgrade(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("ask the leader to finalize the upgrade: %w", err)
 	}
-	if refusal := taskwire.ToError(answer.GetRefusal()); refusal != nil {
+	if refusal := wire.ToError(answer.GetRefusal()); refusal != nil {
 		return refusal
 	}
 	return s.Sync(ctx) // so that the caller sees the new rules on this node
@@ -203,7 +203,7 @@ func (p *peerServer) Upgrade(ctx context.Context, _ *ecsv1.UpgradeRequest) (*ecs
 	}
 	answer := &ecsv1.UpgradeAnswer{Rules: p.s.store.Snapshot().LogVersion()}
 	if refusal != nil {
-		answer.Refusal = taskwire.FromError(refusal)
+		answer.Refusal = wire.FromError(refusal)
 	}
 	return answer, nil
 }

@@ -106,7 +106,7 @@ clear_killed_runs() {
 		pid=$(cat "$run/pid" 2>/dev/null) || continue
 		if grep -qsF test/run "/proc/$pid/cmdline"; then continue; fi
 		for pid in $(processes "$run") $(processes "$run/sim"); do end_process "$pid"; done
-		ops/setup/current-engine.sh down "$run/engine"
+		test/scripts/setup/current-engine.sh down "$run/engine"
 		remove_run "$run"
 	done
 }
@@ -140,7 +140,7 @@ remember_machine() {
 leave_nothing() {
 	local left pid
 	set +e
-	ops/setup/current-engine.sh down "$own/engine"
+	test/scripts/setup/current-engine.sh down "$own/engine"
 	left=$(find "$own/t" -mindepth 1 -maxdepth 1 ! -name '*.lock' ! -name 'go-build*')
 	for pid in $(processes "$own") $(processes "$own/sim"); do
 		left+=$'\n'"process $pid: $(tr '\0' ' ' <"/proc/$pid/cmdline")"
@@ -162,6 +162,6 @@ leave_nothing() {
 		echo "The tests have changed the mounts of this machine's cgroups, as shown above." >&2
 		failed=1
 	fi
-	ops/setup/engine.sh down "$own/started"
+	test/scripts/setup/engine.sh down "$own/started"
 	remove_run "$own"
 }

@@ -50,8 +50,8 @@ guarded() {
 	local pid
 	if watched "$@"; then return; fi
 	if [ ! -e "$own/hung" ] || ! own_engine >/dev/null; then return 1; fi
-	ops/setup/engine.sh kill "$own/started"
-	ops/setup/engine.sh up "$own/started" || return
+	test/scripts/setup/engine.sh kill "$own/started"
+	test/scripts/setup/engine.sh up "$own/started" || return
 	# The stopped tests could not clean up, so this is not a failure.
 	for pid in $(processes "$own"); do end_process "$pid"; done
 	find "$own/t" -mindepth 1 -maxdepth 1 ! -name '*.lock' ! -name 'go-build*' -exec rm -rf {} + || true

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"ecs/agent/runtime"
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 // maxSteps limits the names that are looked up for one path, because each is a call to the engine.

@@ -13,7 +13,7 @@ import (
 
 	"ecs/agent/images"
 	"ecs/internal/task"
-	"ecs/test/registry"
+	"ecs/test/fake/registry"
 )
 
 // Distribution is a second, independent implementation of the registry. It uses basic

@@ -19,7 +19,7 @@ import (
 	"ecs/agent/runtime/docker"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
-	"ecs/test/registry"
+	"ecs/test/fake/registry"
 )
 
 // engine is the real engine, and removes the images that the test adds.
@@ -35,7 +35,7 @@ func newEngine(t *testing.T) engine {
 		t.Fatal(err)
 	}
 	if _, err := c.Ping(t.Context()); err != nil {
-		t.Fatalf("no Docker Engine answers (%v); run: ops/setup/engine.sh up", err)
+		t.Fatalf("no Docker Engine answers (%v); run: test/scripts/setup/engine.sh up", err)
 	}
 	e := engine{client: c, Runtime: docker.New(docker.Config{
 		Client: c, Cluster: "images-test", Node: "n1", Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard(),

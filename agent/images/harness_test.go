@@ -14,7 +14,7 @@ import (
 	"ecs/agent/runtime"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
-	"ecs/test/registry"
+	"ecs/test/fake/registry"
 )
 
 // store is an image store in memory.

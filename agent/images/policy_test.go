@@ -7,7 +7,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
-	"ecs/test/registry"
+	"ecs/test/fake/registry"
 )
 
 // with asks for an image with a pull policy, for the owner of the credentials.

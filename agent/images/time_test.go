@@ -17,7 +17,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
-	"ecs/test/registry"
+	"ecs/test/fake/registry"
 )
 
 // bubble runs do within synctest, with a registry that is reached without a real network.

@@ -13,7 +13,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
-	"ecs/test/registry"
+	"ecs/test/fake/registry"
 )
 
 func TestPassingTroubleIsRetried(t *testing.T) {

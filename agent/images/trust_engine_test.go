@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"ecs/internal/task"
-	"ecs/test/registry"
+	"ecs/test/fake/registry"
 )
 
 func TestTheEnginePullsWithAnIdentityToken(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
-	"ecs/test/registry"
+	"ecs/test/fake/registry"
 )
 
 // serve runs a handler on loopback, with TLS unless config is nil, and returns its address.

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -64,16 +64,16 @@ type body struct {
 }
 
 func encode(r Record) ([]byte, error) {
-	b := body{CID: r.CID, Owner: r.Owner, Begun: taskwire.FromTime(r.Begun), Digest: r.Digest, Output: r.Output, Stop: r.Stop,
-		StartedAt: taskwire.FromTime(r.StartedAt), EndedAt: taskwire.FromTime(r.EndedAt)}
+	b := body{CID: r.CID, Owner: r.Owner, Begun: wire.FromTime(r.Begun), Digest: r.Digest, Output: r.Output, Stop: r.Stop,
+		StartedAt: wire.FromTime(r.StartedAt), EndedAt: wire.FromTime(r.EndedAt)}
 	messages := []struct {
 		from proto.Message
 		into *[]byte
 	}{
-		{taskwire.FromAttemptID(r.AttemptID), &b.Token},
-		{taskwire.FromSpec(r.Spec.Wiped()), &b.Spec},
-		{taskwire.FromTimings(r.Timings), &b.Timings},
-		{taskwire.FromResult(r.Result), &b.Result},
+		{wire.FromAttemptID(r.AttemptID), &b.Token},
+		{wire.FromSpec(r.Spec.Wiped()), &b.Spec},
+		{wire.FromTimings(r.Timings), &b.Timings},
+		{wire.FromResult(r.Result), &b.Result},
 	}
 	for _, m := range messages {
 		data, err := proto.Marshal(m.from)
@@ -121,11 +121,11 @@ func decode(file []byte) (Record, error) {
 			return Record{}, err
 		}
 	}
-	r := Record{AttemptID: taskwire.ToAttemptID(&token), Spec: taskwire.ToSpec(&spec).Wiped(), CID: b.CID, Owner: b.Owner,
-		Begun: taskwire.ToTime(b.Begun), Digest: b.Digest, Output: b.Output, Timings: taskwire.ToTimings(&timings), Stop: b.Stop,
-		StartedAt: taskwire.ToTime(b.StartedAt), EndedAt: taskwire.ToTime(b.EndedAt)}
+	r := Record{AttemptID: wire.ToAttemptID(&token), Spec: wire.ToSpec(&spec).Wiped(), CID: b.CID, Owner: b.Owner,
+		Begun: wire.ToTime(b.Begun), Digest: b.Digest, Output: b.Output, Timings: wire.ToTimings(&timings), Stop: b.Stop,
+		StartedAt: wire.ToTime(b.StartedAt), EndedAt: wire.ToTime(b.EndedAt)}
 	if b.Result != nil {
-		r.Result = taskwire.ToResult(&result)
+		r.Result = wire.ToResult(&result)
 	}
 	if r.AttemptID.Task == "" || r.AttemptID.Attempt <= 0 || r.AttemptID.Epoch == 0 {
 		return Record{}, fmt.Errorf("%v is not a valid attempt", r.AttemptID)

@@ -15,7 +15,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -108,7 +108,7 @@ func (s *AttachServer) Attach(stream grpc.BidiStreamingServer[ecsv1.AttachInput,
 	case err := <-over:
 		return ended(err)
 	}
-	w := writer{tok: taskwire.ToAttemptID(first.GetToken()), name: first.GetWriter()}
+	w := writer{tok: wire.ToAttemptID(first.GetToken()), name: first.GetWriter()}
 	if len(w.name) > maxName {
 		return status.Errorf(codes.InvalidArgument, "the writer's name has %d bytes, at most %d are possible", len(w.name), maxName)
 	}

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"ecs/agent/upload"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -27,7 +27,7 @@ func (s *AttachServer) SendFiles(stream grpc.ClientStreamingServer[ecsv1.FilesPi
 	}
 	begin := func() error { return stream.SendHeader(metadata.MD{}) }
 	ctx := stream.Context()
-	err = s.attempts.SendFiles(ctx, taskwire.ToAttemptID(first.GetToken()), begin, pieces(ctx, stream))
+	err = s.attempts.SendFiles(ctx, wire.ToAttemptID(first.GetToken()), begin, pieces(ctx, stream))
 	var refused *upload.Refused
 	switch {
 	case err == nil:

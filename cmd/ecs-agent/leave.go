@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"ecs/agent"
-	"ecs/internal/admin"
 	"ecs/internal/daemon"
+	"ecs/internal/daemon/admin"
 	"ecs/internal/gossip"
 	"ecs/internal/pki"
 )

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"ecs/internal/clusterfiles"
 	"ecs/internal/daemon"
 	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
 	"ecs/internal/task"
 )
 

@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/internal/access"
-	"ecs/internal/clusterfiles"
+	"ecs/internal/pki/clusterfiles"
 )
 
 // firstKeyFile, in the data directory, holds the cluster's first admin key until

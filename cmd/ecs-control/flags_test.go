@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"ecs/test/released/flags"
+	"ecs/test/harness/flags"
 )
 
 func TestReleasedFlagsStay(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"ecs/internal/gce"
 	"ecs/internal/gce/identity"
 	"ecs/internal/pki"
-	"ecs/ops/gce/gcefake/machines/metadata"
 	"ecs/proto/api"
+	"ecs/test/fake/gce/machines/metadata"
 )
 
 const (

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"ecs/internal/clusterfiles"
 	"ecs/internal/daemon"
 	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
 	"ecs/proto/api"
 )
 

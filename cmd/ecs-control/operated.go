@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"ecs/control"
-	"ecs/internal/admin"
 	"ecs/internal/daemon"
+	"ecs/internal/daemon/admin"
 	"ecs/internal/pki"
 )
 

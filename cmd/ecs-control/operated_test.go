@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"ecs/internal/admin"
+	"ecs/internal/daemon/admin"
 	"ecs/proto/api"
 )
 

@@ -10,15 +10,15 @@ import (
 
 	"ecs/control"
 	"ecs/control/api"
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/control/replica"
+	"ecs/control/tracing"
 	"ecs/internal/access"
-	"ecs/internal/clusterfiles"
 	"ecs/internal/daemon"
 	"ecs/internal/pki"
-	"ecs/internal/seal"
+	"ecs/internal/pki/clusterfiles"
+	"ecs/internal/pki/seal"
 	"ecs/internal/telemetry"
-	"ecs/internal/tracing"
 )
 
 // leastSnapshotEntries is the minimum of --snapshot-entries. With fewer entries the log

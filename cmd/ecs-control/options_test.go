@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"ecs/internal/access"
-	"ecs/internal/clusterfiles"
 	"ecs/internal/daemon"
 	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
 )
 
 // settings creates a directory with everything that a node needs and returns the flags

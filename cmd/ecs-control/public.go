@@ -7,9 +7,9 @@ import (
 	"net/netip"
 
 	"ecs/control/api"
+	"ecs/control/api/publictls"
 	"ecs/internal/daemon"
 	"ecs/internal/pki"
-	"ecs/internal/publictls"
 )
 
 // publicOptions are the TLS settings of the port for clients, and the data that check has

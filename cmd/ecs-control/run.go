@@ -15,13 +15,13 @@ import (
 
 	"ecs/control"
 	"ecs/control/replica"
+	"ecs/control/tracing"
 	"ecs/internal/access"
-	"ecs/internal/admin"
 	"ecs/internal/daemon"
+	"ecs/internal/daemon/admin"
 	"ecs/internal/gossip"
 	"ecs/internal/pki"
 	"ecs/internal/telemetry"
-	"ecs/internal/tracing"
 	"ecs/internal/version"
 )
 

@@ -1,5 +1,5 @@
 // Command ecs-fence ends the containers of tasks on this machine at their deadlines, from
-// outside, even if the agent or the engine can't do so any more. See ecs/internal/fence.
+// outside, even if the agent or the engine can't do so any more. See ecs/agent/fence.
 package main
 
 import (
@@ -13,8 +13,8 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"ecs/agent/fence"
 	"ecs/internal/daemon"
-	"ecs/internal/fence"
 	"ecs/internal/telemetry"
 )
 

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"ecs/agent/fence"
 	"ecs/internal/daemon"
-	"ecs/internal/fence"
 )
 
 // This test binary is also ecs-fence.

@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 const (

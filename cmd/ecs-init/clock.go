@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 // boottime reads CLOCK_BOOTTIME, which includes the time when the machine was suspended.

@@ -19,8 +19,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ecs/internal/initwire"
-	"ecs/test/programs"
+	"ecs/agent/runtime/container/initwire"
+	"ecs/test/harness/programs"
 )
 
 // These tests run the real program as PID 1 of a real container: with namespaces, its own
@@ -70,7 +70,7 @@ func build() error {
 	}
 	busybox, err := os.ReadFile("/bin/busybox")
 	if err != nil {
-		return fmt.Errorf("%w: run ops/setup/busybox.sh", err)
+		return fmt.Errorf("%w: run test/scripts/setup/busybox.sh", err)
 	}
 	prog, err := os.ReadFile(static)
 	if err != nil {

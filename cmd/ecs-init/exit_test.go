@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 func TestExits(t *testing.T) {

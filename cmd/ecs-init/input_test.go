@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 func TestInlineInput(t *testing.T) {

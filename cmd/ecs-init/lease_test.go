@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 // errAgain means that there is nothing to read now.

@@ -14,7 +14,7 @@ import (
 	"os"
 	"syscall"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 // secondStage is the argument that makes a process the second stage.

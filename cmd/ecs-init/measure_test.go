@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 // BenchmarkOverhead measures the time that a warm container's init adds to a program:

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 const manyLines = 470_000 // over 5 MB

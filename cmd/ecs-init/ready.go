@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 // populate loads the pages that this process maps from its own file, so that an order

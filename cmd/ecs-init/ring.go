@@ -3,7 +3,7 @@ package main
 import (
 	"golang.org/x/sys/unix"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 // ring stores the bytes of a stream from base to end. Its size is a power of two.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 func terminal(o initwire.StartRequest) initwire.StartRequest {

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 // sent puts a tar into the container's directory, as an agent does, and runs the script.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 // identity is the user that the program runs as.

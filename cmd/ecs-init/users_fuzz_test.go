@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 // FuzzUsers resolves a user with an image's files.

@@ -9,8 +9,8 @@ import (
 	"os"
 	"strings"
 
-	"ecs/internal/clusterfiles"
 	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
 	"ecs/proto/api"
 )
 

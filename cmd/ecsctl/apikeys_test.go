@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"ecs/internal/clusterfiles"
 	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
 	"ecs/proto/api"
 )
 

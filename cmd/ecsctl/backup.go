@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/control/state"
-	"ecs/internal/admin"
-	"ecs/internal/backup"
+	"ecs/internal/daemon/admin"
+	"ecs/ops/backup"
 	"ecs/proto/api"
 )
 

@@ -20,11 +20,11 @@ import (
 
 	"ecs/control/replica"
 	"ecs/control/state"
-	"ecs/internal/admin"
-	"ecs/internal/backup"
-	"ecs/internal/clusterfiles"
 	"ecs/internal/daemon"
+	"ecs/internal/daemon/admin"
 	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
+	"ecs/ops/backup"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/control/state"
-	"ecs/internal/backup"
 	"ecs/internal/task"
+	"ecs/ops/backup"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 

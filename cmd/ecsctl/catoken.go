@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/internal/clusterfiles"
+	"ecs/internal/pki/clusterfiles"
 	"ecs/proto/api"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/internal/admin"
+	"ecs/internal/daemon/admin"
 	"ecs/proto/api"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"ecs/internal/textfile"
+	"ecs/internal/text"
 )
 
 // savedContext is a cluster that ecsctl uses without flags and variables.
@@ -51,12 +51,12 @@ func (a *app) readContexts() (*contextFile, error) {
 	if path == "" {
 		return f, nil
 	}
-	text, err := os.ReadFile(path)
+	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return f, nil
 	}
 	if err == nil {
-		err = textfile.WithoutValues(yaml.Unmarshal(text, f))
+		err = text.WithoutValues(yaml.Unmarshal(data, f))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the contexts in %s: %w", path, err)

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"ecs/internal/gce"
-	"ecs/ops/gce/gcefake"
+	gcefake "ecs/test/fake/gce"
 )
 
 // dep runs `ecsctl dep` and returns its exit status and output.

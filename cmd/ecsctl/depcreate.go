@@ -10,7 +10,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/cobra"
 
-	"ecs/internal/verify"
+	"ecs/ops/check/verify"
 	"ecs/ops/gce"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/internal/admin"
+	"ecs/internal/daemon/admin"
 	"ecs/internal/gce"
 	"ecs/internal/gce/identity"
 	"ecs/internal/pki"

@@ -14,10 +14,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"ecs/internal/admin"
+	"ecs/internal/daemon/admin"
 	"ecs/internal/gce"
-	"ecs/ops/gce/gcefake/machines/metadata"
 	"ecs/proto/api"
+	"ecs/test/fake/gce/machines/metadata"
 )
 
 // onInstance returns the join of an instance whose metadata has these attributes. The Google

@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"ecs/internal/admin"
+	"ecs/internal/daemon/admin"
 	"ecs/ops/gce"
 )
 

@@ -12,7 +12,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/cobra"
 
-	"ecs/internal/devcluster"
+	"ecs/ops/devcluster"
 	"ecs/proto/api"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/internal/devcluster"
+	"ecs/ops/devcluster"
 )
 
 func (a *app) devAdd() *cobra.Command {

@@ -17,9 +17,9 @@ import (
 
 	"ecs/control/replica"
 	"ecs/control/state"
-	"ecs/internal/clusterfiles"
 	"ecs/internal/daemon"
 	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
 	"ecs/proto/api"
 )
 

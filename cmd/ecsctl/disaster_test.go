@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"ecs/control/state"
-	"ecs/internal/clusterfiles"
 	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
 )
 
 // asProgram makes the test's binary run as ecsctl, because a process that changes its

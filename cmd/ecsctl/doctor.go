@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/internal/admin"
-	"ecs/internal/doctor"
+	"ecs/internal/daemon/admin"
+	"ecs/ops/check/doctor"
 	"ecs/proto/api"
 )
 

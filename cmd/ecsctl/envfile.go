@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 
-	"ecs/internal/textfile"
+	"ecs/internal/text"
 )
 
 // lookupFunc finds a variable, as os.LookupEnv does.
@@ -30,7 +30,7 @@ func (e *envFiles) read(path string) error {
 		return fmt.Errorf("--env-file %s: %w", path, failed.Err)
 	}
 	if err == nil {
-		file, err = textfile.Decode(file)
+		file, err = text.Decode(file)
 	}
 	if err != nil {
 		return fmt.Errorf("--env-file %s: %w", path, err)

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"ecs/internal/hint"
+	"ecs/internal/task/hint"
 	"ecs/proto/api"
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"ecs/test/released/flags"
+	"ecs/test/harness/flags"
 )
 
 func TestReleasedCommandsAndFlagsStay(t *testing.T) {

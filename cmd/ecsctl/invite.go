@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"ecs/internal/admin"
-	"ecs/internal/clusterfiles"
+	"ecs/internal/daemon/admin"
+	"ecs/internal/pki/clusterfiles"
 	"ecs/proto/api"
 )
 

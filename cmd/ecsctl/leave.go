@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/internal/admin"
+	"ecs/internal/daemon/admin"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"ecs/internal/admin"
-	"ecs/internal/clusterfiles"
+	"ecs/internal/daemon/admin"
 	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"ecs/internal/admin"
-	"ecs/internal/clusterfiles"
+	"ecs/internal/daemon/admin"
+	"ecs/internal/pki/clusterfiles"
 )
 
 // A daemon can't make root write files for another user: the owner of its socket is

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/internal/loadtest"
+	"ecs/ops/check/loadtest"
 )
 
 func (a *app) loadCommand() *cobra.Command {

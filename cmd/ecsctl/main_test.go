@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"ecs/internal/clusterfiles"
 	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
 	"ecs/proto/api"
 )
 

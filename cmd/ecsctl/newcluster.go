@@ -12,10 +12,10 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
-	"ecs/internal/admin"
-	"ecs/internal/clusterfiles"
+	"ecs/internal/daemon/admin"
 	"ecs/internal/pki"
-	"ecs/internal/seal"
+	"ecs/internal/pki/clusterfiles"
+	"ecs/internal/pki/seal"
 )
 
 // initMark is a file beside the files of a new cluster that exists while `ecsctl cluster

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ecs/internal/hint"
+	"ecs/internal/task/hint"
 	"ecs/proto/api"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/spf13/pflag"
 
-	"ecs/internal/dockerlogin"
+	"ecs/cmd/ecsctl/dockerlogin"
 	"ecs/proto/api"
 )
 

@@ -10,7 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"ecs/internal/hint"
+	"ecs/internal/task/hint"
 	"ecs/proto/api"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/internal/admin"
+	"ecs/internal/daemon/admin"
 	"ecs/ops/statuspage"
 )
 

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"ecs/ops/statuspage/standin"
+	pagefake "ecs/test/fake/statuspage"
 )
 
 func TestSetUpTheStatusPageAndShowTheAvailability(t *testing.T) {
-	p := &standin.Pingdom{Token: "pt"}
+	p := &pagefake.Pingdom{Token: "pt"}
 	server := httptest.NewServer(p)
 	defer server.Close()
 	settings := filepath.Join(t.TempDir(), "statuspage.yaml")
@@ -32,12 +32,12 @@ func TestSetUpTheStatusPageAndShowTheAvailability(t *testing.T) {
 		t.Fatalf("got %d, %q, %q", status, said, warned)
 	}
 	for _, check := range []string{"ECS Task", "ECS No-op"} {
-		p.SetResults(check, func(from, to time.Time) []standin.Result {
-			var all []standin.Result
+		p.SetResults(check, func(from, to time.Time) []pagefake.Result {
+			var all []pagefake.Result
 			for at := from.Truncate(5 * time.Minute); at.Before(to); at = at.Add(5 * time.Minute) {
-				r := standin.Result{Time: at.Unix(), Status: "up", ResponseTime: 50}
+				r := pagefake.Result{Time: at.Unix(), Status: "up", ResponseTime: 50}
 				if check == "ECS Task" && at.UTC().Hour() == 7 {
-					r = standin.Result{Time: at.Unix(), Status: "down", Description: "Timeout (> 30s)"}
+					r = pagefake.Result{Time: at.Unix(), Status: "down", Description: "Timeout (> 30s)"}
 				}
 				all = append(all, r)
 			}
@@ -60,7 +60,7 @@ func TestSetUpTheStatusPageAndShowTheAvailability(t *testing.T) {
 }
 
 func TestTheStatusPageStopsOnASignal(t *testing.T) {
-	server := httptest.NewServer(&standin.Pingdom{Token: "pt"})
+	server := httptest.NewServer(&pagefake.Pingdom{Token: "pt"})
 	defer server.Close()
 	settings := filepath.Join(t.TempDir(), "statuspage.yaml")
 	text := "pingdom: {url: " + server.URL + "/api/3.1, token: pt}\ncachet: {url: " + server.URL + ", version: 2, token: ct}\n"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/internal/hint"
+	"ecs/internal/task/hint"
 	"ecs/proto/api"
 )
 

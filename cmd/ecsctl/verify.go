@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ecs/internal/verify"
+	"ecs/ops/check/verify"
 )
 
 func (a *app) verifyCommand() *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"ecs/internal/admin"
+	"ecs/internal/daemon/admin"
 	"ecs/proto/api"
 )
 

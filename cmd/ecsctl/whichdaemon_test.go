@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/internal/admin"
+	"ecs/internal/daemon/admin"
 )
 
 // fakeDaemon answers on the admin socket of a directory.

@@ -13,7 +13,7 @@ import (
 	"github.com/coder/websocket"
 	"golang.org/x/crypto/bcrypt"
 
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/proto/api"

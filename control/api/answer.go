@@ -14,8 +14,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"ecs/internal/hint"
 	"ecs/internal/task"
+	"ecs/internal/task/hint"
 	"ecs/proto/api"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/armon/go-metrics"
 
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"

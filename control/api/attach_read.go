@@ -8,8 +8,8 @@ import (
 
 	"github.com/coder/websocket"
 
-	"ecs/control/api/strictjson"
-	"ecs/internal/signals"
+	"ecs/control/api/codec/strictjson"
+	"ecs/internal/task/signals"
 	"ecs/proto/api"
 )
 

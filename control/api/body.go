@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"ecs/control/api/codec/strictjson"
 	"ecs/control/api/limit"
-	"ecs/control/api/strictjson"
 	"ecs/proto/api"
 )
 

@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ecs/internal/memnet"
 	"ecs/proto/api"
+	"ecs/test/simulation/memnet"
 )
 
 // rawClient is a client connection that sends bytes when the test says so.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"ecs/internal/connlimit"
+	"ecs/control/connlimit"
 )
 
 // maxUnauthenticated limits the open connections that have no request in progress and

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/auth"
+	"ecs/control/auth"
+	"ecs/control/connlimit"
 	"ecs/internal/access"
-	"ecs/internal/connlimit"
 )
 
 // goodCaller sends small requests with a valid key and returns their durations, sorted.

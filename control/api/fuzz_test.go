@@ -10,7 +10,7 @@ import (
 
 	"github.com/coder/websocket"
 
-	"ecs/control/api/strictjson"
+	"ecs/control/api/codec/strictjson"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"

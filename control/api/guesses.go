@@ -3,7 +3,7 @@ package api
 import (
 	"strings"
 
-	"ecs/control/api/strictjson"
+	"ecs/control/api/codec/strictjson"
 )
 
 // guesses are names of Docker, Kubernetes, Nomad and API v1 for what a task request calls

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/internal/access"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"

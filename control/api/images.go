@@ -6,7 +6,7 @@ import (
 
 	"github.com/julienschmidt/httprouter"
 
-	"ecs/control/api/strictjson"
+	"ecs/control/api/codec/strictjson"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ecs/control/api/strictjson"
+	"ecs/control/api/codec/strictjson"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )

@@ -12,8 +12,8 @@ import (
 
 	"github.com/julienschmidt/httprouter"
 
-	"ecs/control/api/auth"
-	"ecs/control/api/strictjson"
+	"ecs/control/api/codec/strictjson"
+	"ecs/control/auth"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/pki"

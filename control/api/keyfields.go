@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"ecs/control/api/strictjson"
+	"ecs/control/api/codec/strictjson"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"

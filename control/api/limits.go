@@ -6,10 +6,10 @@ import (
 	"net/http"
 	"time"
 
-	"ecs/control/api/auth"
 	"ecs/control/api/limit"
+	"ecs/control/auth"
+	"ecs/control/connlimit"
 	"ecs/internal/access"
-	"ecs/internal/connlimit"
 	"ecs/proto/api"
 )
 

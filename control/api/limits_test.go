@@ -13,7 +13,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/telemetry"

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"

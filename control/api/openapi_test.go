@@ -14,7 +14,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"go.yaml.in/yaml/v3"
 
-	"ecs/control/api/strictjson"
+	"ecs/control/api/codec/strictjson"
 	"ecs/proto/api"
 )
 

@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/control/dashboard"
 	"ecs/control/state"
 	"ecs/internal/access"

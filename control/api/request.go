@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"ecs/control/api/strictjson"
-	"ecs/internal/signals"
+	"ecs/control/api/codec/strictjson"
 	"ecs/internal/task"
+	"ecs/internal/task/signals"
 	"ecs/proto/api"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"ecs/control/api/strictjson"
+	"ecs/control/api/codec/strictjson"
 	"ecs/internal/task"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"ecs/control/api/strictjson"
+	"ecs/control/api/codec/strictjson"
 	"ecs/internal/task"
 )
 

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/internal/access"
 )
 

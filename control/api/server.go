@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"ecs/internal/connlimit"
+	"ecs/control/connlimit"
 )
 
 // Limits of a connection. They also limit how long a slow client can occupy one.

@@ -14,7 +14,7 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"
 )
@@ -158,7 +158,7 @@ func (h *Handler) seal(t *task.Task, secrets task.Secrets) error {
 	if secrets.Auth == nil && len(secrets.Env)+len(secrets.Stdin)+len(secrets.Files)+len(secrets.FilesTar) == 0 {
 		return nil
 	}
-	plain, err := proto.Marshal(taskwire.FromSecrets(&secrets))
+	plain, err := proto.Marshal(wire.FromSecrets(&secrets))
 	if err != nil {
 		return fmt.Errorf("encode secrets of task %s: %w", t.ID, err)
 	}

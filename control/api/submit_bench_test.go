@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"

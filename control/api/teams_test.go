@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"testing"
 
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/internal/access"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"

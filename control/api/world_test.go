@@ -17,7 +17,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"

@@ -3,7 +3,7 @@ package dispatch
 import (
 	"ecs/control/state"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -11,7 +11,7 @@ import (
 // none, it returns the result with which the attempt ends instead.
 func (s *session) assignment(t *task.Task, tok task.AttemptID) (*ecsv1.ControlMessage, *task.Result) {
 	spec := t.Spec
-	a := &ecsv1.Assignment{Token: taskwire.FromAttemptID(tok), Cid: t.CID, Owner: t.Owner, Trace: t.Trace}
+	a := &ecsv1.Assignment{Token: wire.FromAttemptID(tok), Cid: t.CID, Owner: t.Owner, Trace: t.Trace}
 	if len(spec.Secrets) > 0 {
 		secrets, err := s.cfg.OpenSecrets(t.ID, spec.Secrets)
 		if err != nil {
@@ -20,7 +20,7 @@ func (s *session) assignment(t *task.Task, tok task.AttemptID) (*ecsv1.ControlMe
 			return nil, &task.Result{Outcome: task.StartFailed, Reason: "its secrets, input or files could not be decrypted: the control nodes need the seal key with which it was submitted"}
 		}
 		spec.ShowInput(&secrets)
-		a.Secrets = taskwire.FromSecrets(&secrets)
+		a.Secrets = wire.FromSecrets(&secrets)
 		spec.Secrets = nil
 	}
 	if s.logVersion < state.LogVersionFilesTar && spec.FilesTarSize > 0 {
@@ -29,7 +29,7 @@ func (s *session) assignment(t *task.Task, tok task.AttemptID) (*ecsv1.ControlMe
 	if lacks := lacking(&spec, s.logVersion); lacks != "" {
 		return nil, &task.Result{Outcome: task.Interrupted, Reason: "the agent's version can't " + lacks + ": install a newer one on it"}
 	}
-	a.Spec = taskwire.FromSpec(spec)
+	a.Spec = wire.FromSpec(spec)
 	return &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Assignment{Assignment: a}}, nil
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -56,7 +56,7 @@ func (h *handover) unregisterLocked(tok task.AttemptID) {
 
 // handleTaken passes an agent's answer to the handover that ordered the copy.
 func (s *session) handleTaken(ctx context.Context, g *errgroup.Group, m *ecsv1.Taken) {
-	tok := taskwire.ToAttemptID(m.GetToken())
+	tok := wire.ToAttemptID(m.GetToken())
 	if m.GetProblem() == "" && !s.ordered(tok, m.GetProof()) {
 		s.dropCopy(s.node, tok)
 		return
@@ -83,7 +83,7 @@ func (s *session) ordered(tok task.AttemptID, proof []byte) bool {
 	if !resultOf(t, tok) {
 		return false // the task was forgotten, so its output is not needed
 	}
-	if bytes.Equal(proof, taskwire.TakeProof(newOutputMove(t, "").take)) {
+	if bytes.Equal(proof, wire.TakeProof(newOutputMove(t, "").take)) {
 		return true
 	}
 	s.cfg.Logger.Warn("an agent reported a copy of output that it was not ordered to copy", "node", s.node, "task", tok.Task, "attempt", tok.Attempt)
@@ -157,7 +157,7 @@ func (s *session) sendDrops() error {
 	clear(s.copiesToDrop)
 	s.mu.Unlock()
 	for _, tok := range drop {
-		if err := s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_CallOff{CallOff: &ecsv1.CallOff{Token: taskwire.FromAttemptID(tok)}}})); err != nil {
+		if err := s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_CallOff{CallOff: &ecsv1.CallOff{Token: wire.FromAttemptID(tok)}}})); err != nil {
 			return err
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/pki"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	"ecs/internal/telemetry"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
@@ -170,10 +170,10 @@ func (b *bench) connectWithRules(id string, logVersion uint32, epoch uint64, run
 	ctx, cancel := context.WithCancel(context.WithValue(b.ctx, peerKey{}, id))
 	a := &fakeAgent{ctx: ctx, in: make(chan *ecsv1.AgentMessage, 10), done: make(chan struct{})}
 	a.cut = func() { cancel(); <-a.done }
-	node := taskwire.FromNode(&task.Node{ID: task.NodeID(id), Name: id, Zone: "z", OutputAddr: id + ":7451", Capacity: task.Capacity{MilliCPU: 4000, Memory: 4 << 30}})
+	node := wire.FromNode(&task.Node{ID: task.NodeID(id), Name: id, Zone: "z", OutputAddr: id + ":7451", Capacity: task.Capacity{MilliCPU: 4000, Memory: 4 << 30}})
 	hello := &ecsv1.Hello{Node: node, Epoch: epoch, Rules: logVersion}
 	for _, tok := range running {
-		hello.Running = append(hello.Running, taskwire.FromAttemptID(tok))
+		hello.Running = append(hello.Running, wire.FromAttemptID(tok))
 	}
 	a.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: hello}}
 	b.done.Go(func() {
@@ -341,8 +341,8 @@ func TestAReportIsAcknowledgedAfterItsCommit(t *testing.T) {
 		b.propose(state.Submit{Task: &task.Task{ID: "t1", Spec: spec}})
 		tok := task.AttemptID{Task: "t1", Attempt: 1, Epoch: b.epoch("a1")}
 		b.propose(state.Place{Decisions: []state.Decision{{Task: "t1", Attempt: 1, Node: "a1", Epoch: tok.Epoch}}})
-		report := &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: taskwire.FromAttemptID(tok), StartedAt: 5,
-			Result: taskwire.FromResult(&task.Result{Outcome: task.Exited, HasExit: true}), Bill: taskwire.FromTimings(task.Timings{Run: time.Second})}}}
+		report := &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: wire.FromAttemptID(tok), StartedAt: 5,
+			Result: wire.FromResult(&task.Result{Outcome: task.Exited, HasExit: true}), Bill: wire.FromTimings(task.Timings{Run: time.Second})}}}
 		a.in <- report
 		synctest.Wait()
 		a.in <- report // as after a lost acknowledgement
@@ -378,8 +378,8 @@ func TestAnAgentCannotFinishAttemptsOfOthers(t *testing.T) {
 		b.propose(state.Submit{Task: &task.Task{ID: "t1", Spec: task.Spec{Image: "i:1"}.WithDefaults(task.V2, false)}})
 		tok := task.AttemptID{Task: "t1", Attempt: 1, Epoch: b.epoch("a1")}
 		b.propose(state.Place{Decisions: []state.Decision{{Task: "t1", Attempt: 1, Node: "a1", Epoch: tok.Epoch}}})
-		other.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: taskwire.FromAttemptID(tok),
-			Result: taskwire.FromResult(&task.Result{Outcome: task.Exited, HasExit: true})}}}
+		other.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: wire.FromAttemptID(tok),
+			Result: wire.FromResult(&task.Result{Outcome: task.Exited, HasExit: true})}}}
 		synctest.Wait()
 		if got := b.log.store.Snapshot().Task("t1").State; got != task.Assigned {
 			t.Errorf("got %s after another node's report, want assigned", got)

@@ -11,7 +11,7 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -49,10 +49,10 @@ func messages(text []byte) (all []*ecsv1.AgentMessage) {
 // another agent's attempt must not change, and that agent's heartbeats must be answered.
 func FuzzAgentStream(f *testing.F) {
 	hello := &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: &ecsv1.Hello{
-		Node: taskwire.FromNode(&task.Node{ID: "a1", Name: "a1", Zone: "z", OutputAddr: "a1:9", Capacity: task.Capacity{MilliCPU: 4000, Memory: 4 << 30}})}}}
+		Node: wire.FromNode(&task.Node{ID: "a1", Name: "a1", Zone: "z", OutputAddr: "a1:9", Capacity: task.Capacity{MilliCPU: 4000, Memory: 4 << 30}})}}}
 	token := &ecsv1.Token{Task: "t1", Attempt: 1, Epoch: 1}
 	status := &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: token,
-		Result: taskwire.FromResult(&task.Result{Outcome: task.Exited, HasExit: true})}}}
+		Result: wire.FromResult(&task.Result{Outcome: task.Exited, HasExit: true})}}}
 	beat := &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Heartbeat{Heartbeat: &ecsv1.Heartbeat{Number: 1, HasImages: true, Images: []string{"i:1"},
 		HasParked: true, Parked: []*ecsv1.Parked{{Shape: 7, Count: 2}}, HasSpool: true, SpoolFree: 1 << 30}}}
 	handOn := &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_HandOn{HandOn: &ecsv1.HandOn{}}}

@@ -11,7 +11,7 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -235,7 +235,7 @@ func newOutputMove(t *task.Task, addr string) *outputMove {
 	r, tok := t.Result, t.Attempts[t.Result.Attempt-1].AttemptID(t.ID)
 	p := &outputMove{attemptID: tok, asked: map[task.NodeID]bool{}, failed: map[task.NodeID]int{},
 		move: state.MovedOutput{Task: t.ID, Attempt: r.Attempt, From: r.Holder(), FromAddr: r.OutputAddr},
-		take: &ecsv1.Take{Token: taskwire.FromAttemptID(tok), Addr: addr, FinishedAt: taskwire.FromTime(t.FinishedAt),
+		take: &ecsv1.Take{Token: wire.FromAttemptID(tok), Addr: addr, FinishedAt: wire.FromTime(t.FinishedAt),
 			Stdout: streamInfo(&r.Stdout), Stderr: streamInfo(&r.Stderr)}}
 	p.size = r.Stdout.Kept + r.Stderr.Kept
 	if r.Outputs != nil && r.Outputs.Lost == "" {

@@ -8,7 +8,7 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -68,10 +68,10 @@ func (b *bench) holder(tok task.AttemptID) string {
 }
 
 // proof is what an agent knows if it was ordered to copy the output in these tests.
-var proof = taskwire.TakeProof(&ecsv1.Take{Stdout: &ecsv1.Held{Sha256: make([]byte, 32)}, Stderr: &ecsv1.Held{Sha256: make([]byte, 32)}})
+var proof = wire.TakeProof(&ecsv1.Take{Stdout: &ecsv1.Held{Sha256: make([]byte, 32)}, Stderr: &ecsv1.Held{Sha256: make([]byte, 32)}})
 
 func (a *fakeAgent) answer(tok task.AttemptID, taken *ecsv1.Taken) {
-	taken.Token = taskwire.FromAttemptID(tok)
+	taken.Token = wire.FromAttemptID(tok)
 	if taken.Proof == nil {
 		taken.Proof = proof
 	}
@@ -338,7 +338,7 @@ func TestOutputThatCannotBeCopiedIsGivenUp(t *testing.T) {
 		for answered := 0; !toldOf(leaver).GetOver() && time.Since(began) < 10*time.Minute; time.Sleep(100 * time.Millisecond) {
 			for _, m := range got(only, (*ecsv1.ControlMessage).GetTake)[answered:] {
 				answered++
-				if tok := taskwire.ToAttemptID(m.GetToken()); tok == attemptIDs[0] {
+				if tok := wire.ToAttemptID(m.GetToken()); tok == attemptIDs[0] {
 					failed++
 					only.answer(tok, &ecsv1.Taken{Problem: "another hash came"})
 				} else {
@@ -383,7 +383,7 @@ func TestTwoLeavingAgentsShareOneReceiver(t *testing.T) {
 			if open := len(waiting) - answered; open < 1 || open > 2*ordersPerAgent {
 				t.Fatalf("got %d open orders after %d answers, want at most %d", open, answered, 2*ordersPerAgent)
 			}
-			only.answer(taskwire.ToAttemptID(waiting[answered].GetToken()), &ecsv1.Taken{})
+			only.answer(wire.ToAttemptID(waiting[answered].GetToken()), &ecsv1.Taken{})
 			answered++
 		}
 		b.wantOver(first, 5, 0)

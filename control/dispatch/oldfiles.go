@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	"ecs/internal/version"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -133,7 +133,7 @@ func TestAgentsGetOnlyWhatTheirRulesHave(t *testing.T) {
 				if len(sent) > 0 || result == nil || result.Outcome != task.Interrupted || !strings.Contains(result.Reason, tt.lacks+": install a newer one") {
 					t.Errorf("%s: got %d assignments and %+v, want it interrupted for %s", name, len(sent), result, tt.lacks)
 				}
-			case len(sent) != 1 || !reflect.DeepEqual(taskwire.ToSpec(sent[0].GetSpec()), tt.want) || len(sent[0].GetSecrets().GetFilesTar()) > 0:
+			case len(sent) != 1 || !reflect.DeepEqual(wire.ToSpec(sent[0].GetSpec()), tt.want) || len(sent[0].GetSecrets().GetFilesTar()) > 0:
 				t.Errorf("%s: got %v, want %+v", name, sent, tt.want)
 			}
 		})

@@ -12,7 +12,7 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	"ecs/internal/version"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
@@ -127,7 +127,7 @@ func (s *session) receive(ctx context.Context, to chan<- *ecsv1.AgentMessage, fa
 func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome, error) {
 	running := make([]task.AttemptID, 0, len(hello.GetRunning()))
 	for _, r := range hello.GetRunning() {
-		running = append(running, taskwire.ToAttemptID(r))
+		running = append(running, wire.ToAttemptID(r))
 	}
 	welcome := &ecsv1.Welcome{Lease: int64(task.DefaultLease)}
 	if epoch := hello.GetEpoch(); epoch != 0 {
@@ -140,18 +140,18 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 			if live(sn, tok) {
 				s.sent[tok] = true
 			} else {
-				welcome.Forget = append(welcome.Forget, taskwire.FromAttemptID(tok))
+				welcome.Forget = append(welcome.Forget, wire.FromAttemptID(tok))
 			}
 		}
 		if n := sn.Node(s.node); n != nil {
 			s.unfit = n.Unfit // it may have changed between two sessions
 		}
-		s.description = taskwire.ToNode(hello.GetNode())
+		s.description = wire.ToNode(hello.GetNode())
 		return welcome, s.describe(ctx)
 	}
 
 	s.expire(s.node)
-	node := taskwire.ToNode(hello.GetNode())
+	node := wire.ToNode(hello.GetNode())
 	out, err := s.cfg.Log.Propose(ctx, state.Register{Node: *node, Running: running})
 	if err != nil {
 		return nil, fmt.Errorf("register node %s: %w", s.node, err)
@@ -166,7 +166,7 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 	}
 	for _, tok := range out.Forget {
 		delete(s.sent, tok)
-		welcome.Forget = append(welcome.Forget, taskwire.FromAttemptID(tok))
+		welcome.Forget = append(welcome.Forget, wire.FromAttemptID(tok))
 	}
 	s.cfg.Logger.Info("agent registered", "node", s.node, "name", node.Name, "zone", node.Zone, "epoch", s.epoch, "term", s.term)
 	return welcome, nil
@@ -258,7 +258,7 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 		if grace, sent := stopped[tok]; t.StopAs != "" && (!sent || grace != t.StopGrace) {
 			stopped[tok] = t.StopGrace
 			if err := s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Stop{Stop: &ecsv1.StopAttempt{
-				Token: taskwire.FromAttemptID(tok), Outcome: string(t.StopAs), Reason: t.StopReason, Grace: int64(t.StopGrace)}}})); err != nil {
+				Token: wire.FromAttemptID(tok), Outcome: string(t.StopAs), Reason: t.StopReason, Grace: int64(t.StopGrace)}}})); err != nil {
 				return nil, err
 			}
 		}
@@ -322,17 +322,17 @@ func (s *session) read(ctx context.Context, g *errgroup.Group) error {
 
 // report commits a status and acknowledges it.
 func (s *session) report(ctx context.Context, st *ecsv1.AttemptStatus, received time.Time) error {
-	tok := taskwire.ToAttemptID(st.GetToken())
+	tok := wire.ToAttemptID(st.GetToken())
 	var cmd state.Command
 	final := st.GetResult() != nil
 	if final {
-		timings := taskwire.ToTimings(st.GetBill())
+		timings := wire.ToTimings(st.GetBill())
 		s.fillTimings(tok, &timings)
-		result := *taskwire.ToResult(st.GetResult())
+		result := *wire.ToResult(st.GetResult())
 		result.Attempt, result.Node = tok.Attempt, s.node
-		cmd = state.Finish{AttemptID: tok, Node: s.node, Result: result, Timings: timings, StartedAt: taskwire.ToTime(st.GetStartedAt())}
+		cmd = state.Finish{AttemptID: tok, Node: s.node, Result: result, Timings: timings, StartedAt: wire.ToTime(st.GetStartedAt())}
 	} else {
-		cmd = state.Progress{AttemptID: tok, Node: s.node, StartedAt: taskwire.ToTime(st.GetStartedAt())}
+		cmd = state.Progress{AttemptID: tok, Node: s.node, StartedAt: wire.ToTime(st.GetStartedAt())}
 	}
 	out, err := s.cfg.Log.Propose(ctx, cmd)
 	if err != nil {

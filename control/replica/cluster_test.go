@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"ecs/control/state"
-	"ecs/internal/memnet"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
+	"ecs/test/simulation/memnet"
 )
 
 // cluster is some nodes on one simulated network, in a synctest bubble.

@@ -26,7 +26,7 @@ type fsm struct {
 // changed wakes those who wait for a new state, and stores its lineage.
 func (f *fsm) changed() error {
 	f.node.applied.fire()
-	return f.node.storeIncarnation(f.node.cfg.Store.Snapshot().Incarnation(), f.stable, f.gate)
+	return f.node.storeIncarnation(f.node.cfg.Store.Snapshot().IncarnationID(), f.stable, f.gate)
 }
 
 // Apply implements raft.FSM. It returns []state.Outcome, or an error that has stopped the

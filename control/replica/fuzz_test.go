@@ -9,7 +9,7 @@ import (
 
 // FuzzPreface reads arbitrary bytes as the beginning of a peer's connection.
 func FuzzPreface(f *testing.F) {
-	f.Add(appendPreface(nil, state.Incarnation{Cluster: "a", Recovery: "b"}))
+	f.Add(appendPreface(nil, state.IncarnationID{Cluster: "a", Recovery: "b"}))
 	f.Add([]byte{prefaceMark, prefaceVersion, 255, 'x'})
 	f.Add([]byte{0, 1})
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -13,19 +13,19 @@ import (
 // the log is applied, and that needs a leader.
 var incarnationKey = []byte("Lineage")
 
-// Incarnation returns which cluster's history this node has: that of the applied state, also
+// IncarnationID returns which cluster's history this node has: that of the applied state, also
 // from before a restart, or that which the leader gave when it admitted the node.
-func (n *Node) Incarnation() state.Incarnation {
+func (n *Node) IncarnationID() state.IncarnationID {
 	if l := n.incarnation.Load(); l != nil {
 		return *l
 	}
-	return n.cfg.Store.Snapshot().Incarnation()
+	return n.cfg.Store.Snapshot().IncarnationID()
 }
 
 // storeIncarnation stores the lineage. It closes connections that peers know under the
 // previous one.
-func (n *Node) storeIncarnation(l state.Incarnation, stable raft.StableStore, gate *gate) error {
-	if l.Cluster == "" || l == n.Incarnation() && n.incarnation.Load() != nil {
+func (n *Node) storeIncarnation(l state.IncarnationID, stable raft.StableStore, gate *gate) error {
+	if l.Cluster == "" || l == n.IncarnationID() && n.incarnation.Load() != nil {
 		return nil
 	}
 	if err := stable.Set(incarnationKey, appendNames(nil, l)); err != nil {

@@ -14,7 +14,7 @@ import (
 // Admit lets this node accept connections from the cluster's peers. The leader has
 // decided that the node is new, and has not acknowledged anything before; l is the
 // lineage of the leader's state. See Config.Closed.
-func (n *Node) Admit(l state.Incarnation) error {
+func (n *Node) Admit(l state.IncarnationID) error {
 	up := n.up.Load()
 	if up == nil {
 		return nil

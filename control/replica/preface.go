@@ -30,11 +30,11 @@ const (
 var errForeign = errors.New("the peer belongs to another cluster, or to a separately recovered copy of this one")
 
 // appendPreface appends the preface to b. Identities are never longer than 255 bytes.
-func appendPreface(b []byte, l state.Incarnation) []byte {
+func appendPreface(b []byte, l state.IncarnationID) []byte {
 	return appendNames(append(b, prefaceMark, prefaceVersion), l)
 }
 
-func appendNames(b []byte, l state.Incarnation) []byte {
+func appendNames(b []byte, l state.IncarnationID) []byte {
 	for _, name := range []string{l.Cluster, l.Recovery} {
 		name = name[:min(len(name), 255)]
 		b = append(append(b, byte(len(name))), name...)
@@ -42,7 +42,7 @@ func appendNames(b []byte, l state.Incarnation) []byte {
 	return b
 }
 
-func readPreface(r io.Reader) (l state.Incarnation, err error) {
+func readPreface(r io.Reader) (l state.IncarnationID, err error) {
 	head := make([]byte, 2)
 	if _, err := io.ReadFull(r, head); err != nil {
 		return l, err
@@ -53,7 +53,7 @@ func readPreface(r io.Reader) (l state.Incarnation, err error) {
 	return readNames(r)
 }
 
-func readNames(r io.Reader) (l state.Incarnation, err error) {
+func readNames(r io.Reader) (l state.IncarnationID, err error) {
 	for _, name := range []*string{&l.Cluster, &l.Recovery} {
 		text := make([]byte, 255)
 		if _, err := io.ReadFull(r, text[:1]); err != nil {
@@ -74,7 +74,7 @@ type gate struct {
 	StreamLayer
 	node    *Node
 	open    atomic.Bool
-	refused atomic.Pointer[state.Incarnation] // of the foreign peer logged last
+	refused atomic.Pointer[state.IncarnationID] // of the foreign peer logged last
 
 	mu     sync.Mutex
 	dialed map[*prefacedConn]struct{} // connections that sent the current lineage
@@ -102,7 +102,7 @@ func (g *gate) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, e
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	c := &prefacedConn{Conn: conn, gate: g, preface: appendPreface(nil, g.node.Incarnation())}
+	c := &prefacedConn{Conn: conn, gate: g, preface: appendPreface(nil, g.node.IncarnationID())}
 	if g.dialed == nil {
 		g.dialed = make(map[*prefacedConn]struct{})
 	}
@@ -124,13 +124,13 @@ func (g *gate) redial(change func()) {
 
 // foreign reports whether a peer must be ignored. Members of a recovered cluster always
 // know its lineage, because the leader tells them when it admits them.
-func (g *gate) foreign(theirs state.Incarnation) bool {
-	ours := g.node.Incarnation()
-	return ours.Foreign(theirs) || ours.Recovery != "" && theirs == (state.Incarnation{})
+func (g *gate) foreign(theirs state.IncarnationID) bool {
+	ours := g.node.IncarnationID()
+	return ours.Foreign(theirs) || ours.Recovery != "" && theirs == (state.IncarnationID{})
 }
 
 // logForeign logs a foreign peer. The peer retries all the time, but is logged only once.
-func (g *gate) logForeign(conn net.Conn, theirs state.Incarnation) {
+func (g *gate) logForeign(conn net.Conn, theirs state.IncarnationID) {
 	if last := g.refused.Swap(&theirs); last == nil || *last != theirs {
 		g.node.cfg.Logger.Error("refused a connection from a foreign peer", "peer", conn.RemoteAddr().String(), "cluster", theirs.Cluster,
 			"recovery", theirs.Recovery, "err", errForeign)
@@ -144,7 +144,7 @@ type checkedConn struct {
 	net.Conn
 	gate   *gate
 	read   bool
-	theirs state.Incarnation
+	theirs state.IncarnationID
 	err    error
 }
 

@@ -12,12 +12,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/control/state"
-	"ecs/internal/memnet"
 	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/test/simulation/memnet"
 )
 
 // aGate returns an open gate of a node with the given lineage.
-func aGate(t *testing.T, net *memnet.Net, name string, l state.Incarnation) *gate {
+func aGate(t *testing.T, net *memnet.Net, name string, l state.IncarnationID) *gate {
 	t.Helper()
 	store := state.NewStore(state.Limits{})
 	if l.Cluster != "" {
@@ -46,17 +46,17 @@ func aGate(t *testing.T, net *memnet.Net, name string, l state.Incarnation) *gat
 func TestForeignPeersAreRefused(t *testing.T) {
 	for _, tt := range []struct {
 		name           string
-		caller, called state.Incarnation
+		caller, called state.IncarnationID
 		want           bool
 	}{
-		{"the same history", state.Incarnation{Cluster: "one", Recovery: "r"}, state.Incarnation{Cluster: "one", Recovery: "r"}, true},
-		{"caller from before the recovery", state.Incarnation{Cluster: "one"}, state.Incarnation{Cluster: "one", Recovery: "r"}, false},
-		{"called node from before the recovery", state.Incarnation{Cluster: "one", Recovery: "r"}, state.Incarnation{Cluster: "one"}, false},
-		{"recovered separately", state.Incarnation{Cluster: "one", Recovery: "q"}, state.Incarnation{Cluster: "one", Recovery: "r"}, false},
-		{"caller of another cluster", state.Incarnation{Cluster: "two"}, state.Incarnation{Cluster: "one"}, false},
-		{"new called node", state.Incarnation{Cluster: "one", Recovery: "r"}, state.Incarnation{}, true},
-		{"new caller", state.Incarnation{}, state.Incarnation{Cluster: "one"}, true},
-		{"new caller, recovered called node", state.Incarnation{}, state.Incarnation{Cluster: "one", Recovery: "r"}, false},
+		{"the same history", state.IncarnationID{Cluster: "one", Recovery: "r"}, state.IncarnationID{Cluster: "one", Recovery: "r"}, true},
+		{"caller from before the recovery", state.IncarnationID{Cluster: "one"}, state.IncarnationID{Cluster: "one", Recovery: "r"}, false},
+		{"called node from before the recovery", state.IncarnationID{Cluster: "one", Recovery: "r"}, state.IncarnationID{Cluster: "one"}, false},
+		{"recovered separately", state.IncarnationID{Cluster: "one", Recovery: "q"}, state.IncarnationID{Cluster: "one", Recovery: "r"}, false},
+		{"caller of another cluster", state.IncarnationID{Cluster: "two"}, state.IncarnationID{Cluster: "one"}, false},
+		{"new called node", state.IncarnationID{Cluster: "one", Recovery: "r"}, state.IncarnationID{}, true},
+		{"new caller", state.IncarnationID{}, state.IncarnationID{Cluster: "one"}, true},
+		{"new caller, recovered called node", state.IncarnationID{}, state.IncarnationID{Cluster: "one", Recovery: "r"}, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			net := memnet.New(1)
@@ -99,7 +99,7 @@ func TestForeignPeersAreRefused(t *testing.T) {
 func TestAPeerThatBecomesForeignIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := memnet.New(1)
-		caller, called := aGate(t, net, "c1", state.Incarnation{Cluster: "one"}), aGate(t, net, "c2", state.Incarnation{})
+		caller, called := aGate(t, net, "c1", state.IncarnationID{Cluster: "one"}), aGate(t, net, "c2", state.IncarnationID{})
 		defer caller.Close()
 		defer called.Close()
 		heard := make(chan string)
@@ -127,7 +127,7 @@ func TestAPeerThatBecomesForeignIsIgnored(t *testing.T) {
 			t.Fatalf("%v, want data accepted from a peer that is not known to be foreign", err)
 		}
 		synctest.Wait() // it continues to read
-		if err := called.node.storeIncarnation(state.Incarnation{Cluster: "two"}, raft.NewInmemStore(), called); err != nil {
+		if err := called.node.storeIncarnation(state.IncarnationID{Cluster: "two"}, raft.NewInmemStore(), called); err != nil {
 			t.Fatal(err)
 		}
 		_, err = conn.Write([]byte("later"))
@@ -141,7 +141,7 @@ func TestAPeerThatBecomesForeignIsIgnored(t *testing.T) {
 func TestConnectionsWithAnOldIncarnationAreClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := memnet.New(1)
-		caller, called := aGate(t, net, "c1", state.Incarnation{}), aGate(t, net, "c2", state.Incarnation{})
+		caller, called := aGate(t, net, "c1", state.IncarnationID{}), aGate(t, net, "c2", state.IncarnationID{})
 		defer caller.Close()
 		defer called.Close()
 		conn, err := caller.Dial(raft.ServerAddress(called.Addr().String()), time.Second)
@@ -150,7 +150,7 @@ func TestConnectionsWithAnOldIncarnationAreClosed(t *testing.T) {
 		}
 		defer conn.Close()
 		stable := raft.NewInmemStore()
-		want := state.Incarnation{Cluster: "one", Recovery: "r"}
+		want := state.IncarnationID{Cluster: "one", Recovery: "r"}
 		if err := caller.node.storeIncarnation(want, stable, caller); err != nil {
 			t.Fatal(err)
 		}
@@ -158,14 +158,14 @@ func TestConnectionsWithAnOldIncarnationAreClosed(t *testing.T) {
 			t.Error("the old connection still works")
 		}
 		again := &Node{cfg: caller.node.cfg}
-		if err := again.loadIncarnation(stable); err != nil || again.Incarnation() != want {
-			t.Errorf("got %+v, %v after a restart, want %+v", again.Incarnation(), err, want)
+		if err := again.loadIncarnation(stable); err != nil || again.IncarnationID() != want {
+			t.Errorf("got %+v, %v after a restart, want %+v", again.IncarnationID(), err, want)
 		}
 	})
 }
 
 func TestPrefaceIsReadAsWritten(t *testing.T) {
-	want := state.Incarnation{Cluster: "one", Recovery: strings.Repeat("r", 255)}
+	want := state.IncarnationID{Cluster: "one", Recovery: strings.Repeat("r", 255)}
 	whole := appendPreface(nil, want)
 	if got, err := readPreface(bytes.NewReader(whole)); err != nil || got != want {
 		t.Errorf("got %+v, %v, want %+v", got, err, want)

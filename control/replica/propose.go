@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/control/state"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -246,7 +246,7 @@ func (n *Node) compose(batch []*proposal) (done func([]state.Outcome)) {
 
 // send stamps a batch with time and rules, and proposes it to Raft.
 func (n *Node) send(r *raft.Raft, batch []*proposal) (raft.ApplyFuture, error) {
-	now, logVersion := taskwire.FromTime(time.Now()), n.cfg.Store.Snapshot().LogVersion()
+	now, logVersion := wire.FromTime(time.Now()), n.cfg.Store.Snapshot().LogVersion()
 	entry := &ecsv1.Entry{Commands: make([]*ecsv1.Command, len(batch))}
 	for i, p := range batch {
 		p.command.Now = now

@@ -77,7 +77,7 @@ func TestOldPeersWithoutASnapshotDoNotReplaceTheLeader(t *testing.T) {
 			if m != l {
 				m.restart()
 			}
-			if got := m.node.Incarnation(); got.Cluster != "one" || (got.Recovery != "") != (m == l) {
+			if got := m.node.IncarnationID(); got.Cluster != "one" || (got.Recovery != "") != (m == l) {
 				t.Errorf("%s starts with %+v", m.name, got)
 			}
 		}
@@ -112,8 +112,8 @@ func TestStartCompletesAnInterruptedRecovery(t *testing.T) {
 	}
 	d.start(t)
 	propose(t, alone, state.Submit{Task: &task.Task{ID: "after"}})
-	if sn := d.store.Snapshot(); sn.Incarnation() != 1 || sn.Counts().Pending != 2 || d.node.Incarnation().Recovery == "" {
-		t.Errorf("got incarnation %d of %+v and %+v, want it recovered", sn.Incarnation(), d.node.Incarnation(), sn.Counts())
+	if sn := d.store.Snapshot(); sn.Incarnation() != 1 || sn.Counts().Pending != 2 || d.node.IncarnationID().Recovery == "" {
+		t.Errorf("got incarnation %d of %+v and %+v, want it recovered", sn.Incarnation(), d.node.IncarnationID(), sn.Counts())
 	}
 }
 

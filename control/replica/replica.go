@@ -184,7 +184,7 @@ type Node struct {
 	started time.Time
 	log     *parallelLog // set by Run
 	// incarnation is known before the state is read from disk; nil on a node without state.
-	incarnation atomic.Pointer[state.Incarnation]
+	incarnation atomic.Pointer[state.IncarnationID]
 
 	proposals proposals
 	applied   signal // fires after each entry applied

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"ecs/control/state"
-	"ecs/internal/memnet"
 	"ecs/internal/task"
+	"ecs/test/simulation/memnet"
 )
 
 func TestClusterElectsOneLeaderAndReplicates(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ecs/internal/connlimit"
+	"ecs/control/connlimit"
 )
 
 // StreamLayer is the network that Raft uses: a listener and a dial function.

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protodelim"
 
 	"ecs/internal/access"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -89,17 +89,17 @@ func revokedKey(r *access.Revoked) []byte {
 func (a accessRecord) records() iter.Seq[*ecsv1.SnapshotRecord] {
 	return func(yield func(*ecsv1.SnapshotRecord) bool) {
 		for k := range values(a.keysByID, nil) {
-			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Key{Key: taskwire.FromKey(k)}}) {
+			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Key{Key: wire.FromKey(k)}}) {
 				return
 			}
 		}
 		for t := range values(a.tokens, nil) {
-			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Token{Token: taskwire.FromJoinToken(t)}}) {
+			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Token{Token: wire.FromJoinToken(t)}}) {
 				return
 			}
 		}
 		for r := range values(a.revoked, nil) {
-			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Revoked{Revoked: taskwire.FromRevoked(r)}}) {
+			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Revoked{Revoked: wire.FromRevoked(r)}}) {
 				return
 			}
 		}
@@ -156,7 +156,7 @@ func (c *change) readAccess(r *bufio.Reader, h *ecsv1.SnapshotHeader) error {
 }
 
 func (c *change) readKey(m *ecsv1.SnapshotRecord) error {
-	k := taskwire.ToKey(m.GetKey())
+	k := wire.ToKey(m.GetKey())
 	if k == nil || k.ID == "" {
 		return fmt.Errorf("unexpected record %T", m.GetKind())
 	}
@@ -168,7 +168,7 @@ func (c *change) readKey(m *ecsv1.SnapshotRecord) error {
 }
 
 func (c *change) readToken(m *ecsv1.SnapshotRecord) error {
-	t := taskwire.ToJoinToken(m.GetToken())
+	t := wire.ToJoinToken(m.GetToken())
 	if t == nil {
 		return fmt.Errorf("unexpected record %T", m.GetKind())
 	}
@@ -179,7 +179,7 @@ func (c *change) readToken(m *ecsv1.SnapshotRecord) error {
 }
 
 func (c *change) readRevoked(m *ecsv1.SnapshotRecord) error {
-	r := taskwire.ToRevoked(m.GetRevoked())
+	r := wire.ToRevoked(m.GetRevoked())
 	if r == nil || (r.Serial == "" && r.Node == "") {
 		return fmt.Errorf("unexpected record %T", m.GetKind())
 	}

@@ -3,7 +3,7 @@ package state
 import (
 	"ecs/internal/access"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -101,12 +101,12 @@ func (c *change) ceilingReached(t *task.Task) string {
 }
 
 func fromUpdateKey(c UpdateKey) *ecsv1.UpdateKey {
-	return &ecsv1.UpdateKey{Key: taskwire.FromKey(&c.Key), Fields: c.Fields}
+	return &ecsv1.UpdateKey{Key: wire.FromKey(&c.Key), Fields: c.Fields}
 }
 
 func toUpdateKey(m *ecsv1.UpdateKey) UpdateKey {
 	c := UpdateKey{Fields: m.GetFields()}
-	if k := taskwire.ToKey(m.GetKey()); k != nil {
+	if k := wire.ToKey(m.GetKey()); k != nil {
 		c.Key = *k
 	}
 	return c

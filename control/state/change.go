@@ -6,7 +6,7 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 )
 
 // stamped is a command with the time and the rules that its proposer gave it.
@@ -243,7 +243,7 @@ func (c *change) addToIndexes(t *task.Task) {
 	case t.State == task.Finished:
 		c.counts.Finished++
 		c.counts.FinishedBytes += Size(t)
-		at := timeEntry{at: taskwire.FromTime(t.FinishedAt), seq: t.Seq}
+		at := timeEntry{at: wire.FromTime(t.FinishedAt), seq: t.Seq}
 		c.ended.insert(at)
 		if t.Result.OutputAddr != "" {
 			c.spooled.insert(at)
@@ -275,7 +275,7 @@ func (c *change) removeFromIndexes(t *task.Task) {
 	case t.State == task.Finished:
 		c.counts.Finished--
 		c.counts.FinishedBytes -= Size(t)
-		at := timeEntry{at: taskwire.FromTime(t.FinishedAt), seq: t.Seq}
+		at := timeEntry{at: wire.FromTime(t.FinishedAt), seq: t.Seq}
 		c.ended.remove(at)
 		if t.Result.OutputAddr != "" {
 			c.spooled.remove(at)

@@ -10,7 +10,7 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 	"google.golang.org/protobuf/encoding/protodelim"
 
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -204,8 +204,8 @@ func toGossipKey(m *ecsv1.GossipKey) GossipKey {
 }
 
 func fromGossipKeys(g *GossipKeys) *ecsv1.GossipKeys {
-	m := &ecsv1.GossipKeys{Version: g.Version, Step: g.Step, StartedAt: taskwire.FromTime(g.StartedAt), StartedBy: g.StartedBy,
-		EndedAt: taskwire.FromTime(g.EndedAt), Skipped: g.Skipped}
+	m := &ecsv1.GossipKeys{Version: g.Version, Step: g.Step, StartedAt: wire.FromTime(g.StartedAt), StartedBy: g.StartedBy,
+		EndedAt: wire.FromTime(g.EndedAt), Skipped: g.Skipped}
 	for _, k := range g.Ring {
 		m.Ring = append(m.Ring, fromGossipKey(k))
 	}
@@ -213,8 +213,8 @@ func fromGossipKeys(g *GossipKeys) *ecsv1.GossipKeys {
 }
 
 func toGossipKeys(m *ecsv1.GossipKeys) GossipKeys {
-	g := GossipKeys{Version: m.GetVersion(), Step: m.GetStep(), StartedAt: taskwire.ToTime(m.GetStartedAt()), StartedBy: m.GetStartedBy(),
-		EndedAt: taskwire.ToTime(m.GetEndedAt()), Skipped: m.GetSkipped()}
+	g := GossipKeys{Version: m.GetVersion(), Step: m.GetStep(), StartedAt: wire.ToTime(m.GetStartedAt()), StartedBy: m.GetStartedBy(),
+		EndedAt: wire.ToTime(m.GetEndedAt()), Skipped: m.GetSkipped()}
 	for _, k := range m.GetRing() {
 		g.Ring = append(g.Ring, toGossipKey(k))
 	}

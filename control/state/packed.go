@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -43,12 +43,12 @@ func unmarshalPacked(blocks [][]byte, at location) *ecsv1.Task {
 }
 
 func taskAt(blocks [][]byte, at location) *task.Task {
-	return taskwire.ToTask(unmarshalPacked(blocks, at))
+	return wire.ToTask(unmarshalPacked(blocks, at))
 }
 
 // packTask stores a finished task, and replaces its earlier message.
 func (x *indexes) packTask(t *task.Task) {
-	message, err := proto.MarshalOptions{}.MarshalAppend(x.scratch[:0], taskwire.FromTask(t))
+	message, err := proto.MarshalOptions{}.MarshalAppend(x.scratch[:0], wire.FromTask(t))
 	if err != nil {
 		panic(fmt.Sprintf("pack task %s: %v", t.ID, err)) // impossible: it was unmarshalled from such messages
 	}

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	"ecs/internal/version"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -68,7 +68,7 @@ func (sn *Snapshot) Write(w io.Writer) error {
 		if err != nil {
 			break
 		}
-		err = writeRecord(out, &ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Node{Node: taskwire.FromNode(n)}})
+		err = writeRecord(out, &ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Node{Node: wire.FromNode(n)}})
 	}
 	sn.accepted.Ascend(func(a seqEntry) bool {
 		if err == nil {
@@ -113,7 +113,7 @@ func (sn *Snapshot) message(a seqEntry) *ecsv1.Task {
 	if p, ok := sn.packed.Get(packedTask{id: a.id}); ok {
 		return unmarshalPacked(sn.blocks, p.at)
 	}
-	return taskwire.FromTask(sn.byFixedID(a.id))
+	return wire.FromTask(sn.byFixedID(a.id))
 }
 
 func writeRecord(w io.Writer, m *ecsv1.SnapshotRecord) error {
@@ -228,7 +228,7 @@ func (c *change) readNode(r *bufio.Reader) error {
 	if err := protodelim.UnmarshalFrom(r, &m); err != nil {
 		return err
 	}
-	n := taskwire.ToNode(m.GetNode())
+	n := wire.ToNode(m.GetNode())
 	switch {
 	case n == nil:
 		return fmt.Errorf("unexpected record %T", m.GetKind())
@@ -246,7 +246,7 @@ func (c *change) readTask(r *bufio.Reader, after uint64) (*task.Task, error) {
 	if err := protodelim.UnmarshalFrom(r, &m); err != nil {
 		return nil, err
 	}
-	t := taskwire.ToTask(m.GetTask())
+	t := wire.ToTask(m.GetTask())
 	if t == nil {
 		return nil, fmt.Errorf("unexpected record %T", m.GetKind())
 	}

@@ -15,7 +15,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -179,9 +179,9 @@ func snapshotOf(t *testing.T, h *ecsv1.SnapshotHeader, nodes []*ecsv1.Node, task
 func TestRestoreRefusesInvalidSnapshots(t *testing.T) {
 	sound := busy(t)
 	whole := written(t, sound.sn())
-	node := func() *ecsv1.Node { return taskwire.FromNode(sound.node("n1")) }
+	node := func() *ecsv1.Node { return wire.FromNode(sound.node("n1")) }
 	tk := func(id task.ID, edit ...func(*ecsv1.Task)) *ecsv1.Task {
-		m := proto.Clone(taskwire.FromTask(sound.task(id))).(*ecsv1.Task)
+		m := proto.Clone(wire.FromTask(sound.task(id))).(*ecsv1.Task)
 		for _, e := range edit {
 			e(m)
 		}

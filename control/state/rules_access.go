@@ -9,7 +9,7 @@ import (
 
 	"ecs/internal/access"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -251,17 +251,17 @@ func (cmd RevokeCertificate) apply(c *change) Outcome {
 func accessToWire(c Command, m *ecsv1.Command) {
 	switch c := c.(type) {
 	case PutKey:
-		m.Kind = &ecsv1.Command_PutKey{PutKey: &ecsv1.PutKey{Key: taskwire.FromKey(&c.Key), First: c.First}}
+		m.Kind = &ecsv1.Command_PutKey{PutKey: &ecsv1.PutKey{Key: wire.FromKey(&c.Key), First: c.First}}
 	case UpdateKey:
 		m.Kind = &ecsv1.Command_UpdateKey{UpdateKey: fromUpdateKey(c)}
 	case RevokeKey:
 		m.Kind = &ecsv1.Command_RevokeKey{RevokeKey: &ecsv1.RevokeKey{Id: c.ID, By: c.By}}
 	case PutToken:
-		m.Kind = &ecsv1.Command_PutToken{PutToken: &ecsv1.PutToken{Token: taskwire.FromJoinToken(&c.Token), Ttl: int64(c.TTL)}}
+		m.Kind = &ecsv1.Command_PutToken{PutToken: &ecsv1.PutToken{Token: wire.FromJoinToken(&c.Token), Ttl: int64(c.TTL)}}
 	case SpendToken:
 		m.Kind = &ecsv1.Command_SpendToken{SpendToken: &ecsv1.SpendToken{Hash: c.Hash[:], Role: c.Role, Node: c.Node, Request: c.Request[:]}}
 	case RevokeCertificate:
-		m.Kind = &ecsv1.Command_RevokeCertificate{RevokeCertificate: &ecsv1.RevokeCertificate{Certificate: taskwire.FromRevoked(&c.Certificate)}}
+		m.Kind = &ecsv1.Command_RevokeCertificate{RevokeCertificate: &ecsv1.RevokeCertificate{Certificate: wire.FromRevoked(&c.Certificate)}}
 	}
 }
 
@@ -270,7 +270,7 @@ func accessFromWire(m *ecsv1.Command) Command {
 	switch k := m.GetKind().(type) {
 	case *ecsv1.Command_PutKey:
 		c := PutKey{First: k.PutKey.GetFirst()}
-		if key := taskwire.ToKey(k.PutKey.GetKey()); key != nil {
+		if key := wire.ToKey(k.PutKey.GetKey()); key != nil {
 			c.Key = *key
 		}
 		return c
@@ -280,16 +280,16 @@ func accessFromWire(m *ecsv1.Command) Command {
 		return RevokeKey{ID: k.RevokeKey.GetId(), By: k.RevokeKey.GetBy()}
 	case *ecsv1.Command_PutToken:
 		c := PutToken{TTL: time.Duration(k.PutToken.GetTtl())}
-		if t := taskwire.ToJoinToken(k.PutToken.GetToken()); t != nil {
+		if t := wire.ToJoinToken(k.PutToken.GetToken()); t != nil {
 			c.Token = *t
 		}
 		return c
 	case *ecsv1.Command_SpendToken:
-		return SpendToken{Hash: taskwire.ToSum(k.SpendToken.GetHash()), Role: k.SpendToken.GetRole(),
-			Node: k.SpendToken.GetNode(), Request: taskwire.ToSum(k.SpendToken.GetRequest())}
+		return SpendToken{Hash: wire.ToSum(k.SpendToken.GetHash()), Role: k.SpendToken.GetRole(),
+			Node: k.SpendToken.GetNode(), Request: wire.ToSum(k.SpendToken.GetRequest())}
 	case *ecsv1.Command_RevokeCertificate:
 		var c RevokeCertificate
-		if r := taskwire.ToRevoked(k.RevokeCertificate.GetCertificate()); r != nil {
+		if r := wire.ToRevoked(k.RevokeCertificate.GetCertificate()); r != nil {
 			c.Certificate = *r
 		}
 		return c

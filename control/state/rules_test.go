@@ -12,7 +12,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	"ecs/internal/version"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -87,7 +87,7 @@ func TestOlderRulesGetSmallerResults(t *testing.T) {
 		given := more
 		m := state.ToWire(state.Finish{Result: task.Result{Outputs: &given}}, time.Now())
 		state.Stamp(m, logVersion)
-		if got := *taskwire.ToResult(m.GetFinish().GetResult()).Outputs; !reflect.DeepEqual(got, want) {
+		if got := *wire.ToResult(m.GetFinish().GetResult()).Outputs; !reflect.DeepEqual(got, want) {
 			t.Errorf("by rules %d: got %+v, want %+v", logVersion, got, want)
 		}
 	}

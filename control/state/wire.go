@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	"ecs/internal/version"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -13,35 +13,35 @@ import (
 // ToWire converts a command for the log. It adds the proposer's wall clock and the newest
 // rules that this version supports. See Stamp for the rules in use.
 func ToWire(c Command, now time.Time) *ecsv1.Command {
-	m := &ecsv1.Command{Now: taskwire.FromTime(now), Rules: version.Log}
+	m := &ecsv1.Command{Now: wire.FromTime(now), Rules: version.Log}
 	switch c := c.(type) {
 	case Submit:
 		m.Kind = &ecsv1.Command_Submit{Submit: &ecsv1.Submit{
-			Task:  taskwire.FromTask(c.Task),
+			Task:  wire.FromTask(c.Task),
 			Node:  string(c.Node),
 			Epoch: c.Epoch,
 			Quota: int64(c.Quota),
 		}}
 	case Register:
 		m.Kind = &ecsv1.Command_Register{Register: &ecsv1.Register{
-			Node:    taskwire.FromNode(&c.Node),
-			Running: taskwire.FromAttemptIDs(c.Running),
+			Node:    wire.FromNode(&c.Node),
+			Running: wire.FromAttemptIDs(c.Running),
 		}}
 	case Place:
 		m.Kind = &ecsv1.Command_Place{Place: &ecsv1.Place{Decisions: fromDecisions(c.Decisions)}}
 	case Progress:
 		m.Kind = &ecsv1.Command_Progress{Progress: &ecsv1.Progress{
-			Token:     taskwire.FromAttemptID(c.AttemptID),
+			Token:     wire.FromAttemptID(c.AttemptID),
 			Node:      string(c.Node),
-			StartedAt: taskwire.FromTime(c.StartedAt),
+			StartedAt: wire.FromTime(c.StartedAt),
 		}}
 	case Finish:
 		m.Kind = &ecsv1.Command_Finish{Finish: &ecsv1.Finish{
-			Token:     taskwire.FromAttemptID(c.AttemptID),
+			Token:     wire.FromAttemptID(c.AttemptID),
 			Node:      string(c.Node),
-			Result:    taskwire.FromResult(&c.Result),
-			Bill:      taskwire.FromTimings(c.Timings),
-			StartedAt: taskwire.FromTime(c.StartedAt),
+			Result:    wire.FromResult(&c.Result),
+			Bill:      wire.FromTimings(c.Timings),
+			StartedAt: wire.FromTime(c.StartedAt),
 		}}
 	case Stop:
 		m.Kind = &ecsv1.Command_Stop{Stop: &ecsv1.Stop{
@@ -60,7 +60,7 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 		}}
 	case LoseAttempt:
 		m.Kind = &ecsv1.Command_LoseAttempt{LoseAttempt: &ecsv1.LoseAttempt{
-			Token:  taskwire.FromAttemptID(c.AttemptID),
+			Token:  wire.FromAttemptID(c.AttemptID),
 			Reason: c.Reason,
 		}}
 	case SetNode:
@@ -90,28 +90,28 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 
 // FromWish converts a prewarm request.
 func FromWish(w Wish) *ecsv1.Wish {
-	return &ecsv1.Wish{Spec: taskwire.FromSpec(w.Spec), Count: uint32(max(0, w.Count)), Owner: w.Owner}
+	return &ecsv1.Wish{Spec: wire.FromSpec(w.Spec), Count: uint32(max(0, w.Count)), Owner: w.Owner}
 }
 
 func toWish(m *ecsv1.Wish) Wish {
-	return Wish{Spec: taskwire.ToSpec(m.GetSpec()), Count: int(m.GetCount()), Owner: m.GetOwner()}
+	return Wish{Spec: wire.ToSpec(m.GetSpec()), Count: int(m.GetCount()), Owner: m.GetOwner()}
 }
 
 // FromWire is the inverse of ToWire. An unknown kind of command is an error: a replica
 // that skipped it would differ from the others, so it must stop.
 func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
-	now := taskwire.ToTime(m.GetNow())
+	now := wire.ToTime(m.GetNow())
 	switch k := m.GetKind().(type) {
 	case *ecsv1.Command_Submit:
 		return Submit{
-			Task:  taskwire.ToTask(k.Submit.GetTask()),
+			Task:  wire.ToTask(k.Submit.GetTask()),
 			Node:  task.NodeID(k.Submit.GetNode()),
 			Epoch: k.Submit.GetEpoch(),
 			Quota: int(k.Submit.GetQuota()),
 		}, now, nil
 	case *ecsv1.Command_Register:
-		c := Register{Running: taskwire.ToAttemptIDs(k.Register.GetRunning())}
-		if n := taskwire.ToNode(k.Register.GetNode()); n != nil {
+		c := Register{Running: wire.ToAttemptIDs(k.Register.GetRunning())}
+		if n := wire.ToNode(k.Register.GetNode()); n != nil {
 			c.Node = *n
 		}
 		return c, now, nil
@@ -119,18 +119,18 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 		return Place{Decisions: toDecisions(k.Place.GetDecisions())}, now, nil
 	case *ecsv1.Command_Progress:
 		return Progress{
-			AttemptID: taskwire.ToAttemptID(k.Progress.GetToken()),
+			AttemptID: wire.ToAttemptID(k.Progress.GetToken()),
 			Node:      task.NodeID(k.Progress.GetNode()),
-			StartedAt: taskwire.ToTime(k.Progress.GetStartedAt()),
+			StartedAt: wire.ToTime(k.Progress.GetStartedAt()),
 		}, now, nil
 	case *ecsv1.Command_Finish:
 		c := Finish{
-			AttemptID: taskwire.ToAttemptID(k.Finish.GetToken()),
+			AttemptID: wire.ToAttemptID(k.Finish.GetToken()),
 			Node:      task.NodeID(k.Finish.GetNode()),
-			Timings:   taskwire.ToTimings(k.Finish.GetBill()),
-			StartedAt: taskwire.ToTime(k.Finish.GetStartedAt()),
+			Timings:   wire.ToTimings(k.Finish.GetBill()),
+			StartedAt: wire.ToTime(k.Finish.GetStartedAt()),
 		}
-		if r := taskwire.ToResult(k.Finish.GetResult()); r != nil {
+		if r := wire.ToResult(k.Finish.GetResult()); r != nil {
 			c.Result = *r
 		}
 		return c, now, nil
@@ -151,7 +151,7 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 		}, now, nil
 	case *ecsv1.Command_LoseAttempt:
 		return LoseAttempt{
-			AttemptID: taskwire.ToAttemptID(k.LoseAttempt.GetToken()),
+			AttemptID: wire.ToAttemptID(k.LoseAttempt.GetToken()),
 			Reason:    k.LoseAttempt.GetReason(),
 		}, now, nil
 	case *ecsv1.Command_SetNode:
@@ -213,7 +213,7 @@ func toDecisions(messages []*ecsv1.Decision) []Decision {
 func fromSetNode(c SetNode) *ecsv1.SetNode {
 	m := &ecsv1.SetNode{Node: string(c.Node), Epoch: c.Epoch}
 	if c.Description != nil {
-		m.Description = taskwire.FromNode(c.Description)
+		m.Description = wire.FromNode(c.Description)
 	}
 	if c.Drain != nil {
 		m.HasDrain, m.Drain = true, *c.Drain
@@ -227,7 +227,7 @@ func fromSetNode(c SetNode) *ecsv1.SetNode {
 func toSetNode(m *ecsv1.SetNode) SetNode {
 	c := SetNode{Node: task.NodeID(m.GetNode()), Epoch: m.GetEpoch()}
 	if m.GetDescription() != nil {
-		c.Description = taskwire.ToNode(m.GetDescription())
+		c.Description = wire.ToNode(m.GetDescription())
 	}
 	if m.GetHasDrain() {
 		c.Drain = new(m.GetDrain())

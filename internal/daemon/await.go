@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"ecs/internal/admin"
-	"ecs/internal/clusterfiles"
+	"ecs/internal/daemon/admin"
+	"ecs/internal/pki/clusterfiles"
 )
 
 // AwaitJoin locks the data directory and serves the admin socket in it until ecsctl has

@@ -13,7 +13,7 @@ import (
 
 	"ecs/internal/gce"
 	"ecs/internal/gossip"
-	"ecs/ops/gce/gcefake/machines/metadata"
+	"ecs/test/fake/gce/machines/metadata"
 )
 
 // A replaced control node is found again, and a cluster that is complete asks rarely.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/ops/gce/gcefake/machines/metadata"
+	"ecs/test/fake/gce/machines/metadata"
 )
 
 func TestNoticesOfTheMetadataServer(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"ecs/internal/pki"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -119,7 +119,7 @@ func (r *Renewal) ask(ctx context.Context, addr string, request []byte) ([]byte,
 	if err != nil {
 		return nil, err
 	}
-	if refusal := taskwire.ToError(answer.GetRefusal()); refusal != nil {
+	if refusal := wire.ToError(answer.GetRefusal()); refusal != nil {
 		return nil, refusal
 	}
 	return answer.GetCertificate(), nil

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"ecs/internal/clusterfiles"
 	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
 )
 
 // place is a node's directory of certificates and its data directory.

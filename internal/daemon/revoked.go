@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"ecs/internal/pki"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -103,7 +103,7 @@ func (w *RevocationWatch) newer(all *ecsv1.RevokedCertificates) bool {
 func revokedIn(all *ecsv1.RevokedCertificates) func(*x509.Certificate) bool {
 	serials, nodes := make(map[string]bool), make(map[string]time.Time)
 	for _, m := range all.GetCertificates() {
-		if r := taskwire.ToRevoked(m); r.Serial != "" {
+		if r := wire.ToRevoked(m); r.Serial != "" {
 			serials[r.Serial] = true
 		} else {
 			nodes[r.Node] = r.RevokedAt

@@ -7,8 +7,8 @@ import (
 	"io/fs"
 	"os"
 
-	"ecs/internal/clusterfiles"
 	"ecs/internal/gossip"
+	"ecs/internal/pki/clusterfiles"
 )
 
 // keptRing is the content of clusterfiles.GossipRing, which only its owner can read.

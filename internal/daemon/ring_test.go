@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"ecs/internal/clusterfiles"
 	"ecs/internal/gossip"
+	"ecs/internal/pki/clusterfiles"
 )
 
 func TestARestartComesBackWithTheRingUntilAnotherKeyIsSet(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"ecs/internal/gossip"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -139,7 +139,7 @@ func (w *RingWatch) next(ctx context.Context, from rpc.GossipKeysClient) error {
 	if err != nil {
 		return err
 	}
-	if refusal := taskwire.ToError(answer.GetRefusal()); refusal != nil {
+	if refusal := wire.ToError(answer.GetRefusal()); refusal != nil {
 		return refusal
 	}
 	if answer.GetVersion() <= held {

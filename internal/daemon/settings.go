@@ -13,8 +13,7 @@ import (
 	"github.com/peterbourgon/ff/v3"
 	"go.yaml.in/yaml/v3"
 
-	"ecs/internal/spelling"
-	"ecs/internal/textfile"
+	"ecs/internal/text"
 )
 
 // settings reads a daemon's settings from flags, environment, its file and its cluster,
@@ -91,13 +90,13 @@ func (s *settings) parseYAML(path string, r io.Reader, take func(key string, val
 	if err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
-	text, err := textfile.Decode(file)
+	data, err := text.Decode(file)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	// Text from web pages and word processors has no-break spaces, which YAML takes for letters.
-	text = bytes.ReplaceAll(text, []byte("\u00a0"), []byte(" "))
-	if err := yaml.NewDecoder(bytes.NewReader(text)).Decode(&doc); err != nil {
+	data = bytes.ReplaceAll(data, []byte("\u00a0"), []byte(" "))
+	if err := yaml.NewDecoder(bytes.NewReader(data)).Decode(&doc); err != nil {
 		if errors.Is(err, io.EOF) {
 			return nil // an empty file sets nothing
 		}
@@ -167,7 +166,7 @@ func (s *settings) meant(name string) string {
 			names = append(names, f.Name)
 		}
 	})
-	best := spelling.Similar(name, names)
+	best := text.Similar(name, names)
 	if best == "" {
 		return ""
 	}

@@ -14,8 +14,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"ecs/internal/clusterfiles"
 	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
 	"ecs/internal/telemetry"
 	"ecs/proto/ecs/v1/rpc"
 )

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/ops/gce/gcefake/machines/metadata"
+	"ecs/test/fake/gce/machines/metadata"
 )
 
 // world is an instance with its metadata server, and the APIs that it calls.

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ecs/internal/memnet"
+	"ecs/test/simulation/memnet"
 )
 
 // swarm is a group of members on a memnet network, in a synctest bubble.

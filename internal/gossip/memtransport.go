@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"ecs/internal/memnet"
+	"ecs/test/simulation/memnet"
 )
 
 // memberlist uses IP addresses, memnet host names. A host name of up to 14 bytes is

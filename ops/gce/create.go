@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/api/compute/v1"
 
-	"ecs/internal/clusterfiles"
+	"ecs/internal/pki/clusterfiles"
 )
 
 // Create makes what the cluster lacks, up to its instances, which then make the cluster

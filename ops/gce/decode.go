@@ -10,8 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ecs/internal/spelling"
-	"ecs/internal/textfile"
+	"ecs/internal/text"
 )
 
 // obsolete are keys of the earlier service that no longer apply, and why.
@@ -44,8 +43,8 @@ func (l *CallerLimits) keys() map[string]any {
 type rate *int
 
 // decode reads the file.
-func (d *Deployment) decode(text []byte) error {
-	plain, err := textfile.Decode(text)
+func (d *Deployment) decode(data []byte) error {
+	plain, err := text.Decode(data)
 	if err != nil {
 		return err
 	}
@@ -88,8 +87,8 @@ type reader struct {
 
 // object reads an object that begins at the given offset of the file. Keys of other
 // objects than the outermost have the prefix within.
-func (r *reader) object(text []byte, start int, within string, keys map[string]any) error {
-	d := json.NewDecoder(bytes.NewReader(text))
+func (r *reader) object(data []byte, start int, within string, keys map[string]any) error {
+	d := json.NewDecoder(bytes.NewReader(data))
 	if open, err := d.Token(); err != nil || open != json.Delim('{') {
 		return fmt.Errorf("line %d: %s: want an object in braces", lineAt(r.text, start), strings.TrimSuffix(within, "."))
 	}
@@ -143,7 +142,7 @@ func (r *reader) unknown(key, within string, line int, keys map[string]any) {
 		return
 	}
 	hint := ""
-	if meant := spelling.Similar(strings.ToLower(key), slices.Sorted(maps.Keys(keys))); meant != "" {
+	if meant := text.Similar(strings.ToLower(key), slices.Sorted(maps.Keys(keys))); meant != "" {
 		hint = fmt.Sprintf("; did you mean %s?", meant)
 	}
 	r.warn("line %d: the unknown key %s%s is ignored%s", line, within, key, hint)

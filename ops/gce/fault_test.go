@@ -8,7 +8,7 @@ import (
 	"google.golang.org/api/compute/v1"
 	"google.golang.org/api/googleapi"
 
-	"ecs/ops/gce/gcefake"
+	gcefake "ecs/test/fake/gce"
 )
 
 func TestErrorsNameResourceReasonAndRemedy(t *testing.T) {

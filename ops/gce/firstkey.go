@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"ecs/control/api/auth"
-	"ecs/internal/clusterfiles"
+	"ecs/control/auth"
+	"ecs/internal/pki/clusterfiles"
 )
 
 // KeyFile returns the path of the file with the first admin key, as KEY:SECRET, beside

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/api/compute/v1"
 
 	"ecs/internal/gce"
-	"ecs/ops/gce/gcefake"
 	"ecs/proto/api"
+	gcefake "ecs/test/fake/gce"
 )
 
 // Operators label machines of their own so that nodes find them (setting join).

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"ecs/internal/gce"
-	"ecs/ops/gce/gcefake"
+	gcefake "ecs/test/fake/gce"
 )
 
 // cloud is a stand-in of the Google APIs, and what a manager has said about it.

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/api/option"
 	"google.golang.org/api/storage/v1"
 
-	"ecs/ops/gce/gcefake"
+	gcefake "ecs/test/fake/gce"
 )
 
 // TestWholeLife creates a cluster, scales it, loses a machine, upgrades and removes it,

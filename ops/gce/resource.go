@@ -110,7 +110,7 @@ func (m *Manager) compare(want, have any) (foreign bool, differs []string, err e
 	}
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		if !same(wanted[name], had[name]) {
-			differs = append(differs, fmt.Sprintf("%s: %s, want %s", name, text(had[name]), text(wanted[name])))
+			differs = append(differs, fmt.Sprintf("%s: %s, want %s", name, asText(had[name]), asText(wanted[name])))
 		}
 	}
 	return false, differs, nil
@@ -152,7 +152,7 @@ func same(want, have any) bool {
 	return want == have
 }
 
-func text(v any) string {
+func asText(v any) string {
 	if v == nil {
 		return "nothing"
 	}

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
-	"ecs/ops/gce/gcefake"
 	"ecs/proto/api"
+	gcefake "ecs/test/fake/gce"
 )
 
 // fleet is a cluster whose nodes are the records of instances. Every instance has an agent,

@@ -17,8 +17,8 @@ import (
 	"google.golang.org/api/compute/v1"
 
 	"ecs/internal/gce"
-	"ecs/ops/gce/gcefake"
-	server "ecs/ops/gce/gcefake/machines/metadata"
+	gcefake "ecs/test/fake/gce"
+	server "ecs/test/fake/gce/machines/metadata"
 )
 
 // simulation is a project with the cluster that its instances form. Nodes behave as control

@@ -13,7 +13,7 @@ import (
 	"ecs/internal/telemetry"
 )
 
-// promtool runs Prometheus's tool, which ops/setup/promtool.sh downloads.
+// promtool runs Prometheus's tool, which test/scripts/setup/promtool.sh downloads.
 func promtool(t *testing.T, stdin string, args ...string) {
 	t.Helper()
 	path, err := filepath.Abs("../../bin/tools/promtool")
@@ -22,7 +22,7 @@ func promtool(t *testing.T, stdin string, args ...string) {
 	}
 	if _, err := os.Stat(path); err != nil {
 		if path, err = exec.LookPath("promtool"); err != nil {
-			t.Fatal("promtool is missing; run: ops/setup/promtool.sh")
+			t.Fatal("promtool is missing; run: test/scripts/setup/promtool.sh")
 		}
 	}
 	cmd := exec.Command(path, args...)

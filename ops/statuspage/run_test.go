@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ecs/ops/statuspage/standin"
 	"ecs/proto/api"
+	pagefake "ecs/test/fake/statuspage"
 )
 
 // start sets the status page up and runs both control nodes for it.
@@ -74,27 +74,27 @@ func TestEachPointIsCopiedOnce(t *testing.T) {
 				s, stop := w.start(t)
 				defer stop()
 				pass(time.Hour)
-				w.SetFault(func(r *http.Request) standin.Fault {
+				w.SetFault(func(r *http.Request) pagefake.Fault {
 					if r.URL.Host == "status.test" {
-						return standin.Fault{Status: http.StatusBadGateway}
+						return pagefake.Fault{Status: http.StatusBadGateway}
 					}
-					return standin.Fault{}
+					return pagefake.Fault{}
 				})
 				pass(time.Hour)
 				if said := w.heard(); !strings.Contains(said, "Cachet: GET https://status.test/api/") || strings.Count(said, "\n") > 3 {
 					t.Errorf("got %q, want the fault once", said)
 				}
-				w.SetFault(func(r *http.Request) standin.Fault {
+				w.SetFault(func(r *http.Request) pagefake.Fault {
 					if r.URL.Host == "api.pingdom.com" {
-						return standin.Fault{Delay: 40 * time.Second}
+						return pagefake.Fault{Delay: 40 * time.Second}
 					}
-					return standin.Fault{}
+					return pagefake.Fault{}
 				})
 				pass(time.Hour)
 				requests := 0
-				w.SetFault(func(r *http.Request) standin.Fault { // each tenth answer is lost
+				w.SetFault(func(r *http.Request) pagefake.Fault { // each tenth answer is lost
 					requests++
-					return standin.Fault{Lost: requests%10 == 0 && r.URL.Host == "status.test"}
+					return pagefake.Fault{Lost: requests%10 == 0 && r.URL.Host == "status.test"}
 				})
 				pass(time.Hour)
 				w.SetFault(nil)
@@ -170,12 +170,12 @@ func TestAPauseIsRespected(t *testing.T) {
 		defer stop()
 		pass(5 * time.Minute)
 		var asked atomic.Int64
-		w.SetFault(func(r *http.Request) standin.Fault {
+		w.SetFault(func(r *http.Request) pagefake.Fault {
 			if r.URL.Host != "api.pingdom.com" {
-				return standin.Fault{}
+				return pagefake.Fault{}
 			}
 			asked.Add(1)
-			return standin.Fault{Status: http.StatusTooManyRequests, Header: http.Header{"Retry-After": {"1800"}}}
+			return pagefake.Fault{Status: http.StatusTooManyRequests, Header: http.Header{"Retry-After": {"1800"}}}
 		})
 		pass(time.Hour)
 		if n := asked.Load(); n > 3 {

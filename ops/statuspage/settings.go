@@ -19,7 +19,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"ecs/internal/textfile"
+	"ecs/internal/text"
 	"ecs/ops/statuspage/cachet"
 	"ecs/ops/statuspage/pingdom"
 )
@@ -72,24 +72,24 @@ func Load(path string) (*Settings, error) {
 	return s, nil
 }
 
-func parse(text []byte) (*Settings, error) {
+func parse(data []byte) (*Settings, error) {
 	s := &Settings{Name: "ECS", Service: Service{Image: "busybox:latest", Threshold: 5 * time.Second}}
-	text, err := textfile.Decode(text)
+	data, err := text.Decode(data)
 	if err != nil {
 		return nil, err
 	}
-	if json.Valid(text) {
+	if json.Valid(data) {
 		// JSON may be indented with tabs, YAML may not.
 		var compact bytes.Buffer
-		if err := json.Compact(&compact, text); err != nil {
+		if err := json.Compact(&compact, data); err != nil {
 			return nil, err
 		}
-		text = compact.Bytes()
+		data = compact.Bytes()
 	}
-	d := yaml.NewDecoder(bytes.NewReader(text))
+	d := yaml.NewDecoder(bytes.NewReader(data))
 	d.KnownFields(true)
 	if err := d.Decode(s); err != nil && !errors.Is(err, io.EOF) {
-		return nil, textfile.WithoutValues(err)
+		return nil, text.WithoutValues(err)
 	}
 	if s.Name == "" {
 		return nil, errors.New("name must not be empty")

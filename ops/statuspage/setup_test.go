@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"ecs/ops/statuspage/pingdom"
-	"ecs/ops/statuspage/standin"
+	pagefake "ecs/test/fake/statuspage"
 )
 
 func TestSetupTakesOverWhatExists(t *testing.T) {
@@ -73,7 +73,7 @@ func TestSetupLeavesOtherChecks(t *testing.T) {
 
 func TestSetupSaysWhatToDo(t *testing.T) {
 	w := newWorld(2)
-	w.SetFault(func(r *http.Request) standin.Fault { return standin.Fault{Lost: r.Method == http.MethodPost} })
+	w.SetFault(func(r *http.Request) pagefake.Fault { return pagefake.Fault{Lost: r.Method == http.MethodPost} })
 	if err := Setup(t.Context(), w.settings(t), w, w.say); err == nil || !strings.Contains(err.Error(), "run the command again") {
 		t.Errorf("got %v", err)
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/ops/statuspage/standin"
+	pagefake "ecs/test/fake/statuspage"
 )
 
 // The period is given in another time zone than the results, and longer than a page of them.
@@ -22,22 +22,22 @@ func TestMeasure(t *testing.T) {
 	}
 	to := from.AddDate(0, 0, 10)
 	// at returns the hours since the beginning.
-	at := func(r standin.Result) float64 { return time.Unix(r.Time, 0).Sub(from).Hours() }
-	each := func(change func(*standin.Result)) func(from, to time.Time) []standin.Result {
-		return func(from, to time.Time) []standin.Result {
-			var all []standin.Result
+	at := func(r pagefake.Result) float64 { return time.Unix(r.Time, 0).Sub(from).Hours() }
+	each := func(change func(*pagefake.Result)) func(from, to time.Time) []pagefake.Result {
+		return func(from, to time.Time) []pagefake.Result {
+			var all []pagefake.Result
 			for at := from.Truncate(5 * time.Minute).Add(5 * time.Minute); !at.After(to); at = at.Add(5 * time.Minute) {
-				r := standin.Result{Time: at.Unix(), Status: "up", ResponseTime: 100}
+				r := pagefake.Result{Time: at.Unix(), Status: "up", ResponseTime: 100}
 				change(&r)
 				all = append(all, r)
 			}
 			return all
 		}
 	}
-	w.pingdom.SetResults(s.taskCheck(), each(func(r *standin.Result) {
+	w.pingdom.SetResults(s.taskCheck(), each(func(r *pagefake.Result) {
 		switch h := at(*r); {
 		case h >= 1 && h < 3:
-			*r = standin.Result{Time: r.Time, Status: "down", Description: "HTTP Error 503"}
+			*r = pagefake.Result{Time: r.Time, Status: "down", Description: "HTTP Error 503"}
 		case h >= 10 && h < 11:
 			r.ResponseTime = 5100 // 5 s more than the other request: the threshold
 		case h >= 20 && h < 21:
@@ -46,9 +46,9 @@ func TestMeasure(t *testing.T) {
 			r.Status = "unknown"
 		}
 	}))
-	w.pingdom.SetResults(s.noopCheck(), each(func(r *standin.Result) {
+	w.pingdom.SetResults(s.noopCheck(), each(func(r *pagefake.Result) {
 		if h := at(*r); h >= 2 && h < 4 {
-			*r = standin.Result{Time: r.Time, Status: "down", Description: "Timeout"}
+			*r = pagefake.Result{Time: r.Time, Status: "down", Description: "Timeout"}
 		}
 	}))
 	a, err := Measure(t.Context(), s, w, from, to)

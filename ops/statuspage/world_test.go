@@ -10,15 +10,15 @@ import (
 	"testing"
 	"time"
 
-	"ecs/ops/statuspage/standin"
 	"ecs/proto/api"
+	pagefake "ecs/test/fake/statuspage"
 )
 
 // world has a stand-in for each service, and control nodes that only know who leads.
 type world struct {
-	*standin.Net
-	pingdom *standin.Pingdom
-	cachet  *standin.Cachet
+	*pagefake.Net
+	pingdom *pagefake.Pingdom
+	cachet  *pagefake.Cachet
 	leader  atomic.Value // the name of a control node: c1 or c2
 
 	mu   sync.Mutex
@@ -26,9 +26,9 @@ type world struct {
 }
 
 func newWorld(version int) *world {
-	w := &world{pingdom: &standin.Pingdom{Token: "pt"}, cachet: &standin.Cachet{Version: version, Token: "ct"}}
+	w := &world{pingdom: &pagefake.Pingdom{Token: "pt"}, cachet: &pagefake.Cachet{Version: version, Token: "ct"}}
 	w.leader.Store("c1")
-	w.Net = standin.NewNet(map[string]http.Handler{"api.pingdom.com": w.pingdom, "status.test": w.cachet, "c1": w.control("c1"), "c2": w.control("c2")})
+	w.Net = pagefake.NewNet(map[string]http.Handler{"api.pingdom.com": w.pingdom, "status.test": w.cachet, "c1": w.control("c1"), "c2": w.control("c2")})
 	return w
 }
 
@@ -64,11 +64,11 @@ service: {url: https://ecs.test, key: k, secret: s}`, w.cachet.Version))
 func (w *world) measureFrom(s *Settings, began time.Time) {
 	for _, c := range s.watches() {
 		every := time.Duration(c.minutes) * time.Minute
-		w.pingdom.SetResults(c.check, func(from, to time.Time) []standin.Result {
-			var all []standin.Result
+		w.pingdom.SetResults(c.check, func(from, to time.Time) []pagefake.Result {
+			var all []pagefake.Result
 			for at := began.Truncate(every).Add(every + 17*time.Second); !at.After(to) && time.Since(at) > time.Minute; at = at.Add(every) {
 				if !at.Before(from) {
-					all = append(all, standin.Result{Time: at.Unix(), Status: "up", ResponseTime: 100})
+					all = append(all, pagefake.Result{Time: at.Unix(), Status: "up", ResponseTime: 100})
 				}
 			}
 			return all

@@ -197,7 +197,7 @@ func chaos(ctx context.Context, o options) (err error) {
 		}
 		defer engine.Close()
 		if err := images.Ensure(ctx, engine); err != nil {
-			return fmt.Errorf("make the test images (is there an engine? ops/setup/engine.sh up): %w", err)
+			return fmt.Errorf("make the test images (is there an engine? test/scripts/setup/engine.sh up): %w", err)
 		}
 	}
 	if err := sweep(ctx, runPrefix, o.containers); err != nil {

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc"
 
 	"ecs/internal/task"
-	"ecs/internal/taskwire"
+	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/test/chaos/check"
 )
@@ -64,7 +64,7 @@ func (s *reportingStream) RecvMsg(m any) error {
 	if heard, ok := m.(*ecsv1.ControlMessage); ok && err == nil && heard.GetStatus().GetFinal() {
 		s.g.mu.Lock()
 		defer s.g.mu.Unlock()
-		delete(s.g.running, taskwire.ToAttemptID(heard.GetStatus().GetToken()))
+		delete(s.g.running, wire.ToAttemptID(heard.GetStatus().GetToken()))
 	}
 	return err
 }
@@ -77,7 +77,7 @@ func (g *staleReporter) after(m *ecsv1.AgentMessage) (more []*ecsv1.AgentMessage
 	case m.GetHello() != nil && m.GetHello().GetEpoch() == 0:
 		claimed := make(map[task.AttemptID]bool) // those with a longer lease continue
 		for _, tok := range m.GetHello().GetRunning() {
-			claimed[taskwire.ToAttemptID(tok)] = true
+			claimed[wire.ToAttemptID(tok)] = true
 		}
 		for tok := range g.running {
 			if claimed[tok] {
@@ -90,7 +90,7 @@ func (g *staleReporter) after(m *ecsv1.AgentMessage) (more []*ecsv1.AgentMessage
 		}
 		g.stale = g.stale[max(0, len(g.stale)-mostStale):]
 	case m.GetStatus() != nil && len(g.running) < mostStale:
-		g.running[taskwire.ToAttemptID(m.GetStatus().GetToken())] = true
+		g.running[wire.ToAttemptID(m.GetStatus().GetToken())] = true
 	case m.GetHeartbeat() != nil: // the registration is committed, and its attempts will soon run elsewhere
 		n := (len(g.stale) + staleTimes - 1) / staleTimes
 		more, g.stale = g.stale[:n:n], g.stale[n:]
@@ -100,6 +100,6 @@ func (g *staleReporter) after(m *ecsv1.AgentMessage) (more []*ecsv1.AgentMessage
 
 // ended returns a report that an attempt exited with a code that no program uses.
 func ended(tok task.AttemptID) *ecsv1.AgentMessage {
-	return &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: taskwire.FromAttemptID(tok),
+	return &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: wire.FromAttemptID(tok),
 		Result: &ecsv1.Result{Outcome: "exited", ExitCode: check.StaleExit, HasExit: true}}}}
 }

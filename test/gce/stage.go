@@ -17,8 +17,8 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"ecs/ops/gce/gcefake"
-	"ecs/ops/gce/gcefake/machines"
+	gcefake "ecs/test/fake/gce"
+	"ecs/test/fake/gce/machines"
 	"ecs/test/images"
 	"ecs/test/machine/container"
 )

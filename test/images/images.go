@@ -23,9 +23,9 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/client"
 
-	"ecs/internal/rootfs"
-	"ecs/test/lock"
-	"ecs/test/programs"
+	"ecs/ops/package/rootfs"
+	"ecs/test/harness/lock"
+	"ecs/test/harness/programs"
 )
 
 // The images. Remove removes all but Demo.

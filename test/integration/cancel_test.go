@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"ecs/proto/api"
-	"ecs/test/registry"
+	"ecs/test/fake/registry"
 )
 
 func (c *cluster) cancel(t *testing.T, i int, id string) api.Task {

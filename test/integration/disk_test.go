@@ -44,8 +44,8 @@ func newSmallDisk(t *testing.T) *smallDisk {
 	m.must(t, "mount", "-o", "loop", image, m.dir)
 	t.Cleanup(func() { m.must(t, "umount", m.dir) })
 	engine := filepath.Join(m.dir, "e")
-	t.Cleanup(func() { m.must(t, "../../ops/setup/current-engine.sh", "down", engine) })
-	m.must(t, "../../ops/setup/current-engine.sh", "up", engine, "--installed")
+	t.Cleanup(func() { m.must(t, "../../test/scripts/setup/current-engine.sh", "down", engine) })
+	m.must(t, "../../test/scripts/setup/current-engine.sh", "up", engine, "--installed")
 	m.must(t, "sh", "-c", "docker save "+busybox+" | "+engine+"/enter docker load")
 
 	t.Cleanup(func() { m.must(t, engine+"/enter", binaries+"/ecsctl", "dev", "down", "--dir", m.dir+"/dev") })

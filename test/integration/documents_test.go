@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/test/runbook"
+	"ecs/test/harness/runbook"
 )
 
 // TestDocumentsNameCommandsThatExist compares the commands in texts and tables, which are not

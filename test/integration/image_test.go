@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"ecs/proto/api"
-	"ecs/test/registry"
+	"ecs/test/fake/registry"
 )
 
 // seedExample is an example from the documentation of the first ECS.

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"ecs/internal/admin"
-	"ecs/test/ports"
+	"ecs/internal/daemon/admin"
+	"ecs/test/harness/ports"
 )
 
 // machine is a control node as a package leaves it: it waits for its certificate.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"ecs/proto/api"
-	"ecs/test/registry"
+	"ecs/test/fake/registry"
 )
 
 // TestLoginsAndPullPolicies runs a private image of a real registry with what docker login has

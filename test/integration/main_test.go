@@ -27,9 +27,9 @@ import (
 
 	"github.com/docker/docker/client"
 
+	"ecs/test/harness/ports"
+	"ecs/test/harness/programs"
 	"ecs/test/images"
-	"ecs/test/ports"
-	"ecs/test/programs"
 )
 
 // Images for the tests; test/images builds them without a registry.
@@ -86,7 +86,7 @@ var prepared = sync.OnceValue(func() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute) // everything may have to be compiled
 	defer cancel()
 	if _, err := engine.Ping(ctx); err != nil {
-		return fmt.Errorf("no Docker Engine answers (%w); run: ops/setup/engine.sh up", err)
+		return fmt.Errorf("no Docker Engine answers (%w); run: test/scripts/setup/engine.sh up", err)
 	}
 	return errors.Join(programs.Install(ctx, binaries, programs.All...), images.Ensure(ctx, engine))
 })

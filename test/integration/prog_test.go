@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"ecs/test/fake/registry"
 	"ecs/test/images"
-	"ecs/test/registry"
 )
 
 // progImage returns the test program as an image for a registry.

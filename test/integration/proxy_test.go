@@ -36,7 +36,7 @@ func (c *cluster) behindProxy(t *testing.T, settings string) string {
 	proxy := exec.CommandContext(t.Context(), "haproxy", "-db", "-f", file)
 	proxy.ExtraFiles, proxy.Stderr = []*os.File{socket}, t.Output()
 	if err := proxy.Start(); err != nil {
-		t.Fatalf("%v; run: ops/setup/tools.sh haproxy", err)
+		t.Fatalf("%v; run: test/scripts/setup/tools.sh haproxy", err)
 	}
 	t.Cleanup(func() { _ = proxy.Wait() }) // it was killed
 	return "ECS_ENDPOINT=http://" + listener.Addr().String()

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"ecs/proto/api"
-	"ecs/test/registry"
+	"ecs/test/fake/registry"
 )
 
 // secondKey returns the cluster as another caller sees it.

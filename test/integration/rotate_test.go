@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/internal/admin"
+	"ecs/internal/daemon/admin"
 	"ecs/proto/api"
 )
 

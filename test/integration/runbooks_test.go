@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"ecs/test/registry"
-	"ecs/test/runbook"
+	"ecs/test/fake/registry"
+	"ecs/test/harness/runbook"
 )
 
 // TestRunbooks runs the commands of the runbooks for which a cluster of processes is enough, in

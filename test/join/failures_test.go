@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/internal/clusterfiles"
+	"ecs/internal/pki/clusterfiles"
 )
 
 // The same command goes on after each failure, with a token that is good for one node.

@@ -17,11 +17,11 @@ import (
 	"testing"
 	"time"
 
-	"ecs/internal/admin"
-	"ecs/internal/clusterfiles"
+	"ecs/internal/daemon/admin"
 	"ecs/internal/pki"
-	"ecs/test/ports"
-	"ecs/test/programs"
+	"ecs/internal/pki/clusterfiles"
+	"ecs/test/harness/ports"
+	"ecs/test/harness/programs"
 )
 
 var binaries string // directory of the built binaries

@@ -14,8 +14,8 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"ecs/internal/clusterfiles"
 	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
 	"ecs/test/images"
 	"ecs/test/machine/container"
 )

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"ecs/test/harness/runbook"
 	"ecs/test/images"
-	"ecs/test/runbook"
 )
 
 // newerPackages repacks the packages as those of a later version, without compression because

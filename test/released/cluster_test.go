@@ -20,14 +20,14 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/client"
 
-	"ecs/internal/clusterfiles"
-	"ecs/internal/devcluster"
 	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
+	"ecs/ops/devcluster"
 	"ecs/proto/api"
+	"ecs/test/harness/lock"
+	"ecs/test/harness/ports"
+	"ecs/test/harness/programs"
 	"ecs/test/images"
-	"ecs/test/lock"
-	"ecs/test/ports"
-	"ecs/test/programs"
 )
 
 // The programs of this version must continue with the files of a released cluster that
@@ -84,7 +84,7 @@ func demoImage(ctx context.Context, t *testing.T) {
 		engine.Close()
 	})
 	if err := images.EnsureDemo(ctx, engine); err != nil {
-		t.Fatalf("no engine or no image: %v\nrun: ops/setup/engine.sh up", err)
+		t.Fatalf("no engine or no image: %v\nrun: test/scripts/setup/engine.sh up", err)
 	}
 }
 

@@ -17,14 +17,14 @@ import (
 	"testing"
 
 	"ecs/control/api"
-	"ecs/control/api/auth"
+	"ecs/control/auth"
 	"ecs/control/replica"
 	"ecs/control/state"
 	"ecs/internal/access"
-	"ecs/internal/backup"
-	"ecs/internal/clusterfiles"
-	"ecs/internal/seal"
+	"ecs/internal/pki/clusterfiles"
+	"ecs/internal/pki/seal"
 	"ecs/internal/telemetry"
+	"ecs/ops/backup"
 )
 
 // fewestTasks is how many tasks every tasks.json has at least. It makes sure that an empty list

@@ -19,9 +19,9 @@ import (
 	"testing"
 	"time"
 
-	"ecs/internal/devcluster"
+	"ecs/ops/devcluster"
 	"ecs/proto/api"
-	"ecs/test/ports"
+	"ecs/test/harness/ports"
 )
 
 const (

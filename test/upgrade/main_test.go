@@ -72,7 +72,7 @@ func run(m *testing.M) int {
 	ctx, cancel := context.WithTimeout(life, time.Minute)
 	defer cancel()
 	if err := images.EnsureDemo(ctx, engine); err != nil {
-		fmt.Printf("no engine or no test image: %v\nrun: ops/setup/engine.sh up\n", err)
+		fmt.Printf("no engine or no test image: %v\nrun: test/scripts/setup/engine.sh up\n", err)
 		return 1
 	}
 	return m.Run()

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ecs/internal/mountinfo"
+	"ecs/agent/runtime/mountinfo"
 )
 
 // What a container's directory has for its root file system.

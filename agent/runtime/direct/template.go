@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ecs/internal/initwire"
-	"ecs/internal/mountinfo"
+	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/mountinfo"
 )
 
 const configFile = "config.json"

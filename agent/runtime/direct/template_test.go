@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ecs/internal/mountinfo"
+	"ecs/agent/runtime/mountinfo"
 )
 
 const sample = `{"later":1,"process":{"env":["ECS_INIT_NONCE=old"],"apparmorProfile":"docker-default"},"linux":{"later":18446744073709551615},

@@ -10,11 +10,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"ecs/agent/fence"
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/agent/runtime/direct"
 	"ecs/internal/cgroup"
-	"ecs/internal/fence"
-	"ecs/internal/initwire"
 	"ecs/internal/task"
 )
 

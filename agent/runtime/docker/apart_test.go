@@ -22,7 +22,7 @@ import (
 const apartVar = "ECS_TEST_APART"
 
 // ownEngine starts an engine for the test in a new network namespace and returns its
-// directory. args are further arguments of ops/setup/current-engine.sh, and before are
+// directory. args are further arguments of test/scripts/setup/current-engine.sh, and before are
 // words in front of that command. Everything is removed at the end of the test.
 func ownEngine(t *testing.T, before []string, args ...string) string {
 	t.Helper()
@@ -30,7 +30,7 @@ func ownEngine(t *testing.T, before []string, args ...string) string {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to start its own engine")
 	}
-	script, err := filepath.Abs("../../../ops/setup/current-engine.sh")
+	script, err := filepath.Abs("../../../test/scripts/setup/current-engine.sh")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"golang.org/x/sys/unix"
 
+	"ecs/agent/runtime/container/initwire"
 	"ecs/agent/runtime/direct"
-	"ecs/internal/initwire"
 )
 
 // backend is what differs between a container of the engine and one that is started directly. All else goes

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime"
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/distribution/reference"
 	"golang.org/x/sys/unix"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 )
 

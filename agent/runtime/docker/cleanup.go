@@ -15,8 +15,8 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/client"
 
+	"ecs/agent/runtime/container/initwire"
 	"ecs/agent/runtime/direct"
-	"ecs/internal/initwire"
 	"ecs/internal/telemetry"
 )
 

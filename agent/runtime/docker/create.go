@@ -12,8 +12,8 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/agent/runtime/direct"
-	"ecs/internal/initwire"
 	"ecs/internal/task"
 )
 

@@ -24,8 +24,8 @@ import (
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/client"
 
+	"ecs/agent/fence"
 	"ecs/agent/runtime"
-	"ecs/internal/fence"
 )
 
 // Time limits of one call to the engine. A call that exceeds them has failed, but the

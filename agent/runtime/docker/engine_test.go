@@ -20,13 +20,13 @@ import (
 	"github.com/docker/docker/client"
 	"golang.org/x/sys/unix"
 
+	"ecs/agent/fence"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/docker"
-	"ecs/internal/fence"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
+	"ecs/test/harness/programs"
 	"ecs/test/images"
-	"ecs/test/programs"
 )
 
 // initBinary is the program under test in the containers, outer the fence.
@@ -79,7 +79,7 @@ func engine(t testing.TB) *client.Client {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	if _, err := c.Ping(ctx); err != nil {
-		t.Fatalf("no Docker Engine answers (%v); run: ops/setup/engine.sh up", err)
+		t.Fatalf("no Docker Engine answers (%v); run: test/scripts/setup/engine.sh up", err)
 	}
 	if err := images.Ensure(ctx, c); err != nil {
 		t.Fatal(err)

@@ -16,9 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime"
-	"ecs/internal/initwire"
-	"ecs/internal/signals"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
+	"ecs/internal/task/signals"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 // An engine that stops ends its containers with a signal to init, which reports that. If

@@ -21,8 +21,8 @@ import (
 	"github.com/docker/docker/client"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/agent/runtime/docker"
-	"ecs/internal/initwire"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	"ecs/test/images"

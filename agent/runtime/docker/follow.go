@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/cgroup"
-	"ecs/internal/initwire"
 	"ecs/internal/task"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/docker/docker/api/types/image"
 
 	"ecs/agent/runtime"
-	"ecs/internal/signals"
 	"ecs/internal/task"
+	"ecs/internal/task/signals"
 )
 
 // maxImages limits the cache of image settings.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ecs/agent/runtime"
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 // connect returns both ends of a connection.

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"ecs/agent/runtime"
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 )
 
 // input holds the standard input that the program has not read yet, at most what init

@@ -8,8 +8,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/cgroup"
-	"ecs/internal/initwire"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/go-units"
 
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 )
 

@@ -18,8 +18,8 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/test/fake/registry"
 	"ecs/test/images"
-	"ecs/test/registry"
 )
 
 // standIn serves a registry that only this machine can reach.

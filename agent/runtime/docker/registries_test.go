@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/test/registry"
+	"ecs/test/fake/registry"
 )
 
 func TestHoldsFindsTheRepositoryOfAPulledImage(t *testing.T) {

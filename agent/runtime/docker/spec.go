@@ -15,7 +15,7 @@ import (
 	"github.com/docker/docker/api/types/system"
 
 	"ecs/agent/runtime"
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"ecs/agent/fence"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/cgroup"
-	"ecs/internal/fence"
-	"ecs/internal/initwire"
 	"ecs/internal/task"
 )
 

@@ -12,9 +12,9 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"golang.org/x/sys/unix"
 
+	"ecs/agent/runtime/container/initwire"
 	"ecs/agent/runtime/direct"
 	"ecs/internal/cgroup"
-	"ecs/internal/initwire"
 	"ecs/internal/task"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ecs/agent/fence"
 	"ecs/agent/runtime"
-	"ecs/internal/fence"
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 )
 

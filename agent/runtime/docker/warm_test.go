@@ -13,9 +13,9 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"ecs/agent/fence"
 	"ecs/agent/runtime"
-	"ecs/internal/fence"
-	"ecs/internal/initwire"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 )
 

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"ecs/internal/task"
+	"ecs/test/harness/lock"
 	"ecs/test/images"
-	"ecs/test/lock"
 )
 
 // world makes a network namespace with listeners on port 80 of the three addresses, so

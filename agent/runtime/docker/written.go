@@ -11,9 +11,9 @@ import (
 
 	"github.com/docker/docker/api/types/system"
 
+	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/mountinfo"
 	"ecs/internal/cgroup"
-	"ecs/internal/initwire"
-	"ecs/internal/mountinfo"
 )
 
 // Written implements runtime.Container. The engine can tell the size of the container's own

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ecs/internal/gce"
-	"ecs/ops/gce/gcefake/machines/metadata"
+	"ecs/test/fake/gce/machines/metadata"
 )
 
 func TestOnlyCompleteIdentitiesForThisRequestAreAccepted(t *testing.T) {

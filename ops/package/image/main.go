@@ -18,7 +18,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
-	"ecs/internal/rootfs"
+	"ecs/ops/package/rootfs"
 )
 
 const (

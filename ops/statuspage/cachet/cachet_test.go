@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"ecs/ops/statuspage/cachet"
-	"ecs/ops/statuspage/standin"
+	pagefake "ecs/test/fake/statuspage"
 )
 
-func page(t *testing.T, version int, c cachet.Config, zone *time.Location) (*standin.Cachet, *cachet.Client) {
+func page(t *testing.T, version int, c cachet.Config, zone *time.Location) (*pagefake.Cachet, *cachet.Client) {
 	t.Helper()
-	s := &standin.Cachet{Version: version, Token: "secret", Zone: zone}
-	c.URL, c.Version, c.Transport = "https://status.test/", version, standin.NewNet(map[string]http.Handler{"status.test": s})
+	s := &pagefake.Cachet{Version: version, Token: "secret", Zone: zone}
+	c.URL, c.Version, c.Transport = "https://status.test/", version, pagefake.NewNet(map[string]http.Handler{"status.test": s})
 	if c.Token == "" {
 		c.Token = "secret"
 	}

@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"ecs/ops/statuspage/pingdom"
-	"ecs/ops/statuspage/standin"
+	pagefake "ecs/test/fake/statuspage"
 )
 
-func account(t *testing.T) (*standin.Pingdom, *standin.Net, *pingdom.Client) {
+func account(t *testing.T) (*pagefake.Pingdom, *pagefake.Net, *pingdom.Client) {
 	t.Helper()
-	p := &standin.Pingdom{Token: "secret"}
-	n := standin.NewNet(map[string]http.Handler{"api.pingdom.com": p})
+	p := &pagefake.Pingdom{Token: "secret"}
+	n := pagefake.NewNet(map[string]http.Handler{"api.pingdom.com": p})
 	c := pingdom.New("", "secret", 0, n)
 	if err := c.Create(t.Context(), pingdom.HTTP{Name: "a", Host: "ecs.test", Resolution: 1, URL: "/", Auth: "k:s", Port: 80}); err != nil {
 		t.Fatal(err)
@@ -25,10 +25,10 @@ func TestResultsHaveAllPages(t *testing.T) {
 	p, _, c := account(t)
 	from := time.Date(2026, 5, 1, 0, 0, 0, 0, time.UTC)
 	days := 9 // longer than what is asked for at once
-	p.SetResults("a", func(from, to time.Time) []standin.Result {
-		var all []standin.Result
+	p.SetResults("a", func(from, to time.Time) []pagefake.Result {
+		var all []pagefake.Result
 		for at := from.Truncate(time.Minute); !at.After(to); at = at.Add(time.Minute) { // "to" included
-			all = append(all, standin.Result{Time: at.Unix(), Status: "up", ResponseTime: 12, Probe: 3})
+			all = append(all, pagefake.Result{Time: at.Unix(), Status: "up", ResponseTime: 12, Probe: 3})
 		}
 		return all
 	})
@@ -52,8 +52,8 @@ func TestErrorsSayWhichRightIsMissing(t *testing.T) {
 	if _, err := pingdom.New("", "wrong", 0, n).Checks(t.Context()); err == nil || !strings.Contains(err.Error(), "pingdom.token") || strings.Contains(err.Error(), "wrong") {
 		t.Errorf("got %v, want the setting, but not its value", err)
 	}
-	n.SetFault(func(*http.Request) standin.Fault {
-		return standin.Fault{Status: http.StatusTooManyRequests, Header: http.Header{
+	n.SetFault(func(*http.Request) pagefake.Fault {
+		return pagefake.Fault{Status: http.StatusTooManyRequests, Header: http.Header{
 			"Req-Limit-Short": {"Remaining: 0 Time until reset: 90"}, "Req-Limit-Long": {"Remaining: 71994 Time until reset: 2591989"}}}
 	})
 	if _, err := c.Checks(t.Context()); err == nil || !strings.Contains(err.Error(), "in 1m30s") {

@@ -10,17 +10,17 @@ import (
 	"time"
 
 	"ecs/ops/statuspage/rest"
-	"ecs/ops/statuspage/standin"
+	pagefake "ecs/test/fake/statuspage"
 )
 
 // service answers {"ok":true}, after the faults in the order of the requests.
-func service(timeout time.Duration, faults ...standin.Fault) (*rest.Client, *standin.Net) {
-	n := standin.NewNet(map[string]http.Handler{"service.test": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+func service(timeout time.Duration, faults ...pagefake.Fault) (*rest.Client, *pagefake.Net) {
+	n := pagefake.NewNet(map[string]http.Handler{"service.test": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = w.Write([]byte(`{"ok":true}`))
 	})})
-	n.SetFault(func(*http.Request) standin.Fault {
+	n.SetFault(func(*http.Request) pagefake.Fault {
 		if len(faults) == 0 {
-			return standin.Fault{}
+			return pagefake.Fault{}
 		}
 		next := faults[0]
 		faults = faults[1:]
@@ -36,26 +36,26 @@ func service(timeout time.Duration, faults ...standin.Fault) (*rest.Client, *sta
 }
 
 func TestFailedRequestsAreRepeatedIfThatIsSafe(t *testing.T) {
-	busy := standin.Fault{Status: http.StatusTooManyRequests, Header: http.Header{"Retry-After": {"20"}}}
-	down := standin.Fault{Status: http.StatusBadGateway}
+	busy := pagefake.Fault{Status: http.StatusTooManyRequests, Header: http.Header{"Retry-After": {"20"}}}
+	down := pagefake.Fault{Status: http.StatusBadGateway}
 	for name, c := range map[string]struct {
 		method   string
 		timeout  time.Duration
-		faults   []standin.Fault
+		faults   []pagefake.Fault
 		requests int
 		took     time.Duration
 		wrong    string // in the error
 	}{
 		"at once":                    {method: http.MethodGet, requests: 1},
-		"busy":                       {method: http.MethodPost, timeout: time.Minute, faults: []standin.Fault{busy}, requests: 2, took: 20 * time.Second},
-		"busy for too long":          {method: http.MethodGet, timeout: time.Second, faults: []standin.Fault{busy}, requests: 1, wrong: "it accepts requests again in 20s"},
-		"down for a moment":          {method: http.MethodGet, faults: []standin.Fault{down, down}, requests: 3, took: 3 * time.Second},
-		"down":                       {method: http.MethodGet, faults: []standin.Fault{down, down, down, down}, requests: 4, took: 7 * time.Second, wrong: "502 Bad Gateway"},
-		"down when it was to create": {method: http.MethodPost, faults: []standin.Fault{down}, requests: 1, wrong: "502 Bad Gateway"},
-		"closes connections":         {method: http.MethodPut, faults: []standin.Fault{{Lost: true}}, requests: 2, took: time.Second},
-		"slow":                       {method: http.MethodPost, faults: []standin.Fault{{Delay: time.Hour}}, requests: 1, took: 30 * time.Second, wrong: "no complete answer within 30s"},
-		"no right":                   {method: http.MethodGet, faults: []standin.Fault{{Status: http.StatusForbidden}}, requests: 1, wrong: "403 Forbidden (get the right)"},
-		"redirects": {method: http.MethodPost, faults: []standin.Fault{{Status: http.StatusFound, Header: http.Header{"Location": {"https://other.test/"}}}},
+		"busy":                       {method: http.MethodPost, timeout: time.Minute, faults: []pagefake.Fault{busy}, requests: 2, took: 20 * time.Second},
+		"busy for too long":          {method: http.MethodGet, timeout: time.Second, faults: []pagefake.Fault{busy}, requests: 1, wrong: "it accepts requests again in 20s"},
+		"down for a moment":          {method: http.MethodGet, faults: []pagefake.Fault{down, down}, requests: 3, took: 3 * time.Second},
+		"down":                       {method: http.MethodGet, faults: []pagefake.Fault{down, down, down, down}, requests: 4, took: 7 * time.Second, wrong: "502 Bad Gateway"},
+		"down when it was to create": {method: http.MethodPost, faults: []pagefake.Fault{down}, requests: 1, wrong: "502 Bad Gateway"},
+		"closes connections":         {method: http.MethodPut, faults: []pagefake.Fault{{Lost: true}}, requests: 2, took: time.Second},
+		"slow":                       {method: http.MethodPost, faults: []pagefake.Fault{{Delay: time.Hour}}, requests: 1, took: 30 * time.Second, wrong: "no complete answer within 30s"},
+		"no right":                   {method: http.MethodGet, faults: []pagefake.Fault{{Status: http.StatusForbidden}}, requests: 1, wrong: "403 Forbidden (get the right)"},
+		"redirects": {method: http.MethodPost, faults: []pagefake.Fault{{Status: http.StatusFound, Header: http.Header{"Location": {"https://other.test/"}}}},
 			requests: 1, wrong: "https://other.test/"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -81,7 +81,7 @@ func TestFailedRequestsAreRepeatedIfThatIsSafe(t *testing.T) {
 
 func TestAnEndedContextEndsAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, _ := service(time.Hour, standin.Fault{Status: http.StatusTooManyRequests, Header: http.Header{"Retry-After": {"3000"}}})
+		client, _ := service(time.Hour, pagefake.Fault{Status: http.StatusTooManyRequests, Header: http.Header{"Retry-After": {"3000"}}})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if err := client.Do(ctx, http.MethodGet, "/", nil, nil, nil); !errors.Is(err, context.DeadlineExceeded) {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"ecs/test/lock"
+	"ecs/test/harness/lock"
 )
 
 // Release is one of Debian's.
@@ -77,7 +77,7 @@ func EnsureImage(ctx context.Context, release Release) (string, error) {
 		return name, nil
 	}
 	if _, err := exec.LookPath("mmdebstrap"); err != nil {
-		return "", errors.New("mmdebstrap is missing; run: ops/setup/tools.sh mmdebstrap")
+		return "", errors.New("mmdebstrap is missing; run: test/scripts/setup/tools.sh mmdebstrap")
 	}
 	args = append(args, "-")
 	if mirror := debianMirror(ctx); mirror != "" {

@@ -1,0 +1,126 @@
+package wire
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"ecs/internal/access"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+// FromKey returns the message of an API key.
+func FromKey(k *access.Key) *ecsv1.APIKey {
+	if k == nil {
+		return nil
+	}
+	return &ecsv1.APIKey{
+		Id: k.ID, Name: k.Name, Role: string(k.Role), Hash: k.Hash, Team: k.Team,
+		Rate: int64(k.Limits.Rate), Concurrency: int64(k.Limits.Concurrency), Quota: int64(k.Limits.Quota),
+		CreatedAt: FromTime(k.CreatedAt), CreatedBy: k.CreatedBy,
+		RevokedAt: FromTime(k.RevokedAt), RevokedBy: k.RevokedBy, Ceilings: fromCeilings(&k.Ceilings),
+	}
+}
+
+// ToKey returns the API key of a message.
+func ToKey(m *ecsv1.APIKey) *access.Key {
+	if m == nil {
+		return nil
+	}
+	return &access.Key{
+		ID: m.GetId(), Name: m.GetName(), Role: access.Role(m.GetRole()), Hash: m.GetHash(), Team: m.GetTeam(),
+		Limits:    access.Limits{Rate: int(m.GetRate()), Concurrency: int(m.GetConcurrency()), Quota: int(m.GetQuota())},
+		CreatedAt: ToTime(m.GetCreatedAt()), CreatedBy: m.GetCreatedBy(),
+		RevokedAt: ToTime(m.GetRevokedAt()), RevokedBy: m.GetRevokedBy(), Ceilings: toCeilings(m.GetCeilings()),
+	}
+}
+
+// fromCeilings returns nil if there are none, as in the records of older rules.
+func fromCeilings(c *access.Ceilings) *ecsv1.Ceilings {
+	if c.None() {
+		return nil
+	}
+	names := func(list []string) *ecsv1.Names {
+		if list == nil {
+			return nil
+		}
+		return &ecsv1.Names{Names: list}
+	}
+	return &ecsv1.Ceilings{Running: int64(c.Running), MilliCpu: c.MilliCPU, Memory: c.Memory, Run: int64(c.Run), Weight: int64(c.Weight),
+		Networks: names(c.Networks), Registries: names(c.Registries), Capabilities: names(c.Capabilities)}
+}
+
+func toCeilings(m *ecsv1.Ceilings) access.Ceilings {
+	names := func(list *ecsv1.Names) []string {
+		if list == nil {
+			return nil
+		}
+		return append([]string{}, list.GetNames()...)
+	}
+	return access.Ceilings{Running: int(m.GetRunning()), MilliCPU: m.GetMilliCpu(), Memory: m.GetMemory(), Run: time.Duration(m.GetRun()), Weight: int(m.GetWeight()),
+		Networks: names(m.GetNetworks()), Registries: names(m.GetRegistries()), Capabilities: names(m.GetCapabilities())}
+}
+
+// FromJoinToken returns the message of a join token.
+func FromJoinToken(t *access.Token) *ecsv1.JoinToken {
+	if t == nil {
+		return nil
+	}
+	m := &ecsv1.JoinToken{
+		Hash: fromSum(t.Hash), Role: t.Role, CreatedAt: FromTime(t.CreatedAt), CreatedBy: t.CreatedBy,
+		ExpiresAt: FromTime(t.ExpiresAt), SpentAt: FromTime(t.SpentAt), Node: t.Node, Request: fromSum(t.Request), Uses: uint32(max(0, t.Uses)),
+	}
+	for _, u := range t.Spends {
+		m.Spends = append(m.Spends, &ecsv1.TokenUse{Node: u.Node, Request: fromSum(u.Request), At: FromTime(u.At)})
+	}
+	return m
+}
+
+// ToJoinToken returns the join token of a message.
+func ToJoinToken(m *ecsv1.JoinToken) *access.Token {
+	if m == nil {
+		return nil
+	}
+	t := &access.Token{
+		Hash: ToSum(m.GetHash()), Role: m.GetRole(), CreatedAt: ToTime(m.GetCreatedAt()), CreatedBy: m.GetCreatedBy(),
+		ExpiresAt: ToTime(m.GetExpiresAt()), SpentAt: ToTime(m.GetSpentAt()), Node: m.GetNode(), Request: ToSum(m.GetRequest()), Uses: int(m.GetUses()),
+	}
+	for _, u := range m.GetSpends() {
+		t.Spends = append(t.Spends, access.TokenUse{Node: u.GetNode(), Request: ToSum(u.GetRequest()), At: ToTime(u.GetAt())})
+	}
+	return t
+}
+
+// FromRevoked returns the message of a revoked certificate.
+func FromRevoked(r *access.Revoked) *ecsv1.RevokedCertificate {
+	if r == nil {
+		return nil
+	}
+	return &ecsv1.RevokedCertificate{Serial: r.Serial, Node: r.Node, RevokedAt: FromTime(r.RevokedAt),
+		RevokedBy: r.RevokedBy, ExpiresAt: FromTime(r.ExpiresAt)}
+}
+
+// ToRevoked returns the revoked certificate of a message.
+func ToRevoked(m *ecsv1.RevokedCertificate) *access.Revoked {
+	if m == nil {
+		return nil
+	}
+	return &access.Revoked{Serial: m.GetSerial(), Node: m.GetNode(), RevokedAt: ToTime(m.GetRevokedAt()),
+		RevokedBy: m.GetRevokedBy(), ExpiresAt: ToTime(m.GetExpiresAt())}
+}
+
+// ToSum returns the SHA-256 in b, or zero if b is empty.
+func ToSum(b []byte) (sum [32]byte) {
+	if len(b) == len(sum) {
+		copy(sum[:], b)
+	}
+	return sum
+}
+
+// fromSum returns the bytes of a SHA-256, or nil if it is zero.
+func fromSum(sum [32]byte) []byte {
+	if bytes.Equal(sum[:], make([]byte, len(sum))) {
+		return nil
+	}
+	return slices.Clone(sum[:])
+}

@@ -1,0 +1,177 @@
+// Package wire converts the types of package task to the messages of proto/ecs/v1 and
+// back.
+//
+// It is pure, like package task. A From function returns the message for a value, a To
+// function the value for a message. All fields are converted, except those that their
+// comment calls derived. All functions accept nil. Results share slices and maps with
+// their argument, so neither may be modified afterwards.
+package wire
+
+import (
+	"crypto/sha256"
+	"errors"
+	"time"
+
+	"ecs/internal/task"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+// FromTask returns the message of a task.
+func FromTask(t *task.Task) *ecsv1.Task {
+	if t == nil {
+		return nil
+	}
+	return &ecsv1.Task{
+		Id:          string(t.ID),
+		Cid:         t.CID,
+		Owner:       t.Owner,
+		Key:         t.Key,
+		BodyMac:     t.BodyMAC,
+		Api:         string(t.API),
+		Spec:        FromSpec(t.Spec),
+		Seq:         t.Seq,
+		State:       int32(t.State),
+		StopAs:      string(t.StopAs),
+		StopReason:  t.StopReason,
+		StopGrace:   int64(t.StopGrace),
+		Attempts:    each(t.Attempts, FromAttempt),
+		Result:      FromResult(t.Result),
+		SubmittedAt: FromTime(t.SubmittedAt),
+		FinishedAt:  FromTime(t.FinishedAt),
+		Bill:        FromTimings(t.Timings),
+		BackingOff:  t.BackingOff,
+		Trace:       t.Trace,
+		SubmittedBy: t.SubmittedBy,
+		Repository:  t.Repository,
+	}
+}
+
+// ToTask returns the task of a message.
+func ToTask(m *ecsv1.Task) *task.Task {
+	if m == nil {
+		return nil
+	}
+	return &task.Task{
+		ID:          task.ID(m.GetId()),
+		CID:         m.GetCid(),
+		Owner:       m.GetOwner(),
+		Key:         m.GetKey(),
+		BodyMAC:     m.GetBodyMac(),
+		API:         task.API(m.GetApi()),
+		Spec:        ToSpec(m.GetSpec()),
+		Seq:         m.GetSeq(),
+		State:       task.State(m.GetState()),
+		StopAs:      task.Outcome(m.GetStopAs()),
+		StopReason:  m.GetStopReason(),
+		StopGrace:   time.Duration(m.GetStopGrace()),
+		Attempts:    each(m.GetAttempts(), ToAttempt),
+		Result:      ToResult(m.GetResult()),
+		SubmittedAt: ToTime(m.GetSubmittedAt()),
+		FinishedAt:  ToTime(m.GetFinishedAt()),
+		Timings:     ToTimings(m.GetBill()),
+		BackingOff:  m.GetBackingOff(),
+		Trace:       m.GetTrace(),
+		SubmittedBy: m.GetSubmittedBy(),
+		Repository:  m.GetRepository(),
+	}
+}
+
+// FromAttemptID returns the message of an attempt's token.
+func FromAttemptID(t task.AttemptID) *ecsv1.Token {
+	return &ecsv1.Token{Task: string(t.Task), Attempt: int32(t.Attempt), Epoch: t.Epoch}
+}
+
+// ToAttemptID returns the token of a message.
+func ToAttemptID(m *ecsv1.Token) task.AttemptID {
+	return task.AttemptID{Task: task.ID(m.GetTask()), Attempt: int(m.GetAttempt()), Epoch: m.GetEpoch()}
+}
+
+// TakeProof proves that an agent received the order to fetch an output: SHA-256 over the
+// sizes and hashes in the order, which no other agent knows.
+func TakeProof(m *ecsv1.Take) []byte {
+	sum := sha256.New()
+	for _, h := range []*ecsv1.Held{m.GetStdout(), m.GetStderr(), m.GetOutputs()} {
+		sum.Write(h.GetSha256())
+	}
+	return sum.Sum(nil)
+}
+
+// FromAttemptIDs returns the messages of several tokens.
+func FromAttemptIDs(attemptIDs []task.AttemptID) []*ecsv1.Token {
+	return each(attemptIDs, FromAttemptID)
+}
+
+// ToAttemptIDs returns the tokens of several messages.
+func ToAttemptIDs(messages []*ecsv1.Token) []task.AttemptID { return each(messages, ToAttemptID) }
+
+// FromError returns the message of a refusal, or nil. Faults are merged into the text;
+// they are found before a request is forwarded.
+func FromError(e *task.Error) *ecsv1.Refusal {
+	if e == nil {
+		return nil
+	}
+	return &ecsv1.Refusal{Code: string(e.Code), Message: e.Error()}
+}
+
+// ToError returns the refusal of a message, or nil. Use ToErr if an error interface is
+// needed: a nil *task.Error in an interface is not nil.
+func ToError(m *ecsv1.Refusal) *task.Error {
+	if m == nil {
+		return nil
+	}
+	return &task.Error{Code: task.Code(m.GetCode()), Message: m.GetMessage()}
+}
+
+// RefusalOf returns the message of the *task.Error in err's chain, or nil.
+func RefusalOf(err error) *ecsv1.Refusal {
+	if refusal, ok := errors.AsType[*task.Error](err); ok {
+		return FromError(refusal)
+	}
+	return nil
+}
+
+// ToErr is like ToError, but returns a nil error if there is no refusal.
+func ToErr(m *ecsv1.Refusal) error {
+	if m == nil {
+		return nil
+	}
+	return ToError(m)
+}
+
+// FromTime returns nanoseconds since the Unix epoch, 0 for the zero time. Times outside
+// the years 1678 to 2262 are not supported.
+func FromTime(t time.Time) int64 {
+	if t.IsZero() {
+		return 0
+	}
+	return t.UnixNano()
+}
+
+// ToTime is the inverse of FromTime, in UTC.
+func ToTime(nanos int64) time.Time {
+	if nanos == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, nanos).UTC()
+}
+
+// each converts a list. An empty one becomes nil, as it does on the wire.
+func each[A, B any](in []A, convert func(A) B) []B {
+	if len(in) == 0 {
+		return nil
+	}
+	out := make([]B, len(in))
+	for i, v := range in {
+		out[i] = convert(v)
+	}
+	return out
+}
+
+// nilIfEmpty returns nil for an empty map, because that is what it becomes when it is written and
+// read again. Protobuf decodes a field with the wrong wire type as an empty map (impl/codec_map.go).
+func nilIfEmpty(m map[string]string) map[string]string {
+	if len(m) == 0 {
+		return nil
+	}
+	return m
+}

@@ -1,0 +1,34 @@
+// Package text reads text as editors save it, and finds the name that somebody probably meant.
+package text
+
+import (
+	"bytes"
+	"fmt"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+// Decode returns the text of a file in UTF-8. A byte-order mark, which editors on Windows
+// write, is removed and says whether the file is in UTF-8 or UTF-16. Nothing marks the
+// older encodings, so text in one of them gives an error with its line.
+func Decode(file []byte) ([]byte, error) {
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), file)
+	if err != nil {
+		return nil, fmt.Errorf("decode the text: %w", err)
+	}
+	if utf8.Valid(text) {
+		return text, nil
+	}
+	at := 0
+	for {
+		r, size := utf8.DecodeRune(text[at:])
+		if r == utf8.RuneError && size <= 1 {
+			break
+		}
+		at += size
+	}
+	return nil, fmt.Errorf("line %d has the byte 0x%02x, which is not UTF-8: the file is probably saved in Latin-1 or Windows-1252; save it as UTF-8",
+		1+bytes.Count(text[:at], []byte("\n")), text[at])
+}

@@ -1,0 +1,108 @@
+// Package fleet runs many agents with in-memory engines in one process, to measure the
+// control nodes alone. Everything except the engine and gossip is real: sessions with
+// mutual TLS, leases, the spool, reports.
+package fleet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	_ "net/http/pprof" // on the default mux, which only -debug serves
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"ecs/agent"
+	"ecs/agent/runtime/fake"
+	"ecs/agent/spool"
+	"ecs/internal/daemon"
+	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
+	"ecs/internal/task"
+	"ecs/internal/telemetry"
+)
+
+// Config is the configuration of a fleet. All fields except Dir and Debug are required.
+type Config struct {
+	ClusterDir string   // of a dev cluster, whose authority signs the agents' certificates
+	Controls   []string // gRPC addresses
+	Agents     int
+	Zones      []string
+	Capacity   task.Capacity // of each agent
+	Dir        string        // for the agents' spools; empty: the system's default
+	Debug      string        // address for profiles, host:port; empty: none
+}
+
+// Run runs the agents until ctx ends and all of them have left.
+func Run(ctx context.Context, cfg Config) error {
+	ca, err := clusterfiles.OpenCA(cfg.ClusterDir)
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp(cfg.Dir, "ecs-fleet-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	if cfg.Debug != "" {
+		go func() { _ = http.ListenAndServe(cfg.Debug, nil) }() // ends with the process
+	}
+	// The in-memory engines are not part of the measurement, so their garbage is
+	// collected less often.
+	debug.SetGCPercent(400)
+	var running sync.WaitGroup
+	failed := make(chan error, cfg.Agents)
+	for i := range cfg.Agents {
+		a, err := newAgent(cfg, ca, i, filepath.Join(dir, fmt.Sprint(i)))
+		if err != nil {
+			return err
+		}
+		running.Go(func() { failed <- a.Run(ctx) })
+	}
+	running.Wait()
+	close(failed)
+	var all []error
+	for err := range failed {
+		all = append(all, err)
+	}
+	return errors.Join(all...)
+}
+
+func newAgent(cfg Config, ca *pki.CA, i int, dir string) (*agent.Agent, error) {
+	name := fmt.Sprintf("fleet%04d", i)
+	cert, key, err := ca.Issue(pki.Identity{Cluster: ca.Cluster(), Role: pki.RoleAgent, ID: name}, []string{"127.0.0.1"}, time.Now(), 24*time.Hour)
+	if err != nil {
+		return nil, err
+	}
+	node, err := pki.NewNode(ca.CertPEM(), cert, key)
+	if err != nil {
+		return nil, err
+	}
+	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
+	files, err := spool.Open(dir, 1<<30, log)
+	if err != nil {
+		return nil, err
+	}
+	engine := fake.NewEngine()
+	// 200 agents would read the kernel's boot time continuously. The machine does not
+	// sleep during the measurement, so a monotonic clock is enough.
+	began := time.Now()
+	now := func() time.Duration { return time.Since(began) }
+	engine.SetClock(now)
+	dial := daemon.Dialer(node, pki.RoleControl)
+	never := make(chan struct{})
+	return agent.New(agent.Config{
+		ID: task.NodeID(name), Name: name, Zone: cfg.Zones[i%len(cfg.Zones)], Version: "fleet", Capacity: cfg.Capacity,
+		OutputAddr: "127.0.0.1:9", // not used: the output of the programs fits into the replicated state
+		Runtime:    engine, Images: engine.Images(), Spool: files,
+		Controls: func() ([]string, <-chan struct{}) { return cfg.Controls, never },
+		Dial:     func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
+		Now:      now, Grace: -1, Log: log, Metrics: telemetry.Discard(),
+	}), nil
+}

@@ -1,0 +1,47 @@
+package placement
+
+import "testing"
+
+// The cost of a placement must grow with the logarithm of the number of nodes. The test
+// counts comparisons, so its result does not depend on the machine's load.
+func TestPlacementGrowsWithTheLogarithmOfTheNodes(t *testing.T) {
+	steps := func(nodes int) float64 {
+		r, err := Run(nodes, 2000, 10)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.Placed != 2000 {
+			t.Fatalf("%d nodes: got %d placements, want 2000", nodes, r.Placed)
+		}
+		return float64(r.Steps) / float64(r.Placed)
+	}
+	small, large := steps(100), steps(10_000)
+	t.Logf("steps per placement: %.1f on 100 nodes, %.1f on 10,000", small, large)
+	// 33 nodes in a zone are 6 levels, 3,333 are 12.
+	if large > 3*small {
+		t.Errorf("got %.1f steps on 10,000 nodes, want at most three times the %.1f on 100", large, small)
+	}
+}
+
+// Nobody should notice how long the queue is. The test counts comparisons, so its result does not
+// depend on the machine's load.
+func TestALongQueueCostsNoMoreThanAShortOne(t *testing.T) {
+	for _, owners := range []int{1, 50} {
+		steps := func(waiting int) int {
+			q, err := NewQueue(waiting, owners)
+			if err != nil {
+				t.Fatal(err)
+			}
+			before := q.Steps()
+			for range 100 {
+				if err := q.Step(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			return q.Steps() - before
+		}
+		if short, long := steps(100), steps(20_000); long > 2*short {
+			t.Errorf("%d owners: got %d steps with 20,000 waiting tasks, want at most twice the %d with 100", owners, long, short)
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package gce
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// regions are the regions with their zones. Some have no zone a.
+var regions = map[string][]string{
+	"europe-west1": {"europe-west1-b", "europe-west1-c", "europe-west1-d"},
+	"us-central1":  {"us-central1-a", "us-central1-b", "us-central1-c", "us-central1-f"},
+	"us-east1":     {"us-east1-b", "us-east1-c", "us-east1-d"},
+}
+
+// machineTypes are the numbers of CPUs and the MB of memory of machine types.
+var machineTypes = map[string][2]int{
+	"e2-micro": {2, 1024}, "e2-small": {2, 2048}, "e2-medium": {2, 4096},
+	"e2-standard-2": {2, 8192}, "e2-standard-4": {4, 16384}, "e2-standard-8": {8, 32768}, "e2-standard-16": {16, 65536},
+	"n2-standard-2": {2, 8192}, "n2-standard-4": {4, 16384}, "n2-standard-8": {8, 32768},
+	"n2d-standard-2": {2, 8192}, "n2d-standard-4": {4, 16384}, "n2d-standard-8": {8, 32768},
+	"n4-standard-2": {2, 8192}, "n4-standard-4": {4, 16384}, "n4-standard-8": {8, 32768},
+	"n1-standard-1": {1, 3840}, "n1-standard-2": {2, 7680}, "n1-standard-4": {4, 15360},
+	"c3-standard-4": {4, 16384}, "c3-standard-8": {8, 32768}, "c4-standard-2": {2, 7168}, "c4-standard-4": {4, 15360},
+}
+
+// images are the families of public images by project, with the newest image of each.
+var images = map[string]map[string]string{
+	"debian-cloud":    {"debian-12": "debian-12-bookworm-v20261110", "debian-13": "debian-13-trixie-v20261110"},
+	"ubuntu-os-cloud": {"ubuntu-2404-lts-amd64": "ubuntu-2404-noble-amd64-v20261112"},
+}
+
+// addCatalog adds what Google offers to all projects.
+func (s *Server) addCatalog() {
+	for _, zones := range regions {
+		for _, zone := range zones {
+			place := "projects/" + s.config.Project + "/zones/" + zone
+			for name, size := range machineTypes {
+				s.add(&record{path: place + "/machineTypes/" + name, body: map[string]any{"guestCpus": size[0], "memoryMb": size[1]}}, "MachineType")
+			}
+			for _, name := range []string{"pd-standard", "pd-balanced", "pd-ssd", "hyperdisk-balanced"} {
+				s.add(&record{path: place + "/diskTypes/" + name, body: map[string]any{}}, "DiskType")
+			}
+		}
+	}
+	for project, families := range images {
+		place := "projects/" + project + "/global/images/"
+		for family, name := range families {
+			image := &record{path: place + name, body: map[string]any{"family": family, "status": "READY", "diskSizeGb": "10", "architecture": "X86_64"}}
+			s.add(image, "Image")
+			// The family is another path of the same image.
+			s.resources[place+"family/"+family] = image
+		}
+	}
+}
+
+// places are the paths in which a collection can have resources.
+func (s *Server) places(collection string) []string {
+	project := "projects/" + s.config.Project + "/"
+	places := []string{project + "global"}
+	for region, zones := range regions {
+		places = append(places, project+"regions/"+region)
+		for _, zone := range zones {
+			places = append(places, project+"zones/"+zone)
+		}
+	}
+	slices.Sort(places)
+	if collection == "operations" {
+		return places
+	}
+	zonal := slices.Contains([]string{"instances", "instanceGroups", "disks", "machineTypes", "diskTypes"}, collection)
+	regional := slices.Contains([]string{"subnetworks", "addresses", "forwardingRules", "backendServices", "healthChecks"}, collection)
+	return slices.DeleteFunc(places, func(place string) bool {
+		return zonal != strings.Contains(place, "/zones/") && (zonal || regional) || !zonal && strings.Contains(place, "/zones/")
+	})
+}
+
+// checkPlace refuses a project, region or zone that does not exist.
+func (s *Server) checkPlace(c *call) *apiError {
+	if project := c.vars["project"]; project != s.config.Project && (images[project] == nil || c.Method != http.MethodGet) {
+		return notFound("projects/" + project)
+	}
+	if strings.HasPrefix(c.method.ID, "compute.regions.") || strings.HasPrefix(c.method.ID, "compute.zones.") {
+		return nil
+	}
+	if name := c.vars["region"]; name != "" && regions[name] == nil {
+		return invalidf("region", name, "Unknown region.")
+	}
+	if zone := c.vars["zone"]; zone != "" && !slices.Contains(regions[region(zone)], zone) {
+		return invalidf("zone", zone, "Unknown zone.")
+	}
+	return nil
+}
+
+// placeCall serves the project, its regions and its zones.
+func (s *Server) placeCall(c *call, kind, verb string) (any, *apiError) {
+	project := "projects/" + s.config.Project
+	all := make(map[string]map[string]any)
+	for name, zones := range regions {
+		path := project + "/regions/" + name
+		links := make([]any, len(zones))
+		for i, zone := range zones {
+			links[i] = link(project + "/zones/" + zone)
+			all[project+"/zones/"+zone] = placeBody("zone", project+"/zones/"+zone, map[string]any{"region": link(path)})
+		}
+		all[path] = placeBody("region", path, map[string]any{"zones": links, "quotas": s.quotas(name)})
+	}
+	all[project] = placeBody("project", project, map[string]any{
+		"defaultServiceAccount": fmt.Sprintf("%d-compute@developer.gserviceaccount.com", s.config.ProjectNumber),
+		"quotas":                []any{},
+	})
+	switch {
+	case verb == "list" && kind != "projects":
+		return s.list(c, c.path, all)
+	case verb == "get" && all[c.path] != nil:
+		return all[c.path], nil
+	case verb == "get":
+		return nil, notFound(c.path)
+	}
+	return nil, notImplemented(c)
+}
+
+func placeBody(kind, path string, body map[string]any) map[string]any {
+	body["kind"] = "compute#" + kind
+	body["name"] = name(path)
+	body["selfLink"] = link(path)
+	if kind != "project" {
+		body["status"] = "UP"
+	}
+	return body
+}

@@ -1,0 +1,284 @@
+package statuspage
+
+import (
+	"cmp"
+	"math"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Point is a point of a metric.
+type Point struct {
+	At      time.Time // as rounded by Cachet
+	Value   float64
+	Counter int // how many points were merged
+}
+
+// Cachet is a stand-in for the API of Cachet 2.4 or of the core of Cachet 3.
+type Cachet struct {
+	Version int
+	Token   string
+	// Zone is the time zone of the status page; nil: UTC.
+	Zone *time.Location
+
+	mu                  sync.Mutex
+	last                int
+	components, metrics map[int]object
+	points              map[int][]Point
+}
+
+// Components returns the status number of each component, by name.
+func (c *Cachet) Components() map[string]int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := make(map[string]int)
+	for _, o := range c.components {
+		all[o["name"].(string)] = int(o["status"].(float64))
+	}
+	return all
+}
+
+// SetStatus changes the status of a component, as an operator does on the dashboard.
+func (c *Cachet) SetStatus(name string, status int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, o := range c.components {
+		if o["name"] == name {
+			o["status"] = float64(status)
+		}
+	}
+}
+
+// Points returns the points of each metric, by name, the oldest first.
+func (c *Cachet) Points() map[string][]Point {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := make(map[string][]Point)
+	for id, o := range c.metrics {
+		points := slices.Clone(c.points[id])
+		slices.SortFunc(points, func(a, b Point) int { return a.At.Compare(b.At) })
+		all[o["name"].(string)] = points
+	}
+	return all
+}
+
+// AddMetric adds a metric with a threshold, in minutes.
+func (c *Cachet) AddMetric(name string, threshold int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.add(&c.metrics, object{"name": name, "threshold": float64(threshold)})
+}
+
+func (c *Cachet) add(to *map[int]object, o object) int {
+	if *to == nil {
+		*to = make(map[int]object)
+	}
+	c.last++
+	o["id"] = c.last
+	(*to)[c.last] = o
+	return c.last
+}
+
+// ServeHTTP implements http.Handler.
+func (c *Cachet) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	prefix, authorized := "/api/v1/", r.Header.Get("X-Cachet-Token") == c.Token
+	if c.Version == 3 {
+		prefix, authorized = "/api/", r.Header.Get("Authorization") == "Bearer "+c.Token
+	}
+	path, ok := strings.CutPrefix(r.URL.Path, prefix)
+	parts := strings.Split(path, "/")
+	list, kinds := &c.components, c.componentKinds(r.Method == http.MethodPost)
+	if parts[0] == "metrics" {
+		list, kinds = &c.metrics, c.metricKinds(r.Method == http.MethodPost)
+	}
+	id := 0
+	if len(parts) > 1 {
+		id, _ = strconv.Atoi(parts[1])
+	}
+	switch {
+	case !ok, parts[0] != "components" && parts[0] != "metrics", id != 0 && (*list)[id] == nil:
+		answer(w, http.StatusNotFound, object{"message": "Not found."})
+	case !authorized && r.Method != http.MethodGet:
+		answer(w, http.StatusUnauthorized, object{"message": "Unauthenticated."})
+	case len(parts) == 3 && parts[2] == "points":
+		c.servePoints(w, r, id)
+	case r.Method == http.MethodGet:
+		c.list(w, r, *list)
+	case r.Method == http.MethodDelete:
+		delete(*list, id)
+		w.WriteHeader(http.StatusNoContent)
+	default:
+		c.put(w, r, list, id, kinds)
+	}
+}
+
+func (c *Cachet) componentKinds(create bool) map[string]any {
+	if create {
+		return map[string]any{"name!": "", "description": "", "status!": 1, "enabled": true}
+	}
+	return map[string]any{"status": 1}
+}
+
+func (c *Cachet) metricKinds(create bool) map[string]any {
+	switch {
+	case !create:
+		return map[string]any{"threshold": 1}
+	case c.Version == 2:
+		return map[string]any{"name!": "", "suffix!": "", "description": "", "default_value!": 1, "calc_type": 1,
+			"display_chart": 1, "places": 1, "default_view": 1, "threshold": 1, "visible": 1}
+	}
+	return map[string]any{"name!": "", "suffix!": "", "description": "", "calc_type": 1, "display_chart": true, "places": 1, "threshold": 1}
+}
+
+func (c *Cachet) invalid(w http.ResponseWriter, text string) {
+	if c.Version == 2 {
+		answer(w, http.StatusBadRequest, object{"errors": []object{{"status": 400, "title": "Bad Request", "detail": text}}})
+		return
+	}
+	answer(w, http.StatusUnprocessableEntity, object{"message": text, "errors": object{}})
+}
+
+func (c *Cachet) put(w http.ResponseWriter, r *http.Request, list *map[int]object, id int, kinds map[string]any) {
+	body, err := read(r, kinds)
+	if err != nil {
+		c.invalid(w, err.Error())
+		return
+	}
+	if minutes, is := body["threshold"].(float64); is && (minutes == 0 || math.Mod(60, minutes) != 0) {
+		c.invalid(w, "the threshold must divide 60")
+		return
+	}
+	if status, is := body["status"].(float64); is && (c.Version == 2 && status > 4 || c.Version == 3 && (status < 1 || status > 6)) {
+		c.invalid(w, "there is no such status")
+		return
+	}
+	status := http.StatusOK
+	if id == 0 {
+		id = c.add(list, body)
+		if c.Version == 3 {
+			status = http.StatusCreated
+		}
+	} else {
+		for name, value := range body {
+			(*list)[id][name] = value
+		}
+	}
+	answer(w, status, object{"data": c.shown((*list)[id])})
+}
+
+// shown returns an item as the version shows it.
+func (c *Cachet) shown(o object) any {
+	if c.Version == 2 {
+		return o
+	}
+	attributes := make(object)
+	for name, value := range o {
+		attributes[name] = value
+	}
+	if status, is := o["status"]; is {
+		attributes["status"] = object{"human": "some", "value": status}
+	}
+	return object{"id": "1", "type": "items", "attributes": attributes}
+}
+
+func (c *Cachet) list(w http.ResponseWriter, r *http.Request, all map[int]object) {
+	items := []any{}
+	for _, o := range all {
+		enabled, known := o["enabled"].(bool)
+		if c.Version == 3 && known && r.URL.Query().Get("filter[enabled]") != strconv.FormatBool(enabled) {
+			continue
+		}
+		items = append(items, o)
+	}
+	slices.SortFunc(items, func(a, b any) int { return cmp.Compare(a.(object)["id"].(int), b.(object)["id"].(int)) })
+	c.page(w, r, items)
+}
+
+func (c *Cachet) page(w http.ResponseWriter, r *http.Request, items []any) {
+	size, _ := strconv.Atoi(r.URL.Query().Get("per_page"))
+	number, _ := strconv.Atoi(r.URL.Query().Get("page"))
+	size, number = min(cmp.Or(size, 15), 100), cmp.Or(number, 1)
+	items = items[min((number-1)*size, len(items)):]
+	items = items[:min(size, len(items))]
+	shown := []any{}
+	for _, i := range items {
+		shown = append(shown, c.shown(i.(object)))
+	}
+	answer(w, http.StatusOK, object{"data": shown})
+}
+
+func (c *Cachet) servePoints(w http.ResponseWriter, r *http.Request, metric int) {
+	zone := c.Zone
+	if zone == nil || c.Version == 2 && r.Header.Get("Time-Zone") == "UTC" {
+		zone = time.UTC
+	}
+	show := func(p Point) object {
+		text := p.At.In(zone).Format(time.DateTime)
+		if c.Version == 2 {
+			return object{"value": p.Value, "counter": p.Counter, "created_at": text}
+		}
+		return object{"value": p.Value, "counter": p.Counter, "created": object{"human": "before", "string": text}}
+	}
+	if r.Method == http.MethodGet {
+		points := slices.Clone(c.points[metric])
+		if c.Version == 2 || r.URL.Query().Get("sort") == "-created_at" {
+			slices.SortStableFunc(points, func(a, b Point) int { return b.At.Compare(a.At) })
+		}
+		items := []any{}
+		for _, p := range points {
+			items = append(items, show(p))
+		}
+		c.page(w, r, items)
+		return
+	}
+	body, err := read(r, map[string]any{"value!": 1.0, "timestamp": 1})
+	if err != nil {
+		c.invalid(w, err.Error())
+		return
+	}
+	at := time.Now()
+	if seconds, is := body["timestamp"].(float64); is {
+		at = time.Unix(int64(seconds), 0)
+	}
+	point := c.keep(metric, at, body["value"].(float64))
+	status := http.StatusOK
+	if c.Version == 3 {
+		status = http.StatusCreated
+	}
+	answer(w, status, object{"data": c.shown(show(point))})
+}
+
+// keep adds a point, or merges it with another one as the version does.
+func (c *Cachet) keep(metric int, at time.Time, value float64) Point {
+	threshold := time.Duration(c.metrics[metric]["threshold"].(float64)) * time.Minute
+	points := c.points[metric]
+	merged := -1
+	for i, p := range points {
+		if c.Version == 2 && p.Value == value && !p.At.Before(time.Now().Add(time.Minute-threshold).Truncate(time.Minute)) {
+			merged = i
+			break
+		}
+		if c.Version == 3 && (merged < 0 || points[merged].At.Before(p.At)) {
+			merged = i // the newest one
+		}
+	}
+	if c.Version == 3 && merged >= 0 && at.Truncate(time.Minute).Sub(points[merged].At.Truncate(time.Minute)).Abs() >= threshold {
+		merged = -1
+	}
+	if merged >= 0 {
+		points[merged].Counter++
+		return points[merged]
+	}
+	if c.points == nil {
+		c.points = make(map[int][]Point)
+	}
+	p := Point{At: at.Round(30 * time.Second), Value: value, Counter: 1}
+	c.points[metric] = append(points, p)
+	return p
+}
