@@ -19,7 +19,7 @@ import (
 	"ecs/control/auth"
 	"ecs/control/state"
 	"ecs/internal/access"
-	"ecs/internal/daemon"
+	"ecs/internal/node"
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/internal/task"
@@ -95,9 +95,9 @@ func (a *authority) apply(c state.Command) {
 	}
 }
 
-func (a *authority) renewal(n *pki.Node, file string) *daemon.Renewal {
-	return &daemon.Renewal{Node: n, File: file, Controls: func() []string { return []string{"127.0.0.1:1", a.addr} },
-		Dial: daemon.Dialer(n, pki.RoleControl), Log: a.s.cfg.Log, Again: 20 * time.Millisecond}
+func (a *authority) renewal(n *pki.Node, file string) *node.Renewal {
+	return &node.Renewal{Node: n, File: file, Controls: func() []string { return []string{"127.0.0.1:1", a.addr} },
+		Dial: node.Dialer(n, pki.RoleControl), Log: a.s.cfg.Log, Again: 20 * time.Millisecond}
 }
 
 // until waits for a condition while run runs.
@@ -142,7 +142,7 @@ func TestANodesCertificateIsRenewedLongBeforeItsEnd(t *testing.T) {
 func TestARevokedNodeGetsNoCertificateAndLosesItsConnections(t *testing.T) {
 	a := newAuthority(t)
 	n, _ := a.issue(pki.RoleAgent, "bad", time.Now(), time.Hour)
-	conn, err := daemon.Dialer(n, pki.RoleControl)(a.addr)
+	conn, err := node.Dialer(n, pki.RoleControl)(a.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +163,7 @@ func TestARevokedNodeGetsNoCertificateAndLosesItsConnections(t *testing.T) {
 	a.apply(state.RevokeCertificate{Certificate: access.Revoked{Node: "bad"}})
 	until(t, "the revoked one's connection is cut", func(context.Context) error { return nil }, func() bool { return renew() != nil })
 	other, _ := a.issue(pki.RoleAgent, "good", time.Now(), time.Hour)
-	conn2, err := daemon.Dialer(other, pki.RoleControl)(a.addr)
+	conn2, err := node.Dialer(other, pki.RoleControl)(a.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,7 +177,7 @@ func TestARevokedNodeGetsNoCertificateAndLosesItsConnections(t *testing.T) {
 func TestRenewalIsJudgedByARecordThatIsUpToDate(t *testing.T) {
 	a := newAuthority(t)
 	n, _ := a.issue(pki.RoleAgent, "bad", time.Now(), time.Hour)
-	conn, err := daemon.Dialer(n, pki.RoleControl)(a.addr)
+	conn, err := node.Dialer(n, pki.RoleControl)(a.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -266,7 +266,7 @@ func TestATokenEndsWithTheKeyThatMadeIt(t *testing.T) {
 func TestAgentsAreToldNothingByARecordThatIsBehind(t *testing.T) {
 	a := newAuthority(t)
 	agent, _ := a.issue(pki.RoleAgent, "a1", time.Now(), time.Hour)
-	conn, err := daemon.Dialer(agent, pki.RoleControl)(a.addr)
+	conn, err := node.Dialer(agent, pki.RoleControl)(a.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -339,8 +339,8 @@ func TestAgentsAreToldWhatIsRevoked(t *testing.T) {
 	if refused() {
 		t.Fatal("refused before it was revoked")
 	}
-	watch := &daemon.RevocationWatch{Node: agent, Controls: func() []string { return []string{a.addr} },
-		Dial: daemon.Dialer(agent, pki.RoleControl), Log: a.s.cfg.Log}
+	watch := &node.RevocationWatch{Node: agent, Controls: func() []string { return []string{a.addr} },
+		Dial: node.Dialer(agent, pki.RoleControl), Log: a.s.cfg.Log}
 	a.apply(state.RevokeCertificate{Certificate: access.Revoked{Serial: "ab"}})
 	ctx, cancel := context.WithCancel(t.Context())
 	watched := make(chan error, 1)

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"ecs/agent/runtime/docker"
-	"ecs/internal/daemon"
+	"ecs/internal/node"
 )
 
 // clean removes what agents of this cluster have left on the machine's engine, and in its
@@ -19,7 +19,7 @@ func (o *options) clean(ctx context.Context, log *slog.Logger) (err error) {
 		return nil // it was never part of a cluster
 	}
 	id := o.node.Identity()
-	data, err := daemon.OpenDataDir(o.DataDir, id.ID) // an agent that runs has it
+	data, err := node.OpenDataDir(o.DataDir, id.ID) // an agent that runs has it
 	if err != nil {
 		return err
 	}

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"ecs/agent"
-	"ecs/internal/daemon"
 	"ecs/internal/daemon/admin"
 	"ecs/internal/gossip"
+	"ecs/internal/node"
 	"ecs/internal/pki"
 )
 
@@ -45,9 +45,9 @@ func (l *leaving) begin(reason error) (began bool) {
 
 // notices has the agent leave at once when its machine is about to be switched off. A live
 // migration is no reason: task.FenceAhead says which pause the tasks survive.
-func (l *leaving) notices() daemon.Notices {
+func (l *leaving) notices() node.Notices {
 	nothing := func() {}
-	return daemon.Notices{Ends: func(within time.Duration) { l.begin(&agent.Preempt{Within: within}) }, Pauses: nothing, Over: nothing}
+	return node.Notices{Ends: func(within time.Duration) { l.begin(&agent.Preempt{Within: within}) }, Pauses: nothing, Over: nothing}
 }
 
 func (l *leaving) ended(err error) {
@@ -75,8 +75,8 @@ type adminNode struct {
 	about   admin.About
 	agent   *agent.Agent
 	members *gossip.Members
-	rings   *daemon.RingWatch
-	lookup  *daemon.Lookup
+	rings   *node.RingWatch
+	lookup  *node.Lookup
 	leaving *leaving
 }
 

@@ -15,6 +15,7 @@ import (
 	"ecs/agent/spool"
 	"ecs/internal/access"
 	"ecs/internal/daemon"
+	"ecs/internal/node"
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -28,10 +29,10 @@ type options struct {
 
 // given are an agent's settings, and the files that check has read.
 type given struct {
-	daemon.Place
-	daemon.Trust
+	node.Place
+	node.Trust
 	metrics                daemon.Metrics
-	signalfx               daemon.SignalFx
+	signalfx               node.SignalFx
 	outputAddr, healthAddr string
 	cpus                   daemon.CPUs
 	memory                 daemon.Bytes

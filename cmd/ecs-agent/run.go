@@ -25,6 +25,7 @@ import (
 	"ecs/internal/daemon"
 	"ecs/internal/daemon/admin"
 	"ecs/internal/gossip"
+	"ecs/internal/node"
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
@@ -41,7 +42,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	if err != nil {
 		return err
 	}
-	data, err := daemon.OpenDataDir(o.DataDir, id.ID)
+	data, err := node.OpenDataDir(o.DataDir, id.ID)
 	if err != nil {
 		return err
 	}
@@ -79,7 +80,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	members := gossip.New(gossiping)
 	process := ctx
 	ctx, leaving := withLeaving(ctx)
-	dial := daemon.Dialer(o.node, pki.RoleControl)
+	dial := node.Dialer(o.node, pki.RoleControl)
 	pulled := images.New(images.Config{Store: engine, DefaultRegistry: o.defaultRegistry, Insecure: o.insecure,
 		DenyLocal: o.localImages.Value == "deny", CacheBytes: int64(o.imageCache), CacheFile: data.Path("pulled-images.json"), Log: log, Metrics: measured})
 	files, err := emptyDir(data.Path("files"))
@@ -92,7 +93,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 		Images:    pulled,
 		Controls:  func() ([]string, <-chan struct{}) { return controls(members) },
 		Dial:      func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
-		DialAgent: daemon.Dialer(o.node, pki.RoleAgent), HandOver: grace(o.handOver),
+		DialAgent: node.Dialer(o.node, pki.RoleAgent), HandOver: grace(o.handOver),
 		Now: daemon.Boottime, JournalDir: data.Path("journal"), FilesDir: files, Grace: grace(o.grace), Removals: o.starts, Log: log, Metrics: measured,
 		WarmCount: o.warmCount, WarmMemory: int64(o.warmMemory),
 		Unfit: func() string { return errorText(outer.Healthy()) },
@@ -106,12 +107,12 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 			guard := &output.Guard{Peer: pki.FromContext, Grants: a}
 			return o.serveOutput(ctx, listener, guard, output.New(outputs, guard), output.NewAttach(a), telemetry.NewLogServer(ring, nil))
 		}}
-	renewal := daemon.Renewal{Node: o.node, Name: o.Name, File: data.RenewedCert(), Dial: dial, Log: log,
+	renewal := node.Renewal{Node: o.node, Name: o.Name, File: data.RenewedCert(), Dial: dial, Log: log,
 		Renewed:  func(end time.Time) { members.Update(func(m *gossip.Member) { m.CertificateEnds = end.Unix() }) },
 		Controls: func() []string { addrs, _ := controls(members); return addrs }}
-	revoked := daemon.RevocationWatch{Node: o.node, Controls: renewal.Controls, Dial: dial, Log: log}
-	rings := &daemon.RingWatch{Keys: gossiping.Keys, Controls: lookup.Controls(renewal.Controls), Dial: dial, Log: log,
-		Known: append(data.Controls(log), daemon.GuessControls(slices.Concat(o.Addresses(), peers))...)}
+	revoked := node.RevocationWatch{Node: o.node, Controls: renewal.Controls, Dial: dial, Log: log}
+	rings := &node.RingWatch{Keys: gossiping.Keys, Controls: lookup.Controls(renewal.Controls), Dial: dial, Log: log,
+		Known: append(data.Controls(log), node.GuessControls(slices.Concat(o.Addresses(), peers))...)}
 	services = append(services, renewal.Run, revoked.Run, rings.Run, func(ctx context.Context) error { pulled.Tidy(ctx); return nil })
 	if o.signalfx.Enabled() {
 		services = append(services, func(ctx context.Context) error { return o.signalfx.Run(ctx, exported, log, &o.Place, id) })
@@ -145,7 +146,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	}
 	if err == nil && leaving.hurried() {
 		log.Info("waiting for the machine to be switched off")
-		err = daemon.AwaitEnd(process) // after an error systemd starts the agent again
+		err = node.AwaitEnd(process) // after an error systemd starts the agent again
 	}
 	return err
 }

@@ -10,6 +10,7 @@ import (
 	"ecs/control"
 	"ecs/internal/daemon"
 	"ecs/internal/daemon/admin"
+	"ecs/internal/node"
 	"ecs/internal/pki"
 )
 
@@ -54,8 +55,8 @@ type operated struct {
 	*control.Server
 	o      *options
 	about  admin.About
-	rings  *daemon.RingWatch
-	lookup *daemon.Lookup
+	rings  *node.RingWatch
+	lookup *node.Lookup
 }
 
 // About implements admin.Node.

@@ -15,6 +15,7 @@ import (
 	"ecs/control/tracing"
 	"ecs/internal/access"
 	"ecs/internal/daemon"
+	"ecs/internal/node"
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/internal/pki/seal"
@@ -30,10 +31,10 @@ const defaultHtpasswd = "/etc/ecs/htpasswd"
 
 // options are the settings of a control node, and the data that check has read.
 type options struct {
-	daemon.Place
-	daemon.Trust
+	node.Place
+	node.Trust
 	metrics                                 daemon.Metrics
-	signalfx                                daemon.SignalFx
+	signalfx                                node.SignalFx
 	expect                                  int
 	httpAddr, healthAddr, rpcAddr, raftAddr string
 	htpasswd, sealKey                       string

@@ -20,6 +20,7 @@ import (
 	"ecs/internal/daemon"
 	"ecs/internal/daemon/admin"
 	"ecs/internal/gossip"
+	"ecs/internal/node"
 	"ecs/internal/pki"
 	"ecs/internal/telemetry"
 	"ecs/internal/version"
@@ -65,7 +66,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 		return err
 	}
 	log = log.With("node", id.ID)
-	data, err := daemon.OpenDataDir(o.DataDir, id.ID)
+	data, err := node.OpenDataDir(o.DataDir, id.ID)
 	if err != nil {
 		return err
 	}
@@ -137,12 +138,12 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	// The admin socket closes last, so that the operator sees the end of a leave.
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	var beside errgroup.Group
-	rings := &daemon.RingWatch{Keys: keys, Controls: lookup.Controls(server.ControlAddrs), Dial: daemon.Dialer(o.node, pki.RoleControl), Log: log,
-		Known: append(data.Controls(log), daemon.GuessControls(slices.Concat(o.Addresses(), peers))...)}
+	rings := &node.RingWatch{Keys: keys, Controls: lookup.Controls(server.ControlAddrs), Dial: node.Dialer(o.node, pki.RoleControl), Log: log,
+		Known: append(data.Controls(log), node.GuessControls(slices.Concat(o.Addresses(), peers))...)}
 	beside.Go(func() error { return admin.Serve(life, admitted, operated{server, o, about, rings, lookup}) })
 	beside.Go(func() error { data.KeepPeers(life, server.Members(), log); return nil })
 	beside.Go(func() error {
-		daemon.Notices{Ends: func(time.Duration) { server.Endangered(life, true) }, Pauses: func() { server.StepAside(life) },
+		node.Notices{Ends: func(time.Duration) { server.Endangered(life, true) }, Pauses: func() { server.StepAside(life) },
 			Over: func() { server.Endangered(life, false) }}.Watch(life, log)
 		return nil
 	})
@@ -173,8 +174,8 @@ func (o *options) config(ctx context.Context, log *slog.Logger, measured *teleme
 		Gossip: gossip.Config{Name: id.ID, Label: id.Cluster, BindAddr: o.GossipAddr,
 			Join: o.Addresses(), Rejoin: rejoin, Logger: log, Metrics: measured.Sink},
 		ServerCreds:     credentials.NewTLS(o.node.ServerTLS(pki.RoleControl, pki.RoleAgent)),
-		DialPeer:        daemon.Dialer(o.node, pki.RoleControl),
-		DialAgent:       daemon.Dialer(o.node, pki.RoleAgent),
+		DialPeer:        node.Dialer(o.node, pki.RoleControl),
+		DialAgent:       node.Dialer(o.node, pki.RoleAgent),
 		Peer:            pki.FromContext,
 		SnapshotEntries: uint64(o.snapshotEntries), SnapshotInterval: o.snapshotInterval,
 		Seal: o.box, Keys: o.keys, KeysRole: access.Role(o.role.Value), Limits: o.limits, Proxies: o.trusted, Registries: o.registries, Authority: o.authority, Guard: o.node, Log: log, Metrics: measured.Sink, MetricsHandler: measured.Handler(),
@@ -230,7 +231,7 @@ func closeTraces(ctx context.Context, traces *tracing.Tracer, log *slog.Logger) 
 func (o *options) renewing(ctx context.Context, log *slog.Logger, server *control.Server, file string) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
-	r := daemon.Renewal{Node: o.node, Name: o.Name, File: file, Controls: server.ControlAddrs, Dial: daemon.Dialer(o.node, pki.RoleControl), Log: log,
+	r := node.Renewal{Node: o.node, Name: o.Name, File: file, Controls: server.ControlAddrs, Dial: node.Dialer(o.node, pki.RoleControl), Log: log,
 		Renewed: server.CertificateEnds}
 	go func() {
 		defer close(ended)

@@ -20,8 +20,8 @@ import (
 
 	"ecs/control/replica"
 	"ecs/control/state"
-	"ecs/internal/daemon"
 	"ecs/internal/daemon/admin"
+	"ecs/internal/node"
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/ops/backup"
@@ -148,7 +148,7 @@ func restoreInto(data, id, raftAddr string, snapshot []byte) error {
 	if err := os.Mkdir(data, 0o700); err != nil {
 		return err
 	}
-	dir, err := daemon.OpenDataDir(data, id)
+	dir, err := node.OpenDataDir(data, id)
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"ecs/control/replica"
 	"ecs/control/state"
 	"ecs/internal/daemon"
+	"ecs/internal/node"
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/proto/api"
@@ -129,7 +130,7 @@ func (a *app) clusterRestore() *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("%s: %w", args[0], err)
 		}
-		return a.rebuild(dataDir, id.ID, func(data *daemon.DataDir, log *slog.Logger) (*replica.Recovery, error) {
+		return a.rebuild(dataDir, id.ID, func(data *node.DataDir, log *slog.Logger) (*replica.Recovery, error) {
 			if renewed != nil {
 				if err := os.WriteFile(data.RenewedCert(), renewed, 0o600); err != nil {
 					return nil, err
@@ -219,7 +220,7 @@ func (a *app) clusterRecover() *cobra.Command {
 		if err := a.sure(recoverWarning, yes); err != nil {
 			return err
 		}
-		return a.rebuild(dataDir, strings.TrimSpace(string(id)), func(data *daemon.DataDir, log *slog.Logger) (*replica.Recovery, error) {
+		return a.rebuild(dataDir, strings.TrimSpace(string(id)), func(data *node.DataDir, log *slog.Logger) (*replica.Recovery, error) {
 			return replica.Recover(data.Path("raft"), strings.TrimSpace(string(id)), log)
 		})
 	}
@@ -227,11 +228,11 @@ func (a *app) clusterRecover() *cobra.Command {
 }
 
 // rebuild locks the data directory while make replaces its content.
-func (a *app) rebuild(dataDir, id string, make func(*daemon.DataDir, *slog.Logger) (*replica.Recovery, error)) error {
+func (a *app) rebuild(dataDir, id string, make func(*node.DataDir, *slog.Logger) (*replica.Recovery, error)) error {
 	if err := becomeOwner(dataDir); err != nil {
 		return err
 	}
-	data, err := daemon.OpenDataDir(dataDir, id)
+	data, err := node.OpenDataDir(dataDir, id)
 	if err != nil {
 		return fmt.Errorf("can't lock the data directory; stop the daemon first: %w", err)
 	}

@@ -1,6 +1,5 @@
 // Package daemon is the common part of the daemons' main functions: settings from flags,
-// environment and a YAML file, signals, exit statuses, and the node's identity in its
-// data directory.
+// environment and a YAML file, signals, and exit statuses.
 package daemon
 
 import (

@@ -20,6 +20,7 @@ import (
 	"ecs/agent/spool"
 	"ecs/internal/daemon"
 	"ecs/internal/gossip"
+	identity "ecs/internal/node"
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
@@ -36,8 +37,8 @@ const (
 // processAgent is ecs-agent with the engine of package procs. Everything else is the same
 // as in ecs-agent.
 type processAgent struct {
-	daemon.Place
-	daemon.Trust
+	identity.Place
+	identity.Trust
 	outputAddr, healthAddr, witness string
 	cpus                            daemon.CPUs
 	memory                          daemon.Bytes
@@ -66,7 +67,7 @@ func (o *processAgent) check() (err error) {
 
 func (o *processAgent) run(ctx context.Context, log *slog.Logger, _ *telemetry.Ring) (err error) {
 	id := o.node.Identity()
-	data, err := daemon.OpenDataDir(o.DataDir, id.ID)
+	data, err := identity.OpenDataDir(o.DataDir, id.ID)
 	if err != nil {
 		return err
 	}
@@ -97,13 +98,13 @@ func (o *processAgent) run(ctx context.Context, log *slog.Logger, _ *telemetry.R
 		Self: gossip.Member{ID: id.ID, Role: string(pki.RoleAgent), Zone: o.Zone, Version: "chaos", MilliCPU: capacity.MilliCPU, Memory: capacity.Memory},
 		Name: id.ID, Keys: keys, Label: id.Cluster, BindAddr: o.GossipAddr, Join: o.Join, Logger: log, Metrics: telemetry.Discard(),
 	})
-	dial := daemon.Dialer(o.node, pki.RoleControl, new(staleReporter).option())
+	dial := identity.Dialer(o.node, pki.RoleControl, new(staleReporter).option())
 	a := agent.New(agent.Config{
 		ID: task.NodeID(id.ID), Name: o.Name, Zone: o.Zone, Version: "chaos", Capacity: capacity, OutputAddr: listener.Addr().String(),
 		Runtime: engine, Images: fake.NewEngine().Images(), Spool: files,
 		Controls:  func() ([]string, <-chan struct{}) { return controlAddrs(members) },
 		Dial:      func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
-		DialAgent: daemon.Dialer(o.node, pki.RoleAgent),
+		DialAgent: identity.Dialer(o.node, pki.RoleAgent),
 		Now:       daemon.Boottime, JournalDir: data.Path("journal"), Grace: -1, Log: log, Metrics: telemetry.Discard(),
 	})
 	guard := &output.Guard{Peer: pki.FromContext, Grants: a}

@@ -21,7 +21,7 @@ import (
 	"ecs/agent"
 	"ecs/agent/runtime/fake"
 	"ecs/agent/spool"
-	"ecs/internal/daemon"
+	"ecs/internal/node"
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/internal/task"
@@ -80,7 +80,7 @@ func newAgent(cfg Config, ca *pki.CA, i int, dir string) (*agent.Agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	node, err := pki.NewNode(ca.CertPEM(), cert, key)
+	identity, err := pki.NewNode(ca.CertPEM(), cert, key)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func newAgent(cfg Config, ca *pki.CA, i int, dir string) (*agent.Agent, error) {
 	began := time.Now()
 	now := func() time.Duration { return time.Since(began) }
 	engine.SetClock(now)
-	dial := daemon.Dialer(node, pki.RoleControl)
+	dial := node.Dialer(identity, pki.RoleControl)
 	never := make(chan struct{})
 	return agent.New(agent.Config{
 		ID: task.NodeID(name), Name: name, Zone: cfg.Zones[i%len(cfg.Zones)], Version: "fleet", Capacity: cfg.Capacity,

@@ -1,4 +1,4 @@
-package daemon
+package node
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 
 	"ecs/internal/pki"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -51,12 +52,8 @@ func followInTurn(ctx context.Context, controls func() []string, follow func(ctx
 		if err := errors.Join(faults...); err != nil {
 			failed(err)
 		}
-		again := time.NewTimer(askAgain/2 + rand.N(askAgain))
-		select {
-		case <-again.C:
-		case <-ctx.Done():
-			again.Stop()
-			return ctx.Err()
+		if err := wait.Sleep(ctx, askAgain/2+rand.N(askAgain)); err != nil {
+			return err
 		}
 	}
 }

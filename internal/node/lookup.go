@@ -1,4 +1,4 @@
-package daemon
+package node
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"ecs/internal/daemon"
 	"ecs/internal/gce"
 	"ecs/internal/gossip"
 )
@@ -46,7 +47,7 @@ type Lookup struct {
 func checkJoin(entry string) error {
 	cluster, ok := strings.CutPrefix(entry, byLabel)
 	if !ok {
-		return CheckAddr("join", entry)
+		return daemon.CheckAddr("join", entry)
 	}
 	if !gce.ValidCluster(cluster) {
 		return fmt.Errorf("--join %s: want %sCLUSTER with the value of the label %s: lower-case letters, digits and dashes", entry, byLabel, gce.LabelCluster)

@@ -1,4 +1,4 @@
-package daemon
+package node
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ecs/internal/daemon"
 	"ecs/internal/gce"
 	"ecs/internal/gossip"
 	"ecs/test/fake/gce/machines/metadata"
@@ -19,7 +20,7 @@ import (
 // A replaced control node is found again, and a cluster that is complete asks rarely.
 func TestControlNodesAreLookedUpWhenTheyAreMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := Place{Join: List{"10.9.9.9:7946", "gce:prod"}}
+		p := Place{Join: daemon.List{"10.9.9.9:7946", "gce:prod"}}
 		if got := p.Addresses(); !slices.Equal(got, []string{"10.9.9.9:7946"}) {
 			t.Errorf("got %v", got)
 		}

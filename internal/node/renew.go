@@ -1,17 +1,19 @@
-package daemon
+package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"time"
 
 	"google.golang.org/grpc"
 
+	"ecs/internal/atomicfile"
 	"ecs/internal/pki"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -19,8 +21,8 @@ import (
 const (
 	// renewWithin is the timeout of one renewal request.
 	renewWithin = 10 * time.Second
-	// renewAgain is the longest wait after a failure, plus or minus half of it. At that
-	// time a third of the certificate's lifetime is left, which is several days by
+	// renewAgain is the longest wait after a failure. When renewal begins,
+	// a third of the certificate's lifetime is left, which is several days by
 	// default.
 	renewAgain = 10 * time.Minute
 	// renewSoon is the wait after the first failure; it doubles each time. A node that
@@ -45,20 +47,12 @@ type Renewal struct {
 // Run renews the certificate each time two thirds of its lifetime are over, until ctx
 // ends.
 func (r *Renewal) Run(ctx context.Context) error {
-	most := r.Again
-	if most == 0 {
-		most = renewAgain
-	}
-	soon := min(renewSoon, most)
-	wait, again := time.Until(r.Node.RenewAt()), soon
+	backoff := wait.Backoff{First: renewSoon, Longest: cmp.Or(r.Again, renewAgain), Jitter: true}
+	pause := time.Until(r.Node.RenewAt())
 	told := ""
 	for {
-		due := time.NewTimer(max(wait, 0))
-		select {
-		case <-due.C:
-		case <-ctx.Done():
-			due.Stop()
-			return ctx.Err()
+		if err := wait.Sleep(ctx, pause); err != nil {
+			return err
 		}
 		err := r.renew(ctx)
 		if err == nil {
@@ -66,7 +60,8 @@ func (r *Renewal) Run(ctx context.Context) error {
 			if r.Renewed != nil {
 				r.Renewed(r.Node.Expires())
 			}
-			wait, again, told = time.Until(r.Node.RenewAt()), soon, ""
+			backoff.Reset()
+			pause, told = time.Until(r.Node.RenewAt()), ""
 			continue
 		}
 		if ctx.Err() != nil {
@@ -78,8 +73,7 @@ func (r *Renewal) Run(ctx context.Context) error {
 			r.Log.Warn("can't renew the certificate yet", "expires", r.Node.Expires(), "err", err)
 			warnOfEnding(r.Log, r.Node, r.Name)
 		}
-		wait = again/2 + rand.N(again)
-		again = min(2*again, most)
+		pause = backoff.Next()
 	}
 }
 
@@ -99,7 +93,7 @@ func (r *Renewal) renew(ctx context.Context) error {
 			faults = append(faults, fmt.Errorf("ask %s: %w", addr, err))
 			continue
 		}
-		if err := writeSynced(r.File, string(cert)); err != nil {
+		if err := atomicfile.WriteSync(r.File, cert, 0o600); err != nil {
 			r.Log.Error("the new certificate is in use, but can't be stored: a restart will use the old one", "path", r.File, "err", err)
 		}
 		return nil

@@ -1,4 +1,4 @@
-package daemon
+package node
 
 import (
 	"encoding/json"
@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 
+	"ecs/internal/atomicfile"
 	"ecs/internal/gossip"
 	"ecs/internal/pki/clusterfiles"
 )
@@ -40,7 +41,7 @@ func (d *DataDir) Keyring(fromSettings []byte) (*gossip.Keyring, error) {
 		if err != nil {
 			return err
 		}
-		return writeSynced(d.Path(clusterfiles.GossipRing), string(text)+"\n")
+		return atomicfile.WriteSync(d.Path(clusterfiles.GossipRing), append(text, '\n'), 0o600)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("use the gossip keys in %s: %w", d.Path(clusterfiles.GossipRing), err)

@@ -1,4 +1,4 @@
-package daemon
+package node
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"ecs/internal/atomicfile"
 	"ecs/internal/gossip"
 )
 
@@ -78,7 +79,7 @@ func (l *addressList) keep(d *DataDir, members *gossip.Members, log *slog.Logger
 	if len(now) == 0 || slices.Equal(now, l.written) {
 		return
 	}
-	if err := writeSynced(d.Path(l.file), strings.Join(now, "\n")+"\n"); err != nil {
+	if err := atomicfile.WriteSync(d.Path(l.file), []byte(strings.Join(now, "\n")+"\n"), 0o600); err != nil {
 		log.Warn("can't store the known control nodes", "err", err)
 	}
 	l.written = now

@@ -1,15 +1,17 @@
-package daemon
+// Package node keeps the identity of a node: its data directory, its certificate and gossip
+// keys, their renewal, and the peers that it knows. Agents and control nodes both use it.
+package node
 
 import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
 
-	"github.com/hashicorp/go-sockaddr"
+	"ecs/internal/atomicfile"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -55,7 +57,7 @@ func (d *DataDir) claim(id string) error {
 	case err != nil:
 		return err
 	case got == "":
-		return writeSynced(filepath.Join(d.path, idFile), id+"\n")
+		return atomicfile.WriteSync(d.Path(idFile), []byte(id+"\n"), 0o600)
 	case got != id:
 		return fmt.Errorf("the data directory %s belongs to node %s, but the certificate is for %s", d.path, got, id)
 	}
@@ -77,52 +79,8 @@ func (d *DataDir) owner() (id string, err error) {
 	return strings.TrimSpace(string(kept)), nil
 }
 
-// writeSynced replaces a file atomically, also if the machine crashes.
-func writeSynced(file, text string) error {
-	tmp, err := os.OpenFile(file+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = tmp.WriteString(text)
-	if err := errors.Join(err, tmp.Sync(), tmp.Close()); err != nil {
-		return err
-	}
-	return os.Rename(tmp.Name(), file)
-}
-
 // Path returns the path of a file in the directory.
 func (d *DataDir) Path(name string) string { return filepath.Join(d.path, name) }
 
 // Close unlocks the directory.
 func (d *DataDir) Close() error { return d.lock.Close() }
-
-// Advertise returns the host:port under which others reach a listener at listen. The host
-// is the given one, else the one in listen, else the machine's private address.
-func Advertise(listen, host string) (string, error) {
-	bound, port, err := net.SplitHostPort(listen)
-	if err != nil {
-		return "", err
-	}
-	if ip := net.ParseIP(bound); host == "" && bound != "" && (ip == nil || !ip.IsUnspecified()) {
-		host = bound
-	}
-	if host == "" {
-		if host, err = sockaddr.GetPrivateIP(); err != nil {
-			return "", fmt.Errorf("find this machine's address: %w", err)
-		}
-	}
-	if host == "" {
-		return "", errors.New("this machine has no private address; set one with --advertise")
-	}
-	return net.JoinHostPort(host, port), nil
-}
-
-// Loopback reports whether only this machine can reach a listener at listen.
-func Loopback(listen string) bool {
-	host, _, err := net.SplitHostPort(listen)
-	if err != nil {
-		return false
-	}
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
-}
