@@ -64,7 +64,6 @@ func (p *pid1) handleMessage(m initwire.Message) error {
 		if !p.warm && !p.link.resumed { // an agent with an order answers the Hello first, so this container is warm
 			p.warm = true
 			runtime.GC() // now, and not while the program starts
-			warmUp()
 		}
 	case initwire.StdinClose:
 		p.in.eof = true

@@ -63,7 +63,6 @@ func supervise() int {
 	if err != nil {
 		return fault("set up", err)
 	}
-	populate()
 	return p.run()
 }
 

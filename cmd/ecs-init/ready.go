@@ -1,11 +1,7 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
-	"io"
-	"os"
-	"strconv"
 	"syscall"
 	"unsafe"
 
@@ -13,61 +9,6 @@ import (
 
 	"ecs/agent/runtime/container/initwire"
 )
-
-// populate loads the pages that this process maps from its own file, so that an order
-// does not cause one page fault after the other; on a virtual machine each takes some
-// microseconds. The code is in the page cache, one copy for all containers. Kernels
-// before 5.14 don't support this, and load the pages when they are needed.
-func populate() {
-	maps, err := os.ReadFile("/proc/self/maps")
-	if err != nil {
-		return
-	}
-	for line := range bytes.Lines(maps) {
-		if start, size, advice, ok := fileMapping(line); ok {
-			_ = onThread(unix.SYS_MADVISE, start, size, advice)
-		}
-	}
-}
-
-// fileMapping parses a line of /proc/self/maps. For a mapped file it returns the address,
-// the size and the advice that loads its pages.
-func fileMapping(line []byte) (start, size, advice uintptr, ok bool) {
-	fields := bytes.Fields(line)
-	if len(fields) < 6 || fields[5][0] != '/' {
-		return 0, 0, 0, false
-	}
-	first, last, _ := bytes.Cut(fields[0], []byte("-"))
-	from, err1 := strconv.ParseUint(string(first), 16, 64)
-	to, err2 := strconv.ParseUint(string(last), 16, 64)
-	if err1 != nil || err2 != nil || to <= from {
-		return 0, 0, 0, false
-	}
-	advice = unix.MADV_POPULATE_READ
-	if fields[1][1] == 'w' {
-		advice = unix.MADV_POPULATE_WRITE
-	}
-	return uintptr(from), uintptr(to - from), advice, fields[1][0] == 'r'
-}
-
-// warmUp reads and writes an order without a receiver, so that the code, heap and stack
-// for the first real one are ready.
-func warmUp() {
-	var frames bytes.Buffer
-	o := initwire.StartRequest{Argv: []string{"sh"}, Env: completeEnv(nil, "/", false)}
-	if initwire.NewWriter(&frames).Send(initwire.Resume{}, o) != nil {
-		return
-	}
-	in, out := initwire.NewReader(&frames), initwire.NewWriter(io.Discard)
-	for {
-		f, err := in.Next()
-		if err != nil {
-			return
-		}
-		_ = out.Pass(f)
-		_, _ = f.Message()
-	}
-}
 
 // preparation is what the second stage prepares before it gets an order.
 type preparation struct {
@@ -100,11 +41,8 @@ func (b *preparation) open() error {
 	return nil
 }
 
-// prepareEarly does everything that does not depend on the order. It also runs the code
-// for an order without an effect, so that code and memory are ready. The order will come
-// from the returned reader.
-func prepareEarly(from io.Reader) (preparation, *initwire.Reader) {
-	populate()
+// prepareEarly does everything that does not depend on the start request.
+func prepareEarly() preparation {
 	var b preparation
 	b.err = b.open()
 	for s := uintptr(1); s <= lastSignal; s++ {
@@ -114,14 +52,5 @@ func prepareEarly(from io.Reader) (preparation, *initwire.Reader) {
 			b.ignored = append(b.ignored, s)
 		}
 	}
-	_, _ = openAccounts("/etc/passwd", "/etc/group").find("", nil)
-	_, _ = capget()
-	_, _ = lookPath("sh", []string{"PATH=" + defaultPath})
-	var first bytes.Buffer
-	_ = initwire.NewWriter(&first).Send(initwire.StartRequest{Argv: []string{"sh"}, Env: completeEnv(nil, "/", false)})
-	in := initwire.NewReader(io.MultiReader(&first, from))
-	if f, err := in.Next(); err == nil {
-		_, _ = initwire.ParseStartRequest(f.Payload)
-	}
-	return b, in
+	return b
 }

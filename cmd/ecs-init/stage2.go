@@ -64,8 +64,8 @@ func becomeProgram() {
 	runtime.LockOSThread()
 	unix.CloseOnExec(stageFD)
 	up := &stageConn{terminal: -1}
-	known, in := prepareEarly(up)
-	f, err := in.Next()
+	known := prepareEarly()
+	f, err := initwire.NewReader(up).Next()
 	if err != nil {
 		os.Exit(exitFault) // PID 1 has ended
 	}
