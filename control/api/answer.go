@@ -220,11 +220,9 @@ func writeTask(to io.Writer, v *api.Task, stdout, stderr []byte) error {
 	v.Stdout, v.Stderr = nil, nil
 	// The buffer is sized for the streams. The JSON of the task is written in one piece.
 	w := bufio.NewWriterSize(to, min(32<<10, 512+len(stdout)+len(stderr)))
-	b, err := marshalTask(v)
-	if err != nil {
+	if err := openObject(w, v); err != nil {
 		return err
 	}
-	w.Write(bytes.TrimSuffix(b, []byte("}")))
 	for _, s := range streams {
 		w.WriteString(`,"` + s.name + `":`)
 		if err := openObject(w, s.meta); err != nil {
