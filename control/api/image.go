@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 
 	"github.com/distribution/reference"
 )
@@ -26,41 +25,6 @@ func parseImage(s string) (string, error) {
 		return s + ":latest", nil
 	}
 	return s, nil
-}
-
-const (
-	// maxImages limits how many references are remembered, and maxImage the length of
-	// each. Registry names have no maximum length.
-	maxImages = 1000
-	maxImage  = 512
-)
-
-// knownImages remembers valid references, because checking one needs large regular
-// expressions and most tasks use the same few.
-type knownImages struct {
-	mu   sync.Mutex
-	refs map[string]string // by the reference in the request
-}
-
-// parse is parseImage with the cache.
-func (k *knownImages) parse(s string) (string, error) {
-	k.mu.Lock()
-	ref, ok := k.refs[s]
-	k.mu.Unlock()
-	if ok {
-		return ref, nil
-	}
-	ref, err := parseImage(s)
-	if err != nil || len(s) > maxImage {
-		return ref, err
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.refs == nil || len(k.refs) >= maxImages {
-		k.refs = make(map[string]string)
-	}
-	k.refs[s] = ref
-	return ref, nil
 }
 
 // parseTagged is parseImage for API v1.1, which requires a tag or digest.

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -31,29 +30,6 @@ func TestOnlyReferencesNameImages(t *testing.T) {
 		if got, err := parseImage(text); err == nil {
 			t.Errorf("parseImage(%q): got %q, want it refused", text, got)
 		}
-	}
-}
-
-func TestKnownImagesAreParsedTheSame(t *testing.T) {
-	var known knownImages
-	for range 2 {
-		for _, text := range []string{"busybox", "busybox:1", "busybox@" + digest, "", "Busybox", "cafe"} {
-			want, refused := parseImage(text)
-			if got, err := known.parse(text); got != want || (err == nil) != (refused == nil) {
-				t.Errorf("parse(%q): got %q, %v, want %q, %v", text, got, err, want, refused)
-			}
-		}
-	}
-	if got := len(known.refs); got != 3 {
-		t.Errorf("%d references are remembered, want the 3 valid ones", got)
-	}
-	for i := range 2 * maxImages {
-		_, _ = known.parse(fmt.Sprint("a:", i)) // all of these are valid
-	}
-	long := strings.Repeat("a", maxImage) + ".example.com/b:1"
-	_, err := known.parse(long)
-	if got := len(known.refs); err != nil || got > maxImages || known.refs[long] != "" {
-		t.Errorf("%d references are remembered (%v), want at most %d and not the long one", got, err, maxImages)
 	}
 }
 

@@ -56,6 +56,9 @@ func (p *parser) keyFields(o *strictjson.Fields) access.Key {
 	return k
 }
 
+// maxListItem is the maximum length of an item in a list of a key, in bytes.
+const maxListItem = 512
+
 // names reads a list of a key. An empty one differs from an absent one.
 func names(o *strictjson.Fields, name string) []string {
 	list := o.Texts(name)
@@ -64,8 +67,8 @@ func names(o *strictjson.Fields, name string) []string {
 		return nil
 	}
 	for i, text := range list {
-		if len(text) > maxImage || strings.TrimSpace(text) == "" {
-			o.Faults.Add(at(o.At(name), i), "", "must have 1 to %d bytes", maxImage)
+		if len(text) > maxListItem || strings.TrimSpace(text) == "" {
+			o.Faults.Add(at(o.At(name), i), "", "must have 1 to %d bytes", maxListItem)
 		}
 	}
 	return list

@@ -40,7 +40,6 @@ type request struct {
 type parser struct {
 	grammar *grammar
 	capAdd  []string // the capabilities that tasks may request
-	images  knownImages
 }
 
 // v2 parses the body of POST /v2/tasks. The error is a *task.Error that lists every
@@ -94,7 +93,7 @@ func (p *parser) v2(body []byte) (request, error) {
 // program reads the members that describe the program and its environment.
 func (p *parser) program(o *strictjson.Fields, r *request) {
 	s := &r.spec
-	s.Image = image(o, "image", p.images.parse)
+	s.Image = image(o, "image", parseImage)
 	if pull := strictjson.Choice(o, "pull", api.PullAlways, api.PullMissing, api.PullNever); pull != api.PullMissing {
 		s.Pull = task.PullPolicy(pull)
 	}

@@ -105,7 +105,8 @@ func (f *Faults) Err() error {
 // document, invalid UTF-8 and too deep nesting. It reports all duplicates, but stops at
 // the first fault that makes the rest unreadable; then ok is false.
 func Decode(body []byte, f *Faults) (root Value, ok bool) {
-	d := &decoder{body: body, faults: f, json: tokensOf(body)}
+	d := &decoder{body: body, faults: f, json: json.NewDecoder(bytes.NewReader(body))}
+	d.json.UseNumber()
 	root, err := d.value("", 0)
 	if err == nil && len(d.rest()) > 0 {
 		err = d.stop("", "%s", syntaxFault(body))
@@ -116,7 +117,7 @@ func Decode(body []byte, f *Faults) (root Value, ok bool) {
 
 type decoder struct {
 	body   []byte
-	json   tokens
+	json   *json.Decoder
 	faults *Faults
 }
 
