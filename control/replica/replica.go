@@ -182,7 +182,6 @@ type Node struct {
 	// up is set at Ready, and stays set after Run has returned.
 	up      atomic.Pointer[running]
 	started time.Time
-	log     *parallelLog // set by Run
 	// incarnation is known before the state is read from disk; nil on a node without state.
 	incarnation atomic.Pointer[state.IncarnationID]
 
@@ -253,10 +252,6 @@ func (n *Node) Run(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, closeStores())
 	}
-	var writer sync.WaitGroup
-	writing, written := context.WithCancel(context.WithoutCancel(ctx)) // ends after Raft
-	defer written()
-	writer.Go(func() { n.log.run(writing) })
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var loops sync.WaitGroup
@@ -274,8 +269,6 @@ func (n *Node) Run(ctx context.Context) error {
 	if errors.Is(err, errHung) {
 		return err // closing the stores would hang too
 	}
-	written()
-	writer.Wait()
 	return errors.Join(err, closeStores())
 }
 
@@ -288,7 +281,6 @@ func (n *Node) start(stores *Stores) (*running, error) {
 		up := n.up.Load()
 		return up != nil && leads(up.raft, term)
 	})
-	up.transport.awaitDisk = n.log.awaitDisk
 	up.transport.beat = n.cfg.HeartbeatTimeout / beatsPerTimeout
 	err := errors.Join(n.dropOutdatedLog(stores), n.loadIncarnation(stores.Stable))
 	if err == nil {

@@ -46,8 +46,7 @@ const (
 func (n *Node) openStores() (s *Stores, closeStores func() error, err error) {
 	if n.cfg.Stores != nil {
 		s = n.cfg.Stores
-		n.log = newParallelLog(n.guard(s.Log), n.leadsVoters, n.fail)
-		return &Stores{Log: n.log, Stable: s.Stable, Snapshots: s.Snapshots}, func() error { return nil }, nil
+		return &Stores{Log: n.guard(s.Log), Stable: s.Stable, Snapshots: s.Snapshots}, func() error { return nil }, nil
 	}
 	logDir := filepath.Join(n.cfg.Dir, "wal")
 	if err := os.MkdirAll(logDir, 0o700); err != nil {
@@ -70,8 +69,7 @@ func (n *Node) openStores() (s *Stores, closeStores func() error, err error) {
 		return nil, nil, errors.Join(fmt.Errorf("open the snapshots in %s: %w", n.cfg.Dir, err), log.Close(), unlock())
 	}
 	closeStores = func() error { return errors.Join(log.Close(), unlock()) }
-	n.log = newParallelLog(n.guard(log), n.leadsVoters, n.fail)
-	cached, err := raft.NewLogCache(cachedEntries, n.log)
+	cached, err := raft.NewLogCache(cachedEntries, n.guard(log))
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("cache the log: %w", err), closeStores())
 	}

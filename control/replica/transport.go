@@ -18,8 +18,6 @@ const maxPool = 3
 
 // transport extends Raft's network transport:
 //   - It sends fewer heartbeats, see beatsPerTimeout.
-//   - It holds back a follower's answer until this node's own disk has the entries, see
-//     parallelLog.
 //   - It records when each follower last confirmed this node's leadership, see
 //     Node.Verify.
 //   - It sends the commit index to followers at once. Raft alone sends it with the next
@@ -28,8 +26,6 @@ const maxPool = 3
 type transport struct {
 	*raft.NetworkTransport
 	leads func(term uint64) bool // whether this node currently leads in that term
-	// awaitDisk waits for this node's own disk; see parallelLog.
-	awaitDisk func(index uint64, closing <-chan struct{}) error
 
 	beat  time.Duration // interval between heartbeats to a follower
 	start time.Time     // heartbeats are sent at multiples of beat after it
@@ -88,9 +84,6 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, q *
 	}
 	if a.Term == q.Term {
 		t.answered(id, addr, q, a.Success, number, sent)
-	}
-	if k := len(q.Entries); k > 0 && a.Success {
-		return t.awaitDisk(q.Entries[k-1].Index, t.closing)
 	}
 	return nil
 }
