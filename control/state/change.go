@@ -128,7 +128,7 @@ func (c *change) byFixedID(id fixedID) *task.Task {
 		return t
 	}
 	if p, ok := c.packed.work.Get(packedTask{id: id}); ok {
-		return taskAt(c.arena.blocks, p.at)
+		return p.unpack()
 	}
 	return nil
 }
@@ -199,7 +199,7 @@ func (c *change) put(old, t *task.Task) {
 // store makes a task available by its ID.
 func (c *change) store(t *task.Task) {
 	if t.State == task.Finished {
-		c.packTask(t)
+		c.packed.insert(pack(t))
 	} else {
 		n := toFixedID(t.ID)
 		c.tasks.Insert(n[:], t)
@@ -225,7 +225,7 @@ func (c *change) removeTask(t *task.Task) {
 		c.keys.remove(keyOf(t.Owner, t.Key))
 	}
 	c.removeUnfinished(t)
-	c.removePacked(t.ID)
+	c.packed.remove(packedTask{id: toFixedID(t.ID)})
 }
 
 // addToIndexes adds a task to the counts and indexes of its state.

@@ -17,14 +17,6 @@ func (sn *Snapshot) IndexSizes() map[string]int {
 	}
 }
 
-// ArenaBytes is the memory that the finished tasks use.
-func (sn *Snapshot) ArenaBytes() (n int) {
-	for _, b := range sn.blocks {
-		n += len(b)
-	}
-	return n
-}
-
 const MaxStale = maxStale
 
 // StaleEntries returns the number of stale entries in lines or in byNeed, whichever has more.

@@ -15,7 +15,7 @@ import (
 // Indexes whose entries are not watched one by one are copy-on-write B-trees: an entry
 // takes about 50 bytes there, against 450 in a radix tree, which has two channels for
 // each. Finished tasks are in B-trees too; change.removeUnfinished explains how they are
-// watched. No entry for a finished task contains a pointer; packedTask explains why.
+// watched. Their entries avoid pointers; packedTask explains why.
 
 // timeEntry is a task's entry in an index by time.
 type timeEntry struct {
@@ -83,8 +83,6 @@ func (a keyEntry) less(b keyEntry) bool { return bytes.Compare(a.sum[:], b.sum[:
 // indexes are the indexes as the writer sees them. Readers use the published copies in a
 // snapshot.
 type indexes struct {
-	arena    arena                     // the finished tasks
-	scratch  []byte                    // for marshalling one of them
 	packed   index[packedTask]         // finished tasks by ID
 	accepted index[seqEntry]           // by Seq
 	owners   index[ownerEntry]         // by owner and Seq
@@ -103,7 +101,6 @@ type indexes struct {
 
 func newIndexes() *indexes {
 	return &indexes{
-		arena:    newArena(),
 		packed:   newIndex(packedTask.less),
 		accepted: newIndex(seqEntry.less),
 		owners:   newIndex(ownerEntry.less),

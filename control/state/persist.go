@@ -111,7 +111,7 @@ func (y yielding) Write(p []byte) (int, error) {
 // message returns the snapshot record of a task.
 func (sn *Snapshot) message(a seqEntry) *ecsv1.Task {
 	if p, ok := sn.packed.Get(packedTask{id: a.id}); ok {
-		return unmarshalPacked(sn.blocks, p.at)
+		return p.unmarshal()
 	}
 	return wire.FromTask(sn.byFixedID(a.id))
 }

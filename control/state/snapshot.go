@@ -30,7 +30,6 @@ type Snapshot struct {
 	on       *iradix.Tree[*task.Task] // live tasks by node, zero byte, task ID; nil at every node's prefix
 	prewarms []Wish                   // prewarm requests by image; immutable
 
-	blocks   [][]byte // the arena that packed refers to
 	packed   *btree.BTreeG[packedTask]
 	accepted *btree.BTreeG[seqEntry]
 	pending  *btree.BTreeG[pendingEntry]
@@ -73,7 +72,6 @@ func emptySnapshot(x *indexes) *Snapshot {
 }
 
 func (sn *Snapshot) publish(x *indexes) {
-	sn.blocks = x.arena.publish()
 	sn.packed = x.packed.publish()
 	sn.accepted = x.accepted.publish()
 	sn.pending = x.pending.publish()
@@ -141,7 +139,7 @@ func (sn *Snapshot) byFixedID(id fixedID) *task.Task {
 		return t
 	}
 	if p, ok := sn.packed.Get(packedTask{id: id}); ok {
-		return taskAt(sn.blocks, p.at)
+		return p.unpack()
 	}
 	return nil
 }
