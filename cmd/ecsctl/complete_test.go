@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"ecs/cmd/ecsctl/cli/clitest"
 )
 
 func TestTabOffersValuesAndNodes(t *testing.T) {
@@ -16,10 +18,10 @@ func TestTabOffersValuesAndNodes(t *testing.T) {
 		{"ca token --role ", "control\nagent\n"},
 		{"nodes drain ", "node-name"},
 	} {
-		i := invoke(newService(t))
+		i := invoke(clitest.NewService(t))
 		words := strings.Split(tt.typed, " ")
-		if status := i.main(append([]string{"__complete"}, words...)); status != 0 || !strings.HasPrefix(i.out.String(), tt.want) {
-			t.Errorf("%q: got status %d, %q, want %q", tt.typed, status, i.out, tt.want)
+		if status := i.Run(append([]string{"__complete"}, words...)); status != 0 || !strings.HasPrefix(i.Out.String(), tt.want) {
+			t.Errorf("%q: got status %d, %q, want %q", tt.typed, status, i.Out, tt.want)
 		}
 	}
 }

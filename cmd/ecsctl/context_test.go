@@ -5,24 +5,27 @@ import (
 	"strings"
 	"testing"
 
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/cmd/ecsctl/contexts"
 	"ecs/proto/api"
 )
 
 // inHome returns an invocation with a directory for settings and no variables for a cluster.
-func inHome(home string, env ...string) *invocation {
+func inHome(home string, env ...string) *clitest.Invocation {
 	return invoke(nil, append([]string{"XDG_CONFIG_HOME=" + home, "ECS_KEY=", "ECS_SECRET="}, env...)...)
 }
 
 func TestContexts(t *testing.T) {
-	s, home := newService(t), t.TempDir()
+	s, home := clitest.NewService(t), t.TempDir()
 	run := func(want string, status int, env []string, args ...string) {
 		t.Helper()
 		i := inHome(home, env...)
-		if got := i.main(args); got != status || !strings.Contains(i.out.String()+i.err.String(), want) {
-			t.Errorf("%v: got status %d, %s%s, want %d and %q", args, got, i.out, i.err, status, want)
+		if got := i.Run(args); got != status || !strings.Contains(i.Out.String()+i.Err.String(), want) {
+			t.Errorf("%v: got status %d, %s%s, want %d and %q", args, got, i.Out, i.Err, status, want)
 		}
 	}
-	run("context use NAME", exitUsage, nil, "nodes", "ls")
+	run("context use NAME", cli.ExitUsage, nil, "nodes", "ls")
 	run("", 0, []string{"ECS_ENDPOINT=" + s.URL, "ECS_KEY=k", "ECS_SECRET=s"}, "context", "add", "one")
 	run("node-name", 0, nil, "nodes", "ls")
 	info, err := os.Stat(home + "/ecs/contexts.yaml")
@@ -35,53 +38,53 @@ func TestContexts(t *testing.T) {
 	}
 	run("", 0, nil, "context", "add", "two", "--endpoint", s.URL, "--credentials", credentials)
 	run("node-name", 0, nil, "nodes", "ls")
-	run("already", exitUsage, nil, "context", "add", "two", "--credentials", credentials)
-	run("no context three", exitUsage, nil, "context", "use", "three")
+	run("already", cli.ExitUsage, nil, "context", "add", "two", "--credentials", credentials)
+	run("no context three", cli.ExitUsage, nil, "context", "use", "three")
 	run("", 0, nil, "context", "use", "one")
 	run("*        one", 0, nil, "context", "ls")
 
-	other := newService(t) // flags and variables count more, and the secret never goes to another cluster
-	run("are required", exitUsage, []string{"ECS_ENDPOINT=" + other.URL}, "nodes", "ls")
-	run("check ECS_KEY", exitFailed, []string{"ECS_KEY=k", "ECS_SECRET=wrong", "ECS_CONTEXT=one"}, "nodes", "ls")
+	other := clitest.NewService(t) // flags and variables count more, and the secret never goes to another cluster
+	run("are required", cli.ExitUsage, []string{"ECS_ENDPOINT=" + other.URL}, "nodes", "ls")
+	run("check ECS_KEY", cli.ExitFailed, []string{"ECS_KEY=k", "ECS_SECRET=wrong", "ECS_CONTEXT=one"}, "nodes", "ls")
 	run("node-name", 0, []string{"ECS_ENDPOINT=" + other.URL}, "nodes", "ls", "--context", "one", "--endpoint", s.URL)
 	run("node-name", 0, []string{"ECS_ENDPOINT=http://127.0.0.1:1", "ECS_KEY=k", "ECS_SECRET=wrong"}, "nodes", "ls", "--context", "one")
 
 	i := inHome(home)
-	if i.main([]string{"context", "show"}); strings.Contains(i.out.String(), "Secret") || !strings.Contains(i.out.String(), s.URL) {
-		t.Errorf("got %s, want it without the secret", i.out)
+	if i.Run([]string{"context", "show"}); strings.Contains(i.Out.String(), "Secret") || !strings.Contains(i.Out.String(), s.URL) {
+		t.Errorf("got %s, want it without the secret", i.Out)
 	}
 	run("", 0, nil, "context", "rm", "one", "two")
-	run("context use NAME", exitUsage, nil, "nodes", "ls")
+	run("context use NAME", cli.ExitUsage, nil, "nodes", "ls")
 	if left, err := os.ReadDir(home + "/ecs"); err == nil {
 		t.Errorf("the last context has left %v", left)
 	}
 }
 
 func TestContextOfADevCluster(t *testing.T) {
-	s, home := newService(t), t.TempDir()
+	s, home := clitest.NewService(t), t.TempDir()
 	i := inHome(home)
 	current := func(want string) {
 		t.Helper()
-		if f, err := i.readContexts(); err != nil || f.Current != want {
+		if f, err := cli.ReadContexts(i.Vars); err != nil || f.Current != want {
 			t.Errorf("got %+v, %v, want %q as the current context", f, err, want)
 		}
 	}
-	if status := inHome(home, "ECS_ENDPOINT="+s.URL, "ECS_KEY=k", "ECS_SECRET=s").main([]string{"context", "add", "production"}); status != 0 {
+	if status := inHome(home, "ECS_ENDPOINT="+s.URL, "ECS_KEY=k", "ECS_SECRET=s").Run([]string{"context", "add", "production"}); status != 0 {
 		t.Fatalf("context add: got status %d", status)
 	}
 	current("production")
 	for _, c := range []struct{ dir, want string }{{"/a", "dev"}, {"/b", "dev-2"}, {"/a", "dev"}, {"/a", "dev"}} {
-		if name, err := i.saveDev(c.dir, []string{s.URL}, "k", "s"); err != nil || name != c.want {
+		if name, err := contexts.SaveDev(i.Env, c.dir, []string{s.URL}, "k", "s"); err != nil || name != c.want {
 			t.Errorf("%s: got %s, %v, want %s", c.dir, name, err, c.want)
 		}
 		current(c.want)
 	}
-	if err := i.forgetDev("/b"); err != nil {
+	if err := contexts.ForgetDev(i.Env, "/b"); err != nil {
 		t.Error(err)
 	}
 	current("dev")
 	gone := inHome(home)
-	client, err := gone.client()
+	client, err := gone.Target.Client()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,10 +92,10 @@ func TestContextOfADevCluster(t *testing.T) {
 	s.Close()
 	api.WithPatience(0)(client) // it would try for 20 s
 	_, err = client.Nodes(t.Context())
-	if got := gone.remedy(err); !strings.Contains(got, "context dev:") || !strings.Contains(got, "context use NAME") {
+	if got := gone.Target.Remedy(err); !strings.Contains(got, "context dev:") || !strings.Contains(got, "context use NAME") {
 		t.Errorf("got %q, want the context and how to choose another", got)
 	}
-	if err := i.forgetDev("/a"); err != nil {
+	if err := contexts.ForgetDev(i.Env, "/a"); err != nil {
 		t.Error(err)
 	}
 	current("production")
@@ -100,12 +103,12 @@ func TestContextOfADevCluster(t *testing.T) {
 
 // Scripts on a control node set only the key and its secret.
 func TestAKeyWithoutAnAddressIsForThisMachine(t *testing.T) {
-	s, home := newService(t), t.TempDir()
-	if i := inHome(home, "ECS_ENDPOINT="+s.URL, "ECS_KEY=k", "ECS_SECRET=s"); i.main([]string{"context", "add", "one"}) != 0 {
-		t.Fatal(i.err)
+	s, home := clitest.NewService(t), t.TempDir()
+	if i := inHome(home, "ECS_ENDPOINT="+s.URL, "ECS_KEY=k", "ECS_SECRET=s"); i.Run([]string{"context", "add", "one"}) != 0 {
+		t.Fatal(i.Err)
 	}
-	urls, key, secret, _, err := inHome(home, "ECS_KEY=a", "ECS_SECRET=b").access()
-	if err != nil || len(urls) != 1 || urls[0] != defaultEndpoint || key != "a" || secret != "b" {
+	urls, key, secret, _, err := inHome(home, "ECS_KEY=a", "ECS_SECRET=b").Target.Access()
+	if err != nil || len(urls) != 1 || urls[0] != cli.DefaultEndpoint || key != "a" || secret != "b" {
 		t.Errorf("got %v, %s, %s, %v, want the default endpoint", urls, key, secret, err)
 	}
 }

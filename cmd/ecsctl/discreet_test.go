@@ -5,10 +5,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/cli/clitest"
 )
 
 func TestMistakesOnTheCommandLineShowNoSecret(t *testing.T) {
-	s := newService(t)
+	s := clitest.NewService(t)
 	host := strings.TrimPrefix(s.URL, "http://")
 	for _, c := range []struct {
 		args []string
@@ -29,8 +32,8 @@ func TestMistakesOnTheCommandLineShowNoSecret(t *testing.T) {
 		{[]string{"verify", "--endpoint", "http://me:hunter2@" + host}, host},
 	} {
 		i := invoke(s)
-		status := i.main(c.args)
-		if said := i.out.String() + i.err.String(); status == exitOK || strings.Contains(said, "hunter2") || !strings.Contains(said, c.says) {
+		status := i.Run(c.args)
+		if said := i.Out.String() + i.Err.String(); status == cli.ExitOK || strings.Contains(said, "hunter2") || !strings.Contains(said, c.says) {
 			t.Errorf("%q: got status %d, %q, want %q and no secret", c.args, status, said, c.says)
 		}
 	}
@@ -41,11 +44,11 @@ func TestBrokenContextFileShowsNoSecret(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "ecs"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Rename(fileWith(t, "contexts:\n  prod:\n    secret: *hunter2\n"), filepath.Join(dir, "ecs", "contexts.yaml")); err != nil {
+	if err := os.Rename(clitest.FileWith(t, "contexts:\n  prod:\n    secret: *hunter2\n"), filepath.Join(dir, "ecs", "contexts.yaml")); err != nil {
 		t.Fatal(err)
 	}
 	i := invoke(nil, "XDG_CONFIG_HOME="+dir)
-	if status := i.main([]string{"context", "ls"}); status != exitFailed || strings.Contains(i.err.String(), "hunter2") {
-		t.Errorf("got status %d, %q, want a refusal without the secret", status, i.err)
+	if status := i.Run([]string{"context", "ls"}); status != cli.ExitFailed || strings.Contains(i.Err.String(), "hunter2") {
+		t.Errorf("got status %d, %q, want a refusal without the secret", status, i.Err)
 	}
 }

@@ -9,10 +9,8 @@ import (
 
 // TestEveryCommandHasAnExample also reads the arguments of every example that calls ecsctl.
 func TestEveryCommandHasAnExample(t *testing.T) {
-	known := map[string]bool{}
 	var walk func(*cobra.Command)
 	walk = func(c *cobra.Command) {
-		known[c.CommandPath()] = true
 		if c.Example == "" && !c.Hidden {
 			t.Errorf("%s has no example", c.CommandPath())
 		}
@@ -26,17 +24,12 @@ func TestEveryCommandHasAnExample(t *testing.T) {
 			walk(sub)
 		}
 	}
-	walk(invoke(nil).root())
-	for path := range examples {
-		if !known[path] {
-			t.Errorf("there is an example for %s, which does not exist", path)
-		}
-	}
+	walk(ecsctl.Root(invoke(nil).Env))
 }
 
 func checkExample(t *testing.T, args []string) {
 	t.Helper()
-	c, rest, err := invoke(nil).root().Find(args)
+	c, rest, err := ecsctl.Root(invoke(nil).Env).Find(args)
 	if err == nil {
 		err = c.ParseFlags(rest)
 	}

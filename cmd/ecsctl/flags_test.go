@@ -10,7 +10,7 @@ import (
 )
 
 func TestReleasedCommandsAndFlagsStay(t *testing.T) {
-	flags.Check(t, "ecsctl", flagsOf(new(app).root()))
+	flags.Check(t, "ecsctl", flagsOf(ecsctl.Root(invoke(nil).Env)))
 }
 
 // flagsOf returns a command with its flags, and its subcommands. Flags that the

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/cmd/ecsctl/tasks"
 	"ecs/proto/api"
 )
 
@@ -28,20 +30,20 @@ func TestHabitsOfDockerWork(t *testing.T) {
 		{[]string{"wait", "t1"}, 0, "3\n"},
 		{[]string{"inspect", "t1"}, 0, `"id": "t1"`},
 		{[]string{"tasks", "show", "--last"}, 0, "t1"},
-		{[]string{"tasks", "show", "--last", "t1"}, exitUsage, "leave out"},
-		{[]string{"exec", "-it", "t1", "sh"}, exitUsage, "ecsctl attach"},
+		{[]string{"tasks", "show", "--last", "t1"}, cli.ExitUsage, "leave out"},
+		{[]string{"exec", "-it", "t1", "sh"}, cli.ExitUsage, "ecsctl attach"},
 		{[]string{"run", "--rm", "busybox"}, 3, ""},
-		{[]string{"run", "-v", "/a:/b", "busybox"}, exitService, "--file"},
-		{[]string{"run", "-p", "80:80", "busybox"}, exitService, "egress"},
-		{[]string{"run", "--gpus", "all", "busybox"}, exitService, "CPUs"},
+		{[]string{"run", "-v", "/a:/b", "busybox"}, cli.ExitService, "--file"},
+		{[]string{"run", "-p", "80:80", "busybox"}, cli.ExitService, "egress"},
+		{[]string{"run", "--gpus", "all", "busybox"}, cli.ExitService, "CPUs"},
 	} {
-		s := newService(t)
-		s.task = finishedTask(api.OutcomeExited, 3)
-		s.task.Stdout = &api.Stream{Bytes: 3, Kept: 3}
-		s.state, s.output = api.StateFinished, map[string]string{api.Stdout: "out"}
+		s := clitest.NewService(t)
+		s.Task = clitest.FinishedTask(api.OutcomeExited, 3)
+		s.Task.Stdout = &api.Stream{Bytes: 3, Kept: 3}
+		s.State, s.Output = api.StateFinished, map[string]string{api.Stdout: "out"}
 		i := invoke(s)
-		if status := i.main(c.args); status != c.status || !strings.Contains(i.out.String()+i.err.String(), c.says) {
-			t.Errorf("%v: got status %d, %q and %q, want %d and %q", c.args, status, i.out, i.err, c.status, c.says)
+		if status := i.Run(c.args); status != c.status || !strings.Contains(i.Out.String()+i.Err.String(), c.says) {
+			t.Errorf("%v: got status %d, %q and %q, want %d and %q", c.args, status, i.Out, i.Err, c.status, c.says)
 		}
 	}
 }
@@ -57,11 +59,11 @@ func TestStopsLeaveTime(t *testing.T) {
 		{[]string{"tasks", "cancel", "--time", "0", "t1"}, 0, 1},
 		{[]string{"kill", "t1"}, 0, 1},
 	} {
-		s := newService(t)
-		s.state = api.StateRunning
+		s := clitest.NewService(t)
+		s.State = api.StateRunning
 		i := invoke(s)
-		if status := i.main(c.args); status != 0 || s.cancelled != c.cancelled || s.killed != c.killed || !strings.Contains(i.out.String(), "t1") {
-			t.Errorf("%v: got status %d, %q, cancelled %d times and killed %d times, want %d and %d", c.args, status, i.err, s.cancelled, s.killed, c.cancelled, c.killed)
+		if status := i.Run(c.args); status != 0 || s.Cancelled != c.cancelled || s.Killed != c.killed || !strings.Contains(i.Out.String(), "t1") {
+			t.Errorf("%v: got status %d, %q, cancelled %d times and killed %d times, want %d and %d", c.args, status, i.Err, s.Cancelled, s.Killed, c.cancelled, c.killed)
 		}
 	}
 }
@@ -71,50 +73,15 @@ func TestRunTakesTheUnitsOfDockerAndKubernetes(t *testing.T) {
 	if err := os.WriteFile(vars, []byte("\ufeff# a comment\r\nA=1 # kept\r\n\r\n  HOST_ONE\r\nB=two words\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := newService(t)
+	s := clitest.NewService(t)
 	i := invoke(s, "HOST_ONE=here")
-	i.main([]string{"run", "--name", "web", "--env-file", vars, "-e", "A=2", "-m", "1Gi", "--timeout", "30", "busybox"})
-	if len(s.submitted) != 1 {
-		t.Fatalf("nothing was submitted: %s", i.err)
+	i.Run([]string{"run", "--name", "web", "--env-file", vars, "-e", "A=2", "-m", "1Gi", "--timeout", "30", "busybox"})
+	if len(s.Submitted) != 1 {
+		t.Fatalf("nothing was submitted: %s", i.Err)
 	}
-	got := s.submitted[0]
-	if got.Resources.Memory != 1<<30 || got.Timeouts.Run != api.Duration(30*time.Second) || got.Labels[nameLabel] != "web" ||
+	got := s.Submitted[0]
+	if got.Resources.Memory != 1<<30 || got.Timeouts.Run != api.Duration(30*time.Second) || got.Labels[tasks.NameLabel] != "web" ||
 		!slices.Equal(got.Env, []string{"A=1 # kept", "HOST_ONE=here", "B=two words", "A=2"}) {
 		t.Errorf("got %+v", got)
 	}
-}
-
-func TestTasksAreFoundByTheBeginningOfTheirID(t *testing.T) {
-	ids := []string{"01j8zk5m7q0000000000000003", "01j8zk5m7q0000000000000002", "01j8zk4aaa0000000000000001"}
-	s := newService(t)
-	s.list = ids
-	client, err := api.New([]string{s.URL}, "k", "s")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	if got, err := findTask(t.Context(), client, "01J8ZK4"); err != nil || got != ids[2] {
-		t.Errorf("got %s, %v, want %s", got, err, ids[2])
-	}
-	if _, err := findTask(t.Context(), client, "01j8zk5"); err == nil || !strings.Contains(err.Error(), "several") {
-		t.Errorf("with two tasks: got %v", err)
-	}
-	if got, err := findTask(t.Context(), client, "zzz"); err != nil || got != "zzz" {
-		t.Errorf("without one: got %s, %v", got, err)
-	}
-}
-
-// listed answers GET /v2/tasks.
-func (s *service) listed(r *http.Request) api.TaskList {
-	list := api.TaskList{Tasks: []api.Task{}}
-	if label := r.URL.Query().Get("label"); label != "" && label != nameLabel+"=web" {
-		return list
-	}
-	if s.list == nil {
-		return api.TaskList{Tasks: []api.Task{s.task}}
-	}
-	for _, id := range s.list {
-		list.Tasks = append(list.Tasks, api.Task{ID: id})
-	}
-	return list
 }

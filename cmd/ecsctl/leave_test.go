@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/cli/clitest"
 	"ecs/proto/api"
 )
 
@@ -18,7 +20,7 @@ func TestLeaveChoosesByRole(t *testing.T) {
 		switch {
 		case r.Method == http.MethodPost:
 			asked = append(asked, r.URL.Path)
-			problem(w, http.StatusNotFound, api.CodeNotFound)
+			clitest.Problem(w, http.StatusNotFound, api.CodeNotFound)
 		case r.URL.Path == "/v2/nodes":
 			json.NewEncoder(w).Encode(api.NodeList{Nodes: []api.Node{{ID: "old", Name: "m1", Status: "left"}, {ID: "agent-1", Name: "m1", Status: "ready"}}})
 		case r.URL.Path == "/v2/cluster":
@@ -36,8 +38,8 @@ func TestLeaveChoosesByRole(t *testing.T) {
 	} {
 		asked = nil
 		i := invoke(nil, "ECS_ENDPOINT="+s.URL)
-		if status := i.main(strings.Fields(args)); status == exitOK || !strings.Contains(strings.Join(asked, " ")+i.err.String(), want) {
-			t.Errorf("ecsctl %s: got status %d, the requests %v and %q, want %s", args, status, asked, i.err, want)
+		if status := i.Run(strings.Fields(args)); status == cli.ExitOK || !strings.Contains(strings.Join(asked, " ")+i.Err.String(), want) {
+			t.Errorf("ecsctl %s: got status %d, the requests %v and %q, want %s", args, status, asked, i.Err, want)
 		}
 	}
 }

@@ -5,14 +5,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"ecs/cmd/ecsctl/cli"
 )
 
 func TestManualHasAPageForEachCommand(t *testing.T) {
 	dir := t.TempDir()
-	var said bytes.Buffer
-	a := &app{stdout: &said, stderr: &said, env: func(string) string { return "" }}
-	if status := a.main([]string{"manual", dir}); status != exitOK {
-		t.Fatalf("got status %d: %s", status, said.String())
+	if _, said, status := invoke.Run(nil, "manual", dir); status != cli.ExitOK {
+		t.Fatalf("got status %d: %s", status, said)
 	}
 	for page, want := range map[string]string{"ecsctl.1": "ecsctl-run(1)", "ecsctl-run.1": "--timeout", "ecsctl-tasks-cp.1": "ecsctl tasks cp"} {
 		if text, err := os.ReadFile(filepath.Join(dir, page)); err != nil || !bytes.Contains(text, []byte(want)) {

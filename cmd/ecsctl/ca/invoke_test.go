@@ -1,0 +1,7 @@
+package ca
+
+import (
+	"ecs/cmd/ecsctl/cli/clitest"
+)
+
+var invoke = clitest.Commands(Command)

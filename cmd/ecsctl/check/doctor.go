@@ -1,0 +1,83 @@
+// Package check is `ecsctl doctor`, `ecsctl verify` and `ecsctl load`.
+package check
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/cluster"
+	"ecs/internal/daemon/admin"
+	"ecs/ops/check/doctor"
+	"ecs/proto/api"
+)
+
+// errFaults is the result of doctor when something does not work.
+var errFaults = errors.New("there are faults")
+
+func Doctor(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "doctor", Args: cli.NoArgs, Short: "Look for faults on this machine and in the cluster, and say what to do",
+		Long: "Check this machine (Docker Engine, cgroups, clock, disk, limits) and the cluster (control nodes,\n" +
+			"versions, certificates, agents). Run it as root on a machine with a control node, and the cluster is\n" +
+			"asked without an API key; elsewhere set ECS_ENDPOINT, ECS_KEY and ECS_SECRET of a key with the role\n" +
+			"operate. Nothing is changed. The exit status is 1 if there is a fault, not if there are only warnings.",
+		Example: "  ecsctl doctor"}
+	machine := c.Flags().Bool("machine", false, "check only this machine")
+	cluster := c.Flags().Bool("cluster", false, "check only the cluster")
+	json := cli.JSONFlag(c)
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		var checks []doctor.Check
+		if !*cluster {
+			checks = doctor.Machine{Disks: []string{"/var/lib/docker", "/var/lib/ecs", "/"}}.Checks()
+		}
+		if !*machine {
+			client, err := clusterToCheck(c.Context(), e)
+			if err != nil && *cluster {
+				return err
+			}
+			if client != nil {
+				defer client.Close()
+				checks = append(checks, doctor.Cluster(client)...)
+			} else {
+				e.Say("the cluster is not checked: %v", err)
+			}
+		}
+		found := doctor.Run(c.Context(), checks)
+		if *json {
+			if err := cli.PrintJSON(e.Stdout, found); err != nil {
+				return err
+			}
+		} else {
+			showFindings(e, found)
+		}
+		for _, f := range found {
+			if f.Severity == doctor.Fault {
+				return errFaults
+			}
+		}
+		return nil
+	}
+	return c
+}
+
+// clusterToCheck returns a client for the cluster of this machine's control node, or else
+// for the one in the settings.
+func clusterToCheck(ctx context.Context, e *cli.Env) (*api.Client, error) {
+	daemon := admin.NewClient(cluster.DataDirs[0])
+	if about, err := daemon.About(ctx); err == nil && about.Member {
+		return daemon.API()
+	}
+	return e.Target.Client()
+}
+
+func showFindings(e *cli.Env, found []doctor.Finding) {
+	for _, f := range found {
+		fmt.Fprintf(e.Stdout, "%-8s %s: %s\n", f.Severity, f.Check, cli.Printable(f.Detail))
+		if f.Remedy != "" {
+			fmt.Fprintf(e.Stdout, "         %s\n", cli.Printable(f.Remedy))
+		}
+	}
+}

@@ -1,0 +1,59 @@
+package cli
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"ecs/proto/api"
+)
+
+// flagValues are the values that Tab offers for flags.
+var flagValues = map[string][]string{
+	"state":     {api.StatePending, api.StateAssigned, api.StateRunning, api.StateFinished},
+	"runtime":   {"docker", "direct", "auto"},
+	"isolation": {"default", "gvisor"},
+	"network":   {"none", "egress"},
+	"stream":    {api.Stdout, api.Stderr},
+}
+
+// addCompletions makes Tab offer values and nodes instead of file names.
+func addCompletions(e *Env, c *cobra.Command) {
+	for _, below := range c.Commands() {
+		addCompletions(e, below)
+	}
+	c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
+		values := flagValues[f.Name]
+		switch {
+		case f.Name == "role" && c.CommandPath() == "ecsctl keys create":
+			values = []string{api.RoleRun, "operate", "admin", "backup"}
+		case f.Name == "role":
+			values = []string{api.NodeControl, api.NodeAgent}
+		}
+		if values != nil {
+			_ = c.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
+		}
+	})
+	if c.ValidArgsFunction == nil && strings.Contains(c.Use, " NODE") {
+		c.ValidArgsFunction = completeNodes(e)
+	}
+}
+
+func completeNodes(e *Env) cobra.CompletionFunc {
+	return func(c *cobra.Command, _ []string, beginning string) ([]string, cobra.ShellCompDirective) {
+		client, err := e.Target.Client()
+		if err != nil {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		defer client.Close()
+		nodes, _ := client.Nodes(c.Context()) // after an error there is nothing to offer
+		var names []string
+		for _, n := range nodes {
+			if strings.HasPrefix(n.Name, beginning) {
+				names = append(names, n.Name+"\t"+Printable(n.Zone+" "+n.Status))
+			}
+		}
+		return names, cobra.ShellCompDirectiveNoFileComp
+	}
+}

@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strings"
+	"sync/atomic"
+)
+
+// Console is the standard streams of a command.
+type Console struct {
+	Stdin          io.Reader
+	Stdout, Stderr io.Writer
+	// Raw is set while the terminal is in raw mode, in which a line needs a carriage return.
+	Raw atomic.Bool
+}
+
+// Say prints a message for people to stderr.
+func (c *Console) Say(format string, args ...any) {
+	text := fmt.Sprintf("ecsctl: "+format+"\n", args...)
+	if c.Raw.Load() {
+		text = strings.ReplaceAll(text, "\n", "\r\n")
+	}
+	fmt.Fprint(c.Stderr, text)
+}
+
+// Progress prints a step of a long command to stdout, with control characters escaped.
+func (c *Console) Progress(text string) { fmt.Fprintln(c.Stdout, Printable(text)) }
+
+// Done prints the last line of a command to stdout.
+func (c *Console) Done(text string) error {
+	_, err := fmt.Fprintln(c.Stdout, text)
+	return err
+}
+
+// checkedWriter wraps stdout or stderr. It remembers the first write that failed, so that a
+// command fails if its output was lost, for example on a full disk.
+type checkedWriter struct {
+	name   string
+	to     io.Writer
+	failed atomic.Pointer[writeError]
+}
+
+// Write implements io.Writer. Its errors are *writeError.
+func (w *checkedWriter) Write(p []byte) (int, error) {
+	n, err := w.to.Write(p)
+	if err == nil {
+		return n, nil
+	}
+	if file, ok := errors.AsType[*fs.PathError](err); ok {
+		err = file.Err
+	}
+	failed := &writeError{w.name, err}
+	w.failed.CompareAndSwap(nil, failed)
+	return n, failed
+}
+
+func (w *checkedWriter) err() error {
+	if failed := w.failed.Load(); failed != nil {
+		return failed
+	}
+	return nil
+}
+
+type writeError struct {
+	stream string
+	err    error
+}
+
+func (e *writeError) Error() string { return "write to " + e.stream + ": " + e.err.Error() }
+
+func (e *writeError) Unwrap() error { return e.err }
+
+// IsWriteError reports whether err comes from a write to stdout or stderr, and not from the cluster.
+func IsWriteError(err error) bool { return errors.As(err, new(*writeError)) }

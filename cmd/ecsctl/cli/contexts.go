@@ -1,0 +1,115 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+
+	"go.yaml.in/yaml/v3"
+
+	"ecs/internal/atomicfile"
+	"ecs/internal/text"
+)
+
+// Context is a saved cluster, which ecsctl can use without flags and variables.
+type Context struct {
+	Endpoints []string `yaml:"endpoints,flow"`
+	Key       string   `yaml:"key,omitempty"`
+	Secret    string   `yaml:"secret,omitempty"`
+	// Credentials is a file with KEY:SECRET, which is used instead of Key and Secret.
+	Credentials string `yaml:"credentials,omitempty"`
+	CACert      string `yaml:"ca_cert,omitempty"`
+	// Dir is the directory of a cluster that `ecsctl dev up` has started.
+	Dir string `yaml:"dir,omitempty"`
+	// Before is the context that was current when `ecsctl dev up` chose this one.
+	Before string `yaml:"before,omitempty"`
+}
+
+// Contexts is the content of the user's file contexts.yaml.
+type Contexts struct {
+	Current  string             `yaml:"current,omitempty"`
+	Contexts map[string]Context `yaml:"contexts"`
+}
+
+// contextsPath returns the path of that file, or "" if the user has no directory for settings.
+// Relative paths in the variables are ignored, as the XDG specification demands.
+func contextsPath(vars Vars) string {
+	dir := vars.Get("XDG_CONFIG_HOME")
+	switch {
+	case filepath.IsAbs(dir):
+	case runtime.GOOS == "windows":
+		dir = vars.Get("APPDATA")
+	default:
+		dir = filepath.Join(vars.Get("HOME"), ".config")
+	}
+	if !filepath.IsAbs(dir) {
+		return ""
+	}
+	return filepath.Join(dir, "ecs", "contexts.yaml")
+}
+
+// ReadContexts reads the user's contexts. Without a file there are none.
+func ReadContexts(vars Vars) (*Contexts, error) {
+	f, path := new(Contexts), contextsPath(vars)
+	data, err := os.ReadFile(path) // "" does not exist
+	if err == nil {
+		err = text.WithoutValues(yaml.Unmarshal(data, f))
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read the contexts in %s: %w", path, err)
+	}
+	if f.Contexts == nil {
+		f.Contexts = map[string]Context{}
+	}
+	return f, nil
+}
+
+// ChangeContexts reads the contexts, calls change, and saves them unless that fails. Only the
+// user can read the file.
+func ChangeContexts(vars Vars, change func(*Contexts) error) error {
+	path := contextsPath(vars)
+	if path == "" {
+		return errors.New("contexts need a directory for settings: set HOME or XDG_CONFIG_HOME, or APPDATA on Windows")
+	}
+	f, err := ReadContexts(vars)
+	if err == nil {
+		err = change(f)
+	}
+	if err != nil {
+		return err
+	}
+	if len(f.Contexts) == 0 { // leave nothing behind
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("remove the last context: %w", err)
+		}
+		_ = os.Remove(filepath.Dir(path)) // fails if there is something else in it
+		return nil
+	}
+	data, err := yaml.Marshal(f)
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(path), 0o700)
+	}
+	if err == nil {
+		err = atomicfile.Write(path, data, 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("save the contexts: %w", err)
+	}
+	return nil
+}
+
+// Remove removes a context. If it was the current one, the one before it becomes current again.
+func (f *Contexts) Remove(name string) {
+	before := f.Contexts[name].Before
+	delete(f.Contexts, name)
+	if f.Current != name {
+		return
+	}
+	f.Current = ""
+	if _, known := f.Contexts[before]; known {
+		f.Current = before
+	}
+}

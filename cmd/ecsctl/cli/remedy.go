@@ -1,0 +1,87 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+
+	"ecs/proto/api"
+)
+
+// Hints where to find existing names.
+const (
+	ListsTasks   = "`ecsctl tasks ls` lists them"
+	ListsNodes   = "`ecsctl nodes ls` lists them, without control nodes"
+	ListsMembers = "`ecsctl cluster status` lists them, and `ecsctl nodes ls` also lists lost agents"
+	ListsKeys    = "`ecsctl keys ls` lists them"
+	ListsTokens  = "`ecsctl ca tokens` lists them"
+)
+
+// unknownName is an error about a name that does not exist.
+type unknownName struct {
+	error
+	lists string // where to find the existing names
+}
+
+func (u *unknownName) Unwrap() error { return u.error }
+
+// UnknownName marks err as an error about a name that does not exist. Its message is followed by
+// lists, which says where to find the existing names.
+func UnknownName(err error, lists string) error { return &unknownName{err, lists} }
+
+// WithListHint adds a hint where to find existing names to an error about an unknown one. The
+// answer itself has no such hint, because other programs read it too.
+func WithListHint(err error, lists string) error {
+	if errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
+		return UnknownName(err, lists)
+	}
+	return err
+}
+
+// Remedy is like the function Remedy, but names the context if its cluster does not answer.
+func (t *Target) Remedy(err error) string {
+	var dial *net.OpError
+	if len(t.context.Endpoints) == 0 || !errors.As(err, &dial) || dial.Op != "dial" {
+		return Remedy(err)
+	}
+	advice := "`ecsctl context ls` lists others, and `ecsctl context use NAME` chooses one"
+	if t.context.Dir != "" {
+		advice = "`ecsctl dev status --dir " + shellescape.Quote(t.context.Dir) + "` shows its state; " + advice
+	}
+	return "\n(this is the cluster of the context " + t.contextName + ": " + advice + ")"
+}
+
+// Remedy returns what a person can do about an error, without duplicates if it consists
+// of several.
+func Remedy(err error) string {
+	joined, ok := err.(interface{ Unwrap() []error })
+	if !ok {
+		return remedyOfOne(err)
+	}
+	advice := ""
+	for _, one := range joined.Unwrap() {
+		if what := Remedy(one); !strings.Contains(advice, what) {
+			advice += what
+		}
+	}
+	return advice
+}
+
+func remedyOfOne(err error) string {
+	var nowhere *unknownName
+	var refused *api.Problem
+	switch {
+	case errors.As(err, &refused) && (refused.Code == api.CodeQueueFull || refused.Code == api.CodeQuota):
+		return fmt.Sprintf("\n(try again in %s, when there is probably room)", refused.RetryAfter)
+	case errors.As(err, &nowhere):
+		return "\n(" + nowhere.lists + ")"
+	case errors.Is(err, errRefused):
+		return "\n(is the cluster running? `ecsctl dev up` starts one on this machine; use ECS_ENDPOINT or --endpoint for another one)"
+	case errors.Is(err, &api.Problem{Code: api.CodeUnauthorized}):
+		return "\n(check ECS_KEY and ECS_SECRET, or --api-key and --api-secret: `ecsctl dev status` prints those of a dev cluster on this machine; for other clusters an admin can create a key with `ecsctl keys create`)"
+	}
+	return ""
+}

@@ -1,0 +1,16 @@
+package cli
+
+import (
+	"syscall"
+
+	"golang.org/x/sys/windows"
+)
+
+const (
+	errBrokenPipe = windows.ERROR_NO_DATA // "the pipe is being closed"
+	errRefused    = windows.WSAECONNREFUSED
+)
+
+// dieOf does nothing, because a process on Windows cannot die of a signal. The exit status
+// tells which one it was.
+func dieOf(syscall.Signal) {}

@@ -1,0 +1,149 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+	"unicode"
+	"unicode/utf8"
+)
+
+// BytesText formats a number of bytes for people.
+func BytesText(n int64) string {
+	units := []string{"bytes", "KiB", "MiB", "GiB", "TiB"}
+	f, unit := float64(n), 0
+	for f >= 1024 && unit < len(units)-1 {
+		f, unit = f/1024, unit+1
+	}
+	if unit == 0 {
+		return fmt.Sprintf("%d bytes", n)
+	}
+	return fmt.Sprintf("%.1f %s", f, units[unit])
+}
+
+// Sheet prints names and values, one pair per line. It skips empty values.
+type Sheet struct{ w *tabwriter.Writer }
+
+// NewSheet returns a sheet that prints to w when it is flushed.
+func NewSheet(w io.Writer) Sheet { return Sheet{tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)} }
+
+// Line adds a name with its value, unless the value is empty.
+func (s Sheet) Line(name, value string) {
+	if value != "" {
+		fmt.Fprintf(s.w, "%s:\t%s\n", name, Cell(value))
+	}
+}
+
+// When formats a time for people, together with its age. It returns "" for the zero time.
+func When(t, now time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.Local().Format("2006-01-02 15:04:05.000 MST") + " (" + Age(t, now) + " ago)"
+}
+
+// Table prints rows in columns with a header.
+type Table struct {
+	Header []string
+	Rows   [][]string
+}
+
+// NewTable returns a table without rows.
+func NewTable(header ...string) *Table { return &Table{Header: header} }
+
+// Add appends a row.
+func (t *Table) Add(cells ...string) { t.Rows = append(t.Rows, cells) }
+
+// Print prints the table. Every cell goes through Cell.
+func (t *Table) Print(w io.Writer) error {
+	columns := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	for _, row := range append([][]string{t.Header}, t.Rows...) {
+		shown := make([]string, len(row))
+		for i, c := range row {
+			shown[i] = Cell(c)
+		}
+		fmt.Fprintln(columns, strings.TrimRight(strings.Join(shown, "\t"), "\t"))
+	}
+	return columns.Flush()
+}
+
+// Cell makes text safe for one line of a terminal, so that an image name, a label or a
+// reason from another user can't move the cursor or fake a row.
+func Cell(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return escape(s, func(rune) bool { return false })
+}
+
+// Printable is like cell, for text with several lines.
+func Printable(s string) string {
+	return escape(s, func(r rune) bool { return r == '\n' || r == '\t' })
+}
+
+func escape(s string, allowed func(rune) bool) string {
+	plain := func(r rune) bool { return unicode.IsPrint(r) || allowed(r) }
+	var b strings.Builder
+	for len(s) > 0 {
+		r, size := utf8.DecodeRuneInString(s)
+		switch {
+		case r == utf8.RuneError && size == 1: // a byte that is not valid UTF-8
+			fmt.Fprintf(&b, `\x%02x`, s[0])
+		case plain(r):
+			b.WriteRune(r)
+		default:
+			b.WriteString(strings.Trim(strconv.QuoteToASCII(string(r)), `"`))
+		}
+		s = s[size:]
+	}
+	return b.String()
+}
+
+// PrintJSON prints v as JSON.
+func PrintJSON(w io.Writer, v any) error {
+	enc := json.NewEncoder(w)
+	enc.SetIndent("", "  ")
+	enc.SetEscapeHTML(false)
+	return enc.Encode(v)
+}
+
+// Shorten truncates text to n characters.
+func Shorten(s string, n int) string {
+	runes := []rune(s)
+	if len(runes) <= n {
+		return s
+	}
+	return string(runes[:n-3]) + "..."
+}
+
+// Age returns how long ago t was, in one unit.
+func Age(t, now time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return Span(now.Sub(t))
+}
+
+// Span formats a duration in a suitable unit.
+func Span(d time.Duration) string {
+	switch {
+	case d < 0:
+		return "0s"
+	case d < 10*time.Second:
+		return strconv.FormatFloat(d.Seconds(), 'f', 1, 64) + "s"
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%ds", int(d.Seconds()))
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%dm", int(d.Minutes()))
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%dh", int(d.Hours()))
+	}
+	return fmt.Sprintf("%dd", int(d.Hours()/24))
+}
+
+// Flush prints the lines, with their values aligned.
+func (s Sheet) Flush() error { return s.w.Flush() }

@@ -1,0 +1,155 @@
+package cli
+
+import (
+	"cmp"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"ecs/proto/api"
+)
+
+// DefaultEndpoint is the control node on this machine.
+const DefaultEndpoint = "http://127.0.0.1:8448"
+
+// Target chooses the cluster that a command works with. Flags take precedence over environment
+// variables, and those take precedence over the current context.
+type Target struct {
+	// Endpoint, Key, Secret and CACert are the values of the global flags. They may be empty.
+	Endpoint, Key, Secret, CACert string
+
+	vars        Vars
+	contextFlag string
+	contextName string  // the name of context; empty if no context is used
+	context     Context // set by useContext
+}
+
+func (t *Target) declare(flags *pflag.FlagSet) {
+	flags.StringVar(&t.contextFlag, "context", "", "use the context `NAME` (ECS_CONTEXT; see ecsctl context --help)")
+	flags.StringVar(&t.Endpoint, "endpoint", "", "`URLS` of control nodes, separated by commas (ECS_ENDPOINT; default "+DefaultEndpoint+")")
+	flags.StringVar(&t.Key, "api-key", "", "API `KEY` (ECS_KEY)")
+	flags.StringVar(&t.Secret, "api-secret", "", "`SECRET` of the API key (ECS_SECRET)")
+	flags.StringVar(&t.CACert, "ca-cert", "", "`FILE` with the authority of the service's certificate, PEM; default: the system's authorities (ECS_CA_CERT)")
+}
+
+// Access returns the cluster's URLs and the caller's credentials. roots is nil if the system's
+// certificate authorities are to be used.
+func (t *Target) Access() (urls []string, key, secret string, roots *x509.CertPool, err error) {
+	if err := t.useContext(); err != nil {
+		return nil, "", "", nil, err
+	}
+	if key, secret = t.given(t.Key, "ECS_KEY"), t.given(t.Secret, "ECS_SECRET"); key == "" && secret == "" {
+		key, secret = t.context.Key, t.context.Secret
+	}
+	if key == "" || secret == "" {
+		return nil, "", "", nil, Usagef("an API key and its secret are required: choose a cluster with `ecsctl context use NAME`, set ECS_KEY and ECS_SECRET, or use --api-key and --api-secret (`ecsctl dev status` prints those of a dev cluster on this machine)")
+	}
+	if file := cmp.Or(t.given(t.CACert, "ECS_CA_CERT"), t.context.CACert); file != "" {
+		if roots, err = ReadRoots(file); err != nil {
+			return nil, "", "", nil, err
+		}
+	}
+	if len(t.context.Endpoints) > 0 && t.given(t.Endpoint, "ECS_ENDPOINT") == "" {
+		return t.context.Endpoints, key, secret, roots, nil
+	}
+	return t.Endpoints(), key, secret, roots, nil
+}
+
+// Client returns a client for the cluster. The caller closes it.
+func (t *Target) Client() (*api.Client, error) {
+	urls, key, secret, roots, err := t.Access()
+	if err != nil {
+		return nil, err
+	}
+	var options []api.Option
+	if roots != nil {
+		options = append(options, api.WithRoots(roots))
+	}
+	c, err := api.New(urls, key, secret, options...)
+	if err != nil {
+		return nil, Usagef("%w", err)
+	}
+	return c, nil
+}
+
+// Endpoints returns the URLs in --endpoint or ECS_ENDPOINT, or the default. It ignores contexts.
+func (t *Target) Endpoints() []string {
+	return splitEndpoints(t.vars.Pick(t.Endpoint, "ECS_ENDPOINT", DefaultEndpoint))
+}
+
+// given returns the value of a flag, or else of a variable. With --context it ignores the
+// variable, which may belong to another cluster.
+func (t *Target) given(flag, variable string) string {
+	if t.contextFlag != "" {
+		return flag
+	}
+	return t.vars.Pick(flag, variable, "")
+}
+
+// useContext loads the chosen context. If a flag or a variable names the endpoint of another
+// cluster, it loads none, so that the context's secret is never sent there.
+func (t *Target) useContext() error {
+	if t.contextName != "" {
+		return nil
+	}
+	f, err := ReadContexts(t.vars)
+	if err != nil {
+		return err
+	}
+	name, endpoint := t.given(t.contextFlag, "ECS_CONTEXT"), t.given(t.Endpoint, "ECS_ENDPOINT")
+	if name == "" && endpoint == "" && t.given(t.Key, "ECS_KEY") != "" && t.given(t.Secret, "ECS_SECRET") != "" {
+		return nil // a key without an address is for the control node on this machine
+	}
+	if name = cmp.Or(name, f.Current); name == "" {
+		return nil
+	}
+	c, known := f.Contexts[name]
+	if !known {
+		return Usagef("there is no context %s: `ecsctl context ls` lists them, and `ecsctl context use NAME` chooses one", name)
+	}
+	if endpoint != "" && t.contextFlag == "" && !slices.Equal(splitEndpoints(endpoint), splitEndpoints(strings.Join(c.Endpoints, ","))) {
+		return nil
+	}
+	if c.Credentials != "" {
+		text, err := os.ReadFile(c.Credentials)
+		if err != nil {
+			return fmt.Errorf("read the key of context %s: %w", name, err)
+		}
+		c.Key, c.Secret, _ = strings.Cut(strings.TrimSpace(string(text)), ":")
+	}
+	t.context, t.contextName = c, name
+	return nil
+}
+
+// ReadRoots reads the certificate authorities that may have signed the service's certificate.
+func ReadRoots(file string) (*x509.CertPool, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("read the service's authority: %w", err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("%s contains no PEM certificate", file)
+	}
+	return roots, nil
+}
+
+// splitEndpoints splits a list of URLs, in which a host alone means http://host. It removes a user
+// and password from each URL: requests carry the API key instead, and messages print endpoints.
+func splitEndpoints(list string) []string {
+	var urls []string
+	for e := range strings.SplitSeq(list, ",") {
+		if e = strings.TrimSpace(e); e == "" {
+			continue
+		}
+		if !strings.Contains(e, "://") {
+			e = "http://" + e
+		}
+		urls = append(urls, withoutLogin(e))
+	}
+	return urls
+}

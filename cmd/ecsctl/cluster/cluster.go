@@ -1,0 +1,115 @@
+// Package cluster is `ecsctl cluster`, `ecsctl join` and `ecsctl leave`.
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/proto/api"
+)
+
+func Command(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "status", Short: "Show the leader, the control nodes and the health of the cluster", Args: cli.NoArgs, Example: "  ecsctl cluster status"}
+	json := cli.JSONFlag(c)
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		client, err := e.Target.Client()
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		info, err := client.Cluster(c.Context())
+		if err != nil {
+			return err
+		}
+		if *json {
+			return cli.PrintJSON(e.Stdout, info)
+		}
+		return showCluster(e.Stdout, info)
+	}
+	return cli.Group("cluster", "Make a cluster, look at it as a whole, save and recover it", c,
+		clusterInit(e), clusterBackup(e), clusterSnapshot(e), clusterRestore(e), clusterRecover(e), rotateGossipKey(e), clusterUpgrade(e))
+}
+
+func showCluster(w io.Writer, c *api.Cluster) error {
+	s := cli.NewSheet(w)
+	s.Line("Cluster", c.Name)
+	s.Line("Answered by", c.Node)
+	s.Line("Version", c.Version)
+	leader := c.Leader
+	if leader == "" {
+		leader = "none at the moment"
+	}
+	s.Line("Leader", leader)
+	s.Line("Term", strconv.FormatUint(c.Term, 10))
+	s.Line("Applied", strconv.FormatUint(c.Applied, 10))
+	s.Line("Tasks", fmt.Sprintf("%d pending, %d backing off, %d running, %d finished", c.Tasks.Pending, c.Tasks.BackingOff, c.Tasks.Live, c.Tasks.Finished))
+	showGossipKey(s, c)
+	health := "ready"
+	switch {
+	case !c.Health.Ready:
+		health = "not ready"
+	case c.Leader == "": // the node remains ready during an election
+		health = "no leader at the moment, so tasks can't be accepted yet"
+	}
+	s.Line("Health", health)
+	for _, reason := range c.Health.Reasons {
+		s.Line("  because", reason)
+	}
+	for _, warning := range c.Health.Warnings {
+		s.Line("  warning", warning)
+	}
+	for _, check := range c.Health.Checks {
+		word := "good"
+		if !check.OK {
+			word = "bad"
+		}
+		if check.Detail != "" {
+			word += ": " + check.Detail
+		}
+		s.Line("  "+check.Name, word)
+	}
+	if err := s.Flush(); err != nil {
+		return err
+	}
+	fmt.Fprintln(w)
+	return memberTable(c).Print(w)
+}
+
+// memberTable lists the members of gossip, and which control nodes are voters.
+func memberTable(c *api.Cluster) *cli.Table {
+	t := cli.NewTable("NAME", "ROLE", "ZONE", "VOTER", "HTTP", "VERSION", "ID")
+	voters := make(map[string]api.Voter, len(c.Voters))
+	for _, v := range c.Voters {
+		voters[v.ID] = v
+	}
+	row := func(name, role, zone, http, version, id string) {
+		vote := ""
+		if v, known := voters[id]; known && v.Voter {
+			vote = "yes"
+			if id == c.Leader {
+				vote = "leader"
+			}
+		}
+		delete(voters, id)
+		t.Add(name, role, zone, vote, http, version, id)
+	}
+	members := slices.SortedFunc(slices.Values(c.Members), func(a, b api.Member) int {
+		return cmp.Or(strings.Compare(b.Role, a.Role), strings.Compare(a.Name, b.Name)) // control nodes first
+	})
+	for _, m := range members {
+		row(m.Name, m.Role, m.Zone, m.HTTP, m.Version, m.ID)
+	}
+	for _, v := range c.Voters {
+		if _, unseen := voters[v.ID]; unseen {
+			row(cmp.Or(v.Name, v.Addr), "control, not seen", "", "", "", v.ID)
+		}
+	}
+	return t
+}

@@ -1,0 +1,252 @@
+// Package dep is `ecsctl dep`, which manages a cluster on Google Compute Engine.
+package dep
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/ops/gce"
+	"ecs/proto/api"
+)
+
+// Command manages clusters on Google Compute Engine. The names and short forms of its
+// commands are those of the earlier service.
+func Command(e *cli.Env) *cobra.Command {
+	c := cli.Group("dep", "Create and manage a cluster on Google Compute Engine",
+		depCreate(e), depInspect(e), depScale(e), depUpgrade(e), depRemove(e), depScaler(e), depJoin(e))
+	c.Long = "Create and manage a cluster on Google Compute Engine. A file describes the cluster; this is enough:\n\n" +
+		"    {\"project\": \"my-project-123456\", \"region\": \"europe-west1\"}\n\n" +
+		"The commands use the credentials of `gcloud auth application-default login`. Each can be repeated,\n" +
+		"and goes on where an interrupted one ended.\n\n" +
+		"create keeps the cluster's first admin key in a file beside the description. The other commands\n" +
+		"use it, unless ECS_KEY and ECS_SECRET are set."
+	return c
+}
+
+// deploymentFile describes the argument of the commands.
+const deploymentFile = "the description of the cluster, such as deployment.json"
+
+// deployment reads the description, prints its warnings and returns a manager for it.
+func deployment(ctx context.Context, e *cli.Env, path string) (*gce.Deployment, *gce.Manager, error) {
+	d, err := gce.Read(path)
+	if err != nil {
+		return nil, nil, cli.Usagef("%w", err)
+	}
+	for _, w := range d.Warnings {
+		e.Say("warning: %s: %s", path, w)
+	}
+	clients, err := gce.NewClients(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	return d, gce.New(clients, d, e.Progress), nil
+}
+
+// fleet returns a client for the running cluster.
+func fleet(ctx context.Context, e *cli.Env, d *gce.Deployment, m *gce.Manager) (*api.Client, error) {
+	endpoint, err := m.Endpoint(ctx)
+	if err != nil {
+		return nil, err
+	}
+	key, secret, err := depKey(e, d)
+	if err != nil {
+		return nil, err
+	}
+	return api.New([]string{endpoint.URL()}, key, secret, api.WithTransport(endpoint.Transport()), api.WithPatience(time.Minute))
+}
+
+// depKey returns an admin key of the cluster: the one in flags or environment, else the
+// first one.
+func depKey(e *cli.Env, d *gce.Deployment) (key, secret string, err error) {
+	key, secret = e.Vars.Pick(e.Target.Key, "ECS_KEY", ""), e.Vars.Pick(e.Target.Secret, "ECS_SECRET", "")
+	if key != "" && secret != "" {
+		return key, secret, nil
+	}
+	first, err := d.FirstKey()
+	if err == nil && first.Key == "" {
+		err = cli.Usagef("the file %s with the cluster's first admin key is missing: copy it from where the cluster was created, or set ECS_KEY and ECS_SECRET to another admin key", d.KeyFile())
+	}
+	return first.Key, first.Secret, err
+}
+
+func depInspect(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "inspect FILE", Aliases: []string{"ins"}, Short: "Show the resources and machines of a cluster, and what is missing", Args: cli.ExactlyOne(deploymentFile),
+		Example: "  ecsctl dep inspect cluster.yaml"}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		_, m, err := deployment(c.Context(), e, args[0])
+		if err != nil {
+			return err
+		}
+		all, err := m.Inspect(c.Context())
+		if err != nil {
+			return err
+		}
+		t := cli.NewTable("RESOURCE", "NAME", "STATE")
+		for _, s := range all {
+			t.Add(s.Kind, s.Name, s.State)
+		}
+		if err := t.Print(e.Stdout); err != nil {
+			return err
+		}
+		return printInstances(c.Context(), e, m)
+	}
+	return c
+}
+
+func printInstances(ctx context.Context, e *cli.Env, m *gce.Manager) error {
+	instances, err := m.Instances(ctx)
+	if err != nil {
+		return err
+	}
+	t := cli.NewTable("INSTANCE", "ROLE", "ZONE", "STATUS", "SPOT", "ADDRESS", "TEMPLATE")
+	for _, i := range instances {
+		spot := ""
+		if i.Spot {
+			spot = "yes"
+		}
+		t.Add(i.Name, i.Role, i.Zone, i.Status, spot, i.Address, i.Template)
+	}
+	fmt.Fprintln(e.Stdout)
+	if err := t.Print(e.Stdout); err != nil {
+		return err
+	}
+	scale, err := m.Scale(ctx)
+	if err != nil || scale == nil {
+		return err
+	}
+	return e.Done(fmt.Sprintf("\nAgents wanted beside the control nodes: %s", scale))
+}
+
+func depScale(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "scale FILE --agents N|MIN..MAX", Short: "Set how many machines only run tasks", Args: cli.ExactlyOne(deploymentFile),
+		Long: "Set how many machines run tasks beside those with a control node. With a range the number\n" +
+			"follows the queue: the cluster creates as many as would empty it, and removes some when fewer\n" +
+			"have been enough for 5 minutes. A machine is deleted only when its tasks have ended.\n\n" +
+			"The leading control node does the work, and this command shows the progress. If it is interrupted,\n" +
+			"the work goes on.",
+		Example: "  ecsctl dep scale cluster.yaml --agents 2..10"}
+	agents := c.Flags().String("agents", "", "`NUMBER` of machines, such as 5, or a range such as 2..20")
+	wait := c.Flags().Duration("wait", 30*time.Minute, "`DURATION` to wait at most until the number is reached; 0: don't wait")
+	dryRun := dryRunFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if *agents == "" {
+			return cli.Usagef("--agents is required: a number such as 5, or a range such as 2..20")
+		}
+		scale, err := gce.ParseScale(*agents)
+		if err != nil {
+			return cli.Usagef("--agents %w", err)
+		}
+		d, m, err := deployment(c.Context(), e, args[0])
+		if err != nil {
+			return err
+		}
+		if *dryRun {
+			old, err := m.Scale(c.Context())
+			if err != nil {
+				return err
+			}
+			if old == nil {
+				return e.Done("there is no cluster yet")
+			}
+			return e.Done(fmt.Sprintf("would change the number of agents from %s to %s", old, scale))
+		}
+		if err := m.SetAgents(c.Context(), scale); err != nil || *wait == 0 {
+			return err
+		}
+		client, err := fleet(c.Context(), e, d, m)
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		ctx, cancel := context.WithTimeout(c.Context(), *wait)
+		defer cancel()
+		if err := m.AwaitAgents(ctx, client); errors.Is(err, context.DeadlineExceeded) && c.Context().Err() == nil {
+			return fmt.Errorf("the number is not reached after %s. The cluster goes on; on the control instances, `journalctl -u ecs-scaler` has the reason", *wait)
+		} else if err != nil {
+			return err
+		}
+		return nil
+	}
+	return c
+}
+
+func depUpgrade(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "upgrade FILE", Short: "Replace all machines by new ones with other packages or settings, one after the other", Args: cli.ExactlyOne(deploymentFile),
+		Long: "Replace all machines of a cluster, while it works, by new ones with the packages in --packages and\n" +
+			"the present settings and certificates of FILE. The control nodes are replaced one after the other,\n" +
+			"the leader last, and then the machines that only run tasks. A machine is deleted only when its\n" +
+			"tasks have ended.",
+		Example: "  ecsctl dep upgrade cluster.yaml"}
+	packages, dryRun := packagesFlag(c), dryRunFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		d, m, err := deployment(c.Context(), e, args[0])
+		if err != nil {
+			return err
+		}
+		p, err := gce.FindPackages(*packages)
+		if err != nil {
+			return cli.Usagef("%w", err)
+		}
+		client, err := fleet(c.Context(), e, d, m)
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		if err := m.Upgrade(c.Context(), p, client, *dryRun); err != nil || *dryRun {
+			return err
+		}
+		return e.Done("all machines run version " + p.Version)
+	}
+	return c
+}
+
+func packagesFlag(c *cobra.Command) *string {
+	return c.Flags().String("packages", "dist", "`DIRECTORY` with the packages of ECS, as `make dist` makes them")
+}
+
+func dryRunFlag(c *cobra.Command) *bool {
+	return c.Flags().Bool("dry-run", false, "only print what would be done")
+}
+
+func depRemove(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "remove FILE", Aliases: []string{"rm", "del", "delete"}, Short: "Delete a cluster with everything that was created for it", Args: cli.ExactlyOne(deploymentFile),
+		Long: "Delete a cluster with all its machines, its tasks and their output, and everything else that\n" +
+			"`ecsctl dep create` has made in the project. The command asks for the cluster's name first,\n" +
+			"unless --yes is given.",
+		Example: "  ecsctl dep remove cluster.yaml"}
+	yes, dryRun := c.Flags().Bool("yes", false, "don't ask"), dryRunFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		d, m, err := deployment(c.Context(), e, args[0])
+		if err != nil {
+			return err
+		}
+		if !*yes && !*dryRun {
+			if err := confirm(e, d); err != nil {
+				return err
+			}
+		}
+		if err := m.Remove(c.Context(), *dryRun); err != nil || *dryRun {
+			return err
+		}
+		if err := d.Forget(); err != nil {
+			return err
+		}
+		return e.Done(fmt.Sprintf("the cluster %s is removed", d.Name))
+	}
+	return c
+}
+
+// confirm asks for the cluster's name, because a removed cluster can't be restored.
+func confirm(e *cli.Env, d *gce.Deployment) error {
+	fmt.Fprintf(e.Stderr, "This deletes the cluster %s in the project %s with all its tasks. Type its name to go on: ", d.Name, d.Project)
+	answer := ""
+	if _, err := fmt.Fscanln(e.Stdin, &answer); err != nil || answer != d.Name {
+		return cli.Usagef("nothing was deleted: the answer was not %q (without a terminal, use --yes)", d.Name)
+	}
+	return nil
+}

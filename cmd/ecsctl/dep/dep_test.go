@@ -1,0 +1,86 @@
+package dep
+
+import (
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/internal/gce"
+	gcefake "ecs/test/fake/gce"
+)
+
+// dep runs `ecsctl dep` and returns its exit status and output.
+func dep(t *testing.T, args ...string) (status int, output string) {
+	t.Helper()
+	i := invoke(nil, "ECS_KEY=", "ECS_SECRET=")
+	i.Stdin, i.Stderr = strings.NewReader("no\n"), i.Out
+	status = i.Run(append([]string{"dep"}, args...))
+	return status, i.Out.String()
+}
+
+func googleCloud(t *testing.T) *gcefake.Server {
+	t.Helper()
+	cloud, err := gcefake.New(gcefake.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	web := httptest.NewServer(cloud)
+	t.Cleanup(func() { web.Close(); cloud.Close() })
+	t.Setenv(gce.EndpointVariable, web.URL)
+	return cloud
+}
+
+func write(t *testing.T, path, text string) string {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestADeploymentsLife(t *testing.T) {
+	cloud, dir := googleCloud(t), t.TempDir()
+	for _, name := range []string{"ecs-agent", "ecs-control", "ecsctl"} {
+		write(t, filepath.Join(dir, name+"_1.0_amd64.deb"), name)
+	}
+	file := write(t, filepath.Join(dir, "deployment.json"), `{"project": "demo-project", "region": "europe-west1", "api_domain": "api.example.com", "dh_parameter": "x"}`)
+	for _, step := range []struct {
+		args string
+		want []string
+	}{
+		{"create --packages DIR --dry-run", []string{"would create network ecs", "would create 3 instances", "dh_parameter no longer applies"}},
+		{"create --packages DIR --wait 0", []string{"created network ecs", "api.example.com. A 203.0.113.", "export ECS_ENDPOINT=https://api.example.com"}},
+		{"inspect", []string{"forwarding rule", "203.0.113.", "ecs-control-", "RUNNING"}},
+		{"scale --agents 2..5 --dry-run", []string{"would change the number of agents from 0 to 2..5"}},
+		{"scale --agents 2..5 --wait 0", nil},
+		{"remove --yes", []string{"removed network ecs", "the cluster ecs is removed"}},
+	} {
+		command, flags, _ := strings.Cut(strings.ReplaceAll(step.args, "DIR", dir), " ")
+		status, out := dep(t, append([]string{command, file}, strings.Fields(flags)...)...)
+		if status != 0 {
+			t.Fatalf("%s: got status %d\n%s", step.args, status, out)
+		}
+		for _, want := range step.want {
+			if !strings.Contains(out, want) {
+				t.Errorf("%s: %q is missing in the output:\n%s", step.args, want, out)
+			}
+		}
+	}
+	if left := cloud.Leftovers(); len(left) > 0 {
+		t.Errorf("left over: %v", left)
+	}
+	if files, _ := filepath.Glob(filepath.Join(dir, "ecs-admin-key*")); len(files) > 0 {
+		t.Errorf("left over: %v", files)
+	}
+}
+
+func TestAClusterIsNotRemovedWithoutItsName(t *testing.T) {
+	googleCloud(t)
+	file := write(t, filepath.Join(t.TempDir(), "deployment.json"), `{"project": "demo-project", "region": "europe-west1"}`)
+	if status, out := dep(t, "remove", file); status != cli.ExitUsage || !strings.Contains(out, "nothing was deleted") {
+		t.Errorf("got status %d:\n%s", status, out)
+	}
+}

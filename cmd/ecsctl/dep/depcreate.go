@@ -1,0 +1,111 @@
+package dep
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/check"
+	"ecs/cmd/ecsctl/cli"
+	"ecs/ops/check/verify"
+	"ecs/ops/gce"
+)
+
+func depCreate(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "create FILE", Aliases: []string{"cr"}, Short: "Create a cluster behind one address, check it, and print how to use it", Args: cli.ExactlyOne(deploymentFile),
+		Long: "Create a cluster on Google Compute Engine: a network with firewall rules, machines in several zones,\n" +
+			"and a load balancer with a static address in front of the control nodes. Run the command again\n" +
+			"to create whatever is missing, such as a control node whose machine was lost.\n\n" +
+			"In the end the command calls every operation of the API once, as `ecsctl verify` does.",
+		Example: "  ecsctl dep create cluster.yaml"}
+	packages, dryRun := packagesFlag(c), dryRunFlag(c)
+	image := c.Flags().String("image", "busybox", "`IMAGE` for the tasks of the final check; it needs sh, echo, sleep and cat")
+	wait := c.Flags().Duration("wait", 20*time.Minute, "`DURATION` to wait at most until the cluster answers; 0: neither wait nor check")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		d, m, err := deployment(c.Context(), e, args[0])
+		if err != nil {
+			return err
+		}
+		p, err := gce.FindPackages(*packages)
+		if err != nil {
+			return cli.Usagef("%w", err)
+		}
+		address, err := m.Create(c.Context(), p, *dryRun)
+		if err != nil || *dryRun {
+			return err
+		}
+		if *wait > 0 {
+			if err := checkDeployment(c.Context(), e, d, m, *wait, *image); err != nil {
+				return err
+			}
+		}
+		return explainDeployment(e, d, address)
+	}
+	return c
+}
+
+// checkDeployment waits until the cluster answers, and verifies it.
+func checkDeployment(ctx context.Context, e *cli.Env, d *gce.Deployment, m *gce.Manager, wait time.Duration, image string) error {
+	endpoint, err := m.AwaitCluster(ctx, wait)
+	if err != nil {
+		return fmt.Errorf("%w\nRun the same command again to go on waiting", err)
+	}
+	client, err := fleet(ctx, e, d, m)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	if err := m.AwaitNodes(ctx, client); err != nil {
+		return err
+	}
+	key, secret, err := depKey(e, d)
+	if err != nil {
+		return err
+	}
+	transport := endpoint.Transport()
+	defer transport.CloseIdleConnections()
+	target := verify.Target{Endpoint: endpoint.URL(), Key: key, Secret: secret, Image: image, HTTP: &http.Client{Transport: transport}}
+	if err := verify.Run(ctx, target, check.PrintResult(e.Stdout)); err != nil {
+		return fmt.Errorf("the cluster runs, but does not work as it should: %w", err)
+	}
+	return nil
+}
+
+// explainDeployment prints how to use the cluster.
+func explainDeployment(e *cli.Env, d *gce.Deployment, address string) error {
+	var files []string // for a shell in any folder
+	for _, path := range []string{d.KeyFile(), d.AuthorityFile()} {
+		whole, err := filepath.Abs(path)
+		if err != nil {
+			return err
+		}
+		files = append(files, shellescape.Quote(whole))
+	}
+	endpoint, trust := "https://"+address, ""
+	if d.Public.APIDomain != "" {
+		endpoint = "https://" + d.Public.APIDomain
+	}
+	if d.Public.APICert == "" {
+		trust = " ECS_CA_CERT=" + files[1]
+	}
+	fmt.Fprintf(e.Stdout, "\nThe cluster %s has the address %s.\n", d.Name, address)
+	if domains := d.Domains(); len(domains) > 0 {
+		fmt.Fprint(e.Stdout, "\nMake these DNS records first:\n\n")
+		for _, name := range domains {
+			fmt.Fprintf(e.Stdout, "    %s. A %s\n", name, address)
+		}
+	}
+	_, err := fmt.Fprintf(e.Stdout, "\nTo use it:\n\n"+
+		"    export ECS_ENDPOINT=%s%s\n"+
+		"    export ECS_KEY=$(cut -d: -f1 %[3]s) ECS_SECRET=$(cut -d: -f2 %[3]s)\n"+
+		"    ecsctl run busybox echo hello\n\n"+
+		"%[3]s has the cluster's first admin key. Keep it in a safe place.\n", endpoint, trust, files[0])
+	return err
+}

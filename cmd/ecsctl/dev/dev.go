@@ -1,0 +1,157 @@
+// Package dev is `ecsctl dev`, which runs a cluster on this machine.
+package dev
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/contexts"
+	"ecs/ops/devcluster"
+	"ecs/proto/api"
+)
+
+func Command(e *cli.Env) *cobra.Command {
+	return cli.Group("dev", "Run a complete cluster on this machine", devUp(e), devDown(e), devStatus(e), devAdd(e), devRemove(e))
+}
+
+func devUp(e *cli.Env) *cobra.Command {
+	o := devcluster.Options{}
+	var zones, cpus, memory string
+	c := &cobra.Command{Use: "up", Short: "Start a cluster and wait until every node is ready", Args: cli.NoArgs, Example: "  ecsctl dev up --controls 1 --agents 1"}
+	json := cli.JSONFlag(c)
+	flags := c.Flags()
+	flags.IntVar(&o.Controls, "controls", 3, "start `N` control nodes: 1, 3 or 5")
+	flags.IntVar(&o.Agents, "agents", 3, "start `N` agents")
+	flags.StringVar(&zones, "zones", "a,b,c", "`ZONES`, separated by commas, which are assigned to the nodes in turn")
+	flags.StringVar(&o.Dir, "dir", devcluster.DefaultDir, "`DIRECTORY` for the cluster's files")
+	flags.IntVar(&o.HTTPPort, "http-port", 8448, "first HTTP `PORT` of the control nodes; the others use the next ones")
+	flags.StringVar(&cpus, "agent-cpus", "", "`N` CPUs of each agent (default: the machine's, divided among the agents, at least 1)")
+	flags.StringVar(&memory, "agent-memory", "", "memory `SIZE` of each agent (default: three quarters of the machine's, divided among the agents)")
+	flags.StringVar(&o.Runtime, "runtime", "", "`RUNTIME` of the agents: docker (default), direct or auto")
+	flags.IntVar(&o.WarmCount, "warm-count", 0, "at most `N` warm containers on each agent")
+	flags.StringVar(&o.DefaultRegistry, "default-registry", "", "`REGISTRY` for images without one in their name (default docker.io)")
+	flags.StringArrayVar(&o.InsecureRegistries, "insecure-registry", nil, "`REGISTRY` to use without TLS")
+	flags.StringVar(&o.DockerHost, "docker-host", "", "`ADDRESS` of the engine (DOCKER_HOST; default: the local one)")
+	flags.DurationVar(&o.Within, "within", time.Minute, "`DURATION` to wait at most")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if err := devOptions(&o, zones, cpus, memory, c.Flags().Changed("agents")); err != nil {
+			return err
+		}
+		o.Progress = e.Stderr
+		status, err := devcluster.Up(c.Context(), o)
+		if err != nil {
+			return err
+		}
+		name, err := contexts.SaveDev(e, status.Dir, status.Endpoints, status.Key, status.Secret)
+		if err != nil {
+			e.Say("the cluster runs, but has no context: %v", err)
+		} else {
+			e.Say("ecsctl uses this cluster from now on (context %s)", name)
+			contexts.SayOverridden(e)
+		}
+		return printDev(e, status, *json)
+	}
+	return c
+}
+
+func devOptions(o *devcluster.Options, zones, cpus, memory string, agentsGiven bool) error {
+	for _, z := range strings.Split(zones, ",") {
+		if z = strings.TrimSpace(z); z != "" {
+			o.Zones = append(o.Zones, z)
+		}
+	}
+	if agentsGiven && o.Agents == 0 {
+		o.Agents = devcluster.NoAgents
+	}
+	if cpus != "" {
+		n, err := api.ParseCPU(cpus)
+		if err != nil {
+			return cli.Usagef("--agent-cpus: %w", err)
+		}
+		o.AgentCPUs = api.CPU(n)
+	}
+	if memory != "" {
+		n, err := api.ParseSize(memory)
+		if err != nil {
+			return cli.Usagef("--agent-memory: %w", err)
+		}
+		o.AgentMemory = api.Size(n)
+	}
+	return nil
+}
+
+func devStatus(e *cli.Env) *cobra.Command {
+	var dir string
+	c := &cobra.Command{Use: "status", Short: "Show a cluster that dev up started; fails if one of its processes is not running", Args: cli.NoArgs, Example: "  ecsctl dev status"}
+	json := cli.JSONFlag(c)
+	c.Flags().StringVar(&dir, "dir", devcluster.DefaultDir, "`DIRECTORY` of the cluster's files")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		status, err := devcluster.ReadStatus(c.Context(), dir)
+		if errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("no cluster in %s: `ecsctl dev up --dir %s` starts one", dir, shellescape.Quote(dir))
+		}
+		if err != nil {
+			return err
+		}
+		if err := printDev(e, status, *json); err != nil {
+			return err
+		}
+		if missing := status.Missing(); len(missing) > 0 {
+			return fmt.Errorf("these are not running: %s", strings.Join(missing, ", "))
+		}
+		return nil
+	}
+	return c
+}
+
+func devDown(e *cli.Env) *cobra.Command {
+	var dir string
+	c := &cobra.Command{Use: "down", Short: "Stop a cluster that dev up started, and remove everything that belongs to it", Args: cli.NoArgs, Example: "  ecsctl dev down"}
+	c.Flags().StringVar(&dir, "dir", devcluster.DefaultDir, "`DIRECTORY` of the cluster's files")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		real, err := filepath.Abs(dir)
+		if err != nil {
+			return err
+		}
+		if status, err := devcluster.ReadStatus(c.Context(), dir); err == nil {
+			real = status.Dir // links are resolved
+		}
+		if err := devcluster.Down(c.Context(), dir); err != nil {
+			return err
+		}
+		return contexts.ForgetDev(e, real)
+	}
+	return c
+}
+
+func printDev(e *cli.Env, s *devcluster.Status, json bool) error {
+	if json {
+		return cli.PrintJSON(e.Stdout, s)
+	}
+	t := cli.NewTable("NAME", "ROLE", "ZONE", "PID", "HTTP", "HEALTH", "LEADER")
+	for _, n := range s.Nodes {
+		pid, leader := "down", ""
+		if n.PID != 0 {
+			pid = strconv.Itoa(n.PID)
+		}
+		if n.Leader {
+			leader = "leader"
+		}
+		t.Add(n.Name, n.Role, n.Zone, pid, n.HTTP, n.Health, leader)
+	}
+	if err := t.Print(e.Stdout); err != nil {
+		return err
+	}
+	fmt.Fprintf(e.Stdout, "\nFiles are in %s. For other programs, such as curl:\n\n  export ECS_ENDPOINT=%s\n  export ECS_KEY=%s\n  export ECS_SECRET=%s\n",
+		s.Dir, strings.Join(s.Endpoints, ","), s.Key, s.Secret)
+	return nil
+}

@@ -1,0 +1,7 @@
+package dev
+
+import (
+	"ecs/cmd/ecsctl/cli/clitest"
+)
+
+var invoke = clitest.Commands(Command)

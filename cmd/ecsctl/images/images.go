@@ -1,0 +1,115 @@
+// Package images is `ecsctl images`, which lists images and requests warm containers.
+package images
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/proto/api"
+)
+
+func Command(e *cli.Env) *cobra.Command {
+	return cli.Group("images", "List the images on the nodes, and request warm containers", imagesList(e), imagesWarm(e))
+}
+
+func imagesList(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "ls", Short: "List the images on the nodes", Args: cli.NoArgs, Example: "  ecsctl images ls --node agent-1"}
+	json := cli.JSONFlag(c)
+	node := c.Flags().String("node", "", "only the images of `NODE`, by name or id")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		client, err := e.Target.Client()
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		list, err := client.Images(c.Context(), *node)
+		if err != nil {
+			return fmt.Errorf("list images: %w", cli.WithListHint(err, cli.ListsNodes))
+		}
+		if *json {
+			return cli.PrintJSON(e.Stdout, list)
+		}
+		t := cli.NewTable("IMAGE", "NODES", "PARKED", "REQUESTED")
+		nodes := map[string]int{}
+		for _, i := range list.Images {
+			nodes[i.Image] = i.Nodes
+		}
+		for _, i := range list.Images {
+			if listedShorter(i, nodes) {
+				continue
+			}
+			parked, requested := "", ""
+			if i.Warm > 0 {
+				parked, requested = strconv.Itoa(i.Parked), strconv.Itoa(i.Warm)
+			}
+			t.Add(i.Image, strconv.Itoa(i.Nodes), parked, requested)
+		}
+		if err := t.Print(e.Stdout); err != nil {
+			return err
+		}
+		if list.More {
+			e.Say("there are more images; use --node to see those of one node")
+		}
+		sayNotes(e, list.Notes)
+		return nil
+	}
+	return c
+}
+
+// listedShorter reports whether the list also has the short name of the image. Nodes
+// report "mine:1" also as "docker.io/library/mine:1", because a task may use either.
+func listedShorter(i api.Image, nodes map[string]int) bool {
+	short, hub := strings.CutPrefix(i.Image, "docker.io/")
+	return hub && i.Warm == 0 && max(nodes[short], nodes[strings.TrimPrefix(short, "library/")]) >= i.Nodes
+}
+
+func imagesWarm(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "warm IMAGE", Short: "Pull an image on all nodes and keep warm containers of it",
+		Args: cli.ExactlyOne("an image"),
+		Long: "Pull an image on all nodes and keep warm containers of it: --count in the whole cluster,\n" +
+			"for tasks with the default resources, no network and no capabilities. The request remains\n" +
+			"until it is removed with --count 0.\n\n" +
+			"The maximum number on each agent is its setting --warm-count (also a flag of dev up),\n" +
+			"which is 0 by default. The command reports what prevents the request, if anything.",
+		Example: "  ecsctl images warm alpine:3 --count 4"}
+	json := cli.JSONFlag(c)
+	count := c.Flags().Int("count", 1, "keep `N` containers in the whole cluster; 0 removes the request")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if *count < 0 {
+			return cli.Usagef("--count %d: want 0 or more", *count)
+		}
+		client, err := e.Target.Client()
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		requested, err := client.Warm(c.Context(), args[0], *count)
+		if err != nil {
+			return fmt.Errorf("warm %s: %w", args[0], err)
+		}
+		if *json {
+			err = cli.PrintJSON(e.Stdout, requested)
+		} else {
+			_, err = fmt.Fprintf(e.Stdout, "%s: %d requested\n", cli.Cell(requested.Image), requested.Count)
+		}
+		if err != nil {
+			return err
+		}
+		if sayNotes(e, requested.Notes); len(requested.Notes) > 0 {
+			e.Say("`ecsctl images ls` shows the progress")
+		}
+		return nil
+	}
+	return c
+}
+
+// sayNotes prints the notes that the service returned.
+func sayNotes(e *cli.Env, notes []string) {
+	for _, note := range notes {
+		e.Say("%s", cli.Printable(note))
+	}
+}

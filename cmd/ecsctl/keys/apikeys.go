@@ -1,0 +1,132 @@
+// Package keys is `ecsctl keys` and `ecsctl creds`, which manage API keys.
+package keys
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/internal/access"
+	"ecs/proto/api"
+)
+
+func Command(e *cli.Env) *cobra.Command {
+	return cli.Group("keys", "Create, change, list and revoke API keys of the cluster (requires an admin key)", keysCreate(e), keysUpdate(e), keysList(e), keysShow(e), keysRevoke(e))
+}
+
+func keysCreate(e *cli.Env) *cobra.Command {
+	var r api.KeyRequest
+	var rate, concurrency, quota int
+	c := &cobra.Command{Use: "create", Short: "Create a key and print key:secret; the secret is not shown again", Args: cli.NoArgs,
+		Example: "  ecsctl keys create --name ci --quota 1000\n  ecsctl keys create --team crawlers --max-running 20 --networks none"}
+	flags := c.Flags()
+	flags.StringVar(&r.Role, "role", api.RoleRun, "`ROLE` of the key: run (its own tasks), operate (also all tasks and nodes), admin (also keys and the cluster), backup (only to save the state of the cluster)")
+	flags.StringVar(&r.Name, "name", "", "`NAME` for people")
+	flags.StringVar(&r.Team, "team", "", "`NAME` of a team, whose keys see, cancel and read the same tasks (default: the key has tasks of its own)")
+	flags.IntVar(&rate, "rate", 0, "`N` requests per second at each control node; 0: no limit (default: set by the control nodes)")
+	flags.IntVar(&concurrency, "concurrency", 0, "`N` concurrent requests at each control node; 0: no limit (default: set by the control nodes)")
+	flags.IntVar(&quota, "quota", 0, "`N` tasks that may wait for a node; 0: no limit (default: set by the control nodes)")
+	ceilings := ceilingFlags(flags)
+	json := cli.JSONFlag(c)
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if c.Flags().Changed("team") && r.Team == "" {
+			return cli.Usagef("--team needs the name of a team")
+		}
+		if err := ceilings.addTo(&r); err != nil {
+			return err
+		}
+		for name, limit := range map[string]struct {
+			given int
+			field **int
+		}{"rate": {rate, &r.Rate}, "concurrency": {concurrency, &r.Concurrency}, "quota": {quota, &r.Quota}} {
+			if c.Flags().Changed(name) {
+				*limit.field = &limit.given
+			}
+		}
+		client, err := e.Target.Client()
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		k, err := client.MakeKey(c.Context(), r)
+		if err != nil {
+			return fmt.Errorf("create a key: %w", byKeyFlags(err))
+		}
+		if *json {
+			return cli.PrintJSON(e.Stdout, k)
+		}
+		fmt.Fprintf(e.Stdout, "%s:%s\n", k.ID, k.Secret)
+		e.Say("the secret is not shown again: the cluster stores only its hash")
+		return nil
+	}
+	return c
+}
+
+func keysList(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "ls", Short: "List the API keys, including revoked ones, but not those of htpasswd files", Args: cli.NoArgs, Example: "  ecsctl keys ls"}
+	json := cli.JSONFlag(c)
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		client, err := e.Target.Client()
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		keys, err := client.Keys(c.Context())
+		if err != nil {
+			return fmt.Errorf("list keys: %w", err)
+		}
+		if *json {
+			return cli.PrintJSON(e.Stdout, api.KeyList{Keys: keys})
+		}
+		return keyTable(keys, time.Now()).Print(e.Stdout)
+	}
+	return c
+}
+
+func keyTable(keys []api.Key, now time.Time) *cli.Table {
+	t := cli.NewTable("KEY", "NAME", "TEAM", "ROLE", "RATE", "CONCURRENCY", "QUOTA", "CEILINGS", "AGE", "REVOKED")
+	for _, k := range keys {
+		t.Add(k.ID, k.Name, cmp.Or(k.Team, "-"), k.Role, limitText(k.Rate), limitText(k.Concurrency), limitText(k.Quota), ceilingText(k.Ceilings), cli.Age(k.CreatedAt, now), cli.Age(k.RevokedAt, now))
+	}
+	return t
+}
+
+func limitText(n *int) string {
+	switch {
+	case n == nil:
+		return "default"
+	case *n == 0:
+		return "none"
+	}
+	return strconv.Itoa(*n)
+}
+
+func keysRevoke(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "revoke KEY", Short: "Revoke a key, at once and permanently", Args: cli.ExactlyOne("a key"), Example: "  ecsctl keys revoke 8c29be1cc67ddcb952afbba1146f68e3"}
+	json := cli.JSONFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		client, err := e.Target.Client()
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		k, err := client.RevokeKey(c.Context(), args[0])
+		if err != nil {
+			return fmt.Errorf("revoke key %s: %w", args[0], cli.WithListHint(err, cli.ListsKeys))
+		}
+		if *json {
+			return cli.PrintJSON(e.Stdout, k)
+		}
+		owner := k.ID
+		if k.Team != "" {
+			owner = access.TeamOwner(k.Team)
+		}
+		fmt.Fprintf(e.Stdout, "%s revoked; its tasks continue (ecsctl tasks ls --owner %s)\n", cli.Cell(k.ID), cli.Cell(owner))
+		return nil
+	}
+	return c
+}

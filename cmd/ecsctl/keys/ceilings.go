@@ -1,0 +1,186 @@
+package keys
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/proto/api"
+)
+
+// Words that flags of a key accept in the place of a value.
+const (
+	wordNone    = "none"    // no limit, or an empty list
+	wordAny     = "any"     // everything is allowed
+	wordDefault = "default" // the setting of the control nodes
+)
+
+// keyFlag is a flag that sets one member of a key. It stores the value in a change of the key.
+type keyFlag struct {
+	change api.KeyChange
+	member string
+	parse  func(string) (any, error)
+	text   string
+}
+
+// String implements pflag.Value.
+func (f *keyFlag) String() string { return f.text }
+
+// Type implements pflag.Value.
+func (f *keyFlag) Type() string { return "string" }
+
+// Set implements pflag.Value.
+func (f *keyFlag) Set(text string) error {
+	value, err := f.parse(text)
+	if err == nil {
+		f.text, f.change[f.member] = text, value
+	}
+	return err
+}
+
+// keyChange is what the flags of a command change of a key.
+type keyChange api.KeyChange
+
+func (k keyChange) flag(flags *pflag.FlagSet, name, member, usage string, parse func(string) (any, error)) {
+	flags.Var(&keyFlag{change: api.KeyChange(k), member: member, parse: parse}, name, usage)
+}
+
+// ceilingFlags defines the flags for the ceilings of a key or its team.
+func ceilingFlags(flags *pflag.FlagSet) keyChange {
+	k := make(keyChange)
+	k.flag(flags, "max-running", "max_running", "`N` tasks that may run at the same time, further ones wait; none: no limit", count)
+	k.flag(flags, "max-cpus", "max_cpu", "`N` CPUs that the running tasks may reserve together; none: no limit", quantity(api.ParseCPU))
+	k.flag(flags, "max-memory", "max_memory", "`SIZE` of memory that the running tasks may have together; none: no limit", quantity(api.ParseSize))
+	k.flag(flags, "max-run", "max_run", "longest `DURATION` that a task may run, with the part of its --stop-timeout beyond 10s; none: no limit", longest)
+	k.flag(flags, "networks", "networks", "`NETWORKS` that tasks may use: none, egress; any: all", listed)
+	k.flag(flags, "registries", "registries", "`REGISTRIES` of which tasks may run images, such as 127.0.0.1:5000,registry.example.com/team; docker.io: also names without a registry; any: all", listed)
+	k.flag(flags, "capabilities", "capabilities", "`CAPABILITIES` that tasks may add; none: no capability; any: all that tasks may have", func(text string) (any, error) {
+		if text == wordNone {
+			return []string{}, nil
+		}
+		return listed(text)
+	})
+	k.flag(flags, "weight", "weight", "`N` times the share of other keys while tasks wait (default 1)", count)
+	return k
+}
+
+// limitFlags defines the flags that change the limits of one key.
+func (k keyChange) limitFlags(flags *pflag.FlagSet) {
+	limit := func(text string) (any, error) {
+		if text == wordDefault {
+			return nil, nil
+		}
+		return count(text)
+	}
+	k.flag(flags, "rate", "rate", "`N` requests per second at each control node; none: no limit; default: as set by the control nodes", limit)
+	k.flag(flags, "concurrency", "concurrency", "`N` concurrent requests at each control node; none: no limit; default: as set by the control nodes", limit)
+	k.flag(flags, "quota", "quota", "`N` tasks that may wait for a node; none: no limit; default: as set by the control nodes", limit)
+}
+
+// addTo sets what the flags say in the request for a new key.
+func (k keyChange) addTo(r *api.KeyRequest) error {
+	body, err := json.Marshal(k)
+	if err == nil {
+		err = json.Unmarshal(body, r)
+	}
+	return err
+}
+
+func count(text string) (any, error) {
+	if text == wordNone {
+		return 0, nil
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil {
+		return nil, errors.New("want a whole number, or none")
+	}
+	return n, nil
+}
+
+func quantity(parse func(string) (int64, error)) func(string) (any, error) {
+	return func(text string) (any, error) {
+		if text == wordNone {
+			return 0, nil
+		}
+		_, err := parse(text)
+		return text, err
+	}
+}
+
+func longest(text string) (any, error) {
+	if text == wordNone || text == "0" {
+		return nil, nil
+	}
+	var d time.Duration
+	err := cli.Duration(&d).Set(text)
+	return api.Duration(d), err
+}
+
+func listed(text string) (any, error) {
+	if text == wordAny {
+		return nil, nil
+	}
+	list := strings.Split(text, ",")
+	if slices.Contains(list, "") {
+		return nil, errors.New("want names separated by commas, or any")
+	}
+	if slices.Contains(list, wordAny) {
+		return nil, errors.New("any stands alone")
+	}
+	return list, nil
+}
+
+// ceilingText returns the ceilings in one line, named like the flags.
+func ceilingText(c *api.Ceilings) string {
+	if c == nil {
+		return ""
+	}
+	var parts []string
+	add := func(name, value string, there bool) {
+		if there {
+			parts = append(parts, name+"="+value)
+		}
+	}
+	list := func(names []string) string {
+		if len(names) == 0 {
+			return wordNone
+		}
+		return strings.Join(names, ",")
+	}
+	add("running", strconv.Itoa(c.MaxRunning), c.MaxRunning > 0)
+	add("cpus", c.MaxCPU.String(), c.MaxCPU > 0)
+	add("memory", c.MaxMemory.String(), c.MaxMemory > 0)
+	add("run", c.MaxRun.String(), c.MaxRun > 0)
+	add("networks", list(c.Networks), c.Networks != nil)
+	add("registries", list(c.Registries), c.Registries != nil)
+	add("capabilities", list(c.Capabilities), c.Capabilities != nil)
+	add("weight", strconv.Itoa(c.Weight), c.Weight > 0)
+	return strings.Join(parts, " ")
+}
+
+// byKeyFlags names the flags of a refused request for a key instead of the members of its body.
+func byKeyFlags(err error) error {
+	var p *api.Problem
+	if !errors.As(err, &p) || len(p.Errors) == 0 {
+		return err
+	}
+	faults := make([]string, len(p.Errors))
+	for i, f := range p.Errors {
+		name, _, _ := strings.Cut(strings.TrimPrefix(f.Pointer, "/"), "/")
+		if name == "" {
+			return err
+		}
+		if name == "max_cpu" {
+			name = "max_cpus"
+		}
+		faults[i] = fmt.Sprintf("--%s %s", strings.ReplaceAll(name, "_", "-"), f.Detail)
+	}
+	return errors.New(strings.Join(faults, "\n"))
+}

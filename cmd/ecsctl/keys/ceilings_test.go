@@ -1,0 +1,46 @@
+package keys
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/proto/api"
+)
+
+func TestFlagsChangeAKey(t *testing.T) {
+	s := clitest.NewService(t)
+	for flags, want := range map[string]string{
+		"--max-running 20 --max-cpus 1.5 --max-memory 16GiB --max-run 1h": `{"max_cpu":"1.5","max_memory":"16GiB","max_run":"1h","max_running":20}`,
+		"--max-running none --max-cpus none --max-run none --max-run 0":   `{"max_cpu":0,"max_run":null,"max_running":0}`,
+		"--networks none --registries 127.0.0.1:5000,a.b/c --weight 2":    `{"networks":["none"],"registries":["127.0.0.1:5000","a.b/c"],"weight":2}`,
+		"--networks any --registries any --capabilities any":              `{"capabilities":null,"networks":null,"registries":null}`,
+		"--capabilities none --rate none --quota default":                 `{"capabilities":[],"quota":null,"rate":0}`,
+	} {
+		s.Changed = nil
+		out, errOut, status := invoke.Run(s, append([]string{"keys", "update", "key"}, strings.Fields(flags)...)...)
+		if got, _ := json.Marshal(s.Changed); string(got) != want || status != 0 {
+			t.Errorf("%s: sent %s, want %s; %q", flags, got, want, errOut)
+		}
+		if !strings.Contains(out, "running=20 networks=none capabilities=none") {
+			t.Errorf("got %q", out)
+		}
+	}
+	for args, says := range map[string]string{
+		"key": "nothing to change", "key --max-running x": "want a whole number, or none", "key --registries a,,b": "names separated by commas", "key --max-memory 1X": "1X",
+		"nobody --weight 2": "there is no key", "team:ci --weight 2": "no key is of the team", "": "want one argument, a key",
+	} {
+		if _, errOut, status := invoke.Run(s, append([]string{"keys", "update"}, strings.Fields(args)...)...); status == 0 || !strings.Contains(errOut, says) {
+			t.Errorf("%q: got %q %d, want %q", args, errOut, status, says)
+		}
+	}
+}
+
+func TestANewKeyGetsItsCeilings(t *testing.T) {
+	r := api.KeyRequest{Role: "run"}
+	change := keyChange{"max_running": 3, "max_cpu": "250m", "networks": nil, "capabilities": []string{}}
+	if err := change.addTo(&r); err != nil || r.MaxRunning != 3 || r.MaxCPU != 250 || r.Networks != nil || r.Capabilities == nil || r.Role != "run" {
+		t.Errorf("got %+v, %v", r, err)
+	}
+}

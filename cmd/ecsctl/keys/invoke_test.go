@@ -1,0 +1,7 @@
+package keys
+
+import (
+	"ecs/cmd/ecsctl/cli/clitest"
+)
+
+var invoke = clitest.Commands(Command, Creds)

@@ -1,0 +1,129 @@
+package keys
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/internal/access"
+	"ecs/proto/api"
+)
+
+func keysUpdate(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "update KEY", Short: "Change the limits and ceilings of a key; running tasks continue", Args: cli.ExactlyOne("a key"),
+		Long: "Change the limits and ceilings of a key. KEY is its id, its name, or team:NAME for the ceilings of a\nteam, which all its keys share. Running tasks continue.",
+		Example: "  ecsctl keys update crawler --max-running 20 --max-cpus 8 --max-memory 16GiB --max-run 1h\n" +
+			"  ecsctl keys update team:ci --networks none --registries 127.0.0.1:5000 --capabilities none --weight 2\n" +
+			"  ecsctl keys update crawler --max-running none --registries any --rate default"}
+	change := ceilingFlags(c.Flags())
+	change.limitFlags(c.Flags())
+	json := cli.JSONFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if len(change) == 0 {
+			return cli.Usagef("nothing to change: name at least one limit, such as --max-running 20")
+		}
+		client, err := e.Target.Client()
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		k, err := findKey(c.Context(), client, args[0])
+		if err != nil {
+			return err
+		}
+		if _, team := access.TeamOf(args[0]); team {
+			for _, name := range []string{access.FieldRate, access.FieldConcurrency, access.FieldQuota} {
+				if _, given := change[name]; given {
+					return cli.Usagef("--%s is a limit of one key, not of a team: name the key", name)
+				}
+			}
+		}
+		if k, err = client.UpdateKey(c.Context(), k.ID, api.KeyChange(change)); err != nil {
+			return fmt.Errorf("change key %s: %w", args[0], byKeyFlags(err))
+		}
+		if *json {
+			return cli.PrintJSON(e.Stdout, k)
+		}
+		return showKey(e, k)
+	}
+	return c
+}
+
+func keysShow(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "show KEY", Aliases: []string{"inspect"}, Short: "Show a key with its limits and ceilings", Args: cli.ExactlyOne("a key"),
+		Example: "  ecsctl keys show crawler\n  ecsctl keys show team:ci"}
+	json := cli.JSONFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		client, err := e.Target.Client()
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		k, err := findKey(c.Context(), client, args[0])
+		if err != nil {
+			return err
+		}
+		if *json {
+			return cli.PrintJSON(e.Stdout, k)
+		}
+		return showKey(e, k)
+	}
+	return c
+}
+
+// findKey finds a key by its id, by the name of a valid one, or by its team.
+func findKey(ctx context.Context, client *api.Client, ref string) (*api.Key, error) {
+	keys, err := client.Keys(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("look for key %s: %w", ref, err)
+	}
+	team, byTeam := access.TeamOf(ref)
+	var found []*api.Key
+	for i := range keys {
+		k := &keys[i]
+		switch {
+		case k.ID == ref, byTeam && k.Team == team:
+			return k, nil
+		case k.Name == ref && k.RevokedAt.IsZero():
+			found = append(found, k)
+		}
+	}
+	switch {
+	case len(found) == 1:
+		return found[0], nil
+	case len(found) > 1:
+		return nil, cli.UnknownName(fmt.Errorf("%d keys are called %q: use the id of one", len(found), ref), cli.ListsKeys)
+	case byTeam:
+		return nil, cli.UnknownName(fmt.Errorf("no key is of the team %q", team), cli.ListsKeys)
+	}
+	return nil, cli.UnknownName(fmt.Errorf("there is no key %q; keys of an htpasswd file have no ceilings", ref), cli.ListsKeys)
+}
+
+// showKey prints the details of a key.
+func showKey(e *cli.Env, k *api.Key) error {
+	s, now := cli.NewSheet(e.Stdout), time.Now()
+	s.Line("Key", k.ID)
+	s.Line("Name", k.Name)
+	s.Line("Team", k.Team)
+	s.Line("Role", k.Role)
+	s.Line("Rate", limitText(k.Rate))
+	s.Line("Concurrency", limitText(k.Concurrency))
+	s.Line("Quota", limitText(k.Quota))
+	text := ceilingText(k.Ceilings)
+	if text == "" {
+		text = wordNone
+	} else if k.Team != "" {
+		text += " (all keys of the team together)"
+	}
+	s.Line("Ceilings", text)
+	s.Line("Created", cli.When(k.CreatedAt, now))
+	s.Line("Created by", k.CreatedBy)
+	if !k.RevokedAt.IsZero() {
+		s.Line("Revoked", cli.When(k.RevokedAt, now))
+		s.Line("Revoked by", k.RevokedBy)
+	}
+	return s.Flush()
+}

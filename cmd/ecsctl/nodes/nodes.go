@@ -1,0 +1,242 @@
+// Package nodes is `ecsctl nodes`, which lists and drains agents.
+package nodes
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+func Command(e *cli.Env) *cobra.Command {
+	return cli.Group("nodes", "List the nodes that run tasks, and drain them",
+		nodesList(e), nodesShow(e), nodesDrain(e, "drain", "Stop placing new tasks on nodes; running tasks continue", true),
+		nodesDrain(e, "undrain", "Allow new tasks on drained nodes again", false))
+}
+
+func nodesList(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "ls", Short: "List nodes with their free resources", Args: cli.NoArgs, Example: "  ecsctl nodes ls --json"}
+	json := cli.JSONFlag(c)
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		client, err := e.Target.Client()
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		nodes, err := client.Nodes(c.Context())
+		if err != nil {
+			return err
+		}
+		if *json {
+			return cli.PrintJSON(e.Stdout, api.NodeList{Nodes: nodes})
+		}
+		err = errors.Join(nodeTable(nodes).Print(e.Stdout), printLacks(e.Stdout, nodes))
+		if info, unknown := client.Cluster(c.Context()); unknown == nil {
+			err = errors.Join(err, printUnregistered(e.Stdout, info.Members))
+		}
+		return err
+	}
+	return c
+}
+
+// printLacks prints, below the table, what nodes can't do and why. Nodes with the same
+// reason share a paragraph.
+func printLacks(w io.Writer, nodes []api.Node) error {
+	type lack struct{ what, why string }
+	var lacks []lack
+	names := map[lack][]string{}
+	add := func(n api.Node, what, why string) {
+		if why == "" || n.Status == string(task.Lost) || n.Status == string(task.Left) {
+			return
+		}
+		l := lack{what, why}
+		if names[l] == nil {
+			lacks = append(lacks, l)
+		}
+		names[l] = append(names[l], cli.Cell(n.Name))
+	}
+	for _, n := range nodes {
+		add(n, "No tasks for", n.Unfit)
+		add(n, "No network on", n.Attributes[task.AttributeEgressWhy])
+		add(n, "No gVisor on", n.Attributes[task.AttributeGVisorWhy])
+		add(n, "No direct starts on", n.Attributes[task.AttributeDirectWhy])
+	}
+	for _, l := range lacks {
+		if _, err := fmt.Fprintf(w, "\n%s %s: %s\n", l.what, strings.Join(names[l], ", "), cli.Cell(l.why)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// printUnregistered prints which agents can't register yet, and why. They are not in the
+// table, because the cluster has no more information about them.
+func printUnregistered(w io.Writer, members []api.Member) error {
+	for _, m := range members {
+		if m.Problem == "" {
+			continue
+		}
+		if _, err := fmt.Fprintf(w, "\nNot registered yet, %s in zone %s: %s\n", cli.Cell(m.Name), cli.Cell(m.Zone), cli.Cell(m.Problem)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func nodeTable(nodes []api.Node) *cli.Table {
+	t := cli.NewTable("NAME", "ZONE", "STATUS", "TASKS", "CPU FREE", "MEMORY FREE", "NETWORK", "RUNTIME", "ENGINE", "VERSION", "ID")
+	byName := slices.SortedFunc(slices.Values(nodes), func(a, b api.Node) int { return strings.Compare(a.Name, b.Name) })
+	for _, n := range byName {
+		t.Add(n.Name, n.Zone, Status(n), strconv.Itoa(n.Attempts),
+			n.Free.CPU.String()+" of "+n.Capacity.CPU.String(),
+			cli.BytesText(int64(n.Free.Memory))+" of "+cli.BytesText(int64(n.Capacity.Memory)),
+			nodeNetwork(n), nodeRuntime(n), engineName(n.Engine), n.Version, n.ID)
+	}
+	// Most clusters have nothing to show in these.
+	for _, column := range []struct {
+		name string
+		of   func(api.Node) string
+	}{{"ISOLATION", nodeIsolation}, {"TEAM", func(n api.Node) string { return n.Team }}, {"LABELS", nodeLabels}} {
+		if slices.ContainsFunc(nodes, func(n api.Node) bool { return column.of(n) != "" }) {
+			t.Header = append(t.Header, column.name)
+			for i, n := range byName {
+				t.Rows[i] = append(t.Rows[i], column.of(n))
+			}
+		}
+	}
+	return t
+}
+
+// nodeRuntime returns what starts a node's tasks without network.
+func nodeRuntime(n api.Node) string {
+	if program := n.Attributes[task.AttributeDirect]; program != "" {
+		return "direct/" + program
+	}
+	return "docker"
+}
+
+// nodeIsolation returns the isolation that a node offers beside the default.
+func nodeIsolation(n api.Node) string {
+	if n.Attributes[task.AttributeGVisor] == "true" {
+		return api.IsolationGVisor
+	}
+	return ""
+}
+
+func nodeLabels(n api.Node) string {
+	var all []string
+	for _, name := range slices.Sorted(maps.Keys(n.Labels)) {
+		all = append(all, name+"="+n.Labels[name])
+	}
+	return strings.Join(all, ",")
+}
+
+// engineName returns the start of an engine's description: its version and image store.
+func engineName(description string) string {
+	parts := strings.SplitN(description, ", ", 3)
+	return strings.Join(parts[:min(2, len(parts))], ", ")
+}
+
+// nodeNetwork returns the network that a node can give to tasks.
+func nodeNetwork(n api.Node) string {
+	if n.Attributes[task.AttributeEgress] == "true" {
+		return string(task.NetworkEgress)
+	}
+	return string(task.NetworkNone)
+}
+
+// Status returns a node's status with the reason if it accepts no tasks.
+func Status(n api.Node) string {
+	status := n.Status
+	if n.Drain && status == "ready" {
+		status = "draining"
+	}
+	if n.Unfit != "" {
+		status += ", unfit"
+	}
+	return status
+}
+
+func nodesShow(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "show NODE", Short: "Show a node, by name or id", Args: cli.ExactlyOne("a node's name or id"), Example: "  ecsctl nodes show agent-1"}
+	json := cli.JSONFlag(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		client, err := e.Target.Client()
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		n, err := client.Node(c.Context(), args[0])
+		if err != nil {
+			return fmt.Errorf("show node %s: %w", args[0], cli.WithListHint(err, cli.ListsNodes))
+		}
+		if *json {
+			return cli.PrintJSON(e.Stdout, n)
+		}
+		return showNode(e.Stdout, n, time.Now())
+	}
+	return c
+}
+
+func showNode(w io.Writer, n *api.Node, now time.Time) error {
+	s := cli.NewSheet(w)
+	s.Line("Node", n.Name)
+	s.Line("Id", n.ID)
+	s.Line("Zone", n.Zone)
+	s.Line("Labels", nodeLabels(*n))
+	s.Line("Reserved for the team", n.Team)
+	s.Line("Status", Status(*n))
+	s.Line("Accepts no tasks because", n.Unfit)
+	s.Line("Tasks", strconv.Itoa(n.Attempts))
+	s.Line("CPU", fmt.Sprintf("%s, %s reserved, %s free", n.Capacity.CPU, n.Reserved.CPU, n.Free.CPU))
+	s.Line("Memory", fmt.Sprintf("%s, %s reserved, %s free", cli.BytesText(int64(n.Capacity.Memory)),
+		cli.BytesText(int64(n.Reserved.Memory)), cli.BytesText(int64(n.Free.Memory))))
+	s.Line("Engine", n.Engine)
+	s.Line("Version", n.Version)
+	s.Line("Registered", cli.When(n.RegisteredAt, now))
+	s.Line("Lease epoch", strconv.FormatUint(n.Epoch, 10))
+	for _, name := range slices.Sorted(maps.Keys(n.Attributes)) {
+		s.Line("Attribute "+name, n.Attributes[name])
+	}
+	return s.Flush()
+}
+
+func nodesDrain(e *cli.Env, verb, short string, drain bool) *cobra.Command {
+	c := &cobra.Command{Use: verb + " NODE...", Short: short, Example: "  ecsctl nodes " + verb + " agent-1 agent-2", Args: cli.AtLeastOne("a node's name or id")}
+	json := cli.JSONFlag(c)
+	c.RunE = func(c *cobra.Command, names []string) error {
+		client, err := e.Target.Client()
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		nodes := []api.Node{}
+		var faults []error
+		for _, name := range names {
+			n, err := client.Drain(c.Context(), name, drain)
+			if err != nil {
+				faults = append(faults, fmt.Errorf("%s node %s: %w", verb, name, cli.WithListHint(err, cli.ListsNodes)))
+				continue
+			}
+			nodes = append(nodes, *n)
+		}
+		if *json {
+			return errors.Join(append(faults, cli.PrintJSON(e.Stdout, api.NodeList{Nodes: nodes}))...)
+		}
+		for _, n := range nodes {
+			fmt.Fprintf(e.Stdout, "%s %s, %d tasks\n", cli.Cell(n.Name), cli.Cell(Status(n)), n.Attempts)
+		}
+		return errors.Join(faults...)
+	}
+	return c
+}

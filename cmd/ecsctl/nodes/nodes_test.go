@@ -1,0 +1,74 @@
+package nodes
+
+import (
+	"bytes"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"ecs/proto/api"
+)
+
+func TestNodeTableSaysWhatKeepsANodeFromTasks(t *testing.T) {
+	nodes := []api.Node{
+		{Name: "a1", Status: "ready", Attributes: map[string]string{"egress": "true"}, Capacity: api.Capacity{CPU: 2000, Memory: 4 << 30}, Free: api.Capacity{CPU: 1750, Memory: 3 << 30}},
+		{Name: "a2", Status: "ready", Drain: true},
+		{Name: "a3", Status: "ready", Unfit: "the engine hangs"},
+	}
+	var out bytes.Buffer
+	if err := nodeTable(nodes).Print(&out); err != nil {
+		t.Fatal(err)
+	}
+	lines := strings.Split(out.String(), "\n")
+	for i, want := range [][]string{{"1.75 of 2", " egress "}, {"draining", " none "}, {"ready, unfit", " none "}} {
+		for _, w := range want {
+			if !strings.Contains(lines[i+1], w) {
+				t.Errorf("got %q, want %q in it", lines[i+1], w)
+			}
+		}
+	}
+}
+
+func TestReasonsStandBelowTheNodes(t *testing.T) {
+	why := map[string]string{"egress_why": "no nft\x1b[2J"}
+	nodes := []api.Node{{Name: "a1", Status: "ready", Unfit: "it hangs"}, {Name: "a2", Status: "ready", Attributes: why},
+		{Name: "a3", Status: "ready", Unfit: "it hangs", Attributes: why}, {Name: "a4", Status: "lost", Unfit: "it hangs"}, {Name: "a5", Status: "ready"}}
+	var out bytes.Buffer
+	if err := printLacks(&out, nodes); err != nil {
+		t.Fatal(err)
+	}
+	want := "\nNo tasks for a1, a3: it hangs\n\nNo network on a2, a3: no nft\\x1b[2J\n"
+	if out.String() != want {
+		t.Errorf("got %q, want %q", out.String(), want)
+	}
+	for text, want := range map[string]string{"Docker 28.5.2, containerd image store, API 1.51, cgroup v2": "Docker 28.5.2, containerd image store", "fake": "fake", "": ""} {
+		if got := engineName(text); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestAttributesOfANodeAreInOrder(t *testing.T) {
+	n := &api.Node{Name: "a1", Attributes: map[string]string{"warm_slots": "4", "egress": "true", "b": "1", "c": "2"}}
+	for range 20 {
+		var out bytes.Buffer
+		if err := showNode(&out, n, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		if !regexp.MustCompile(`(?s)Attribute b: .*Attribute c: .*Attribute egress: .*Attribute warm_slots: +4`).MatchString(out.String()) {
+			t.Fatalf("got %s", out.String())
+		}
+	}
+}
+
+func TestAgentsThatCannotRegisterAreNamedWithTheReason(t *testing.T) {
+	var out strings.Builder
+	members := []api.Member{{ID: "c1", Role: api.NodeControl}, {ID: "x", Name: "a2", Zone: "b", Problem: "nothing answers at\nunix:///d"}}
+	if err := printUnregistered(&out, members); err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.TrimSpace(out.String()); strings.Count(got, "\n") != 0 || !strings.HasPrefix(got, "Not registered yet, a2 in zone b: nothing answers") {
+		t.Errorf("got %q, want one line with name, zone and reason", got)
+	}
+}

@@ -1,0 +1,149 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/output"
+	"ecs/cmd/ecsctl/tasks"
+	"ecs/proto/api"
+	"ecs/proto/api/attach"
+)
+
+// session follows one task until it has finished, and prints the output as it appears.
+type session struct {
+	*cli.Env
+	client *api.Client
+	own    bool        // this command has started the task
+	asked  atomic.Bool // a signal has requested its cancellation
+	left   atomic.Bool // a further signal has ended the command
+	typing atomic.Pointer[attach.Session]
+
+	sending *sending // nil: the task gets no files after its request
+
+	output output.Printer
+	lost   error        // input that was not delivered
+	state  atomic.Value // string; the last known state
+	waits  string       // the last printed reason why the task waits
+}
+
+func newSession(e *cli.Env, client *api.Client) *session {
+	cli.HoldSIGPIPE()
+	return &session{Env: e, client: client, output: output.NewPrinter(e, client)}
+}
+
+// refused returns the error for a task that was not accepted.
+func (s *session) refused(err error) error {
+	if s.left.Load() {
+		return cli.Exit(cli.ExitCancelled, errors.New("interrupted before the service answered; the task may have been accepted"))
+	}
+	return cli.Exit(cli.ExitService, byFlags(err))
+}
+
+func (s *session) cancel(ctx context.Context, id string) {
+	if _, err := s.client.Cancel(ctx, id); err != nil && ctx.Err() == nil {
+		s.Say("can't cancel the task: %s", cli.Printable(err.Error()))
+	}
+}
+
+// endsWithin is how long abandon waits for the end of a task.
+const endsWithin = 3 * time.Second
+
+// abandon ends a session that can't pass on output or input. If this command has started the
+// task, it cancels it, because nobody else would.
+func (s *session) abandon(ctx context.Context, id string, cause error) error {
+	if !s.own {
+		return cli.Exit(cli.ExitService, fmt.Errorf("%w; task %s was not stopped", cause, id))
+	}
+	if _, err := s.client.Cancel(ctx, id); err != nil {
+		s.Say("can't cancel task %s: %s", id, cli.Printable(err.Error()))
+		return cli.Exit(cli.ExitService, cause)
+	}
+	ctx, stop := context.WithTimeout(ctx, endsWithin)
+	defer stop()
+	_, _ = s.client.Wait(ctx, id) // a program that takes longer ends without this command
+	return cli.Exit(cli.ExitService, fmt.Errorf("%w; task %s was cancelled", cause, id))
+}
+
+// follow prints the task's output until it has finished.
+func (s *session) follow(ctx context.Context, id string) error {
+	watch, stop := context.WithCancel(ctx)
+	var waiting sync.WaitGroup
+	waiting.Go(func() { s.explain(watch, id) })
+	defer waiting.Wait()
+	defer stop()
+	err := s.output.Events(s.client.Attached(ctx, id, ""), func(t *api.Task) {
+		s.state.Store(t.State)
+		s.attempted(len(t.Attempts))
+	})
+	stop()
+	waiting.Wait() // so that nothing is printed after the end
+	return s.finish(ctx, id, err)
+}
+
+func (s *session) lostSight(id string, err error) error {
+	if s.left.Load() {
+		return cli.Exit(cli.ExitCancelled, fmt.Errorf("interrupted; task %s is being cancelled", id))
+	}
+	return cli.Exit(cli.ExitService, fmt.Errorf("lost the connection to task %s, which continues (see: ecsctl tasks show %s): %w", id, id, err))
+}
+
+// explain prints regularly why a waiting task waits.
+func (s *session) explain(ctx context.Context, id string) {
+	said := ""
+	for pause := time.NewTimer(explainAfter); ; pause.Reset(explainEvery) {
+		select {
+		case <-pause.C:
+		case <-ctx.Done():
+			pause.Stop()
+			return
+		}
+		if state, _ := s.state.Load().(string); state != api.StatePending {
+			continue
+		}
+		task, err := s.client.Get(ctx, id)
+		if err == nil && task.WaitingBecause != "" && task.WaitingBecause != said {
+			said = task.WaitingBecause
+			s.Say("task %s waits: %s", id, cli.Printable(said))
+		}
+	}
+}
+
+const (
+	explainAfter = 2 * time.Second
+	explainEvery = 10 * time.Second
+)
+
+// finish prints the rest of the output and returns the exit status for the task's result. ended
+// is the error with which following the task has ended, if any.
+func (s *session) finish(ctx context.Context, id string, ended error) error {
+	if cli.IsWriteError(ended) || errors.Is(ended, attach.ErrNoWebSocket) {
+		return s.abandon(ctx, id, ended)
+	}
+	task, err := output.FinalTask(ctx, s.client, id, ended)
+	if err != nil {
+		return s.lostSight(id, err)
+	}
+	if err := s.output.Rest(ctx, task, output.AllLines); err != nil {
+		return cli.Exit(cli.ExitService, err)
+	}
+	if s.lost != nil {
+		s.Say("%s", cli.Printable(s.lost.Error()))
+	}
+	for _, line := range tasks.Verdict(task, s.output.Stderr.String()) {
+		s.Say("%s", cli.Printable(line))
+	}
+	status := tasks.ExitStatus(task)
+	if status == cli.ExitOK && (s.output.Incomplete || s.lost != nil) {
+		status = cli.ExitService
+	}
+	if status != cli.ExitOK {
+		return cli.Exit(status, nil)
+	}
+	return nil
+}

@@ -1,0 +1,7 @@
+package statuspage
+
+import (
+	"ecs/cmd/ecsctl/cli/clitest"
+)
+
+var invoke = clitest.Commands(Command, SLA)

@@ -1,0 +1,233 @@
+package tasks
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/results"
+	"ecs/internal/task/hint"
+	"ecs/proto/api"
+)
+
+// showTask prints the details of a task.
+func showTask(w io.Writer, t *api.Task, now time.Time) error {
+	s := cli.NewSheet(w)
+	s.Line("Task", t.ID)
+	s.Line("State", t.State)
+	s.Line("Stopping as", t.Stopping)
+	s.Line("Outcome", t.Outcome)
+	if t.ExitCode != nil {
+		s.Line("Exit code", strconv.Itoa(*t.ExitCode))
+	}
+	if t.StopExitCode != nil {
+		s.Line("Stop exit code", strconv.Itoa(*t.StopExitCode))
+	}
+	s.Line("Signal", t.Signal)
+	s.Line("Reason", hint.WithoutFields(t.Reason))
+	s.Line("Hint", t.Hint)
+	s.Line("Waiting because", t.WaitingBecause)
+	if t.QueuePosition > 0 {
+		s.Line("Queue position", strconv.Itoa(t.QueuePosition))
+	}
+	s.Line("Image", t.Spec.Image)
+	s.Line("Image digest", t.ImageDigest)
+	s.Line("Command", words(t.Spec.Command))
+	s.Line("Node", t.Node)
+	s.Line("Warm container", t.Warm)
+	s.Line("Zone", t.Zone)
+	s.Line("Submitted", cli.When(t.SubmittedAt, now))
+	s.Line("Finished", cli.When(t.FinishedAt, now))
+	s.Line("Idempotency key", t.IdempotencyKey)
+	s.Line("Correlation id", t.CID)
+	showSpec(s, t.Spec)
+	showStream(s, "Stdout", t.Stdout)
+	showStream(s, "Stderr", t.Stderr)
+	showOutputs(s, t)
+	showUsage(s, t.Usage)
+	if err := s.Flush(); err != nil {
+		return err
+	}
+	if len(t.Attempts) > 0 {
+		fmt.Fprintln(w, "\nAttempts:")
+		if err := attemptTable(t.Attempts, now).Print(w); err != nil {
+			return err
+		}
+	}
+	return showTimings(w, t)
+}
+
+func showSpec(s cli.Sheet, spec api.Spec) {
+	r := spec.Resources
+	s.Line("Resources", fmt.Sprintf("%s CPU (at most %s), %s memory, %d pids", r.CPU, r.CPULimit, r.Memory, r.Pids))
+	if r.Shm != 0 {
+		s.Line("Shared memory", r.Shm.String())
+	}
+	if r.Disk != 0 {
+		s.Line("Disk", "at most "+r.Disk.String())
+	}
+	s.Line("Limits of processes", strings.Join(spec.Ulimits, ", "))
+	s.Line("Network", spec.Network)
+	caps := spec.CapAdd
+	if spec.Capabilities != "" {
+		caps = append([]string{"those of " + spec.Capabilities}, caps...)
+	}
+	s.Line("Capabilities", strings.Join(caps, ", "))
+	s.Line("User", spec.User)
+	s.Line("Working directory", spec.Workdir)
+	s.Line("Isolation", spec.Isolation)
+	s.Line("Constraints", strings.Join(spec.Placement.Constraints, "; "))
+	s.Line("Zones", strings.Join(spec.Placement.Zones, ", "))
+	timeouts := fmt.Sprintf("queue %s, pull %s, run %s", spec.Timeouts.Queue, spec.Timeouts.Pull, spec.Timeouts.Run)
+	if spec.Timeouts.Total > 0 {
+		timeouts += ", total " + spec.Timeouts.Total.String()
+	}
+	s.Line("Time limits", timeouts)
+	s.Line("Delivery", spec.Delivery)
+	s.Line("Retries", retriesText(spec.Retry))
+	s.Line("Labels", strings.Join(labelPairs(spec.Labels), ", "))
+}
+
+// labelPairs returns labels as NAME=value, sorted by name.
+func labelPairs(labels map[string]string) (pairs []string) {
+	for _, name := range slices.Sorted(maps.Keys(labels)) {
+		pairs = append(pairs, name+"="+labels[name])
+	}
+	return pairs
+}
+
+// retriesText describes how often attempts are repeated.
+func retriesText(r api.Retry) string {
+	text := "no retries of lost attempts"
+	if r.Infrastructure != nil && *r.Infrastructure > 0 {
+		text = fmt.Sprintf("%d retries of lost attempts", *r.Infrastructure)
+	}
+	if r.Program == 0 {
+		return text
+	}
+	text += fmt.Sprintf(", %d of the program", r.Program)
+	if len(r.OnExitCodes) > 0 {
+		text += " on exit codes " + strings.Trim(fmt.Sprint(r.OnExitCodes), "[]")
+	}
+	return text + ", first after " + r.Backoff.String()
+}
+
+func showStream(s cli.Sheet, name string, st *api.Stream) {
+	if st == nil {
+		return
+	}
+	text := cli.BytesText(st.Bytes)
+	if st.Truncated {
+		text += ", the first " + cli.BytesText(st.Kept) + " kept"
+	}
+	s.Line(name, text)
+}
+
+func showUsage(s cli.Sheet, u *api.Usage) {
+	if u == nil {
+		return
+	}
+	text := u.CPU.String() + " of processor time"
+	if u.MemoryPeak > 0 {
+		text += ", at most " + cli.BytesText(int64(u.MemoryPeak)) + " of memory"
+	}
+	s.Line("Used", text)
+	if u.OOMKills > 0 {
+		s.Line("Killed for memory", strconv.FormatInt(u.OOMKills, 10)+" processes")
+	}
+	if u.PidsRefused > 0 {
+		s.Line("Refused", strconv.FormatInt(u.PidsRefused, 10)+" processes and threads, at the limit of pids")
+	}
+}
+
+// showOutputs prints what was kept of the requested files.
+func showOutputs(s cli.Sheet, t *api.Task) {
+	s.Line("Outputs", strings.Join(t.Spec.Outputs, ", "))
+	o := t.Outputs
+	switch {
+	case o == nil:
+		return
+	case o.Lost != "":
+		s.Line("Kept outputs", "none: "+o.Lost)
+		return
+	}
+	text := fmt.Sprintf("%d entries in a tar of %s", o.Entries, cli.BytesText(o.Bytes))
+	if o.Truncated && len(o.LeftOut) == 0 {
+		text += ", truncated"
+	}
+	s.Line("Kept outputs", text)
+	s.Line("Left out", results.LeftOut(o))
+	s.Line("Missing outputs", strings.Join(o.Missing, ", "))
+}
+
+func attemptTable(attempts []api.Attempt, now time.Time) *cli.Table {
+	t := cli.NewTable("NUMBER", "NODE", "ZONE", "OUTCOME", "EXIT", "PLACED", "STARTED", "ENDED", "REASON")
+	for _, a := range attempts {
+		outcome := a.Outcome
+		if outcome == "" {
+			outcome = "live"
+		}
+		code := ""
+		if a.ExitCode != nil {
+			code = strconv.Itoa(*a.ExitCode)
+		}
+		t.Add(strconv.Itoa(a.Number), a.Node, a.Zone, outcome, code, cli.Age(a.Placed, now), cli.Age(a.Started, now), cli.Age(a.Ended, now), hint.WithoutFields(a.Reason))
+	}
+	return t
+}
+
+// showTimings prints the durations of the task's steps in chronological order.
+func showTimings(w io.Writer, t *api.Task) error {
+	if t.Times == nil {
+		return nil
+	}
+	b := t.Times
+	timings := cli.NewTable("MILLISECONDS", "PART", "WHAT")
+	for _, part := range []struct {
+		ms         *float64
+		name, what string
+	}{
+		{b.Accepted, "accepted", "request read until proposed"},
+		{b.Committed, "committed", "until the task was committed"},
+		{b.Queued, "queued", "until a node was chosen"},
+		{b.Placed, "placed", "until the placement was committed"},
+		{b.Assigned, "assigned", "until it was sent to the node"},
+		{b.Image, "image", "credentials check, resolution and pull"},
+		{b.Create, "create", "container created"},
+		{b.Start, "start", "until the program ran"},
+		{b.Run, "run", "the program itself"},
+		{b.Output, "output", "from its end until all output and files were kept"},
+		{b.Reported, "reported", "until the result was sent"},
+		{b.Recorded, "recorded", "until the result was committed"},
+		{b.Transfer, "transfer", "between the clocks of two machines"},
+		{b.Answered, "answered", "until the answer was written"},
+		{t.OverheadMS, "overhead", "everything except the run"},
+		{b.Total, "total", "from the request to the answer"},
+	} {
+		if part.ms != nil {
+			timings.Add(fmt.Sprintf("%12s", strconv.FormatFloat(*part.ms, 'f', 2, 64)), part.name, part.what)
+		}
+	}
+	if len(timings.Rows) == 0 {
+		return nil
+	}
+	fmt.Fprintln(w, "\nDurations:")
+	return timings.Print(w)
+}
+
+// words quotes arguments so that they can be distinguished.
+func words(args []string) string {
+	quoted := make([]string, len(args))
+	for i, arg := range args {
+		quoted[i] = arg
+		if arg == "" || strings.ContainsAny(arg, " \t\n'\"\\") {
+			quoted[i] = strconv.Quote(arg)
+		}
+	}
+	return strings.Join(quoted, " ")
+}

@@ -1,0 +1,119 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/proto/api"
+)
+
+func tasksCancel(e *cli.Env) *cobra.Command { return stopCommand(e, false) }
+
+// stopCommand stops tasks, and with wait it waits until they have ended, as docker stop does.
+func stopCommand(e *cli.Env, wait bool) *cobra.Command {
+	c := &cobra.Command{Use: "cancel ID...", Short: "Stop tasks",
+		Long: "Stop tasks: each program gets its stop signal, and is killed if it still runs when its grace\n" +
+			"period is over (run --stop-timeout).",
+		Example: "  ecsctl tasks cancel 01j8zk5m7q"}
+	grace := new(time.Duration)
+	flags := c.Flags()
+	flags.VarP(cli.Duration(grace), "time", "t", "`DURATION` that the programs have after their stop signal (default: their own)")
+	return stops(e, c, wait, func(ctx context.Context, client *api.Client, id string) (*api.Task, error) {
+		if flags.Changed("time") {
+			return client.Stop(ctx, id, *grace)
+		}
+		return client.Cancel(ctx, id)
+	})
+}
+
+func Kill(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "kill ID...", Short: "Stop tasks at once, without a stop signal", Example: "  ecsctl kill 01j8zk5m7q"}
+	return stops(e, c, true, func(ctx context.Context, client *api.Client, id string) (*api.Task, error) {
+		return client.Stop(ctx, id, 0)
+	})
+}
+
+// stops completes a command that stops tasks.
+func stops(e *cli.Env, c *cobra.Command, wait bool, stop stopFunc) *cobra.Command {
+	json, find := cli.JSONFlag(c), takesGroups(e, c, "all unfinished tasks", unfinished)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		client, err := e.Target.Client()
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		ids, err := find(c.Context(), client, args)
+		if err != nil {
+			return err
+		}
+		if len(ids) == 0 {
+			e.Say("no unfinished task has these labels")
+		}
+		tasks, faults := stopAll(c.Context(), client, ids, stop)
+		if wait {
+			faults = append(faults, awaitAll(c.Context(), client, tasks)...)
+		}
+		if *json {
+			return errors.Join(append(faults, cli.PrintJSON(e.Stdout, api.TaskList{Tasks: tasks}))...)
+		}
+		for _, t := range tasks {
+			word := "stopping"
+			if t.Finished() {
+				word = t.Outcome
+			}
+			fmt.Fprintln(e.Stdout, cli.Cell(t.ID), cli.Cell(word))
+		}
+		return errors.Join(faults...)
+	}
+	return c
+}
+
+// stopFunc asks one task to stop.
+type stopFunc func(ctx context.Context, client *api.Client, id string) (*api.Task, error)
+
+// stopAll asks all tasks to stop. It goes on after a refusal, but not if the service is gone.
+func stopAll(ctx context.Context, client *api.Client, ids []string, stop stopFunc) (tasks []api.Task, faults []error) {
+	tasks = []api.Task{}
+	for i, id := range ids {
+		task, err := stop(ctx, client, id)
+		if err == nil {
+			tasks = append(tasks, *task)
+			continue
+		}
+		faults = append(faults, fmt.Errorf("cancel task %s: %w", id, cli.WithListHint(err, cli.ListsTasks)))
+		if left := len(ids) - i - 1; left > 0 && !aboutOneTask(err) {
+			return tasks, append(faults, fmt.Errorf("%d more tasks were not asked to stop", left))
+		}
+	}
+	return tasks, faults
+}
+
+// awaitAll replaces each task with the finished one.
+func awaitAll(ctx context.Context, client *api.Client, tasks []api.Task) (faults []error) {
+	for i := range tasks {
+		if tasks[i].Finished() {
+			continue
+		}
+		task, err := client.Wait(ctx, tasks[i].ID)
+		if err == nil {
+			tasks[i] = *task
+			continue
+		}
+		if faults = append(faults, fmt.Errorf("wait for the end of task %s: %w", tasks[i].ID, err)); !aboutOneTask(err) {
+			break
+		}
+	}
+	return faults
+}
+
+// aboutOneTask reports whether the same request may succeed for another task.
+func aboutOneTask(err error) bool {
+	var refused *api.Problem
+	return errors.As(err, &refused) && refused.Status < http.StatusInternalServerError
+}

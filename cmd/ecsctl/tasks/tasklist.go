@@ -1,0 +1,215 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/proto/api"
+)
+
+// noLimit is the limit of a list that has all tasks.
+const noLimit = math.MaxInt
+
+var unfinished = []string{api.StatePending, api.StateAssigned, api.StateRunning}
+
+// taskQuery selects tasks.
+type taskQuery struct {
+	api.ListOptions                      // what the service selects by; Limit is that of the whole list
+	keep            func(*api.Task) bool // a further condition; may be nil
+	// enough reports that no task after this one can match; may be nil.
+	enough func(*api.Task) bool
+}
+
+// list reads pages until it has reached the limit or the end. A page may be short or empty
+// and still have a next one, so every search for tasks goes through here. After an error it
+// returns what it has found so far.
+func (q taskQuery) list(ctx context.Context, client *api.Client) (*api.TaskList, error) {
+	list := &api.TaskList{Tasks: []api.Task{}}
+	o := q.ListOptions
+	for o.Limit = 0; ; {
+		room := q.Limit - len(list.Tasks)
+		if q.keep == nil {
+			o.Limit = min(room, api.MaxList)
+		}
+		o.Limit = cmp.Or(o.Limit, api.MaxList)
+		page, err := client.List(ctx, o)
+		if err != nil {
+			return list, err
+		}
+		found, read := q.pick(page.Tasks, room)
+		if read < min(len(page.Tasks), o.Limit) {
+			o.Limit = read // ask for no more than fits, so that the cursor follows the last task
+			continue
+		}
+		list.Tasks = append(list.Tasks, found...)
+		list.Next, o.Cursor, o.Limit = page.Next, page.Next, 0
+		if page.Next == "" || len(found) == room || q.enough != nil && read > 0 && q.enough(&page.Tasks[read-1]) {
+			return list, nil
+		}
+	}
+}
+
+// pick returns the first n tasks that are to be kept, and how many it has read before the next one.
+func (q taskQuery) pick(tasks []api.Task, n int) (found []api.Task, read int) {
+	for i := range tasks {
+		if q.keep != nil && !q.keep(&tasks[i]) {
+			continue
+		}
+		if len(found) == n {
+			return found, i
+		}
+		found = append(found, tasks[i])
+	}
+	return found, len(tasks)
+}
+
+// listFlags are the flags that ps and tasks ls have in common.
+type listFlags struct {
+	labels, filters []string
+	format          string
+	limit           int
+	quiet, failed   bool
+}
+
+func (f *listFlags) declare(c *cobra.Command, limit int, limitUsage string) {
+	flags := c.Flags()
+	flags.StringArrayVarP(&f.labels, "label", "l", nil, "only tasks with the label `NAME` or NAME=value")
+	flags.StringArrayVarP(&f.filters, "filter", "f", nil, "only tasks that match `KEY=value`, with the key "+filterKeys)
+	flags.BoolVar(&f.failed, "failed", false, "only tasks that have failed, with the reason")
+	flags.BoolVarP(&f.quiet, "quiet", "q", false, "print only the ids")
+	flags.StringVar(&f.format, "format", "", formatUsage)
+	flags.IntVarP(&f.limit, "limit", "n", limit, limitUsage)
+}
+
+// forScript reports whether a program reads the list, which would not notice that it is cut.
+func (f *listFlags) forScript() bool { return f.quiet || f.format != "" }
+
+// query returns the query for the flags. states are those that the command has chosen.
+func (f *listFlags) query(states []string, limit int) (taskQuery, error) {
+	filter, err := parseFilters(f.filters)
+	if err != nil {
+		return taskQuery{}, err
+	}
+	if limit < 1 {
+		return taskQuery{}, cli.Usagef("--limit must be at least 1")
+	}
+	if f.failed {
+		states, filter.states = nil, []string{api.StateFinished}
+		filter.add("failed", func(t *api.Task) bool { return t.Finished() && !succeeded(*t) })
+	}
+	if len(states) == 0 {
+		states = filter.states // only to read less
+	}
+	q := taskQuery{ListOptions: api.ListOptions{States: states, Labels: append(filter.labels, f.labels...), Limit: limit}}
+	if len(filter.tests) > 0 {
+		q.keep = filter.matches
+	}
+	return q, checkLabels(q.Labels)
+}
+
+// printer returns the function that prints a list as the flags say.
+func (f *listFlags) printer(e *cli.Env) (func(context.Context, *api.Client, []api.Task) error, error) {
+	text := f.format
+	switch {
+	case f.quiet && text != "":
+		return nil, cli.Usagef("--quiet and --format can't be used together")
+	case f.quiet:
+		text = "{{.ID}}"
+	case text == "" || text == "table":
+		return func(ctx context.Context, client *api.Client, tasks []api.Task) error {
+			nameNodes(ctx, client, tasks)
+			return printTasks(e, tasks, f.failed)
+		}, nil
+	}
+	format, err := parseFormat(text, false)
+	return func(_ context.Context, _ *api.Client, tasks []api.Task) error { return format.print(e.Stdout, tasks) }, err
+}
+
+// list prints the tasks of a query. With asJSON it prints them as the service would.
+func (f *listFlags) list(ctx context.Context, e *cli.Env, q taskQuery, asJSON bool) error {
+	show, err := f.printer(e)
+	if err != nil {
+		return err
+	}
+	if asJSON && f.forScript() {
+		return cli.Usagef("--json can't be used with --quiet or --format")
+	}
+	client, err := e.Target.Client()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	list, err := q.list(ctx, client)
+	if err != nil {
+		return err
+	}
+	if asJSON {
+		return cli.PrintJSON(e.Stdout, list)
+	}
+	if err := show(ctx, client, list.Tasks); err != nil {
+		return err
+	}
+	if list.Next != "" && !f.forScript() {
+		e.Say("there are more tasks: use --limit, or `ecsctl tasks ls --all`")
+	}
+	return nil
+}
+
+func tasksList(e *cli.Env) *cobra.Command {
+	var f listFlags
+	c := &cobra.Command{Use: "ls", Short: "List your tasks, newest first", Args: cli.NoArgs, Example: "  ecsctl tasks ls --state running --label job=nightly\n  ecsctl tasks ls --all --json"}
+	f.declare(c, 20, "list at most `N` tasks; --quiet and --format list all unless this is set")
+	json := cli.JSONFlag(c)
+	states := c.Flags().StringArray("state", nil, "only tasks in `STATE`: pending, assigned, running or finished")
+	owner := c.Flags().String("owner", "", "only tasks of another `KEY`, or of all keys with '*'; requires the role operate")
+	all := c.Flags().BoolP("all", "a", false, "list all tasks")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		limit := f.limit
+		switch {
+		case *all || f.forScript() && !c.Flags().Changed("limit"):
+			limit = noLimit
+		case limit < 1: // as in the API
+			limit = api.DefaultList
+		}
+		q, err := f.query(*states, limit)
+		if err != nil {
+			return err
+		}
+		q.Owner = *owner
+		return f.list(c.Context(), e, q, *json)
+	}
+	return c
+}
+
+// psFinished is how many tasks ps shows to people if they include finished ones.
+const psFinished = 100
+
+func PS(e *cli.Env) *cobra.Command {
+	var f listFlags
+	c := &cobra.Command{Use: "ps", Short: "List your tasks that have not finished", Args: cli.NoArgs,
+		Example: "  ecsctl ps --all\n  ecsctl ps --quiet --filter label=job=nightly\n  ecsctl ps --format 'table {{.ID}}\\t{{.Name}}\\t{{.Status}}'"}
+	f.declare(c, 0, "list at most `N` tasks (default: all, but 100 in a table with finished tasks and no filter)")
+	all := c.Flags().BoolP("all", "a", false, "also the finished ones")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		states, limit := unfinished, noLimit
+		if *all || f.failed || slices.ContainsFunc(f.filters, isAboutState) {
+			if states = nil; !f.forScript() && len(f.filters)+len(f.labels) == 0 {
+				limit = psFinished
+			}
+		}
+		if c.Flags().Changed("limit") {
+			limit = f.limit
+		}
+		q, err := f.query(states, limit)
+		if err != nil {
+			return err
+		}
+		return f.list(c.Context(), e, q, false)
+	}
+	return c
+}

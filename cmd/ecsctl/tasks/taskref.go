@@ -1,0 +1,164 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/proto/api"
+)
+
+// NameLabel is the label that `run --name` sets.
+const NameLabel = "name"
+
+var (
+	// likeID matches what may stand for a task in the path of a request.
+	likeID = regexp.MustCompile(`^[0-9A-Za-z]+$`)
+	// idBeginning matches the beginnings of a ULID, which every task's id is.
+	idBeginning = regexp.MustCompile(`^[0-7][0-9a-hjkmnp-tv-z]{0,25}$`)
+)
+
+// taskFinder returns the ids of the tasks that the arguments of a command stand for.
+type taskFinder func(ctx context.Context, client *api.Client, args []string) ([]string, error)
+
+// TakesTasks makes a command take tasks as arguments: by id, by the unique beginning of one,
+// by the name that run --name gave, or with --last the newest.
+func TakesTasks(e *cli.Env, c *cobra.Command, onlyOne bool) taskFinder {
+	last := c.Flags().Bool("last", false, "the latest of your tasks, instead of an id")
+	c.Args = func(c *cobra.Command, args []string) error {
+		switch {
+		case *last && len(args) > 0:
+			return cli.Usagef("--last takes the place of an id: leave out %q", args[0])
+		case *last:
+			return nil
+		case onlyOne:
+			return cli.ExactlyOne("a task's id")(c, args)
+		}
+		return cli.AtLeastOne("a task's id")(c, args)
+	}
+	c.ValidArgsFunction = func(c *cobra.Command, _ []string, beginning string) ([]string, cobra.ShellCompDirective) {
+		return completeTasks(e, c, beginning)
+	}
+	return func(ctx context.Context, client *api.Client, refs []string) (ids []string, err error) {
+		if *last {
+			newest, err := taskQuery{ListOptions: api.ListOptions{Limit: 1}}.list(ctx, client)
+			if err != nil {
+				return nil, fmt.Errorf("look for your latest task: %w", err)
+			}
+			if len(newest.Tasks) == 0 {
+				return nil, errors.New("you have no task yet")
+			}
+			return []string{newest.Tasks[0].ID}, nil
+		}
+		for _, ref := range refs {
+			id, err := findTask(ctx, client, ref)
+			if err != nil {
+				return nil, err
+			}
+			ids = append(ids, id)
+		}
+		return ids, nil
+	}
+}
+
+// takesGroups is takesTasks for a command that also takes all tasks with some labels, newest
+// first. states limits them, and which describes them. A group may be empty.
+func takesGroups(e *cli.Env, c *cobra.Command, which string, states []string) taskFinder {
+	byRef := TakesTasks(e, c, false)
+	checkRefs := c.Args
+	labels := c.Flags().StringArrayP("label", "l", nil, which+" with the label `NAME` or NAME=value, instead of ids; if repeated, with all of them")
+	c.Args = func(c *cobra.Command, args []string) error {
+		switch {
+		case len(*labels) == 0:
+			return checkRefs(c, args)
+		case len(args) > 0 || c.Flags().Changed("last"):
+			return cli.Usagef("--label takes the place of ids and of --last: use only one of them")
+		}
+		return checkLabels(*labels)
+	}
+	return func(ctx context.Context, client *api.Client, refs []string) (ids []string, err error) {
+		if len(*labels) == 0 {
+			return byRef(ctx, client, refs)
+		}
+		group, err := taskQuery{ListOptions: api.ListOptions{Labels: *labels, States: states, Limit: noLimit}}.list(ctx, client)
+		if err != nil {
+			return nil, fmt.Errorf("look for the tasks with the label %s: %w", strings.Join(*labels, " and "), err)
+		}
+		for _, t := range group.Tasks {
+			ids = append(ids, t.ID)
+		}
+		return ids, nil
+	}
+}
+
+// findTask returns the id of a task. An id counts before a name, and a name before the beginning
+// of an id. If nothing is found it returns ref, so that the next request says what is wrong.
+func findTask(ctx context.Context, client *api.Client, ref string) (string, error) {
+	if ref == "" {
+		return "", cli.Usagef("a task's id is empty")
+	}
+	if likeID.MatchString(ref) {
+		if _, err := client.Get(ctx, ref); !errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
+			return ref, err
+		}
+	}
+	found, err := taskQuery{ListOptions: api.ListOptions{Labels: []string{NameLabel + "=" + ref}, Limit: 1}}.list(ctx, client)
+	if beginning := strings.ToLower(ref); err == nil && len(found.Tasks) == 0 && idBeginning.MatchString(beginning) {
+		found, err = taskQuery{
+			ListOptions: api.ListOptions{Limit: 2},
+			keep:        func(t *api.Task) bool { return strings.HasPrefix(t.ID, beginning) },
+			// Ids begin with the time, and the newest tasks are listed first.
+			enough: func(t *api.Task) bool { return t.ID < beginning },
+		}.list(ctx, client)
+	}
+	switch {
+	case err != nil:
+		return "", fmt.Errorf("look for task %s: %w", ref, err)
+	case len(found.Tasks) == 0:
+		return ref, nil
+	case len(found.Tasks) > 1:
+		return "", cli.Usagef("%s is the beginning of several ids, such as %s and %s: add characters", ref, found.Tasks[0].ID, found.Tasks[1].ID)
+	}
+	return found.Tasks[0].ID, nil
+}
+
+// Tab offers up to maxOffered tasks, as many as are found within offerWithin.
+const (
+	maxOffered  = 100
+	offerWithin = 2 * time.Second
+)
+
+// completeTasks offers the ids and names of the latest tasks to a shell that completes a command.
+func completeTasks(e *cli.Env, c *cobra.Command, beginning string) ([]string, cobra.ShellCompDirective) {
+	client, err := e.Target.Client()
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	defer client.Close()
+	completion := func(t *api.Task) string {
+		for _, word := range []string{t.ID, t.Spec.Labels[NameLabel]} {
+			if strings.HasPrefix(word, beginning) {
+				return word
+			}
+		}
+		return ""
+	}
+	q := taskQuery{ListOptions: api.ListOptions{Limit: maxOffered}}
+	if beginning != "" {
+		q.keep = func(t *api.Task) bool { return completion(t) != "" }
+	}
+	ctx, stop := context.WithTimeout(c.Context(), offerWithin)
+	defer stop()
+	list, _ := q.list(ctx, client) // what was found so far is better than nothing
+	var offers []string
+	for _, t := range list.Tasks {
+		offers = append(offers, cli.Cell(completion(&t))+"\t"+cli.Cell(t.State+" "+t.Spec.Image+" "+cli.Shorten(strings.Join(t.Spec.Command, " "), 40)))
+	}
+	return offers, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
+}
