@@ -16,10 +16,10 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/oklog/ulid/v2"
-	"golang.org/x/sys/unix"
 
 	"ecs/internal/daemon/admin"
 	"ecs/internal/pki/clusterfiles"
+	"ecs/internal/wait"
 )
 
 // AddOptions describe the nodes to add to a running cluster.
@@ -46,86 +46,91 @@ func Add(ctx context.Context, o AddOptions) (*Status, error) {
 	if o.Agents < 0 || o.Controls < 0 || o.Agents+o.Controls == 0 {
 		return nil, errors.New("set the number of nodes with --agents, --controls or both")
 	}
-	c, unlock, err := change(base.Dir)
+	r, err := newResizer(base)
 	if err != nil {
 		return nil, err
 	}
-	defer unlock()
-	if have := len(c.Nodes) + o.Agents + o.Controls; have > maxNodes {
+	defer r.lock.Close()
+	if have := len(r.cluster.Nodes) + o.Agents + o.Controls; have > maxNodes {
 		return nil, fmt.Errorf("the cluster would have %d nodes, want at most %d", have, maxNodes)
 	}
 	ctx, cancel := context.WithTimeout(ctx, base.Within)
 	defer cancel()
 	for _, role := range append(slices.Repeat([]string{roleControl}, o.Controls), slices.Repeat([]string{roleAgent}, o.Agents)...) {
-		if err := c.add(ctx, role, o.Zone, base); err != nil {
+		if err := r.add(ctx, role, o.Zone); err != nil {
 			return nil, err
 		}
 	}
-	return c.status(ctx)
+	return r.cluster.status(ctx)
 }
 
-// change opens a cluster for adding or removing nodes. Only one process can do this at a
-// time.
-func change(dir string) (*cluster, func(), error) {
-	lock, err := os.OpenFile(filepath.Join(dir, recordFile), os.O_RDWR, 0)
+// resizer adds nodes to a running cluster and removes them. It holds a lock on the cluster's
+// directory, so that only one process at a time changes the record.
+type resizer struct {
+	cluster *cluster
+	options Options
+	lock    *os.File // closing it releases the lock
+}
+
+func newResizer(o Options) (*resizer, error) {
+	if _, err := os.Stat(filepath.Join(o.Dir, recordFile)); err != nil {
+		return nil, fmt.Errorf("no cluster in %s (`ecsctl dev up --dir %s` starts one): %w", o.Dir, shellescape.Quote(o.Dir), err)
+	}
+	lock, err := os.Open(o.Dir)
 	if err != nil {
-		return nil, nil, fmt.Errorf("no cluster in %s (`ecsctl dev up --dir %s` starts one): %w", dir, shellescape.Quote(dir), err)
+		return nil, err
 	}
-	dirLock, err := os.Open(dir)
-	if err := errors.Join(err, lock.Close()); err != nil {
-		return nil, nil, err
+	if err := tryLock(lock); err != nil {
+		return nil, errors.Join(fmt.Errorf("another process is changing the cluster in %s: %w", o.Dir, err), lock.Close())
 	}
-	if err := unix.Flock(int(dirLock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("another process is changing the cluster in %s: %w", dir, err), dirLock.Close())
-	}
-	c, err := open(dir)
+	c, err := open(o.Dir)
 	if err != nil {
-		return nil, nil, errors.Join(err, dirLock.Close())
+		return nil, errors.Join(err, lock.Close())
 	}
-	return c, func() { _ = dirLock.Close() }, nil // closing the file unlocks it
+	return &resizer{c, o, lock}, nil
 }
 
 // add starts one node and waits until it has joined.
-func (c *cluster) add(ctx context.Context, role, zone string, o Options) error {
-	n, err := c.planOne(role, zone)
+func (r *resizer) add(ctx context.Context, role, zone string) error {
+	n, err := r.cluster.planOne(role, zone)
 	if err != nil {
 		return err
 	}
-	ca, err := clusterfiles.OpenCA(c.dir)
+	ca, err := clusterfiles.OpenCA(r.cluster.dir)
 	if err != nil {
 		return err
 	}
-	through := c.gossipAddrs(n)
+	through := r.cluster.gossipAddrs(n)
 	// The node is recorded first, so that dev down finds it in any case.
-	c.Nodes = append(c.Nodes, n)
-	if err := c.save(); err != nil {
+	r.cluster.Nodes = append(r.cluster.Nodes, n)
+	if err := r.cluster.save(); err != nil {
 		return err
 	}
-	err = errors.Join(c.writeNode(ca, n, 0), c.giveRing(n))
+	err = errors.Join(r.cluster.writeNode(ca, n, 0), r.cluster.copyRing(n))
 	if err == nil {
-		o.say("%s: starting (%s, zone %s)", n.Name, n.Role, n.Zone)
-		err = c.startNode(n, o.Binaries)
+		r.options.say("%s: starting (%s, zone %s)", n.Name, n.Role, n.Zone)
+		err = r.cluster.processes(n).start(r.options.Binaries, len(r.cluster.Nodes))
 	}
 	if err == nil {
-		err = c.join(ctx, n, through, o)
+		err = r.join(ctx, n, through)
 	}
 	if err == nil {
 		return nil
 	}
-	o.say("%s: removing what was started", n.Name)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), downWithin)
+	r.options.say("%s: removing what was started", n.Name)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), downTimeout)
 	defer cancel()
 	err = fmt.Errorf("add %s: %w", n.Name, err)
-	// It may be a voter already, although it failed later.
-	if kept := c.forceOut(ctx, n, o); kept != nil {
+	// A control node may have become a voter before it failed.
+	if kept := r.forceOut(ctx, n); kept != nil {
 		return errors.Join(err, fmt.Errorf("%s still exists (remove it with ecsctl dev remove --force %[1]s): %w", n.Name, kept))
 	}
-	return errors.Join(err, c.discard(ctx, n))
+	return errors.Join(err, r.discard(ctx, n))
 }
 
-// giveRing copies the gossip keys of another node to a new one, because the key in the
+// copyRing copies the gossip keys of another node to a new one, because the key in the
 // cluster's own file is no longer valid after a rotation.
-func (c *cluster) giveRing(n node) error {
+func (c *cluster) copyRing(n node) error {
 	for _, other := range c.Nodes {
 		ring, err := os.ReadFile(c.path(other.Name, "data", clusterfiles.GossipRing))
 		if err != nil {
@@ -186,58 +191,30 @@ func (c *cluster) planOne(role, zone string) (node, error) {
 	return node{}, errors.New("no free port for HTTP above those of the other control nodes")
 }
 
-func (c *cluster) processesOf(n node) (all []process) {
-	for _, p := range c.processes() {
-		if p.dir == n.Name {
-			all = append(all, p)
-		}
-	}
-	return all
-}
-
-func (c *cluster) startNode(n node, binaries string) error {
-	for _, p := range c.processesOf(n) {
-		if err := c.start(p, binaries); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // join has a started node join the cluster, and waits until it is ready.
-func (c *cluster) join(ctx context.Context, n node, through []string, o Options) error {
-	door := admin.NewClient(c.path(n.Name, "data"))
-	if err := c.untilUp(ctx, n, func() error { _, err := door.About(ctx); return err }); err != nil {
+func (r *resizer) join(ctx context.Context, n node, through []string) error {
+	daemon := admin.NewClient(r.cluster.path(n.Name, "data"))
+	if err := r.untilUp(ctx, n, func() error { _, err := daemon.About(ctx); return err }); err != nil {
 		return err
 	}
-	if err := door.Join(ctx, through, func(text string) { o.say("%s: %s", n.Name, text) }); err != nil {
+	if err := daemon.Join(ctx, through, func(text string) { r.options.say("%s: %s", n.Name, text) }); err != nil {
 		return fmt.Errorf("join: %w", err)
 	}
-	return c.untilUp(ctx, n, func() error { return healthy(ctx, n.Health) })
+	return r.untilUp(ctx, n, func() error { return healthy(ctx, n.Health) })
 }
 
-// untilUp waits until is returns nil for a started node. It fails if the node ends.
-func (c *cluster) untilUp(ctx context.Context, n node, is func() error) error {
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
+// untilUp waits until check returns nil for a node that was started. It fails if the node ends.
+func (r *resizer) untilUp(ctx context.Context, n node, check func() error) error {
 	for {
-		for _, p := range c.processesOf(n) {
-			running, err := c.running()
-			if err != nil {
-				return err
-			}
-			if running[p.name] == 0 && c.ended(p) {
-				return fmt.Errorf("%s ended unexpectedly; the end of its log:\n%s", p.name, c.logTail(p.log))
-			}
+		if err := r.cluster.processes(n).checkAlive(); err != nil {
+			return err
 		}
-		err := is()
+		err := check()
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("timed out: %w; the end of its log:\n%s", err, c.logTail(nodeProcess(n).log))
+		if wait.Sleep(ctx, 50*time.Millisecond) != nil {
+			return fmt.Errorf("timed out: %w; the end of its log:\n%s", err, r.cluster.daemon(n).logTail())
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package devcluster
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/oklog/ulid/v2"
 
+	"ecs/internal/atomicfile"
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/proto/api"
@@ -33,19 +33,20 @@ const (
 	logFile      = "daemon.log"
 	pidFile      = "pid"
 
-	// The settings of an agent's fence, in the agent's directory.
+	// The files of an agent's fence, in the agent's directory.
 	fenceConfig = "fence.yaml"
 	fenceLog    = "fence.log"
 	fencePID    = "fence.pid"
 	fenceSocket = "fence.sock"
 	fenceState  = "fence"
+
+	// fenceSuffix turns the name of an agent into the name of its fence.
+	fenceSuffix = "'s fence"
 )
 
-// cluster is the content of the record file in a cluster's directory.
+// cluster is the record in a cluster's directory. It knows the nodes and the paths of their files.
 type cluster struct {
 	dir string // not in the record, because the directory may be moved
-	// timeout is how long processes may take to end.
-	timeout time.Duration
 
 	Name       string `json:"cluster"` // in the CA's certificate and in the labels of containers
 	Key        string `json:"key"`
@@ -56,8 +57,8 @@ type cluster struct {
 	Limited    bool   `json:"limited,omitempty"`
 	// Agents contains the settings of all agents, also of those that are added later.
 	Agents agentSettings `json:"agents"`
-	// HadAgents: agents were removed, but the objects that they created for all agents
-	// remain.
+	// HadAgents is set when an agent is removed. What agents share in the engine, such as the
+	// network, remains until the whole cluster is removed.
 	HadAgents bool     `json:"had_agents,omitempty"`
 	Zones     []string `json:"zones,omitempty"`
 	Nodes     []node   `json:"nodes"`
@@ -101,7 +102,7 @@ func plan(o Options) (*cluster, error) {
 		return local(port)
 	}
 	credentials := clusterfiles.NewCredentials()
-	c := &cluster{dir: o.Dir, timeout: termWithin, Name: "dev-" + credentials.Key[:8], DockerHost: o.DockerHost,
+	c := &cluster{dir: o.Dir, Name: "dev-" + credentials.Key[:8], DockerHost: o.DockerHost,
 		Key: credentials.Key, Secret: credentials.Secret,
 		Fenced: os.Geteuid() == 0, Zones: o.Zones, Limited: o.Limits,
 		Agents: agentSettings{CPUs: o.AgentCPUs, Memory: o.AgentMemory, WarmCount: o.WarmCount, Runtime: o.Runtime,
@@ -161,11 +162,7 @@ func (c *cluster) save() error {
 	if err != nil {
 		return err
 	}
-	next := c.path(recordFile + ".tmp")
-	if err := os.WriteFile(next, text, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(next, c.path(recordFile))
+	return atomicfile.Write(c.path(recordFile), text, 0o600)
 }
 
 // checkDir returns an error if the directory is not empty. It may be missing.
@@ -189,12 +186,13 @@ func usedDirectory(dir string) error {
 	if err != nil {
 		return fmt.Errorf("%s is not empty: choose another directory with --dir", dir)
 	}
-	running, err := c.running()
+	all := c.processes(c.Nodes...)
+	running, err := all.running()
 	if err != nil || len(running) == 0 {
 		return fmt.Errorf("%s contains a cluster that is not running: remove it with `ecsctl dev down --dir %s`, or choose another directory with --dir", dir, shellescape.Quote(dir))
 	}
 	return fmt.Errorf("the cluster in %s is already running (%d of %d processes): see `ecsctl dev status --dir %s`, stop it with `ecsctl dev down --dir %s`, or choose another directory with --dir",
-		dir, len(running), len(c.processes()), shellescape.Quote(dir), shellescape.Quote(dir))
+		dir, len(running), len(all), shellescape.Quote(dir), shellescape.Quote(dir))
 }
 
 // realDir returns the canonical path of a directory, with links resolved as far as it
@@ -225,7 +223,7 @@ func open(dir string) (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{dir: dir, timeout: termWithin}
+	c := &cluster{dir: dir}
 	if err := json.Unmarshal(text, c); err != nil {
 		return nil, fmt.Errorf("read %s: %w", filepath.Join(dir, recordFile), err)
 	}
@@ -254,7 +252,7 @@ func (c *cluster) writeFiles(o Options) error {
 }
 
 // writeNode creates a node's certificate and settings. expect is the number of control
-// nodes that form a new cluster; 0: the node joins an existing one.
+// nodes that form a new cluster, or 0 if the node joins an existing one.
 func (c *cluster) writeNode(ca *pki.CA, n node, expect int) error {
 	id := pki.Identity{Cluster: c.Name, Role: pki.Role(n.Role), ID: n.ID}
 	if err := clusterfiles.IssueNode(ca, id, c.path(n.Name), []string{"127.0.0.1"}, time.Now(), certLifetime); err != nil {
@@ -266,54 +264,32 @@ func (c *cluster) writeNode(ca *pki.CA, n node, expect int) error {
 	return nil
 }
 
-func (c *cluster) status(ctx context.Context) (*Status, error) {
-	running, err := c.running()
-	if err != nil {
-		return nil, err
+// fenced reports whether a node has a fence.
+func (c *cluster) fenced(n node) bool { return c.Fenced && n.Role == roleAgent }
+
+// daemon returns the process of a node's daemon.
+func (c *cluster) daemon(n node) process {
+	p := process{name: n.Name, binary: controlBinary, dir: c.path(n.Name),
+		config: c.path(n.Name, configFile), log: c.path(n.Name, logFile), pid: c.path(n.Name, pidFile)}
+	if n.Role == roleAgent {
+		p.binary = agentBinary
 	}
-	s := &Status{Dir: c.dir, Cluster: c.Name, Key: c.Key, Secret: c.Secret}
-	leader := c.leader(ctx)
-	for _, n := range c.Nodes {
-		shown := Node{Name: n.Name, Role: n.Role, Zone: n.Zone, PID: running[n.Name],
-			Health: "http://" + n.Health, Leader: n.ID == leader}
+	return p
+}
+
+// processes returns the processes of some nodes, with each fence before its agent.
+func (c *cluster) processes(nodes ...node) (all group) {
+	for _, n := range nodes {
 		if c.fenced(n) {
-			shown.fenced, shown.FencePID = true, running[fenceName(n)]
+			all = append(all, process{name: n.Name + fenceSuffix, binary: fenceBinary, dir: c.path(n.Name),
+				config: c.path(n.Name, fenceConfig), log: c.path(n.Name, fenceLog), pid: c.path(n.Name, fencePID)})
 		}
-		if n.Role == roleControl {
-			shown.HTTP, shown.RPC = "http://"+n.HTTP, n.RPC
-			if n.Debug != "" {
-				shown.Debug = "http://" + n.Debug + "/debug/pprof/"
-			}
-			s.Endpoints = append(s.Endpoints, shown.HTTP)
-		}
-		s.Nodes = append(s.Nodes, shown)
+		all = append(all, c.daemon(n))
 	}
-	return s, nil
+	return all
 }
 
-// leader returns the leader's id, or "" if no node knows it.
-func (c *cluster) leader(ctx context.Context) string {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
-	for _, n := range c.Nodes {
-		if n.Role != roleControl {
-			continue
-		}
-		client, err := c.client(n)
-		if err != nil {
-			continue
-		}
-		if info, err := client.Cluster(ctx); err == nil && info.Leader != "" {
-			return info.Leader
-		}
-	}
-	return ""
-}
-
-// client returns a client that uses only this control node and does not repeat requests.
-func (c *cluster) client(n node) (*api.Client, error) {
-	return api.New([]string{"http://" + n.HTTP}, c.Key, c.Secret, api.WithPatience(0))
-}
+func (c *cluster) api() clusterAPI { return clusterAPI{c.Nodes, c.Key, c.Secret} }
 
 // path returns the path of a file in the cluster's directory.
 func (c *cluster) path(parts ...string) string {

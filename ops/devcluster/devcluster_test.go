@@ -176,8 +176,8 @@ func TestClusterOfAnOrdinaryUserHasNoFences(t *testing.T) {
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(c.path("a1", configFile))
-	if err != nil || !strings.Contains(string(text), `fence_socket: ""`) || len(c.processes()) != 1 {
-		t.Errorf("got %s, %v and %d processes, want no fence", text, err, len(c.processes()))
+	if err != nil || !strings.Contains(string(text), `fence_socket: ""`) || len(c.processes(c.Nodes...)) != 1 {
+		t.Errorf("got %s, %v and %d processes, want no fence", text, err, len(c.processes(c.Nodes...)))
 	}
 }
 
@@ -247,8 +247,7 @@ func TestDownEndsWhatDoesNotEndByItself(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.timeout = 100 * time.Millisecond
-	if err := c.down(context.Background()); err != nil {
+	if err := c.down(context.Background(), 100*time.Millisecond); err != nil {
 		t.Fatal(err)
 	}
 	wantGone(t, o.Dir)

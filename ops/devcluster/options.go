@@ -8,7 +8,6 @@
 package devcluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -18,9 +17,8 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/prometheus/procfs"
 
-	"ecs/agent/runtime/docker"
 	"ecs/proto/api"
 )
 
@@ -38,7 +36,7 @@ type Options struct {
 	AgentMemory api.Size
 	// WarmCount is the maximum number of warm containers of each agent. Default: none.
 	WarmCount int
-	// Runtime is the setting of that name of the agents: docker (the default), direct or auto.
+	// Runtime is how the agents start containers: docker (the default), direct or auto.
 	Runtime string
 	// DefaultRegistry and InsecureRegistries are passed to the agents.
 	DefaultRegistry    string
@@ -66,8 +64,8 @@ const NoAgents = -1
 // DefaultDir is the default directory of a cluster.
 const DefaultDir = ".ecs-dev"
 
-// maxWarm is the maximum that agents accept, and warmMemory the memory for each warm
-// container.
+// maxWarm is the largest number of warm containers that an agent accepts, and warmMemory is the
+// memory that is reserved for each.
 const (
 	maxWarm    = 256
 	warmMemory = api.Size(12 << 20)
@@ -115,13 +113,17 @@ func setDefault[T comparable](field *T, value T) {
 }
 
 func (o *Options) shareMachine() error {
-	var machine unix.Sysinfo_t
-	if err := unix.Sysinfo(&machine); err != nil {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return err
+	}
+	machine, err := proc.Meminfo()
+	if err != nil {
 		return fmt.Errorf("get this machine's memory: %w", err)
 	}
 	agents := max(o.Agents, 1)
 	setDefault(&o.AgentCPUs, api.CPU(max(1000, runtime.NumCPU()*1000/agents)))
-	memory := int64(machine.Totalram) * int64(machine.Unit) / 4 * 3 / int64(agents)
+	memory := int64(*machine.MemTotalBytes) / 4 * 3 / int64(agents)
 	setDefault(&o.AgentMemory, max(minAgentMemory, api.Size(memory>>20<<20)))
 	return nil
 }
@@ -139,7 +141,7 @@ func (o Options) validate() error {
 	fault(o.Agents < 0 || o.Agents > 100, "%d agents: want 0 to 100", o.Agents)
 	fault(o.HTTPPort < 1 || o.HTTPPort+o.Controls-1 > 65535,
 		"HTTP port %d: want %d ports from 1 to 65535", o.HTTPPort, o.Controls)
-	fault(!slices.Contains([]docker.Mode{"", docker.ModeDocker, docker.ModeDirect, docker.ModeAuto}, docker.Mode(o.Runtime)), "runtime %q: want docker, direct or auto", o.Runtime)
+	fault(!slices.Contains([]string{"", "docker", "direct", "auto"}, o.Runtime), "runtime %q: want docker, direct or auto", o.Runtime)
 	fault(o.WarmCount < 0 || o.WarmCount > maxWarm, "%d warm containers: want 0 to %d", o.WarmCount, maxWarm)
 	fault(o.AgentCPUs < 0, "%s CPUs for each agent: must not be negative", o.AgentCPUs)
 	fault(o.AgentMemory < 0, "%s for each agent: must not be negative", o.AgentMemory)
@@ -152,57 +154,3 @@ func (o Options) validate() error {
 }
 
 func (o Options) say(format string, args ...any) { fmt.Fprintf(o.Progress, format+"\n", args...) }
-
-// Status is the output of dev up and dev status.
-type Status struct {
-	Dir       string   `json:"dir"`
-	Cluster   string   `json:"cluster,omitempty"` // the name in certificates and in labels of containers
-	Key       string   `json:"key"`
-	Secret    string   `json:"secret"`
-	Endpoints []string `json:"endpoints"`
-	Nodes     []Node   `json:"nodes"`
-}
-
-// Node is one process of a cluster.
-type Node struct {
-	Name   string `json:"name"`
-	Role   string `json:"role"` // control | agent
-	Zone   string `json:"zone"`
-	PID    int    `json:"pid"`             // 0: it is not running
-	HTTP   string `json:"http"`            // URL; empty for agents
-	Health string `json:"health"`          // URL
-	RPC    string `json:"rpc,omitempty"`   // host:port; empty for agents
-	Debug  string `json:"debug,omitempty"` // URL of Go's profiles
-	Leader bool   `json:"leader"`
-	// FencePID is the process of an agent's fence; 0: it has none, or it is not running.
-	FencePID int `json:"fence_pid,omitempty"`
-	fenced   bool
-}
-
-// Missing returns the names of the processes that are not running.
-func (s *Status) Missing() (names []string) {
-	for _, n := range s.Nodes {
-		if n.PID == 0 {
-			names = append(names, n.Name)
-		}
-		if n.fenced && n.FencePID == 0 {
-			names = append(names, n.Name+fenceSuffix)
-		}
-	}
-	return names
-}
-
-// Client returns a client that uses all control nodes.
-func (s *Status) Client(options ...api.Option) (*api.Client, error) {
-	return api.New(s.Endpoints, s.Key, s.Secret, options...)
-}
-
-// ReadStatus returns the current state of the cluster in dir. The error is fs.ErrNotExist
-// if there is none.
-func ReadStatus(ctx context.Context, dir string) (*Status, error) {
-	c, err := open(dir)
-	if err != nil {
-		return nil, err
-	}
-	return c.status(ctx)
-}

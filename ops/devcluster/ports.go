@@ -15,14 +15,14 @@ import (
 )
 
 // Free ports are chosen below the range from which the kernel assigns ports to outgoing
-// connections, so that none of these uses them in the meantime.
+// connections, so that no such connection takes one before the node listens on it.
 const (
 	lowestPort  = 20000
 	highestPort = 29999
 	// portsPerHTTPPort is enough for the other ports of one control node and one agent.
 	portsPerHTTPPort = 10
-	// slots is the number of ports at which a search can begin. It is not a round number, so that clusters
-	// with HTTP ports such as 8448 and 9448 begin at different ones.
+	// slots is the number of places at which a search can begin. It is not a round number, so that
+	// clusters with HTTP ports such as 8448 and 9448 begin their searches at different places.
 	slots = 991
 )
 

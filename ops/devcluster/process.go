@@ -1,9 +1,9 @@
 package devcluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,106 +11,46 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/prometheus/procfs"
+
+	"ecs/internal/wait"
 )
 
-// process is one process of a cluster. The paths of its files are relative to the
-// cluster's directory.
+// process is one process of a cluster, with the absolute paths of its files.
 type process struct {
-	name, dir                string
-	binary, config, log, pid string
+	name, binary          string
+	dir, config, log, pid string
 }
 
-// fenceSuffix is added to an agent's name for the name of its fence.
-const fenceSuffix = "'s fence"
+func isAgent(p process) bool  { return p.binary == agentBinary }
+func isDaemon(p process) bool { return p.binary != fenceBinary }
 
-func fenceName(n node) string { return n.Name + fenceSuffix }
-
-// fenced reports whether the node has a fence.
-func (c *cluster) fenced(n node) bool { return c.Fenced && n.Role == roleAgent }
-
-// processes returns all processes of the cluster, each fence before its agent.
-func (c *cluster) processes() (all []process) {
-	for _, n := range c.Nodes {
-		if c.fenced(n) {
-			all = append(all, process{name: fenceName(n), dir: n.Name, binary: fenceBinary,
-				config: filepath.Join(n.Name, fenceConfig), log: filepath.Join(n.Name, fenceLog), pid: filepath.Join(n.Name, fencePID)})
-		}
-		all = append(all, nodeProcess(n))
-	}
-	return all
-}
-
-// nodeProcess returns the node's daemon.
-func nodeProcess(n node) process {
-	p := process{name: n.Name, dir: n.Name, binary: controlBinary,
-		config: filepath.Join(n.Name, configFile), log: filepath.Join(n.Name, logFile), pid: filepath.Join(n.Name, pidFile)}
-	if n.Role == roleAgent {
-		p.binary = agentBinary
-	}
-	return p
-}
-
-// start starts a process in a new session, so that it outlives this process and is not
-// affected by its Ctrl-C.
-func (c *cluster) start(p process, binaries string) error {
-	log, err := os.OpenFile(c.path(p.log), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+// start starts the process in a new session, so that it outlives this program and does not
+// receive its Ctrl-C. nodes is the number of nodes that share the machine.
+func (p process) start(binaries string, nodes int) error {
+	log, err := os.OpenFile(p.log, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	cmd := exec.Command(filepath.Join(binaries, p.binary), "--config", c.path(p.config))
-	cmd.Dir = c.path(p.dir)
+	cmd := exec.Command(filepath.Join(binaries, p.binary), "--config", p.config)
+	cmd.Dir = p.dir
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	// Settings in the environment are for another cluster.
+	// Settings in the environment are meant for another cluster.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ECS_") })
-	if err := StartAmong(len(c.Nodes), cmd); err != nil {
+	if err := startDetached(nodes, cmd); err != nil {
 		return fmt.Errorf("start %s: %w", p.name, err)
 	}
-	err = os.WriteFile(c.path(p.pid), fmt.Appendln(nil, cmd.Process.Pid), 0o600)
+	err = os.WriteFile(p.pid, fmt.Appendln(nil, cmd.Process.Pid), 0o600)
 	return errors.Join(err, cmd.Process.Release())
 }
 
-// started reports whether the node's daemon was ever started.
-func (c *cluster) started(n node) bool {
-	_, err := os.Stat(c.path(n.Name, logFile))
-	return !errors.Is(err, fs.ErrNotExist)
-}
-
-// running returns the pids of the cluster's running processes by name. A zombie has no
-// command line and is not included.
-func (c *cluster) running() (map[string]int, error) {
-	proc, err := procfs.NewDefaultFS()
-	if err != nil {
-		return nil, err
-	}
-	all, err := proc.AllProcs()
-	if err != nil {
-		return nil, fmt.Errorf("list processes: %w", err)
-	}
-	ours := make(map[string]string) // names by the text in the command line
-	for _, p := range c.processes() {
-		ours[c.path(p.config)] = p.name
-	}
-	pids := make(map[string]int)
-	for _, p := range all {
-		args, err := p.CmdLine()
-		if err != nil || len(args) != 3 || args[1] != "--config" {
-			continue
-		}
-		if name, ours := ours[args[2]]; ours {
-			pids[name] = p.PID
-		}
-	}
-	return pids, nil
-}
-
-// ended reports whether a process has ended after it was started. A new process may not
-// have its command line yet, so it may be missing in running.
-func (c *cluster) ended(p process) bool {
-	text, err := os.ReadFile(c.path(p.pid))
+// ended reports whether the process has ended after it was started. It uses the pid file, because
+// a process that has only just started may not have its command line yet.
+func (p process) ended() bool {
+	text, err := os.ReadFile(p.pid)
 	if err != nil {
 		return true
 	}
@@ -126,33 +66,128 @@ func (c *cluster) ended(p process) bool {
 	return err != nil || stat.State == "Z" || stat.State == "X"
 }
 
-// signal sends s to the running processes that which selects, and returns their number.
-func (c *cluster) signal(s syscall.Signal, which func(process) bool) (int, error) {
-	pids, err := c.running()
-	if err != nil {
-		return 0, err
-	}
-	sent := 0
-	for _, p := range c.processes() {
-		pid, runs := pids[p.name]
-		if !runs || !which(p) {
-			continue
-		}
-		if err := syscall.Kill(pid, s); err != nil && !errors.Is(err, syscall.ESRCH) {
-			return sent, fmt.Errorf("end %s (process %d): %w", p.name, pid, err)
-		}
-		sent++
-	}
-	return sent, nil
-}
-
-// logTail returns the last lines of a log.
-func (c *cluster) logTail(log string) string {
+// logTail returns the last lines of the process's log.
+func (p process) logTail() string {
 	const lines = 12
-	text, err := os.ReadFile(c.path(log))
+	text, err := os.ReadFile(p.log)
 	if err != nil {
 		return err.Error()
 	}
 	all := strings.Split(strings.TrimSpace(string(text)), "\n")
 	return strings.Join(all[max(0, len(all)-lines):], "\n")
+}
+
+// group is a set of processes that are started, watched and ended together.
+type group []process
+
+// only returns the processes for which keep returns true.
+func (g group) only(keep func(process) bool) group {
+	return slices.DeleteFunc(slices.Clone(g), func(p process) bool { return !keep(p) })
+}
+
+// start starts the processes in order.
+func (g group) start(binaries string, nodes int) error {
+	for _, p := range g {
+		if err := p.start(binaries, nodes); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// running returns the pids of the running processes by name. A zombie has no command line, so it
+// does not count.
+func (g group) running() (map[string]int, error) {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return nil, err
+	}
+	all, err := proc.AllProcs()
+	if err != nil {
+		return nil, fmt.Errorf("list processes: %w", err)
+	}
+	ours := make(map[string]string) // names of processes, by the path of their settings
+	for _, p := range g {
+		ours[p.config] = p.name
+	}
+	pids := make(map[string]int)
+	for _, p := range all {
+		args, err := p.CmdLine()
+		if err != nil || len(args) != 3 || args[1] != "--config" {
+			continue
+		}
+		if name, ours := ours[args[2]]; ours {
+			pids[name] = p.PID
+		}
+	}
+	return pids, nil
+}
+
+// checkAlive returns an error, with the end of its log, if one of the processes has ended.
+func (g group) checkAlive() error {
+	running, err := g.running()
+	if err != nil {
+		return err
+	}
+	for _, p := range g {
+		if running[p.name] == 0 && p.ended() {
+			return fmt.Errorf("%s ended unexpectedly; the end of its log:\n%s", p.name, p.logTail())
+		}
+	}
+	return nil
+}
+
+// end sends a signal to the processes that run, and waits for them as awaitEnd does.
+func (g group) end(ctx context.Context, s syscall.Signal, timeout time.Duration) error {
+	pids, err := g.running()
+	if err != nil {
+		return err
+	}
+	for _, p := range g {
+		if pid := pids[p.name]; pid != 0 {
+			if err := kill(pid, s); err != nil && !errors.Is(err, syscall.ESRCH) {
+				return fmt.Errorf("end %s (process %d): %w", p.name, pid, err)
+			}
+		}
+	}
+	return g.awaitEnd(ctx, timeout)
+}
+
+// awaitEnd waits until none of the processes runs. The timeout is not an error, because the
+// caller goes on with a stronger signal.
+func (g group) awaitEnd(ctx context.Context, timeout time.Duration) error {
+	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); {
+		if running, err := g.running(); err != nil || len(running) == 0 {
+			return err
+		}
+		if err := wait.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stop ends the processes of a whole cluster. Agents go first, while they can still report to the
+// control nodes, and fences go last. grace is how long daemons may take after SIGTERM.
+func (g group) stop(ctx context.Context, grace time.Duration) error {
+	for _, step := range []struct {
+		which   group
+		signal  syscall.Signal
+		timeout time.Duration
+	}{
+		{g.only(isAgent), syscall.SIGTERM, grace},
+		{g.only(isDaemon), syscall.SIGTERM, grace},
+		{g.only(isDaemon), syscall.SIGKILL, killTimeout},
+		{g, syscall.SIGTERM, killTimeout},
+		{g, syscall.SIGKILL, killTimeout},
+	} {
+		if err := step.which.end(ctx, step.signal, step.timeout); err != nil {
+			return err
+		}
+	}
+	left, err := g.running()
+	if err == nil && len(left) > 0 {
+		err = fmt.Errorf("these processes did not end: %v", left)
+	}
+	return err
 }

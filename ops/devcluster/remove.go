@@ -11,8 +11,8 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
-	"ecs/agent/runtime/docker"
 	"ecs/internal/daemon/admin"
+	"ecs/internal/wait"
 )
 
 // RemoveOptions describe the nodes to remove from a running cluster.
@@ -31,109 +31,122 @@ func Remove(ctx context.Context, o RemoveOptions) (*Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, unlock, err := change(base.Dir)
+	r, err := newResizer(base)
 	if err != nil {
 		return nil, err
 	}
-	defer unlock()
+	defer r.lock.Close()
 	for _, name := range o.Names {
-		i := slices.IndexFunc(c.Nodes, func(n node) bool { return n.Name == name || n.ID == name })
+		i := slices.IndexFunc(r.cluster.Nodes, func(n node) bool { return n.Name == name || n.ID == name })
 		if i < 0 {
-			return nil, fmt.Errorf("there is no node %s in the cluster in %s: `ecsctl dev status --dir %s` lists them", name, c.dir, shellescape.Quote(c.dir))
+			return nil, fmt.Errorf("there is no node %s in the cluster in %s: `ecsctl dev status --dir %s` lists them", name, r.cluster.dir, shellescape.Quote(r.cluster.dir))
 		}
-		if err := c.remove(ctx, c.Nodes[i], o.Force, base); err != nil {
+		if err := r.remove(ctx, r.cluster.Nodes[i], o.Force); err != nil {
 			return nil, fmt.Errorf("remove %s: %w", name, err)
 		}
 	}
-	return c.status(ctx)
+	return r.cluster.status(ctx)
 }
 
-func (c *cluster) remove(ctx context.Context, n node, force bool, o Options) error {
-	err := c.leave(ctx, n, o)
-	if err != nil && !force && !c.wentBadly(ctx, n) {
+func (r *resizer) remove(ctx context.Context, n node, force bool) error {
+	err := r.leave(ctx, n)
+	if err != nil && !force && !r.endedAnyway(ctx, n) {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, o.Within) // removal by force has its own time limit
+	ctx, cancel := context.WithTimeout(ctx, r.options.Within) // removal by force has its own time limit
 	defer cancel()
 	if err != nil {
-		o.say("%s: %v", n.Name, err)
-		if err := c.forceOut(ctx, n, o); err != nil {
+		r.options.say("%s: %v", n.Name, err)
+		if err := r.forceOut(ctx, n); err != nil {
 			return err
 		}
 	}
-	if err := c.discard(ctx, n); err != nil {
+	if err := r.discard(ctx, n); err != nil {
 		return err
 	}
-	o.say("%s: gone", n.Name)
+	r.options.say("%s: gone", n.Name)
 	return nil
 }
 
-// leave has a node leave the cluster. It does not use force, because the cluster refuses
-// a leave only if it would lose its majority.
-func (c *cluster) leave(ctx context.Context, n node, o Options) error {
-	ctx, cancel := context.WithTimeout(ctx, o.Within)
+// leave has a node leave the cluster. It never uses force: the cluster refuses only when it
+// would lose its majority.
+func (r *resizer) leave(ctx context.Context, n node) error {
+	ctx, cancel := context.WithTimeout(ctx, r.options.Within)
 	defer cancel()
-	return admin.NewClient(c.path(n.Name, "data")).Leave(ctx, false, func(text string) { o.say("%s: %s", n.Name, text) })
+	return admin.NewClient(r.cluster.path(n.Name, "data")).Leave(ctx, false, func(text string) { r.options.say("%s: %s", n.Name, text) })
 }
 
-// wentBadly reports whether an agent that was to leave has ended, but not in an orderly
-// way, for example because the engine was too slow. Its tasks run elsewhere when its
-// lease is over.
-func (c *cluster) wentBadly(ctx context.Context, n node) bool {
+// endedAnyway reports whether an agent has ended although leaving failed, for example because
+// the engine was too slow. It can be discarded: its tasks run elsewhere when its lease ends.
+func (r *resizer) endedAnyway(ctx context.Context, n node) bool {
 	if n.Role != roleAgent {
 		return false
 	}
-	daemon := func(p process) bool { return p.name == n.Name }
-	if err := c.waitGone(ctx, daemon, killWithin); err != nil {
+	daemon := group{r.cluster.daemon(n)}
+	if err := daemon.awaitEnd(ctx, killTimeout); err != nil {
 		return false
 	}
-	running, err := c.running()
-	return err == nil && running[n.Name] == 0
+	running, err := daemon.running()
+	return err == nil && len(running) == 0
 }
 
 // discard ends a node's processes and removes its containers, its record and its files.
-func (c *cluster) discard(ctx context.Context, n node) error {
-	of := func(p process) bool { return p.dir == n.Name }
-	daemon := func(p process) bool { return of(p) && p.binary != fenceBinary }
-	for _, step := range []struct {
-		signal syscall.Signal
-		which  func(process) bool
-	}{{syscall.SIGTERM, daemon}, {syscall.SIGKILL, daemon}, {syscall.SIGTERM, of}, {syscall.SIGKILL, of}} {
-		if err := c.waitGone(ctx, step.which, time.Second); err != nil {
-			return err
-		}
-		sent, err := c.signal(step.signal, step.which)
-		if err != nil {
-			return err
-		}
-		if sent > 0 {
-			if err := c.waitGone(ctx, step.which, killWithin); err != nil {
+func (r *resizer) discard(ctx context.Context, n node) error {
+	for _, which := range []group{{r.cluster.daemon(n)}, r.cluster.processes(n)} { // The fence has to outlive its agent.
+		for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+			if err := which.awaitEnd(ctx, time.Second); err != nil {
+				return err
+			}
+			if err := which.end(ctx, signal, killTimeout); err != nil {
 				return err
 			}
 		}
 	}
 	if n.Role == roleAgent {
-		if err := c.cleanNode(ctx, n); err != nil {
+		if err := cleanEngine(ctx, r.cluster.DockerHost, r.cluster.Name, n.ID); err != nil {
 			return err
 		}
-		c.HadAgents = true
+		r.cluster.HadAgents = true
 	}
-	c.Nodes = slices.DeleteFunc(c.Nodes, func(other node) bool { return other.Name == n.Name })
-	if err := c.save(); err != nil {
+	r.cluster.Nodes = slices.DeleteFunc(r.cluster.Nodes, func(other node) bool { return other.Name == n.Name })
+	if err := r.cluster.save(); err != nil {
 		return err
 	}
-	return os.RemoveAll(c.path(n.Name))
+	return os.RemoveAll(r.cluster.path(n.Name))
 }
 
-// cleanNode removes an agent's containers if the agent could not.
-func (c *cluster) cleanNode(ctx context.Context, n node) error {
-	engine, err := newEngine(c.DockerHost)
-	if err != nil {
-		return err
+// forceOut has the other control nodes remove a control node that has not left by itself. The
+// node is killed only after they have agreed, because they may need its vote. If none of them
+// answers, the node is removed without their agreement.
+func (r *resizer) forceOut(ctx context.Context, n node) error {
+	if n.Role != roleControl {
+		return nil // An agent has no vote, and its tasks run elsewhere.
 	}
-	defer engine.Close()
-	ctx, cancel := context.WithTimeout(ctx, cleanupWithin)
-	defer cancel()
-	_, err = docker.CleanupNode(ctx, engine, c.Name, n.ID)
-	return err
+	answered, err := r.cluster.api().askToRemove(ctx, n)
+	if err == nil {
+		answered, err = r.untilOut(ctx, n)
+	}
+	switch {
+	case err == nil:
+		return nil
+	case !answered:
+		r.options.say("%s: no other control node answers (%v), so it is removed without their agreement", n.Name, err)
+		return nil
+	}
+	return fmt.Errorf("the cluster still needs this node, so its data is kept: %w", err)
+}
+
+// untilOut kills a control node whose removal was accepted, and repeats the request until
+// it is removed. The others may have to elect a leader first.
+func (r *resizer) untilOut(ctx context.Context, n node) (answered bool, err error) {
+	if err := r.cluster.processes(n).end(ctx, syscall.SIGKILL, killTimeout); err != nil {
+		return true, err
+	}
+	deadline := time.Now().Add(15 * time.Second)
+	for {
+		_, err = r.cluster.api().askToRemove(ctx, n)
+		if err == nil || time.Now().After(deadline) || wait.Sleep(ctx, 200*time.Millisecond) != nil {
+			return true, err
+		}
+	}
 }

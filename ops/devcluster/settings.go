@@ -14,8 +14,8 @@ import (
 const agentGrace = "1s"
 
 // engineStarts is how many containers all agents together start and remove at the same
-// time in their shared engine. With many more each takes longer, and Engine 20.10 has
-// been seen to hang.
+// time in their shared engine. With many more, each start takes longer and Engine 20.10
+// may hang.
 const engineStarts = 6
 
 // writeSettings writes the YAML files with the settings of the node's daemon and its
@@ -33,7 +33,7 @@ func (c *cluster) writeSettings(n node, expect int) error {
 		"key":         c.path(n.Name, clusterfiles.NodeKey),
 		"gossip_key":  c.path(clusterfiles.GossipKey),
 		"log_level":   "info",
-		"log":         c.path(n.Name, logFile), // so that it has a limit; standard error is the same file
+		"log":         c.path(n.Name, logFile), // The daemon then limits the size of this file, which is also its standard error.
 	}
 	if n.Role == roleControl {
 		settings["bootstrap_expect"] = expect
@@ -61,7 +61,7 @@ func (c *cluster) writeSettings(n node, expect int) error {
 		settings["docker_host"] = c.DockerHost
 		settings["default_registry"] = c.Agents.DefaultRegistry
 		settings["insecure_registry"] = c.Agents.InsecureRegistries
-		if c.Agents.Runtime != "" { // agents of earlier versions don't know it
+		if c.Agents.Runtime != "" { // Agents of earlier versions refuse this setting.
 			settings["runtime"] = c.Agents.Runtime
 		}
 		settings["grace"] = agentGrace

@@ -138,7 +138,7 @@ func TestLastNodeIsRemovedByForceWithoutAsking(t *testing.T) {
 }
 
 func TestSuggestedDirectoriesAreOneWordOfAShell(t *testing.T) {
-	_, _, err := change("/no dir")
+	_, err := newResizer(Options{Dir: "/no dir"})
 	if err == nil || !strings.Contains(err.Error(), "no cluster in /no dir (`ecsctl dev up --dir '/no dir'`") {
 		t.Errorf("got %v", err)
 	}
