@@ -11,7 +11,7 @@ import (
 	"ecs/proto/api"
 )
 
-// Cluster returns what is looked at in a cluster, through any of its control nodes.
+// Cluster returns the checks for a cluster. The client may use any of its control nodes.
 func Cluster(client *api.Client) []Check {
 	look := func(judge func(*api.Cluster) []Finding) func(context.Context) []Finding {
 		return func(ctx context.Context) []Finding {

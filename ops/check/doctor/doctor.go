@@ -1,5 +1,5 @@
-// Package doctor finds what is wrong with a machine or a cluster before it hurts. It changes
-// nothing.
+// Package doctor finds problems of a machine or a cluster before they cause an outage. It
+// changes nothing.
 package doctor
 
 import (
@@ -13,8 +13,8 @@ type Severity string
 // The severities.
 const (
 	OK      Severity = "ok"
-	Warning Severity = "warning" // it will hurt later, or under load
-	Fault   Severity = "fault"   // something does not work, or everybody can take over the machine
+	Warning Severity = "warning" // this will cause trouble later, or under load
+	Fault   Severity = "fault"   // something does not work, or anyone can take over the machine
 )
 
 // Finding is the result of one check.
@@ -25,10 +25,20 @@ type Finding struct {
 	Remedy   string   `json:"remedy,omitempty"` // what to do; empty if all is well
 }
 
-// Check is one thing that is looked at.
+// Check examines one aspect of a machine or a cluster.
 type Check struct {
 	Name string
 	run  func(context.Context) []Finding
+}
+
+// Machine is the machine of a node. The zero value is this one.
+type Machine struct {
+	// Root is the directory where /proc and /sys are; empty: /.
+	Root string
+	// Engine is the address of Docker Engine; empty: DOCKER_HOST, or the local socket.
+	Engine string
+	// Disks are the directories whose free space matters.
+	Disks []string
 }
 
 // Run runs the checks in order and returns their findings. Each check has at least one.
@@ -54,7 +64,7 @@ func fault(remedy, format string, args ...any) Finding {
 	return Finding{Severity: Fault, Detail: fmt.Sprintf(format, args...), Remedy: remedy}
 }
 
-// or returns the findings, or that all is well if there are none.
+// or returns the findings. If there are none, it returns an OK finding with the given text.
 func or(found []Finding, format string, args ...any) []Finding {
 	if len(found) > 0 {
 		return found

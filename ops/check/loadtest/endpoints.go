@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// connectWithin is the timeout for opening a connection.
-	connectWithin = 5 * time.Second
-	// avoidFor is how long an unreachable endpoint is tried after all others, so that not
-	// every request waits for its timeout.
+	// connectTimeout is the timeout for opening a connection.
+	connectTimeout = 5 * time.Second
+	// avoidFor is how long an unreachable endpoint stays last in the order, so that requests
+	// do not all wait for its timeout.
 	avoidFor = 2 * time.Second
 )
 
@@ -64,9 +64,9 @@ func (e *endpoint) fault() error {
 // because the next requests are due. api.Client also tries others after a timeout; a load
 // test must count that as a failure.
 func (l *load) reach(ctx context.Context, turn int, k kind) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, answeredWithin)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	key := rand.Text() // makes it the same task at every endpoint
+	key := rand.Text() // With one idempotency key, a retry at another endpoint cannot run the task twice.
 	due := l.ends[turn%len(l.ends)]
 	for _, e := range l.order(turn, time.Now()) {
 		if err = l.ask(ctx, e.url, k, key); retryElsewhere(err) {

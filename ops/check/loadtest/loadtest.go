@@ -111,9 +111,9 @@ type Report struct {
 	Moves []Move // in the order of endpoints
 }
 
-// answeredWithin is the timeout of a request at all endpoints together, and so the
-// longest time that Run takes after the last request was sent.
-const answeredWithin = 90 * time.Second
+// requestTimeout limits one request, including its retries at other endpoints. Run therefore
+// returns at most this long after it has sent the last request.
+const requestTimeout = 90 * time.Second
 
 // maxInFlight limits the concurrent requests, so that a service that does not answer does
 // not exhaust this process. Further requests fail.
@@ -122,9 +122,9 @@ const maxInFlight = 10_000
 // Run sends the load and waits for the last answers.
 func Run(ctx context.Context, t Target) (*Report, error) {
 	if t.HTTP == nil {
-		// One connection per concurrent request, kept for the next.
+		// Each concurrent request has a connection, which is kept open for later requests.
 		transport := &http.Transport{MaxIdleConnsPerHost: 1000, IdleConnTimeout: 30 * time.Second,
-			DialContext:     (&net.Dialer{Timeout: connectWithin}).DialContext,
+			DialContext:     (&net.Dialer{Timeout: connectTimeout}).DialContext,
 			TLSClientConfig: &tls.Config{RootCAs: t.Roots}, ForceAttemptHTTP2: true}
 		defer transport.CloseIdleConnections()
 		t.HTTP = &http.Client{Transport: transport}

@@ -8,37 +8,24 @@ import (
 	"strings"
 )
 
-// v1 returns the checks of the first ECS's API, as its clients use it.
-func v1() []Check {
-	list := []Check{}
+// v1Checks check versions 1.0 and 1.1 of the API, in the way that their clients use them.
+type v1Checks struct{ caller }
+
+func (s *v1Checks) all() (list []Check) {
 	for _, v := range []string{"v1.1", "v1.0"} {
 		for _, end := range []string{"", "/"} {
-			list = append(list, Check{"/" + v + "/tasks" + end, "run a command", func(s *session, ctx context.Context) error { return s.runV1(ctx, v, end) }})
+			list = append(list, Check{"/" + v + "/tasks" + end, "run a command", func(ctx context.Context) error { return s.runV1(ctx, v, end) }})
 		}
 	}
 	return append(list,
-		Check{"/v1.1/tasks", "refuse invalid requests", func(s *session, ctx context.Context) error { return s.refuseV1(ctx) }},
-		Check{"/v1.1/_version", "return the version", func(s *session, ctx context.Context) error { return s.both(ctx, "_version") }},
-		Check{"/v1.1/_noop", "do nothing", func(s *session, ctx context.Context) error { return s.both(ctx, "_noop") }},
-		Check{"/v1.1/_health", "return the health", func(s *session, ctx context.Context) error { return s.healthV1(ctx) }},
+		Check{"/v1.1/tasks", "refuse invalid requests", s.refuseV1},
+		Check{"/v1.1/_version", "return the version", func(ctx context.Context) error { return s.both(ctx, "_version") }},
+		Check{"/v1.1/_noop", "do nothing", func(ctx context.Context) error { return s.both(ctx, "_noop") }},
+		Check{"/v1.1/_health", "return the health", s.healthV1},
 	)
 }
 
-// bodyV1 returns a task in the format of one of the two versions.
-func bodyV1(version, image string, cmd ...string) string {
-	task := map[string]any{"docker_image": image, "cmd": cmd}
-	if version == "v1.0" {
-		at := strings.LastIndex(image, ":")
-		task["docker_image"], task["tag"] = image[:max(at, 0)], image[at+1:]
-	}
-	text, err := json.Marshal(task)
-	if err != nil {
-		panic(err) // strings can always be encoded
-	}
-	return string(text)
-}
-
-func (s *session) runV1(ctx context.Context, version, end string) error {
+func (s *v1Checks) runV1(ctx context.Context, version, end string) error {
 	var got struct {
 		ExitCode       int
 		Stdout, Stderr []byte
@@ -53,7 +40,7 @@ func (s *session) runV1(ctx context.Context, version, end string) error {
 	return nil
 }
 
-func (s *session) refuseV1(ctx context.Context) error {
+func (s *v1Checks) refuseV1(ctx context.Context) error {
 	const tasks = "/v1.1/tasks"
 	for _, tt := range []struct {
 		body   string
@@ -79,7 +66,7 @@ func (s *session) refuseV1(ctx context.Context) error {
 	return nil
 }
 
-func (s *session) both(ctx context.Context, name string) error {
+func (s *v1Checks) both(ctx context.Context, name string) error {
 	for _, v := range []string{"/v1.1/", "/v1.0/"} {
 		if _, err := s.want(ctx, http.StatusOK, nil, http.MethodGet, v+name, ""); err != nil {
 			return err
@@ -88,7 +75,7 @@ func (s *session) both(ctx context.Context, name string) error {
 	return nil
 }
 
-func (s *session) healthV1(ctx context.Context) error {
+func (s *v1Checks) healthV1(ctx context.Context) error {
 	for _, query := range []string{"", "?quick=true", "?quick=false"} {
 		for _, v := range []string{"/v1.1/", "/v1.0/"} {
 			var got struct{ Status string }
@@ -102,4 +89,18 @@ func (s *session) healthV1(ctx context.Context) error {
 	}
 	_, err := s.want(ctx, http.StatusBadRequest, nil, http.MethodGet, "/v1.1/_health?quick=maybe", "")
 	return err
+}
+
+// bodyV1 returns a task in the format of one of the two versions.
+func bodyV1(version, image string, cmd ...string) string {
+	task := map[string]any{"docker_image": image, "cmd": cmd}
+	if version == "v1.0" {
+		at := strings.LastIndex(image, ":")
+		task["docker_image"], task["tag"] = image[:max(at, 0)], image[at+1:]
+	}
+	text, err := json.Marshal(task)
+	if err != nil {
+		panic(err) // strings can always be encoded
+	}
+	return string(text)
 }

@@ -7,28 +7,22 @@
 package verify
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"strconv"
 	"strings"
 	"time"
-
-	"ecs/proto/api"
 )
 
 // Target is the service to check.
 type Target struct {
 	Endpoint    string // URL of one control node or of a load balancer
 	Key, Secret string
-	Image       string // with sh, echo and cat; it is pulled if necessary
+	Image       string // must contain sh, echo, sleep and cat
 	HTTP        *http.Client
 	Roots       *x509.CertPool // authorities of the service's certificate, if HTTP is nil; nil: the system's
 	// Saw, if not nil, is called after every successful request with its duration.
@@ -52,11 +46,11 @@ type Check struct {
 	// Operation is the operationId in openapi.yaml, or the path if there is none.
 	Operation string
 	What      string // short description
-	run       func(*session, context.Context) error
+	run       func(context.Context) error
 }
 
-// timeLimit is the timeout of one check.
-const timeLimit = 2 * time.Minute
+// checkTimeout limits each check.
+const checkTimeout = 2 * time.Minute
 
 // Run makes all checks in order and passes each result to tell.
 func Run(ctx context.Context, t Target, tell func(Result)) error {
@@ -66,16 +60,15 @@ func Run(ctx context.Context, t Target, tell func(Result)) error {
 		defer transport.CloseIdleConnections()
 		t.HTTP = &http.Client{Transport: transport}
 	}
-	s := &session{Target: t, mark: "verify-" + strings.ToLower(rand.Text()[:12])}
 	failed := 0
-	checks := Checks()
+	checks := checksOf(t)
 	for _, c := range checks {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		limited, cancel := context.WithTimeout(ctx, timeLimit)
+		limited, cancel := context.WithTimeout(ctx, checkTimeout)
 		began := time.Now()
-		err := c.run(s, limited)
+		err := c.run(limited)
 		cancel()
 		if err != nil && !errors.Is(err, ErrSkipped) {
 			failed++
@@ -88,151 +81,53 @@ func Run(ctx context.Context, t Target, tell func(Result)) error {
 	return nil
 }
 
-// session is the state of one run.
-type session struct {
-	Target
-	mark string // correlation id, idempotency key and label of this run
-	task string // a finished task
-	node string // an agent's node that accepts tasks
-	key  string // the created API key, and its secret
+// Checks returns all checks in the order in which they run.
+func Checks() []Check { return checksOf(Target{}) }
 
-	secret string
-}
-
-// answer is a complete HTTP answer.
-type answer struct {
-	status int
-	header http.Header
-	body   []byte
-}
-
-// maxAnswer is the maximum size of an answer.
-const maxAnswer = 8 << 20
-
-// ask sends a request. If a limit of the key or the address is reached it waits and
-// repeats the request.
-func (s *session) ask(ctx context.Context, method, path, body string, header ...string) (answer, error) {
-	for {
-		a, err := s.once(ctx, method, path, body, header...)
-		if err != nil || a.status != http.StatusTooManyRequests {
-			return a, err
-		}
-		seconds, bad := strconv.Atoi(a.header.Get("Retry-After"))
-		if bad != nil || guessed(a) {
-			return a, nil // the caller reports it
-		}
-		again := time.NewTimer(time.Duration(max(seconds, 1)) * time.Second)
-		select {
-		case <-again.C:
-		case <-ctx.Done():
-			again.Stop()
-			return a, nil
-		}
-	}
-}
-
-// guessed reports whether the limit is the one for wrong secrets. Waiting does not help
-// then.
-func guessed(a answer) bool {
-	var p api.Problem
-	return json.Unmarshal(a.body, &p) == nil && p.Limit == "guesses"
-}
-
-// once sends one request with additional headers, given in pairs. An empty Authorization
-// header removes the credentials.
-func (s *session) once(ctx context.Context, method, path, body string, header ...string) (answer, error) {
-	req, err := http.NewRequestWithContext(ctx, method, strings.TrimRight(s.Endpoint, "/")+path, strings.NewReader(body))
-	if err != nil {
-		return answer{}, err
-	}
-	req.SetBasicAuth(s.Key, s.Secret)
-	if body != "" {
-		req.Header.Set("Content-Type", "application/json")
-	}
-	for i := 0; i+1 < len(header); i += 2 {
-		if header[i+1] == "" {
-			req.Header.Del(header[i])
-			continue
-		}
-		req.Header.Set(header[i], header[i+1])
-	}
-	began := time.Now()
-	resp, err := s.HTTP.Do(req)
-	if err != nil {
-		return answer{}, err
-	}
-	defer resp.Body.Close()
-	got, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
-	if err != nil {
-		return answer{}, fmt.Errorf("read the answer of %s %s: %w", method, path, err)
-	}
-	if s.Saw != nil && resp.StatusCode < http.StatusBadRequest {
-		s.Saw(method, path, time.Since(began))
-	}
-	return answer{resp.StatusCode, resp.Header, got}, nil
-}
-
-// want sends a request and checks the status, the correlation id and the format of
-// errors. It decodes a JSON answer into into, if that is not nil.
-func (s *session) want(ctx context.Context, status int, into any, method, path, body string, header ...string) (answer, error) {
-	a, err := s.ask(ctx, method, path, body, header...)
-	if err != nil {
-		return a, err
-	}
-	if a.status == http.StatusForbidden && status != http.StatusForbidden && !allowedForAllRoles(path) {
-		return a, fmt.Errorf("%w: the key's role does not allow it", ErrSkipped)
-	}
-	if a.status != status {
-		return a, fmt.Errorf("%s %s: got %d %s, want %d", method, path, a.status, short(a.body), status)
-	}
-	if a.header.Get("X-Correlation-ID") == "" {
-		return a, fmt.Errorf("%s %s: the answer has no X-Correlation-ID", method, path)
-	}
-	if status >= http.StatusBadRequest {
-		return a, problem(a, path)
-	}
-	if into != nil {
-		if err := json.Unmarshal(a.body, into); err != nil {
-			return a, fmt.Errorf("%s %s: answer %s: %w", method, path, short(a.body), err)
-		}
-	}
-	return a, nil
-}
-
-// allowedForAllRoles reports whether keys of every role may use the path.
-func allowedForAllRoles(path string) bool {
-	for _, prefix := range []string{"/v1.", "/v2/tasks", "/v2/logs", "/docs", "/openapi.yaml"} {
-		if strings.HasPrefix(path, prefix) {
-			return true
-		}
-	}
-	return false
-}
-
-func problem(a answer, path string) error {
-	var p struct {
-		Type, Title, Code, CID string
-		Status                 int
-	}
-	if err := json.Unmarshal(a.body, &p); err != nil || a.header.Get("Content-Type") != "application/problem+json" {
-		return fmt.Errorf("%s: the error is not application/problem+json: %s", path, short(a.body))
-	}
-	if p.Status != a.status || p.Title == "" || p.Code == "" || p.CID != a.header.Get("X-Correlation-ID") {
-		return fmt.Errorf("%s: the error lacks status, title, code or cid: %s", path, short(a.body))
-	}
-	if a.status == http.StatusTooManyRequests || a.status == http.StatusServiceUnavailable {
-		if a.header.Get("Retry-After") == "" {
-			return fmt.Errorf("%s: the error has no Retry-After", path)
-		}
-	}
-	return nil
-}
-
-func short(body []byte) string {
-	const keep = 200
-	body = bytes.TrimSpace(body)
-	if len(body) > keep {
-		return string(body[:keep]) + "..."
-	}
-	return string(body)
+// checksOf returns the checks for one run against a target. Later checks use the tasks, the node
+// and the key that earlier ones have found or created.
+func checksOf(t Target) []Check {
+	c, mark := caller{t}, "verify-"+strings.ToLower(rand.Text()[:12])
+	tasks, keys := &taskChecks{caller: c, mark: mark}, &keyChecks{caller: c, mark: mark}
+	v1, nodes, cluster := &v1Checks{c}, &nodeChecks{caller: c}, &clusterChecks{c}
+	return append(v1.all(),
+		Check{"submitTask", "run a task and wait for its result", tasks.submit},
+		Check{"submitTask", "return the same task for the same idempotency key", tasks.repeat},
+		Check{"submitTask", "refuse an invalid task and name every fault", tasks.refuse},
+		Check{"getTask", "return a task", tasks.get},
+		Check{"listTasks", "list tasks by label and page", tasks.list},
+		Check{"getOutput", "return output, all and a range", tasks.output},
+		Check{"getOutputs", "return the files that a task left", tasks.outputs},
+		Check{"sendFiles", "start a program with files that were sent", tasks.sendFiles},
+		Check{"watchTask", "follow a task's events", tasks.watch},
+		Check{"attachTask", "send input to a program", tasks.attach},
+		Check{"cancelTask", "cancel a running task", tasks.cancel},
+		Check{"listNodes", "list nodes", nodes.nodes},
+		Check{"getNode", "return a node", nodes.getNode},
+		Check{"drainNode", "drain a node", nodes.drain},
+		Check{"undrainNode", "undrain a node", nodes.undrain},
+		Check{"getCluster", "return the cluster", cluster.cluster},
+		Check{"findLogs", "collect the log lines of this run", tasks.logs},
+		Check{"listImages", "list the images on the nodes", nodes.images},
+		Check{"warmImage", "request warm containers", nodes.warm},
+		Check{"leaveNode", "refuse to remove an unknown node", nodes.leave},
+		Check{"saveCluster", "save a snapshot", cluster.save},
+		Check{"rotateGossipKey", "refuse to rotate the gossip key with an unknown parameter", cluster.rotateNothing},
+		Check{"upgradeStatus", "return the progress of an upgrade", cluster.upgradeStatus},
+		Check{"finalizeUpgrade", "refuse to finalize an upgrade with an unknown parameter", cluster.finalizeNothing},
+		Check{"listKeys", "list keys, without secrets", keys.keys},
+		Check{"makeKey", "create a key and use it", keys.makeKey},
+		Check{"updateKey", "change that key", keys.updateKey},
+		Check{"revokeKey", "revoke that key", keys.revokeKey},
+		Check{"makeJoinToken", "create a join token", cluster.makeToken},
+		Check{"joinCluster", "refuse an invalid join token", cluster.join},
+		Check{"revokeCertificate", "refuse a revocation without a certificate", cluster.revokeNothing},
+		Check{"listJoinTokens", "list join tokens, without secrets", cluster.tokens},
+		Check{"withdrawJoinToken", "refuse to withdraw an unknown token", cluster.withdraw},
+		Check{"listRevocations", "list revoked certificates", cluster.revocations},
+		Check{"/metrics", "return metrics", cluster.page("/metrics", "go_goroutines")},
+		Check{"/openapi.yaml", "return the OpenAPI description", cluster.page("/openapi.yaml", "openapi: 3.1")},
+		Check{"/docs", "return the documentation", cluster.page("/docs", "<html")},
+		Check{"/v2/nodes", "refuse requests without credentials", cluster.unauthenticated},
+	)
 }

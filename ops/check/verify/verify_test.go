@@ -135,7 +135,7 @@ func TestALimitIsWaitedFor(t *testing.T) {
 			}
 			return http.StatusOK, nil, `{"images":[]}`
 		})
-		s := &session{Target: Target{Endpoint: "http://s", HTTP: &http.Client{Transport: service}}}
+		s := &nodeChecks{caller: caller{Target{Endpoint: "http://s", HTTP: &http.Client{Transport: service}}}}
 		began := time.Now()
 		if err := s.images(t.Context()); err != nil || time.Since(began) != 14*time.Second {
 			t.Errorf("got %v after %v and %d requests", err, time.Since(began), asked)

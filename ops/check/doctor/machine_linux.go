@@ -13,21 +13,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/docker/docker/client"
 	"golang.org/x/sys/unix"
 )
 
-// Machine is the machine of a node. The zero value is this one.
-type Machine struct {
-	// Root is the directory where /proc and /sys are; empty: /.
-	Root string
-	// Engine is the address of Docker Engine; empty: DOCKER_HOST, or the local socket.
-	Engine string
-	// Disks are the directories whose free space matters.
-	Disks []string
-}
-
-// Checks returns what is looked at on a machine that runs tasks.
+// Checks returns the checks for a machine that runs tasks.
 func (m Machine) Checks() []Check {
 	return []Check{
 		{"engine", m.engine}, {"engine's address", m.openEngine}, {"cgroups", m.cgroups},
@@ -40,8 +32,56 @@ func (m Machine) read(path string) (string, error) {
 	return strings.TrimSpace(string(text)), err
 }
 
-// openEngine looks for a TCP port of Docker Engine that others can reach: whoever does is
-// root on the machine. 2375 and 2376 are the engine's registered ports; only the second one
+const (
+	engineTimeout = 10 * time.Second
+	minAPIVersion = "1.41" // that of Engine 20.10
+)
+
+// engine asks Docker Engine for its version and settings.
+func (m Machine) engine(ctx context.Context) []Finding {
+	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
+	defer cancel()
+	options := []client.Opt{client.FromEnv, client.WithAPIVersionNegotiation()}
+	if m.Engine != "" {
+		options = append(options, client.WithHost(m.Engine))
+	}
+	c, err := client.NewClientWithOpts(options...)
+	if err != nil {
+		return []Finding{fault("Correct DOCKER_HOST.", "the address of Docker Engine can't be used: %v", err)}
+	}
+	defer c.Close()
+	info, err := c.Info(ctx)
+	if err != nil {
+		return []Finding{fault("Start it: systemctl start docker. Its log has the reason if it does not stay up: journalctl -u docker", "Docker Engine does not answer: %v", err)}
+	}
+	var found []Finding
+	if v, err := c.ServerVersion(ctx); err == nil && older(v.APIVersion, minAPIVersion) {
+		found = append(found, fault("Install Docker Engine 20.10 or later.", "Docker Engine %s is too old for ECS", info.ServerVersion))
+	}
+	if !info.MemoryLimit || !info.PidsLimit || !info.CPUCfsQuota {
+		found = append(found, fault("See the finding for cgroups.", "Docker Engine can't limit memory, processes or CPU time of containers"))
+	}
+	if !info.LiveRestoreEnabled {
+		found = append(found, warn(`Add "live-restore": true to /etc/docker/daemon.json, then: systemctl reload docker`, "a restart of Docker Engine ends all running tasks"))
+	}
+	for _, option := range info.SecurityOptions {
+		if strings.Contains(option, "name=seccomp") && strings.Contains(option, "profile=unconfined") {
+			found = append(found, fault(`Remove "seccomp-profile": "unconfined" from /etc/docker/daemon.json, then: systemctl restart docker`, "containers may use every system call, which makes escapes easy"))
+		}
+	}
+	return or(found, "Docker Engine %s, %s, cgroup v%s", info.ServerVersion, info.Driver, info.CgroupVersion)
+}
+
+// older compares versions of the engine's API, such as 1.41.
+func older(a, b string) bool {
+	if len(a) != len(b) {
+		return len(a) < len(b)
+	}
+	return a < b
+}
+
+// openEngine looks for a TCP port of Docker Engine that other machines can reach, because
+// anyone who connects to it is root here. 2375 and 2376 are the engine's registered ports; only the second one
 // is meant to have TLS.
 func (m Machine) openEngine(context.Context) []Finding {
 	var found []Finding
@@ -116,8 +156,8 @@ func (m Machine) cgroups(context.Context) []Finding {
 	return or(found, "cgroup v1 with cpu, memory, pids and freezer")
 }
 
-// clock asks the kernel whether something keeps its clock right. Leases need none that is
-// right, but certificates, join tokens and logs do.
+// clock asks the kernel whether a time service synchronises the clock. Leases work with a wrong
+// clock, but certificates, join tokens and logs do not.
 func (m Machine) clock(context.Context) []Finding {
 	var t unix.Timex
 	state, err := unix.Adjtimex(&t)
@@ -143,10 +183,10 @@ func (m Machine) disk(context.Context) []Finding {
 		if err := unix.Statfs(dir, &s); errors.Is(err, fs.ErrNotExist) {
 			continue
 		} else if err != nil {
-			found = append(found, fault("Make the directory readable for root.", "%s can't be looked at: %v", dir, err))
+			found = append(found, fault("Make the directory readable for root.", "%s can't be examined: %v", dir, err))
 			continue
 		}
-		usable := s.Blocks - s.Bfree + s.Bavail // without what only root may use, as df counts
+		usable := s.Blocks - s.Bfree + s.Bavail // Like df, leave out the blocks that are reserved for root.
 		free := s.Bavail * 100 / max(usable, 1)
 		remedy := "See \"A disk is full\" in the runbooks (ops/runbooks/README.md)."
 		switch {
@@ -163,7 +203,7 @@ func (m Machine) disk(context.Context) []Finding {
 	return or(found, "free: %s", strings.Join(told, ", "))
 }
 
-// limits are kernel settings that many containers at the same time reach.
+// limits checks the memory, and the kernel limits that a machine with many containers can reach.
 func (m Machine) limits(context.Context) []Finding {
 	var found []Finding
 	for _, l := range []struct {
@@ -183,7 +223,7 @@ func (m Machine) limits(context.Context) []Finding {
 		}
 	}
 	free, total, err := m.memory()
-	if err == nil && total < leastMemoryMiB {
+	if err == nil && total < minMemoryMiB {
 		found = append(found, warn("Use a larger machine: docs/resources.md says which.", "this machine has %d MiB of memory, and a node of ECS needs 2 GB", total))
 	}
 	if err == nil && free < 5 {
@@ -192,10 +232,10 @@ func (m Machine) limits(context.Context) []Finding {
 	return or(found, "sufficient")
 }
 
-// leastMemoryMiB is a little less than 2 GB, of which the kernel keeps a part.
-const leastMemoryMiB = 1700
+// minMemoryMiB is a little less than 2 GB, because the kernel keeps some memory for itself.
+const minMemoryMiB = 1700
 
-// memory returns how many percent of the memory are available, and all of it in MiB.
+// memory returns the available memory in percent, and the total memory in MiB.
 func (m Machine) memory() (free, total int, err error) {
 	f, err := os.Open(filepath.Join("/", m.Root, "proc/meminfo"))
 	if err != nil {

@@ -16,53 +16,15 @@ import (
 	"ecs/proto/api/attach"
 )
 
-// Checks returns all checks in the order in which they run. Later ones use the tasks of
-// earlier ones.
-func Checks() []Check {
-	return append(v1(),
-		Check{"submitTask", "run a task and wait for its result", (*session).submit},
-		Check{"submitTask", "return the same task for the same idempotency key", (*session).repeat},
-		Check{"submitTask", "refuse an invalid task and name every fault", (*session).refuse},
-		Check{"getTask", "return a task", (*session).get},
-		Check{"listTasks", "list tasks by label and page", (*session).list},
-		Check{"getOutput", "return output, all and a range", (*session).output},
-		Check{"getOutputs", "return the files that a task left", (*session).outputs},
-		Check{"sendFiles", "start a program with files that were sent", (*session).sendFiles},
-		Check{"watchTask", "follow a task's events", (*session).watch},
-		Check{"attachTask", "send input to a program", (*session).attach},
-		Check{"cancelTask", "cancel a running task", (*session).cancel},
-		Check{"listNodes", "list nodes", (*session).nodes},
-		Check{"getNode", "return a node", (*session).getNode},
-		Check{"drainNode", "drain a node", (*session).drain},
-		Check{"undrainNode", "undrain a node", (*session).undrain},
-		Check{"getCluster", "return the cluster", (*session).cluster},
-		Check{"findLogs", "collect the log lines of this run", (*session).logs},
-		Check{"listImages", "list the images on the nodes", (*session).images},
-		Check{"warmImage", "request warm containers", (*session).warm},
-		Check{"leaveNode", "refuse to remove an unknown node", (*session).leave},
-		Check{"saveCluster", "save a snapshot", (*session).save},
-		Check{"rotateGossipKey", "refuse to rotate the gossip key with an unknown parameter", (*session).rotateNothing},
-		Check{"upgradeStatus", "return the progress of an upgrade", (*session).upgradeStatus},
-		Check{"finalizeUpgrade", "refuse to finalize an upgrade with an unknown parameter", (*session).finalizeNothing},
-		Check{"listKeys", "list keys, without secrets", (*session).keys},
-		Check{"makeKey", "create a key and use it", (*session).makeKey},
-		Check{"updateKey", "change that key", (*session).updateKey},
-		Check{"revokeKey", "revoke that key", (*session).revokeKey},
-		Check{"makeJoinToken", "create a join token", (*session).makeToken},
-		Check{"joinCluster", "refuse an invalid join token", (*session).join},
-		Check{"revokeCertificate", "refuse a revocation without a certificate", (*session).revokeNothing},
-		Check{"listJoinTokens", "list join tokens, without secrets", (*session).tokens},
-		Check{"withdrawJoinToken", "refuse to withdraw an unknown token", (*session).withdraw},
-		Check{"listRevocations", "list revoked certificates", (*session).revocations},
-		Check{"/metrics", "return metrics", page("/metrics", "go_goroutines")},
-		Check{"/openapi.yaml", "return the OpenAPI description", page("/openapi.yaml", "openapi: 3.1")},
-		Check{"/docs", "return the documentation", page("/docs", "<html")},
-		Check{"/v2/nodes", "refuse requests without credentials", (*session).unauthenticated},
-	)
+// taskChecks check the operations on tasks. The later ones use the task that submit has run.
+type taskChecks struct {
+	caller
+	mark string // the correlation id, idempotency key and label of this run
+	task string // the id of a finished task
 }
 
-// body returns a v2 task of this run.
-func (s *session) body(more map[string]any, command ...string) string {
+// body returns the JSON of a task that has this run's label.
+func (s *taskChecks) body(more map[string]any, command ...string) string {
 	task := map[string]any{"image": s.Image, "command": command, "labels": map[string]string{"verify": s.mark}, "retention": "10m"}
 	for name, value := range more {
 		task[name] = value
@@ -74,7 +36,7 @@ func (s *session) body(more map[string]any, command ...string) string {
 	return string(text)
 }
 
-func (s *session) submit(ctx context.Context) error {
+func (s *taskChecks) submit(ctx context.Context) error {
 	var got api.Task
 	a, err := s.want(ctx, http.StatusOK, &got, http.MethodPost, "/v2/tasks?wait=60s", s.body(nil, "sh", "-c", "echo hi; exit 3"),
 		"X-Correlation-ID", s.mark, "Idempotency-Key", s.mark)
@@ -92,14 +54,14 @@ func (s *session) submit(ctx context.Context) error {
 }
 
 // needsTask returns ErrSkipped if submit ran no task.
-func (s *session) needsTask() error {
+func (s *taskChecks) needsTask() error {
 	if s.task == "" {
 		return fmt.Errorf("%w: no task ran", ErrSkipped)
 	}
 	return nil
 }
 
-func (s *session) repeat(ctx context.Context) error {
+func (s *taskChecks) repeat(ctx context.Context) error {
 	if err := s.needsTask(); err != nil {
 		return err
 	}
@@ -114,7 +76,7 @@ func (s *session) repeat(ctx context.Context) error {
 	return err
 }
 
-func (s *session) refuse(ctx context.Context) error {
+func (s *taskChecks) refuse(ctx context.Context) error {
 	a, err := s.want(ctx, http.StatusBadRequest, nil, http.MethodPost, "/v2/tasks", `{"image":"busybox:1","colour":"red","resources":{"memory":"lots"}}`)
 	if err != nil {
 		return err
@@ -127,7 +89,7 @@ func (s *session) refuse(ctx context.Context) error {
 	return err
 }
 
-func (s *session) get(ctx context.Context) error {
+func (s *taskChecks) get(ctx context.Context) error {
 	if err := s.needsTask(); err != nil {
 		return err
 	}
@@ -139,7 +101,7 @@ func (s *session) get(ctx context.Context) error {
 	return err
 }
 
-func (s *session) list(ctx context.Context) error {
+func (s *taskChecks) list(ctx context.Context) error {
 	if err := s.needsTask(); err != nil {
 		return err
 	}
@@ -154,7 +116,7 @@ func (s *session) list(ctx context.Context) error {
 	return err
 }
 
-func (s *session) output(ctx context.Context) error {
+func (s *taskChecks) output(ctx context.Context) error {
 	if err := s.needsTask(); err != nil {
 		return err
 	}
@@ -172,7 +134,7 @@ func (s *session) output(ctx context.Context) error {
 
 func wrong(a answer, want string) error { return fmt.Errorf("got %q, want %q", short(a.body), want) }
 
-func (s *session) outputs(ctx context.Context) error {
+func (s *taskChecks) outputs(ctx context.Context) error {
 	var got api.Task
 	if _, err := s.want(ctx, http.StatusOK, &got, http.MethodPost, "/v2/tasks?wait=60s",
 		s.body(map[string]any{"outputs": []string{"/tmp/left"}}, "sh", "-c", "echo kept >/tmp/left")); err != nil {
@@ -186,7 +148,7 @@ func (s *session) outputs(ctx context.Context) error {
 }
 
 // sendFiles sends a script to a task that runs it.
-func (s *session) sendFiles(ctx context.Context) error {
+func (s *taskChecks) sendFiles(ctx context.Context) error {
 	var tarball bytes.Buffer
 	const script = "echo sent"
 	w := tar.NewWriter(&tarball)
@@ -214,7 +176,7 @@ func (s *session) sendFiles(ctx context.Context) error {
 	return nil
 }
 
-func (s *session) watch(ctx context.Context) error {
+func (s *taskChecks) watch(ctx context.Context) error {
 	var got api.Task
 	if _, err := s.want(ctx, http.StatusAccepted, &got, http.MethodPost, "/v2/tasks", s.body(nil, "sh", "-c", "echo seen")); err != nil {
 		return err
@@ -229,7 +191,7 @@ func (s *session) watch(ctx context.Context) error {
 	return nil
 }
 
-func (s *session) attach(ctx context.Context) error {
+func (s *taskChecks) attach(ctx context.Context) error {
 	// The transport decides whom to trust.
 	client, err := api.New([]string{s.Endpoint}, s.Key, s.Secret, api.WithTransport(s.HTTP.Transport))
 	if err != nil {
@@ -266,7 +228,7 @@ func (s *session) attach(ctx context.Context) error {
 	return nil
 }
 
-func (s *session) cancel(ctx context.Context) error {
+func (s *taskChecks) cancel(ctx context.Context) error {
 	var got api.Task
 	if _, err := s.want(ctx, http.StatusAccepted, &got, http.MethodPost, "/v2/tasks", s.body(nil, "sleep", "60")); err != nil {
 		return err
@@ -276,4 +238,24 @@ func (s *session) cancel(ctx context.Context) error {
 		return fmt.Errorf("got outcome %q, want cancelled", got.Outcome)
 	}
 	return err
+}
+
+func (s *taskChecks) logs(ctx context.Context) error {
+	if err := s.needsTask(); err != nil {
+		return err
+	}
+	var got api.LogList
+	a, err := s.want(ctx, http.StatusOK, &got, http.MethodGet, "/v2/logs?cid="+s.mark, "")
+	if err != nil {
+		return err
+	}
+	for _, want := range []string{`"request"`, `"attempt assigned"`, `"attempt ended"`, `"task ended"`} {
+		if !strings.Contains(string(a.body), `"msg":`+want) {
+			return fmt.Errorf("none of %d lines has the message %s", len(got.Lines), want)
+		}
+	}
+	if len(got.Silent) > 0 {
+		return fmt.Errorf("%s %s did not answer: %s", got.Silent[0].Role, got.Silent[0].Node, got.Silent[0].Detail)
+	}
+	return nil
 }
