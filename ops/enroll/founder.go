@@ -1,0 +1,205 @@
+package enroll
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"ecs/internal/daemon/admin"
+	"ecs/ops/usage"
+	"ecs/proto/api"
+)
+
+const (
+	// DefaultName is the name of a cluster whose creator gives none.
+	DefaultName = "ecs"
+	// InvitationTTL is how long the tokens of an Invitation are valid.
+	InvitationTTL = 24 * time.Hour
+	// These many nodes can join with the tokens of an Invitation. The number of control nodes is
+	// small, because at most 5 of them vote and each one gets the authority's key.
+	invitedControls, invitedAgents = 4, 1000
+	// foundTimeout limits the first election and the join of this machine's agent together.
+	foundTimeout = 2 * time.Minute
+)
+
+// Founder creates a cluster whose first member is the control node on this machine.
+type Founder struct {
+	// Dir is the data directory of the control node. AgentDir is that of an agent which is to
+	// join the new cluster, or empty.
+	Dir, AgentDir string
+	// Endpoints are the URLs at which other machines reach the HTTP API. They are empty if that
+	// is the control node's own URL.
+	Endpoints []string
+	Roots     func() (*x509.CertPool, error) // see Access
+	Say       func(string)
+}
+
+// Create creates the cluster, or finishes what an interrupted run has begun, and has the agent
+// join. It changes nothing in a cluster that exists. name may be empty.
+func (f Founder) Create(ctx context.Context, name string) error {
+	control, err := f.connect(ctx)
+	if err != nil {
+		return err
+	}
+	if err := f.checkReachable(control.About.API); err != nil {
+		return err
+	}
+	if control.About.Awaits != nil {
+		err = f.begin(ctx, control, cmp.Or(name, DefaultName))
+	} else {
+		err = f.checkExisting(control.About, name)
+	}
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, foundTimeout)
+	defer cancel()
+	if err := control.Admin.FoundCluster(ctx, f.Say); err != nil {
+		return fmt.Errorf("create the cluster: %w%s", err, repeat)
+	}
+	// The gossip address is known only now.
+	if control.About, err = control.Admin.About(ctx); err != nil {
+		return err
+	}
+	if err := ignoreMissing(os.Remove(markPath(control.About.Has.Files))); err != nil || f.AgentDir == "" {
+		return err
+	}
+	return f.joinAgent(ctx, control)
+}
+
+// connect finds the control node. If there is none, the error says what to do.
+func (f Founder) connect(ctx context.Context) (Daemon, error) {
+	d, err := Connect(ctx, f.Dir)
+	switch {
+	case err == nil && d.About.Role != api.NodeControl:
+		return d, usage.Errorf("the daemon with the data directory %s is an %s, and a cluster begins with a control node", f.Dir, d.About.Role)
+	case err == nil && d.About.API == "":
+		return d, usage.Errorf("the control node runs an older version than this ecsctl: restart it (systemctl restart ecs-control), then run this command again")
+	case err == nil:
+		return d, nil
+	case errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0:
+		return d, usage.Errorf("run this command as root: sudo ecsctl cluster init")
+	case !notRunning(err):
+		return d, err
+	}
+	if _, missing := exec.LookPath("ecs-control"); missing != nil {
+		return d, usage.Errorf("ecs-control is not installed on this machine: install its package, then run this command again")
+	}
+	return d, usage.Errorf("no control node with the data directory %s is running on this machine: start it (systemctl start ecs-control), then run this command again. "+
+		"If it stops again, `journalctl -u ecs-control` has the reason", f.Dir)
+}
+
+// checkReachable returns an error if other machines could not use the HTTP API to join.
+func (f Founder) checkReachable(own string) error {
+	if len(f.Endpoints) > 0 {
+		return checkEncrypted(f.Endpoints)
+	}
+	u, err := url.Parse(own)
+	if err != nil {
+		return err
+	}
+	switch ip := net.ParseIP(u.Hostname()); {
+	case u.Hostname() == "localhost" || ip != nil && ip.IsLoopback():
+		return usage.Errorf("the control node's HTTP API listens on a loopback address, so no other machine could join: " +
+			"set http_addr to :8448 in /etc/ecs/control.yaml, restart ecs-control, and run this command again. " +
+			"If other machines reach it through a proxy or a load balancer, use --endpoint https://ADDRESS")
+	case u.Scheme != "https":
+		return usage.Errorf("the control node's HTTP API has no TLS, and a join token must not be sent over a network without encryption: " +
+			"remove insecure_listen from its settings, restart ecs-control, and run this command again")
+	}
+	return nil
+}
+
+// begin writes the files of a new cluster for a control node that waits for them, and starts it.
+func (f Founder) begin(ctx context.Context, control Daemon, name string) error {
+	awaited := control.About.Awaits
+	if awaited.Files.CAKey == "" {
+		return usage.Errorf("the control node's settings have no file for the key of the cluster's authority: " +
+			"set ca_key to /etc/ecs/ca.key in /etc/ecs/control.yaml, restart ecs-control, and run this command again")
+	}
+	if err := checkWritable(control.Admin, awaited); err != nil {
+		return err
+	}
+	if err := writeCluster(name, awaited); err != nil {
+		return fmt.Errorf("create the files of a new cluster: %w", err)
+	}
+	f.Say(fmt.Sprintf("created the authority, keys and first certificate of the cluster %s in %s", name, filepath.Dir(awaited.Files.Cert)))
+	if err := control.Admin.Start(ctx); err != nil {
+		return fmt.Errorf("start the control node with its certificate: %w%s", err, repeat)
+	}
+	return control.awaitStart(ctx)
+}
+
+// checkExisting returns an error unless the control node's certificate belongs to the cluster
+// that was asked for, and that cluster either runs or was begun on this machine.
+func (f Founder) checkExisting(about admin.About, name string) error {
+	if name != "" && name != about.Cluster {
+		return usage.Errorf("the control node on this machine already belongs to the cluster %s; run this command without a name to get its join commands", about.Cluster)
+	}
+	if about.Controls > 0 {
+		f.Say("this machine's control node already belongs to the cluster " + about.Cluster + "; nothing is changed")
+		return nil
+	}
+	ours, err := Unfinished(about.Has.Files)
+	if err == nil && !ours {
+		err = usage.Errorf("the control node on this machine has a certificate for the cluster %s but has not joined it yet: repeat the join command, or use `ecsctl join ADDR`. "+
+			"To create a new cluster instead, stop ecs-control, move %s and the other files of that cluster away, and start ecs-control", about.Cluster, about.Has.Files.Cert)
+	}
+	return err
+}
+
+// joinAgent has the agent on this machine join the cluster, if the machine has one.
+func (f Founder) joinAgent(ctx context.Context, control Daemon) error {
+	agent, err := Connect(ctx, f.AgentDir)
+	if err != nil {
+		if _, missing := exec.LookPath("ecs-agent"); missing == nil {
+			f.Say("the agent on this machine is not running: start it (systemctl start ecs-agent), and run this command again to have it join")
+		}
+		return nil
+	}
+	token := ""
+	switch {
+	case agent.About.Awaits != nil:
+		if token, err = control.Admin.Invite(ctx, api.TokenRequest{Role: api.NodeAgent, TTL: api.Duration(foundTimeout), Uses: 1}); err != nil {
+			return fmt.Errorf("create a join token for this machine's agent: %w", err)
+		}
+	case agent.About.Cluster != control.About.Cluster:
+		f.Say("the agent on this machine belongs to another cluster (" + agent.About.Cluster + ") and does not join")
+		return nil
+	case agent.About.Member:
+		return nil
+	}
+	f.Say("joining this machine's agent")
+	return agent.JoinWithToken(ctx, Access{Endpoints: []string{control.About.API}, Roots: f.Roots}, token, []string{control.About.Gossip}, f.Say)
+}
+
+// Invitation is what other machines need to join a cluster.
+type Invitation struct {
+	About                    admin.About // the state of the control node that invites them
+	ControlToken, AgentToken string
+}
+
+// Invite creates join tokens for further control nodes and agents.
+func (f Founder) Invite(ctx context.Context) (i Invitation, err error) {
+	control := admin.NewClient(f.Dir)
+	if i.About, err = control.About(ctx); err != nil {
+		return i, err
+	}
+	i.ControlToken, err = control.Invite(ctx, api.TokenRequest{Role: api.NodeControl, TTL: api.Duration(InvitationTTL), Uses: invitedControls})
+	if err == nil {
+		i.AgentToken, err = control.Invite(ctx, api.TokenRequest{Role: api.NodeAgent, TTL: api.Duration(InvitationTTL), Uses: invitedAgents})
+	}
+	if err != nil {
+		return i, fmt.Errorf("create a join token: %w", err)
+	}
+	return i, nil
+}

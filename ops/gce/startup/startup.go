@@ -1,0 +1,233 @@
+// Package startup is what a Compute Engine instance runs at each boot: it writes the settings of
+// the daemons and has them join the cluster. The instance proves who it is with the identity that
+// the metadata server signs, so it needs no join token.
+package startup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+
+	"ecs/internal/daemon/admin"
+	"ecs/internal/gce"
+	"ecs/internal/gce/identity"
+	"ecs/internal/pki"
+	"ecs/internal/wait"
+	"ecs/ops/enroll"
+	"ecs/ops/usage"
+	"ecs/proto/api"
+)
+
+// findTimeout is how long an instance waits for a control node that can admit it. After that
+// the start-up script runs the command again.
+const findTimeout = 5 * time.Minute
+
+// instance is this machine, as its metadata describes it.
+type instance struct {
+	etc string // the directory of the settings
+	say func(string)
+
+	self     gce.Self
+	cluster  string
+	role     string
+	bucket   string // holds the settings and files of control nodes; empty for agents
+	firstKey string // KEY:HASH
+	founder  bool   // this instance creates the cluster if no other one has
+	joining  bool   // this instance's control node is not a member yet, so it cannot admit nodes
+}
+
+// Join configures the daemons of this instance and has them join the cluster that the metadata
+// names. The first control instance creates the cluster. Join can be repeated at any time.
+func Join(ctx context.Context, say func(string)) error {
+	in := &instance{etc: enroll.ConfigDir, say: say}
+	if err := in.read(ctx); err != nil {
+		return err
+	}
+	if in.role == api.NodeControl {
+		if err := in.control(ctx); err != nil {
+			return err
+		}
+	}
+	changed, err := in.writeAgent()
+	if err != nil {
+		return err
+	}
+	agent, err := in.daemon(ctx, api.NodeAgent, changed)
+	if err != nil {
+		return err
+	}
+	if err := in.enter(ctx, agent); err != nil || in.role != api.NodeControl {
+		return err
+	}
+	return systemctl(ctx, "enable", "--now", "ecs-scaler.service")
+}
+
+func systemctl(ctx context.Context, args ...string) error {
+	if out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(string(out)))
+	}
+	return nil
+}
+
+// read gets the instance's cluster and role from its metadata.
+func (in *instance) read(ctx context.Context) (err error) {
+	if in.self, err = gce.ReadSelf(ctx); errors.Is(err, gce.ErrNoInstance) {
+		return usage.Errorf("%w: use `ecsctl cluster init` or `ecsctl join` here", err)
+	} else if err != nil {
+		return err
+	}
+	founds := ""
+	for name, value := range map[string]*string{gce.LabelCluster: &in.cluster, gce.LabelRole: &in.role, "ecs-control-bucket": &in.bucket, "ecs-first-key": &in.firstKey, "ecs-found": &founds} {
+		if *value, err = gce.Attribute(ctx, name); err != nil {
+			return err
+		}
+	}
+	in.founder = founds == "true"
+	if !gce.ValidCluster(in.cluster) || in.role != api.NodeControl && in.role != api.NodeAgent {
+		return usage.Errorf("the metadata of the instance %s has no cluster and role (ecs-cluster %q, ecs-role %q): this command is for instances that `ecsctl dep create` made. "+
+			"On others use `ecsctl join`", in.self.Name, in.cluster, in.role)
+	}
+	if os.Geteuid() != 0 {
+		return usage.Errorf("run this command as root: sudo ecsctl dep join")
+	}
+	return nil
+}
+
+// daemon connects to a daemon of this machine. It restarts the daemon if its settings have changed.
+func (in *instance) daemon(ctx context.Context, role string, changed bool) (enroll.Daemon, error) {
+	unit, dir := "ecs-control", enroll.ControlDir
+	if role == api.NodeAgent {
+		unit, dir = "ecs-agent", enroll.AgentDir
+	}
+	if changed {
+		in.say("the settings of the " + enroll.Noun(role) + " have changed: restarting it")
+		if err := systemctl(ctx, "restart", unit); err != nil {
+			return enroll.Daemon{}, err
+		}
+	}
+	d, err := enroll.Connect(ctx, dir)
+	if err != nil {
+		return enroll.Daemon{}, fmt.Errorf("the %s does not answer; `journalctl -u %s` has the reason: %w", enroll.Noun(role), unit, err)
+	}
+	return d, nil
+}
+
+// control has the control node create the cluster or join it, and then publishes the hash of
+// the cluster's authority in a label, where other instances look for it.
+func (in *instance) control(ctx context.Context) error {
+	changed, err := in.writeControl(ctx)
+	if err != nil {
+		return err
+	}
+	daemon, err := in.daemon(ctx, api.NodeControl, changed)
+	if err != nil {
+		return err
+	}
+	in.joining = !daemon.About.Member
+	create, err := in.creates(ctx, daemon.About)
+	if err != nil {
+		return err
+	}
+	if create {
+		err = enroll.Founder{Dir: enroll.ControlDir, Say: in.say}.Create(ctx, in.cluster)
+	} else {
+		err = in.enter(ctx, daemon)
+	}
+	if err != nil {
+		return err
+	}
+	in.joining = false
+	if daemon.About, err = daemon.Admin.About(ctx); err != nil {
+		return err
+	}
+	authority, err := os.ReadFile(daemon.About.Has.Files.CA)
+	if err != nil {
+		return err
+	}
+	pin, err := pki.Pin(authority)
+	if err != nil {
+		return err
+	}
+	return gce.PublishAuthority(ctx, in.self, pin)
+}
+
+// creates reports whether this instance has to create the cluster, or to finish creating it. A
+// founder without a certificate may only have lost its disk, so it creates no cluster if another
+// instance has published an authority.
+func (in *instance) creates(ctx context.Context, about admin.About) (bool, error) {
+	if !in.founder {
+		return false, nil
+	}
+	if about.Awaits == nil {
+		if about.Controls > 0 {
+			return false, nil
+		}
+		return enroll.Unfinished(about.Has.Files)
+	}
+	_, others, err := in.authority(ctx)
+	return err == nil && len(others) == 0, err
+}
+
+// enter has a daemon join the cluster with the instance's identity, unless it is a member.
+func (in *instance) enter(ctx context.Context, daemon enroll.Daemon) error {
+	return daemon.Join(ctx, func() (enroll.Access, error) { return in.find(ctx) }, nil, in.say)
+}
+
+// identify returns this instance's identity, which is valid only with the request's key.
+func (in *instance) identify(ctx context.Context, role string, request []byte) (string, error) {
+	key, err := pki.RequestKey(request)
+	if err != nil {
+		return "", err
+	}
+	return gce.Identity(ctx, identity.Audience(in.cluster, role, key))
+}
+
+// find waits until the cluster has a control node that can admit this instance.
+func (in *instance) find(ctx context.Context) (enroll.Access, error) {
+	ctx, cancel := context.WithTimeout(ctx, findTimeout)
+	defer cancel()
+	told := ""
+	for {
+		pin, urls, err := in.authority(ctx)
+		if err == nil && len(urls) > 0 {
+			return enroll.Access{Endpoints: urls, Token: api.JoinToken{Pin: pin}, Identify: in.identify}, nil
+		}
+		text := "waiting for a control node of the cluster " + in.cluster + " that admits others"
+		if err != nil {
+			text = err.Error()
+		}
+		if text != told && ctx.Err() == nil {
+			told = text
+			in.say(text)
+		}
+		if wait.Sleep(ctx, 2*time.Second) != nil {
+			return enroll.Access{}, fmt.Errorf("no control node of the cluster %s was found within %s: %s", in.cluster, findTimeout, told)
+		}
+	}
+}
+
+// authority returns the authority that the labels of the control instances name, and the URLs
+// of the control nodes that belong to it. The URLs have internal addresses, because a machine
+// behind a passthrough load balancer would itself answer its requests to the public address.
+func (in *instance) authority(ctx context.Context) (pin [32]byte, urls []string, err error) {
+	controls, err := gce.Controls(ctx, in.cluster)
+	if err != nil {
+		return pin, nil, err
+	}
+	for _, c := range controls {
+		switch {
+		case c.Authority == nil, c.Name == in.self.Name && in.joining:
+			continue
+		case len(urls) > 0 && *c.Authority != pin:
+			return pin, nil, fmt.Errorf("the control instances of %s have different values of the label %s, so there are two clusters: delete the instances of one of them", in.cluster, gce.LabelAuthority)
+		}
+		pin = *c.Authority
+		urls = append(urls, "https://"+net.JoinHostPort(c.Address, controlPort))
+	}
+	return pin, urls, nil
+}
