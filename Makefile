@@ -37,11 +37,11 @@ uninstall: ## remove what `make install` has installed, but for the settings
 
 .PHONY: demo
 demo: ## start 3 control nodes and 3 agents on this machine, and run tasks
-	@test/demo up
+	@test/scripts/demo up
 
 .PHONY: demo-down
 demo-down: ## end the demo's cluster and remove all of it
-	@test/demo down
+	@test/scripts/demo down
 
 # How `make demo-gce` goes; see `bin/tools/gce -h`.
 DEMO_GCE ?=
@@ -52,7 +52,7 @@ demo-gce: ## show the life of a cluster on Google Compute Engine, with a stand-i
 	@test/scripts/setup/engine.sh up
 	@test/scripts/setup/busybox.sh
 	@test/scripts/setup/tools.sh mmdebstrap haproxy
-	$(GO) build -o bin/tools/ ./test/gce
+	$(GO) build -o bin/tools/ ./test/system/gce
 	bin/tools/gce $(DEMO_GCE)
 
 # Flags of `go test` for both tiers, for example TEST='-count 1' to ignore cached results.
@@ -60,11 +60,11 @@ TEST ?=
 
 .PHONY: test
 test: ## the quick tests: all packages, the real engine and one cluster; installs at most Docker and busybox
-	@test/run quick $(TEST)
+	@test/scripts/run quick $(TEST)
 
 .PHONY: test-all
 test-all: ## all tests, as root: also the race detector, machines, upgrades, the browser and chaos
-	@test/run all $(TEST)
+	@test/scripts/run all $(TEST)
 
 # The linters are faster if they collect garbage less often.
 .PHONY: check
@@ -120,16 +120,16 @@ test-upgrade: ## upgrade clusters of every release node by node, in every order,
 	@test/scripts/setup/go.sh
 	@test/scripts/setup/engine.sh up
 	@test/scripts/setup/busybox.sh
-	$(GO) test -tags full -v -timeout 3h $(UPGRADE) ./test/upgrade -all
+	$(GO) test -tags full -v -timeout 3h $(UPGRADE) ./test/compat/upgrade -all
 
 .PHONY: test-dist
 test-dist: ## make and check the packages for amd64 and arm64; `make test-all` does so for this machine's only
 	@test/scripts/setup/go.sh
-	$(GO) test -tags full -count 1 -timeout 30m -run '^TestPackages$$' ./test/machine -architectures amd64,arm64
+	$(GO) test -tags full -count 1 -timeout 30m -run '^TestPackages$$' ./test/system/machine -architectures amd64,arm64
 
 .PHONY: test-runtimes
 test-runtimes: ## the long tests of gVisor and of direct starts: conformance, escapes, 100 faults, 10,000 tasks, Debian's kernel
-	@test/runtimes
+	@test/scripts/runtimes
 
 .PHONY: sim
 sim: ## place 100,000 tasks on 100, 1,000 and 10,000 simulated nodes
@@ -138,11 +138,11 @@ sim: ## place 100,000 tasks on 100, 1,000 and 10,000 simulated nodes
 
 .PHONY: fuzz
 fuzz: ## run every fuzz target for FUZZTIME (default 15s)
-	@test/fuzz
+	@test/scripts/fuzz
 
 .PHONY: test-clients
 test-clients: ## check the API's description with linters and generated clients (needs npm)
-	@test/clients
+	@test/scripts/clients
 
 .PHONY: generate
 generate: ## regenerate Go from proto/

@@ -3,8 +3,6 @@
 package integration
 
 import (
-	"encoding/json"
-	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -12,45 +10,33 @@ import (
 
 	"ecs/proto/api"
 	"ecs/test/fake/registry"
+	harness "ecs/test/harness/cluster"
 )
-
-func (c *cluster) cancel(t *testing.T, i int, id string) api.Task {
-	t.Helper()
-	status, _, body := c.call(i, http.MethodPost, "/v2/tasks/"+id+"/cancel", nil)
-	if status != http.StatusOK && status != http.StatusAccepted {
-		t.Fatalf("cancel: got %d %s", status, body)
-	}
-	var task api.Task
-	if err := json.Unmarshal(body, &task); err != nil {
-		t.Fatal(err)
-	}
-	return task
-}
 
 func TestCancelWhereverTheTaskIs(t *testing.T) {
 	c := sharedCluster(t)
 	wantCancelled := func(name, id string) {
 		t.Helper()
-		got := c.await(t, id, 20*time.Second)
+		got := c.Await(t, id, 20*time.Second)
 		if got.Outcome != api.OutcomeCancelled {
 			t.Errorf("%s: got %s (%s), want cancelled", name, got.Outcome, got.Reason)
 		}
-		if again := c.cancel(t, 1, id); again.Outcome != got.Outcome || !again.FinishedAt.Equal(got.FinishedAt) {
+		if again := c.Cancel(t, 1, id); again.Outcome != got.Outcome || !again.FinishedAt.Equal(got.FinishedAt) {
 			t.Errorf("%s: a second cancel changed the task: %+v", name, again)
 		}
-		within(t, 10*time.Second, name+": no container left", func() bool { return len(c.containersOf(t, id)) == 0 })
+		harness.Within(t, 10*time.Second, name+": no container left", func() bool { return len(c.ContainersOf(t, id)) == 0 })
 	}
 
 	// Before placement: no node is ready in the requested zone.
-	nodes := c.nodes(t)
+	nodes := c.ListNodes(t)
 	for _, n := range nodes {
 		if n.Zone == "c" {
 			c.drain(t, n.ID, true)
 			defer c.drain(t, n.ID, false)
 		}
 	}
-	waiting := c.start(t, 0, api.TaskRequest{Image: busybox, Command: sh("sleep 60"), Placement: api.Placement{Zones: []string{"c"}}})
-	c.cancel(t, 2, waiting.ID)
+	waiting := c.Start(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("sleep 60"), Placement: api.Placement{Zones: []string{"c"}}})
+	c.Cancel(t, 2, waiting.ID)
 	wantCancelled("before placement", waiting.ID)
 
 	// During the pull: a registry that never answers.
@@ -58,33 +44,33 @@ func TestCancelWhereverTheTaskIs(t *testing.T) {
 	hub.Fail("", registry.Stall, 0)
 	server := httptest.NewServer(hub)
 	defer server.CloseClientConnections()
-	pulling := c.start(t, 0, api.TaskRequest{Image: strings.TrimPrefix(server.URL, "http://") + "/slow/app:1", Command: sh("true")})
-	within(t, 10*time.Second, "the agent asks the registry", func() bool { return len(hub.Requests()) > 0 })
-	c.cancel(t, 1, pulling.ID)
+	pulling := c.Start(t, 0, api.TaskRequest{Image: strings.TrimPrefix(server.URL, "http://") + "/slow/app:1", Command: harness.Sh("true")})
+	harness.Within(t, 10*time.Second, "the agent asks the registry", func() bool { return len(hub.Requests()) > 0 })
+	c.Cancel(t, 1, pulling.ID)
 	wantCancelled("while pulling", pulling.ID)
 
-	running := c.start(t, 0, api.TaskRequest{Image: busybox, Command: sh("trap 'echo saved; exit 5' TERM; echo up; while :; do sleep 0.1; done")})
-	within(t, 20*time.Second, "it has set its trap", func() bool {
-		out, _, _ := c.ecsctl("logs", running.ID)
+	running := c.Start(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("trap 'echo saved; exit 5' TERM; echo up; while :; do sleep 0.1; done")})
+	harness.Within(t, 20*time.Second, "it has set its trap", func() bool {
+		out, _, _ := c.Ecsctl("logs", running.ID)
 		return out == "up\n"
 	})
-	c.cancel(t, 1, running.ID)
+	c.Cancel(t, 1, running.ID)
 	wantCancelled("while running", running.ID)
-	if got := c.task(0, running.ID); string(content(t, got.Stdout)) != "up\nsaved\n" || got.ExitCode != nil || got.StopExitCode == nil || *got.StopExitCode != 5 {
-		t.Errorf("while running: got %q, exit codes %v and %v, want what it saved and only the code after its signal", content(t, got.Stdout), got.ExitCode, got.StopExitCode)
+	if got := c.Task(0, running.ID); string(harness.Content(t, got.Stdout)) != "up\nsaved\n" || got.ExitCode != nil || got.StopExitCode == nil || *got.StopExitCode != 5 {
+		t.Errorf("while running: got %q, exit codes %v and %v, want what it saved and only the code after its signal", harness.Content(t, got.Stdout), got.ExitCode, got.StopExitCode)
 	}
 
-	stubborn := c.start(t, 0, api.TaskRequest{Image: busybox, Command: sh("trap '' TERM INT; while :; do sleep 1; done"),
+	stubborn := c.Start(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("trap '' TERM INT; while :; do sleep 1; done"),
 		Timeouts: api.Timeouts{Grace: new(api.Duration(time.Hour))}})
-	within(t, 20*time.Second, "it runs", func() bool { return c.task(0, stubborn.ID).State == api.StateRunning })
-	c.cancel(t, 1, stubborn.ID)
-	if out, errOut, code := c.ecsctl("kill", stubborn.ID); code != 0 {
+	harness.Within(t, 20*time.Second, "it runs", func() bool { return c.Task(0, stubborn.ID).State == api.StateRunning })
+	c.Cancel(t, 1, stubborn.ID)
+	if out, errOut, code := c.Ecsctl("kill", stubborn.ID); code != 0 {
 		t.Errorf("kill: got exit %d, %s%s", code, out, errOut)
 	}
 	wantCancelled("that ignores its signal", stubborn.ID)
 
-	ended := c.run(t, 0, api.TaskRequest{Image: busybox, Command: sh("exit 4")})
-	after := c.cancel(t, 2, ended.ID)
+	ended := c.Run(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("exit 4")})
+	after := c.Cancel(t, 2, ended.ID)
 	if after.Outcome != api.OutcomeExited || *after.ExitCode != 4 {
 		t.Errorf("after the end: got %s %v, want exited 4 unchanged", after.Outcome, after.ExitCode)
 	}

@@ -14,45 +14,46 @@ import (
 	"time"
 
 	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
 )
 
 func TestRunFeelsLikeDockerRun(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
-	out, errOut, code := c.ecsctl("run", busybox, "sh", "-c", "echo out; echo err >&2; exit 42")
+	out, errOut, code := c.Ecsctl("run", harness.Busybox, "sh", "-c", "echo out; echo err >&2; exit 42")
 	if out != "out\n" || errOut != "err\n" || code != 42 {
 		t.Errorf("got %q %q exit %d, want out, err, 42", out, errOut, code)
 	}
-	out, _, code = c.ecsctl("run", "-e", "WHO=you", "-w", "/tmp", "-u", "1000", "--label", "a=b", busybox, "sh", "-c", `echo $WHO $(pwd) $(id -u)`)
+	out, _, code = c.Ecsctl("run", "-e", "WHO=you", "-w", "/tmp", "-u", "1000", "--label", "a=b", harness.Busybox, "sh", "-c", `echo $WHO $(pwd) $(id -u)`)
 	if out != "you /tmp 1000\n" || code != 0 {
 		t.Errorf("got %q exit %d", out, code)
 	}
-	if _, errOut, code = c.ecsctl("run", busybox, "/no-such"); code != 127 || !strings.Contains(errOut, "no-such") {
+	if _, errOut, code = c.Ecsctl("run", harness.Busybox, "/no-such"); code != 127 || !strings.Contains(errOut, "no-such") {
 		t.Errorf("no such command: got %q exit %d, want 127 and the reason", errOut, code)
 	}
-	if _, errOut, _ = c.ecsctl("run", busybox, "ping", "-c1", "-W1", "192.0.2.1"); !strings.Contains(errOut, "--network") && !strings.Contains(errOut, "--cap-add") {
+	if _, errOut, _ = c.Ecsctl("run", harness.Busybox, "ping", "-c1", "-W1", "192.0.2.1"); !strings.Contains(errOut, "--network") && !strings.Contains(errOut, "--cap-add") {
 		t.Errorf("got %q, want a hint how to request the missing permission", errOut)
 	}
-	out, errOut, code = c.ecsctl("run", "-m", "512m", "--shm-size", "300m", "--ulimit", "nofile=100:200", busybox, "sh", "-c",
+	out, errOut, code = c.Ecsctl("run", "-m", "512m", "--shm-size", "300m", "--ulimit", "nofile=100:200", harness.Busybox, "sh", "-c",
 		"df -m /dev/shm | awk 'NR==2 {print $2}'; ulimit -n; ulimit -Hn")
 	if out != "300\n100\n200\n" || code != 0 {
 		t.Errorf("limits: got %q %q exit %d, want those of the flags", out, errOut, code)
 	}
-	if _, errOut, code = c.ecsctl("run", "--cap-add", "default", busybox, "chown", "1000", "/tmp"); code != 0 {
+	if _, errOut, code = c.Ecsctl("run", "--cap-add", "default", harness.Busybox, "chown", "1000", "/tmp"); code != 0 {
 		t.Errorf("Docker's capabilities: got %q exit %d", errOut, code)
 	}
-	out, errOut, code = c.ecsctl("run", "-m", "32MiB", busybox, "sh", "-c", "tail /dev/zero | cat; echo done")
+	out, errOut, code = c.Ecsctl("run", "-m", "32MiB", harness.Busybox, "sh", "-c", "tail /dev/zero | cat; echo done")
 	if out != "done\n" || code != 0 || !strings.Contains(errOut, "killed at the memory limit of 32MiB: try a higher --memory") {
 		t.Errorf("child out of memory: got %q %q exit %d, want a word about it", out, errOut, code)
 	}
 	const many = "for i in $(seq 400); do sleep 60 & done; echo all"
-	if out, errOut, _ = c.ecsctl("run", busybox, "sh", "-c", many); out != "" || !strings.Contains(errOut, "limit of 256 processes and threads, which can be up to 4096: try a higher --pids-limit") {
+	if out, errOut, _ = c.Ecsctl("run", harness.Busybox, "sh", "-c", many); out != "" || !strings.Contains(errOut, "limit of 256 processes and threads, which can be up to 4096: try a higher --pids-limit") {
 		t.Errorf("400 processes: got %q %q, want the limit and its flag", out, errOut)
 	}
-	if out, errOut, _ = c.ecsctl("run", "--pids-limit", "500", busybox, "sh", "-c", many); out != "all\n" {
+	if out, errOut, _ = c.Ecsctl("run", "--pids-limit", "500", harness.Busybox, "sh", "-c", many); out != "all\n" {
 		t.Errorf("400 processes with --pids-limit 500: got %q %q", out, errOut)
 	}
-	out, errOut, code = c.ecsctl("run", "--timeout", "2s", busybox, "sh", "-c", `trap "echo saved; exit 0" TERM; while :; do sleep 0.1; done`)
+	out, errOut, code = c.Ecsctl("run", "--timeout", "2s", harness.Busybox, "sh", "-c", `trap "echo saved; exit 0" TERM; while :; do sleep 0.1; done`)
 	if out != "saved\n" || code != 124 {
 		t.Errorf("timeout: got %q, %q exit %d, want saved and 124", out, errOut, code)
 	}
@@ -62,18 +63,18 @@ func TestRunFeelsLikeDockerRun(t *testing.T) {
 func TestRunShowsAllOutput(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
-	if out, errOut, code := c.ecsctl("run", busybox, "head", "-c", "3000000", "/dev/zero"); len(out) != 3_000_000 || code != 0 {
+	if out, errOut, code := c.Ecsctl("run", harness.Busybox, "head", "-c", "3000000", "/dev/zero"); len(out) != 3_000_000 || code != 0 {
 		t.Errorf("got %d bytes, %q exit %d, want 3000000", len(out), errOut, code)
 	}
 	const many = "yes | head -n 999999; echo END"
-	if out, errOut, code := c.ecsctl("run", busybox, "sh", "-c", many); len(out) != 2*999_999+4 || !strings.HasSuffix(out, "\nEND\n") || code != 0 {
+	if out, errOut, code := c.Ecsctl("run", harness.Busybox, "sh", "-c", many); len(out) != 2*999_999+4 || !strings.HasSuffix(out, "\nEND\n") || code != 0 {
 		t.Errorf("got %d bytes, %q exit %d, want all and END", len(out), errOut, code)
 	}
-	out, errOut, code := c.ecsctl("run", "--max-output", "100KiB", "--name", "cut", busybox, "sh", "-c", many)
+	out, errOut, code := c.Ecsctl("run", "--max-output", "100KiB", "--name", "cut", harness.Busybox, "sh", "-c", many)
 	if len(out) != 2*999_999+4 || errOut != "" || code != 0 {
 		t.Errorf("got %d bytes, %q exit %d, want all of them", len(out), errOut, code)
 	}
-	out, errOut, code = c.ecsctl("logs", "cut")
+	out, errOut, code = c.Ecsctl("logs", "cut")
 	if len(out) != 104<<10 || !strings.HasSuffix(out, "\nEND\n") || !strings.Contains(errOut, "are missing here") || code != 1 {
 		t.Errorf("got %d bytes, %q exit %d, want the beginning, what is missing, END, and exit 1", len(out), errOut, code)
 	}
@@ -82,7 +83,7 @@ func TestRunShowsAllOutput(t *testing.T) {
 func TestRunStreamsAndCtrlCCancels(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
-	cmd := exec.Command(filepath.Join(binaries, "ecsctl"), "run", "--label", "test=ctrl-c", busybox, "sh", "-c", "echo first; sleep 60")
+	cmd := exec.Command(filepath.Join(harness.Binaries, "ecsctl"), "run", "--label", "test=ctrl-c", harness.Busybox, "sh", "-c", "echo first; sleep 60")
 	cmd.Env = append(os.Environ(), "ECS_ENDPOINT="+c.Endpoints[1], "ECS_KEY="+c.Key, "ECS_SECRET="+c.Secret)
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
@@ -101,8 +102,8 @@ func TestRunStreamsAndCtrlCCancels(t *testing.T) {
 	if err := cmd.Wait(); err == nil {
 		t.Error("got exit 0 after Ctrl-C")
 	}
-	within(t, 15*time.Second, "the task is cancelled", func() bool {
-		status, _, body := c.get(0, "/v2/tasks?label=test%3Dctrl-c")
+	harness.Within(t, 15*time.Second, "the task is cancelled", func() bool {
+		status, _, body := c.Get(0, "/v2/tasks?label=test%3Dctrl-c")
 		var list api.TaskList
 		return status == 200 && json.Unmarshal(body, &list) == nil && len(list.Tasks) == 1 && list.Tasks[0].Outcome == api.OutcomeCancelled
 	})
@@ -110,7 +111,7 @@ func TestRunStreamsAndCtrlCCancels(t *testing.T) {
 
 func TestTablesAndJSON(t *testing.T) {
 	c := sharedCluster(t)
-	task := c.run(t, 0, api.TaskRequest{Image: busybox, Command: sh("echo logged")})
+	task := c.Run(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("echo logged")})
 	for _, tc := range []struct {
 		args []string
 		want string
@@ -121,14 +122,14 @@ func TestTablesAndJSON(t *testing.T) {
 		{[]string{"nodes", "ls"}, "ready"},
 		{[]string{"cluster", "status"}, "leader"},
 	} {
-		out, errOut, code := c.ecsctl(tc.args...)
+		out, errOut, code := c.Ecsctl(tc.args...)
 		if code != 0 || !strings.Contains(strings.ToLower(out), tc.want) {
 			t.Errorf("ecsctl %v: exit %d\n%s%s\nwant %q in it", tc.args, code, out, errOut, tc.want)
 		}
 		if tc.args[1] == "logs" {
 			continue
 		}
-		out, errOut, code = c.ecsctl(append(tc.args, "--json")...)
+		out, errOut, code = c.Ecsctl(append(tc.args, "--json")...)
 		if code != 0 || !json.Valid([]byte(out)) {
 			t.Errorf("ecsctl %v --json: exit %d\n%s%s", tc.args, code, out, errOut)
 		}
@@ -138,7 +139,7 @@ func TestTablesAndJSON(t *testing.T) {
 func TestDevSaysWhatIsInTheWay(t *testing.T) {
 	c := sharedCluster(t)
 	up := func(args ...string) (string, error) {
-		out, err := exec.Command(filepath.Join(binaries, "ecsctl"), append([]string{"dev", "up"}, args...)...).CombinedOutput()
+		out, err := exec.Command(filepath.Join(harness.Binaries, "ecsctl"), append([]string{"dev", "up"}, args...)...).CombinedOutput()
 		return string(out), err
 	}
 	port := c.Endpoints[0][strings.LastIndex(c.Endpoints[0], ":")+1:]
@@ -148,11 +149,11 @@ func TestDevSaysWhatIsInTheWay(t *testing.T) {
 	if out, err := up("--dir", c.Dir, "--http-port", "1"); err == nil || !strings.Contains(out, "dev down") {
 		t.Errorf("used directory: got %v %q, want the remedy", err, out)
 	}
-	out, err := exec.Command(filepath.Join(binaries, "ecsctl"), "dev", "status", "--json", "--dir", c.Dir).Output()
+	out, err := exec.Command(filepath.Join(harness.Binaries, "ecsctl"), "dev", "status", "--json", "--dir", c.Dir).Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	status := decodeJSON[cluster](t, out)
+	status := harness.DecodeJSON[cluster](t, out)
 	leaders := 0
 	for _, n := range status.Nodes {
 		if n.Leader {

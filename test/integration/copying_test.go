@@ -17,6 +17,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	harness "ecs/test/harness/cluster"
 )
 
 // inScript runs a script in a new directory, with ecsctl in its PATH and the image in $image. It
@@ -24,7 +26,7 @@ import (
 func (c *cluster) inScript(t *testing.T, script string, env ...string) string {
 	t.Helper()
 	cmd := exec.Command("sh", "-c", script)
-	cmd.Dir, cmd.Env = t.TempDir(), append(append(c.env(), "PATH="+binaries+":"+os.Getenv("PATH"), "image="+busybox), env...)
+	cmd.Dir, cmd.Env = t.TempDir(), append(append(c.Env(), "PATH="+harness.Binaries+":"+os.Getenv("PATH"), "image="+harness.Busybox), env...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Errorf("the script ended with %v", err)
@@ -103,7 +105,7 @@ func TestFilesWaitForRoomOnTheNode(t *testing.T) {
 	}
 	c := sharedCluster(t)
 	dirs, err := filepath.Glob(filepath.Join(c.Dir, "*", "data", "files"))
-	if err != nil || len(dirs) != len(c.agents()) {
+	if err != nil || len(dirs) != len(c.Agents()) {
 		t.Fatalf("got the directories %v, %v, want one for each agent", dirs, err)
 	}
 	makeRoom := sync.OnceFunc(func() {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	harness "ecs/test/harness/cluster"
 	"ecs/test/harness/runbook"
 )
 
@@ -18,7 +19,7 @@ import (
 // run, with the help of ecsctl.
 func TestDocumentsNameCommandsThatExist(t *testing.T) {
 	t.Parallel()
-	prepare(t)
+	harness.Prepare(t)
 	var pages []string
 	for _, pattern := range []string{"../../README.md", "../../docs/*.md", "../../ops/runbooks/*.md"} {
 		found, err := filepath.Glob(pattern)
@@ -56,7 +57,7 @@ func exists(words []string) error {
 			path = append(path, w)
 		}
 	}
-	out, err := exec.Command(filepath.Join(binaries, "ecsctl"), append([]string{"help"}, path...)...).CombinedOutput()
+	out, err := exec.Command(filepath.Join(harness.Binaries, "ecsctl"), append([]string{"help"}, path...)...).CombinedOutput()
 	help := string(out)
 	usage := regexp.MustCompile(`(?m)^  ecsctl((?: [a-z-]+)*)`).FindStringSubmatch(help)
 	if err != nil || usage == nil {

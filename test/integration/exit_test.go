@@ -10,25 +10,26 @@ import (
 	"time"
 
 	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
 )
 
 func TestExitCodesAreTheProgramsOwn(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
 	for i, code := range []int{0, 1, 125, 126, 127, 137, 255} {
-		got := c.run(t, i, api.TaskRequest{Image: prog, Command: []string{"prog", "exit", sizeOf(code)}})
+		got := c.Run(t, i, api.TaskRequest{Image: harness.Prog, Command: []string{"prog", "exit", sizeOf(code)}})
 		if got.Outcome != api.OutcomeExited || got.ExitCode == nil || *got.ExitCode != code {
-			t.Errorf("exit %d: got %s %s (%s)", code, got.Outcome, codeOf(got), got.Reason)
+			t.Errorf("exit %d: got %s %s (%s)", code, got.Outcome, harness.CodeOf(got), got.Reason)
 		}
 		t.Run(fmt.Sprint("v1 exit ", code), func(t *testing.T) {
 			needsNetwork(t)
-			if v1 := c.v1(t, i, prog, "prog", "exit", sizeOf(code)); v1.ExitCode != code {
+			if v1 := c.v1(t, i, harness.Prog, "prog", "exit", sizeOf(code)); v1.ExitCode != code {
 				t.Errorf("got %d", v1.ExitCode)
 			}
 		})
 	}
-	got := c.run(t, 0, api.TaskRequest{Image: busybox, Command: sh("sh -c 'kill -TERM $$'; echo survived; exit $?")})
-	if text := string(content(t, got.Stdout)); got.Outcome != api.OutcomeExited || text != "survived\n" {
+	got := c.Run(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("sh -c 'kill -TERM $$'; echo survived; exit $?")})
+	if text := string(harness.Content(t, got.Stdout)); got.Outcome != api.OutcomeExited || text != "survived\n" {
 		t.Errorf("a child killed by a signal: got %s %q", got.Outcome, text)
 	}
 }
@@ -40,22 +41,14 @@ func TestProgramKilledByASignal(t *testing.T) {
 		signal string
 		code   int
 	}{{"SIGTERM", 143}, {"SIGKILL", 137}} {
-		got := c.run(t, i, api.TaskRequest{Image: prog, Command: []string{"prog", "print", "before", ";", "signal", tc.signal}})
+		got := c.Run(t, i, api.TaskRequest{Image: harness.Prog, Command: []string{"prog", "print", "before", ";", "signal", tc.signal}})
 		if got.Outcome != api.OutcomeExited || got.ExitCode == nil || *got.ExitCode != tc.code {
-			t.Errorf("%s: got %s %s (%s), want exited %d", tc.signal, got.Outcome, codeOf(got), got.Reason, tc.code)
+			t.Errorf("%s: got %s %s (%s), want exited %d", tc.signal, got.Outcome, harness.CodeOf(got), got.Reason, tc.code)
 		}
-		if text := string(content(t, got.Stdout)); text != "before" {
+		if text := string(harness.Content(t, got.Stdout)); text != "before" {
 			t.Errorf("%s: got stdout %q, want its earlier output", tc.signal, text)
 		}
 	}
-}
-
-// codeOf returns a task's exit code as text.
-func codeOf(t api.Task) string {
-	if t.ExitCode == nil {
-		return "without exit code"
-	}
-	return fmt.Sprint(*t.ExitCode)
 }
 
 func TestProgramThatCannotStart(t *testing.T) {
@@ -65,21 +58,21 @@ func TestProgramThatCannotStart(t *testing.T) {
 		name, reason string
 		req          api.TaskRequest
 	}{
-		{"no such command", "no-such", api.TaskRequest{Image: busybox, Command: []string{"/no-such"}}},
-		{"not executable", "permission denied", api.TaskRequest{Image: busybox, Command: []string{"/etc/passwd"}}},
-		{"no such user", "nobody-here", api.TaskRequest{Image: busybox, User: "nobody-here", Command: []string{"true"}}},
+		{"no such command", "no-such", api.TaskRequest{Image: harness.Busybox, Command: []string{"/no-such"}}},
+		{"not executable", "permission denied", api.TaskRequest{Image: harness.Busybox, Command: []string{"/etc/passwd"}}},
+		{"no such user", "nobody-here", api.TaskRequest{Image: harness.Busybox, User: "nobody-here", Command: []string{"true"}}},
 	} {
-		got := c.run(t, 1, tc.req)
+		got := c.Run(t, 1, tc.req)
 		if got.Outcome != api.OutcomeStartFailed || !strings.Contains(got.Reason, tc.reason) {
 			t.Errorf("%s: got %s %q, want start_failed with %q", tc.name, got.Outcome, got.Reason, tc.reason)
 		}
 	}
 	needsNetwork(t)
-	status, header, body := c.call(0, http.MethodPost, "/v1.1/tasks", map[string]any{"docker_image": busybox, "cmd": []string{"/no-such"}})
+	status, header, body := c.Call(0, http.MethodPost, "/v1.1/tasks", map[string]any{"docker_image": harness.Busybox, "cmd": []string{"/no-such"}})
 	if status != 422 {
 		t.Fatalf("v1: got %d %s, want 422", status, body)
 	}
-	if p := problem(t, header, body); string(p.Code) != api.OutcomeStartFailed {
+	if p := harness.Problem(t, header, body); string(p.Code) != api.OutcomeStartFailed {
 		t.Errorf("v1: got code %s, want start_failed", p.Code)
 	}
 }
@@ -87,12 +80,12 @@ func TestProgramThatCannotStart(t *testing.T) {
 func TestOutOfMemoryIsSaid(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
-	got := c.run(t, 0, api.TaskRequest{Image: prog, Command: []string{"prog", "print", "so far", ";", "alloc", "268435456"},
+	got := c.Run(t, 0, api.TaskRequest{Image: harness.Prog, Command: []string{"prog", "print", "so far", ";", "alloc", "268435456"},
 		Resources: api.Resources{Memory: 32 << 20}})
 	if got.Outcome != api.OutcomeOOMKilled || got.ExitCode == nil || *got.ExitCode != 137 {
-		t.Errorf("got %s %s (%s), want oom_killed 137", got.Outcome, codeOf(got), got.Reason)
+		t.Errorf("got %s %s (%s), want oom_killed 137", got.Outcome, harness.CodeOf(got), got.Reason)
 	}
-	if text := string(content(t, got.Stdout)); text != "so far" {
+	if text := string(harness.Content(t, got.Stdout)); text != "so far" {
 		t.Errorf("got stdout %q, want the output so far", text)
 	}
 }
@@ -100,12 +93,12 @@ func TestOutOfMemoryIsSaid(t *testing.T) {
 func TestRunLimitKeepsTheOutputSoFar(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
-	got := c.run(t, 0, api.TaskRequest{Image: busybox, Command: sh("echo so far; sleep 60"),
+	got := c.Run(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("echo so far; sleep 60"),
 		Timeouts: api.Timeouts{Run: api.Duration(2 * time.Second)}})
 	if got.Outcome != api.OutcomeTimedOut {
 		t.Errorf("got %s (%s), want timed_out", got.Outcome, got.Reason)
 	}
-	if text := string(content(t, got.Stdout)); text != "so far\n" {
+	if text := string(harness.Content(t, got.Stdout)); text != "so far\n" {
 		t.Errorf("got stdout %q, want the output so far", text)
 	}
 	if ms := *got.Times.Run; ms < 1900 || ms > 10_000 {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
 )
 
 var failovers = flag.Int("failovers", 2, "how often TestALostLeaderLosesNoTask kills the leader")
@@ -22,9 +23,9 @@ func TestALostLeaderLosesNoTask(t *testing.T) {
 	ids := make(map[string]string) // by key
 	for round := range *failovers {
 		c.bystand(t, ids, fmt.Sprint(t.Name(), "-before-", round))
-		c.without(t, c.killLeader(t), func() {
+		c.without(t, c.KillLeader(t), func() {
 			key, n, killed := fmt.Sprint(t.Name(), "-after-", round), 0, time.Now()
-			within(t, time.Minute, "a task is accepted without the old leader", func() bool {
+			harness.Within(t, time.Minute, "a task is accepted without the old leader", func() bool {
 				n++
 				ids[key] = c.tryOnce(n, key)
 				return ids[key] != ""
@@ -40,7 +41,7 @@ func TestALostLeaderLosesNoTask(t *testing.T) {
 func (c *cluster) bystand(t *testing.T, ids map[string]string, prefix string) {
 	t.Helper()
 	var mu sync.Mutex
-	forEach(3, 3, func(n int) {
+	harness.ForEach(3, 3, func(n int) {
 		key := fmt.Sprintf("%s-%d", prefix, n)
 		id := ""
 		for tries := 0; id == "" && tries < 100; tries++ {
@@ -56,26 +57,13 @@ func (c *cluster) bystand(t *testing.T, ids map[string]string, prefix string) {
 
 // tryOnce submits a task with a key to one node and returns its id if it was accepted.
 func (c *cluster) tryOnce(endpoint int, key string) string {
-	req := api.TaskRequest{Image: busybox, Command: sh("true"), Labels: map[string]string{"key": key}}
-	status, _, body := c.call(endpoint, http.MethodPost, "/v2/tasks", req, api.HeaderIdempotencyKey, key)
+	req := api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("true"), Labels: map[string]string{"key": key}}
+	status, _, body := c.Call(endpoint, http.MethodPost, "/v2/tasks", req, api.HeaderIdempotencyKey, key)
 	var task api.Task
 	if (status == http.StatusAccepted || status == http.StatusOK) && json.Unmarshal(body, &task) == nil {
 		return task.ID
 	}
 	return ""
-}
-
-// ledByOne reports whether all control nodes are ready and agree on the leader.
-func (c *cluster) ledByOne() bool {
-	leaders := make(map[string]bool)
-	for i := range c.Endpoints {
-		var info api.Cluster
-		if status, _, body := c.get(i, "/v2/cluster"); status != http.StatusOK || json.Unmarshal(body, &info) != nil || !info.Health.Ready {
-			return false
-		}
-		leaders[info.Leader] = true
-	}
-	return len(leaders) == 1 && !leaders[""]
 }
 
 // noneLostNoneDoubled checks that each accepted task succeeds, is the same on every node,
@@ -84,15 +72,15 @@ func (c *cluster) noneLostNoneDoubled(t *testing.T, ids map[string]string) {
 	t.Helper()
 	queue := 2*time.Minute + time.Duration(len(ids))*time.Second // a slow engine runs one per second
 	for key, id := range ids {
-		if got := c.await(t, id, queue); got.Outcome != api.OutcomeExited || codeOf(got) != "0" {
-			t.Errorf("key %s: got %s %s (%s), want exited 0", key, got.Outcome, codeOf(got), got.Reason)
+		if got := c.Await(t, id, queue); got.Outcome != api.OutcomeExited || harness.CodeOf(got) != "0" {
+			t.Errorf("key %s: got %s %s (%s), want exited 0", key, got.Outcome, harness.CodeOf(got), got.Reason)
 		}
 		if again := c.tryOnce(len(key), key); again != id {
 			t.Errorf("key %s is task %q, was task %s", key, again, id)
 		}
 	}
 	byKey := make(map[string]string)
-	for _, task := range c.list(t) {
+	for _, task := range c.List(t) {
 		key := task.Spec.Labels["key"]
 		if other, twice := byKey[key]; twice && key != "" {
 			t.Errorf("key %s is tasks %s and %s", key, other, task.ID)
@@ -106,12 +94,12 @@ func (c *cluster) noneLostNoneDoubled(t *testing.T, ids map[string]string) {
 func TestAReadSeesAWriteThroughAnotherNode(t *testing.T) {
 	c := sharedCluster(t)
 	for i := range 30 {
-		task := c.start(t, i, api.TaskRequest{Image: busybox, Command: sh("sleep 30"), Placement: api.Placement{Zones: []string{"a"}}})
-		if got := c.task(i+1, task.ID); got.ID != task.ID {
+		task := c.Start(t, i, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("sleep 30"), Placement: api.Placement{Zones: []string{"a"}}})
+		if got := c.Task(i+1, task.ID); got.ID != task.ID {
 			t.Errorf("read through another node: got %q", got.ID)
 		}
-		c.cancel(t, i+1, task.ID)
-		if got := c.task(i+2, task.ID); got.Stopping == "" && got.State != api.StateFinished {
+		c.Cancel(t, i+1, task.ID)
+		if got := c.Task(i+2, task.ID); got.Stopping == "" && got.State != api.StateFinished {
 			t.Errorf("a cancellation through another node is not visible: %s", got.State)
 		}
 	}

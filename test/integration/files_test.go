@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
 )
 
 // TestFilesThatATaskLeftAreFetched runs a task that leaves a directory, a large file and
@@ -25,7 +26,7 @@ import (
 func TestFilesThatATaskLeftAreFetched(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
-	done := c.run(t, 0, api.TaskRequest{Image: busybox, Outputs: []string{"/out", "/none", "/var/big", "/enemy"}, Command: sh(`
+	done := c.Run(t, 0, api.TaskRequest{Image: harness.Busybox, Outputs: []string{"/out", "/none", "/var/big", "/enemy"}, Command: harness.Sh(`
 		mkdir -p /out/sub/deep /var /enemy
 		printf alpha >/out/a; printf beta >/out/sub/deep/b; ln -s sub/deep/b /out/l; ln /out/a /out/hard
 		chmod 4755 /out/a; mknod /out/fifo p
@@ -38,7 +39,7 @@ func TestFilesThatATaskLeftAreFetched(t *testing.T) {
 	}
 	path := "/v2/tasks/" + done.ID + "/outputs"
 	for i := range c.Endpoints {
-		status, header, body := c.get(i, path)
+		status, header, body := c.Get(i, path)
 		sum := sha256.Sum256(body)
 		if status != http.StatusOK || int64(len(body)) != o.Bytes || hex.EncodeToString(sum[:]) != o.SHA256 || header.Get("Content-Type") != "application/x-tar" {
 			t.Errorf("node %d: got %d with %d bytes, want the %d recorded", i, status, len(body), o.Bytes)
@@ -47,13 +48,13 @@ func TestFilesThatATaskLeftAreFetched(t *testing.T) {
 			t.Errorf("node %d: got %d entries, want %d", i, n, o.Entries)
 		}
 	}
-	status, header, part := c.call(1, http.MethodGet, path, nil, "Range", "bytes=10000000-10000009")
+	status, header, part := c.Call(1, http.MethodGet, path, nil, "Range", "bytes=10000000-10000009")
 	if status != http.StatusPartialContent || len(part) != 10 || header.Get("Content-Range") == "" {
 		t.Errorf("range: got %d with %d bytes, %v", status, len(part), header)
 	}
 
 	dest := filepath.Join(t.TempDir(), "results")
-	out, errOut, code := c.ecsctl("tasks", "cp", done.ID, dest)
+	out, errOut, code := c.Ecsctl("tasks", "cp", done.ID, dest)
 	if code != 1 || !strings.Contains(errOut, "/none") || !strings.Contains(errOut, `enemy/passwd" was not copied`) || !strings.Contains(errOut, `enemy/up" was not copied`) {
 		t.Fatalf("cp: exit %d\n%s%s", code, out, errOut)
 	}
@@ -73,13 +74,13 @@ func TestFilesThatATaskLeftAreFetched(t *testing.T) {
 			t.Errorf("%s: got %v, want it left out", name, err)
 		}
 	}
-	if out, errOut, code := c.ecsctl("tasks", "cp", done.ID+":/out/sub", "-"); code != 0 || entries(t, []byte(out)) != 3 {
+	if out, errOut, code := c.Ecsctl("tasks", "cp", done.ID+":/out/sub", "-"); code != 0 || entries(t, []byte(out)) != 3 {
 		t.Errorf("one directory: exit %d %s", code, errOut)
 	}
-	if _, errOut, code := c.ecsctl("tasks", "cp", done.ID+":/none", dest); code != 1 || !strings.Contains(errOut, "left nothing at /none") {
+	if _, errOut, code := c.Ecsctl("tasks", "cp", done.ID+":/none", dest); code != 1 || !strings.Contains(errOut, "left nothing at /none") {
 		t.Errorf("a path that was not there: exit %d %q", code, errOut)
 	}
-	if out, _, code := c.ecsctl("tasks", "show", done.ID); code != 0 || !strings.Contains(out, "/none") || !strings.Contains(out, "entries in a tar") {
+	if out, _, code := c.Ecsctl("tasks", "show", done.ID); code != 0 || !strings.Contains(out, "/none") || !strings.Contains(out, "entries in a tar") {
 		t.Errorf("show: exit %d\n%s", code, out)
 	}
 }
@@ -97,9 +98,9 @@ func TestFilesInBothDirections(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	run := exec.Command(filepath.Join(binaries, "ecsctl"), "run", "-i", "-m", "32MiB", "-u", "4242:4242", "-w", "/src", "--timeout", "1m", "--file", src+":/src",
-		"--output", "/src/out:"+dir+"/results", busybox, "sh", "-c", "cat >out/typed; ./build && stat -c '%a %u:%g' . .git/pack out && ls .git/refs && readlink link")
-	run.Env, run.Stdin = c.env(), strings.NewReader("typed")
+	run := exec.Command(filepath.Join(harness.Binaries, "ecsctl"), "run", "-i", "-m", "32MiB", "-u", "4242:4242", "-w", "/src", "--timeout", "1m", "--file", src+":/src",
+		"--output", "/src/out:"+dir+"/results", harness.Busybox, "sh", "-c", "cat >out/typed; ./build && stat -c '%a %u:%g' . .git/pack out && ls .git/refs && readlink link")
+	run.Env, run.Stdin = c.Env(), strings.NewReader("typed")
 	var said strings.Builder // has a notice if sending takes long
 	run.Stderr = &said
 	out, err := run.Output()
@@ -112,14 +113,14 @@ func TestFilesInBothDirections(t *testing.T) {
 			t.Errorf("%s: got %q, %v, want %q", name, got, err, want)
 		}
 	}
-	id, errOut, code := c.ecsctl("run", "-d", "--file", src+":/src", "--output", "/x", busybox, "cp", "/src/build", "/x")
+	id, errOut, code := c.Ecsctl("run", "-d", "--file", src+":/src", "--output", "/x", harness.Busybox, "cp", "/src/build", "/x")
 	if code != 0 {
 		t.Fatalf("detached: exit %d %s", code, errOut)
 	}
-	if _, errOut, code := c.ecsctl("wait", strings.TrimSpace(id)); code != 0 {
+	if _, errOut, code := c.Ecsctl("wait", strings.TrimSpace(id)); code != 0 {
 		t.Errorf("wait: %s", errOut)
 	}
-	if out, errOut, _ := c.ecsctl("cp", strings.TrimSpace(id)+":/x", "-"); entries(t, []byte(out)) != 1 {
+	if out, errOut, _ := c.Ecsctl("cp", strings.TrimSpace(id)+":/x", "-"); entries(t, []byte(out)) != 1 {
 		t.Errorf("detached: got %q %s, want the file that was sent", out, errOut)
 	}
 }
@@ -140,33 +141,33 @@ func entries(t *testing.T, b []byte) (n int) {
 func TestFilesAreBoundedAndSaidWhenThereAreNone(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
-	cut := c.run(t, 1, api.TaskRequest{Image: busybox, Outputs: []string{"/out"}, Timeouts: api.Timeouts{Run: api.Duration(time.Minute)},
-		Command: sh(`mkdir /out; printf small >/out/a; truncate -s 100G /out/sparse`)})
+	cut := c.Run(t, 1, api.TaskRequest{Image: harness.Busybox, Outputs: []string{"/out"}, Timeouts: api.Timeouts{Run: api.Duration(time.Minute)},
+		Command: harness.Sh(`mkdir /out; printf small >/out/a; truncate -s 100G /out/sparse`)})
 	if o := cut.Outputs; o == nil || !o.Truncated || o.Lost != "" || o.Bytes > api.MaxOutputs {
 		t.Errorf("a file of 100 GiB: got %+v of %s, want it truncated", o, cut.Outcome)
 	}
-	timedOut := c.run(t, 2, api.TaskRequest{Image: busybox, Outputs: []string{"/out"}, Timeouts: api.Timeouts{Run: api.Duration(2 * time.Second)},
-		Command: sh(`mkdir /out; printf "so far" >/out/a; sleep 60`)})
+	timedOut := c.Run(t, 2, api.TaskRequest{Image: harness.Busybox, Outputs: []string{"/out"}, Timeouts: api.Timeouts{Run: api.Duration(2 * time.Second)},
+		Command: harness.Sh(`mkdir /out; printf "so far" >/out/a; sleep 60`)})
 	dest := t.TempDir()
-	if _, errOut, code := c.ecsctl("tasks", "cp", timedOut.ID+":/out/a", dest); code != 0 || timedOut.Outcome != api.OutcomeTimedOut {
+	if _, errOut, code := c.Ecsctl("tasks", "cp", timedOut.ID+":/out/a", dest); code != 0 || timedOut.Outcome != api.OutcomeTimedOut {
 		t.Errorf("%s: exit %d %s", timedOut.Outcome, code, errOut)
 	}
 	got, _ := os.ReadFile(filepath.Join(dest, "a"))
 	equalBytes(t, "of a program that timed out", got, []byte("so far"))
 
-	live := c.start(t, 0, api.TaskRequest{Image: busybox, Outputs: []string{"/out"}, Command: sh(`sleep 60`)})
-	if status, h, body := c.get(1, "/v2/tasks/"+live.ID+"/outputs"); status != http.StatusConflict || problem(t, h, body).Code != api.CodeNotFinished {
+	live := c.Start(t, 0, api.TaskRequest{Image: harness.Busybox, Outputs: []string{"/out"}, Command: harness.Sh(`sleep 60`)})
+	if status, h, body := c.Get(1, "/v2/tasks/"+live.ID+"/outputs"); status != http.StatusConflict || harness.Problem(t, h, body).Code != api.CodeNotFinished {
 		t.Errorf("of a live task: got %d %s", status, body)
 	}
-	c.cancel(t, 0, live.ID)
-	none := c.run(t, 0, api.TaskRequest{Image: busybox, Command: sh(`true`)})
-	if status, h, body := c.get(2, "/v2/tasks/"+none.ID+"/outputs"); status != http.StatusNotFound || problem(t, h, body).Code != api.CodeNoOutputs {
+	c.Cancel(t, 0, live.ID)
+	none := c.Run(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh(`true`)})
+	if status, h, body := c.Get(2, "/v2/tasks/"+none.ID+"/outputs"); status != http.StatusNotFound || harness.Problem(t, h, body).Code != api.CodeNoOutputs {
 		t.Errorf("of a task that requested none: got %d %s", status, body)
 	}
-	if _, errOut, code := c.ecsctl("tasks", "cp", none.ID, dest); code != 1 || !strings.Contains(errOut, "requested no outputs") {
+	if _, errOut, code := c.Ecsctl("tasks", "cp", none.ID, dest); code != 1 || !strings.Contains(errOut, "requested no outputs") {
 		t.Errorf("cp: exit %d %q", code, errOut)
 	}
-	out, errOut, code := c.ecsctl("run", "--output", "/out:"+filepath.Join(dest, "out"), busybox, "sh", "-c",
+	out, errOut, code := c.Ecsctl("run", "--output", "/out:"+filepath.Join(dest, "out"), harness.Busybox, "sh", "-c",
 		"mkdir /out; echo ok >/out/report.xml; truncate -s 65M /out/core")
 	got, _ = os.ReadFile(filepath.Join(dest, "out/report.xml"))
 	if code != 125 || string(got) != "ok\n" || !strings.Contains(errOut, "/out/core (65.0 MiB)") {

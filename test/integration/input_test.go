@@ -8,13 +8,14 @@ import (
 	"testing"
 
 	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
 )
 
 // TestBadInputCreatesNothing sends some invalid requests to a real node and checks that
 // they create no task and no container. The tests of control/api cover all cases.
 func TestBadInputCreatesNothing(t *testing.T) {
 	c := sharedCluster(t)
-	before := len(c.list(t))
+	before := len(c.List(t))
 	long := strings.Repeat("x", 131_072)
 	for _, tc := range []struct {
 		name, path, body string
@@ -40,12 +41,12 @@ func TestBadInputCreatesNothing(t *testing.T) {
 		{"v1 empty cmd", "/v1.1/tasks", `{"docker_image":"busybox:1","cmd":[]}`, 400, "/cmd"},
 		{"v1 body too large", "/v1.1/tasks", `{"docker_image":"busybox:1","cmd":["` + strings.Repeat("x", 6000) + `"]}`, 413, ""},
 	} {
-		status, header, body := c.call(1, http.MethodPost, tc.path, tc.body)
+		status, header, body := c.Call(1, http.MethodPost, tc.path, tc.body)
 		if status != tc.status {
 			t.Errorf("%s: got %d %s, want %d", tc.name, status, body, tc.status)
 			continue
 		}
-		p := problem(t, header, body)
+		p := harness.Problem(t, header, body)
 		found := tc.pointer == ""
 		for _, e := range p.Errors {
 			found = found || e.Pointer == tc.pointer
@@ -57,7 +58,7 @@ func TestBadInputCreatesNothing(t *testing.T) {
 			t.Errorf("%s: got correlation id %q in the header and %q in the body", tc.name, header.Get(api.HeaderCID), p.CID)
 		}
 	}
-	if after := len(c.list(t)); after != before {
+	if after := len(c.List(t)); after != before {
 		t.Errorf("%d tasks after bad input, want %d as before", after, before)
 	}
 }
@@ -65,12 +66,12 @@ func TestBadInputCreatesNothing(t *testing.T) {
 func TestEveryFaultOfABodyIsListed(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
-	status, header, body := c.call(0, http.MethodPost, "/v2/tasks",
+	status, header, body := c.Call(0, http.MethodPost, "/v2/tasks",
 		`{"image":"UP","command":[""],"env":["=x"],"workdir":"rel","nonsense":1,"resources":{"pids":0}}`)
 	if status != http.StatusBadRequest {
 		t.Fatalf("got %d %s, want 400", status, body)
 	}
-	if p := problem(t, header, body); len(p.Errors) < 6 {
+	if p := harness.Problem(t, header, body); len(p.Errors) < 6 {
 		t.Errorf("got %d faults %+v, want all 6", len(p.Errors), p.Errors)
 	}
 }
@@ -83,29 +84,13 @@ func TestStrangersStayOutside(t *testing.T) {
 		if secret != "" {
 			req.SetBasicAuth(c.Key, secret)
 		}
-		resp, err := httpClient.Do(req)
+		resp, err := harness.HTTPClient.Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}
 		resp.Body.Close()
 		if resp.StatusCode != http.StatusUnauthorized || resp.Header.Get("Content-Type") != api.ProblemType {
 			t.Errorf("secret %q: got %d %s, want 401 as a problem", secret, resp.StatusCode, resp.Header.Get("Content-Type"))
-		}
-	}
-}
-
-func (c *cluster) list(t *testing.T) []api.Task {
-	t.Helper()
-	var all []api.Task
-	for cursor := ""; ; {
-		status, _, body := c.get(1, "/v2/tasks?limit=1000&cursor="+cursor)
-		if status != http.StatusOK {
-			t.Fatalf("list: got %d %s", status, body)
-		}
-		page := decodeJSON[api.TaskList](t, body)
-		all = append(all, page.Tasks...)
-		if cursor = page.Next; cursor == "" {
-			return all
 		}
 	}
 }

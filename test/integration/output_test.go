@@ -9,12 +9,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"strings"
 	"testing"
 	"time"
 
 	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
 )
 
 func TestOutputIsByteExact(t *testing.T) {
@@ -45,13 +44,13 @@ func TestOutputIsByteExact(t *testing.T) {
 	} {
 		t.Run("v1 "+tc.name, func(t *testing.T) {
 			needsNetwork(t)
-			v1 := c.v1(t, i, prog, append([]string{"prog"}, tc.cmd...)...) // through each control node in turn
+			v1 := c.v1(t, i, harness.Prog, append([]string{"prog"}, tc.cmd...)...) // through each control node in turn
 			equalBytes(t, "stdout", v1.Stdout, tc.stdout)
 			equalBytes(t, "stderr", v1.Stderr, tc.stderr)
 		})
-		v2 := c.run(t, 1, api.TaskRequest{Image: prog, Command: append([]string{"prog"}, tc.cmd...)})
-		equalBytes(t, tc.name+" v2 stdout", content(t, v2.Stdout), tc.stdout)
-		equalBytes(t, tc.name+" v2 stderr", content(t, v2.Stderr), tc.stderr)
+		v2 := c.Run(t, 1, api.TaskRequest{Image: harness.Prog, Command: append([]string{"prog"}, tc.cmd...)})
+		equalBytes(t, tc.name+" v2 stdout", harness.Content(t, v2.Stdout), tc.stdout)
+		equalBytes(t, tc.name+" v2 stderr", harness.Content(t, v2.Stderr), tc.stderr)
 		sum := sha256.Sum256(tc.stdout)
 		if v2.Stdout.SHA256 != hex.EncodeToString(sum[:]) || v2.Stdout.Truncated {
 			t.Errorf("%s: got hash %s truncated %v", tc.name, v2.Stdout.SHA256, v2.Stdout.Truncated)
@@ -71,14 +70,14 @@ func equalBytes(t *testing.T, what string, got, want []byte) {
 func TestOutputBeyondTheCapIsCountedNotKept(t *testing.T) {
 	c := sharedCluster(t)
 	before := agentMemory(t, c)
-	got := c.run(t, 0, api.TaskRequest{Image: prog, Command: []string{"prog", "spew", "52428800", ";", "exit", "9"}})
+	got := c.Run(t, 0, api.TaskRequest{Image: harness.Prog, Command: []string{"prog", "spew", "52428800", ";", "exit", "9"}})
 	if got.Outcome != api.OutcomeExited || got.ExitCode == nil || *got.ExitCode != 9 {
 		t.Fatalf("got %s %v %s, want exited 9", got.Outcome, got.ExitCode, got.Reason)
 	}
 	if !got.Stdout.Truncated || got.Stdout.Bytes != 50<<20 || got.Stdout.Kept != 1<<20 {
 		t.Errorf("got truncated %v, %d bytes, %d kept; want true, %d, %d", got.Stdout.Truncated, got.Stdout.Bytes, got.Stdout.Kept, 50<<20, 1<<20)
 	}
-	if data := content(t, got.Stdout); len(data) != 1<<20 {
+	if data := harness.Content(t, got.Stdout); len(data) != 1<<20 {
 		t.Errorf("got %d bytes inline, want the kept 1 MiB", len(data))
 	}
 	if grown := agentMemory(t, c) - before; grown > 24<<20 {
@@ -92,29 +91,10 @@ func agentMemory(t *testing.T, c *cluster) int64 {
 	var most int64
 	for _, n := range c.Nodes {
 		if n.Role == "agent" {
-			most = max(most, resident(t, n.PID))
+			most = max(most, harness.Resident(t, n.PID))
 		}
 	}
 	return most
-}
-
-func resident(t *testing.T, pid int) int64 { return memory(t, pid, "VmRSS") }
-
-// memory returns a value from /proc/PID/status, in bytes.
-func memory(t *testing.T, pid int, field string) int64 {
-	t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(text)) {
-		var kib int64
-		if _, err := fmt.Sscanf(line, field+": %d kB", &kib); err == nil {
-			return kib << 10
-		}
-	}
-	t.Fatalf("no %s of %d", field, pid)
-	return 0
 }
 
 // TestSlowReaderLosesNothing reads 1.3 to 1.5 MB of output through a client that stalls
@@ -124,14 +104,14 @@ func TestSlowReaderLosesNothing(t *testing.T) {
 	for n := 1_300_000; n <= 1_500_000; n += 50_000 {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()
-			task := c.start(t, 0, api.TaskRequest{Image: prog, Command: []string{"prog", "spew", sizeOf(n), ";", "exit", "3"},
+			task := c.Start(t, 0, api.TaskRequest{Image: harness.Prog, Command: []string{"prog", "spew", sizeOf(n), ";", "exit", "3"},
 				MaxOutput: 4 << 20, Timeouts: api.Timeouts{Queue: api.Duration(5 * time.Minute)}})
 			req, err := http.NewRequest(http.MethodGet, c.Endpoints[n%len(c.Endpoints)]+"/v2/tasks/"+task.ID+"/output?stream=stdout&follow=true", nil)
 			if err != nil {
 				t.Fatal(err)
 			}
 			req.SetBasicAuth(c.Key, c.Secret)
-			resp, err := httpClient.Do(req)
+			resp, err := harness.HTTPClient.Do(req)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -145,7 +125,7 @@ func TestSlowReaderLosesNothing(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			done := c.await(t, task.ID, time.Minute)
+			done := c.Await(t, task.ID, time.Minute)
 			if done.ExitCode == nil || *done.ExitCode != 3 || done.Stdout.Bytes != int64(n) || done.Stdout.Truncated {
 				t.Errorf("got exit %v, %d bytes, truncated %v; want 3, %d, false", done.ExitCode, done.Stdout.Bytes, done.Stdout.Truncated, n)
 			}
@@ -161,10 +141,10 @@ func TestSlowReaderLosesNothing(t *testing.T) {
 func TestFollowShowsOutputAsItAppears(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
-	task := c.start(t, 2, api.TaskRequest{Image: busybox, Command: sh("echo first; sleep 3; echo second")})
+	task := c.Start(t, 2, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("echo first; sleep 3; echo second")})
 	req, _ := http.NewRequest(http.MethodGet, c.Endpoints[1]+"/v2/tasks/"+task.ID+"/output?stream=stdout&follow=true", nil)
 	req.SetBasicAuth(c.Key, c.Secret)
-	resp, err := httpClient.Do(req)
+	resp, err := harness.HTTPClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +153,7 @@ func TestFollowShowsOutputAsItAppears(t *testing.T) {
 	if _, err := io.ReadFull(resp.Body, first); err != nil || string(first) != "first\n" {
 		t.Fatalf("got %q %v, want the first line", first, err)
 	}
-	if state := c.task(1, task.ID).State; state == api.StateFinished {
+	if state := c.Task(1, task.ID).State; state == api.StateFinished {
 		t.Error("the first line came only after the end")
 	}
 	rest, err := io.ReadAll(resp.Body)

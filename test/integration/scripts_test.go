@@ -4,72 +4,12 @@ package integration
 
 import (
 	"bufio"
-	"bytes"
-	"context"
-	"crypto/rand"
-	"encoding/json"
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
-	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
 )
-
-// script is a bash script that uses ecsctl. $IMAGE is busybox, and $GROUP a label for its tasks.
-type script struct {
-	*exec.Cmd
-	c      *cluster
-	group  string
-	stderr bytes.Buffer
-}
-
-func (c *cluster) script(t *testing.T, text string, env ...string) *script {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	s := &script{Cmd: exec.CommandContext(ctx, "bash", "-c", "PATH="+binaries+":$PATH\n"+text), c: c, group: "script=" + rand.Text()}
-	s.Env = append(append(c.env(), "IMAGE="+busybox, "GROUP="+s.group), env...)
-	s.Dir, s.Stderr, s.SysProcAttr = t.TempDir(), &s.stderr, &syscall.SysProcAttr{Setpgid: true}
-	s.Cancel = func() error { return syscall.Kill(-s.Process.Pid, syscall.SIGKILL) }
-	t.Cleanup(func() {
-		cancel()
-		for _, task := range s.tasks(t) {
-			c.call(0, "POST", "/v2/tasks/"+task.ID+"/cancel?grace=0s&wait=20s", nil)
-		}
-	})
-	return s
-}
-
-// prints runs the script and checks its stdout.
-func (s *script) prints(t *testing.T, want string) {
-	t.Helper()
-	if got, err := s.Output(); string(got) != want || err != nil {
-		t.Errorf("got %q, %v, want %q; stderr:\n%s", got, err, want, &s.stderr)
-	}
-}
-
-func (s *script) tasks(t *testing.T) []api.Task {
-	t.Helper()
-	var list api.TaskList
-	if _, _, body := s.c.get(0, "/v2/tasks?label="+s.group); json.Unmarshal(body, &list) != nil {
-		t.Fatalf("list: %s", body)
-	}
-	return list.Tasks
-}
-
-// leaves checks that the script has started one task, and how that is now.
-func (s *script) leaves(t *testing.T, cancelled bool) {
-	t.Helper()
-	tasks := s.tasks(t)
-	if len(tasks) != 1 {
-		t.Fatalf("got %d tasks, want 1; stderr:\n%s", len(tasks), &s.stderr)
-	}
-	task := s.c.task(0, tasks[0].ID)
-	if got := task.Outcome == api.OutcomeCancelled || task.Stopping == api.OutcomeCancelled; got != cancelled {
-		t.Errorf("the task is %s %s, want cancelled: %v", task.State, task.Outcome, cancelled)
-	}
-}
 
 func TestReaderThatEndsCancelsOnlyTheCommandsOwnTask(t *testing.T) {
 	t.Parallel()
@@ -92,19 +32,19 @@ func TestReaderThatEndsCancelsOnlyTheCommandsOwnTask(t *testing.T) {
 		"logs -f":      {`ecsctl logs -f $(` + start + `)`, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := c.script(t, tc.command+` | head -n 1; echo ${PIPESTATUS[-2]}`)
-			s.prints(t, "y\n141\n")
-			if s.stderr.Len() > 0 {
-				t.Errorf("got %q, want the silence of any program in a pipe", &s.stderr)
+			s := c.Script(t, tc.command+` | head -n 1; echo ${PIPESTATUS[-2]}`)
+			s.Prints(t, "y\n141\n")
+			if s.Errors.Len() > 0 {
+				t.Errorf("got %q, want the silence of any program in a pipe", &s.Errors)
 			}
-			s.leaves(t, tc.cancelled)
+			s.Leaves(t, tc.cancelled)
 		})
 	}
 }
 
 // interrupt sends a signal to the script's process group, as a terminal does, when its first line has
 // appeared. It returns how the script has ended.
-func (s *script) interrupt(t *testing.T, signal syscall.Signal) syscall.WaitStatus {
+func interrupt(t *testing.T, s *harness.Script, signal syscall.Signal) syscall.WaitStatus {
 	t.Helper()
 	stdout, err := s.StdoutPipe()
 	if err == nil {
@@ -146,18 +86,18 @@ func TestInterruptedCommandDiesOfTheSignal(t *testing.T) {
 		"SIGHUP":            {`exec ecsctl run -i ` + task, syscall.SIGHUP, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := c.script(t, tc.script)
-			if status := s.interrupt(t, tc.signal); !status.Signaled() || status.Signal() != tc.signal {
-				t.Errorf("got %s, want death by %q; stderr:\n%s", s.ProcessState, tc.signal, &s.stderr)
+			s := c.Script(t, tc.script)
+			if status := interrupt(t, s, tc.signal); !status.Signaled() || status.Signal() != tc.signal {
+				t.Errorf("got %s, want death by %q; stderr:\n%s", s.ProcessState, tc.signal, &s.Errors)
 			}
-			s.leaves(t, tc.cancelled)
+			s.Leaves(t, tc.cancelled)
 		})
 	}
 }
 
 func TestVariablesNamesAndGroupsInAScript(t *testing.T) {
 	t.Parallel()
-	sharedCluster(t).script(t, `set -e
+	sharedCluster(t).Script(t, `set -e
 echo "export TOKEN='a b' # comment" >vars
 name=${GROUP#*=} # 26 characters
 EMPTY= SECRET= ecsctl run --name $name -l $GROUP --env-file vars -e EMPTY --secret-env SECRET $IMAGE sh -c 'echo "${EMPTY-unset},${SECRET-unset},$TOKEN"' >/dev/null
@@ -169,12 +109,12 @@ test "$(ecsctl ps -q --filter label=$GROUP)" = $id
 test "$(ecsctl stop -l $GROUP)" = "$id cancelled"
 ecsctl ps -a -l $GROUP --format '{{.Status}}'
 ecsctl inspect -f '{{.State.ExitCode}}' $name
-ecsctl tasks ls -q -l $GROUP | wc -l`).prints(t, ",,a b\n0\n3\ncancelled\nexited (3)\nexited (0)\n0\n3\n")
+ecsctl tasks ls -q -l $GROUP | wc -l`).Prints(t, ",,a b\n0\n3\ncancelled\nexited (3)\nexited (0)\n0\n3\n")
 }
 
 func TestInputThatATaskCannotTakeIsReported(t *testing.T) {
 	t.Parallel()
-	s := sharedCluster(t).script(t, `id=$(ecsctl run -di -l $GROUP $IMAGE head -n 1)
+	s := sharedCluster(t).Script(t, `id=$(ecsctl run -di -l $GROUP $IMAGE head -n 1)
 echo one | ecsctl attach $id; echo $?
 echo two | ecsctl attach $id; echo $?
 echo two >file; { ecsctl attach $id; echo $?; cat; } <file
@@ -182,8 +122,8 @@ echo two | ecsctl attach --no-stdin $id; echo $?
 true | ecsctl attach $id; echo $?
 id=$(ecsctl run -di -l $GROUP $IMAGE sh -c 'cat; echo closed; sleep 5')
 ecsctl attach $id </dev/null | { read; echo two | ecsctl attach $id; echo $?; }`)
-	s.prints(t, "one\n0\none\n125\none\n125\ntwo\none\n0\none\n0\nclosed\n125\n")
-	if got := strings.Count(s.stderr.String(), "the input was not delivered"); got != 3 {
-		t.Errorf("got %q, want three messages", &s.stderr)
+	s.Prints(t, "one\n0\none\n125\none\n125\ntwo\none\n0\none\n0\nclosed\n125\n")
+	if got := strings.Count(s.Errors.String(), "the input was not delivered"); got != 3 {
+		t.Errorf("got %q, want three messages", &s.Errors)
 	}
 }

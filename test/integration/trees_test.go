@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	harness "ecs/test/harness/cluster"
 )
 
 // randomTree fills a new directory. Its files have that many bytes in all. Its links stay inside it,
@@ -133,13 +135,13 @@ func TestRandomTreesComeBackEqual(t *testing.T) {
 			}
 			want, before, name := describeTree(t, home+"/src"), outside(), fmt.Sprintf("tree-%d", rand.Uint32())
 
-			_, said, status := c.ecsctl("run", "--name", name, "-u", []string{"root", "4242"}[seed%2], "--file", home+"/src:/srv/tree", "--output", "/srv/tree:"+home+"/to/new", busybox, "true")
+			_, said, status := c.Ecsctl("run", "--name", name, "-u", []string{"root", "4242"}[seed%2], "--file", home+"/src:/srv/tree", "--output", "/srv/tree:"+home+"/to/new", harness.Busybox, "true")
 			if status == 0 {
 				wantSameTree(t, "run", describeTree(t, home+"/to/new"), want)
 			} else if !hostile || status != 125 || !strings.Contains(said, "lead out of the copied files") {
 				t.Errorf("run: got status %d, %s", status, said)
 			}
-			if _, said, status = c.ecsctl("cp", name+":/srv/tree/.", home+"/to/used"); status == 0 {
+			if _, said, status = c.Ecsctl("cp", name+":/srv/tree/.", home+"/to/used"); status == 0 {
 				got := describeTree(t, home+"/to/used")
 				got["."] = want["."] // a destination that exists keeps its mode
 				wantSameTree(t, "cp", got, want)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
 )
 
 // v1Body returns a task in the format of one of the two versions.
@@ -29,12 +30,12 @@ func TestV1EndsAsTheContractSays(t *testing.T) {
 	c := sharedCluster(t)
 	for i, path := range []string{"/v1.1/tasks", "/v1.1/tasks/", "/v1.0/tasks", "/v1.0/tasks/"} {
 		version := path[:5]
-		status, header, body := c.call(i, http.MethodPost, path, v1Body(version, busybox, "no-such-program"), api.HeaderCID, "old-client-1")
-		if p := problem(t, header, body); status != http.StatusUnprocessableEntity || p.Code != api.Code(api.OutcomeStartFailed) || header.Get(api.HeaderCID) != "old-client-1" {
+		status, header, body := c.Call(i, http.MethodPost, path, v1Body(version, harness.Busybox, "no-such-program"), api.HeaderCID, "old-client-1")
+		if p := harness.Problem(t, header, body); status != http.StatusUnprocessableEntity || p.Code != api.Code(api.OutcomeStartFailed) || header.Get(api.HeaderCID) != "old-client-1" {
 			t.Errorf("%s: got %d %s of %q, want 422 start_failed", path, status, p.Code, header.Get(api.HeaderCID))
 		}
-		status, header, body = c.call(i, http.MethodPost, path, v1Body(version, "ecs-test/no-such-image:1", "true"))
-		if p := problem(t, header, body); status != http.StatusNotFound && status != http.StatusBadGateway {
+		status, header, body = c.Call(i, http.MethodPost, path, v1Body(version, "ecs-test/no-such-image:1", "true"))
+		if p := harness.Problem(t, header, body); status != http.StatusNotFound && status != http.StatusBadGateway {
 			t.Errorf("%s: got %d %s for an image that does not exist", path, status, p.Code)
 		}
 		for text, want := range map[string]int{
@@ -46,11 +47,11 @@ func TestV1EndsAsTheContractSays(t *testing.T) {
 			``:   http.StatusBadRequest,
 			`{"docker_image":"` + strings.Repeat("x", 5<<10) + `"}`: http.StatusRequestEntityTooLarge,
 		} {
-			if status, header, body := c.call(i, http.MethodPost, path, text); status != want || problem(t, header, body).CID == "" {
+			if status, header, body := c.Call(i, http.MethodPost, path, text); status != want || harness.Problem(t, header, body).CID == "" {
 				t.Errorf("%s %.60s: got %d %s, want %d", path, text, status, body, want)
 			}
 		}
-		if status, header, _ := c.call(i, http.MethodGet, path, nil); status != http.StatusMethodNotAllowed || !strings.Contains(header.Get("Allow"), http.MethodPost) {
+		if status, header, _ := c.Call(i, http.MethodGet, path, nil); status != http.StatusMethodNotAllowed || !strings.Contains(header.Get("Allow"), http.MethodPost) {
 			t.Errorf("GET %s: got %d, Allow %q", path, status, header.Get("Allow"))
 		}
 	}
@@ -71,13 +72,13 @@ func TestV1TaskThatIsCancelledIsAConflict(t *testing.T) {
 	waited := make(chan ended, 1)
 	go func() {
 		var e ended
-		e.status, e.header, e.body = c.call(0, http.MethodPost, "/v1.1/tasks", v1Body("/v1.1", busybox, "sleep", "300"), api.HeaderCID, cid)
+		e.status, e.header, e.body = c.Call(0, http.MethodPost, "/v1.1/tasks", v1Body("/v1.1", harness.Busybox, "sleep", "300"), api.HeaderCID, cid)
 		waited <- e
 	}()
 	var id string
-	within(t, 30*time.Second, "the task runs", func() bool {
+	harness.Within(t, 30*time.Second, "the task runs", func() bool {
 		var list api.TaskList
-		_, _, body := c.get(1, "/v2/tasks?state=running")
+		_, _, body := c.Get(1, "/v2/tasks?state=running")
 		if json.Unmarshal(body, &list) != nil {
 			return false
 		}
@@ -88,11 +89,11 @@ func TestV1TaskThatIsCancelledIsAConflict(t *testing.T) {
 		}
 		return id != ""
 	})
-	if status, _, body := c.call(1, http.MethodPost, "/v2/tasks/"+id+"/cancel", nil); status >= 300 {
+	if status, _, body := c.Call(1, http.MethodPost, "/v2/tasks/"+id+"/cancel", nil); status >= 300 {
 		t.Fatalf("cancel: got %d %s", status, body)
 	}
 	e := <-waited
-	if p := problem(t, e.header, e.body); e.status != http.StatusConflict || p.Code != api.Code(api.OutcomeCancelled) || p.Task != id {
+	if p := harness.Problem(t, e.header, e.body); e.status != http.StatusConflict || p.Code != api.Code(api.OutcomeCancelled) || p.Task != id {
 		t.Errorf("got %d %s of task %s, want 409 cancelled of %s", e.status, p.Code, p.Task, id)
 	}
 }
@@ -101,7 +102,7 @@ func TestV1ProgramThatRunsOutOfMemoryExitsWith137(t *testing.T) {
 	t.Parallel()
 	needsNetwork(t)
 	c := sharedCluster(t)
-	got := c.v1(t, 0, busybox, "sh", "-c", "x=$(head -c 700000000 /dev/zero | tr '\\0' x); y=$x$x; echo $y | wc -c")
+	got := c.v1(t, 0, harness.Busybox, "sh", "-c", "x=$(head -c 700000000 /dev/zero | tr '\\0' x); y=$x$x; echo $y | wc -c")
 	if got.ExitCode != 137 {
 		t.Errorf("got exit %d with %s, want 137", got.ExitCode, got.Stderr)
 	}
@@ -112,8 +113,8 @@ func TestV1HealthSaysWhatItLookedAt(t *testing.T) {
 	c := sharedCluster(t)
 	for _, version := range []string{"/v1.0", "/v1.1"} {
 		for _, form := range []string{"", "?quick=true", "?quick=false"} {
-			status, header, body := c.get(0, version+"/_health"+form)
-			got := decodeJSON[api.HealthV1](t, body)
+			status, header, body := c.Get(0, version+"/_health"+form)
+			got := harness.DecodeJSON[api.HealthV1](t, body)
 			if status != http.StatusOK || got.Status != "green" || !strings.HasSuffix(got.Links.Self.Href, version+"/_health") || header.Get("Content-Type") != "application/json" {
 				t.Errorf("%s%s: got %d %s", version, form, status, body)
 			}
@@ -130,12 +131,12 @@ func TestV1HealthSaysWhatItLookedAt(t *testing.T) {
 			}
 		}
 		for _, bad := range []string{"?quick=", "?quick=1", "?quick=TRUE"} {
-			if status, _, body := c.get(0, version+"/_health"+bad); status != http.StatusBadRequest {
+			if status, _, body := c.Get(0, version+"/_health"+bad); status != http.StatusBadRequest {
 				t.Errorf("%s%s: got %d %s, want 400", version, bad, status, body)
 			}
 		}
-		status, _, body := c.get(0, version+"/_version")
-		if v := decodeJSON[api.VersionV1](t, body); status != http.StatusOK || v.Version == "" || !strings.HasSuffix(v.Links.Self.Href, version+"/_version") {
+		status, _, body := c.Get(0, version+"/_version")
+		if v := harness.DecodeJSON[api.VersionV1](t, body); status != http.StatusOK || v.Version == "" || !strings.HasSuffix(v.Links.Self.Href, version+"/_version") {
 			t.Errorf("%s/_version: got %d %s", version, status, body)
 		}
 	}

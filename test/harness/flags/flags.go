@@ -10,12 +10,12 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/test/released/releases"
+	"ecs/test/compat/released/releases"
 )
 
 // released has a folder for each release, with a list for each program. The path is relative
 // to the program's package.
-const released = "../../test/released/testdata"
+const released = "../../test/compat/released/testdata"
 
 var record = flag.String("record", "", "write the program's flags to this `DIRECTORY` instead of comparing them")
 

@@ -1,5 +1,5 @@
 // Package machines makes the instances of the stand-in gcefake real: each is a machine of its
-// own (see ecs/test/machine/container) with a metadata server, on a network from which it
+// own (see ecs/test/harness/machine/container) with a metadata server, on a network from which it
 // reaches only the others and the stand-in. A haproxy is the load balancer of a forwarding
 // rule.
 //
@@ -22,7 +22,7 @@ import (
 
 	gcefake "ecs/test/fake/gce"
 	"ecs/test/fake/gce/machines/metadata"
-	"ecs/test/machine/container"
+	"ecs/test/harness/machine/container"
 )
 
 // The numbers of addresses in the network. Number 1 is the host's.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"ecs/test/machine/container"
+	"ecs/test/harness/machine/container"
 )
 
 // scriptRunner does what Google's guest agent does with the start-up script: see

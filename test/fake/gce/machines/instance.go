@@ -9,7 +9,7 @@ import (
 	"google.golang.org/api/compute/v1"
 
 	"ecs/test/fake/gce/machines/metadata"
-	"ecs/test/machine/container"
+	"ecs/test/harness/machine/container"
 )
 
 // Google cuts the power of a machine that has not ended this long after the power button was

@@ -1,0 +1,67 @@
+package released
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"ecs/test/compat/released/releases"
+)
+
+// release gives access to the files of a release in testdata.
+type release releases.Release
+
+// each runs a subtest for every release.
+func each(t *testing.T, test func(*testing.T, release)) {
+	t.Helper()
+	releases.Each(t, func(t *testing.T, r releases.Release) { test(t, release(r)) })
+}
+
+// A folder that is missing in the list of releases would never be tested.
+func TestEveryRecordedReleaseIsListed(t *testing.T) {
+	found, err := filepath.Glob(filepath.Join("testdata", "*", openAPI))
+	var want []string
+	for _, r := range releases.All() {
+		want = append(want, release(r).path(openAPI))
+	}
+	if slices.Sort(want); err != nil || !slices.Equal(found, want) {
+		t.Errorf("got %v, want those of package releases, %v: %v", found, want, err)
+	}
+}
+
+func (r release) path(name string) string { return filepath.Join("testdata", r.Commit, name) }
+
+func (r release) has(name string) bool { return !slices.Contains(r.Lacks, name) }
+
+func (r release) read(t *testing.T, name string) []byte {
+	t.Helper()
+	text, err := os.ReadFile(r.path(name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
+
+func readJSON[T any](t *testing.T, r release, name string) (v T) {
+	t.Helper()
+	if err := json.Unmarshal(r.read(t, name), &v); err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+	return v
+}
+
+// unpack returns a directory with the files of the killed cluster.
+func (r release) unpack(t *testing.T) string {
+	t.Helper()
+	dir := filepath.Join(t.TempDir(), "dev")
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command("tar", "-xzSf", r.path("cluster-killed.tar.gz"), "-C", dir).CombinedOutput(); err != nil {
+		t.Fatalf("unpack the killed cluster: %v\n%s", err, out)
+	}
+	return dir
+}

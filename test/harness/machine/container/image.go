@@ -1,0 +1,121 @@
+package container
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+
+	"ecs/test/harness/lock"
+)
+
+// Release is one of Debian's.
+type Release string
+
+// The releases that machines have.
+const (
+	Bookworm Release = "bookworm" // 12
+	Trixie   Release = "trixie"   // 13
+)
+
+// packages are what a machine has beside Debian's essential ones and apt.
+func (r Release) packages() string {
+	list := "systemd,systemd-sysv,dbus,iproute2,iptables,procps,ca-certificates,curl,docker.io"
+	if r == Bookworm {
+		return list
+	}
+	return list + ",docker-cli" // a part of docker.io until then
+}
+
+// bootID gives each start of a machine a boot id of its own: a container has its
+// host's, by which agent and fence would recognise the boot before.
+const bootID = `[Unit]
+Description=A boot id of this machine's own
+DefaultDependencies=no
+Before=sysinit.target systemd-journald.service
+[Service]
+Type=oneshot
+ExecStart=/bin/sh -c 'cat /proc/sys/kernel/random/uuid >/run/boot_id; mount --bind /run/boot_id /proc/sys/kernel/random/boot_id'
+[Install]
+WantedBy=sysinit.target
+`
+
+// customise gets the directory of the new file system as $1. The kernel's modules are
+// the host's business.
+const customise = `cat >"$1/etc/systemd/system/boot-id.service" <<'END'
+` + bootID + `END
+systemctl --quiet --root="$1" enable boot-id.service
+systemctl --quiet --root="$1" mask systemd-modules-load.service`
+
+// recipe are mmdebstrap's arguments but for the output and the mirror.
+func recipe(release Release) []string {
+	args := []string{"--quiet", "--variant=apt", "--include=" + release.packages(), "--dpkgopt=force-unsafe-io", `--aptopt=Acquire::Languages "none"`,
+		"--customize-hook=" + customise}
+	for _, path := range []string{"doc", "man", "locale", "info"} {
+		args = append(args, "--dpkgopt=path-exclude=/usr/share/"+path+"/*")
+	}
+	return append(args, string(release))
+}
+
+// EnsureImage makes the image of machines where there is none of this recipe, in about
+// a minute, and gives its name. test/scripts/run removes it, as it does all test images.
+func EnsureImage(ctx context.Context, release Release) (string, error) {
+	unlock, err := lock.Take(ctx, "machine of Debian "+string(release))
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	args := recipe(release)
+	sum := sha256.Sum256([]byte(strings.Join(args, "\x00")))
+	name := fmt.Sprintf("ecs-test/machine:%s-%x", release, sum[:4])
+	if exec.CommandContext(ctx, "docker", "image", "inspect", name).Run() == nil {
+		return name, nil
+	}
+	if _, err := exec.LookPath("mmdebstrap"); err != nil {
+		return "", errors.New("mmdebstrap is missing; run: test/scripts/setup/tools.sh mmdebstrap")
+	}
+	args = append(args, "-")
+	if mirror := debianMirror(ctx); mirror != "" {
+		args = append(args, mirror)
+	}
+	var said, told bytes.Buffer
+	build := exec.CommandContext(ctx, "mmdebstrap", args...)
+	load := exec.CommandContext(ctx, "docker", "import", "-", name)
+	build.Stderr, load.Stderr = &said, &told
+	// It removes its files when it is interrupted.
+	build.Cancel, build.WaitDelay = func() error { return build.Process.Signal(os.Interrupt) }, 30*time.Second
+	archive, err := build.StdoutPipe()
+	if err != nil {
+		return "", err
+	}
+	load.Stdin = archive
+	if err := build.Start(); err != nil {
+		return "", err
+	}
+	loaded := load.Run()
+	if err := build.Wait(); err != nil {
+		// What there is of it was imported all the same.
+		_ = exec.CommandContext(ctx, "docker", "rmi", name).Run()
+		return "", fmt.Errorf("make a file system: mmdebstrap: %w: %s", err, said.String())
+	}
+	if loaded != nil {
+		return "", fmt.Errorf("import the file system: %w: %s", loaded, told.String())
+	}
+	return name, nil
+}
+
+// debianMirror is the one that this machine's apt uses; empty: it uses none of Debian.
+func debianMirror(ctx context.Context) string {
+	out, _ := exec.CommandContext(ctx, "apt-get", "indextargets", "--format", "$(REPO_URI)").Output()
+	for uri := range strings.FieldsSeq(string(out)) {
+		if strings.HasSuffix(strings.TrimSuffix(uri, "/"), "/debian") {
+			return uri
+		}
+	}
+	return ""
+}

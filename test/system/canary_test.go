@@ -1,0 +1,159 @@
+//go:build full
+
+package system
+
+import (
+	"archive/tar"
+	"bytes"
+	"crypto/rand"
+	"encoding/base64"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
+)
+
+// canaries are random texts, by the way in which a caller hands them over.
+type canaries map[string]string
+
+// found returns the ways whose text is in b, as it is or in base64.
+func (all canaries) found(b []byte) (ways []string) {
+	for way, text := range all {
+		for shift := range 3 {
+			// The characters at both ends depend on what is around the text.
+			coded := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("x", shift) + text))
+			if bytes.Contains(b, []byte(text)) || bytes.Contains(b, []byte(coded[4:len(coded)-4])) {
+				ways = append(ways, way)
+				break
+			}
+		}
+	}
+	return ways
+}
+
+// inFiles looks into every file of a directory, and returns where it has found what.
+func (all canaries) inFiles(t *testing.T, dir string) (places []string) {
+	t.Helper()
+	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+		if err != nil || !e.Type().IsRegular() {
+			return nil // daemons remove files meanwhile
+		}
+		b, err := os.ReadFile(path)
+		if err != nil {
+			return nil
+		}
+		if ways := all.found(b); len(ways) > 0 {
+			places = append(places, path+" contains "+strings.Join(ways, ", "))
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return places
+}
+
+// logEverything restarts all nodes with the log level debug.
+func (c *cluster) logEverything(t *testing.T) {
+	t.Helper()
+	for _, n := range slices.Clone(c.Nodes) {
+		file := filepath.Join(c.Dir, n.Name, "config.yaml")
+		settings, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		louder := bytes.Replace(settings, []byte("log_level: info"), []byte("log_level: debug"), 1)
+		if bytes.Equal(louder, settings) {
+			t.Fatalf("%s has no log level", file)
+		}
+		if err := os.WriteFile(file, louder, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		harness.Signal(t, n.PID, syscall.SIGKILL)
+		c.Restart(t, n)
+	}
+	harness.Within(t, time.Minute, "the cluster has a leader", func() bool {
+		status, _, _ := c.Get(0, "/v2/nodes")
+		return status == http.StatusOK
+	})
+	c.ready(t)
+}
+
+// TestSecretsAreNowhere hands over secrets in every way that there is, and looks for them in
+// answers, in the engine's description of the container, in logs and in all data directories.
+func TestSecretsAreNowhere(t *testing.T) {
+	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a")
+	c.logEverything(t)
+	all := canaries{}
+	for _, way := range []string{"secret_env", "registry_auth", "stdin", "files", "sent files"} {
+		all[way] = "canary-" + rand.Text()
+	}
+	open := canaries{"env": "canary-" + rand.Text()} // it is no secret
+	client, err := api.New(c.Endpoints, c.Key, c.Secret)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	stdin := api.NewContent([]byte(all["stdin"]))
+	task := c.Start(t, 0, api.TaskRequest{Image: harness.Busybox, Retention: api.Duration(time.Second),
+		Command: harness.Sh(`read line; [ "$line$SECRET$(cat /given /sent)" ] && wc -c /given /sent && exec sleep 1h`),
+		Env:     []string{"OPEN=" + open["env"]}, SecretEnv: []string{"SECRET=" + all["secret_env"]}, RegistryAuth: &api.RegistryAuth{Username: "u", Password: all["registry_auth"]},
+		Stdin: &stdin, Files: []api.File{{Path: "/given", Content: api.NewContent([]byte(all["files"]))}}, AwaitFiles: true})
+	err = client.SendFiles(t.Context(), task.ID, func(w io.Writer) error {
+		to, text := tar.NewWriter(w), all["sent files"]
+		if err := to.WriteHeader(&tar.Header{Name: "sent", Mode: 0o600, Size: int64(len(text))}); err != nil {
+			return err
+		}
+		if _, err := io.WriteString(to, text); err != nil {
+			return err
+		}
+		return to.Close()
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	harness.Within(t, time.Minute, "the program runs", func() bool { return c.Task(0, task.ID).State == api.StateRunning })
+
+	look := func(when string) {
+		t.Helper()
+		for _, path := range []string{"/v2/tasks/" + task.ID, "/v2/tasks", "/v2/tasks/" + task.ID + "/output"} {
+			_, _, body := c.Get(0, path)
+			if ways := all.found(body); len(ways) > 0 {
+				t.Errorf("%s, the answer to %s contains %s", when, path, strings.Join(ways, ", "))
+			}
+		}
+		if places := all.inFiles(t, c.Dir); len(places) > 0 {
+			t.Errorf("%s:\n%s", when, strings.Join(places, "\n"))
+		}
+		if len(open.inFiles(t, c.Dir)) == 0 {
+			t.Errorf("%s: an ordinary variable is not found either, want it in the Raft log", when)
+		}
+	}
+	look("while it runs")
+	described, err := exec.Command("docker", "inspect", c.ContainerID(t, task.ID)).Output()
+	if err != nil || !bytes.Contains(described, []byte(task.ID)) {
+		t.Fatalf("docker inspect: got %.200s, %v", described, err)
+	}
+	if ways := all.found(described); len(ways) > 0 {
+		t.Errorf("docker inspect shows %s", strings.Join(ways, ", "))
+	}
+
+	if status, _, body := c.Call(0, http.MethodPost, "/v2/tasks/"+task.ID+"/cancel", nil); status >= 300 {
+		t.Fatalf("cancel: got %d %s", status, body)
+	}
+	harness.Within(t, time.Minute, "the task is deleted", func() bool {
+		status, _, _ := c.Get(0, "/v2/tasks/"+task.ID)
+		return status == http.StatusNotFound
+	})
+	look("after the end")
+}

@@ -1,0 +1,279 @@
+//go:build full
+
+package machine_test
+
+import (
+	"bytes"
+	"context"
+	"debug/elf"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+
+	"ecs/test/harness/machine"
+	"ecs/test/images"
+)
+
+// packages are what `make dist` makes for an architecture. All tests use the same.
+type packages struct {
+	dir     string
+	wait    func() error // ends with the build
+	checked bool
+}
+
+var built = struct {
+	ctx    context.Context // ends builds that nobody waits for
+	dir    string
+	byArch map[string]*packages
+}{byArch: map[string]*packages{}}
+
+var architectures = flag.String("architectures", runtime.GOARCH, "the `LIST` of architectures whose packages TestPackages checks")
+
+func TestMain(m *testing.M) {
+	os.Exit(func() int {
+		var err error
+		if built.dir, err = os.MkdirTemp("", "packages-"); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			return 1
+		}
+		defer os.RemoveAll(built.dir)
+		ctx, cancel := context.WithCancel(context.Background())
+		built.ctx = ctx
+		defer func() {
+			cancel()
+			for _, p := range built.byArch {
+				_ = p.wait()
+			}
+		}()
+		return m.Run()
+	}())
+}
+
+// TestPackages checks only this machine's architecture by default, because Go needs minutes to compile
+// everything for another one. `make test-dist` checks all.
+func TestPackages(t *testing.T) {
+	for arch := range strings.SplitSeq(*architectures, ",") {
+		buildPackages(t, arch)()
+	}
+}
+
+// buildPackages begins to build the packages for an architecture, if no test has done so
+// yet. The function that it returns waits for them, and gives their directory.
+func buildPackages(t *testing.T, arch string) (done func() string) {
+	t.Helper()
+	p := built.byArch[arch]
+	if p == nil {
+		p = &packages{dir: filepath.Join(built.dir, arch)}
+		var said bytes.Buffer
+		// Machines that boot and run beside it come first.
+		cmd := exec.CommandContext(built.ctx, "nice", "../../../ops/package/dist", p.dir, arch)
+		// `make test-all` has VERSION set to a commit, which may begin with a letter. No package's
+		// version does.
+		cmd.Env = append(os.Environ(), "VERSION=")
+		cmd.Stdout, cmd.Stderr = &said, &said
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		p.wait = sync.OnceValue(func() error {
+			if err := cmd.Wait(); err != nil {
+				return fmt.Errorf("build packages: %w\n%s", err, said.String())
+			}
+			return nil
+		})
+		built.byArch[arch] = p
+	}
+	return func() string {
+		t.Helper()
+		if err := p.wait(); err != nil {
+			t.Fatal(err)
+		}
+		if !p.checked {
+			p.checked = true
+			checkPackages(t, p.dir, arch)
+		}
+		return p.dir
+	}
+}
+
+// checkPackages looks for what Debian's policy asks of every package, and for the rest of
+// what `make dist` makes.
+func checkPackages(t *testing.T, dir, arch string) {
+	t.Helper()
+	for kind, want := range map[string]int{"*.deb": 3, "*.tar.gz": 1, "*.tar": 2} {
+		if found, err := filepath.Glob(dir + "/" + kind); err != nil || len(found) != want {
+			t.Errorf("got %v, %v, want %d of %s", found, err, want, kind)
+		}
+	}
+	for _, name := range []string{"ecs-control", "ecs-agent", "ecsctl"} {
+		found, err := filepath.Glob(dir + "/" + name + "_*.deb")
+		if err != nil || len(found) != 1 {
+			t.Fatalf("got %v, %v, want one package %s", found, err, name)
+		}
+		root := t.TempDir()
+		out, err := exec.Command("sh", "-ec", `dpkg-deb --field "$1" Package Architecture; dpkg-deb --contents "$1"; dpkg-deb --extract "$1" "$2"`, "sh", found[0], root).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", found[0], err, out)
+		}
+		if want := "Package: " + name + "\nArchitecture: " + arch + "\n"; !strings.HasPrefix(string(out), want) {
+			t.Errorf("%s: got %s, want %s", found[0], out, want)
+		}
+		for line := range strings.Lines(string(out)) {
+			if f := strings.Fields(line); len(f) == 6 && (f[1] != "root/root" || f[0][5] == 'w' || f[0][8] == 'w') {
+				t.Errorf("%s: others than root may write: %s", name, line)
+			}
+		}
+		if _, err := os.Stat(root + "/usr/share/doc/" + name + "/copyright"); err != nil {
+			t.Error(err)
+		}
+		programs, err := os.ReadDir(root + "/usr/bin")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, p := range programs {
+			if pages, _ := filepath.Glob(root + "/usr/share/man/man?/" + p.Name() + ".?.gz"); len(pages) != 1 {
+				t.Errorf("%s has the manual pages %v, want one", p.Name(), pages)
+			}
+			checkProgram(t, root+"/usr/bin/"+p.Name(), arch)
+		}
+	}
+}
+
+// checkProgram wants a static program for an architecture.
+func checkProgram(t *testing.T, file, arch string) {
+	t.Helper()
+	program, err := elf.Open(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer program.Close()
+	libraries, err := program.ImportedLibraries()
+	want := map[string]elf.Machine{"amd64": elf.EM_X86_64, "arm64": elf.EM_AARCH64}[arch]
+	if program.Machine != want || err != nil || len(libraries) != 0 {
+		t.Errorf("%s: got a program for %s with the libraries %v, %v, want one for %s without any", file, program.Machine, libraries, err, want)
+	}
+}
+
+// loadImages runs the container images on the machine's engine.
+func loadImages(t *testing.T, m *machine.Machine, packages string) {
+	t.Helper()
+	for _, name := range []string{"ecs-control", "ecsctl"} {
+		found, err := filepath.Glob(packages + "/" + name + "-image_*.tar")
+		if err != nil || len(found) != 1 {
+			t.Fatalf("got %v, %v, want one image of %s", found, err, name)
+		}
+		m.Copy(found[0], "/root/image.tar")
+		m.Run(`name=$(docker load --quiet --input /root/image.tar | sed 's/Loaded image: //'); rm /root/image.tar
+			docker run --detach --name image "$name" --version; docker wait image; docker logs image | grep ^` + name + `; docker rm --volumes image; docker rmi "$name"`)
+	}
+}
+
+// install installs the packages as an operator does, and sees the daemons wait.
+func install(t *testing.T, m *machine.Machine, packages string) {
+	t.Helper()
+	debs, err := filepath.Glob(packages + "/*.deb")
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.Run("mkdir /root/packages")
+	for _, deb := range debs {
+		m.Copy(deb, "/root/packages/")
+	}
+	m.Run("apt-get install --yes /root/packages/*.deb </dev/null")
+	for _, unit := range []string{"ecs-control", "ecs-agent"} {
+		m.Run("systemctl is-enabled " + unit)
+		m.Await(within, "systemctl is-active "+unit+" && journalctl --unit "+unit+" | grep 'waiting for ecsctl'")
+	}
+	m.Run("systemctl is-enabled ecs-fence && systemctl is-active ecs-fence")
+}
+
+// upgrade installs the packages once more, which to dpkg is an upgrade like any other.
+func upgrade(t *testing.T, m *machine.Machine) {
+	t.Helper()
+	const pids = "systemctl show --property MainPID --value ecs-control ecs-agent ecs-fence"
+	before := strings.Fields(m.Run(pids))
+	m.Run("dpkg --install /root/packages/*.deb </dev/null") // where it asks, it fails
+	for i, pid := range strings.Fields(m.Run(pids)) {
+		if pid == before[i] || pid == "0" {
+			t.Errorf("after an upgrade daemon %d of 3 is process %s, which was %s, want another one", i+1, pid, before[i])
+		}
+	}
+	if got := m.Run("cat /etc/ecs/control.yaml"); got != strings.TrimSpace(controlSettings) {
+		t.Errorf("an upgrade has changed the settings: %s", got)
+	}
+}
+
+// removeAgent removes the agent's package while a task runs.
+func removeAgent(t *testing.T, m *machine.Machine) {
+	t.Helper()
+	m.Run(as + "ecsctl run --detach " + images.Busybox + " sleep 300")
+	m.Await(within, "docker ps --quiet | grep .")
+	m.Run("apt-get remove --yes ecs-agent </dev/null")
+	if left := m.Run("docker ps --all --quiet; docker network ls --quiet --filter label=ecs.cluster; pgrep --list-full 'ecs-(agent|fence|init)' || true; iptables-save | grep ecs || true"); left != "" {
+		t.Errorf("the removed agent has left this running or in the engine:\n%s", left)
+	}
+	m.Run("test -e /etc/ecs/agent.yaml -a -e /etc/ecs/agent.key -a -e /var/lib/ecs/agent/node-id")
+}
+
+// purge leaves nothing of either package.
+func purge(t *testing.T, m *machine.Machine) {
+	t.Helper()
+	m.Run("apt-get purge --yes ecs-agent </dev/null")
+	m.Run("test -e /etc/ecs/ca.crt -a -e /etc/ecs/gossip.key -a -e /var/lib/ecs/control/node-id")
+	m.Run("rm /etc/ecs/away* || true; apt-get purge --yes ecs-control ecsctl </dev/null")
+	if left := m.Run("find /etc/ecs /var/lib/ecs /var/log/ecs /run/ecs /usr/bin/ecs* /etc/systemd/system -name '*ecs*' 2>/dev/null || true; systemctl list-units --all --plain --no-legend 'ecs*'"); left != "" {
+		t.Errorf("purged packages have left:\n%s", left)
+	}
+}
+
+// TestVersionsAreOrdered makes commits and asks dpkg about the versions of their packages.
+func TestVersionsAreOrdered(t *testing.T) {
+	clone := t.TempDir()
+	run := func(name string, args ...string) string {
+		t.Helper()
+		cmd := exec.Command(name, args...)
+		cmd.Dir = clone
+		cmd.Env = append(os.Environ(), "GIT_AUTHOR_NAME=a", "GIT_AUTHOR_EMAIL=a@ecs.invalid", "GIT_COMMITTER_NAME=a", "GIT_COMMITTER_EMAIL=a@ecs.invalid")
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s %s: %v\n%s", name, args, err, out)
+		}
+		return strings.TrimSpace(string(out))
+	}
+	script, err := os.ReadFile("../../../ops/package/version")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.MkdirAll(clone+"/ops/package", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(clone+"/ops/package/version", script, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	version := func() string { return run("ops/package/version") }
+	commit := func(at string) {
+		run("git", "add", "--all")
+		t.Setenv("GIT_COMMITTER_DATE", at)
+		run("git", "commit", "--quiet", "--allow-empty", "--message", "x")
+	}
+	run("git", "init", "--quiet")
+	commit("2026-12-20T23:30:00-0100")
+	versions := []string{version()}
+	if err := os.WriteFile(clone+"/new", nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	versions = append(versions, version())
+	commit("2026-12-21T00:30:01+0000") // a second later
+	versions = append(versions, version(), "1.0.0")
+	if !strings.HasPrefix(versions[0], "0.20261221003000+g") {
+		t.Errorf("got version %s, want 0.20261221003000+gHASH", versions[0])
+	}
+	for i := range len(versions) - 1 {
+		run("dpkg", "--compare-versions", versions[i], "lt", versions[i+1])
+	}
+}

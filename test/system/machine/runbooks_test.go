@@ -1,0 +1,101 @@
+//go:build full
+
+package machine_test
+
+import (
+	"context"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"ecs/test/harness/runbook"
+	"ecs/test/images"
+)
+
+// newerPackages repacks the packages as those of a later version, without compression because
+// that is what takes long.
+const newerPackages = `mkdir new
+for file in ./*.deb; do
+	rm -rf unpacked
+	dpkg-deb --raw-extract $file unpacked
+	sed -i 's/^Version: .*/&.1/' unpacked/DEBIAN/control
+	dpkg-deb --root-owner-group -Znone --build unpacked new/$file >/dev/null
+done`
+
+// crash ends a control node at once, and keeps it from starting again.
+const crash = "systemctl kill --signal=KILL ecs-control; systemctl stop ecs-control"
+
+// asNew makes a machine that has left its cluster like one on which the packages were just
+// installed.
+const asNew = `systemctl stop ecs-control ecs-agent
+rm -rf /var/lib/ecs/control/* /var/lib/ecs/agent/*
+find /etc/ecs -type f ! -name control.yaml ! -name agent.yaml -delete
+systemctl start ecs-control ecs-agent`
+
+// reader runs the pages for operators on the machines. Commands for any computer run on the
+// first one.
+func (c *threeMachines) reader(t *testing.T) *runbook.Runner {
+	t.Helper()
+	pages, err := filepath.Glob("../../../ops/runbooks/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := runbook.NewRunner(t, runbook.Machines, func(ctx context.Context, host, script string) (string, error) {
+		m := c.machines[0]
+		if host == "" {
+			script = c.use + script
+		} else {
+			m = c.machines[host[1]-'1'] // m1 to m3
+		}
+		return m.TryContext(ctx, "cd /root\n"+script)
+	}, append(pages, "../../../docs/first-cluster.md")...)
+	for i, m := range c.machines {
+		r.Names["10.0.0."+string(rune('1'+i))] = m.Address()
+	}
+	r.Names["_amd64"] = "_" + runtime.GOARCH
+	r.Names["busybox"] = images.Busybox
+	return r
+}
+
+// runbooks runs the commands of the runbooks that need systemd or several machines, in an order
+// in which each finds the cluster as its page says. test/integration runs the others.
+func (c *threeMachines) runbooks(r *runbook.Runner) {
+	m1, m2, m3 := c.machines[0], c.machines[1], c.machines[2]
+	r.Run("keys-and-certificates.md", "The first admin key")
+	r.Run("backup.md", "Back up the cluster")
+	cid := m1.Run(c.use + "ECS_ENDPOINT=${ECS_ENDPOINT%%,*}; ecsctl run " + images.Busybox + " true; ecsctl tasks show --last | sed -n 's/Correlation id: *//p'")
+	r.Names["bd9027555edebdb08c5597caa021fab2"] = cid
+	r.Run("follow-one-request.md", "Who did what")
+
+	m2.Run("cd /root\n" + newerPackages)
+	r.Run("upgrade.md", "Upgrade the control nodes")
+	m3.Run("systemctl stop docker.socket docker")
+	r.Run("README.md", "An agent takes no tasks")
+
+	m3.Run("systemctl stop ecs-control; mount -t tmpfs -o size=400m,mode=700,uid=$(id -u ecs),gid=$(id -g ecs) disk /var/lib/ecs/control")
+	r.Run("README.md", "The data of one control node is lost")
+	m3.Run("! cat /dev/zero >/var/lib/ecs/control/core")
+	r.Run("README.md", "A control node's health check fails")
+	r.Run("README.md", "A disk is full")
+
+	r.Run("size.md", "Service a machine")
+	r.Run("size.md", "Remove a machine")
+	m3.Run(asNew)
+	r.Run("size.md", "Add a machine")
+
+	all(c.t, c.machines[1:], crash)
+	r.Run("README.md", "No leader")
+	all(c.t, c.machines[1:], crash)
+	r.Run("README.md", "Lost majority")
+
+	all(c.t, c.machines[:2], "systemctl stop ecs-control")
+	m3.Run(asNew)
+	saved := strings.TrimSpace(m1.Run("ls /var/backups/ecs/*.backup"))
+	for from, to := range map[string]string{saved: "ecs-ecs-20261220T212505Z.backup", "/root/backup.key": "backup.key"} {
+		file := filepath.Join(c.t.TempDir(), to)
+		m1.Fetch(from, file)
+		m3.Copy(file, "/root/"+to)
+	}
+	r.Run("backup.md", "Restore the cluster")
+}

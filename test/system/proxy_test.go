@@ -1,0 +1,78 @@
+//go:build full
+
+package system
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// behindProxy starts haproxy in front of a control node, with more lines of settings. It returns the
+// variable that makes ecsctl use it.
+func (c *cluster) behindProxy(t *testing.T, settings string) string {
+	t.Helper()
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	socket, err := listener.File()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer socket.Close()
+	file := filepath.Join(t.TempDir(), "haproxy.cfg")
+	text := fmt.Sprintf("global\nmaxconn 100\nlisten ecs\nbind fd@3\nmode http\ntimeout connect 5s\ntimeout client 1m\nserver control %s\n%s\n",
+		strings.TrimPrefix(c.Endpoints[0], "http://"), settings)
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	proxy := exec.CommandContext(t.Context(), "haproxy", "-db", "-f", file)
+	proxy.ExtraFiles, proxy.Stderr = []*os.File{socket}, t.Output()
+	if err := proxy.Start(); err != nil {
+		t.Fatalf("%v; run: test/scripts/setup/tools.sh haproxy", err)
+	}
+	t.Cleanup(func() { _ = proxy.Wait() }) // it was killed
+	return "ECS_ENDPOINT=http://" + listener.Addr().String()
+}
+
+func TestProxyThatDropsWebSocketsIsNamedAndNoTaskStays(t *testing.T) {
+	t.Parallel()
+	c := sharedCluster(t)
+	for _, setting := range []string{"http-request del-header Upgrade", "http-request deny if { hdr(Upgrade) -m found }"} {
+		s := c.Script(t, `echo hi | ecsctl run -i -l $GROUP $IMAGE cat; echo $?`, c.behindProxy(t, "timeout server 1m\n"+setting))
+		s.Prints(t, "125\n")
+		if !strings.Contains(s.Errors.String(), "a proxy") {
+			t.Errorf("%s: got %q, want it to point to the proxy", setting, &s.Errors)
+		}
+		s.Leaves(t, true)
+	}
+}
+
+func TestSilentTaskIsFollowedThroughAProxyThatCutsAnswers(t *testing.T) {
+	t.Parallel()
+	c := sharedCluster(t)
+	proxy := c.behindProxy(t, "timeout server 500ms\ntimeout tunnel 500ms")
+	const (
+		task = `-l $GROUP $IMAGE sh -c 'echo a; sleep 8; cat; echo b; exit 3'`
+		id   = ` $(ecsctl run -d ` + task + `)`
+	)
+	var scripts sync.WaitGroup
+	for command, want := range map[string]string{
+		`ecsctl run ` + task:                            "a\nb\n3\n",
+		`{ sleep 7; echo in; } | ecsctl run -i ` + task: "a\nin\nb\n3\n",
+		`ecsctl attach` + id:                            "a\nb\n3\n",
+		`ecsctl logs -f` + id:                           "a\nb\n0\n",
+		`ecsctl wait` + id:                              "3\n0\n",
+	} {
+		s := c.Script(t, command+`; echo $?`, proxy)
+		scripts.Go(func() { s.Prints(t, want) })
+	}
+	scripts.Wait()
+}

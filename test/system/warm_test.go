@@ -1,0 +1,144 @@
+//go:build full
+
+package system
+
+import (
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
+)
+
+// marks is a program that detects whether its container was used before.
+const marks = "test ! -e /marker || exit 9; echo used > /marker; echo fresh"
+
+// parked returns the cluster's warm containers, including those that already run a task.
+func (c *cluster) parked(t *testing.T) []string {
+	t.Helper()
+	name, err := c.Name()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := exec.Command("docker", "ps", "-aq", "--filter", "label=ecs.cluster="+name, "--filter", "label=ecs.parked=true").Output()
+	if err != nil {
+		t.Fatalf("docker ps: %v", err)
+	}
+	return strings.Fields(string(out))
+}
+
+// TestNoContainerIsUsedTwice runs tasks that find a warm container and tasks that do not,
+// some at the same time.
+func TestNoContainerIsUsedTwice(t *testing.T) {
+	t.Parallel()
+	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--agent-cpus", "2", "--warm-count", "4")
+	request := func(n int) api.TaskRequest {
+		req := api.TaskRequest{Image: harness.Busybox, Command: harness.Sh(marks), Env: []string{fmt.Sprint("N=", n)},
+			Resources: api.Resources{CPU: 250, Memory: 32 << 20}}
+		if n%6 == 5 {
+			req.Resources.Memory += api.Size(n) << 20 // no other task has this value
+		}
+		return req
+	}
+	var mu sync.Mutex
+	warm := map[string]int{}
+	const rounds, wide = 15, 4
+	for round := range rounds {
+		harness.ForEach(wide, wide, func(i int) {
+			got := c.Run(t, 0, request(round*wide+i))
+			mu.Lock()
+			defer mu.Unlock()
+			if got.Outcome != api.OutcomeExited || harness.CodeOf(got) != "0" || got.Stdout == nil || got.Stdout.Data != "fresh\n" || len(got.Attempts) != 1 {
+				t.Errorf("task %s (%s): got %s %s %s after %d attempts, want fresh", got.ID, got.Warm, got.Outcome, harness.CodeOf(got), got.Reason, len(got.Attempts))
+			}
+			warm[got.Warm]++
+		})
+		harness.Within(t, 30*time.Second, "there is a warm container", func() bool { return len(c.parked(t)) > 0 })
+	}
+	t.Logf("warm: %v", warm)
+	if warm["hit"] < rounds/2 || warm["first"] == 0 || warm["empty"] == 0 {
+		t.Errorf("warm: got %v, want many hits and some of the others", warm)
+	}
+}
+
+// TestPrewarmRequestsStartContainers checks that the containers of a prewarm request are started
+// before any task needs them, are distributed over the nodes, and are removed with the
+// request.
+func TestPrewarmRequestsStartContainers(t *testing.T) {
+	t.Parallel()
+	c := ownCluster(t, "--controls", "3", "--agents", "2", "--warm-count", "4")
+	client, err := api.New(c.Endpoints, c.Key, c.Secret)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if _, err := client.Warm(t.Context(), harness.Busybox, 4); err != nil {
+		t.Fatal(err)
+	}
+	harness.Within(t, 60*time.Second, "there are as many warm containers as requested", func() bool {
+		list, err := client.Images(t.Context(), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return slices.Contains(list.Images, api.Image{Image: harness.Busybox, Nodes: 2, Warm: 4, Parked: 4})
+	})
+	if n := len(c.parked(t)); n != 4 {
+		t.Errorf("parked: got %d, want 4", n)
+	}
+	for i := range 3 { // through each control node
+		if got := c.Run(t, i, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("exit 4")}); got.Warm != "hit" || harness.CodeOf(got) != "4" {
+			t.Errorf("got %s, code %s; want a hit", got.Warm, harness.CodeOf(got))
+		}
+	}
+	if _, err := client.Warm(t.Context(), harness.Busybox, 0); err != nil {
+		t.Fatal(err)
+	}
+	// Containers that recent tasks have caused remain, as without a prewarm request.
+	harness.Within(t, 60*time.Second, "there are fewer warm containers", func() bool { return len(c.parked(t)) < 4 })
+}
+
+// TestThirdTaskIsWarm also kills the agent: its warm containers are removed after it
+// returns.
+func TestThirdTaskIsWarm(t *testing.T) {
+	t.Parallel()
+	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--warm-count", "4")
+	req := api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("echo $0; exit 4")}
+	for range 2 { // a single task does not cause warm containers
+		if got := c.Run(t, 0, req); got.Warm != "first" || harness.CodeOf(got) != "4" {
+			t.Errorf("first: got %s, code %s", got.Warm, harness.CodeOf(got))
+		}
+	}
+	harness.Within(t, 30*time.Second, "there are two warm containers", func() bool { return len(c.parked(t)) == 2 && c.InUse(t) == 0 })
+	before := fmt.Sprint(c.parked(t))
+	time.Sleep(time.Second) // it may have been listed a moment before it was ready
+	if got := c.Run(t, 0, req); got.Warm != "hit" || harness.CodeOf(got) != "4" {
+		t.Errorf("third: got %s, code %s", got.Warm, harness.CodeOf(got))
+	}
+	harness.Within(t, 30*time.Second, "there is another warm container", func() bool {
+		return slices.ContainsFunc(c.parked(t), func(id string) bool { return !strings.Contains(before, id) })
+	})
+	left := fmt.Sprint(c.parked(t))
+	agent := c.Agents()[0]
+	if err := syscall.Kill(agent.PID, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	c.Restart(t, agent)
+	harness.Within(t, 40*time.Second, "the warm containers are gone", func() bool {
+		for _, id := range c.parked(t) {
+			if strings.Contains(left, id) {
+				return false
+			}
+		}
+		return true
+	})
+	harness.Within(t, 30*time.Second, "the node accepts tasks", func() bool { return c.ListNodes(t)[0].Status == "ready" })
+	if got := c.Run(t, 0, req); harness.CodeOf(got) != "4" {
+		t.Errorf("after a restart: got %s, code %s", got.Warm, harness.CodeOf(got))
+	}
+}
