@@ -105,7 +105,7 @@ type Key struct {
 	RevokedBy string
 }
 
-// Counts reports whether the key is valid.
+// Counts reports whether the key can still be used.
 func (k *Key) Counts() bool { return k.RevokedAt.IsZero() }
 
 // Token is a join token, with which one node, or as many as Uses says, can get its first

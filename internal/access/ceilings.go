@@ -18,7 +18,8 @@ type Ceilings struct {
 	Networks     []string // that a task may use, besides none
 	Registries   []string // from which it may run images
 	Capabilities []string // that it may add
-	// Weight is the owner's part in the fair order: one with 2 gets twice as much as one with 1. 0 is 1.
+	// Weight is the owner's share when several owners wait: an owner with weight 2 gets twice as much of the
+	// cluster as one with weight 1. The value 0 counts as 1.
 	Weight int
 }
 

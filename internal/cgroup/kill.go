@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"ecs/internal/wait"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -35,7 +37,8 @@ func Kill(ctx context.Context, dir string) error {
 	if unified(dir) {
 		kill = killUnified
 	}
-	for pause := killPause; ; pause = min(2*pause, longestPause) {
+	backoff := wait.Backoff{First: killPause, Longest: longestPause}
+	for first := true; ; first = false {
 		pids, err := Pids(dir)
 		if err != nil {
 			return fmt.Errorf("kill cgroup %s: %w", dir, err)
@@ -43,14 +46,14 @@ func Kill(ctx context.Context, dir string) error {
 		if len(pids) == 0 {
 			return nil
 		}
-		if pause == killPause {
+		if first {
 			removeCPULimit(dir)
 		}
 		if err := kill(ctx, dir); err != nil {
 			return fmt.Errorf("kill cgroup %s: %w", dir, err)
 		}
-		if !sleep(ctx, pause) {
-			return fmt.Errorf("kill cgroup %s: %w", dir, ctx.Err())
+		if err := backoff.Wait(ctx); err != nil {
+			return fmt.Errorf("kill cgroup %s: %w", dir, err)
 		}
 	}
 }
@@ -60,7 +63,7 @@ func killUnified(_ context.Context, dir string) error {
 	if write(dir, "cgroup.kill", "1") == nil {
 		return nil
 	}
-	// Frozen processes of v2 can be killed, so they stay frozen.
+	// Under cgroup v2 a frozen process can be killed, so there is no need to thaw it.
 	_ = write(dir, "cgroup.freeze", "1")
 	return signalAll(dir)
 }
@@ -83,7 +86,7 @@ func freeze(ctx context.Context, freezer string) {
 	}
 	for end := time.Now().Add(freezeWithin); time.Now().Before(end); {
 		state, err := os.ReadFile(filepath.Join(freezer, "freezer.state"))
-		if err != nil || strings.TrimSpace(string(state)) == "FROZEN" || !sleep(ctx, freezePoll) {
+		if err != nil || strings.TrimSpace(string(state)) == "FROZEN" || wait.Sleep(ctx, freezePoll) != nil {
 			return
 		}
 	}
@@ -130,16 +133,4 @@ func write(dir, name, value string) error {
 	}
 	_, err = f.WriteString(value)
 	return errors.Join(err, f.Close())
-}
-
-// sleep returns false if ctx ended the pause.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

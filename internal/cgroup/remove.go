@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"ecs/internal/wait"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -49,13 +51,14 @@ func Remove(ctx context.Context, path string) error {
 }
 
 func removeDir(ctx context.Context, dir string) error {
-	for pause := time.Millisecond; ; pause = min(2*pause, longestPause) {
+	backoff := wait.Backoff{First: time.Millisecond, Longest: longestPause}
+	for {
 		switch err := unix.Rmdir(dir); {
 		case err == nil, isGone(err), err == unix.EROFS && !Exists(dir):
 			return nil
 		case err == unix.ENOTEMPTY:
-			// No cgroup gives this error. crun writes ordinary files where a hierarchy is mounted only in
-			// another mount namespace.
+			// A real cgroup never gives this error. The directory is an ordinary one, which crun creates when the
+			// hierarchy is mounted only in another mount namespace.
 			return os.RemoveAll(dir)
 		case err != unix.EBUSY:
 			return err
@@ -69,7 +72,7 @@ func removeDir(ctx context.Context, dir string) error {
 				return err
 			}
 		}
-		if !sleep(ctx, pause) { // processes that are ending are no longer listed, but still count
+		if backoff.Wait(ctx) != nil { // processes that are ending are no longer listed, but still count
 			return ctx.Err()
 		}
 	}

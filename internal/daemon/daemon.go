@@ -24,8 +24,7 @@ const (
 	ExitFailed = 1 // it failed, or a second signal ended it
 	ExitUsage  = 2 // the settings are invalid; nothing was started
 	ExitFinal  = 3 // it failed and would fail again: an operator must solve the problem first
-	// ExitRestart: SIGHUP ended it for a restart. The next start adopts what it left
-	// running.
+	// ExitRestart means that SIGHUP ended the daemon for a restart. Its next start adopts the containers.
 	ExitRestart = 4
 )
 
@@ -64,9 +63,9 @@ type Program struct {
 	// Run runs the daemon. It returns once everything that it started has stopped. The
 	// end of ctx requests an orderly shutdown.
 	Run func(ctx context.Context, log *slog.Logger, ring *telemetry.Ring) error
-	// Restart, if not nil, is called on SIGHUP. It returns true once the process may exit
-	// in the middle of Run, whose work the next start continues, and false if an orderly
-	// shutdown is necessary.
+	// Restart, if not nil, is called on SIGHUP. It returns true when the process may exit while Run is still
+	// running, because the next start will continue the work. It returns false if an orderly shutdown is
+	// necessary.
 	Restart func() (ready bool)
 }
 

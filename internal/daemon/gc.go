@@ -38,10 +38,9 @@ func respectMemoryLimit() {
 	}
 }
 
-// RelaxCollector lets the heap of a busy process grow to floor bytes before it is
-// collected, until ctx ends. With Go's default, a small heap would be collected many
-// times per second. An idle process stays small, and with more than half of floor live
-// the default applies.
+// RelaxCollector lets the heap of a busy process grow to floor bytes before garbage is collected, until
+// ctx ends. With Go's default, a small heap would be collected many times per second. The default still
+// applies while the process is idle, or while its live data exceeds half of floor.
 func RelaxCollector(ctx context.Context, floor uint64) {
 	usual := debug.SetGCPercent(100)
 	debug.SetGCPercent(usual)

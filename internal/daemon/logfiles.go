@@ -55,7 +55,7 @@ func (l *LogFiles) Keep() telemetry.Keep {
 	return telemetry.Keep{Bytes: int64(l.size), Files: l.files, Age: l.age}
 }
 
-// open returns the writer for log messages: the files, or otherwise if there are none.
+// open returns the writer for log messages. That is the parameter otherwise if no file is configured.
 func (l *LogFiles) open(otherwise io.Writer) (to io.Writer, end func(), err error) {
 	if l.Path == "" {
 		return otherwise, func() {}, nil

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"ecs/internal/wait"
 )
 
 // The labels of a cluster's instances.
@@ -22,7 +24,7 @@ const (
 	LabelAuthority = "ecs-authority" // of control nodes that admit others: see Authority
 )
 
-// clusterName is how a cluster may be called, so that its name can be a label.
+// clusterName matches the names of clusters that are also valid values of a label.
 var clusterName = regexp.MustCompile(`^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 // ValidCluster reports whether a label can hold the name of a cluster.
@@ -154,11 +156,7 @@ func PublishAuthority(ctx context.Context, self Self, pin [32]byte) error {
 			}
 			asked = now.LabelFingerprint
 		}
-		again := time.NewTimer(lookAgain)
-		select {
-		case <-again.C:
-		case <-ctx.Done():
-			again.Stop()
+		if wait.Sleep(ctx, lookAgain) != nil {
 			return fmt.Errorf("label the instance %s with the cluster's authority: it has no effect yet: %w", self.Name, ctx.Err())
 		}
 	}

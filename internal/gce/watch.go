@@ -10,6 +10,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"ecs/internal/wait"
 )
 
 const (
@@ -36,13 +38,8 @@ func Watch(ctx context.Context, path string, changed func(value string)) {
 	for known := false; ctx.Err() == nil; {
 		value, next, err := await(ctx, path, etag)
 		if err != nil {
-			etag = "" // the next answer comes at once
-			again := time.NewTimer(watchAgain)
-			select {
-			case <-again.C:
-			case <-ctx.Done():
-				again.Stop()
-			}
+			etag = ""                       // the next answer comes at once
+			_ = wait.Sleep(ctx, watchAgain) // the loop ends with ctx
 			continue
 		}
 		if etag = next; !known || value != last {

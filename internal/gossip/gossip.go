@@ -29,7 +29,7 @@ type Transport = memberlist.Transport
 const KeySize = 32
 
 const (
-	// reclaimAfter is when a member that died can return with another address.
+	// reclaimAfter is the time after which a dead member may return with another address.
 	reclaimAfter = 30 * time.Second
 	leaveWithin  = 2 * time.Second
 	// announceWithin is how long to wait until a change of this member has reached

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ecs/internal/gossip/gossiptest"
 	"ecs/test/simulation/memnet"
 )
 
@@ -54,7 +55,7 @@ func (s *swarm) add() *Members {
 // start starts a member on a host.
 func (s *swarm) start(host string, cfg Config) *Members {
 	s.t.Helper()
-	transport, err := NewMemTransport(s.net.Host(host), 7946)
+	transport, err := gossiptest.NewTransport(s.net.Host(host), 7946)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -62,7 +63,7 @@ func (s *swarm) start(host string, cfg Config) *Members {
 	if cfg.Keys == nil {
 		cfg.Keys = keyring(s.t, Ring{Keys: [][]byte{testKey(0)}})
 	}
-	cfg.Join = []string{MemAddr("m0", 7946), "m1:7946"}
+	cfg.Join = []string{gossiptest.Addr("m0", 7946), "m1:7946"}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -166,7 +167,7 @@ func TestAPartitionHealsByItself(t *testing.T) {
 // As above, but the addresses in Join are gone; the replicated state knows the others.
 func TestAPartitionHealsByTheAddressesOfTheRecord(t *testing.T) {
 	record := func(context.Context, []Member) []string {
-		return []string{MemAddr("m2", 7946), MemAddr("m3", 7946), MemAddr("m4", 7946), MemAddr("m5", 7946), MemAddr("gone", 7946)}
+		return []string{gossiptest.Addr("m2", 7946), gossiptest.Addr("m3", 7946), gossiptest.Addr("m4", 7946), gossiptest.Addr("m5", 7946), gossiptest.Addr("gone", 7946)}
 	}
 	inBubbleWith(t, 6, func(c *Config) { c.Rejoin = record }, func(s *swarm) {
 		s.net.Host("m0").Crash(true)

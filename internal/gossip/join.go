@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"ecs/internal/wait"
+
 	"github.com/hashicorp/memberlist"
 )
 
@@ -40,26 +42,21 @@ const joinAtOnce = 5
 // keepJoined tries to reach known addresses that are not members. While some do not
 // answer, the interval grows; otherwise it is constant.
 func (m *Members) keepJoined(ctx context.Context, list *memberlist.Memberlist, network *network) {
-	retry := m.times.firstRetry
+	backoff := wait.Backoff{First: m.times.firstRetry}
 	for {
 		missing := m.missing(ctx, network)
-		wait := m.times.rejoin
+		pause := m.times.rejoin
 		if m.join(list, missing) == len(missing) {
-			retry = m.times.firstRetry
+			backoff.Reset()
 		} else {
-			most := m.times.rejoin
+			backoff.Longest = m.times.rejoin
 			if len(m.Snapshot()) == 1 {
-				most = m.times.lastRetry // being alone is worse than missing some members
+				backoff.Longest = m.times.lastRetry // being alone is worse than missing some members
 			}
-			wait = min(retry, most)
-			retry = 2 * wait
+			pause = backoff.Next()
 		}
 		// Jitter, so that not all members rejoin at the same moment after a partition.
-		again := time.NewTimer(wait + rand.N(wait/4+1))
-		select {
-		case <-again.C:
-		case <-ctx.Done():
-			again.Stop()
+		if wait.Sleep(ctx, pause+rand.N(pause/4+1)) != nil {
 			return
 		}
 	}
@@ -217,11 +214,7 @@ func (m *Members) reportConflicts(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		again := time.NewTimer(conflictEvery)
-		select {
-		case <-again.C:
-		case <-ctx.Done():
-			again.Stop()
+		if wait.Sleep(ctx, conflictEvery) != nil {
 			return
 		}
 	}

@@ -23,8 +23,8 @@ type Member struct {
 	Founders    uint64
 	Incarnation uint64 // of the cluster that a control node belongs to
 	Recovery    string // the recovery that created this incarnation
-	// LogVersion are the newest rules that it knows, see package version. 0: it is of the
-	// first release, which does not publish them.
+	// LogVersion is the newest log version that the member supports; see package version. Members of the first
+	// release publish none, which is read as 0.
 	LogVersion uint32
 	// Capacity of agents, only a hint.
 	MilliCPU, Memory int64
@@ -37,8 +37,7 @@ type Member struct {
 	GossipAddr string
 }
 
-// MaxProblem is the maximum length of Member.Problem in bytes. It leaves room for the
-// other metadata.
+// MaxProblem is the maximum length of Member.Problem in bytes. It leaves space for the other metadata.
 const MaxProblem = 200
 
 // encode returns an error if the metadata exceeds the limit, for which memberlist would

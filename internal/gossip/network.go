@@ -21,6 +21,12 @@ type network struct {
 	advertisePort int
 }
 
+// ownNetwork is a Transport that does not use the machine's network and name servers.
+type ownNetwork interface {
+	Dial(ctx context.Context, addr string) (net.Conn, error)
+	LookupIP(host string) (net.IP, error)
+}
+
 // openNetwork returns the configured transport, or one that listens on BindAddr.
 func (m *Members) openNetwork(life context.Context) (*network, error) {
 	n := &network{Transport: m.cfg.Transport, life: life}
@@ -59,8 +65,8 @@ func (n *network) DialTimeout(addr string, timeout time.Duration) (net.Conn, err
 	ctx, cancel := context.WithTimeout(n.life, timeout)
 	defer cancel()
 	switch t := n.Transport.(type) {
-	case *memTransport:
-		return t.dial(ctx, addr)
+	case ownNetwork:
+		return t.Dial(ctx, addr)
 	case *memberlist.NetTransport:
 		var dialer net.Dialer
 		return dialer.DialContext(ctx, "tcp", addr)
@@ -77,8 +83,8 @@ func (n *network) resolve(ctx context.Context, addr string) ([]string, error) {
 	if ip := net.ParseIP(host); ip != nil {
 		return []string{joinAddr(ip, port)}, nil
 	}
-	if _, ok := n.Transport.(*memTransport); ok {
-		ip, err := memIP(host)
+	if own, ok := n.Transport.(ownNetwork); ok {
+		ip, err := own.LookupIP(host)
 		return []string{joinAddr(ip, port)}, err
 	}
 	ips, err := net.DefaultResolver.LookupIPAddr(ctx, host)

@@ -85,8 +85,8 @@ func (l *Lookup) Found() []string {
 	return slices.Clone(l.mu.found)
 }
 
-// Rejoin is for gossip.Config: it looks control nodes up again when that is due, which depends
-// on whether another one is a member.
+// Rejoin implements gossip.Config.Rejoin. It repeats the lookup when one is due, which is sooner while no
+// other control node is a member.
 func (l *Lookup) Rejoin(ctx context.Context, members []gossip.Member) []string {
 	if l == nil {
 		return nil
@@ -111,8 +111,8 @@ func (p *Place) Known(ctx context.Context, l *Lookup) ([]string, error) {
 	return slices.Concat(p.Addresses(), l.Found()), nil
 }
 
-// Controls returns a function that adds the probable gRPC addresses of the nodes that were
-// found last to those of seen, for a node that can't join gossip.
+// Controls returns a function that lists the addresses of seen, followed by the probable gRPC addresses of
+// the nodes that the last lookup found. A node that cannot join gossip needs them.
 func (l *Lookup) Controls(seen func() []string) func() []string {
 	return func() []string { return distinct(seen(), GuessControls(l.Found())) }
 }

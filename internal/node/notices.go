@@ -45,8 +45,8 @@ func AwaitEnd(ctx context.Context) error {
 	return nil
 }
 
-// Notices are what a daemon does when Compute Engine announces something for its machine. They
-// are called one at a time and must end with the context of Watch.
+// Notices holds the functions that a daemon runs when Compute Engine announces an event for its machine.
+// They are called one at a time and must return when the context of Watch ends.
 type Notices struct {
 	// Ends: the machine will be switched off, at the earliest after the given time.
 	Ends func(within time.Duration)

@@ -30,7 +30,7 @@ type RevocationWatch struct {
 	Dial     func(addr string) (*grpc.ClientConn, error)
 	Log      *slog.Logger
 
-	// position of the last accepted list in the log; used only by Run
+	// These fields are the position in the log of the last accepted list. Only Run uses them.
 	incarnation, index uint64
 }
 

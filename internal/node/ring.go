@@ -16,8 +16,8 @@ import (
 type keptRing struct {
 	Version uint64   `json:"version"`
 	Keys    [][]byte `json:"keys"` // the first encrypts
-	// Began is the id of the key in the settings at the time when the ring was stored. If
-	// an operator sets another key, that one is used until the cluster sends a new ring.
+	// Began is the id of the key that the settings named when the ring was stored. If an operator sets another
+	// key, the node uses that key until the cluster sends a new ring.
 	Began string `json:"began"`
 }
 

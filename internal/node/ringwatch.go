@@ -33,8 +33,8 @@ const (
 // It works without gossip, so that a node that was away during a rotation can return.
 type RingWatch struct {
 	Keys *gossip.Keyring
-	// Controls returns the gRPC addresses of the control nodes in gossip. Those that were
-	// in gossip before are tried too, and finally Known.
+	// Controls returns the gRPC addresses of the control nodes in gossip. After these, the watch tries the
+	// addresses that were in gossip earlier, and finally those in Known.
 	Controls func() []string
 	Known    []string
 	Dial     func(addr string) (*grpc.ClientConn, error)
@@ -165,9 +165,8 @@ func distinct(first, then []string) []string {
 	return all
 }
 
-// GuessControls returns the probable gRPC addresses of control nodes from their gossip
-// addresses, for a node that has no others. Another service at such an address has no
-// valid certificate.
+// GuessControls derives the probable gRPC addresses of control nodes from their gossip addresses. A wrong
+// guess is harmless, because another service at that address has no valid certificate.
 func GuessControls(gossipAddrs []string) []string {
 	var guesses []string
 	for _, addr := range gossipAddrs {

@@ -72,8 +72,7 @@ func (t *Trust) Load(role pki.Role, dataDir string) (*pki.Node, []byte, error) {
 func Dialer(node *pki.Node, role pki.Role, more ...grpc.DialOption) func(addr string) (*grpc.ClientConn, error) {
 	creds := node.ClientCredentials(role)
 	return func(addr string) (*grpc.ClientConn, error) {
-		// passthrough: gRPC must not resolve addresses from gossip, because it would keep
-		// the result.
+		// The scheme passthrough keeps gRPC from resolving the address itself and caching the result.
 		return grpc.NewClient("passthrough:///"+addr, slices.Concat(rpc.DialOptions(), []grpc.DialOption{
 			grpc.WithTransportCredentials(creds),
 			grpc.WithChainUnaryInterceptor(telemetry.UnaryClientCID()),

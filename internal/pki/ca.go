@@ -87,17 +87,17 @@ func LoadCA(certPEM, keyPEM []byte) (*CA, error) {
 		return nil, errors.New("the authority's key does not belong to its certificate")
 	}
 	ca := &CA{cluster: cluster, cert: cert, key: key, certPEM: certPEM, keyPEM: keyPEM}
-	if err := ca.trial(); err != nil {
+	if err := ca.probe(); err != nil {
 		return nil, fmt.Errorf("the authority's certificate is damaged; replace it with the ca.crt of another node: %w", err)
 	}
 	return ca, nil
 }
 
-// trial signs a certificate and verifies it as a node does, because x509.ParseCertificate
+// probe signs a certificate and verifies it as a node does, because x509.ParseCertificate
 // accepts certificates that Verify refuses, such as those with unknown critical extensions.
 // It uses the start of the authority's lifetime, so the clock does not affect the result.
-func (ca *CA) trial() error {
-	cert, key, err := ca.Issue(Identity{ca.cluster, RoleAgent, "trial"}, nil, ca.cert.NotBefore, time.Hour)
+func (ca *CA) probe() error {
+	cert, key, err := ca.Issue(Identity{ca.cluster, RoleAgent, "probe"}, nil, ca.cert.NotBefore, time.Hour)
 	if err != nil {
 		return err
 	}

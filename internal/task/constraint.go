@@ -11,8 +11,8 @@ import (
 // Constraint is a condition on one label of a node.
 type Constraint struct {
 	Label string
-	// Values are those of which the label must have one, sorted and without duplicates. Without
-	// any, the node only has to have the label.
+	// The label must have one of the Values, which are sorted and have no duplicates. If there are none, the
+	// node only has to have the label.
 	Values []string
 	Not    bool // the opposite, which a node without the label always meets
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Need is everything of a task that decides which nodes can run it. Two tasks of one owner with equal
-// needs fit on the same nodes.
+// Need holds the properties of a task that decide which nodes can run it. Two tasks of one owner with
+// equal needs fit on the same nodes.
 type Need struct {
 	MilliCPU, Memory, Pids int64
 	Egress                 bool

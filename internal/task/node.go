@@ -89,7 +89,7 @@ const AttributeEgress = "egress"
 // node can't give tasks network access. Older agents do not report it.
 const AttributeEgressWhy = "egress_why"
 
-// Further attributes of a registration, since rules 6.
+// These attributes of a registration exist since log version 6.
 const (
 	AttributeLabel     = "label."     // followed by the name of one of the operator's labels
 	AttributeTeam      = "team"       // the only team whose tasks the node runs

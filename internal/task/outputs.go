@@ -21,8 +21,7 @@ type Outputs struct {
 	Truncated bool
 	Missing   []int  // indexes of the Spec.Outputs that did not exist
 	Lost      string // why there is no tar; empty: there is one
-	// LeftOut are the first of the files that did not fit, and LeftOutCount is the number of
-	// all, as far as they are known.
+	// LeftOut lists the first files that did not fit. LeftOutCount counts all that are known.
 	LeftOut      []LeftOut
 	LeftOutCount int
 }

@@ -20,12 +20,10 @@ const longestPause = 5 * time.Minute
 // LongestInfrastructurePause limits InfrastructurePause, without its random part.
 const LongestInfrastructurePause = 30 * time.Second
 
-// ProgramFailed reports whether an attempt with this result may be repeated as a program
-// failure: its program exited with a code other than 0 or, if RetryExitCodes is set, with
-// one of them. A program that ran out of memory or time would probably do so again, so it
-// is repeated only if RetryExitCodes has ExitOOMKilled or ExitTimedOut. The same holds for one
-// that was killed because of what it wrote (ExceededDisk), with 137. Failures to start
-// the program are never repeated.
+// ProgramFailed reports whether a result counts as a failure of the program that may be retried. The exit
+// code must not be 0, and must be in RetryExitCodes if that is set. A program that exceeded its memory,
+// time or disk would probably do so again, so it is retried only if RetryExitCodes contains ExitOOMKilled,
+// ExitTimedOut or 137 respectively. A program that could not be started is never retried.
 func (s *Spec) ProgramFailed(r *Result) bool {
 	switch r.Outcome {
 	case Exited:

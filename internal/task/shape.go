@@ -74,7 +74,7 @@ func (s Shape) Hash() uint64 {
 	if s.DefaultCaps {
 		b = append(b, 1)
 	}
-	// Without these options the value is that of earlier versions.
+	// A shape without these options must keep the hash that released versions compute.
 	if s.Resources.Shm != 0 {
 		b = binary.AppendVarint(append(b, 2), s.Resources.Shm)
 	}

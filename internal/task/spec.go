@@ -46,9 +46,9 @@ type Spec struct {
 	Labels    map[string]string
 	// Retention is how long the finished task is kept at most.
 	Retention time.Duration
-	// Secrets is the encrypted Secrets message: registry credentials, secret_env, and since rules 5
-	// also Stdin, FilesTar and the content of Files. Those fields are then empty in the replicated state,
-	// and the leader fills them in when it sends the task to an agent. Only control nodes can decrypt
+	// Secrets is the encrypted Secrets message. It holds registry credentials and secret_env, and since log
+	// version 5 also Stdin, FilesTar and the content of Files. Those fields are then empty in the replicated
+	// state, and the leader fills them in when it sends the task to an agent. Only control nodes can decrypt
 	// Secrets.
 	Secrets []byte
 	// SecretEnvNames are the names of the variables in secret_env. They are returned to
@@ -79,8 +79,8 @@ type Spec struct {
 	Files []File // written before the program starts, in this order
 	// AwaitFiles: the program starts once its caller has sent a tar of files to the attempt.
 	AwaitFiles bool
-	// AwaitReader: a client attaches to the task at once. The program waits for it for a while
-	// before output that is not kept is lost.
+	// AwaitReader announces that a client will attach to the task at once. Before output beyond the limit is
+	// discarded, the program is made to wait a while for that client.
 	AwaitReader bool
 	// Outputs are the absolute, clean paths in the container that are kept when the
 	// program has ended. None is inside another.
@@ -128,9 +128,9 @@ type Resources struct {
 // Timeouts are the time limits. Zero means no limit and is allowed only for Total.
 type Timeouts struct {
 	Queue, Pull, Run, Total time.Duration
-	// Grace is how long the program may run after its stop signal, which it gets when it
-	// reaches a limit or is cancelled. Zero means DefaultGrace, as for all tasks from before
-	// rules 5. NoGrace: it is killed at once. It never extends the lease.
+	// Grace is how long the program may run after its stop signal, which it gets when it reaches a limit or is
+	// cancelled. Zero means DefaultGrace, and NoGrace means that the program is killed at once. The grace
+	// period never extends the lease.
 	Grace time.Duration
 }
 
@@ -274,7 +274,7 @@ const (
 	MaxFileMode  = 0o777
 	FileMode     = 0o644 // default mode
 
-	// What a task with AwaitFiles can get, packed and unpacked.
+	// These are the limits on the files that a task with AwaitFiles can be sent, packed and unpacked.
 	MaxSentBytes   = 4 << 30
 	MaxSentEntries = 1 << 20
 )

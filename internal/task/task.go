@@ -17,8 +17,8 @@ type ID string
 // NodeID is the permanent id of an agent's node. It survives restarts of the agent.
 type NodeID string
 
-// AttemptID identifies one attempt under one lease epoch. Results, progress and output with
-// an older token than the replicated state's are refused.
+// AttemptID identifies one attempt under one lease epoch. Results, progress and output are refused if the
+// replicated state has a newer attempt or epoch.
 type AttemptID struct {
 	Task    ID
 	Attempt int    // 1 for the first
@@ -145,8 +145,8 @@ type Task struct {
 	// SubmittedBy is the API key that submitted the task of a team; empty: Owner.
 	SubmittedBy string
 	Key         string // the caller's idempotency key, or empty
-	// BodyMAC is a keyed hash of the spec as submitted. The same Key with
-	// another BodyMAC is a conflict.
+	// BodyMAC is a keyed hash of the spec as submitted. A second submission with the same Key and another
+	// BodyMAC is refused as a conflict.
 	BodyMAC []byte
 	API     API
 	Spec    Spec
@@ -164,7 +164,7 @@ type Task struct {
 	// StopAs, if set, is the outcome that an unfinished task is to end with: Cancelled or
 	// DeadlineExceeded.
 	StopAs Outcome
-	// StopReason is the reason for people. It is set only since rules 3 of the cluster.
+	// StopReason explains to people why the task was stopped. It is set since log version 3.
 	StopReason string
 	// StopGrace replaces the spec's Timeouts.Grace for this stop, if it is not zero.
 	StopGrace time.Duration
@@ -204,7 +204,7 @@ type Attempt struct {
 	RetryAt time.Time
 }
 
-// AttemptID returns the token of the attempt of the given task.
+// AttemptID returns the ID of this attempt of the given task.
 func (a *Attempt) AttemptID(id ID) AttemptID {
 	return AttemptID{Task: id, Attempt: a.Number, Epoch: a.Epoch}
 }
@@ -238,8 +238,8 @@ type Result struct {
 	Usage      Usage    // zero: unknown, or the program never ran
 }
 
-// ExceededDisk: the program wrote more into its container's files than it may, or than its node
-// has room for. It is no outcome, because clients of released versions know only the existing ones.
+// ExceededDisk means that the program wrote more into its container's files than it may, or than its node
+// has space for. It is not an Outcome, because clients of released versions know only the existing ones.
 const ExceededDisk = "disk"
 
 // Usage is what a program and its children have used. A number that the machine's kernel

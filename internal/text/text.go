@@ -10,9 +10,9 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// Decode returns the text of a file in UTF-8. A byte-order mark, which editors on Windows
-// write, is removed and says whether the file is in UTF-8 or UTF-16. Nothing marks the
-// older encodings, so text in one of them gives an error with its line.
+// Decode returns the text of a file in UTF-8. Editors on Windows write a byte-order mark, which tells
+// UTF-8 from UTF-16 and is removed. Older encodings have no such mark, so they give an error that names
+// the line.
 func Decode(file []byte) ([]byte, error) {
 	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), file)
 	if err != nil {

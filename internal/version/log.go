@@ -1,11 +1,11 @@
-//go:build !ecs_next_rules
+//go:build !ecs_next_log_version
 
 package version
 
-// Log is the newest version of the cluster's rules that this build knows. The rules
-// define how log entries are applied, and what snapshots and messages between nodes may
-// contain. A cluster uses the rules that it was last switched to. They are never newer
-// than those that its oldest control node knows.
+// Log is the newest log version that this build supports. A log version defines how log entries are
+// applied, and what snapshots and messages between nodes may contain. A cluster uses the log version to
+// which it was last switched, which is never newer than its oldest control node supports. Stored formats
+// and the HTTP API call this number "rules".
 //
 //	1  infrastructure retries pause from the second one on
 //	2  a key's quota for tasks that back off includes program failures only; the first release

@@ -1,4 +1,4 @@
-//go:build ecs_next_rules
+//go:build ecs_next_log_version
 
 package version
 

@@ -2,9 +2,8 @@ package version
 
 import "cmp"
 
-// FirstReleasedLog are the rules of the first release, 3cfa8d8. Its nodes do not announce
-// their rules.
+// FirstReleasedLog is the log version of the first release, whose nodes do not announce one.
 const FirstReleasedLog = 2
 
-// KnownLog returns the newest rules that another node knows, from what it announced.
+// KnownLog returns the newest log version that another node supports, given what it has announced.
 func KnownLog(announced uint32) uint32 { return cmp.Or(announced, FirstReleasedLog) }

@@ -28,6 +28,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/gossip"
+	"ecs/internal/gossip/gossiptest"
 	"ecs/internal/pki"
 	"ecs/internal/pki/seal"
 	"ecs/internal/task"
@@ -110,7 +111,7 @@ func (c *Cluster) join() []string {
 }
 
 func (c *Cluster) gossipConfig(h *memnet.Host, keys *gossip.Keyring) gossip.Config {
-	transport, err := gossip.NewMemTransport(h, gossipPort)
+	transport, err := gossiptest.NewTransport(h, gossipPort)
 	if err != nil {
 		c.T.Fatalf("gossip transport of %s: %v", h.Name(), err)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"ecs/agent"
 	"ecs/control/api"
-	"ecs/internal/gossip"
+	"ecs/internal/gossip/gossiptest"
 )
 
 // AddControl starts another control node, which joins the running cluster.
@@ -97,7 +97,7 @@ func (c *Cluster) Ready(limit time.Duration, voters int) {
 func (c *Cluster) gossipAddrs() []string {
 	var addrs []string
 	for _, n := range c.Controls {
-		addrs = append(addrs, gossip.MemAddr(n.host.Name(), gossipPort))
+		addrs = append(addrs, gossiptest.Addr(n.host.Name(), gossipPort))
 	}
 	return addrs
 }

@@ -1,10 +1,8 @@
-// Package admin is the door to a daemon for whoever operates its machine: a unix
-// socket in the data directory, over which `ecsctl cluster init`, `ecsctl join` and
-// `ecsctl leave` have the daemon change its place in a cluster and hear how that goes.
+// Package admin lets the operator of a machine control its daemon through a unix socket in the data
+// directory. `ecsctl cluster init`, `ecsctl join` and `ecsctl leave` use it, and receive the progress.
 //
-// It speaks HTTP. An answer is a stream of JSON lines, one Step each, the last of
-// which says that it is done or what went wrong. Only root and the daemon's own
-// user get through.
+// The protocol is HTTP. An answer is a stream of JSON lines with one Step each, and the last one reports
+// success or an error. Only root and the daemon's own user may connect.
 package admin
 
 import (
@@ -16,8 +14,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-
-	"golang.org/x/sys/unix"
 
 	"ecs/internal/pki/clusterfiles"
 	"ecs/proto/api"
@@ -62,7 +58,7 @@ type About struct {
 	// API is the URL of a control node's HTTP API. Other machines can use it unless its host
 	// is a loopback address.
 	API string `json:"api,omitzero"`
-	// Others has the same URL of each other control node in gossip.
+	// Others lists the API URLs of the other control nodes that gossip has found.
 	Others []string `json:"others,omitzero"`
 	// OwnCertificate reports whether the cluster's own authority signs the certificate of API.
 	OwnCertificate bool `json:"own_certificate,omitzero"`
@@ -70,10 +66,10 @@ type About struct {
 	Gossip string `json:"gossip,omitzero"`
 	// Controls is the number of control nodes in a control node's cluster, 0 if it has none.
 	Controls int `json:"controls,omitzero"`
-	// Awaits, when set, says that the daemon has no certificate yet: it goes on once
-	// the files are there and it is told to.
+	// Awaits is set if the daemon has no certificate yet. The daemon continues when these files exist and a
+	// client calls Start.
 	Awaits *Awaited `json:"awaits,omitzero"`
-	// Has is where a daemon with a certificate has its files.
+	// Has names the files of a daemon that has a certificate.
 	Has *Awaited `json:"has,omitzero"`
 }
 
@@ -140,17 +136,4 @@ func (g *guarded) Accept() (net.Conn, error) {
 		}
 		_ = conn.Close() // other users get no answer
 	}
-}
-
-func allowed(conn *net.UnixConn) bool {
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return false
-	}
-	ok := false
-	err = raw.Control(func(fd uintptr) {
-		cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-		ok = err == nil && (cred.Uid == 0 || int(cred.Uid) == os.Geteuid())
-	})
-	return err == nil && ok
 }

@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"syscall"
 
@@ -23,15 +22,6 @@ var ErrNotRunning = errors.New("no daemon runs")
 type Client struct {
 	dataDir string
 	http    *http.Client
-}
-
-// Owner returns the user who owns the daemon's socket.
-func (c *Client) Owner() (uid int, err error) {
-	info, err := os.Stat(filepath.Join(c.dataDir, Socket))
-	if err != nil {
-		return 0, fmt.Errorf("get the daemon's user: %w", err)
-	}
-	return int(info.Sys().(*syscall.Stat_t).Uid), nil
 }
 
 // NewClient returns a client. It opens a connection for each call.

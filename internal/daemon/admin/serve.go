@@ -31,7 +31,7 @@ func Serve(ctx context.Context, l net.Listener, n Node) error {
 		if !read(w, r, &req) {
 			return
 		}
-		// A leave continues if the client disconnects.
+		// The daemon continues to leave even if the client disconnects.
 		stream(w, func(say func(string)) error { return n.Leave(context.WithoutCancel(r.Context()), req.Force, say) })
 	})
 	if c, ok := n.(Control); ok {
@@ -67,8 +67,8 @@ type invitation struct {
 	Token string `json:"token"`
 }
 
-// ServeAwaiting answers for a daemon that waits for its certificate, until ctx ends or
-// start has taken what an operator put in place. It reports whether it did.
+// ServeAwaiting serves the socket of a daemon that waits for its certificate. It returns when ctx ends or
+// when start has accepted the operator's files, and reports whether start did.
 func ServeAwaiting(ctx context.Context, l net.Listener, about About, start func() error) (started bool, err error) {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
@@ -114,7 +114,7 @@ func serve(ctx context.Context, l net.Listener, mux http.Handler) error {
 		return err
 	case <-ctx.Done():
 	}
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWords)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	err := server.Shutdown(last)
 	if errors.Is(err, context.DeadlineExceeded) {
@@ -124,8 +124,8 @@ func serve(ctx context.Context, l net.Listener, mux http.Handler) error {
 	return err
 }
 
-// lastWords is how long requests in progress may take when the daemon ends.
-const lastWords = 3 * time.Second
+// shutdownTimeout is how long requests in progress may take when the daemon ends.
+const shutdownTimeout = 3 * time.Second
 
 type joinRequest struct {
 	Addrs []string `json:"addrs"`

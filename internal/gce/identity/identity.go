@@ -30,7 +30,7 @@ func Audience(cluster, role string, publicKey [32]byte) string {
 	return strings.Join([]string{"ecs", cluster, role, hex.EncodeToString(publicKey[:])}, "/")
 }
 
-// Instance is who an identity is about.
+// Instance describes the machine that an identity belongs to.
 type Instance struct {
 	Project, Zone, Name, ID string
 	Account                 string // email address of the service account

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"ecs/internal/atomicfile"
 	"ecs/internal/pki"
 )
 
@@ -68,10 +69,9 @@ func exists(path string) (bool, error) {
 	return err == nil, err
 }
 
-// Begin prepares the admission by the authority with the given pki.Pin. It returns the
-// node's private key in PEM: the one from an earlier attempt, or a new one, which it has
-// stored. It also checks that WriteAdmission will be able to write, so that errors occur
-// before a request was sent.
+// Begin prepares the admission by the authority with the given pki.Pin. It returns the node's private key
+// in PEM, which it creates and stores unless an earlier attempt did. It also checks that WriteAdmission
+// will be able to write, so that no join token is used in vain.
 func Begin(p Places, pin [32]byte) (keyPEM []byte, err error) {
 	if err := p.ofOneCluster(pin); err != nil {
 		return nil, err
@@ -136,11 +136,11 @@ func tryToWrite(path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(path+unfinished, os.O_WRONLY|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
+	f, err := atomicfile.Create(path, 0o600)
+	if err == nil {
+		f.Discard()
 	}
-	return errors.Join(f.Close(), os.Remove(f.Name()))
+	return err
 }
 
 func encoded(key []byte) []byte {

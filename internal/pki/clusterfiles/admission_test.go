@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/internal/atomicfile"
 	"ecs/internal/pki"
 )
 
@@ -108,7 +109,7 @@ func TestAnAdmissionGoesOnWhereItBrokeOff(t *testing.T) {
 			t.Errorf("%s: got %v, %v, want mode %o", path, info, err, want)
 		}
 	}
-	if left, _ := filepath.Glob(filepath.Join(dir, "etc", "*"+unfinished)); len(left) > 0 {
+	if left, _ := filepath.Glob(filepath.Join(dir, "etc", "*"+atomicfile.Suffix)); len(left) > 0 {
 		t.Errorf("left behind: %v", left)
 	}
 }

@@ -28,8 +28,8 @@ const (
 	// GossipRing is in a node's data directory: the gossip keys that the cluster has
 	// given it, in place of GossipKey.
 	GossipRing = "gossip-ring.json"
-	// FirstKey is in the data directory of the control node that led first: the cluster's
-	// first admin key as key:secret, until its operator removes it.
+	// FirstKey holds the cluster's first admin key as key:secret. It is in the data directory of the first
+	// leader until an operator removes it.
 	FirstKey = "first-admin-key"
 )
 
@@ -103,13 +103,13 @@ func ReadKey(file string) ([]byte, error) {
 	}
 	key, err := base64.StdEncoding.DecodeString(string(bytes.TrimSpace(text)))
 	if err != nil || len(key) != seal.KeySize {
-		// Never with the content: it is a secret.
+		// The error must not quote the file, because its content is secret.
 		return nil, fmt.Errorf("%s: want %d bytes in base64 on one line", file, seal.KeySize)
 	}
 	return key, nil
 }
 
-// WriteSecret makes a file for its owner only and has it on disk when it returns.
+// WriteSecret creates a file that only its owner can read. The file is on disk when it returns.
 func WriteSecret(path, text string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

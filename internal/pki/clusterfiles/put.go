@@ -5,13 +5,9 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"path/filepath"
-	"syscall"
-)
 
-// unfinished is the suffix of a file that is being written. After a crash the next
-// attempt overwrites it.
-const unfinished = ".new"
+	"ecs/internal/atomicfile"
+)
 
 // put makes sure that a file with this content is on disk. If it exists with other
 // content, put replaces it only if old is set, and otherwise returns an error.
@@ -51,25 +47,18 @@ func permit(path string, mode fs.FileMode) error {
 // replace writes a file atomically, also if the machine crashes. It keeps the owner of an
 // existing file, because another daemon on this machine may use it.
 func replace(path string, text []byte, mode fs.FileMode) error {
-	f, err := os.OpenFile(path+unfinished, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
+	f, err := atomicfile.Create(path, mode)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(text)
-	err = errors.Join(err, f.Chmod(mode)) // regardless of the umask, as the daemon may run as another user
+	defer f.Discard()
+	if _, err := f.Write(text); err != nil {
+		return err
+	}
 	if info, gone := os.Lstat(path); gone == nil && os.Geteuid() == 0 {
-		owner := info.Sys().(*syscall.Stat_t)
-		err = errors.Join(err, f.Chown(int(owner.Uid), int(owner.Gid)))
+		if err := f.Chown(ownerOf(info)); err != nil {
+			return err
+		}
 	}
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return f.CommitSync()
 }

@@ -9,8 +9,8 @@ import (
 	"ecs/proto/api"
 )
 
-// needs lists what operations that the kernel refuses to root need. The first pattern that
-// matches counts.
+// needs maps the error messages of operations that the kernel has refused to the capabilities that they
+// need. The first pattern that matches is used.
 var needs = []struct {
 	operation *regexp.Regexp
 	caps      []string // nil: tasks can't have it
@@ -55,8 +55,8 @@ func forRoot(t *api.Task, text string) []Hint {
 		`"cap_add":["` + strings.Join(missing, `","`) + `"], or ` + all.Field}}
 }
 
-// missing returns the capabilities that the refused operations need, sorted. unclear: there
-// were others, which nothing is known of.
+// missing returns the capabilities that the refused operations need, sorted. unclear is true if stderr
+// also has refusals that no pattern explains.
 func missing(text string) (caps []string, unclear bool) {
 	unclear = usersTools.MatchString(text)
 	var before string // of a traceback, whose last line does not name the operation

@@ -1,6 +1,5 @@
-// Package hint says what a failed program may have lacked. Tasks start with less than
-// `docker run` gives, so what works there may fail here with a message of the program's
-// own, which says nothing of that.
+// Package hint suggests why a program has failed. A task has fewer permissions than a container of `docker
+// run`, so a program that works there can fail here, and its own message does not say why.
 package hint
 
 import (
@@ -22,13 +21,13 @@ type Hint struct {
 const (
 	// maxText is how much of the end of stderr is read.
 	maxText = 8 << 10
-	// notExecutable is the exit code of shells for a file that is no program. To be root
-	// does not help then.
+	// notExecutable is the exit code of a shell for a file that is not a program. Running as root does not
+	// help.
 	notExecutable = 126
 )
 
-// For returns what may help a task whose program exited with a failure or reached the default
-// run limit, or that did not get its image. stderr is what the program wrote there, or the end of it.
+// For returns hints for a task whose program failed or reached the default run limit, or whose image could
+// not be pulled. stderr is the program's standard error, or the end of it.
 func For(t *api.Task, stderr []byte) []Hint {
 	if t.Outcome == api.OutcomeTimedOut && t.Spec.Timeouts.Run == api.Duration(task.DefaultRun) {
 		return []Hint{{"a program may run for 5 minutes by default", "a longer --timeout, such as 1h", `a longer limit, such as "timeouts":{"run":"1h"}`}}
@@ -73,9 +72,9 @@ var (
 	// noNetwork matches what programs and libraries say without a network.
 	noNetwork = regexp.MustCompile(`bad address|network is unreachable|network unreachable|failure in name resolution|failure resolving|could not resolve|` +
 		`name or service not known|no such host|unable to resolve|try again later|getaddrinfo|lookup address information|lookup \S+ on |unknownhostexception`)
-	// wantsPID1 matches what inits such as systemd, s6-overlay and that of busybox say.
+	// wantsPID1 matches the complaints of systemd, s6-overlay and busybox init that they are not PID 1.
 	wantsPID1 = regexp.MustCompile(`(must be run|only run|can only run|not running|booted)[^\n]*\bpid ?1\b|alternative telinit|required to run as user manager`)
-	// noProcess matches what they say if the kernel refuses a process or a thread.
+	// noProcess matches the messages of programs to which the kernel has refused a process or a thread.
 	noProcess = regexp.MustCompile(`(can't|cannot|can not|unable to|failed to) (fork|(create|start|spawn)[^\n]* (thread|process))|` +
 		`(fork|clone|thread|process)[^\n]*(resource temporarily unavailable|eagain)`)
 )
@@ -103,8 +102,7 @@ var (
 	path   = regexp.MustCompile(`(^|[^a-z0-9_.])/[a-z0-9_.]`)
 )
 
-// forUser returns hints for a program that does not run as root. A capability gives it
-// nothing.
+// forUser returns hints for a program that does not run as root. Capabilities have no effect on it.
 func forUser(t *api.Task, user, text string) []Hint {
 	if wantsRoot.MatchString(text) {
 		return []Hint{{"the program ran as user " + user + ", and wants to be root", "-u root", `"user":"root"`}}

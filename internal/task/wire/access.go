@@ -35,7 +35,7 @@ func ToKey(m *ecsv1.APIKey) *access.Key {
 	}
 }
 
-// fromCeilings returns nil if there are none, as in the records of older rules.
+// fromCeilings returns nil if there are none, so that the message equals that of older log versions.
 func fromCeilings(c *access.Ceilings) *ecsv1.Ceilings {
 	if c.None() {
 		return nil

@@ -170,7 +170,7 @@ func ToStream(m *ecsv1.Stream) task.Stream {
 	}
 }
 
-// FromTimings returns the message of a bill.
+// FromTimings returns the message of a task's timings.
 func FromTimings(b task.Timings) *ecsv1.Bill {
 	return &ecsv1.Bill{
 		Accepted:    int64(b.Accepted),
@@ -189,7 +189,7 @@ func FromTimings(b task.Timings) *ecsv1.Bill {
 	}
 }
 
-// ToTimings returns the bill of a message.
+// ToTimings returns the timings of a message.
 func ToTimings(m *ecsv1.Bill) task.Timings {
 	return task.Timings{
 		Accepted:    time.Duration(m.GetAccepted()),

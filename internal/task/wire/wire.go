@@ -76,18 +76,18 @@ func ToTask(m *ecsv1.Task) *task.Task {
 	}
 }
 
-// FromAttemptID returns the message of an attempt's token.
+// FromAttemptID returns the message of an attempt ID.
 func FromAttemptID(t task.AttemptID) *ecsv1.Token {
 	return &ecsv1.Token{Task: string(t.Task), Attempt: int32(t.Attempt), Epoch: t.Epoch}
 }
 
-// ToAttemptID returns the token of a message.
+// ToAttemptID returns the attempt ID of a message.
 func ToAttemptID(m *ecsv1.Token) task.AttemptID {
 	return task.AttemptID{Task: task.ID(m.GetTask()), Attempt: int(m.GetAttempt()), Epoch: m.GetEpoch()}
 }
 
-// TakeProof proves that an agent received the order to fetch an output: SHA-256 over the
-// sizes and hashes in the order, which no other agent knows.
+// TakeProof proves that an agent has received the request to fetch an output. It is the SHA-256 of the
+// sizes and hashes in the request, which no other agent knows.
 func TakeProof(m *ecsv1.Take) []byte {
 	sum := sha256.New()
 	for _, h := range []*ecsv1.Held{m.GetStdout(), m.GetStderr(), m.GetOutputs()} {
@@ -96,12 +96,12 @@ func TakeProof(m *ecsv1.Take) []byte {
 	return sum.Sum(nil)
 }
 
-// FromAttemptIDs returns the messages of several tokens.
+// FromAttemptIDs returns the messages of several attempt IDs.
 func FromAttemptIDs(attemptIDs []task.AttemptID) []*ecsv1.Token {
 	return each(attemptIDs, FromAttemptID)
 }
 
-// ToAttemptIDs returns the tokens of several messages.
+// ToAttemptIDs returns the attempt IDs of several messages.
 func ToAttemptIDs(messages []*ecsv1.Token) []task.AttemptID { return each(messages, ToAttemptID) }
 
 // FromError returns the message of a refusal, or nil. Faults are merged into the text;

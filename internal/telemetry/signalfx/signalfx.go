@@ -16,6 +16,8 @@ import (
 	"sync"
 	"time"
 
+	"ecs/internal/wait"
+
 	"github.com/armon/go-metrics"
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -180,7 +182,7 @@ func (s *Sender) dropped(points int) {
 
 // send sends the queue until ctx ends.
 func (s *Sender) send(ctx context.Context) {
-	pause, failing := firstPause, false
+	backoff, failing := wait.Backoff{First: firstPause, Longest: longestPause}, false
 	for {
 		b, some := s.first()
 		if !some {
@@ -206,23 +208,21 @@ func (s *Sender) send(ctx context.Context) {
 			if failing {
 				s.cfg.Log.Info("metrics reach SignalFx again")
 			}
-			pause, failing = firstPause, false
+			backoff.Reset()
+			failing = false
 			continue
 		}
 		if !failing {
 			s.cfg.Log.Warn("metrics don't reach SignalFx; they are kept and sent later", "err", err)
 			failing = true
 		}
-		wait := pause
+		pause := backoff.Next()
 		if refused != nil {
-			wait = max(wait, refused.after)
+			pause = max(pause, refused.after)
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if wait.Sleep(ctx, pause) != nil {
 			return
 		}
-		pause = min(2*pause, longestPause)
 	}
 }
 

@@ -22,6 +22,8 @@ func TestAJoinIsRepeatedAfterEachFailure(t *testing.T) {
 	t.Parallel()
 	first := newCluster(t, "")
 	second := newNode(t)
+	second.sealKey = "sealed/seal.key"
+	second.set("")
 	second.start()
 	token := first.token("control")
 	fails := func(token, url string, want ...string) {
@@ -38,11 +40,11 @@ func TestAJoinIsRepeatedAfterEachFailure(t *testing.T) {
 	fails(token, "https://127.0.0.1:"+first.rpc, "not the HTTP API of a control node", "--endpoint")
 
 	// A file that can't be written costs no token.
-	if err := os.Mkdir(second.in("etc/seal.key.new"), 0o700); err != nil {
+	if err := os.Symlink("missing", second.in("etc/sealed")); err != nil {
 		t.Fatal(err)
 	}
-	fails(token, first.url(), "the token has not been used", "seal.key.new")
-	if err := os.Remove(second.in("etc/seal.key.new")); err != nil {
+	fails(token, first.url(), "the token has not been used", "etc/sealed")
+	if err := os.Remove(second.in("etc/sealed")); err != nil {
 		t.Fatal(err)
 	}
 
@@ -60,11 +62,11 @@ func TestAJoinIsRepeatedAfterEachFailure(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(second.in("etc/seal.key"), []byte("another\n"), 0o600); err != nil {
+	if err := os.WriteFile(second.in("etc/sealed/seal.key"), []byte("another\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	fails(token, first.url(), "etc/seal.key exists with another content", "move it away")
-	if err := os.Remove(second.in("etc/seal.key")); err != nil {
+	fails(token, first.url(), "etc/sealed/seal.key exists with another content", "move it away")
+	if err := os.Remove(second.in("etc/sealed/seal.key")); err != nil {
 		t.Fatal(err)
 	}
 

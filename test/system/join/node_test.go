@@ -4,6 +4,7 @@ package join
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,6 +51,7 @@ func run(m *testing.M) int {
 
 // node is a control node. Its files and ports are separate, as if it had its own machine.
 type node struct {
+	sealKey        string // its path below etc, if that is not the usual one
 	t              *testing.T
 	dir            string
 	http, gossip   string // ports
@@ -81,7 +83,7 @@ func (n *node) in(name string) string { return filepath.Join(n.dir, name) }
 func (n *node) set(more string) {
 	n.t.Helper()
 	files := ""
-	for setting, name := range map[string]string{"ca": "ca.crt", "ca_key": "ca.key", "cert": "control.crt", "key": "control.key", "gossip_key": "gossip.key", "seal_key": "seal.key"} {
+	for setting, name := range map[string]string{"ca": "ca.crt", "ca_key": "ca.key", "cert": "control.crt", "key": "control.key", "gossip_key": "gossip.key", "seal_key": cmp.Or(n.sealKey, "seal.key")} {
 		files += fmt.Sprintf("%s: %s\n", setting, n.in("etc/"+name))
 	}
 	text := fmt.Sprintf("name: %s\ndata_dir: %s\nhttp_addr: 0.0.0.0:%s\nadvertise: 127.0.0.1\ngossip_addr: 127.0.0.1:%s\nrpc_addr: 127.0.0.1:%s\nraft_addr: 127.0.0.1:%s\nhealth_addr: 127.0.0.1:%s\n"+

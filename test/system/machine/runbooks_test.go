@@ -59,7 +59,7 @@ func (c *threeMachines) reader(t *testing.T) *runbook.Runner {
 }
 
 // runbooks runs the commands of the runbooks that need systemd or several machines, in an order
-// in which each finds the cluster as its page says. test/integration runs the others.
+// in which each finds the cluster as its page says. test/system runs the others.
 func (c *threeMachines) runbooks(r *runbook.Runner) {
 	m1, m2, m3 := c.machines[0], c.machines[1], c.machines[2]
 	r.Run("keys-and-certificates.md", "The first admin key")

@@ -1,4 +1,5 @@
-package gossip
+// Package gossiptest carries gossip over a network in memory, for tests.
+package gossiptest
 
 import (
 	"bytes"
@@ -37,13 +38,13 @@ func memName(host string) string {
 	return string(bytes.TrimRight(ip[len(memPrefix):], "\x00"))
 }
 
-// MemAddr returns the gossip address of a memnet host, for Config.Join.
-func MemAddr(host string, port int) string {
+// Addr returns the gossip address of a memnet host, for Config.Join.
+func Addr(host string, port int) string {
 	ip, err := memIP(host)
 	if err != nil {
 		return net.JoinHostPort(host, strconv.Itoa(port))
 	}
-	return joinAddr(ip, port)
+	return net.JoinHostPort(ip.String(), strconv.Itoa(port))
 }
 
 type packet = memberlist.Packet
@@ -61,9 +62,9 @@ type memTransport struct {
 	loops   sync.WaitGroup
 }
 
-// NewMemTransport listens for gossip on a memnet host. Members.Run calls Shutdown, which
+// NewTransport listens for gossip on a memnet host. Members.Run calls Shutdown, which
 // ends its goroutines.
-func NewMemTransport(h *memnet.Host, port int) (Transport, error) {
+func NewTransport(h *memnet.Host, port int) (memberlist.Transport, error) {
 	if _, err := memIP(h.Name()); err != nil {
 		return nil, err
 	}
@@ -128,21 +129,14 @@ func (t *memTransport) named(addr string) string {
 
 // WriteTo implements memberlist.Transport.
 func (t *memTransport) WriteTo(b []byte, addr string) (time.Time, error) {
-	host, port, err := splitAddr(t.named(addr))
-	if err != nil {
-		return time.Time{}, err
-	}
-	_, err = t.conns.WriteTo(b, memAddr{host, port})
+	_, err := t.conns.WriteTo(b, memAddr(t.named(addr)))
 	return time.Now(), err
 }
 
-type memAddr struct {
-	host string
-	port int
-}
+type memAddr string
 
 func (memAddr) Network() string  { return "udp" }
-func (a memAddr) String() string { return net.JoinHostPort(a.host, strconv.Itoa(a.port)) }
+func (a memAddr) String() string { return string(a) }
 
 // PacketCh implements memberlist.Transport.
 func (t *memTransport) PacketCh() <-chan *packet { return t.packets }
@@ -151,10 +145,14 @@ func (t *memTransport) PacketCh() <-chan *packet { return t.packets }
 func (t *memTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	return t.dial(ctx, addr)
+	return t.Dial(ctx, addr)
 }
 
-func (t *memTransport) dial(ctx context.Context, addr string) (net.Conn, error) {
+// LookupIP returns the address that stands for a host name.
+func (t *memTransport) LookupIP(host string) (net.IP, error) { return memIP(host) }
+
+// Dial is DialTimeout with a context.
+func (t *memTransport) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return t.host.Dial(ctx, "tcp", t.named(addr))
 }
 
