@@ -47,7 +47,7 @@ demo-down: ## end the demo's cluster and remove all of it
 DEMO_GCE ?=
 
 .PHONY: demo-gce
-demo-gce: ## show the life of a cluster on Google Compute Engine, with a stand-in for Google (DEMO_GCE='-drains 3')
+demo-gce: ## show the life of a cluster on Google Compute Engine, with a fake of Google (DEMO_GCE='-drains 3')
 	@test/scripts/setup/go.sh
 	@test/scripts/setup/engine.sh up
 	@test/scripts/setup/busybox.sh
@@ -143,6 +143,15 @@ fuzz: ## run every fuzz target for FUZZTIME (default 15s)
 .PHONY: test-clients
 test-clients: ## check the API's description with linters and generated clients (needs npm)
 	@test/scripts/clients
+
+.PHONY: reference
+reference: ## regenerate docs/commands.md and docs/settings.md from the help of the programs
+	$(GO) test -vet=off -count 1 -run '^TestReferencesAreFresh$$' ./test/lint -update
+
+.PHONY: cross
+cross: ## compile ecsctl for macOS and Windows
+	@test/scripts/setup/go.sh
+	for target in darwin/arm64 darwin/amd64 windows/amd64; do GOGC=400 GOOS=$${target%/*} GOARCH=$${target#*/} $(GO) build -o /dev/null ./cmd/ecsctl || exit; done
 
 .PHONY: generate
 generate: ## regenerate Go from proto/

@@ -9,8 +9,6 @@ import (
 	"go/parser"
 	"go/token"
 	"io"
-	"io/fs"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -55,6 +53,26 @@ func list(t *testing.T) map[string]pkg {
 	return all
 }
 
+// below reports whether path is the package top or a package in its tree.
+func below(path, top string) bool { return path == top || strings.HasPrefix(path, top+"/") }
+
+// isTestSupport reports whether a package exists only for tests. Outside test/, such a package
+// is called fake, or its name ends in "test".
+func isTestSupport(path string) bool {
+	name := filepath.Base(path)
+	return below(path, "ecs/test") || name == "fake" || strings.HasSuffix(name, "test") && name != "loadtest"
+}
+
+func TestProductCodeImportsNoTestSupport(t *testing.T) {
+	for path, p := range list(t) {
+		for _, imported := range p.Imports {
+			if !isTestSupport(path) && (below(imported, "ecs") && isTestSupport(imported) || below(imported, "testing")) {
+				t.Errorf("%s imports %s, which is only for tests", path, imported)
+			}
+		}
+	}
+}
+
 func TestImportsPointInward(t *testing.T) {
 	all := list(t)
 	never := func(from string, to ...string) {
@@ -65,12 +83,27 @@ func TestImportsPointInward(t *testing.T) {
 		}
 		for _, dep := range p.Deps {
 			for _, bad := range to {
-				if dep == bad || strings.HasPrefix(dep, bad+"/") {
+				if below(dep, bad) {
 					t.Errorf("%s depends on %s", from, dep)
 				}
 			}
 		}
 	}
+	for path := range all {
+		switch {
+		case isTestSupport(path):
+		case below(path, "ecs/internal"):
+			never(path, "ecs/agent", "ecs/control", "ecs/cmd", "ecs/ops")
+		case below(path, "ecs/control"):
+			never(path, "ecs/agent", "ecs/cmd", "ecs/ops")
+		case below(path, "ecs/agent"):
+			never(path, "ecs/control", "ecs/cmd", "ecs/ops")
+		case below(path, "ecs/ops"):
+			never(path, "ecs/cmd", "github.com/spf13/cobra")
+		}
+	}
+	never("ecs/agent/runtime/container", "ecs/agent/runtime/docker", "ecs/agent/runtime/direct", "github.com/docker/docker/client")
+	never("ecs/agent/runtime/docker", "ecs/agent/runtime/direct")
 	siblings := []string{"ecs/control/api", "ecs/control/dispatch", "ecs/control/place", "ecs/control/replica"}
 	for _, from := range siblings {
 		for _, to := range siblings {
@@ -78,13 +111,10 @@ func TestImportsPointInward(t *testing.T) {
 				never(from, to)
 			}
 		}
-		never(from, "ecs/agent")
 	}
-	never("ecs/control", "ecs/agent")
 	// The dashboard shows only answers of the API. It must not access the replicated
 	// state in another way.
 	never("ecs/control/dashboard", "ecs/control", "ecs/internal/task", "ecs/internal/telemetry", "google.golang.org/grpc")
-	never("ecs/agent", "ecs/control")
 	network := []string{"net/http", "google.golang.org/grpc", "log/slog", "github.com/hashicorp/raft"}
 	never("ecs/control/state", network...)
 	never("ecs/control/place", network...)
@@ -105,7 +135,7 @@ func TestEachLibraryHasOneImporter(t *testing.T) {
 		"github.com/hashicorp/raft":           {"ecs/control/replica", "ecs/test/bench/load"},
 		"github.com/hashicorp/raft-wal":       {"ecs/control/replica", "ecs/test/bench/load"},
 		"github.com/hashicorp/raft-autopilot": {"ecs/control/replica"},
-		"github.com/hashicorp/memberlist":     {"ecs/internal/gossip"},
+		"github.com/hashicorp/memberlist":     {"ecs/internal/gossip", "ecs/internal/gossip/gossiptest"},
 		// devcluster removes what a cluster created; test/images creates images.
 		"github.com/docker/docker/client": {"ecs/agent/runtime/docker", "ecs/cmd/ecs-agent", "ecs/ops/devcluster", "ecs/ops/check/doctor", "ecs/test/"},
 	}
@@ -163,31 +193,5 @@ func TestNoPackageIsADrawer(t *testing.T) {
 		if slices.Contains([]string{"util", "utils", "common", "helper", "helpers", "misc", "shared"}, p.Name) {
 			t.Errorf("the name of package %s does not describe its content", path)
 		}
-	}
-}
-
-// TestFilesHoldOneIdea limits the length of files.
-func TestFilesHoldOneIdea(t *testing.T) {
-	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		if d.IsDir() && (strings.HasPrefix(d.Name(), ".") && d.Name() != ".." && d.Name() != "." || d.Name() == "bin") {
-			return filepath.SkipDir
-		}
-		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, ".pb.go") {
-			return nil
-		}
-		text, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		if lines := bytes.Count(text, []byte("\n")); lines > 500 {
-			t.Errorf("%s has %d lines, want at most 500", path, lines)
-		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 }

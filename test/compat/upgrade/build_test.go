@@ -47,7 +47,7 @@ func (b *builder) today(ctx context.Context) (programs, error) {
 
 // next builds them as a version with newer rules.
 func (b *builder) next(ctx context.Context) (programs, error) {
-	return b.build(ctx, "../../..", "next", version.Log+1, "-tags", "ecs_next_rules")
+	return b.build(ctx, "../../..", "next", version.Log+1, "-tags", "ecs_next_log_version")
 }
 
 func (b *builder) build(ctx context.Context, source, name string, logVersion uint32, flags ...string) (programs, error) {
