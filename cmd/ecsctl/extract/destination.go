@@ -54,7 +54,7 @@ func (s *Selection) CopyTo(ctx context.Context, dest string, contentOnly bool) e
 		return err
 	}
 	defer root.Close()
-	t := &tree{root: root, from: s, as: as, keepRoot: exists, real: map[string]bool{".": true}, files: make(map[string]string)}
+	t := &tree{root: root, from: s, as: as, keepRoot: exists, real: map[string]bool{".": true}, files: map[string]string{}, claimed: map[string]string{}}
 	return t.write(ctx)
 }
 
@@ -65,7 +65,7 @@ func namesDirectory(dest string) bool {
 }
 
 // mayBeOfATask reports whether dest is a symbolic link to something beside it, which an earlier copy
-// into the directory around it may have created. With a separator at its end, dest names no link.
+// into the directory around it may have created. A dest that ends with a separator is never a link.
 func mayBeOfATask(dest string) bool {
 	target, err := os.Readlink(dest)
 	return err == nil && filepath.IsLocal(target)

@@ -22,7 +22,7 @@ func leadsOut(e entry) error {
 // symlink creates a link that leads to one of the copied files. Any other link is an error, unless
 // the same one is there already, as when a directory comes back to where it was sent from.
 func (t *tree) symlink(to string, e entry) error {
-	if there, err := t.root.Readlink(to); err == nil && there == e.Linkname {
+	if there, err := t.root.Readlink(to); err == nil && filepath.ToSlash(there) == e.Linkname {
 		return setLinkTime(t.root.Name()+"/"+to, e.ModTime)
 	}
 	target, inside := t.from.localTarget(e)
@@ -31,7 +31,7 @@ func (t *tree) symlink(to string, e entry) error {
 	}
 	t.links = append(t.links, e)
 	return t.replace(to, func(name string) error {
-		if err := t.root.Symlink(target, name); err != nil {
+		if err := t.root.Symlink(filepath.FromSlash(target), name); err != nil {
 			return err
 		}
 		return setLinkTime(t.root.Name()+"/"+name, e.ModTime)
@@ -54,7 +54,7 @@ func (s *Selection) localTarget(e entry) (target string, inside bool) {
 		}
 		leadsTo = path.Join(leadsTo, step)
 	}
-	if e.Linkname == "" || filepath.Separator != '/' && strings.ContainsAny(e.Linkname, `\:`) ||
+	if e.Linkname == "" || onWindows && !possibleOnWindows(e.Linkname) ||
 		!slices.ContainsFunc(s.inside, func(p string) bool { return Within(leadsTo, p) }) {
 		return "", false
 	}
@@ -101,9 +101,9 @@ func (t *tree) escapes(link string) bool {
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 			return false
-		case err != nil: // it is no link
+		case err != nil: // it is not a link
 			real = next
-		case filepath.IsAbs(target):
+		case filepath.VolumeName(target) != "" || path.IsAbs(filepath.ToSlash(target)):
 			return true
 		default:
 			rest = append(strings.Split(filepath.ToSlash(target), "/"), rest...)

@@ -12,7 +12,6 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 )
 
@@ -28,10 +27,11 @@ type tree struct {
 	root     *os.Root
 	from     *Selection
 	as       string // the selection's name below root; empty: it is root itself
-	keepRoot bool   // root has existed before
+	keepRoot bool   // root existed before this copy
 
-	real        map[string]bool   // directories below root that are known to be no links
+	real        map[string]bool   // directories below root that are known not to be links
 	files       map[string]string // where each regular file was written, by its first name in the tar
+	claimed     map[string]string // the first file or link with each name, by that name in folded form
 	directories []entry           // their modes and times are set last
 	links       []entry           // the symbolic links that were created
 	failed      []error
@@ -78,15 +78,19 @@ func (t *tree) local(p string) string { return path.Join(t.as, t.from.below(p)) 
 
 func (t *tree) entry(e entry) error {
 	to := t.local(e.Name)
-	if !filepath.IsLocal(to) || filepath.Separator != '/' && strings.ContainsRune(to, filepath.Separator) {
+	if !filepath.IsLocal(to) || onWindows && !possibleOnWindows(to) {
 		return errors.New("its name is not possible on this system")
 	}
 	if err := t.parent(path.Dir(to)); err != nil {
 		return err
 	}
-	switch e.Typeflag {
-	case tar.TypeDir:
+	if e.Typeflag == tar.TypeDir {
 		return t.directory(to, e)
+	}
+	if err := t.claim(to, e); err != nil {
+		return err
+	}
+	switch e.Typeflag {
 	case tar.TypeReg, tar.TypeLink:
 		return t.file(to, e)
 	case tar.TypeSymlink:
@@ -120,7 +124,9 @@ func (t *tree) directory(to string, e entry) error {
 	there, err := t.root.Lstat(to)
 	switch {
 	case err == nil && to == "." && t.keepRoot && there.Mode().Perm() != fs.FileMode(e.Mode).Perm():
-		return nil // it keeps its mode; with the same one it may be a read-only result of an earlier run
+		// The destination keeps its own mode. If the modes are equal, it may be a read-only
+		// result of an earlier copy, which has to become writable like any other directory.
+		return nil
 	case errors.Is(err, fs.ErrNotExist):
 		err = t.root.Mkdir(to, 0o700)
 	case err != nil:
@@ -152,7 +158,7 @@ func (t *tree) setAttributes(name string, e entry) error {
 		mode |= there.Mode()&(fs.ModeSetgid|fs.ModeSticky) | e.FileInfo().Mode()&fs.ModeSticky
 	}
 	err := t.root.Chtimes(name, e.ModTime, e.ModTime)
-	if err == nil {
+	if err == nil && !onWindows { // there a mode could only make the file read-only, and the next copy fail
 		err = t.root.Chmod(name, mode)
 	}
 	if errors.Is(err, syscall.EPERM) {
@@ -161,8 +167,8 @@ func (t *tree) setAttributes(name string, e entry) error {
 	return err
 }
 
-// replace has create make a file under a temporary name, and renames that. So a failure leaves the
-// file that was there.
+// replace calls create with a temporary name and then renames the result, so that a failure leaves
+// the old file. Package atomicfile does not fit, because it can neither make links nor stay in root.
 func (t *tree) replace(to string, create func(name string) error) error {
 	if there, err := t.root.Lstat(to); err == nil && there.IsDir() {
 		return errors.New("a directory of that name exists")
@@ -200,11 +206,12 @@ func (t *tree) file(to string, e entry) error {
 }
 
 // unchanged reports whether the local file is the entry's, as when a directory comes back to where it
-// was sent from. It is then left alone, because the tar has lost the fractions of a second by which
-// make orders such files.
+// was sent from. It is then left alone, because the tar has times in whole seconds, and make
+// compares the fractions too.
 func (t *tree) unchanged(to string, e entry) bool {
 	there, err := t.root.Lstat(to)
-	if err != nil || there.Mode() != fs.FileMode(e.Mode).Perm() || there.Size() != int64(len(e.content)) || there.ModTime().Unix() != e.ModTime.Unix() {
+	if err != nil || !there.Mode().IsRegular() || !onWindows && there.Mode() != fs.FileMode(e.Mode).Perm() ||
+		there.Size() != int64(len(e.content)) || there.ModTime().Unix() != e.ModTime.Unix() {
 		return false
 	}
 	content, err := t.root.ReadFile(to)

@@ -12,16 +12,20 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
+	"unicode"
 )
+
+const onWindows = runtime.GOOS == "windows"
 
 // Files are the files, directories and links for one task, in an order in which a directory comes
 // before what it contains. Their content is read each time that they are written.
 type Files struct {
 	// Bytes is the size of all content.
 	Bytes int64
-	// Skipped are the local names of pipes, sockets and devices, which are not sent.
+	// Skipped are the local names of pipes, sockets, devices and junctions, which are not sent.
 	Skipped []string
 	// LeadingOut are the links that are sent although they lead out of their directory, each as
 	// "name -> target".
@@ -37,7 +41,7 @@ type entry struct {
 	info     fs.FileInfo // of src; for a link that is followed, of its file
 	mode     fs.FileMode // permissions
 	link     string      // a symbolic link's target
-	name     string      // the name of a file if dst is a directory in the container; empty: dst is its path in any case
+	name     string      // the file's name in case dst turns out to be a directory; empty: dst is its full path
 }
 
 // Find looks up the files for values of the form SRC:DST[:mode].
@@ -60,8 +64,8 @@ func Find(values []string, followLinks bool) (*Files, error) {
 // Len returns the number of files, directories and links.
 func (f *Files) Len() int { return len(f.all) }
 
-// IsPlain reports whether there are only regular files, at most so many, and the directories that
-// contain them.
+// IsPlain reports whether there are at most that many regular files, and nothing else except the
+// directories that contain them.
 func (f *Files) IsPlain(most int) bool {
 	for i, e := range f.all {
 		if e.info.IsDir() && i+1 < len(f.all) && strings.HasPrefix(f.all[i+1].dst, strings.TrimSuffix(e.dst, "/")+"/") {
@@ -75,7 +79,7 @@ func (f *Files) IsPlain(most int) bool {
 }
 
 func (f *Files) add(value string) error {
-	src, dst, mode, err := split(value)
+	src, dst, mode, err := split(value, onWindows)
 	if err != nil {
 		return err
 	}
@@ -100,7 +104,8 @@ func (f *Files) addDirectory(src, dst string, mode fs.FileMode) error {
 	if err != nil {
 		return err
 	}
-	return filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
+	// With the separator, WalkDir also enters a junction on Windows, which EvalSymlinks leaves as it is.
+	return filepath.WalkDir(dir+string(filepath.Separator), func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -132,7 +137,8 @@ func (f *Files) readLink(e *entry, dir, below string) (err error) {
 	if e.link, err = os.Readlink(e.src); err != nil {
 		return err
 	}
-	out := filepath.IsAbs(e.link) || !filepath.IsLocal(filepath.Join(filepath.Dir(below), e.link))
+	e.link = filepath.ToSlash(e.link)
+	out := path.IsAbs(e.link) || filepath.VolumeName(e.link) != "" || !filepath.IsLocal(filepath.Join(filepath.Dir(below), e.link))
 	if real, err := filepath.EvalSymlinks(e.src); err == nil && !out { // it may lead out through other links
 		inside, err := filepath.Rel(dir, real)
 		out = err != nil || !filepath.IsLocal(inside)
@@ -155,7 +161,7 @@ func (f *Files) addEntry(e entry, mode fs.FileMode) error {
 			return fmt.Errorf("a task can't have files of its own in %s", closed)
 		}
 	}
-	if e.mode = e.info.Mode().Perm(); e.info.Mode().IsRegular() {
+	if e.mode = permissions(e.info.Mode(), onWindows); e.info.Mode().IsRegular() {
 		f.Bytes += e.info.Size()
 		if mode != 0 {
 			e.mode = mode
@@ -165,12 +171,27 @@ func (f *Files) addEntry(e entry, mode fs.FileMode) error {
 	return nil
 }
 
-// split splits SRC:DST[:mode]. DST is absolute, so SRC may contain colons. A mode of 0 means
+// permissions returns the permissions that a local file gets in the container. Windows knows only
+// whether a file is read-only, so everything from there is executable, as in docker build.
+func permissions(local fs.FileMode, windows bool) fs.FileMode {
+	switch {
+	case !windows:
+		return local.Perm()
+	case local.IsRegular() && local&0o200 == 0:
+		return 0o555
+	}
+	return 0o755
+}
+
+// split splits SRC:DST[:mode]. DST is absolute, so SRC may contain colons or a drive letter. A mode of 0 means
 // that of SRC.
-func split(value string) (src, dst string, mode fs.FileMode, err error) {
+func split(value string, windows bool) (src, dst string, mode fs.FileMode, err error) {
 	src, dst, ok := cutLast(value, ":/")
 	if !ok || src == "" {
 		return "", "", 0, errors.New("want SRC:DST or SRC:DST:mode, with an absolute DST")
+	}
+	if windows && len(src) == 1 && unicode.IsLetter(rune(src[0])) { // as in C:/data, where DST is missing
+		return "", "", 0, fmt.Errorf(`%s: is a drive, so DST is missing; write .\%[1]s for a file of that name`, src)
 	}
 	dst, octal, given := cutLast("/"+dst, ":")
 	if !given {

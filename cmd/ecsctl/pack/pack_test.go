@@ -173,9 +173,32 @@ func FuzzSplit(f *testing.F) {
 	f.Add("a:b:/c:0644")
 	f.Add(`C:\src:/src/`)
 	f.Fuzz(func(t *testing.T, value string) {
-		src, dst, mode, err := split(value)
+		src, dst, mode, err := split(value, false)
 		if err == nil && (src == "" || !path.IsAbs(dst) || mode != mode.Perm() || !strings.HasPrefix(value, src+":"+dst)) {
 			t.Errorf("%q: got %q, %q and %o", value, src, dst, mode)
 		}
 	})
+}
+
+func TestPathsOfWindows(t *testing.T) {
+	for value, want := range map[string]string{
+		`C:\data\in.txt:/in`: `C:\data\in.txt /in 0`, `C:/data:/in/:644`: `C:/data /in/ 644`, `\\host\share\a:/a`: `\\host\share\a /a 0`,
+		`C:\:/c`: `C:\ /c 0`, `.\c:/c`: `.\c /c 0`, `.:/src`: `. /src 0`, `C:/data`: "is a drive", `C:\data`: "want SRC:DST", `C:\data:\in`: "absolute DST",
+	} {
+		src, dst, mode, err := split(value, true)
+		if got := fmt.Sprintf("%s %s %o", src, dst, uint32(mode)); err == nil && got != want || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %s, %v, want %s", value, got, err, want)
+		}
+	}
+	if src, _, _, err := split("C:/data", false); src != "C" || err != nil {
+		t.Errorf("elsewhere: got %q, %v, want the file C", src, err)
+	}
+}
+
+func TestFilesFromWindowsAreExecutableAndNotWritableByOthers(t *testing.T) {
+	for local, want := range map[os.FileMode]os.FileMode{0o666: 0o755, 0o444: 0o555, os.ModeDir | 0o777: 0o755, os.ModeDir | 0o555: 0o755} {
+		if got := permissions(local, true); got != want {
+			t.Errorf("%v: got %v, want %v", local, got, want)
+		}
+	}
 }

@@ -20,7 +20,7 @@ import (
 
 const (
 	sticky = 0o1000 // the bit in a tar's mode
-	// readAhead is up to which size a file is read to find its size.
+	// readAhead is how much of a file is read before its reported size is believed.
 	readAhead = 256 << 10
 )
 

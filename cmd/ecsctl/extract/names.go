@@ -1,0 +1,46 @@
+package extract
+
+import (
+	"archive/tar"
+	"fmt"
+	"os"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+
+	"golang.org/x/text/unicode/norm"
+)
+
+const onWindows = runtime.GOOS == "windows"
+
+// specialOnWindows matches the names that Windows refuses or gives another meaning: a backslash
+// separates directories, a colon names a drive or a hidden stream of a file, a dot or space at the
+// end is dropped, and names such as NUL and COM1.txt are devices.
+var specialOnWindows = regexp.MustCompile(`(?i)[\x00-\x1f\\:<>"|?*]|[. ]$|^(con|prn|aux|nul|conin\$|conout\$|(com|lpt)[0-9¹²³]) *(\.|$)`)
+
+// possibleOnWindows reports whether a path from a container means the same on Windows.
+func possibleOnWindows(p string) bool {
+	return !slices.ContainsFunc(strings.Split(p, "/"), func(name string) bool {
+		return name != "." && name != ".." && specialOnWindows.MatchString(name)
+	})
+}
+
+// claim returns an error if an entry would replace an earlier one with another name. The usual file
+// systems of macOS and Windows take Makefile and makefile for one file, and macOS also ignores how
+// an accent is encoded. Only the file system can tell whether it does so.
+func (t *tree) claim(to string, e entry) error {
+	folded := strings.ToLower(strings.ToUpper(norm.NFD.String(to)))
+	first, taken := t.claimed[folded]
+	if !taken {
+		t.claimed[folded] = to
+	}
+	if !taken || first == to || e.Typeflag == tar.TypeLink && t.files[e.firstName()] == first {
+		return nil
+	}
+	earlier, err := t.root.Lstat(first)
+	if there, missing := t.root.Lstat(to); err == nil && missing == nil && os.SameFile(earlier, there) {
+		return fmt.Errorf("this file system takes it for the same file as %q", first)
+	}
+	return nil
+}

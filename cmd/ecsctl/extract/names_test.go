@@ -1,0 +1,79 @@
+package extract
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestNamesThatMeanSomethingElseOnWindows(t *testing.T) {
+	for _, name := range []string{`..\x`, `a\b`, "C:", "c:x", "a:stream", "d/a::$DATA", "NUL", "nul.txt", "d/CON/x", "Aux .tar.gz", "com1", "LPT¹", "conin$",
+		"a.", "a ", ".. ", "...", ".git./config", "a?", "a*", `a"`, "a<", "a|b", "a\nb"} {
+		if possibleOnWindows(name) {
+			t.Errorf("%q is accepted", name)
+		}
+	}
+	for _, name := range []string{".", "../a", "a/./b", "/out/a b", ".git/config", "console", "null.txt", "com10", "a.nul", "zürich"} {
+		if !possibleOnWindows(name) {
+			t.Errorf("%q is refused", name)
+		}
+	}
+}
+
+// copyNames copies files whose content is their name from /out into dest.
+func copyNames(t *testing.T, dest string, names ...string) error {
+	t.Helper()
+	var data bytes.Buffer
+	w := tar.NewWriter(&data)
+	for _, name := range names {
+		if err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "out/" + name, Mode: 0o644, Size: int64(len(name)), ModTime: time.Unix(1e9, 0)}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := w.Write([]byte(name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	archive, err := Open(data.Bytes(), []string{"/out"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := archive.Select("/out")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out.CopyTo(t.Context(), dest, true)
+}
+
+// A hard link gives one file two names, as a file system that ignores case does.
+func TestAFileDoesNotReplaceOneWhoseNameDiffersOnlyInCase(t *testing.T) {
+	for first, second := range map[string]string{"Makefile": "makefile", "\u00e9": "e\u0301"} {
+		dest := t.TempDir()
+		if err := errors.Join(copyNames(t, dest, first), os.Link(filepath.Join(dest, first), filepath.Join(dest, second))); err != nil {
+			t.Fatal(err)
+		}
+		err := copyNames(t, dest, first, second)
+		if got, _ := os.ReadFile(filepath.Join(dest, second)); err == nil || !strings.Contains(err.Error(), "same file") || string(got) != first {
+			t.Errorf("got %q and %v, want the content of %q and an error", got, err, first)
+		}
+	}
+}
+
+func TestNamesThatDifferInCaseAreCopiedWhereTheyAreTwoFiles(t *testing.T) {
+	dest := t.TempDir()
+	for range 2 { // the second copy finds both files there
+		if err := copyNames(t, dest, "Makefile", "makefile"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if files, err := os.ReadDir(dest); err != nil || len(files) != 2 {
+		t.Errorf("got %v, %v, want two files", files, err)
+	}
+}
