@@ -9,7 +9,7 @@ import (
 	"ecs/proto/api"
 )
 
-// flagValues are the values that Tab offers for flags.
+// flagValues are the values that completion in a shell offers for flags.
 var flagValues = map[string][]string{
 	"state":     {api.StatePending, api.StateAssigned, api.StateRunning, api.StateFinished},
 	"runtime":   {"docker", "direct", "auto"},
@@ -18,7 +18,7 @@ var flagValues = map[string][]string{
 	"stream":    {api.Stdout, api.Stderr},
 }
 
-// addCompletions makes Tab offer values and nodes instead of file names.
+// addCompletions makes a shell offer values and nodes instead of file names.
 func addCompletions(e *Env, c *cobra.Command) {
 	for _, below := range c.Commands() {
 		addCompletions(e, below)

@@ -78,7 +78,7 @@ func (i *Interrupts) handle(s os.Signal, cancel context.CancelCauseFunc) bool {
 	}
 	select {
 	case i.diverted <- s:
-	default: // the command is behind
+	default: // the command has not yet handled the earlier ones
 	}
 	return false
 }

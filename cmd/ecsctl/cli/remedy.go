@@ -11,7 +11,7 @@ import (
 	"ecs/proto/api"
 )
 
-// Hints where to find existing names.
+// These hints tell the user which command lists the existing names.
 const (
 	ListsTasks   = "`ecsctl tasks ls` lists them"
 	ListsNodes   = "`ecsctl nodes ls` lists them, without control nodes"
@@ -32,8 +32,8 @@ func (u *unknownName) Unwrap() error { return u.error }
 // lists, which says where to find the existing names.
 func UnknownName(err error, lists string) error { return &unknownName{err, lists} }
 
-// WithListHint adds a hint where to find existing names to an error about an unknown one. The
-// answer itself has no such hint, because other programs read it too.
+// WithListHint is UnknownName if the cluster answered "not found", and otherwise returns err.
+// The cluster's own answer has no such hint, because other programs than ecsctl read it too.
 func WithListHint(err error, lists string) error {
 	if errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
 		return UnknownName(err, lists)
@@ -75,7 +75,7 @@ func remedyOfOne(err error) string {
 	var refused *api.Problem
 	switch {
 	case errors.As(err, &refused) && (refused.Code == api.CodeQueueFull || refused.Code == api.CodeQuota):
-		return fmt.Sprintf("\n(try again in %s, when there is probably room)", refused.RetryAfter)
+		return fmt.Sprintf("\n(try again in %s, when the queue is probably shorter)", refused.RetryAfter)
 	case errors.As(err, &nowhere):
 		return "\n(" + nowhere.lists + ")"
 	case errors.Is(err, errRefused):

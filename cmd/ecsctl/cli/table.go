@@ -38,6 +38,9 @@ func (s Sheet) Line(name, value string) {
 	}
 }
 
+// Flush prints the lines, with their values aligned.
+func (s Sheet) Flush() error { return s.w.Flush() }
+
 // When formats a time for people, together with its age. It returns "" for the zero time.
 func When(t, now time.Time) string {
 	if t.IsZero() {
@@ -144,6 +147,3 @@ func Span(d time.Duration) string {
 	}
 	return fmt.Sprintf("%dd", int(d.Hours()/24))
 }
-
-// Flush prints the lines, with their values aligned.
-func (s Sheet) Flush() error { return s.w.Flush() }

@@ -1,6 +1,6 @@
 // Package dockerlogin finds the credentials that docker login has stored, in Docker's config.json
-// or with a credential helper. It changes nothing there, and its errors never contain what a file
-// or a helper says, which may be a credential.
+// or with a credential helper. It changes nothing there, and its errors never contain the content of
+// the file or the output of a helper, which may be a credential.
 package dockerlogin
 
 import (

@@ -12,18 +12,27 @@ import (
 	"ecs/internal/text"
 )
 
-// Reader collects the variables of --env-file. Its errors name a line and never quote it:
-// a line that can't be read may be a part of a secret.
-type Reader struct {
-	Here cli.Vars // the environment of this process
-	Vars []string // NAME=value
+// Read returns the variables in the files, each as NAME=value. A line with a name alone takes its
+// value from here. Errors give the number of a line but never its text, which may be a secret.
+func Read(paths []string, here cli.Vars) (vars []string, err error) {
+	files := reader{here: here}
+	for _, path := range paths {
+		err = errors.Join(err, files.read(path))
+	}
+	return files.vars, err
 }
 
-// Read adds the variables of a file.
-func (e *Reader) Read(path string) error {
+// reader collects the variables of several files.
+type reader struct {
+	here cli.Vars // the environment of this process
+	vars []string // NAME=value
+}
+
+// read adds the variables of a file.
+func (e *reader) read(path string) error {
 	file, err := os.ReadFile(path)
 	if failed := new(fs.PathError); errors.As(err, &failed) {
-		if strings.Contains(path, "=") { // it may be the content of the file
+		if strings.Contains(path, "=") { // the user may have passed a variable instead of a file
 			path = cli.WithoutValue(path)
 		}
 		return fmt.Errorf("--env-file %s: %w", path, failed.Err)
@@ -45,9 +54,9 @@ func (e *Reader) Read(path string) error {
 const maxLineFaults = 10
 
 // parse reads variables as `docker run --env-file` does: one on each line, NAME=value or NAME
-// alone for that of the environment. Empty lines and those that begin with # are left out, and
+// alone to copy it from the environment. Empty lines and lines that begin with # are ignored, and
 // quotes belong to the value. A line that begins with "export " is read as a shell reads it.
-func (e *Reader) parse(text string) (faults []error) {
+func (e *reader) parse(text string) (faults []error) {
 	text = withUnixLines(text)
 	for rest := text; rest != "" && len(faults) < maxLineFaults; {
 		begins := len(text) - len(rest)
@@ -69,14 +78,14 @@ func withUnixLines(text string) string {
 }
 
 // line reads the line at the start of text, and returns what follows it.
-func (e *Reader) line(text string) (rest string, err error) {
+func (e *reader) line(text string) (rest string, err error) {
 	if strings.HasPrefix(text, "export ") || strings.HasPrefix(text, "export\t") {
 		x := export{text: text[len("export"):], lookup: e.lookup}
 		vars, err := x.read()
 		if err != nil {
-			return "", err // where the next line begins is unknown
+			return "", err // stop here, because it is unknown where the next line begins
 		}
-		e.Vars = append(e.Vars, vars...)
+		e.vars = append(e.vars, vars...)
 		return x.text, nil
 	}
 	line, rest, _ := strings.Cut(text, "\n")
@@ -91,24 +100,24 @@ func (e *Reader) line(text string) (rest string, err error) {
 	case strings.ContainsAny(name, " \t\u00a0"):
 		err = errors.New("want NAME=value, without spaces in the name or before the =; a value with several lines needs the form export NAME='value'")
 	default:
-		e.Vars = append(e.Vars, FromHere([]string{line}, e.Here)...)
+		e.vars = append(e.vars, WithValues([]string{line}, e.here)...)
 	}
 	return rest, err
 }
 
 // lookup finds a variable of the earlier lines, or else of the environment.
-func (e *Reader) lookup(name string) (string, bool) {
-	for i := len(e.Vars) - 1; i >= 0; i-- {
-		if value, ok := strings.CutPrefix(e.Vars[i], name+"="); ok {
+func (e *reader) lookup(name string) (string, bool) {
+	for i := len(e.vars) - 1; i >= 0; i-- {
+		if value, ok := strings.CutPrefix(e.vars[i], name+"="); ok {
 			return value, true
 		}
 	}
-	return e.Here(name)
+	return e.here(name)
 }
 
-// FromHere adds values from the environment to variables without one, also empty values. Those
-// that are not set there are removed.
-func FromHere(vars []string, here cli.Vars) []string {
+// WithValues completes each variable that is only a name with its value from here, even an empty
+// one. It leaves out names that are not set there.
+func WithValues(vars []string, here cli.Vars) []string {
 	var out []string
 	for _, v := range vars {
 		if !strings.Contains(v, "=") {

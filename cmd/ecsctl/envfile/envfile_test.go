@@ -11,7 +11,7 @@ import (
 var testEnv = []string{"HOME=/home/me", "HERE=from here", "EMPTY="}
 
 func testLookup(name string) (string, bool) {
-	return (&Reader{Vars: testEnv, Here: func(string) (string, bool) { return "", false }}).lookup(name)
+	return (&reader{vars: testEnv, here: func(string) (string, bool) { return "", false }}).lookup(name)
 }
 
 func TestLinesWithoutExportAreTakenAsDockerTakesThem(t *testing.T) {
@@ -23,9 +23,9 @@ func TestLinesWithoutExportAreTakenAsDockerTakesThem(t *testing.T) {
 		"A=1\r2\n":                      {"A=1\r2"},
 		"A='x'\nexport B=$A":            {"A='x'", "B='x'"},
 	} {
-		e := Reader{Here: testLookup}
-		if faults := e.parse(text); faults != nil || !slices.Equal(e.Vars, want) {
-			t.Errorf("%q: got %q, %v, want %q", text, e.Vars, faults, want)
+		e := reader{here: testLookup}
+		if faults := e.parse(text); faults != nil || !slices.Equal(e.vars, want) {
+			t.Errorf("%q: got %q, %v, want %q", text, e.vars, faults, want)
 		}
 	}
 }
@@ -41,7 +41,7 @@ var exportLines = []string{
 // A real shell says what the lines mean.
 func TestLinesWithExportMeanWhatTheyMeanInAShell(t *testing.T) {
 	for _, text := range exportLines {
-		e := Reader{Here: testLookup, Vars: slices.Clone(testEnv)}
+		e := reader{here: testLookup, vars: slices.Clone(testEnv)}
 		if faults := e.parse(text); faults != nil {
 			t.Errorf("%q: %v", text, faults)
 			continue
@@ -71,9 +71,9 @@ func FuzzEnvFile(f *testing.F) {
 		f.Add(text + "\nPLAIN=1")
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		e := Reader{Here: testLookup}
+		e := reader{here: testLookup}
 		e.parse(text)
-		for _, v := range e.Vars {
+		for _, v := range e.vars {
 			if strings.IndexByte(v, '=') < 1 {
 				t.Errorf("%q: got the variable %q", text, v)
 			}

@@ -2,6 +2,7 @@
 package images
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -12,28 +13,22 @@ import (
 	"ecs/proto/api"
 )
 
+// Command is `ecsctl images`.
 func Command(e *cli.Env) *cobra.Command {
 	return cli.Group("images", "List the images on the nodes, and request warm containers", imagesList(e), imagesWarm(e))
 }
 
 func imagesList(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "ls", Short: "List the images on the nodes", Args: cli.NoArgs, Example: "  ecsctl images ls --node agent-1"}
-	json := cli.JSONFlag(c)
 	node := c.Flags().String("node", "", "only the images of `NODE`, by name or id")
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := e.Target.Client()
+	return cli.Show(e, c, func(ctx context.Context, client *api.Client, _ []string) (*api.ImageList, error) {
+		list, err := client.Images(ctx, *node)
 		if err != nil {
-			return err
+			return nil, fmt.Errorf("list images: %w", cli.WithListHint(err, cli.ListsNodes))
 		}
-		defer client.Close()
-		list, err := client.Images(c.Context(), *node)
-		if err != nil {
-			return fmt.Errorf("list images: %w", cli.WithListHint(err, cli.ListsNodes))
-		}
-		if *json {
-			return cli.PrintJSON(e.Stdout, list)
-		}
-		t := cli.NewTable("IMAGE", "NODES", "PARKED", "REQUESTED")
+		return list, nil
+	}, func(list *api.ImageList) error {
+		t := cli.NewTable("IMAGE", "NODES", "WARM", "REQUESTED")
 		nodes := map[string]int{}
 		for _, i := range list.Images {
 			nodes[i.Image] = i.Nodes
@@ -42,11 +37,11 @@ func imagesList(e *cli.Env) *cobra.Command {
 			if listedShorter(i, nodes) {
 				continue
 			}
-			parked, requested := "", ""
+			warm, requested := "", ""
 			if i.Warm > 0 {
-				parked, requested = strconv.Itoa(i.Parked), strconv.Itoa(i.Warm)
+				warm, requested = strconv.Itoa(i.Parked), strconv.Itoa(i.Warm)
 			}
-			t.Add(i.Image, strconv.Itoa(i.Nodes), parked, requested)
+			t.Add(i.Image, strconv.Itoa(i.Nodes), warm, requested)
 		}
 		if err := t.Print(e.Stdout); err != nil {
 			return err
@@ -54,10 +49,9 @@ func imagesList(e *cli.Env) *cobra.Command {
 		if list.More {
 			e.Say("there are more images; use --node to see those of one node")
 		}
-		sayNotes(e, list.Notes)
+		sayNotes(e.Console, list.Notes)
 		return nil
-	}
-	return c
+	})
 }
 
 // listedShorter reports whether the list also has the short name of the image. Nodes
@@ -73,21 +67,19 @@ func imagesWarm(e *cli.Env) *cobra.Command {
 		Long: "Pull an image on all nodes and keep warm containers of it: --count in the whole cluster,\n" +
 			"for tasks with the default resources, no network and no capabilities. The request remains\n" +
 			"until it is removed with --count 0.\n\n" +
-			"The maximum number on each agent is its setting --warm-count (also a flag of dev up),\n" +
+			"Each agent keeps at most as many as its setting --warm-count (also a flag of dev up) allows,\n" +
 			"which is 0 by default. The command reports what prevents the request, if anything.",
 		Example: "  ecsctl images warm alpine:3 --count 4"}
 	json := cli.JSONFlag(c)
 	count := c.Flags().Int("count", 1, "keep `N` containers in the whole cluster; 0 removes the request")
-	c.RunE = func(c *cobra.Command, args []string) error {
+	c.PreRunE = func(*cobra.Command, []string) error {
 		if *count < 0 {
 			return cli.Usagef("--count %d: want 0 or more", *count)
 		}
-		client, err := e.Target.Client()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		requested, err := client.Warm(c.Context(), args[0], *count)
+		return nil
+	}
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
+		requested, err := client.Warm(ctx, args[0], *count)
 		if err != nil {
 			return fmt.Errorf("warm %s: %w", args[0], err)
 		}
@@ -99,17 +91,16 @@ func imagesWarm(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if sayNotes(e, requested.Notes); len(requested.Notes) > 0 {
+		if sayNotes(e.Console, requested.Notes); len(requested.Notes) > 0 {
 			e.Say("`ecsctl images ls` shows the progress")
 		}
 		return nil
-	}
-	return c
+	})
 }
 
 // sayNotes prints the notes that the service returned.
-func sayNotes(e *cli.Env, notes []string) {
+func sayNotes(console *cli.Console, notes []string) {
 	for _, note := range notes {
-		e.Say("%s", cli.Printable(note))
+		console.Say("%s", cli.Printable(note))
 	}
 }

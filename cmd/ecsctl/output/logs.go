@@ -1,7 +1,10 @@
 package output
 
 import (
+	"bytes"
 	"context"
+	"io"
+	"slices"
 	"time"
 
 	"ecs/cmd/ecsctl/cli"
@@ -9,31 +12,36 @@ import (
 	"ecs/proto/api"
 )
 
-// LogsTimeout is how long logs waits for an agent that can't be reached. Unlike run, it can
+// logsTimeout is how long logs waits for an agent that can't be reached. Unlike run, it can
 // simply be repeated.
-const LogsTimeout = 3 * time.Second
+const logsTimeout = 3 * time.Second
 
-// PrintLogs prints the last lines of a task's output, and with follow all later ones.
-func PrintLogs(ctx context.Context, p *Printer, id string, lines int, follow bool) error {
+// Logs prints the last lines of a task's output, and with follow all later ones. If only is not
+// empty, it prints only that stream.
+func (p *Printer) Logs(ctx context.Context, id, only string, lines int, follow bool) error {
+	if only != "" {
+		p.to = map[string]io.Writer{only: p.to[only]}
+	}
 	task, err := p.client.Get(ctx, id)
 	if err != nil {
 		return err
 	}
 	switch {
 	case task.Finished():
-		p.Timeout = LogsTimeout
+		p.timeout = logsTimeout
 	case !follow:
-		return printSoFar(ctx, p, task, lines)
+		p.timeout = logsTimeout
+		return p.printSoFar(ctx, task, lines)
 	default:
-		if err := skipEarlierLines(ctx, p, task, lines); err != nil {
+		if err := p.skipEarlierLines(ctx, task, lines); err != nil {
 			return err
 		}
-		lines = AllLines // of those that follow
+		lines = AllLines // the earlier lines are skipped already
 		err := p.Events(p.client.Events(ctx, id, ""), func(*api.Task) {})
 		if cli.IsWriteError(err) {
 			return err
 		}
-		if task, err = FinalTask(ctx, p.client, id, err); err != nil {
+		if task, err = p.FinalTask(ctx, id, err); err != nil {
 			return err
 		}
 	}
@@ -45,18 +53,18 @@ func PrintLogs(ctx context.Context, p *Printer, id string, lines int, follow boo
 	}
 	if task.Outcome == api.OutcomeNodeLost {
 		p.say("output that had not been read by then was lost with the node")
-		p.Incomplete = true
+		p.incomplete = true
 	}
 	return nil
 }
 
 // printSoFar prints the last lines that an unfinished task has written.
-func printSoFar(ctx context.Context, p *Printer, task *api.Task, lines int) error {
+func (p *Printer) printSoFar(ctx context.Context, task *api.Task, lines int) error {
 	for _, stream := range streams {
-		if p.To[stream] == nil {
+		if p.to[stream] == nil {
 			continue
 		}
-		text, err := p.Written(ctx, task, stream)
+		text, err := p.written(ctx, task, stream)
 		full := task.Spec.MaxOutput > 0 && len(text) >= int(task.Spec.MaxOutput)
 		if lines >= 0 {
 			text = endOf(text, lines)
@@ -69,8 +77,46 @@ func printSoFar(ctx context.Context, p *Printer, task *api.Task, lines int) erro
 		}
 		if full {
 			p.say("%s has reached the %s that the task keeps, so newer output is missing here; use --max-output to keep more, at most 64MiB", stream, task.Spec.MaxOutput)
-			p.Incomplete = true
+			p.incomplete = true
 		}
+	}
+	return nil
+}
+
+// AllLines, as a number of lines, means the whole output.
+const AllLines = -1
+
+// endOf returns the last n lines of text. The last line need not end with a newline.
+func endOf(text []byte, n int) []byte {
+	end := len(bytes.TrimSuffix(text, []byte("\n")))
+	for ; n > 0 && end >= 0; n-- {
+		end = bytes.LastIndexByte(text[:end], '\n')
+	}
+	return text[min(end+1, len(text)):]
+}
+
+// lastLinesAt returns the offset of a stream's last n lines. head is the beginning of the stream, and
+// end is its part from the offset endsAt on. The lines may be on both sides of a gap between the two.
+func lastLinesAt(head, end []byte, endsAt int64, n int) int64 {
+	if last := endOf(end, n); n == 0 || len(last) < len(end) {
+		return endsAt + int64(len(end)-len(last))
+	}
+	text := slices.Concat(head[:min(int64(len(head)), endsAt)], end)
+	return int64(len(text) - len(endOf(text, n)))
+}
+
+// skipEarlierLines makes a printer begin with the last n lines of each stream of an unfinished task.
+func (p *Printer) skipEarlierLines(ctx context.Context, task *api.Task, n int) error {
+	if n < 0 {
+		return nil
+	}
+	p.attempt = len(task.Attempts)
+	for stream := range p.to {
+		text, err := p.written(ctx, task, stream)
+		if err != nil {
+			return err
+		}
+		p.shown[stream] = int64(len(text) - len(endOf(text, n)))
 	}
 	return nil
 }

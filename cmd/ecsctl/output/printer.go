@@ -9,7 +9,10 @@ import (
 	"io"
 	"iter"
 	"math"
+	"regexp"
 	"time"
+
+	"ecs/proto/api/attach"
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/proto/api"
@@ -19,22 +22,34 @@ import (
 // what is missing. Its methods return only errors that end the command.
 type Printer struct {
 	client  *api.Client
-	To      map[string]io.Writer // by stream; other streams are left out
+	to      map[string]io.Writer // by stream; other streams are left out
 	say     func(format string, args ...any)
-	Timeout time.Duration // with output that can't be reached; 0: that of the client
+	timeout time.Duration // how long to wait for output that can't be reached; 0: the client's default
 
-	Attempt    int              // whose output is printed
-	Shown      map[string]int64 // by stream: the offset of the next byte of that attempt
-	Incomplete bool             // some of the attempt's output is missing
-	Stderr     tail             // the end of the program's stderr, for hints
+	attempt    int              // the attempt whose output is printed
+	shown      map[string]int64 // by stream: the offset of the next byte of that attempt
+	incomplete bool
+	stderr     []byte // the last tailBytes of the program's stderr
 }
+
+const tailBytes = 4 << 10
 
 var streams = []string{api.Stdout, api.Stderr}
 
-func NewPrinter(e *cli.Env, client *api.Client) Printer {
-	return Printer{client: client, say: e.Say, Shown: make(map[string]int64),
-		To: map[string]io.Writer{api.Stdout: e.Stdout, api.Stderr: e.Stderr}}
+// NewPrinter returns a printer for the output of one task.
+func NewPrinter(console *cli.Console, client *api.Client) *Printer {
+	return &Printer{client: client, say: console.Say, shown: make(map[string]int64),
+		to: map[string]io.Writer{api.Stdout: console.Stdout, api.Stderr: console.Stderr}}
 }
+
+// Incomplete reports whether some output of the last attempt is missing.
+func (p *Printer) Incomplete() bool { return p.incomplete }
+
+// EndOfStderr returns the end of what was printed on stderr, in which hints look for known errors.
+func (p *Printer) EndOfStderr() string { return string(p.stderr) }
+
+// SkipTo makes a stream go on at a later offset, without a message.
+func (p *Printer) SkipTo(stream string, offset int64) { p.shown[stream] = offset }
 
 // Events prints the output in a task's events, and passes the other events to changed.
 func (p *Printer) Events(events iter.Seq2[api.Event, error], changed func(*api.Task)) error {
@@ -54,32 +69,32 @@ func (p *Printer) Events(events iter.Seq2[api.Event, error], changed func(*api.T
 // piece prints what is new in a piece of output.
 func (p *Printer) piece(o *api.OutputEvent) error {
 	data, err := o.Content()
-	if err != nil || o.Attempt < p.Attempt || p.To[o.Stream] == nil {
+	if err != nil || o.Attempt < p.attempt || p.to[o.Stream] == nil {
 		return err
 	}
 	p.Begin(o.Attempt)
-	if o.Offset > p.Shown[o.Stream] {
+	if o.Offset > p.shown[o.Stream] {
 		p.Gap(o.Stream, o.Offset)
 	}
 	return p.writeAt(o.Stream, o.Offset, data)
 }
 
-// Gap reports that a stream goes on at a later offset.
+// Gap is SkipTo with a message about the missing bytes.
 func (p *Printer) Gap(stream string, offset int64) {
-	p.say("%s of %s are missing here: nobody read them in time, and they are more than the task keeps", cli.BytesText(offset-p.Shown[stream]), stream)
-	p.Shown[stream], p.Incomplete = offset, true
+	p.say("%s of %s are missing here: nobody read them in time, and they are more than the task keeps", cli.BytesText(offset-p.shown[stream]), stream)
+	p.shown[stream], p.incomplete = offset, true
 }
 
-// Begin reports that the output of another attempt follows.
+// Begin switches to the output of a later attempt, and says so.
 func (p *Printer) Begin(attempt int) {
-	if attempt <= p.Attempt {
+	if attempt <= p.attempt {
 		return
 	}
-	if p.Attempt > 0 && len(p.Shown) > 0 {
-		p.say("attempt %d has ended; the output of attempt %d follows", p.Attempt, attempt)
+	if p.attempt > 0 && len(p.shown) > 0 {
+		p.say("attempt %d has ended; the output of attempt %d follows", p.attempt, attempt)
 	}
-	p.Attempt, p.Incomplete = attempt, false
-	clear(p.Shown)
+	p.attempt, p.incomplete = attempt, false
+	clear(p.shown)
 }
 
 // Write prints the next bytes of a stream.
@@ -88,31 +103,24 @@ func (p *Printer) Write(stream string, data []byte) error {
 		return nil
 	}
 	if stream == api.Stderr {
-		p.Stderr.add(data)
+		p.stderr = append(p.stderr, data[max(0, len(data)-tailBytes):]...)
+		p.stderr = p.stderr[max(0, len(p.stderr)-tailBytes):]
 	}
-	p.Shown[stream] += int64(len(data))
-	_, err := p.To[stream].Write(data)
+	p.shown[stream] += int64(len(data))
+	_, err := p.to[stream].Write(data)
 	return err
 }
 
 // writeAt prints bytes of a stream that begin at an offset, without those that were printed already.
 func (p *Printer) writeAt(stream string, offset int64, data []byte) error {
-	return p.Write(stream, data[min(max(0, p.Shown[stream]-offset), int64(len(data))):])
-}
-
-// streamOf returns what the record of a finished task has of a stream, or nil.
-func streamOf(t *api.Task, stream string) *api.Stream {
-	if stream == api.Stderr {
-		return t.Stderr
-	}
-	return t.Stdout
+	return p.Write(stream, data[min(max(0, p.shown[stream]-offset), int64(len(data))):])
 }
 
 // Rest prints what has not been printed yet of a finished task's output, or only the last
 // lines of each stream.
 func (p *Printer) Rest(ctx context.Context, t *api.Task, lines int) error {
-	for _, stream := range streams {
-		if kept := streamOf(t, stream); kept != nil && p.To[stream] != nil {
+	for i, kept := range []*api.Stream{t.Stdout, t.Stderr} {
+		if stream := streams[i]; kept != nil && p.to[stream] != nil {
 			if err := p.restOf(ctx, t.ID, stream, kept, lines); err != nil {
 				return err
 			}
@@ -137,37 +145,37 @@ func (p *Printer) restOf(ctx context.Context, id, stream string, kept *api.Strea
 			_, err = p.download(ctx, text, id, stream, int64(len(head)), kept.Kept)
 			head = text.Bytes()
 		}
-		p.Shown[stream] = lastLinesAt(head, end, endsAt, lines)
+		p.shown[stream] = lastLinesAt(head, end, endsAt, lines)
 	}
 	if err := p.writeAt(stream, 0, head); err != nil {
 		return err
 	}
 	if lines < 0 {
-		_, err = p.download(ctx, streamWriter{p, stream}, id, stream, p.Shown[stream], kept.Kept)
+		_, err = p.download(ctx, streamWriter{p, stream}, id, stream, p.shown[stream], kept.Kept)
 	}
 	if cli.IsWriteError(err) || ctx.Err() != nil {
 		return errors.Join(err, ctx.Err())
 	}
-	if shown := p.Shown[stream]; shown < endsAt {
+	if shown := p.shown[stream]; shown < endsAt {
 		missing, first := cli.BytesText(endsAt-shown), cli.BytesText(shown)
 		if err != nil {
 			p.say("%s is incomplete: %s are missing here, after the first %s: %s", stream, missing, first, cli.Printable(err.Error()))
 		} else {
 			p.say("%s was truncated: %s are missing here, after the first %s; use --max-output to keep more, at most 64MiB", stream, missing, first)
 		}
-		p.Shown[stream], p.Incomplete = endsAt, true
+		p.shown[stream], p.incomplete = endsAt, true
 	}
 	return p.writeAt(stream, endsAt, end)
 }
 
-// soFar is the end of a stream that still grows.
+// soFar stands for the current end of a stream that still grows.
 const soFar = math.MaxInt64
 
 // download copies a stream from one offset to another. If the answer breaks off, it asks for the
-// rest, as long as that brings something. resumed reports whether it did.
+// rest, as long as each request brings more bytes. resumed reports whether it had to ask again.
 func (p *Printer) download(ctx context.Context, w io.Writer, id, stream string, from, to int64) (resumed bool, err error) {
 	for ; from < to; resumed = true {
-		r, err := p.client.Output(ctx, id, stream, api.OutputOptions{Offset: from, Patience: p.Timeout})
+		r, err := p.client.Output(ctx, id, stream, api.OutputOptions{Offset: from, Patience: p.timeout})
 		if err != nil {
 			return resumed, err
 		}
@@ -183,9 +191,9 @@ func (p *Printer) download(ctx context.Context, w io.Writer, id, stream string, 
 	return resumed, nil
 }
 
-// Written returns what an unfinished task has written to a stream, at most 64 MiB. After an error
+// written returns what an unfinished task has written to a stream, at most 64 MiB. After an error
 // it returns what has arrived.
-func (p *Printer) Written(ctx context.Context, task *api.Task, stream string) ([]byte, error) {
+func (p *Printer) written(ctx context.Context, task *api.Task, stream string) ([]byte, error) {
 	var text bytes.Buffer
 	resumed, err := p.download(ctx, &text, task.ID, stream, 0, soFar)
 	if err != nil || !resumed {
@@ -206,37 +214,38 @@ type streamWriter struct {
 
 func (w streamWriter) Write(p []byte) (int, error) { return len(p), w.Printer.Write(w.stream, p) }
 
-// tail keeps the end of what is written to it.
-type tail struct{ kept []byte }
+// queries matches the escape sequences that a terminal answers.
+var queries = regexp.MustCompile(`\x1b\[[0-9;?>=]*[nc]`)
 
-const TailBytes = 4 << 10
-
-func (t *tail) add(p []byte) {
-	t.kept = append(t.kept, p[max(0, len(p)-TailBytes):]...)
-	t.kept = t.kept[max(0, len(t.kept)-TailBytes):]
+// SkipToPrompt skips the output that a task's terminal has shown already. If it were shown again,
+// this terminal would answer its escape sequences, and the program would read the answers as
+// input. It returns where to attach, and the last line without such sequences.
+func (p *Printer) SkipToPrompt(ctx context.Context, task *api.Task) (start attach.Start, prompt []byte, err error) {
+	if n := len(task.Attempts); n > 0 {
+		start.Attempt = task.Attempts[n-1].Number
+	}
+	text, err := p.written(ctx, task, api.Stdout)
+	if line := text[bytes.LastIndexByte(text, '\n')+1:]; len(line) < tailBytes {
+		prompt = queries.ReplaceAll(line, nil)
+	}
+	start.Stdout = int64(len(text))
+	p.attempt, p.shown[api.Stdout] = start.Attempt, start.Stdout
+	return start, prompt, err
 }
 
-// Write implements io.Writer.
-func (t *tail) Write(p []byte) (int, error) {
-	t.add(p)
-	return len(p), nil
-}
-
-func (t *tail) String() string { return string(t.kept) }
-
-// askWithin is how long finalTask waits for a service that has just failed.
+// askWithin is how long FinalTask waits for a service that has just failed.
 const askWithin = 2 * time.Second
 
-// FinalTask returns a task that was followed. If that has ended with an error, the task may have
-// finished all the same, for example with output that can't be reached. If not, finalTask returns
-// the error.
-func FinalTask(ctx context.Context, client *api.Client, id string, ended error) (*api.Task, error) {
+// FinalTask returns the record of a task after its events have ended with the error ended, which may
+// be nil. The task may have finished in spite of an error, for example if only its output can't be
+// reached. If it has not, FinalTask returns that error.
+func (p *Printer) FinalTask(ctx context.Context, id string, ended error) (*api.Task, error) {
 	if ended == nil {
-		return client.Get(ctx, id)
+		return p.client.Get(ctx, id)
 	}
 	ctx, stop := context.WithTimeout(ctx, askWithin)
 	defer stop()
-	if task, err := client.Get(ctx, id); err == nil && task.Finished() {
+	if task, err := p.client.Get(ctx, id); err == nil && task.Finished() {
 		return task, nil
 	}
 	return nil, ended

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 	"strings"
 
@@ -17,29 +18,48 @@ import (
 	"ecs/proto/api"
 )
 
-// ToStdout is the destination that stands for a tar on stdout.
-const ToStdout = "-"
+// toStdout is the destination that stands for a tar on stdout.
+const toStdout = "-"
 
-// Copy is a copy from a task to this machine.
-type Copy struct {
-	From string // an absolute and clean path; "/": all outputs
-	To   string // empty: from is only checked
-	// contentOnly: a directory becomes to, instead of going into it.
-	ContentOnly bool
-	Stdout      io.Writer // for toStdout
+// request says what to copy from a task, and where to.
+type request struct {
+	from        string    // an absolute and clean path; "/" means all outputs
+	to          string    // empty: only check that from exists
+	contentOnly bool      // a directory becomes the destination, instead of going into it
+	stdout      io.Writer // used if to is toStdout
 }
 
-func (f Copy) Copies() bool { return f.To != "" }
+func (f request) copies() bool      { return f.to != "" }
+func (f request) wantsStdout() bool { return f.to == toStdout }
 
-// Files are the files that a finished task has left. Both `run --output` and `cp` copy from them.
-type Files struct {
+// Copy copies a path from the outputs of a finished task to a local path, or with "-" as a tar to
+// stdout. An empty from means all outputs, and one that ends with "/." a directory's content.
+func Copy(ctx context.Context, client *api.Client, id, from, to string, stdout io.Writer) error {
+	task, err := client.Get(ctx, id)
+	switch {
+	case err != nil:
+		return cli.WithListHint(err, cli.ListsTasks)
+	case len(task.Spec.Outputs) == 0:
+		return errors.New("it requested no outputs; name the paths to keep when you submit it (run --output)")
+	case !task.Finished():
+		return fmt.Errorf("it is %s; its files are available once it has finished", task.State)
+	}
+	left, err := download(ctx, client, task)
+	if err != nil {
+		return err
+	}
+	return left.copy(ctx, request{from: path.Clean("/" + from), to: to, contentOnly: strings.HasSuffix(from, "/."), stdout: stdout})
+}
+
+// files are the files that a finished task has left. Both `run --output` and `cp` copy from them.
+type files struct {
 	task    *api.Task
 	tar     []byte
 	archive *extract.Archive
 }
 
-// Download gets the files of a finished task, and checks them before anything is written.
-func Download(ctx context.Context, client *api.Client, task *api.Task) (*Files, error) {
+// download gets the files of a finished task, and checks them before anything is written.
+func download(ctx context.Context, client *api.Client, task *api.Task) (*files, error) {
 	var tar bytes.Buffer
 	if task.Outputs != nil {
 		tar.Grow(int(min(max(task.Outputs.Bytes, 0), api.MaxOutputs)) + bytes.MinRead)
@@ -54,7 +74,7 @@ func Download(ctx context.Context, client *api.Client, task *api.Task) (*Files, 
 		if err == nil {
 			break
 		}
-		if n == 0 || ctx.Err() != nil { // otherwise a proxy may have cut the answer, and the next one continues it
+		if n == 0 || ctx.Err() != nil { // after some progress, ask for the rest: a proxy may have cut the answer
 			return nil, err
 		}
 	}
@@ -65,46 +85,46 @@ func Download(ctx context.Context, client *api.Client, task *api.Task) (*Files, 
 		return nil, fmt.Errorf("the received data is damaged: its SHA-256 is %x, want %s", sum, task.Outputs.SHA256)
 	}
 	archive, err := extract.Open(tar.Bytes(), task.Spec.Outputs)
-	return &Files{task: task, tar: tar.Bytes(), archive: archive}, err
+	return &files{task: task, tar: tar.Bytes(), archive: archive}, err
 }
 
-// Copy copies as much as it can. It returns an error unless everything at f.from has arrived.
-func (r *Files) Copy(ctx context.Context, f Copy) error {
-	found, err := r.archive.Select(f.From)
+// copy copies as much as it can. It returns an error unless everything at f.from has arrived.
+func (r *files) copy(ctx context.Context, f request) error {
+	found, err := r.archive.Select(f.from)
 	if err != nil {
-		if why := NotKept(r.task.Outputs, f.From); why != nil {
+		if why := notKept(r.task.Outputs, f.from); why != nil {
 			return why
 		}
 		return err
 	}
 	switch {
-	case !f.Copies():
-	case f.To != ToStdout:
-		err = found.CopyTo(ctx, f.To, f.ContentOnly)
-	case f.From == "/":
-		_, err = f.Stdout.Write(r.tar)
+	case !f.copies():
+	case f.to != toStdout:
+		err = found.CopyTo(ctx, f.to, f.contentOnly)
+	case f.from == "/":
+		_, err = f.stdout.Write(r.tar)
 	default:
-		err = found.WriteTar(f.Stdout)
+		err = found.WriteTar(f.stdout)
 	}
 	if errors.Is(err, extract.ErrLeadsOut) {
-		err = fmt.Errorf("%w\nIf you trust the task, `ecsctl cp %s:%s - | tar x` unpacks its links as they are", err, r.task.ID, f.From)
+		err = fmt.Errorf("%w\nIf you trust the task, `ecsctl cp %s:%s - | tar x` unpacks its links as they are", err, r.task.ID, f.from)
 	}
 	if found.IsDir {
-		err = errors.Join(err, NotKept(r.task.Outputs, found.Path))
+		err = errors.Join(err, notKept(r.task.Outputs, found.Path))
 	}
 	return err
 }
 
-// NotKept returns an error if files at a path are not in the tar, or may not be.
-func NotKept(o *api.Outputs, at string) (err error) {
+// notKept returns an error if files at a path are not in the tar, or may not be.
+func notKept(o *api.Outputs, at string) (err error) {
 	overlaps := func(p string) bool { return extract.Within(p, at) || extract.Within(at, p) }
 	for _, p := range o.Missing {
 		if overlaps(p) {
 			err = errors.Join(err, fmt.Errorf("the program left nothing at %s", p))
 		}
 	}
-	// The record has the first names only, only the end of a long one, and none for what came
-	// after the tar was full.
+	// The task's record may not name every file that was left out: it lists only the first ones,
+	// shortens a long name to its end, and has no names for what came after the tar was full.
 	const longestHeader = 16 << 10
 	allNamed := o.LeftOutCount > 0 && o.LeftOutCount == len(o.LeftOut) &&
 		o.Entries+o.LeftOutCount < api.MaxOutputEntries && o.Bytes < api.MaxOutputs-longestHeader

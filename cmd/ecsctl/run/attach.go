@@ -1,20 +1,19 @@
 package run
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"ecs/cmd/ecsctl/terminal"
+
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/output"
 	"ecs/cmd/ecsctl/tasks"
 	"ecs/proto/api"
 	"ecs/proto/api/attach"
@@ -28,14 +27,14 @@ var (
 // attachment is the options of an attached session.
 type attachment struct {
 	tty, stdin bool
-	cancels    bool // Ctrl-C cancels a task that has not started, instead of detaching
-	// unusable is the reason why the task can't take what stdin may have, if that is known at the start.
-	unusable string
-	remedy   string // for input that was not delivered to the task of another command
-	from     attach.Start
-	prompt   []byte // the last line on the task's terminal
+	cancels    bool   // Ctrl-C cancels a task that has not started, instead of detaching
+	unusable   string // why the task can't take input, if that is known at the start
+	remedy     string // what to do if input was not delivered to a task that another command started
+	from       attach.Start
+	prompt     []byte // the last line on the task's terminal
 }
 
+// Attach is `ecsctl attach`.
 func Attach(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "attach ID",
@@ -47,20 +46,14 @@ with its status. For a task with a terminal only new output is shown.
 Ctrl-C detaches; the task continues. If the task has a terminal, all keys are sent
 to the program, and Ctrl-P Ctrl-Q detaches.
 
-If stdin has input that the task can't take, because it has finished, was started
-without -i, or an earlier command has ended its input, the command says so and exits
-with 125 in the place of 0. Use --no-stdin to leave the input alone.`,
+A task can't take input if it has finished, was started without -i, or an earlier
+command has closed its input. If stdin has input for such a task, the command says so
+and exits with 125 instead of 0. With --no-stdin it does not look at stdin.`,
 		Example: "  ecsctl attach 01j8zk5m7q",
 	}
 	find := tasks.TakesTasks(e, c, true)
 	noStdin := c.Flags().Bool("no-stdin", false, "show only the output")
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, err := e.Target.Client()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		ctx := c.Context()
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
 		ids, err := find(ctx, client, args)
 		if err != nil {
 			return err
@@ -79,43 +72,24 @@ with 125 in the place of 0. Use --no-stdin to leave the input alone.`,
 		default:
 			how.stdin = true
 		}
-		if _, ok := terminal(e); how.tty && !ok {
+		if how.tty && terminal.Of(e.Stdin) == nil {
 			return cli.Usagef("%w", errTerminal)
 		}
-		s := newSession(e, client)
+		s := newSession(e.Console, client)
 		if how.tty {
-			if how.from, how.prompt, err = s.atPrompt(ctx, task); err != nil {
+			if how.from, how.prompt, err = s.output.SkipToPrompt(ctx, task); err != nil {
 				return fmt.Errorf("attach to task %s: %w", task.ID, err)
 			}
 		}
 		return s.attach(ctx, task.ID, how)
-	}
-	return c
+	})
 }
 
 const hadFinished = "the task had finished"
 
-// queries matches the escape sequences that a terminal answers.
-var queries = regexp.MustCompile(`\x1b\[[0-9;?>=]*[nc]`)
-
-// atPrompt skips the output that the terminal has shown already. If it were shown again,
-// this terminal would answer its escape sequences, and the program would read the answers
-// as input. Only the last line is shown, without such sequences.
-func (s *session) atPrompt(ctx context.Context, task *api.Task) (start attach.Start, prompt []byte, err error) {
-	if n := len(task.Attempts); n > 0 {
-		start.Attempt = task.Attempts[n-1].Number
-	}
-	text, err := s.output.Written(ctx, task, api.Stdout)
-	if err != nil {
-		return start, nil, err
-	}
-	start.Stdout = int64(len(text))
-	if line := text[bytes.LastIndexByte(text, '\n')+1:]; len(line) < output.TailBytes {
-		prompt = queries.ReplaceAll(line, nil)
-	}
-	s.output.Attempt, s.output.Shown[api.Stdout] = start.Attempt, start.Stdout
-	return start, prompt, nil
-}
+// inputWithin is how long a session waits, from its start, to see whether a pipe has input that
+// the task can't take. It needs a limit, because a pipe may stay open and silent for ever.
+const inputWithin = 2 * time.Second
 
 // attach shows output and sends input until the task has finished or the user detaches.
 func (s *session) attach(whole context.Context, id string, how attachment) error {
@@ -133,7 +107,7 @@ func (s *session) attach(whole context.Context, id string, how attachment) error
 		if restore, err = s.takeTerminal(ctx, &parts, typing, how.stdin, stop); err != nil {
 			return cli.Exit(cli.ExitService, err)
 		}
-		// Not earlier: until the terminal is raw, it also shows the input.
+		// The prompt comes only now, because a terminal that is not raw yet would echo what is typed.
 		_, _ = s.Stdout.Write(how.prompt) // a failed write is detected below
 		keyboard.detach = func() { detached.Store(true); stop() }
 		keyboard.interrupt = func() bool {
@@ -149,17 +123,12 @@ func (s *session) attach(whole context.Context, id string, how attachment) error
 		}
 	}
 	if how.stdin {
-		in, err := newInput(s.Stdin)
-		if err != nil {
-			return errors.Join(cli.Exit(cli.ExitService, err), restore())
-		}
-		defer in.close()
-		parts.Go(func() { keyboard.pump(ctx, in) })
+		parts.Go(func() { keyboard.pump(ctx, s.Stdin) })
 	}
-	seen := viewer{session: s, id: id}
-	_, err := typing.Run(ctx, seen.see)
+	_, err := typing.Run(ctx, func(e attach.Event) error { return s.show(id, e) })
 	stop()
 	parts.Wait()
+	s.Raw.Store(false)
 	if failed := restore(); failed != nil {
 		s.Say("can't restore the terminal; run `reset`: %v", failed)
 	}
@@ -175,11 +144,35 @@ func (s *session) attach(whole context.Context, id string, how attachment) error
 	case typing.Spent():
 		s.lost = errors.New("the last attempt did not get all of the input, because an earlier attempt had taken it (with --file every attempt gets the data)")
 	case !s.own:
-		if why := s.whyUnusable(how, typing); why != "" && (keyboard.sent || hasInput(whole, s.Stdin, inputBy)) {
+		if why := s.whyUnusable(how, typing); why != "" && (keyboard.sent || terminal.HasInput(whole, s.Stdin, inputBy)) {
 			s.lost = fmt.Errorf("the input was not delivered, because %s (%s)", why, how.remedy)
 		}
 	}
 	return s.finish(whole, id, err)
+}
+
+// takeTerminal sends the terminal's size to the program, now and after each change. With raw it
+// also puts the terminal into raw mode, until restore is called. SIGQUIT calls leave.
+func (s *session) takeTerminal(ctx context.Context, parts *sync.WaitGroup, typing *attach.Session, raw bool, leave func()) (restore func() error, err error) {
+	t := terminal.Of(s.Stdin)
+	if t == nil {
+		return nil, errNoTerminal
+	}
+	restore = func() error { return nil }
+	if raw {
+		if restore, err = t.MakeRaw(); err != nil {
+			return nil, fmt.Errorf("make the terminal raw: %w", err)
+		}
+		s.Raw.Store(true)
+	}
+	resize := func() {
+		if size := t.Size(); size != nil {
+			typing.Resize(size.Rows, size.Cols)
+		}
+	}
+	t.Watch(ctx, parts, resize, leave)
+	resize()
+	return restore, nil
 }
 
 // whyUnusable returns why the task could take no input from a session that has ended, or "".
@@ -195,20 +188,13 @@ func (s *session) whyUnusable(how attachment, typing *attach.Session) string {
 	return ""
 }
 
-// viewer shows the events of an attached session.
-type viewer struct {
-	*session
-	id       string
-	saidLost bool
-}
-
-// see handles one event.
-func (s *viewer) see(e attach.Event) error {
+// show handles one event of an attached session.
+func (s *session) show(id string, e attach.Event) error {
 	switch {
 	case e.Data != nil:
 		return s.output.Write(e.Stream, e.Data)
-	case e.Gap != nil && s.Raw.Load(): // a terminal shows only new output
-		s.output.Shown[e.Gap.Stream] = e.Gap.Offset
+	case e.Gap != nil && s.Raw.Load(): // a terminal shows only new output, so nothing is missing
+		s.output.SkipTo(e.Gap.Stream, e.Gap.Offset)
 	case e.Gap != nil:
 		s.output.Gap(e.Gap.Stream, e.Gap.Offset)
 	case e.Attempt != 0:
@@ -216,13 +202,10 @@ func (s *viewer) see(e attach.Event) error {
 		s.output.Begin(e.Attempt)
 	case e.State != nil:
 		s.state.Store(e.State.State)
-		if because := e.State.WaitingBecause; because != "" && because != s.waits {
-			s.waits = because
-			s.Say("task %s waits: %s", s.id, cli.Printable(because))
-		}
+		s.sayWhyItWaits(id, e.State.WaitingBecause)
 	case e.Problem != nil:
 		s.Say("%s", cli.Printable(e.Problem.Error()))
-	case e.Lost != nil && !s.saidLost: // a proxy may end every connection
+	case e.Lost != nil && !s.saidLost: // only once, because a proxy may end every connection
 		s.saidLost = true
 		s.Say("the connection was lost; attaching again")
 	}
@@ -234,10 +217,10 @@ type keyboard struct {
 	to     *attach.Session
 	detach func() // not nil: the terminal is raw, and the detach keys are active
 	held   bool   // the first of the detach keys was typed
-	// interrupt handles a Ctrl-C before the program has started.
+	// interrupt handles a Ctrl-C if the program has not started yet, and reports whether it did.
 	interrupt func() bool
 	sent      bool  // there was some input
-	failed    error // of reading the input
+	failed    error // why the input could not be read
 }
 
 // The detach keys are the same as docker's.
@@ -247,11 +230,11 @@ const (
 	ctrlQ = 'Q' & 0x1f
 )
 
-// pump forwards input until it ends or in is closed.
-func (k *keyboard) pump(ctx context.Context, in *input) {
+// pump forwards input until the input or ctx ends.
+func (k *keyboard) pump(ctx context.Context, stdin io.Reader) {
 	buf := make([]byte, api.AttachPiece)
 	for {
-		n, err := in.read(ctx, buf)
+		n, err := terminal.Read(ctx, stdin, buf)
 		typed, leave := k.filter(buf[:n])
 		if leave {
 			k.detach()
@@ -265,7 +248,7 @@ func (k *keyboard) pump(ctx context.Context, in *input) {
 			return
 		}
 		switch {
-		case errors.Is(err, errStopped):
+		case err != nil && ctx.Err() != nil:
 			return
 		case err != nil:
 			if err != io.EOF {

@@ -12,23 +12,24 @@ import (
 // canceller turns the signals that run gets into requests for its task: the first one cancels
 // the task, the second kills it, and the third ends the command without waiting for that.
 type canceller struct {
-	session  *session
-	leave    context.CancelFunc // ends the command
-	accepted chan string        // the task's id, once it is known
-	passOn   bool               // the first Ctrl-C is sent to the program
-	sent     bool               // that has happened
-	signals  chan os.Signal
+	session    *session
+	interrupts *cli.Interrupts
+	leave      context.CancelFunc // ends the command
+	accepted   chan string        // the task's id, once it is known
+	passOn     bool               // the first Ctrl-C is sent to the program
+	sent       bool               // that Ctrl-C has been sent
+	signals    chan os.Signal
 }
 
-// watch takes over the signals until stop is called, which may be done several times.
+// watch handles the signals until stop is called. It is safe to call stop more than once.
 func (c *canceller) watch(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	c.signals = make(chan os.Signal, 2)
-	c.session.Interrupts.Divert(c.signals)
+	c.interrupts.Divert(c.signals)
 	var watching sync.WaitGroup
 	watching.Go(func() { c.obey(ctx) })
 	return func() {
-		c.session.Interrupts.Divert(nil)
+		c.interrupts.Divert(nil)
 		cancel()
 		watching.Wait()
 		if len(c.signals) > 0 {
@@ -64,7 +65,7 @@ func (c *canceller) obey(ctx context.Context) {
 	if c.anotherSignal(ctx) {
 		s.left.Store(true)
 		c.leave()
-		s.Interrupts.Divert(nil) // the command may be blocked in a write
+		c.interrupts.Divert(nil) // the command may be blocked in a write
 	}
 }
 
@@ -86,7 +87,7 @@ func (c *canceller) ask(ctx context.Context, kill <-chan struct{}) {
 	}
 }
 
-// anotherSignal waits for a signal that is not the same as the last one.
+// anotherSignal waits for a further signal. It ignores an immediate repetition of the last one.
 func (c *canceller) anotherSignal(ctx context.Context) bool {
 	for last := time.Now(); ; {
 		select {

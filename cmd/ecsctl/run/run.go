@@ -3,68 +3,32 @@
 package run
 
 import (
+	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
+
+	"ecs/cmd/ecsctl/terminal"
 
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/pack"
-	"ecs/cmd/ecsctl/results"
-	"ecs/cmd/ecsctl/tasks"
 	"ecs/proto/api"
 )
 
-// runFlags are the values of the flags of `run`.
-type runFlags struct {
-	interactive, tty, detach   bool
-	variables                  variableFlags
-	image                      imageFlags
-	files                      []string
-	followLinks                bool
-	found                      *pack.Files // of files
-	local                      *pack.Files // found, if the files are sent after the request
-	outputs                    []string
-	fetch                      []results.Copy // of outputs
-	user, workdir, entrypoint  string
-	memory, maxOutput, cpus    string
-	shm, disk                  string
-	pids                       int64
-	ulimits                    []string
-	network, key               string
-	labels, zones, capAdd      []string
-	constraints                []string
-	isolation                  string
-	retry, retryProgram        int
-	priority                   int
-	retryOn                    []int
-	backoff                    time.Duration
-	timeout, queue, pullWithin time.Duration
-	total, lease, grace        time.Duration
-	stopSignal                 string
-	atMostOnce                 bool
-	name                       string
-	rm                         bool
-	volumes, ports, gpus       []string // of docker run; refused with what to use instead
-}
-
-const runName = "run"
-
+// Command is `ecsctl run`.
 func Command(e *cli.Env) *cobra.Command {
-	f := new(runFlags)
+	o := new(options)
 	c := &cobra.Command{
-		Use:   runName + " [flags] IMAGE [COMMAND [ARGUMENT...]]",
+		Use:   "run [flags] IMAGE [COMMAND [ARGUMENT...]]",
 		Short: "Run a command in a new container and exit with its status",
 		Long: `Run a command in a new container on a node of the cluster, show its output as it
 appears, and exit with its status.
 
-Ctrl-C cancels the task, as closing the terminal does. The program then gets its stop
-signal, as at a time limit, and is killed after --stop-timeout. A second Ctrl-C kills
-it at once, a third exits without waiting for that. With -it all keys, also Ctrl-C, are
+Ctrl-C or closing the terminal cancels the task. The program then gets its stop signal,
+and is killed after --stop-timeout. A second Ctrl-C kills it at once, and a third one
+exits without waiting for the task. With -it, all keys including Ctrl-C are
 sent to the program; Ctrl-P Ctrl-Q detaches, and the task continues. A task with -i
 runs at most once unless --retry or --retry-program is set, because input that was sent
 to a lost attempt can't be sent again.
@@ -75,9 +39,9 @@ its output are kept for 24 hours after its end.
 With --file and --output, a directory's content goes into the destination. A file gets the
 destination's name, or goes into it if that is a directory or ends with /. Times, modes,
 empty directories and links are kept, and a source that is itself a link is followed.
-Files of --file belong to the program's user. Up to 64 regular files with some 200 KiB
-travel in the request. Others are sent once the task has a node, and again to each further
-attempt; that time does not count for --timeout. With --detach the command first sends them.
+Files of --file belong to the program's user. Up to 64 regular files with about 200 KiB in
+all travel in the request. More than that is sent when the task has a node, and again for each
+further attempt, outside of --timeout. With --detach the command exits after it has sent them.
 
 An attempt that the cluster lost is repeated at once on another node (--retry). A
 program that failed is run again only with --retry-program, after a pause that
@@ -102,206 +66,113 @@ could not run it, or the program succeeded but its output or files did not all a
 			return nil
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			request, err := f.request(args, c.Flags().Changed)
-			if err = errors.Join(err, f.variables.addTo(&request, e), f.image.addTo(c.Context(), &request, e)); err != nil {
+			err := errors.Join(o.complete(args, c.Flags().Changed), o.addVariables(e.Vars), o.image.addTo(c.Context(), &o.request, e))
+			if err == nil && o.request.TTY && !o.detach && terminal.Of(e.Stdin) == nil {
+				err = errNoTerminal
+			}
+			if err == nil {
+				err = o.files.addTo(&o.request, o.key, o.detach)
+			}
+			if err != nil {
 				return cli.Exit(cli.ExitService, err)
 			}
-			if _, ok := terminal(e); f.tty && !f.detach && !ok {
-				return cli.Exit(cli.ExitService, errNoTerminal)
-			}
-			if err := f.addFiles(&request); err != nil {
-				return cli.Exit(cli.ExitService, err)
-			}
-			f.explainFiles(e)
+			o.files.warn(e.Console)
 			client, err := e.Target.Client()
 			if err != nil {
 				return cli.Exit(cli.ExitService, errors.Unwrap(err))
 			}
 			defer client.Close()
-			divertStdout(e, f.fetch)
-			return run(c.Context(), e, client, request, f)
+			o.results.TakeStdout(e.Console)
+			return run(c.Context(), e, client, o)
 		},
 	}
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return cli.Exit(cli.ExitService, fmt.Errorf("%w (see: ecsctl run --help)", err))
 	})
-	f.declare(c)
+	o.declare(c.Flags())
 	return c
 }
 
-func (f *runFlags) declare(c *cobra.Command) {
-	flags := c.Flags()
-	flags.SetInterspersed(false) // the rest belongs to the command
-	f.variables.declare(flags)
-	f.image.declare(flags)
-	flags.StringArrayVar(&f.files, "file", nil, "local file or directory for the program, `SRC:DST[:mode]`, up to 4GiB; mode is octal, by default that of SRC")
-	flags.BoolVar(&f.followLinks, "follow-links", false, "with --file, send a file in the place of a link that leads out of the directory to that file")
-	flags.StringArrayVar(&f.outputs, "output", nil, "keep `PATH` when the program has ended, for ecsctl tasks cp; with PATH:LOCAL it is copied to LOCAL, or with - to stdout as a tar")
-	flags.StringVarP(&f.user, "user", "u", "", "`USER`[:group], by name or number")
-	flags.StringVarP(&f.workdir, "workdir", "w", "", "working `DIRECTORY`")
-	flags.StringVar(&f.entrypoint, "entrypoint", "", "`COMMAND` that replaces the image's ENTRYPOINT; \"\" for none")
-	flags.StringVarP(&f.memory, "memory", "m", "", "memory `SIZE`, reservation and limit (default 256MiB)")
-	flags.StringVar(&f.cpus, "cpus", "", "`N` CPUs, reservation and limit (default: reservation 0.25, limit 1)")
-	flags.StringVar(&f.shm, "shm-size", "", "`SIZE` of /dev/shm, which counts as memory (default: as large as the memory limit)")
-	flags.StringVar(&f.disk, "disk", "", "at most `SIZE` written into the container's files (default: as much as the node has room for)")
-	flags.Int64Var(&f.pids, "pids-limit", 0, "at most `N` processes and threads (default 256, at most 4096)")
-	flags.StringArrayVar(&f.ulimits, "ulimit", nil, "limit of each process, `NAME=soft[:hard]`, such as nofile=1024:2048; -1 is no limit")
-	flags.StringVar(&f.network, "network", "", "`NETWORK`: none (default) or egress")
-	flags.StringSliceVar(&f.capAdd, "cap-add", nil, "add `CAPABILITIES` such as CHOWN,KILL; default: those that docker run gives; ALL: all that tasks may have")
-	flags.StringArrayVarP(&f.labels, "label", "l", nil, "`NAME=value` for finding the task")
-	flags.StringArrayVar(&f.zones, "zone", nil, "`ZONE` where the task may run (default: any)")
-	flags.StringArrayVar(&f.constraints, "constraint", nil, "`CONDITION` on the labels of the node: disk==ssd, disk!=hdd, 'arch in (a,b)', gpu, '!spot'")
-	flags.StringVar(&f.isolation, "isolation", "", "`KIND` of container: default, or gvisor for one with a kernel of its own")
-	flags.IntVar(&f.priority, "priority", 0, "order of your waiting tasks: those with the highest `NUMBER` first, from -100 to 100")
-	flags.IntVar(&f.retry, "retry", 0, "repeat an attempt that the cluster lost up to `N` times (default 3)")
-	flags.IntVar(&f.retryProgram, "retry-program", 0, "run the program again up to `N` times if it exits with a code other than 0")
-	flags.IntSliceVar(&f.retryOn, "retry-on", nil, "run it again only after these exit `CODES`; 137 includes out of memory, 124 includes a timeout")
-	cli.DurationVar(flags, &f.backoff, "backoff", "wait for `DURATION` before that, doubled each time (default 1s)")
-	flags.BoolVar(&f.atMostOnce, "at-most-once", false, "never repeat an attempt that may have started")
-	flags.StringVar(&f.key, "key", "", "idempotency `KEY`: a repeated request with it does not create a second task")
-	cli.DurationVar(flags, &f.timeout, "timeout", "`DURATION` that the program may run (default 5m)")
-	cli.DurationVar(flags, &f.queue, "queue-timeout", "`DURATION` that the task may wait for a node (default 24h)")
-	cli.DurationVar(flags, &f.pullWithin, "pull-timeout", "`DURATION` that the image pull may take (default 5m)")
-	cli.DurationVar(flags, &f.total, "total-timeout", "`DURATION` that all of it may take (default: no limit)")
-	cli.DurationVar(flags, &f.grace, "stop-timeout", "`DURATION` that the program has after its stop signal before it is killed (default 10s)")
-	flags.StringVar(&f.stopSignal, "stop-signal", "", "`SIGNAL` that asks the program to end (default: the image's, or SIGTERM)")
-	cli.DurationVar(flags, &f.lease, "lease", "`DURATION` that the program may run without contact to the cluster (default 10s)")
-	flags.StringVar(&f.maxOutput, "max-output", "", "keep up to `SIZE` of each output stream, and its end (default 64MiB, with --detach 1MiB; at most 64MiB)")
-	flags.BoolVarP(&f.detach, "detach", "d", false, "print the task's id and exit")
-	flags.BoolVarP(&f.interactive, "interactive", "i", false, "send stdin to the program")
-	flags.BoolVarP(&f.tty, "tty", "t", false, "give the program a terminal")
-	flags.StringVar(&f.name, "name", "", "`NAME` for the task (its label name), which commands take in the place of its id")
-	flags.BoolVar(&f.rm, "rm", true, "accepted for habit: containers are always removed")
-	for name, value := range map[string]*[]string{"volume": &f.volumes, "publish": &f.ports, "gpus": &f.gpus} {
-		short := map[string]string{"volume": "v", "publish": "p"}[name]
-		flags.StringArrayVarP(value, name, short, nil, "not supported")
-		_ = flags.MarkHidden(name) // it exists
+// run submits the task. Without --detach it then shows the output until the task has finished.
+func run(ctx context.Context, e *cli.Env, client *api.Client, o *options) error {
+	ctx, leave := context.WithCancel(ctx)
+	defer leave()
+	s := newSession(e.Console, client)
+	canceller := &canceller{session: s, interrupts: e.Interrupts, leave: leave, passOn: o.request.TTY && !o.request.OpenStdin && !o.detach, accepted: make(chan string, 1)}
+	stopCancelling := canceller.watch(ctx)
+	defer stopCancelling()
+	if ctx.Err() != nil { // interrupted before there was a task
+		return context.Cause(ctx)
 	}
-}
 
-// request converts flags and arguments to a request.
-func (f *runFlags) request(args []string, given func(string) bool) (api.TaskRequest, error) {
-	r := api.TaskRequest{
-		Image: tasks.WithTag(args[0]), Command: args[1:], Ulimits: f.ulimits, Workdir: f.workdir, User: f.user, Network: f.network,
-		Labels:    f.labelMap(),
-		Placement: api.Placement{Zones: f.zones, Constraints: f.constraints}, Isolation: strings.ToLower(f.isolation),
-		Priority: f.priority, Lease: api.Duration(f.lease), OpenStdin: f.interactive, TTY: f.tty, StopSignal: f.stopSignal,
-		Timeouts: api.Timeouts{Queue: api.Duration(f.queue), Pull: api.Duration(f.pullWithin),
-			Run: api.Duration(f.timeout), Total: api.Duration(f.total)},
+	if t := terminal.Of(e.Stdin); t != nil && o.request.TTY && o.key == "" { // a request with a key must be the same in every terminal
+		o.request.TTYSize = t.Size()
 	}
-	for _, name := range f.capAdd {
-		if strings.EqualFold(name, "default") {
-			r.Capabilities = api.CapabilitiesDocker
-		} else {
-			r.CapAdd = append(r.CapAdd, name)
-		}
+	// A repeated key returns the task of an earlier command, which has another correlation id.
+	cid := rand.Text()
+	if o.key != "" {
+		ctx = api.WithCID(ctx, cid)
 	}
-	if given("stop-timeout") {
-		r.Timeouts.Grace = new(api.Duration(f.grace))
+	task, err := submit(ctx, client, o)
+	if err != nil && s.left.Load() {
+		return cli.Exit(cli.ExitCancelled, errors.New("interrupted before the service answered; the task may have been accepted"))
+	} else if err != nil {
+		return cli.Exit(cli.ExitService, byFlags(err))
 	}
-	if given("entrypoint") {
-		r.Entrypoint = []string{}
-		if f.entrypoint != "" {
-			r.Entrypoint = []string{f.entrypoint}
-		}
-	}
-	if given("retry") {
-		r.Retry.Infrastructure = &f.retry
-		if f.interactive && f.retry > 0 {
-			r.Delivery = "at_least_once"
-		}
-	}
-	r.Retry.Program, r.Retry.OnExitCodes, r.Retry.Backoff = f.retryProgram, f.retryOn, api.Duration(f.backoff)
-	if f.interactive && f.retryProgram > 0 {
-		r.Delivery = "at_least_once"
-	}
-	if f.atMostOnce {
-		r.Delivery = "at_most_once"
-	}
-	var outputErr error
-	if r.Outputs, f.fetch, outputErr = splitOutputs(f.outputs); f.detach && slices.ContainsFunc(f.fetch, results.Copy.Copies) {
-		outputErr = errors.New("--output PATH:LOCAL copies when the task has ended, so it can't be used with --detach: leave out LOCAL, and use `ecsctl cp` later")
-	}
-	if f.name != "" {
-		if r.Labels == nil {
-			r.Labels = make(map[string]string)
-		}
-		r.Labels[tasks.NameLabel] = f.name
-	}
-	var pidsErr error
-	if given("pids-limit") && f.pids < 1 {
-		pidsErr = errors.New("--pids-limit: there always is a limit, from 1 to 4096")
-	}
-	amountsErr := f.amounts(&r)
-	if r.MaxOutput == 0 && !f.detach {
-		r.MaxOutput = 64 << 20 // all that can be kept, because it is shown here
-	}
-	return r, errors.Join(f.notYet(), amountsErr, pidsErr, f.findFiles(), outputErr)
-}
-
-// notYet refuses options that are not supported yet.
-func (f *runFlags) notYet() error {
+	s.own = o.key == "" || task.CID == cid
+	canceller.accepted <- task.ID
 	switch {
-	case len(f.volumes) > 0:
-		return errors.New("-v is not possible, because the task runs on another machine: send files with --file, or a tar to stdin (-i), and get files back with --output")
-	case len(f.ports) > 0:
-		return errors.New("-p is not possible: a task can't be reached from outside. It can connect to others with --network egress")
-	case len(f.gpus) > 0:
-		return errors.New("--gpus is not possible: tasks get CPUs and memory only")
-	}
-	return nil
-}
-
-// amounts reads the flags for sizes and amounts of CPU.
-func (f *runFlags) amounts(r *api.TaskRequest) error {
-	size := func(name, text string, into *api.Size) error {
-		if text == "" {
-			return nil
+	case o.detach:
+		if o.files.later != nil {
+			if err := s.sendAndLeave(ctx, task.ID, o.files.later); err != nil {
+				return err
+			}
 		}
-		n, err := api.ParseSize(wholeUnit(text))
-		if err != nil {
-			return fmt.Errorf("--%s: %w", name, err)
+		if stopCancelling(); s.asked.Load() {
+			s.cancel(ctx, task.ID) // the canceller's request may have been given up
+			return cli.Exit(cli.ExitCancelled, nil)
 		}
-		if _, err := strconv.Atoi(text); name == "memory" && err == nil && n < 1<<20 {
-			return fmt.Errorf("--%s: %s means %s bytes; did you mean %sMiB?", name, text, text, text)
+		if _, err := fmt.Fprintln(e.Stdout, task.ID); err != nil {
+			return cli.Exit(cli.ExitService, fmt.Errorf("task %s was started, but its id was not printed: %w", task.ID, err))
 		}
-		*into = api.Size(n)
 		return nil
+	case o.request.OpenStdin || o.request.TTY:
+		err = s.withFiles(ctx, task.ID, o.files.later, func() error {
+			return s.attach(ctx, task.ID, attachment{tty: o.request.TTY, stdin: o.request.OpenStdin, cancels: true,
+				remedy: "--key returned the task of an earlier command; use another key for new input"})
+		})
+	default:
+		err = s.withFiles(ctx, task.ID, o.files.later, func() error { return s.follow(ctx, task.ID) })
 	}
-	err := errors.Join(size("memory", f.memory, &r.Resources.Memory), size("max-output", f.maxOutput, &r.MaxOutput),
-		size("shm-size", f.shm, &r.Resources.Shm), size("disk", f.disk, &r.Resources.Disk))
-	r.Resources.Pids = f.pids
-	if f.cpus == "" {
-		return err
+	stopCancelling() // from here on a signal ends the command
+	var exit *cli.ExitError
+	if canceller.passed() && (!errors.As(err, &exit) || exit.Status != cli.ExitCancelled) {
+		e.Interrupts.Forget() // the program has handled the Ctrl-C
 	}
-	n, cpuErr := api.ParseCPU(f.cpus)
-	if cpuErr != nil {
-		return errors.Join(err, fmt.Errorf("--cpus: %w", cpuErr))
+	if len(o.outputs) > 0 {
+		err = o.results.Fetch(ctx, e.Console, client, task.ID, err)
 	}
-	r.Resources.CPU, r.Resources.CPULimit = api.CPU(n), api.CPU(n)
 	return err
 }
 
-// wholeUnit expands the one-letter units of docker run, and those of Kubernetes such as Gi.
-func wholeUnit(size string) string {
-	for _, unit := range []string{"k", "m", "g"} {
-		for _, written := range []string{unit, unit + "i"} {
-			if number, short := strings.CutSuffix(strings.ToLower(size), written); short {
-				return number + strings.ToUpper(unit) + "iB"
+// submit sends the request. If a cluster of an earlier version refuses the terminal's size or the
+// files in it, submit sends it again without them. The task then gets them later.
+func submit(ctx context.Context, client *api.Client, o *options) (*api.Task, error) {
+	for r := o.request; ; {
+		task, err := client.Submit(ctx, r, api.SubmitOptions{Key: o.key, Attach: !o.detach})
+		refusal, ok := errors.AsType[*api.Problem](err)
+		refuses := func(member string) bool {
+			return slices.ContainsFunc(refusal.Errors, func(f api.Fault) bool { return f.Pointer == member })
+		}
+		switch {
+		case ok && r.TTYSize != nil && refuses("/tty_size"):
+			r.TTYSize = nil
+		case ok && r.FilesTar != nil && (refusal.Code == api.CodeUpgrade || refuses("/files_tar")):
+			if err := o.files.sendLater(&r, o.detach); err != nil {
+				return nil, errors.Join(errors.New("the cluster accepts files in the request once its upgrade is finished"), err)
 			}
+		default:
+			return task, err
 		}
 	}
-	return size
-}
-
-func (f *runFlags) labelMap() map[string]string {
-	if len(f.labels) == 0 {
-		return nil
-	}
-	labels := make(map[string]string, len(f.labels))
-	for _, l := range f.labels {
-		name, value, _ := strings.Cut(l, "=")
-		labels[name] = value
-	}
-	return labels
 }

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ecs/internal/wait"
+
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/output"
 	"ecs/cmd/ecsctl/tasks"
@@ -17,32 +19,25 @@ import (
 
 // session follows one task until it has finished, and prints the output as it appears.
 type session struct {
-	*cli.Env
+	*cli.Console
 	client *api.Client
 	own    bool        // this command has started the task
 	asked  atomic.Bool // a signal has requested its cancellation
 	left   atomic.Bool // a further signal has ended the command
 	typing atomic.Pointer[attach.Session]
 
-	sending *sending // nil: the task gets no files after its request
+	laterAttempt chan int // for the sender of files; it holds one number
 
-	output output.Printer
-	lost   error        // input that was not delivered
-	state  atomic.Value // string; the last known state
-	waits  string       // the last printed reason why the task waits
+	output   *output.Printer
+	lost     error        // why some input was not delivered
+	state    atomic.Value // string; the last known state
+	waits    string       // the last printed reason why the task waits
+	saidLost bool         // a lost connection has been reported
 }
 
-func newSession(e *cli.Env, client *api.Client) *session {
+func newSession(console *cli.Console, client *api.Client) *session {
 	cli.HoldSIGPIPE()
-	return &session{Env: e, client: client, output: output.NewPrinter(e, client)}
-}
-
-// refused returns the error for a task that was not accepted.
-func (s *session) refused(err error) error {
-	if s.left.Load() {
-		return cli.Exit(cli.ExitCancelled, errors.New("interrupted before the service answered; the task may have been accepted"))
-	}
-	return cli.Exit(cli.ExitService, byFlags(err))
+	return &session{Console: console, client: client, laterAttempt: make(chan int, 1), output: output.NewPrinter(console, client)}
 }
 
 func (s *session) cancel(ctx context.Context, id string) {
@@ -75,8 +70,6 @@ func (s *session) follow(ctx context.Context, id string) error {
 	watch, stop := context.WithCancel(ctx)
 	var waiting sync.WaitGroup
 	waiting.Go(func() { s.explain(watch, id) })
-	defer waiting.Wait()
-	defer stop()
 	err := s.output.Events(s.client.Attached(ctx, id, ""), func(t *api.Task) {
 		s.state.Store(t.State)
 		s.attempted(len(t.Attempts))
@@ -86,31 +79,29 @@ func (s *session) follow(ctx context.Context, id string) error {
 	return s.finish(ctx, id, err)
 }
 
-func (s *session) lostSight(id string, err error) error {
+func (s *session) lostConnection(id string, err error) error {
 	if s.left.Load() {
 		return cli.Exit(cli.ExitCancelled, fmt.Errorf("interrupted; task %s is being cancelled", id))
 	}
 	return cli.Exit(cli.ExitService, fmt.Errorf("lost the connection to task %s, which continues (see: ecsctl tasks show %s): %w", id, id, err))
 }
 
-// explain prints regularly why a waiting task waits.
+// explain asks at intervals why a pending task waits, and prints each new reason.
 func (s *session) explain(ctx context.Context, id string) {
-	said := ""
-	for pause := time.NewTimer(explainAfter); ; pause.Reset(explainEvery) {
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			pause.Stop()
-			return
-		}
+	for pause := explainAfter; wait.Sleep(ctx, pause) == nil; pause = explainEvery {
 		if state, _ := s.state.Load().(string); state != api.StatePending {
 			continue
 		}
-		task, err := s.client.Get(ctx, id)
-		if err == nil && task.WaitingBecause != "" && task.WaitingBecause != said {
-			said = task.WaitingBecause
-			s.Say("task %s waits: %s", id, cli.Printable(said))
+		if task, err := s.client.Get(ctx, id); err == nil {
+			s.sayWhyItWaits(id, task.WaitingBecause)
 		}
+	}
+}
+
+func (s *session) sayWhyItWaits(id, because string) {
+	if because != "" && because != s.waits {
+		s.waits = because
+		s.Say("task %s waits: %s", id, cli.Printable(because))
 	}
 }
 
@@ -125,9 +116,9 @@ func (s *session) finish(ctx context.Context, id string, ended error) error {
 	if cli.IsWriteError(ended) || errors.Is(ended, attach.ErrNoWebSocket) {
 		return s.abandon(ctx, id, ended)
 	}
-	task, err := output.FinalTask(ctx, s.client, id, ended)
+	task, err := s.output.FinalTask(ctx, id, ended)
 	if err != nil {
-		return s.lostSight(id, err)
+		return s.lostConnection(id, err)
 	}
 	if err := s.output.Rest(ctx, task, output.AllLines); err != nil {
 		return cli.Exit(cli.ExitService, err)
@@ -135,11 +126,11 @@ func (s *session) finish(ctx context.Context, id string, ended error) error {
 	if s.lost != nil {
 		s.Say("%s", cli.Printable(s.lost.Error()))
 	}
-	for _, line := range tasks.Verdict(task, s.output.Stderr.String()) {
+	for _, line := range tasks.Verdict(task, s.output.EndOfStderr()) {
 		s.Say("%s", cli.Printable(line))
 	}
 	status := tasks.ExitStatus(task)
-	if status == cli.ExitOK && (s.output.Incomplete || s.lost != nil) {
+	if status == cli.ExitOK && (s.output.Incomplete() || s.lost != nil) {
 		status = cli.ExitService
 	}
 	if status != cli.ExitOK {

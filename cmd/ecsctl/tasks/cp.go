@@ -2,10 +2,9 @@ package tasks
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"path"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,6 +14,7 @@ import (
 	"ecs/proto/api"
 )
 
+// Copy is `ecsctl cp` and `ecsctl tasks cp`.
 func Copy(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cp ID[:PATH] DEST",
@@ -39,47 +39,25 @@ The exit status is 1 unless everything has arrived. What can be copied is copied
 			if len(args) != 2 || args[1] == "" {
 				return cli.Usagef("a task's id and a destination are required (see: %s --help)", c.CommandPath())
 			}
+			// The colon of a drive letter does not make DEST a path in a task.
+			if _, err := os.Stat(args[0]); err == nil && strings.Contains(args[1][len(filepath.VolumeName(args[1])):], ":") {
+				return cli.Usagef("files can't be copied into a task: send them when it starts, with `ecsctl run --file %s:PATH`", args[0])
+			}
+			if args[0] == "" || args[0][0] == ':' {
+				return cli.Usagef("%q: want a task's id, with or without :PATH", args[0])
+			}
 			return nil
 		},
 	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		if _, err := os.Stat(args[0]); err == nil && strings.Contains(args[1], ":") {
-			return cli.Usagef("files can't be copied into a task: send them when it starts, with `ecsctl run --file %s:PATH`", args[0])
-		}
-		id, from, _ := strings.Cut(args[0], ":")
-		if id == "" {
-			return cli.Usagef("%q: want a task's id, with or without :PATH", args[0])
-		}
-		client, err := e.Target.Client()
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
+		ref, from, _ := strings.Cut(args[0], ":")
+		id, err := findTask(ctx, client, ref)
 		if err != nil {
 			return err
 		}
-		defer client.Close()
-		if id, err = findTask(c.Context(), client, id); err != nil {
-			return err
-		}
-		f := results.Copy{From: path.Clean("/" + from), To: args[1], ContentOnly: strings.HasSuffix(from, "/."), Stdout: e.Stdout}
-		if err := copyFrom(c.Context(), client, id, f); err != nil {
+		if err := results.Copy(ctx, client, id, from, args[1], e.Stdout); err != nil {
 			return fmt.Errorf("copy from task %s: %w", id, err)
 		}
 		return nil
-	}
-	return c
-}
-
-func copyFrom(ctx context.Context, client *api.Client, id string, f results.Copy) error {
-	task, err := client.Get(ctx, id)
-	switch {
-	case err != nil:
-		return cli.WithListHint(err, cli.ListsTasks)
-	case len(task.Spec.Outputs) == 0:
-		return errors.New("it requested no outputs; name the paths to keep when you submit it (run --output)")
-	case !task.Finished():
-		return fmt.Errorf("it is %s; its files are available once it has finished", task.State)
-	}
-	files, err := results.Download(ctx, client, task)
-	if err != nil {
-		return err
-	}
-	return files.Copy(ctx, f)
+	})
 }

@@ -1,6 +1,8 @@
 package tasks
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -8,66 +10,96 @@ import (
 	"strings"
 	"time"
 
+	"ecs/cmd/ecsctl/output"
+
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/proto/api"
 )
 
+func tasksLogs(e *cli.Env) *cobra.Command {
+	var follow bool
+	var only string
+	var lines int
+	c := &cobra.Command{Use: "logs ID", Short: "Print a task's output: its stdout on stdout, its stderr on stderr",
+		Long: "Print a task's output: its stdout on stdout, its stderr on stderr. If a part of it was not kept or\n" +
+			"can't be reached, the command prints the rest, says what is missing, and exits with 1.",
+		Example: "  ecsctl tasks logs --follow 01j8zk5m7q"}
+	find := TakesTasks(e, c, true)
+	c.Flags().BoolVarP(&follow, "follow", "f", false, "follow the output until the task has finished")
+	c.Flags().StringVar(&only, "stream", "", "only `STREAM`: stdout or stderr")
+	c.Flags().IntVarP(&lines, "tail", "n", output.AllLines, "only the last `N` lines of each stream; -1: all")
+	c.PreRunE = func(*cobra.Command, []string) error {
+		if only != "" && only != api.Stdout && only != api.Stderr {
+			return cli.Usagef("--stream %q: want %s or %s", only, api.Stdout, api.Stderr)
+		}
+		return nil
+	}
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
+		ids, err := find(ctx, client, args)
+		if err != nil {
+			return err
+		}
+		p := output.NewPrinter(e.Console, client)
+		if err := p.Logs(ctx, ids[0], only, lines, follow); err != nil {
+			return fmt.Errorf("output of task %s: %w", ids[0], cli.WithListHint(err, cli.ListsTasks))
+		}
+		if p.Incomplete() {
+			return cli.Exit(cli.ExitFailed, nil)
+		}
+		return nil
+	})
+}
+
+// Logs is `ecsctl logs`: `ecsctl tasks logs`, or with --cid the log lines of the nodes about a request.
 func Logs(e *cli.Env) *cobra.Command {
-	output := tasksLogs(e)
+	ofTask := tasksLogs(e)
 	c := &cobra.Command{Use: "logs ID | --cid ID", Short: "Print a task's output, or what the nodes' logs have about a request",
 		Long: "Print the output of a task, as `ecsctl tasks logs` does.\n\n" +
 			"With --cid, collect the recent log lines of all nodes about one request. It is identified by its\n" +
 			"correlation id: the X-Correlation-ID of its answer, or the cid of its task. Nodes keep the last few\n" +
 			"MiB of their logs.",
-		ValidArgsFunction: output.ValidArgsFunction, Example: "  ecsctl logs 01j8zk5m7q\n  ecsctl logs --cid 25447a56b550560e7367a86459625e03"}
-	c.Flags().AddFlagSet(output.Flags())
-	cid := c.Flags().String("cid", "", "correlation `id` of a request, in the place of a task's")
+		ValidArgsFunction: ofTask.ValidArgsFunction, Example: "  ecsctl logs 01j8zk5m7q\n  ecsctl logs --cid 25447a56b550560e7367a86459625e03"}
+	c.Flags().AddFlagSet(ofTask.Flags())
+	cid := c.Flags().String("cid", "", "correlation `id` of a request, instead of a task's id")
 	limit := c.Flags().Int("limit", api.DefaultLogLines, "with --cid: print at most the newest `N` lines")
-	asText := cli.JSONFlag(c)
+	cli.Show(e, c, func(ctx context.Context, client *api.Client, _ []string) (*api.LogList, error) {
+		list, err := client.Logs(ctx, *cid, *limit)
+		if err != nil {
+			return nil, fmt.Errorf("collect the log lines of %s: %w", *cid, err)
+		}
+		return list, nil
+	}, func(list *api.LogList) error { return printNodeLogs(e.Console, list) })
+	ofNodes := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
+		check, run := cli.NoArgs, ofNodes
 		if *cid == "" {
-			if err := output.Args(c, args); err != nil {
-				return err
-			}
-			return output.RunE(c, args)
+			check, run = ofTask.Args, ofTask.RunE
 		}
-		if err := cli.NoArgs(c, args); err != nil {
+		if err := cmp.Or(check(c, args), ofTask.PreRunE(c, args)); err != nil {
 			return err
 		}
-		client, err := e.Target.Client()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		list, err := client.Logs(c.Context(), *cid, *limit)
-		if err != nil {
-			return fmt.Errorf("collect the log lines of %s: %w", *cid, err)
-		}
-		if *asText {
-			return cli.PrintJSON(e.Stdout, list)
-		}
-		for _, line := range list.Lines {
-			fmt.Fprintln(e.Stdout, logText(line))
-		}
-		sayOfLogs(e, list)
-		return nil
+		return run(c, args)
 	}
 	return c
 }
 
-// sayOfLogs reports what may be missing.
-func sayOfLogs(e *cli.Env, list *api.LogList) {
+// printNodeLogs prints the lines, and says which ones may be missing.
+func printNodeLogs(console *cli.Console, list *api.LogList) error {
+	for _, line := range list.Lines {
+		fmt.Fprintln(console.Stdout, logText(line))
+	}
 	for _, n := range list.Silent {
-		e.Say("%s %s did not answer: %s", cli.Cell(n.Role), cli.Cell(n.Node), cli.Cell(n.Detail))
+		console.Say("%s %s did not answer: %s", cli.Cell(n.Role), cli.Cell(n.Node), cli.Cell(n.Detail))
 	}
 	switch {
 	case list.Truncated:
-		e.Say("older lines were left out; --limit can be up to %d", api.MaxLogLines)
+		console.Say("older lines were left out; --limit can be up to %d", api.MaxLogLines)
 	case len(list.Lines) == 0:
-		e.Say("none of %d nodes has log lines of this request for you: it is too old, or belongs to another key", list.Asked)
+		console.Say("none of %d nodes has log lines of this request for you: it is too old, or belongs to another key", list.Asked)
 	}
+	return nil
 }
 
 // logText returns a log line for people: time, level, node, message, and the other

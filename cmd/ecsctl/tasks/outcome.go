@@ -36,19 +36,20 @@ func ExitStatus(t *api.Task) int {
 // the engine's message, like docker run.
 func startFailedStatus(reason string) int {
 	reason = strings.ToLower(reason)
+	says := func(words string) bool { return strings.Contains(reason, words) }
 	switch {
-	case strings.HasPrefix(reason, `unpack "`), strings.HasPrefix(reason, "the files "): // the fault is not the command's
+	case strings.HasPrefix(reason, `unpack "`), strings.HasPrefix(reason, "the files "): // the task's files have failed, not its command
 		return cli.ExitService
-	case containsAny(reason, "no such command", "executable file not found", "no such file or directory"):
+	case says("no such command"), says("executable file not found"), says("no such file or directory"):
 		return cli.ExitNoCommand
-	case containsAny(reason, "permission denied", "is a directory", "exec format error", "can't be executed"):
+	case says("permission denied"), says("is a directory"), says("exec format error"), says("can't be executed"):
 		return cli.ExitNotExecutable
 	}
 	return cli.ExitService
 }
 
-// Verdict describes how a task ended, unless the exit status is enough, and what might
-// help.
+// Verdict returns the lines that say how a task ended and what might help. There are none if the
+// exit status says it all.
 func Verdict(t *api.Task, stderr string) []string {
 	var lines []string
 	if t.Outcome != api.OutcomeExited || t.Exceeded != "" {
@@ -67,11 +68,7 @@ func Verdict(t *api.Task, stderr string) []string {
 	return lines
 }
 
-func containsAny(s string, words ...string) bool {
-	for _, w := range words {
-		if strings.Contains(s, w) {
-			return true
-		}
-	}
-	return false
+// succeeded reports whether a task has done what it should: its program exited with code 0.
+func succeeded(t api.Task) bool {
+	return t.Outcome == api.OutcomeExited && t.ExitCode != nil && *t.ExitCode == 0
 }

@@ -1,6 +1,8 @@
 package tasks
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"maps"
@@ -9,11 +11,64 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/results"
 	"ecs/internal/task/hint"
 	"ecs/proto/api"
 )
+
+func tasksShow(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "show ID...", Short: "Show a task: its result, why it waits, and the durations of its steps", Example: "  ecsctl tasks show 01j8zk5m7q"}
+	json, find := cli.JSONFlag(c), TakesTasks(e, c, false)
+	formatText := c.Flags().StringP("format", "f", "", formatUsage)
+	var format *taskFormat
+	c.PreRunE = func(*cobra.Command, []string) (err error) {
+		if *formatText != "" {
+			format, err = parseFormat(*formatText, true)
+		}
+		return err
+	}
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
+		ids, err := find(ctx, client, args)
+		if err != nil {
+			return err
+		}
+		for i, id := range ids {
+			task, err := client.Get(ctx, id)
+			if err != nil {
+				return fmt.Errorf("show task %s: %w", id, cli.WithListHint(err, cli.ListsTasks))
+			}
+			shown := []api.Task{*task}
+			switch {
+			case format != nil:
+				err = format.print(e.Stdout, shown)
+			case *json:
+				err = cli.PrintJSON(e.Stdout, task)
+			default:
+				if i > 0 {
+					fmt.Fprintln(e.Stdout)
+				}
+				nameNodes(ctx, client, shown)
+				err = showTask(e.Stdout, &shown[0], time.Now())
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// Inspect is `ecsctl inspect`, which is `ecsctl tasks show --json` under Docker's name.
+func Inspect(e *cli.Env) *cobra.Command {
+	c := tasksShow(e)
+	c.Use, c.Short = "inspect ID...", "Print all that is known of a task, as JSON"
+	c.Example = "  ecsctl inspect 01j8zk5m7q\n  ecsctl inspect --format '{{.ExitCode}}' 01j8zk5m7q"
+	_ = c.Flags().Set("json", "true") // the flag exists
+	return c
+}
 
 // showTask prints the details of a task.
 func showTask(w io.Writer, t *api.Task, now time.Time) error {
@@ -22,12 +77,8 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 	s.Line("State", t.State)
 	s.Line("Stopping as", t.Stopping)
 	s.Line("Outcome", t.Outcome)
-	if t.ExitCode != nil {
-		s.Line("Exit code", strconv.Itoa(*t.ExitCode))
-	}
-	if t.StopExitCode != nil {
-		s.Line("Stop exit code", strconv.Itoa(*t.StopExitCode))
-	}
+	s.Line("Exit code", codeText(t.ExitCode))
+	s.Line("Stop exit code", codeText(t.StopExitCode))
 	s.Line("Signal", t.Signal)
 	s.Line("Reason", hint.WithoutFields(t.Reason))
 	s.Line("Hint", t.Hint)
@@ -168,15 +219,8 @@ func showOutputs(s cli.Sheet, t *api.Task) {
 func attemptTable(attempts []api.Attempt, now time.Time) *cli.Table {
 	t := cli.NewTable("NUMBER", "NODE", "ZONE", "OUTCOME", "EXIT", "PLACED", "STARTED", "ENDED", "REASON")
 	for _, a := range attempts {
-		outcome := a.Outcome
-		if outcome == "" {
-			outcome = "live"
-		}
-		code := ""
-		if a.ExitCode != nil {
-			code = strconv.Itoa(*a.ExitCode)
-		}
-		t.Add(strconv.Itoa(a.Number), a.Node, a.Zone, outcome, code, cli.Age(a.Placed, now), cli.Age(a.Started, now), cli.Age(a.Ended, now), hint.WithoutFields(a.Reason))
+		t.Add(strconv.Itoa(a.Number), a.Node, a.Zone, cmp.Or(a.Outcome, "live"), codeText(a.ExitCode),
+			cli.Age(a.Placed, now), cli.Age(a.Started, now), cli.Age(a.Ended, now), hint.WithoutFields(a.Reason))
 	}
 	return t
 }
@@ -220,7 +264,7 @@ func showTimings(w io.Writer, t *api.Task) error {
 	return timings.Print(w)
 }
 
-// words quotes arguments so that they can be distinguished.
+// words joins the arguments of a command. It quotes those whose limits would be unclear otherwise.
 func words(args []string) string {
 	quoted := make([]string, len(args))
 	for i, arg := range args {

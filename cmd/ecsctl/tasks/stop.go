@@ -1,10 +1,12 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,8 +14,6 @@ import (
 	"ecs/cmd/ecsctl/cli"
 	"ecs/proto/api"
 )
-
-func tasksCancel(e *cli.Env) *cobra.Command { return stopCommand(e, false) }
 
 // stopCommand stops tasks, and with wait it waits until they have ended, as docker stop does.
 func stopCommand(e *cli.Env, wait bool) *cobra.Command {
@@ -24,7 +24,7 @@ func stopCommand(e *cli.Env, wait bool) *cobra.Command {
 	grace := new(time.Duration)
 	flags := c.Flags()
 	flags.VarP(cli.Duration(grace), "time", "t", "`DURATION` that the programs have after their stop signal (default: their own)")
-	return stops(e, c, wait, func(ctx context.Context, client *api.Client, id string) (*api.Task, error) {
+	return withStop(e, c, wait, func(ctx context.Context, client *api.Client, id string) (*api.Task, error) {
 		if flags.Changed("time") {
 			return client.Stop(ctx, id, *grace)
 		}
@@ -32,32 +32,35 @@ func stopCommand(e *cli.Env, wait bool) *cobra.Command {
 	})
 }
 
+// Stop is `ecsctl stop`: like `ecsctl tasks cancel`, but it waits, as docker stop does.
+func Stop(e *cli.Env) *cobra.Command {
+	c := stopCommand(e, true)
+	c.Use, c.Short, c.Example = "stop ID...", "Stop tasks, and wait until they have ended", "  ecsctl stop 01j8zk5m7q\n  ecsctl stop --label job=nightly"
+	return c
+}
+
+// Kill is `ecsctl kill`.
 func Kill(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "kill ID...", Short: "Stop tasks at once, without a stop signal", Example: "  ecsctl kill 01j8zk5m7q"}
-	return stops(e, c, true, func(ctx context.Context, client *api.Client, id string) (*api.Task, error) {
+	return withStop(e, c, true, func(ctx context.Context, client *api.Client, id string) (*api.Task, error) {
 		return client.Stop(ctx, id, 0)
 	})
 }
 
-// stops completes a command that stops tasks.
-func stops(e *cli.Env, c *cobra.Command, wait bool, stop stopFunc) *cobra.Command {
+// withStop completes a command that calls stop for each of its tasks.
+func withStop(e *cli.Env, c *cobra.Command, wait bool, stop stopFunc) *cobra.Command {
 	json, find := cli.JSONFlag(c), takesGroups(e, c, "all unfinished tasks", unfinished)
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, err := e.Target.Client()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		ids, err := find(c.Context(), client, args)
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
+		ids, err := find(ctx, client, args)
 		if err != nil {
 			return err
 		}
 		if len(ids) == 0 {
 			e.Say("no unfinished task has these labels")
 		}
-		tasks, faults := stopAll(c.Context(), client, ids, stop)
+		tasks, faults := stopAll(ctx, client, ids, stop)
 		if wait {
-			faults = append(faults, awaitAll(c.Context(), client, tasks)...)
+			faults = append(faults, awaitAll(ctx, client, tasks)...)
 		}
 		if *json {
 			return errors.Join(append(faults, cli.PrintJSON(e.Stdout, api.TaskList{Tasks: tasks}))...)
@@ -70,14 +73,13 @@ func stops(e *cli.Env, c *cobra.Command, wait bool, stop stopFunc) *cobra.Comman
 			fmt.Fprintln(e.Stdout, cli.Cell(t.ID), cli.Cell(word))
 		}
 		return errors.Join(faults...)
-	}
-	return c
+	})
 }
 
 // stopFunc asks one task to stop.
 type stopFunc func(ctx context.Context, client *api.Client, id string) (*api.Task, error)
 
-// stopAll asks all tasks to stop. It goes on after a refusal, but not if the service is gone.
+// stopAll asks all tasks to stop. It goes on after a refusal, but gives up if the cluster fails.
 func stopAll(ctx context.Context, client *api.Client, ids []string, stop stopFunc) (tasks []api.Task, faults []error) {
 	tasks = []api.Task{}
 	for i, id := range ids {
@@ -116,4 +118,34 @@ func awaitAll(ctx context.Context, client *api.Client, tasks []api.Task) (faults
 func aboutOneTask(err error) bool {
 	var refused *api.Problem
 	return errors.As(err, &refused) && refused.Status < http.StatusInternalServerError
+}
+
+// Wait is `ecsctl wait`, which prints exit codes as `docker wait` does.
+func Wait(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "wait ID...", Short: "Wait until tasks have finished, and print their exit codes",
+		Long: "Wait until tasks have finished, and print the exit code of each on a line. A task whose program did\n" +
+			"not exit by itself shows its outcome instead, such as timed_out. With --label the lines are in the order\n" +
+			"in which the tasks were submitted. Tasks submitted after the command has started are ignored.",
+		Example: "  ecsctl wait 01j8zk5m7q\n  ecsctl wait --label job=nightly"}
+	find := takesGroups(e, c, "all tasks", nil)
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
+		ids, err := find(ctx, client, args)
+		if err != nil {
+			return err
+		}
+		if len(ids) == 0 {
+			return cli.UnknownName(errors.New("no task has these labels"), cli.ListsTasks)
+		}
+		if len(args) == 0 {
+			slices.Reverse(ids)
+		}
+		for _, id := range ids {
+			t, err := client.Wait(ctx, id)
+			if err != nil {
+				return fmt.Errorf("wait for task %s: %w", id, cli.WithListHint(err, cli.ListsTasks))
+			}
+			fmt.Fprintln(e.Stdout, cli.Cell(cmp.Or(codeText(t.ExitCode), t.Outcome, t.State)))
+		}
+		return nil
+	})
 }

@@ -5,11 +5,12 @@ package tasks
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"ecs/internal/task/hint"
 
 	"github.com/spf13/cobra"
 
@@ -17,9 +18,17 @@ import (
 	"ecs/proto/api"
 )
 
+// Command is `ecsctl tasks`.
 func Command(e *cli.Env) *cobra.Command {
 	return cli.Group("tasks", "List, show and cancel tasks, and get their output",
-		tasksList(e), tasksShow(e), tasksLogs(e), Copy(e), tasksCancel(e))
+		tasksList(e), tasksShow(e), tasksLogs(e), Copy(e), stopCommand(e, false))
+}
+
+// Exec is a hidden command that tells users of docker exec what to use instead.
+func Exec(*cli.Env) *cobra.Command {
+	return &cobra.Command{Use: "exec", Hidden: true, DisableFlagParsing: true, RunE: func(*cobra.Command, []string) error {
+		return cli.Usagef("a running container can't be entered: attach to its program with `ecsctl attach ID`, or start a shell with `ecsctl run -it IMAGE sh`")
+	}}
 }
 
 // nameNodes replaces the ids of nodes with their names. Unknown nodes keep their id.
@@ -53,7 +62,7 @@ func taskTable(tasks []api.Task, now time.Time) *cli.Table {
 		if k.Times != nil && k.Times.Run != nil && k.Finished() {
 			run = millis(*k.Times.Run)
 		}
-		row := []string{k.ID, k.State, k.Outcome, exitText(&k), cli.Age(k.SubmittedAt, now), run, k.Node, k.Zone, k.Spec.Image,
+		row := []string{k.ID, k.State, k.Outcome, codeText(k.ExitCode), cli.Age(k.SubmittedAt, now), run, k.Node, k.Zone, k.Spec.Image,
 			cli.Shorten(strings.Join(k.Spec.Command, " "), 40)}
 		if named {
 			row = slices.Insert(row, 1, k.Spec.Labels[NameLabel])
@@ -71,49 +80,20 @@ func millis(ms float64) string {
 	return cli.Span(time.Duration(ms * float64(time.Millisecond)))
 }
 
-func tasksShow(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "show ID...", Short: "Show a task: its result, why it waits, and the durations of its steps", Example: "  ecsctl tasks show 01j8zk5m7q"}
-	json, find := cli.JSONFlag(c), TakesTasks(e, c, false)
-	formatText := c.Flags().StringP("format", "f", "", formatUsage)
-	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		var format *taskFormat
-		if *formatText != "" {
-			if format, err = parseFormat(*formatText, true); err != nil {
-				return err
-			}
-		}
-		client, err := e.Target.Client()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		ids, err := find(c.Context(), client, args)
-		if err != nil {
-			return err
-		}
-		for i, id := range ids {
-			task, err := client.Get(c.Context(), id)
-			if err != nil {
-				return fmt.Errorf("show task %s: %w", id, cli.WithListHint(err, cli.ListsTasks))
-			}
-			shown := []api.Task{*task}
-			switch {
-			case format != nil:
-				err = format.print(e.Stdout, shown)
-			case *json:
-				err = cli.PrintJSON(e.Stdout, task)
-			default:
-				if i > 0 {
-					fmt.Fprintln(e.Stdout)
-				}
-				nameNodes(c.Context(), client, shown)
-				err = showTask(e.Stdout, &shown[0], time.Now())
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return nil
+// failureTable lists tasks with the reasons why they have failed.
+func failureTable(tasks []api.Task, now time.Time) *cli.Table {
+	t := cli.NewTable("ID", "NAME", "OUTCOME", "EXIT", "AGE", "NODE", "COMMAND", "REASON")
+	for _, k := range tasks {
+		t.Add(k.ID, k.Spec.Labels[NameLabel], k.Outcome, codeText(k.ExitCode), cli.Age(k.SubmittedAt, now), k.Node,
+			cli.Shorten(strings.Join(k.Spec.Command, " "), 30), cmp.Or(hint.WithoutFields(k.Reason), "see: ecsctl logs "+k.ID))
 	}
-	return c
+	return t
+}
+
+// codeText formats an exit code, which may be missing.
+func codeText(code *int) string {
+	if code == nil {
+		return ""
+	}
+	return strconv.Itoa(*code)
 }

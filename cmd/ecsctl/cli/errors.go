@@ -10,13 +10,51 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Messages end up in the logs of CI systems, so none shows the value of a variable or a
-// credential, also if it was typed in the wrong place.
+// Exit statuses of all commands.
+const (
+	ExitOK     = 0
+	ExitFailed = 1
+	ExitUsage  = 2
+	exitSignal = 128 // plus the number of the signal, as shells report it
+)
 
-// joinToken matches a join token, which a command may have got in the place of an id or address.
+// Exit statuses of run and attach, which otherwise exit with the status of the task's program.
+// They follow docker run and timeout(1).
+const (
+	ExitTimeout       = 124
+	ExitService       = 125
+	ExitNotExecutable = 126
+	ExitNoCommand     = 127
+	ExitCancelled     = 130
+	ExitKilled        = 137
+)
+
+// ExitError ends the program with a status. If Err is nil, no message is printed.
+type ExitError struct {
+	Status int
+	Err    error
+}
+
+// Exit returns an *ExitError.
+func Exit(status int, err error) error { return &ExitError{status, err} }
+
+// Usagef returns the error for a command that was called wrongly.
+func Usagef(format string, args ...any) error { return Exit(ExitUsage, fmt.Errorf(format, args...)) }
+
+func (e *ExitError) Error() string {
+	if e.Err == nil {
+		return fmt.Sprintf("exit status %d", e.Status)
+	}
+	return e.Err.Error()
+}
+
+func (e *ExitError) Unwrap() error { return e.Err }
+
+// joinToken matches a join token, which a user may have passed instead of an id or an address.
 var joinToken = regexp.MustCompile(`ecsjoin1[\w.-]{8,}`)
 
-// message returns the text of a command's error.
+// message returns the text of a command's error. Messages end up in the logs of CI systems, so it
+// hides credentials and the values of variables, even if they were typed in the wrong place.
 func message(err error) string {
 	text := err.Error()
 	var unknown *pflag.NotExistError

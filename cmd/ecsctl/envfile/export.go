@@ -48,7 +48,7 @@ func (x *export) read() (vars []string, err error) {
 			}
 			vars = append(vars, name+"="+value)
 		case name != "" && x.before(wordEnds):
-			vars = append(vars, FromHere([]string{name}, x.lookup)...)
+			vars = append(vars, WithValues([]string{name}, x.lookup)...)
 		default:
 			return nil, errExportName
 		}

@@ -53,7 +53,7 @@ func TestAnEarlierControlNodeGetsNoTerminalSize(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	task, err := submit(t.Context(), client, api.TaskRequest{Image: "busybox", TTY: true, TTYSize: &api.TerminalSize{Rows: 50, Cols: 100}}, api.SubmitOptions{})
+	task, err := submit(t.Context(), client, &options{request: api.TaskRequest{Image: "busybox", TTY: true, TTYSize: &api.TerminalSize{Rows: 50, Cols: 100}}})
 	if err != nil || task.ID != "t1" {
 		t.Errorf("got %v, %v, want the task", task, err)
 	}

@@ -17,7 +17,7 @@ import (
 type taskView struct {
 	names       []string // of the fields and labels in the template
 	stateObject bool     // .State is the object of docker inspect instead of a text
-	complete    bool     // the task gets the objects and labels that it lacks
+	complete    bool     // fill in the objects and labels that the task lacks
 }
 
 // taskFields is the data for a template.
@@ -39,7 +39,7 @@ func (l labelSet) String() string { return strings.Join(labelPairs(l), ",") }
 // condition, and its members are absent too.
 type absent map[string]absent
 
-// String returns nothing.
+// String makes an absent value print as empty text.
 func (absent) String() string { return "" }
 
 func (v taskView) of(t api.Task) taskFields {
@@ -69,7 +69,7 @@ func (v taskView) of(t api.Task) taskFields {
 		f["Status"] = t.Outcome
 	}
 	if t.ExitCode != nil {
-		f["ExitCode"], f["Status"] = *t.ExitCode, t.Outcome+" ("+exitText(&t)+")"
+		f["ExitCode"], f["Status"] = *t.ExitCode, t.Outcome+" ("+codeText(t.ExitCode)+")"
 	}
 	if v.stateObject {
 		f["State"] = newDockerState(&t)
@@ -77,7 +77,7 @@ func (v taskView) of(t api.Task) taskFields {
 	return f
 }
 
-// labels returns a task's labels, in a complete view with all that the template may ask for.
+// labels returns a task's labels. A complete view adds every name that the template may ask for.
 func (v taskView) labels(has map[string]string) labelSet {
 	if !v.complete {
 		return has
@@ -90,7 +90,7 @@ func (v taskView) labels(has map[string]string) labelSet {
 	return all
 }
 
-// fill returns the decoded JSON of a type with the omitted members that the template names.
+// fill takes the decoded JSON of a value of type t, and adds the omitted members that the template names.
 func (v taskView) fill(value any, t reflect.Type) any {
 	switch kind := t.Kind(); {
 	case kind == reflect.Pointer:

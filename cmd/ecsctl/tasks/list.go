@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -32,29 +33,29 @@ func (q taskQuery) list(ctx context.Context, client *api.Client) (*api.TaskList,
 	list := &api.TaskList{Tasks: []api.Task{}}
 	o := q.ListOptions
 	for o.Limit = 0; ; {
-		room := q.Limit - len(list.Tasks)
+		wanted := q.Limit - len(list.Tasks)
 		if q.keep == nil {
-			o.Limit = min(room, api.MaxList)
+			o.Limit = min(wanted, api.MaxList)
 		}
 		o.Limit = cmp.Or(o.Limit, api.MaxList)
 		page, err := client.List(ctx, o)
 		if err != nil {
 			return list, err
 		}
-		found, read := q.pick(page.Tasks, room)
+		found, read := q.pick(page.Tasks, wanted)
 		if read < min(len(page.Tasks), o.Limit) {
 			o.Limit = read // ask for no more than fits, so that the cursor follows the last task
 			continue
 		}
 		list.Tasks = append(list.Tasks, found...)
 		list.Next, o.Cursor, o.Limit = page.Next, page.Next, 0
-		if page.Next == "" || len(found) == room || q.enough != nil && read > 0 && q.enough(&page.Tasks[read-1]) {
+		if page.Next == "" || len(found) == wanted || q.enough != nil && read > 0 && q.enough(&page.Tasks[read-1]) {
 			return list, nil
 		}
 	}
 }
 
-// pick returns the first n tasks that are to be kept, and how many it has read before the next one.
+// pick returns the first n tasks that are to be kept, and the index of the next such task, or len(tasks).
 func (q taskQuery) pick(tasks []api.Task, n int) (found []api.Task, read int) {
 	for i := range tasks {
 		if q.keep != nil && !q.keep(&tasks[i]) {
@@ -86,7 +87,7 @@ func (f *listFlags) declare(c *cobra.Command, limit int, limitUsage string) {
 	flags.IntVarP(&f.limit, "limit", "n", limit, limitUsage)
 }
 
-// forScript reports whether a program reads the list, which would not notice that it is cut.
+// forScript reports whether a program reads the list, which would not notice a limit.
 func (f *listFlags) forScript() bool { return f.quiet || f.format != "" }
 
 // query returns the query for the flags. states are those that the command has chosen.
@@ -103,7 +104,7 @@ func (f *listFlags) query(states []string, limit int) (taskQuery, error) {
 		filter.add("failed", func(t *api.Task) bool { return t.Finished() && !succeeded(*t) })
 	}
 	if len(states) == 0 {
-		states = filter.states // only to read less
+		states = filter.states // the filter checks this too, but the cluster then sends fewer tasks
 	}
 	q := taskQuery{ListOptions: api.ListOptions{States: states, Labels: append(filter.labels, f.labels...), Limit: limit}}
 	if len(filter.tests) > 0 {
@@ -112,32 +113,20 @@ func (f *listFlags) query(states []string, limit int) (taskQuery, error) {
 	return q, checkLabels(q.Labels)
 }
 
-// printer returns the function that prints a list as the flags say.
-func (f *listFlags) printer(e *cli.Env) (func(context.Context, *api.Client, []api.Task) error, error) {
-	text := f.format
-	switch {
-	case f.quiet && text != "":
-		return nil, cli.Usagef("--quiet and --format can't be used together")
-	case f.quiet:
-		text = "{{.ID}}"
-	case text == "" || text == "table":
-		return func(ctx context.Context, client *api.Client, tasks []api.Task) error {
-			nameNodes(ctx, client, tasks)
-			return printTasks(e, tasks, f.failed)
-		}, nil
-	}
-	format, err := parseFormat(text, false)
-	return func(_ context.Context, _ *api.Client, tasks []api.Task) error { return format.print(e.Stdout, tasks) }, err
-}
-
 // list prints the tasks of a query. With asJSON it prints them as the service would.
 func (f *listFlags) list(ctx context.Context, e *cli.Env, q taskQuery, asJSON bool) error {
-	show, err := f.printer(e)
+	var format *taskFormat
+	var err error
+	switch {
+	case f.quiet && f.format != "":
+		err = cli.Usagef("--quiet and --format can't be used together")
+	case asJSON && f.forScript():
+		err = cli.Usagef("--json can't be used with --quiet or --format")
+	case f.forScript() && f.format != "table":
+		format, err = parseFormat(cmp.Or(f.format, "{{.ID}}"), false)
+	}
 	if err != nil {
 		return err
-	}
-	if asJSON && f.forScript() {
-		return cli.Usagef("--json can't be used with --quiet or --format")
 	}
 	client, err := e.Target.Client()
 	if err != nil {
@@ -145,13 +134,20 @@ func (f *listFlags) list(ctx context.Context, e *cli.Env, q taskQuery, asJSON bo
 	}
 	defer client.Close()
 	list, err := q.list(ctx, client)
-	if err != nil {
+	switch {
+	case err != nil:
 		return err
-	}
-	if asJSON {
+	case asJSON:
 		return cli.PrintJSON(e.Stdout, list)
+	case format != nil:
+		return format.print(e.Stdout, list.Tasks)
 	}
-	if err := show(ctx, client, list.Tasks); err != nil {
+	nameNodes(ctx, client, list.Tasks)
+	table := taskTable
+	if f.failed {
+		table = failureTable
+	}
+	if err := table(list.Tasks, time.Now()).Print(e.Stdout); err != nil {
 		return err
 	}
 	if list.Next != "" && !f.forScript() {
@@ -186,9 +182,10 @@ func tasksList(e *cli.Env) *cobra.Command {
 	return c
 }
 
-// psFinished is how many tasks ps shows to people if they include finished ones.
+// psFinished is how many tasks the table of ps has at most if it includes finished tasks.
 const psFinished = 100
 
+// PS is `ecsctl ps`.
 func PS(e *cli.Env) *cobra.Command {
 	var f listFlags
 	c := &cobra.Command{Use: "ps", Short: "List your tasks that have not finished", Args: cli.NoArgs,

@@ -17,7 +17,7 @@ func TestFailedTasksHaveTheirReason(t *testing.T) {
 		t.Error("only exit code 0 is a success")
 	}
 	i := invoke(nil)
-	if err := printTasks(i.Env, []api.Task{bad, killed}, true); err != nil {
+	if err := failureTable([]api.Task{bad, killed}, time.Now()).Print(i.Stdout); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"import", "ecsctl logs 01a", "it needed more memory"} {

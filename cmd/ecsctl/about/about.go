@@ -11,6 +11,7 @@ import (
 	"ecs/internal/version"
 )
 
+// Version is `ecsctl version`.
 func Version(e *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "version", Short: "Print the version", Args: cli.NoArgs,

@@ -163,7 +163,7 @@ func TestFilesThatCantBeSent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = run(t.Context(), i.Env, client, api.TaskRequest{Image: "busybox"}, &runFlags{local: found, detach: detach})
+		err = run(t.Context(), i.Env, client, &options{request: api.TaskRequest{Image: "busybox"}, files: fileFlags{later: found}, detach: detach})
 		client.Close()
 		var exit *cli.ExitError
 		if !errors.As(err, &exit) || exit.Status != cli.ExitService || !errors.Is(err, os.ErrNotExist) || s.Cancelled != 1 || i.Out.String() != "" {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/distribution/reference"
-	"github.com/spf13/pflag"
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/dockerlogin"
@@ -18,12 +17,6 @@ import (
 type imageFlags struct {
 	pull, registryUser string
 	withLogin          bool
-}
-
-func (f *imageFlags) declare(flags *pflag.FlagSet) {
-	flags.BoolVar(&f.withLogin, "with-registry-auth", false, "send the credentials that docker login has stored for the image's registry")
-	flags.StringVar(&f.registryUser, "registry-user", "", "`USER` of the image's registry; the password is read from ECS_REGISTRY_PASSWORD")
-	flags.StringVar(&f.pull, "pull", "", "`POLICY` for pulling the image: always, missing (default) or never")
 }
 
 // addTo sets the pull policy and the credentials of a request.
@@ -49,8 +42,8 @@ func (f *imageFlags) addTo(ctx context.Context, r *api.TaskRequest, e *cli.Env) 
 	return nil
 }
 
-// addLogin adds the user's login for the registry of the request's image. Without one the task
-// has no credentials, as in Swarm, so that a script can use the flag for public images too.
+// addLogin adds the user's login for the registry of the request's image. Without a login the
+// task has no credentials, as in Swarm, so that scripts can use the flag for public images too.
 func addLogin(ctx context.Context, r *api.TaskRequest, e *cli.Env) error {
 	type login struct {
 		registry string
@@ -58,7 +51,7 @@ func addLogin(ctx context.Context, r *api.TaskRequest, e *cli.Env) error {
 		err      error
 	}
 	found := make(chan login, 1)
-	// The library can't stop a credential helper. After a signal the process exits without
+	// Docker's library can't stop a credential helper. After a signal the process exits without
 	// waiting for this goroutine.
 	go func(image string) {
 		var l login
@@ -81,8 +74,8 @@ func addLogin(ctx context.Context, r *api.TaskRequest, e *cli.Env) error {
 	}
 }
 
-// registryOf returns the registry that the agents ask for an image. It never guesses the one of a
-// short name, because one registry would then get the login of another.
+// registryOf returns the registry that the agents ask for an image. It never guesses the registry
+// of a short name, because a wrong guess would send one registry the login of another.
 func registryOf(ctx context.Context, image string, e *cli.Env) (string, error) {
 	named, err := reference.ParseNormalizedNamed(image)
 	if err != nil { // the text is not shown, because it may contain a password

@@ -13,12 +13,12 @@ import (
 	"ecs/cmd/ecsctl/cli"
 )
 
+// Command is `ecsctl context`.
 func Command(e *cli.Env) *cobra.Command {
 	c := cli.Group("context", "Choose the cluster that ecsctl uses", contextList(e), contextUse(e), contextShow(e), contextAdd(e), contextRemove(e))
 	c.Long = "A context is a cluster with its addresses and an API key. `ecsctl dev up` saves one. The\n" +
-		"variables ECS_ENDPOINT, ECS_KEY, ECS_SECRET and ECS_CA_CERT count more than the current\n" +
-		"context, --context counts more than the variables, and the other flags count most."
-	c.Example = "  ecsctl context ls\n  ecsctl context use dev"
+		"variables ECS_ENDPOINT, ECS_KEY, ECS_SECRET and ECS_CA_CERT override the current\n" +
+		"context. The flag --context overrides the variables, and the other flags override everything."
 	return c
 }
 
@@ -72,7 +72,7 @@ func contextShow(e *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			name := strings.Join(append(args, f.Current)[:1], "")
+			name := append(args, f.Current)[0]
 			if name == "" {
 				return cli.Usagef("no context is chosen: `ecsctl context use NAME` chooses one")
 			}
@@ -180,9 +180,9 @@ func ForgetDev(e *cli.Env, dir string) error {
 	return nil
 }
 
-// SayOverridden warns if variables count more than the context that was just chosen.
+// SayOverridden warns if variables override the context that was just chosen.
 func SayOverridden(e *cli.Env) {
 	if e.Vars.Get("ECS_ENDPOINT") != "" || e.Vars.Get("ECS_KEY") != "" {
-		e.Say("ECS_ENDPOINT or ECS_KEY is set and counts more than the context: unset ECS_ENDPOINT ECS_KEY ECS_SECRET ECS_CA_CERT")
+		e.Say("ECS_ENDPOINT or ECS_KEY is set and overrides the context: unset ECS_ENDPOINT ECS_KEY ECS_SECRET ECS_CA_CERT")
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"ecs/proto/api"
 )
 
-// WithTag adds the default tag.
+// WithTag adds the tag latest to an image that has neither a tag nor a digest.
 func WithTag(image string) string {
 	last := image[strings.LastIndexByte(image, '/')+1:]
 	if strings.ContainsAny(last, ":@") {

@@ -20,7 +20,7 @@ import (
 const formatUsage = "print each task in `FORMAT`: json, a Go template such as '{{.ID}} {{.State}}', or 'table TEMPLATE' for columns"
 
 var (
-	// escapes matches \t and \n, and the actions of a template, in which they stay as they are.
+	// escapes matches \t and \n. It also matches whole actions, so that escapes inside them are left alone.
 	escapes = regexp.MustCompile(`(?s)\{\{.*?\}\}|\\[tn]`)
 	// columnName matches the field or label that an action ends with.
 	columnName = regexp.MustCompile(`\.Label +"([^"]*)"|\.(\w+)[^.]*$`)
@@ -33,8 +33,8 @@ var (
 
 // taskFormat prints tasks as --format says.
 type taskFormat struct {
-	// Templates can't tell a missing label from a misspelt field. So check runs first, on a task that
-	// lacks nothing, and fails for unknown names. In row they are empty.
+	// Templates can't tell a missing label from a misspelt field. So check runs first, on a task
+	// with every optional part, and fails for unknown names. Then row prints missing values as empty.
 	check, row *template.Template
 	view       taskView
 	header     string // of a table

@@ -24,12 +24,12 @@ var (
 	idBeginning = regexp.MustCompile(`^[0-7][0-9a-hjkmnp-tv-z]{0,25}$`)
 )
 
-// taskFinder returns the ids of the tasks that the arguments of a command stand for.
-type taskFinder func(ctx context.Context, client *api.Client, args []string) ([]string, error)
+// Finder returns the ids of the tasks that the arguments of a command stand for.
+type Finder func(ctx context.Context, client *api.Client, args []string) ([]string, error)
 
 // TakesTasks makes a command take tasks as arguments: by id, by the unique beginning of one,
 // by the name that run --name gave, or with --last the newest.
-func TakesTasks(e *cli.Env, c *cobra.Command, onlyOne bool) taskFinder {
+func TakesTasks(e *cli.Env, c *cobra.Command, onlyOne bool) Finder {
 	last := c.Flags().Bool("last", false, "the latest of your tasks, instead of an id")
 	c.Args = func(c *cobra.Command, args []string) error {
 		switch {
@@ -67,9 +67,9 @@ func TakesTasks(e *cli.Env, c *cobra.Command, onlyOne bool) taskFinder {
 	}
 }
 
-// takesGroups is takesTasks for a command that also takes all tasks with some labels, newest
+// takesGroups is TakesTasks for a command that also takes all tasks with some labels, newest
 // first. states limits them, and which describes them. A group may be empty.
-func takesGroups(e *cli.Env, c *cobra.Command, which string, states []string) taskFinder {
+func takesGroups(e *cli.Env, c *cobra.Command, which string, states []string) Finder {
 	byRef := TakesTasks(e, c, false)
 	checkRefs := c.Args
 	labels := c.Flags().StringArrayP("label", "l", nil, which+" with the label `NAME` or NAME=value, instead of ids; if repeated, with all of them")
@@ -97,8 +97,8 @@ func takesGroups(e *cli.Env, c *cobra.Command, which string, states []string) ta
 	}
 }
 
-// findTask returns the id of a task. An id counts before a name, and a name before the beginning
-// of an id. If nothing is found it returns ref, so that the next request says what is wrong.
+// findTask returns the id of a task. It tries ref as an id, then as a name, then as the beginning
+// of an id. If nothing is found it returns ref, so that the next request reports the error.
 func findTask(ctx context.Context, client *api.Client, ref string) (string, error) {
 	if ref == "" {
 		return "", cli.Usagef("a task's id is empty")
@@ -128,7 +128,7 @@ func findTask(ctx context.Context, client *api.Client, ref string) (string, erro
 	return found.Tasks[0].ID, nil
 }
 
-// Tab offers up to maxOffered tasks, as many as are found within offerWithin.
+// Completion in a shell offers up to maxOffered tasks, as many as are found within offerWithin.
 const (
 	maxOffered  = 100
 	offerWithin = 2 * time.Second

@@ -1,0 +1,186 @@
+package run
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/pack"
+	"ecs/cmd/ecsctl/tasks"
+	"ecs/proto/api"
+)
+
+const (
+	// laterMembers is the space that a request needs for members that are set after its files.
+	laterMembers = 1 << 10
+	// maxFilesInRequest is how many files an agent of an earlier version accepts in a request.
+	maxFilesInRequest = 64
+	// maxNamed is how many files a message names.
+	maxNamed = 5
+	// slowAfter is how long sending files may take before run says that it is doing so.
+	slowAfter = 3 * time.Second
+)
+
+// fileFlags are the flags of run that send files to the task.
+type fileFlags struct {
+	values      []string // of --file
+	followLinks bool
+	found       *pack.Files
+	later       *pack.Files // found, if the files are sent after the request
+}
+
+// find looks up the files of --file.
+func (f *fileFlags) find() (err error) {
+	if f.found, err = pack.Find(f.values, f.followLinks); err != nil {
+		return err
+	}
+	switch {
+	case f.found.Bytes > api.MaxSentFiles:
+		return fmt.Errorf("--file: the files have %s, but a task can get at most %s", cli.BytesText(f.found.Bytes), cli.BytesText(api.MaxSentFiles))
+	case f.found.Len() > api.MaxSentEntries:
+		return fmt.Errorf("--file: these are %d files and directories, but a task can get at most %d", f.found.Len(), api.MaxSentEntries)
+	}
+	return nil
+}
+
+// addTo puts the tar of the files into an otherwise complete request, so that the cluster can repeat
+// an attempt without this command. If the tar does not fit, it is sent later.
+func (f *fileFlags) addTo(r *api.TaskRequest, key string, detach bool) (err error) {
+	if f.found.Len() == 0 {
+		return nil
+	}
+	if key != "" { // only an idempotency key needs the digest, which costs reading all files once more
+		if r.FilesDigest, err = f.found.Digest(); err != nil {
+			return fmt.Errorf("--file: %w", err)
+		}
+	}
+	// An agent of an earlier version gets links and empty directories only if they are sent after the request.
+	if f.found.Bytes > api.MaxBodyV2 || !f.found.IsPlain(maxFilesInRequest) {
+		return f.sendLater(r, detach)
+	}
+	tar, err := f.found.Compressed()
+	if err != nil {
+		return fmt.Errorf("--file: %w", err)
+	}
+	r.FilesTar = new(api.NewContent(tar))
+	if body, err := json.Marshal(r); err != nil || len(body) <= api.MaxBodyV2-laterMembers {
+		return err
+	}
+	return f.sendLater(r, detach)
+}
+
+// sendLater makes the task wait for its files, which this command then sends to each attempt.
+func (f *fileFlags) sendLater(r *api.TaskRequest, detach bool) error {
+	r.FilesTar, r.AwaitFiles, f.later = nil, true, f.found
+	switch {
+	case !detach:
+	case r.Retry.Program > 0:
+		return errors.New("--retry-program can't be used with --detach if the files are sent after the request, because every attempt needs them again: " +
+			"leave out one of the two flags, or put the files into an image")
+	case r.Retry.Infrastructure == nil:
+		r.Retry.Infrastructure = new(int) // nobody would send the files to a second attempt
+	}
+	return nil
+}
+
+// warn names the files that the program won't get as the user may expect.
+func (f *fileFlags) warn(console *cli.Console) {
+	if names := f.found.Skipped; len(names) > 0 {
+		console.Say("left out, because they are not files, directories or symbolic links: %s", someOf(names))
+	}
+	if links := f.found.LeadingOut; len(links) > 0 {
+		remedy := "--follow-links sends the files that they lead to instead, and a directory needs a --file of its own"
+		if f.followLinks {
+			remedy = "--follow-links follows links to files only, and a directory needs a --file of its own"
+		}
+		console.Say("these links lead out of their directory and are sent as links: %s (%s)", someOf(links), remedy)
+	}
+}
+
+// someOf lists the first names, and says how many more there are.
+func someOf(names []string) string {
+	list := strings.Join(names[:min(len(names), maxNamed)], ", ")
+	if more := len(names) - maxNamed; more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	return cli.Printable(list)
+}
+
+// withFiles calls follow, and meanwhile sends the files to each attempt of the task. files may be nil.
+func (s *session) withFiles(ctx context.Context, id string, files *pack.Files, follow func() error) error {
+	if files == nil {
+		return follow()
+	}
+	ctx, stop := context.WithCancel(ctx)
+	sent := make(chan error, 1)
+	go func() { sent <- s.sendToEachAttempt(ctx, id, files) }()
+	err := follow()
+	stop()
+	return cmp.Or(<-sent, err)
+}
+
+// sendAndLeave sends files to a task that continues without this command.
+func (s *session) sendAndLeave(ctx context.Context, id string, files *pack.Files) error {
+	if err := s.sendOnce(ctx, id, files); err != nil {
+		return err
+	}
+	if s.asked.Load() {
+		return cli.Exit(cli.ExitCancelled, nil)
+	}
+	// The task may have ended before it got the files, for example because there is no such image.
+	task, err := s.client.Get(ctx, id)
+	if err != nil {
+		return s.lostConnection(id, err)
+	}
+	if task.Finished() && !slices.ContainsFunc(task.Attempts, func(a api.Attempt) bool { return !a.Started.IsZero() }) && tasks.ExitStatus(task) != cli.ExitOK {
+		return cli.Exit(cli.ExitService, errors.New(strings.Join(tasks.Verdict(task, ""), "\n")))
+	}
+	return nil
+}
+
+// attempted tells the sender of files the number of the current attempt.
+func (s *session) attempted(number int) {
+	if number < 2 {
+		return
+	}
+	select {
+	case s.laterAttempt <- number:
+	default: // the sender has not yet taken the previous number, or there is no sender
+	}
+}
+
+// sendToEachAttempt sends the files to the first attempt, and to later ones until ctx ends.
+func (s *session) sendToEachAttempt(ctx context.Context, id string, files *pack.Files) error {
+	for last := 1; ; {
+		if err := s.sendOnce(ctx, id, files); err != nil {
+			return err
+		}
+		for sent := last; last == sent; {
+			select {
+			case n := <-s.laterAttempt:
+				last = max(last, n)
+			case <-ctx.Done():
+				return nil
+			}
+		}
+	}
+}
+
+// sendOnce sends the files to the current attempt. It is no error if the attempt does not wait for
+// files: then it has them already, or the task has finished.
+func (s *session) sendOnce(ctx context.Context, id string, files *pack.Files) error {
+	slow := time.AfterFunc(slowAfter, func() { s.Say("sending %d files with %s to the task", files.Len(), cli.BytesText(files.Bytes)) })
+	defer slow.Stop()
+	err := s.client.SendFiles(ctx, id, files.Write)
+	if err == nil || ctx.Err() != nil || errors.Is(err, &api.Problem{Code: api.CodeStale}) {
+		return nil
+	}
+	s.cancel(ctx, id)
+	return cli.Exit(cli.ExitService, fmt.Errorf("the task was cancelled, because its files can't be sent: %w", err))
+}

@@ -1,0 +1,276 @@
+package run
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/envfile"
+	"ecs/cmd/ecsctl/results"
+	"ecs/cmd/ecsctl/tasks"
+	"ecs/proto/api"
+)
+
+// options are the values of the flags of run. Most flags write straight into the request, and
+// complete converts the others.
+type options struct {
+	request api.TaskRequest
+	image   imageFlags
+	files   fileFlags
+	results *results.Outputs // parsed from outputs
+
+	detach, atMostOnce                 bool
+	name, key, entrypoint              string
+	memory, cpus, shm, disk, maxOutput string
+	envFiles, labels, capAdd, outputs  []string
+	retry                              int
+	grace                              api.Duration
+	volumes, ports, gpus               []string // flags of docker run that are refused with advice
+}
+
+// flag is one flag of run.
+type flag struct {
+	name  string // followed by its one-letter form, if it has one
+	value any    // where the value goes
+	// members are the JSON pointers of the members of the request that the flag sets. If the
+	// cluster refuses one of them, the message names the flag instead.
+	members string
+	usage   string // empty: the flag is hidden
+}
+
+// commaList is the value of a flag that also takes several values separated by commas.
+type commaList []string
+
+func (o *options) table() []flag {
+	r := &o.request
+	return []flag{
+		{"detach d", &o.detach, "", "print the task's id and exit"},
+		{"interactive i", &r.OpenStdin, "", "send stdin to the program"},
+		{"tty t", &r.TTY, "", "give the program a terminal"},
+		{"name", &o.name, "", "`NAME` for the task (its label name), which other commands accept instead of its id"},
+		{"label l", &o.labels, "/labels", "`NAME=value` for finding the task"},
+		{"key", &o.key, "", "idempotency `KEY`: a repeated request with it does not create a second task"},
+
+		{"entrypoint", &o.entrypoint, "/entrypoint", "`COMMAND` that replaces the image's ENTRYPOINT; \"\" for none"},
+		{"user u", &r.User, "/user", "`USER`[:group], by name or number"},
+		{"workdir w", &r.Workdir, "/workdir", "working `DIRECTORY`"},
+		{"env e", &r.Env, "/env", "`NAME=value` for the program; NAME alone copies it from the environment"},
+		{"secret-env", &r.SecretEnv, "/secret_env", "`NAME=value`, like --env, but stored encrypted and never shown"},
+		{"env-file", &o.envFiles, "", "`FILE` with a variable for the program on each line, like --env; a line with export is read as in a shell"},
+		{"file", &o.files.values, "/files_tar", "local file or directory for the program, `SRC:DST[:mode]`, up to 4GiB; mode is octal, by default that of SRC"},
+		{"follow-links", &o.files.followLinks, "", "with --file, if a link leads out of the directory to a file, send that file instead of the link"},
+		{"output", &o.outputs, "/outputs", "keep `PATH` when the program has ended, for ecsctl tasks cp; with PATH:LOCAL it is copied to LOCAL, or with - to stdout as a tar"},
+		{"max-output", &o.maxOutput, "/max_output", "keep up to `SIZE` of each output stream, and its end (default 64MiB, with --detach 1MiB; at most 64MiB)"},
+
+		{"pull", &o.image.pull, "/pull", "`POLICY` for pulling the image: always, missing (default) or never"},
+		{"registry-user", &o.image.registryUser, "/registry_auth", "`USER` of the image's registry; the password is read from ECS_REGISTRY_PASSWORD"},
+		{"with-registry-auth", &o.image.withLogin, "", "send the credentials that docker login has stored for the image's registry"},
+
+		{"memory m", &o.memory, "/resources/memory", "memory `SIZE`, reservation and limit (default 256MiB)"},
+		{"cpus", &o.cpus, "/resources/cpu /resources/cpu_limit", "`N` CPUs, reservation and limit (default: reservation 0.25, limit 1)"},
+		{"shm-size", &o.shm, "/resources/shm", "`SIZE` of /dev/shm, which counts as memory (default: as large as the memory limit)"},
+		{"disk", &o.disk, "/resources/disk", "at most `SIZE` written into the container's files (default: as much as the node has space for)"},
+		{"pids-limit", &r.Resources.Pids, "/resources/pids", "at most `N` processes and threads (default 256, at most 4096)"},
+		{"ulimit", &r.Ulimits, "/ulimits", "limit of each process, `NAME=soft[:hard]`, such as nofile=1024:2048; -1 is no limit"},
+		{"network", &r.Network, "/network", "`NETWORK`: none (default) or egress"},
+		{"cap-add", (*commaList)(&o.capAdd), "/cap_add /capabilities", "add `CAPABILITIES` such as CHOWN,KILL; default: those that docker run gives; ALL: all that tasks may have"},
+		{"isolation", &r.Isolation, "/isolation", "`KIND` of container: default, or gvisor for one with a kernel of its own"},
+		{"zone", &r.Placement.Zones, "/placement/zones", "`ZONE` where the task may run (default: any)"},
+		{"constraint", &r.Placement.Constraints, "/placement/constraints", "`CONDITION` on the labels of the node: disk==ssd, disk!=hdd, 'arch in (a,b)', gpu, '!spot'"},
+		{"priority", &r.Priority, "/priority", "order of your waiting tasks: those with the highest `NUMBER` first, from -100 to 100"},
+
+		{"retry", &o.retry, "/retry/infrastructure", "repeat an attempt that the cluster lost up to `N` times (default 3)"},
+		{"retry-program", &r.Retry.Program, "/retry/program", "run the program again up to `N` times if it exits with a code other than 0"},
+		{"retry-on", &r.Retry.OnExitCodes, "/retry/on_exit_codes", "with --retry-program, run it again only after these exit `CODES`; 137 includes out of memory, 124 includes a timeout"},
+		{"backoff", &r.Retry.Backoff, "/retry/backoff", "wait for `DURATION` before the program runs again, doubled each time (default 1s)"},
+		{"at-most-once", &o.atMostOnce, "", "never repeat an attempt that may have started"},
+
+		{"timeout", &r.Timeouts.Run, "/timeouts/run", "`DURATION` that the program may run (default 5m)"},
+		{"queue-timeout", &r.Timeouts.Queue, "/timeouts/queue", "`DURATION` that the task may wait for a node (default 24h)"},
+		{"pull-timeout", &r.Timeouts.Pull, "/timeouts/pull", "`DURATION` that the image pull may take (default 5m)"},
+		{"total-timeout", &r.Timeouts.Total, "/timeouts/total", "`DURATION` that the whole task may take, from its submission (default: no limit)"},
+		{"stop-timeout", &o.grace, "/timeouts/grace", "`DURATION` that the program has after its stop signal before it is killed (default 10s)"},
+		{"stop-signal", &r.StopSignal, "/stop_signal", "`SIGNAL` that asks the program to end (default: the image's, or SIGTERM)"},
+		{"lease", &r.Lease, "/lease", "`DURATION` that the program may run without contact to the cluster (default 10s)"},
+
+		{"rm", new(true), "", "accepted as in docker run, but containers are always removed"},
+		{"volume v", &o.volumes, "", ""}, {"publish p", &o.ports, "", ""}, {"gpus", &o.gpus, "", ""},
+	}
+}
+
+func (o *options) declare(flags *pflag.FlagSet) {
+	flags.SetInterspersed(false) // what follows the image belongs to the task's command
+	for _, f := range o.table() {
+		name, letter, _ := strings.Cut(f.name, " ")
+		switch value := f.value.(type) {
+		case *bool:
+			flags.BoolVarP(value, name, letter, *value, f.usage)
+		case *string:
+			flags.StringVarP(value, name, letter, "", f.usage)
+		case *[]string:
+			flags.StringArrayVarP(value, name, letter, nil, f.usage)
+		case *commaList:
+			flags.StringSliceVarP((*[]string)(value), name, letter, nil, f.usage)
+		case *int:
+			flags.IntVarP(value, name, letter, 0, f.usage)
+		case *int64:
+			flags.Int64VarP(value, name, letter, 0, f.usage)
+		case *[]int:
+			flags.IntSliceVarP(value, name, letter, nil, f.usage)
+		case *api.Duration:
+			flags.VarP(cli.Duration((*time.Duration)(value)), name, letter, f.usage)
+		}
+		flags.Lookup(name).Hidden = f.usage == ""
+	}
+}
+
+// byFlags rewrites the cluster's refusal of a request so that it names flags instead of members of
+// the request. It returns other errors as they are.
+func byFlags(err error) error {
+	refusal, ok := errors.AsType[*api.Problem](err)
+	if !ok || len(refusal.Errors) == 0 {
+		return err
+	}
+	names := map[string]string{"/image": "IMAGE", "/command": "COMMAND", "/files_digest": "--key with --file"}
+	for _, f := range new(options).table() {
+		for member := range strings.FieldsSeq(f.members) {
+			names[member] = "--" + strings.Fields(f.name)[0]
+		}
+	}
+	var faults []string
+	for _, f := range refusal.Errors {
+		name := names[f.Pointer]
+		if name == "" { // an element of a list, such as /env/0
+			name = names[f.Pointer[:max(0, strings.LastIndexByte(f.Pointer, '/'))]]
+		}
+		if name == "" {
+			return err
+		}
+		if text := name + ": " + f.Detail; !slices.Contains(faults, text) {
+			faults = append(faults, text)
+		}
+	}
+	return errors.New(strings.Join(faults, "\n"))
+}
+
+// complete adds the arguments to the request, and the flags that need a conversion. given reports
+// whether a flag was on the command line.
+func (o *options) complete(args []string, given func(name string) bool) (err error) {
+	r := &o.request
+	r.Image, r.Command, r.Isolation = tasks.WithTag(args[0]), args[1:], strings.ToLower(r.Isolation)
+	r.Labels = make(map[string]string)
+	for _, label := range o.labels {
+		name, value, _ := strings.Cut(label, "=")
+		r.Labels[name] = value
+	}
+	if o.name != "" {
+		r.Labels[tasks.NameLabel] = o.name
+	}
+	for _, name := range o.capAdd {
+		if strings.EqualFold(name, "default") {
+			r.Capabilities = api.CapabilitiesDocker
+		} else {
+			r.CapAdd = append(r.CapAdd, name)
+		}
+	}
+	if given("stop-timeout") {
+		r.Timeouts.Grace = &o.grace
+	}
+	if o.entrypoint != "" {
+		r.Entrypoint = []string{o.entrypoint}
+	} else if given("entrypoint") {
+		r.Entrypoint = []string{}
+	}
+	if given("retry") {
+		r.Retry.Infrastructure = &o.retry
+	}
+	if o.atMostOnce {
+		r.Delivery = api.DeliveryAtMostOnce
+	} else if r.OpenStdin && (o.retry > 0 || r.Retry.Program > 0) {
+		r.Delivery = api.DeliveryAtLeastOnce
+	}
+	if o.results, err = results.ParseOutputs(o.outputs); o.detach && o.results.Copies() {
+		err = errors.New("--output PATH:LOCAL copies when the task has ended, so it can't be used with --detach: leave out LOCAL, and use `ecsctl cp` later")
+	}
+	r.Outputs = o.results.Paths
+	return errors.Join(o.unsupported(), o.addResources(given), o.files.find(), err)
+}
+
+// unsupported refuses the flags of docker run that a cluster cannot honour.
+func (o *options) unsupported() error {
+	switch {
+	case len(o.volumes) > 0:
+		return errors.New("-v is not possible, because the task runs on another machine: send files with --file, or a tar to stdin (-i), and get files back with --output")
+	case len(o.ports) > 0:
+		return errors.New("-p is not possible: a task can't be reached from outside. It can connect to others with --network egress")
+	case len(o.gpus) > 0:
+		return errors.New("--gpus is not possible: tasks get CPUs and memory only")
+	}
+	return nil
+}
+
+// addResources adds the sizes and the amount of CPU to the request.
+func (o *options) addResources(given func(name string) bool) error {
+	r := &o.request.Resources
+	err := errors.Join(parseSize("memory", o.memory, &r.Memory), parseSize("max-output", o.maxOutput, &o.request.MaxOutput),
+		parseSize("shm-size", o.shm, &r.Shm), parseSize("disk", o.disk, &r.Disk))
+	if o.request.MaxOutput == 0 && !o.detach {
+		o.request.MaxOutput = 64 << 20 // the maximum, because this command is to show all of the output
+	}
+	if o.cpus != "" {
+		n, failed := api.ParseCPU(o.cpus)
+		if r.CPU, r.CPULimit = api.CPU(n), api.CPU(n); failed != nil {
+			err = errors.Join(err, fmt.Errorf("--cpus: %w", failed))
+		}
+	}
+	if given("pids-limit") && r.Pids < 1 {
+		err = errors.Join(err, errors.New("--pids-limit: there always is a limit, from 1 to 4096"))
+	}
+	return err
+}
+
+func parseSize(flag, text string, into *api.Size) error {
+	if text == "" {
+		return nil
+	}
+	n, err := api.ParseSize(wholeUnit(text))
+	if err != nil {
+		return fmt.Errorf("--%s: %w", flag, err)
+	}
+	if _, err := strconv.Atoi(text); flag == "memory" && err == nil && n < 1<<20 {
+		return fmt.Errorf("--memory: %s means %[1]s bytes; did you mean %[1]sMiB?", text)
+	}
+	*into = api.Size(n)
+	return nil
+}
+
+// wholeUnit expands the one-letter units of docker run, and those of Kubernetes such as Gi.
+func wholeUnit(size string) string {
+	for _, unit := range []string{"k", "m", "g"} {
+		for _, written := range []string{unit, unit + "i"} {
+			if number, short := strings.CutSuffix(strings.ToLower(size), written); short {
+				return number + strings.ToUpper(unit) + "iB"
+			}
+		}
+	}
+	return size
+}
+
+// addVariables completes the environment variables of the request from files and from here.
+func (o *options) addVariables(here cli.Vars) error {
+	r := &o.request
+	fromFiles, err := envfile.Read(o.envFiles, here)
+	r.Env = append(fromFiles, envfile.WithValues(r.Env, here)...) // the last one wins, so --env overrides the files
+	r.SecretEnv = envfile.WithValues(r.SecretEnv, here)
+	if strings.Contains(r.Image, "=") {
+		r.Image = cli.WithoutValue(r.Image) // any other error about the image would print the value
+		err = errors.Join(err, fmt.Errorf("%s stands in the place of the image: each variable needs an -e of its own", r.Image))
+	}
+	return err
+}
