@@ -7,7 +7,7 @@ import (
 	"hash/maphash"
 	"time"
 
-	"github.com/google/btree"
+	"github.com/tidwall/btree"
 
 	"ecs/internal/task"
 )
@@ -92,7 +92,7 @@ type indexes struct {
 	due      index[timeEntry]          // by Deadline
 	pending  index[pendingEntry]       // waiting tasks by Seq
 	byNeed   index[queueEntry]         // waiting tasks and stale entries by owner, need, priority and Seq
-	lines    lines                     // the same by owner, priority and Seq
+	lines    index[queueEntry]         // the same by owner, priority and Seq
 	touched  index[nodeEntry]          // nodes by the log entry that last changed them
 	nodes    index[nodeEntry]          // by ID; gets new reservations only in commit
 	nodeByID map[task.NodeID]nodeEntry // the same, for quicker reading
@@ -110,7 +110,7 @@ func newIndexes() *indexes {
 		due:      newIndex(timeEntry.less),
 		pending:  newIndex(pendingEntry.less),
 		byNeed:   newIndexOf(smallDegree, queueEntry.less),
-		lines:    newLines(),
+		lines:    newIndexOf(smallDegree, queueEntry.before),
 		touched:  newIndexOf(smallDegree, nodeEntry.changedBefore),
 		nodes:    newIndexOf(smallDegree, nodeEntry.less),
 		nodeByID: make(map[task.NodeID]nodeEntry),
@@ -118,7 +118,10 @@ func newIndexes() *indexes {
 	}
 }
 
-// index is a tree that one writer changes and publishes to readers.
+// index is a tree that one writer changes and publishes to readers. It needs no locks: the
+// writer copies every tree node that it shares with a published tree before it changes it.
+// Readers must not call Copy or the methods whose names end in Mut, because those write to
+// the tree.
 type index[T any] struct {
 	work      *btree.BTreeG[T]
 	published *btree.BTreeG[T]
@@ -132,30 +135,29 @@ const degree = 16
 // scattered, so nearly every change copies a leaf.
 const smallDegree = 6
 
-func newIndex[T any](less btree.LessFunc[T]) index[T] { return newIndexOf(degree, less) }
+func newIndex[T any](less func(a, b T) bool) index[T] { return newIndexOf(degree, less) }
 
-func newIndexOf[T any](degree int, less btree.LessFunc[T]) index[T] {
-	work := btree.NewG(degree, less)
-	return index[T]{work: work, published: work.Clone()}
+func newIndexOf[T any](degree int, less func(a, b T) bool) index[T] {
+	work := btree.NewBTreeGOptions(less, btree.Options{Degree: degree, NoLocks: true})
+	return index[T]{work: work, published: work.Copy()}
 }
 
-// insert returns the entry that it replaced, if any.
-func (x *index[T]) insert(v T) (before T, known bool) {
+// insert adds an entry, or replaces an equal one.
+func (x *index[T]) insert(v T) {
 	x.dirty = true
-	return x.work.ReplaceOrInsert(v)
+	x.work.Set(v)
 }
 
-// remove returns the removed entry, if any.
-func (x *index[T]) remove(v T) (before T, known bool) {
+func (x *index[T]) remove(v T) {
 	x.dirty = true
-	return x.work.Delete(v)
+	x.work.Delete(v)
 }
 
-// publish returns a copy that never changes. It costs two small allocations after a
+// publish returns a copy that never changes. It costs one small allocation after a
 // change, and nothing otherwise.
 func (x *index[T]) publish() *btree.BTreeG[T] {
 	if x.dirty {
-		x.published = x.work.Clone()
+		x.published = x.work.Copy()
 		x.dirty = false
 	}
 	return x.published

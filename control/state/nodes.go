@@ -3,7 +3,7 @@ package state
 import (
 	"iter"
 
-	"github.com/google/btree"
+	"github.com/tidwall/btree"
 
 	"ecs/internal/task"
 )
@@ -23,7 +23,7 @@ func (a nodeEntry) changedBefore(b nodeEntry) bool {
 
 func nodesIn(in *btree.BTreeG[nodeEntry]) iter.Seq[*task.Node] {
 	return func(yield func(*task.Node) bool) {
-		in.Ascend(func(e nodeEntry) bool { return yield(e.node) })
+		in.Scan(func(e nodeEntry) bool { return yield(e.node) })
 	}
 }
 

@@ -70,7 +70,7 @@ func (sn *Snapshot) Write(w io.Writer) error {
 		}
 		err = writeRecord(out, &ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Node{Node: wire.FromNode(n)}})
 	}
-	sn.accepted.Ascend(func(a seqEntry) bool {
+	sn.accepted.Scan(func(a seqEntry) bool {
 		if err == nil {
 			err = writeRecord(out, &ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Task{Task: sn.message(a)}})
 		}

@@ -5,8 +5,7 @@ import (
 	"iter"
 	"math"
 
-	"github.com/google/btree"
-	counted "github.com/tidwall/btree"
+	"github.com/tidwall/btree"
 
 	"ecs/internal/task"
 )
@@ -52,31 +51,8 @@ func (a queueEntry) before(b queueEntry) bool {
 	return a.seq < b.seq
 }
 
-// lines are the waiting tasks by owner, priority and Seq, with stale entries (see dequeue). Unlike
-// an index, this tree finds out in logarithmic time how many entries are before one.
-type lines struct {
-	work, published *counted.BTreeG[queueEntry]
-	dirty           bool
-}
-
-func newLines() lines {
-	work := counted.NewBTreeGOptions(queueEntry.before, counted.Options{NoLocks: true, Degree: smallDegree})
-	return lines{work: work, published: work.Copy()}
-}
-
-func (l *lines) insert(e queueEntry) { l.work.Set(e); l.dirty = true }
-func (l *lines) remove(e queueEntry) { l.work.Delete(e); l.dirty = true }
-
-// publish returns a copy that never changes; see index.publish.
-func (l *lines) publish() *counted.BTreeG[queueEntry] {
-	if l.dirty {
-		l.published, l.dirty = l.work.Copy(), false
-	}
-	return l.published
-}
-
 // rank returns the number of entries before e, which is known to be from low to high.
-func rank(in *counted.BTreeG[queueEntry], e queueEntry, low, high int) int {
+func rank(in *btree.BTreeG[queueEntry], e queueEntry, low, high int) int {
 	for low < high {
 		middle := (low + high) / 2
 		if at, ok := in.GetAt(middle); ok && at.before(e) {
@@ -91,7 +67,7 @@ func rank(in *counted.BTreeG[queueEntry], e queueEntry, low, high int) int {
 // queues are the waiting tasks in the orders that the placement needs, with stale entries.
 type queues struct {
 	byNeed *btree.BTreeG[queueEntry]
-	lines  *counted.BTreeG[queueEntry]
+	lines  *btree.BTreeG[queueEntry]
 	// lastQueued is the log entry that last made a task wait.
 	lastQueued uint64
 	recent     *ownerChange // the latest one
@@ -103,7 +79,7 @@ func (sn *Snapshot) LastQueued() uint64 { return sn.queues.lastQueued }
 // Owners iterates over the owners of waiting tasks, by name, with their records.
 func (sn *Snapshot) Owners() iter.Seq2[string, OwnerRecord] {
 	return func(yield func(string, OwnerRecord) bool) {
-		sn.waiting.Ascend(func(e waitingEntry) bool { return e.record.Tasks == 0 || yield(e.owner, *e.record) })
+		sn.waiting.Scan(func(e waitingEntry) bool { return e.record.Tasks == 0 || yield(e.owner, *e.record) })
 	}
 }
 
@@ -118,7 +94,7 @@ func (sn *Snapshot) First(owner string) *task.Task {
 func (sn *Snapshot) NextSeq(t *task.Task) uint64 { return following(sn.queues.lines, inLine(t)).seq }
 
 // following returns the entry after at in its owner's queue, or the zero value if at is the last.
-func following(in *counted.BTreeG[queueEntry], at queueEntry) (next queueEntry) {
+func following(in *btree.BTreeG[queueEntry], at queueEntry) (next queueEntry) {
 	at.seq++
 	in.Ascend(at, func(e queueEntry) bool {
 		if e.owner == at.owner {
@@ -163,7 +139,7 @@ func (sn *Snapshot) After(t *task.Task) *task.Task {
 
 // queueFrom returns the first entry that is not before the given one.
 func (sn *Snapshot) queueFrom(from queueEntry) (next queueEntry, ok bool) {
-	sn.queues.byNeed.AscendGreaterOrEqual(from, func(e queueEntry) bool {
+	sn.queues.byNeed.Ascend(from, func(e queueEntry) bool {
 		next, ok = e, true
 		return false
 	})

@@ -4,8 +4,8 @@ import (
 	"iter"
 	"time"
 
-	"github.com/google/btree"
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
+	"github.com/tidwall/btree"
 
 	"ecs/internal/task"
 )
@@ -182,7 +182,7 @@ func (sn *Snapshot) ByKey(owner, key string) *task.Task {
 func (sn *Snapshot) Newest(before uint64) iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
 		// For 0 this wraps around to the greatest possible Seq.
-		sn.accepted.DescendLessOrEqual(seqEntry{seq: before - 1}, func(a seqEntry) bool {
+		sn.accepted.Descend(seqEntry{seq: before - 1}, func(a seqEntry) bool {
 			return yield(sn.byFixedID(a.id))
 		})
 	}
@@ -193,7 +193,7 @@ func (sn *Snapshot) Newest(before uint64) iter.Seq[*task.Task] {
 func (sn *Snapshot) NewestOf(owner string, before uint64) iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
 		last := ownedBy(owner, before-1)
-		sn.owners.DescendLessOrEqual(last, func(o ownerEntry) bool {
+		sn.owners.Descend(last, func(o ownerEntry) bool {
 			if o.owner != last.owner {
 				return false
 			}
@@ -217,7 +217,7 @@ func (sn *Snapshot) UnfinishedTask(id task.ID) *task.Task {
 // back off are not among them.
 func (sn *Snapshot) Pending() iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
-		sn.pending.Ascend(func(p pendingEntry) bool { return yield(p.task) })
+		sn.pending.Scan(func(p pendingEntry) bool { return yield(p.task) })
 	}
 }
 
@@ -227,7 +227,7 @@ func (sn *Snapshot) WatchPending() <-chan struct{} { return sn.pendingChanged }
 // Ended iterates over the finished tasks, first finished first.
 func (sn *Snapshot) Ended() iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
-		sn.ended.Ascend(func(p timeEntry) bool { return yield(sn.bySeq(p.seq)) })
+		sn.ended.Scan(func(p timeEntry) bool { return yield(sn.bySeq(p.seq)) })
 	}
 }
 
@@ -235,14 +235,14 @@ func (sn *Snapshot) Ended() iter.Seq[*task.Task] {
 // last finished first.
 func (sn *Snapshot) Spooled() iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
-		sn.spooled.Descend(func(p timeEntry) bool { return yield(sn.bySeq(p.seq)) })
+		sn.spooled.Reverse(func(p timeEntry) bool { return yield(sn.bySeq(p.seq)) })
 	}
 }
 
 // Deadlines iterates over the tasks that have a Deadline, the earliest first.
 func (sn *Snapshot) Deadlines() iter.Seq2[time.Time, *task.Task] {
 	return func(yield func(time.Time, *task.Task) bool) {
-		sn.due.Ascend(func(p timeEntry) bool {
+		sn.due.Scan(func(p timeEntry) bool {
 			return yield(time.Unix(0, p.at).UTC(), sn.bySeq(p.seq))
 		})
 	}
@@ -263,7 +263,7 @@ func (sn *Snapshot) Nodes() iter.Seq[*task.Node] { return nodesIn(sn.nodes) }
 // either. A Restore changes all nodes.
 func (sn *Snapshot) NodesSince(index uint64) iter.Seq[*task.Node] {
 	return func(yield func(*task.Node) bool) {
-		sn.touched.AscendGreaterOrEqual(nodeEntry{index: index + 1}, func(e nodeEntry) bool { return yield(e.node) })
+		sn.touched.Ascend(nodeEntry{index: index + 1}, func(e nodeEntry) bool { return yield(e.node) })
 	}
 }
 

@@ -1,7 +1,7 @@
 package state
 
 import (
-	"github.com/google/btree"
+	"github.com/tidwall/btree"
 
 	"ecs/internal/task"
 )
