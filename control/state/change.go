@@ -156,12 +156,12 @@ func (c *change) liveOn(node task.NodeID) []*task.Task {
 }
 
 // liveTask returns the task whose live attempt the token names, or nil.
-func (c *change) liveTask(tok task.AttemptID) *task.Task {
-	t := c.task(tok.Task)
+func (c *change) liveTask(id task.AttemptID) *task.Task {
+	t := c.task(id.Task)
 	if t == nil {
 		return nil
 	}
-	if live := t.Live(); live == nil || tokensChecked && live.AttemptID(t.ID) != tok {
+	if live := t.Live(); live == nil || live.AttemptID(t.ID) != id {
 		return nil
 	}
 	return t

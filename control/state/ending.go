@@ -38,7 +38,7 @@ func (c *change) loseAttempt(t *task.Task, reason string) *task.Task {
 // node is avoided. After further lost attempts, and after a failed program, it backs off.
 // Attempts whose agent left in order don't count.
 func (c *change) retry(t *task.Task, r *task.Result) bool {
-	if t.StopAs != "" || t.Spec.Delivery == task.AtMostOnce && keepsAtMostOnce {
+	if t.StopAs != "" || t.Spec.Delivery == task.AtMostOnce {
 		return false
 	}
 	lost, failed := t.Failures()
@@ -120,9 +120,9 @@ func stopReason(t *task.Task, o task.Outcome) string {
 }
 
 // stale refuses a token that does not name a live attempt.
-func (c *change) stale(tok task.AttemptID) Outcome {
-	out := refuse(task.CodeStale, fmt.Sprintf("attempt %d of task %s in epoch %d is not live", tok.Attempt, tok.Task, tok.Epoch))
-	out.Task = c.task(tok.Task)
+func (c *change) stale(id task.AttemptID) Outcome {
+	out := refuse(task.CodeStale, fmt.Sprintf("attempt %d of task %s in epoch %d is not live", id.Attempt, id.Task, id.Epoch))
+	out.Task = c.task(id.Task)
 	return out
 }
 

@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"regexp"
 	"testing"
+
+	"ecs/test/simulation/mistake"
 )
 
 // The full tier runs more seeds, except with the race detector: the model test has no concurrency, and takes ten
@@ -16,14 +18,18 @@ func init() { *seeds = 8 }
 // expects the model test to fail. The simulated cluster does not produce the necessary
 // commands in every run.
 func TestSeededMistakesAreCaught(t *testing.T) {
-	for tag, says := range map[string]string{
-		"ecs_mistake_token": "accepted true, live false",
-		"ecs_mistake_once":  "at most 1 are allowed",
-		"ecs_mistake_key":   "have the same key|existed false, known true", // either message
+	for name, says := range map[string]string{
+		"token": "accepted true, live false",
+		"once":  "at most 1 are allowed",
+		"key":   "have the same key|existed false, known true", // either message
 	} {
-		out, err := exec.Command("go", "test", "-vet=off", "-tags", tag, "-run", "^TestRandomCommandsKeepTheInvariants$", "-count=1", ".", "-seeds", "2").CombinedOutput()
+		overlay, err := mistake.Overlay(name, t.TempDir())
+		if err != nil {
+			t.Fatal(err)
+		}
+		out, err := exec.Command("go", "test", "-vet=off", "-overlay", overlay, "-run", "^TestRandomCommandsKeepTheInvariants$", "-count=1", ".", "-seeds", "2").CombinedOutput()
 		if err == nil || !regexp.MustCompile(says).Match(out) {
-			t.Errorf("with %s: got %v, want a failure that contains %q\n%s", tag, err, says, out)
+			t.Errorf("with the mistake %s: got %v, want a failure that contains %q\n%s", name, err, says, out)
 		}
 	}
 }

@@ -1,5 +1,3 @@
-//go:build !ecs_mistake_margin
-
 package task
 
 import "time"

@@ -3,10 +3,11 @@
 package simulation_test
 
 import (
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
+
+	"ecs/test/simulation/mistake"
 )
 
 // The full tier runs more seeds, which take about two minutes on two cores. These seeds are left out under
@@ -20,20 +21,23 @@ const mistakenSeeds = "60"
 // TestSeededMistakesAreCaught builds the simulation with one deliberate mistake at a time
 // and expects it to fail. This shows that the checks can find violations.
 func TestSeededMistakesAreCaught(t *testing.T) {
-	for _, m := range []struct{ tag, violation string }{
-		{"ecs_mistake_margin", "S5:"},
-		{"ecs_mistake_key", "S8:"},
-		{"ecs_mistake_once", "S6:"},
+	for _, m := range []struct{ name, violation string }{
+		{"margin", "S5:"},
+		{"key", "S8:"},
+		{"once", "S6:"},
 	} {
-		t.Run(m.tag, func(t *testing.T) {
-			cmd := exec.Command("go", "test", "-vet=off", "-tags", m.tag, "-run", "^Test(PromisesHoldUnderFaults|AProgramThatEndsSlowlyNeverOverlaps)$", "-count=1", "-failfast", ".", "-seeds", mistakenSeeds)
-			cmd.Env = os.Environ()
+		t.Run(m.name, func(t *testing.T) {
+			overlay, err := mistake.Overlay(m.name, t.TempDir())
+			if err != nil {
+				t.Fatal(err)
+			}
+			cmd := exec.Command("go", "test", "-vet=off", "-overlay", overlay, "-run", "^Test(PromisesHoldUnderFaults|AProgramThatEndsSlowlyNeverOverlaps)$", "-count=1", "-failfast", ".", "-seeds", mistakenSeeds)
 			out, err := cmd.CombinedOutput()
 			if err == nil {
-				t.Fatalf("the simulation passed with %s", m.tag)
+				t.Fatalf("the simulation passed with the mistake %s", m.name)
 			}
 			if !strings.Contains(string(out), m.violation) {
-				t.Fatalf("with %s the simulation failed, but not with %s\n%s", m.tag, m.violation, out)
+				t.Fatalf("with the mistake %s the simulation failed, but not with the mistake %s\n%s", m.name, m.violation, out)
 			}
 		})
 	}

@@ -24,17 +24,17 @@ func (cmd Register) apply(c *change) Outcome {
 
 	out := Outcome{}
 	claimed := make(map[task.AttemptID]bool, len(cmd.Running))
-	for _, tok := range cmd.Running {
-		if t := c.liveTask(tok); t == nil || t.Live().Node != n.ID {
-			out.Forget = append(out.Forget, tok)
+	for _, id := range cmd.Running {
+		if t := c.liveTask(id); t == nil || t.Live().Node != n.ID {
+			out.Forget = append(out.Forget, id)
 			continue
 		}
-		claimed[tok] = true
+		claimed[id] = true
 	}
 	for _, t := range c.liveOn(n.ID) {
-		if tok := t.Live().AttemptID(t.ID); !claimed[tok] {
+		if id := t.Live().AttemptID(t.ID); !claimed[id] {
 			c.loseAttempt(t, "the node came back without it")
-			out.Lost = append(out.Lost, tok)
+			out.Lost = append(out.Lost, id)
 		}
 	}
 	out.Node = c.node(n.ID)

@@ -18,7 +18,9 @@ func (cmd Submit) apply(c *change) Outcome {
 	if known := c.task(cmd.Task.ID); known != nil {
 		return Outcome{Task: known, Existed: true}
 	}
-	if cmd.Task.Key != "" && keysCheckedHere {
+	// The key must be checked here, in the log. If only the proposers checked it, two control
+	// nodes could both accept a new key.
+	if cmd.Task.Key != "" {
 		if known := c.byKey(cmd.Task.Owner, cmd.Task.Key); known != nil {
 			return existingTask(known, cmd.Task)
 		}
@@ -139,7 +141,7 @@ func (cmd Progress) apply(c *change) Outcome {
 // mayReport reports whether the node runs the task's live attempt. Log entries of early
 // versions name no node.
 func mayReport(node task.NodeID, t *task.Task) bool {
-	return node == "" || node == t.Live().Node || !tokensChecked
+	return node == "" || node == t.Live().Node
 }
 
 func (cmd Finish) apply(c *change) Outcome {

@@ -1,0 +1,71 @@
+// Package mistake builds the product with a deliberate mistake, so that a test can show
+// that its checks find the mistake. It writes changed copies of source files, which
+// `go build -overlay` and `go test -overlay` use in place of the originals.
+package mistake
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+// edit replaces a text that occurs exactly once in a file. The path is relative to the
+// root of the module. One mistake has at most one edit for each file.
+type edit struct{ path, correct, wrong string }
+
+var mistakes = map[string][]edit{
+	// The leader places the next attempt as soon as the lease of the previous one has ended.
+	"margin": {{"internal/task/margin.go", "LeaseMargin = 2 * time.Second", "LeaseMargin = 0 * time.Second"}},
+	// An at-most-once task is retried although its attempt may have started.
+	"once": {{"control/state/ending.go", `t.StopAs != "" || t.Spec.Delivery == task.AtMostOnce {`, `t.StopAs != "" {`}},
+	// The log does not check idempotency keys, so two control nodes can both accept a new key.
+	"key": {{"control/state/apply_task.go", `if cmd.Task.Key != "" {`, `if false {`}},
+	// Reports are accepted with the ID of an earlier attempt, and from any node.
+	"token": {
+		{"control/state/change.go", "live == nil || live.AttemptID(t.ID) != id {", "live == nil {"},
+		{"control/state/apply_task.go", `return node == "" || node == t.Live().Node`, "return true"},
+	},
+}
+
+// Overlay writes the files of the named mistake into dir, and returns the path to pass to
+// the flag -overlay. It fails if the source no longer contains a text that it must replace.
+// The working directory must be inside the module.
+func Overlay(name, dir string) (string, error) {
+	edits, known := mistakes[name]
+	if !known {
+		return "", fmt.Errorf("there is no deliberate mistake %q", name)
+	}
+	goMod, err := exec.Command("go", "env", "GOMOD").Output()
+	if err != nil {
+		return "", fmt.Errorf("find the root of the module: %w", err)
+	}
+	root := filepath.Dir(strings.TrimSpace(string(goMod)))
+	replace := map[string]string{}
+	for i, e := range edits {
+		original, changed := filepath.Join(root, e.path), filepath.Join(dir, fmt.Sprintf("mistake-%s-%d.go", name, i))
+		if err := e.apply(original, changed); err != nil {
+			return "", fmt.Errorf("seed the mistake %q: %w", name, err)
+		}
+		replace[original] = changed
+	}
+	overlay, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		return "", err
+	}
+	path := filepath.Join(dir, "mistake-"+name+".json")
+	return path, os.WriteFile(path, overlay, 0o644)
+}
+
+func (e edit) apply(original, changed string) error {
+	source, err := os.ReadFile(original)
+	if err != nil {
+		return err
+	}
+	if n := strings.Count(string(source), e.correct); n != 1 {
+		return fmt.Errorf("%s contains %q %d times, want once: adapt the edit in test/simulation/mistake to the changed source", e.path, e.correct, n)
+	}
+	return os.WriteFile(changed, []byte(strings.Replace(string(source), e.correct, e.wrong, 1)), 0o644)
+}
