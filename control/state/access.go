@@ -1,14 +1,11 @@
 package state
 
 import (
-	"bufio"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"iter"
 
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
-	"google.golang.org/protobuf/encoding/protodelim"
 
 	"ecs/internal/access"
 	"ecs/internal/task/wire"
@@ -132,27 +129,6 @@ func (a accessChange) clear() {
 	a.ceilings.DeletePrefix(nil)
 	a.tokens.DeletePrefix(nil)
 	a.revoked.DeletePrefix(nil)
-}
-
-// readAccess reads what accessRecord.records wrote.
-func (c *change) readAccess(r *bufio.Reader, h *ecsv1.SnapshotHeader) error {
-	read := func(n uint64, what string, take func(*ecsv1.SnapshotRecord) error) error {
-		for i := range n {
-			var m ecsv1.SnapshotRecord
-			err := protodelim.UnmarshalFrom(r, &m)
-			if err == nil {
-				err = take(&m)
-			}
-			if err != nil {
-				return fmt.Errorf("%s %d of %d: %w", what, i+1, n, err)
-			}
-		}
-		return nil
-	}
-	return errors.Join(
-		read(h.GetKeys(), "key", c.readKey),
-		read(h.GetTokens(), "token", c.readToken),
-		read(h.GetRevoked(), "revoked certificate", c.readRevoked))
 }
 
 func (c *change) readKey(m *ecsv1.SnapshotRecord) error {

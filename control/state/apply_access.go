@@ -70,10 +70,10 @@ func (cmd PutKey) apply(c *change) Outcome {
 		return refuse(task.CodeBadRequest, "a key's role: "+err.Error())
 	}
 	if k.Role == access.Backup && c.logVersion < logVersionBackupRole {
-		return refuse(task.CodeBadRequest, "a key's role: these rules have no role "+string(k.Role))
+		return refuse(task.CodeBadRequest, "a key's role: the cluster's log version does not support the role "+string(k.Role))
 	}
 	if (k.Team != "" || !k.Ceilings.None()) && c.logVersion < logVersionTeams {
-		return refuse(task.CodeBadRequest, "these rules have no teams and no ceilings")
+		return refuse(task.CodeBadRequest, "the cluster's log version does not support teams or ceilings")
 	}
 	keys := c.access.keysByID
 	if known, ok := keys.Get([]byte(k.ID)); ok {

@@ -208,9 +208,9 @@ func TestFailedTasksThatBackOffAreLimitedPerOwner(t *testing.T) {
 func TestTheRoleBackupNeedsNewRules(t *testing.T) {
 	for logVersion, accepted := range map[uint32]bool{3: false, 4: true} {
 		w := newWorld(t)
-		w.byRules(logVersion, state.PutKey{Key: access.Key{ID: "b", Role: access.Backup, Hash: "h"}})
+		w.byLogVersion(logVersion, state.PutKey{Key: access.Key{ID: "b", Role: access.Backup, Hash: "h"}})
 		if got := w.sn().Key("b"); (got != nil) != accepted {
-			t.Errorf("rules %d: got %+v", logVersion, got)
+			t.Errorf("log version %d: got %+v", logVersion, got)
 		}
 	}
 }
@@ -218,9 +218,9 @@ func TestTheRoleBackupNeedsNewRules(t *testing.T) {
 func TestTeamsNeedNewRules(t *testing.T) {
 	for logVersion, accepted := range map[uint32]bool{4: false, 5: true} {
 		w := newWorld(t)
-		w.byRules(logVersion, state.PutKey{Key: access.Key{ID: "b", Role: access.Run, Hash: "h", Team: "crawlers"}})
+		w.byLogVersion(logVersion, state.PutKey{Key: access.Key{ID: "b", Role: access.Run, Hash: "h", Team: "crawlers"}})
 		if got := w.sn().Key("b"); (got != nil) != accepted {
-			t.Errorf("rules %d: got %+v", logVersion, got)
+			t.Errorf("log version %d: got %+v", logVersion, got)
 		}
 	}
 }

@@ -24,10 +24,10 @@ func (cmd ForgetNodes) apply(c *change) Outcome {
 // cluster alone, as a new incarnation. index must be greater than any that the old
 // cluster can have reached. recovery identifies this recovery, and must be unique.
 //
-// Every registration and live attempt gets a new epoch, so that tokens of the old
-// incarnation are refused. Its agents register again and end their attempts. These have
-// their usual outcomes once they ended or their leases expired. Pending tasks may be
-// running nevertheless: see Snapshot.Uncertain.
+// Every registration and live attempt gets a new epoch, so that attempt IDs of the old
+// incarnation are refused. The agents then register again and end their attempts, which get
+// their usual outcomes when they have ended or their leases have expired. A task that is
+// pending in this state may be running somewhere: see Snapshot.Uncertain.
 //
 // All join tokens are deleted: one that was used after the survivor's last log entry
 // would be valid again.

@@ -239,7 +239,7 @@ func TestALostAttemptIsRetriedWithinTheLimit(t *testing.T) {
 					t.Fatalf("got %v, %+v after %d attempts, want %s after %d", got.State, got.Result, len(got.Attempts), want, tt.runs)
 				}
 				if way == "report" && (got.Result.Stdout.Bytes != 9 || got.Timings.Run != 7) {
-					t.Errorf("got %+v and %+v, want the last attempt's output and bill", got.Result, got.Timings)
+					t.Errorf("got %+v and %+v, want the last attempt's output and timings", got.Result, got.Timings)
 				}
 				if got.Result.Reason == "" || got.Spec.Secrets != nil {
 					t.Errorf("got reason %q, secrets %q, want a reason and no secrets", got.Result.Reason, got.Spec.Secrets)

@@ -144,7 +144,7 @@ func TestOnePlaceCommandCannotOverfillANode(t *testing.T) {
 	}
 }
 
-func TestProcessIDsAreReservedSinceRules5(t *testing.T) {
+func TestProcessIDsAreReservedSinceLogVersion5(t *testing.T) {
 	for logVersion, want := range map[uint32]int{4: 1, 5: 0} {
 		w := newWorld(t)
 		n := aNode("n1")
@@ -154,8 +154,8 @@ func TestProcessIDsAreReservedSinceRules5(t *testing.T) {
 		w.live("t1", "n1", most)
 		w.submit("t2", most)
 		d := state.Decision{Task: "t2", Attempt: 1, Node: "n1", Epoch: w.node("n1").Epoch}
-		if out := w.byRules(logVersion, state.Place{Decisions: []state.Decision{d}}); len(out.Placed) != want {
-			t.Errorf("by rules %d: %d tasks were placed, want %d", logVersion, len(out.Placed), want)
+		if out := w.byLogVersion(logVersion, state.Place{Decisions: []state.Decision{d}}); len(out.Placed) != want {
+			t.Errorf("by log version %d: %d tasks were placed, want %d", logVersion, len(out.Placed), want)
 		}
 	}
 }

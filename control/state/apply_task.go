@@ -34,8 +34,8 @@ func (cmd Submit) apply(c *change) Outcome {
 	t.SubmittedAt = c.now
 	t.StopAs, t.StopReason, t.StopGrace, t.BackingOff, t.Attempts, t.Result = "", "", 0, false, nil, nil
 	t.FinishedAt, t.Repository = time.Time{}, ""
-	room := c.occupied(t.Owner)
-	if err := room.refuseRetries(cmd.Quota); err != nil {
+	queue := c.occupied(t.Owner)
+	if err := queue.refuseRetries(cmd.Quota); err != nil {
 		return Outcome{Err: err}
 	}
 	if n := c.node(cmd.Node); n != nil && c.decisionValid(Decision{Attempt: 1, Epoch: cmd.Epoch}, &t, n) {
@@ -43,7 +43,7 @@ func (cmd Submit) apply(c *change) Outcome {
 		c.add(&t)
 		return Outcome{Task: &t}
 	}
-	if err := room.refuseWaiting(&t, cmd.Quota); err != nil {
+	if err := queue.refuseWaiting(&t, cmd.Quota); err != nil {
 		return Outcome{Err: err}
 	}
 	c.add(&t)
@@ -111,15 +111,15 @@ func (c *change) assign(t *task.Task, n *task.Node) {
 }
 
 func (c *change) decisionValid(d Decision, t *task.Task, n *task.Node) bool {
-	room := n.Free().Fits(t.Spec.Resources)
+	fits := n.Free().Fits(t.Spec.Resources)
 	if c.logVersion >= logVersionPids {
-		room = n.HasRoom(t.Spec.Resources)
+		fits = n.HasRoom(t.Spec.Resources)
 	}
 	if c.logVersion >= LogVersionLabels && (!OpenTo(n, t.Owner) || !n.Offers(t.Spec.Isolation) || n.Unmet(t.Spec.Placement.Constraints) != nil) {
 		return false
 	}
 	return t.State == task.Pending && !t.BackingOff && t.StopAs == "" && d.Attempt == len(t.Attempts)+1 &&
-		n.AcceptsTasks() && n.Epoch == d.Epoch && room && c.ceilingReached(t) == ""
+		n.AcceptsTasks() && n.Epoch == d.Epoch && fits && c.ceilingReached(t) == ""
 }
 
 func (cmd Progress) apply(c *change) Outcome {
@@ -184,7 +184,7 @@ func (cmd Stop) apply(c *change) Outcome {
 		return refuse(task.CodeNotFound, "no such task")
 	}
 	if t.State == task.Finished || t.StopAs != "" {
-		return Outcome{Task: c.hasten(t, cmd.Grace)} // the first request decides on the outcome
+		return Outcome{Task: c.shortenGrace(t, cmd.Grace)} // the first request decides on the outcome
 	}
 	next := *t
 	next.StopAs = cmd.Outcome
@@ -205,8 +205,8 @@ func (cmd Stop) apply(c *change) Outcome {
 	return Outcome{Task: &next}
 }
 
-// hasten shortens the time that the program of a task that is being stopped still has.
-func (c *change) hasten(t *task.Task, grace time.Duration) *task.Task {
+// shortenGrace shortens the grace period of a task that is already being stopped.
+func (c *change) shortenGrace(t *task.Task, grace time.Duration) *task.Task {
 	limits := t.Spec.Timeouts
 	if c.logVersion < logVersionGrace || t.State == task.Finished || grace == 0 || limits.AfterStop(grace) >= limits.AfterStop(t.StopGrace) {
 		return t

@@ -184,7 +184,7 @@ func TestFinishSetsTheOnlyResult(t *testing.T) {
 		HasExit:  true,
 		Stdout:   task.Stream{Head: []byte("hi"), Bytes: 2, Kept: 2, SHA256: [32]byte{1}},
 		Node:     "n1",
-		Attempt:  77, // ignored: the token decides
+		Attempt:  77, // ignored: the attempt ID decides
 	}
 	submitted := w.task("t1").SubmittedAt
 	w.must(state.Finish{AttemptID: tok, Result: result, Timings: task.Timings{Run: 5, Assigned: 6}})
@@ -201,7 +201,7 @@ func TestFinishSetsTheOnlyResult(t *testing.T) {
 	}
 	wantTimings := task.Timings{Accepted: time.Millisecond, Run: 5, Assigned: 6, LeaderTotal: w.now.Sub(submitted)}
 	if got.Timings != wantTimings {
-		t.Errorf("bill: got %+v, want %+v", got.Timings, wantTimings)
+		t.Errorf("timings: got %+v, want %+v", got.Timings, wantTimings)
 	}
 	last := got.Attempts[0]
 	if last.Outcome != task.Exited || !last.EndedAt.Equal(w.now) || !got.FinishedAt.Equal(w.now) {

@@ -20,7 +20,7 @@ func (cmd UpdateKey) apply(c *change) Outcome {
 	case !ok:
 		return refuse(task.CodeNotFound, "there is no such key")
 	case c.logVersion < logVersionTeams:
-		return refuse(task.CodeBadRequest, "these rules have no changes of keys")
+		return refuse(task.CodeBadRequest, "the cluster's log version does not support changing a key")
 	}
 	next := *old
 	for _, field := range cmd.Fields {
@@ -52,7 +52,7 @@ func (a accessChange) putKey(k *access.Key) {
 	}
 }
 
-// dropKey removes a key, and the ceilings of its owner with the last key.
+// dropKey removes a key. If it is its owner's last key, the owner's ceilings are removed too.
 func (a accessChange) dropKey(k *access.Key) {
 	a.keysByID.Delete([]byte(k.ID))
 	if k.Team != "" {
@@ -74,8 +74,8 @@ func (sn *Snapshot) CeilingsOf(owner string) *access.Ceilings {
 	return c
 }
 
-// Reached returns the name of the ceiling that one more task would exceed, or "". The owner's
-// running tasks are that many, and reserve held.
+// Reached returns the name of the ceiling that one more task with the resources r would exceed,
+// or "". running is the number of the owner's running tasks, and held is what they reserve.
 func Reached(c *access.Ceilings, running int, held task.Capacity, r task.Resources) string {
 	switch {
 	case c == nil:
@@ -89,8 +89,9 @@ func Reached(c *access.Ceilings, running int, held task.Capacity, r task.Resourc
 	return ""
 }
 
-// ceilingReached returns the name of the ceiling that a pending task would exceed beside those of its
-// owner, or "". A decision may have been made before a ceiling changed, or by another leader.
+// ceilingReached returns the name of the ceiling that a pending task would exceed together with
+// its owner's running tasks, or "". Apply checks this again, because a placement may have been
+// decided before a ceiling changed, or by another leader.
 func (c *change) ceilingReached(t *task.Task) string {
 	ceilings, ok := c.access.ceilings.Get([]byte(t.Owner))
 	if !ok {

@@ -40,9 +40,9 @@ func TestCeilingsHoldWhateverWasDecided(t *testing.T) {
 	}
 }
 
-// The proposer of a task may not have seen the newest ceilings. Entries of rules 6 must keep their
+// The proposer of a task may not have seen the newest ceilings. Entries of log version 6 must keep their
 // result.
-func TestTheLogRefusesAForbiddenTaskSinceRules7(t *testing.T) {
+func TestTheLogRefusesAForbiddenTaskSinceLogVersion7(t *testing.T) {
 	for logVersion, refused := range map[uint32]bool{6: false, 7: true} {
 		w := newWorld(t)
 		key := aKey("ann", access.Run)
@@ -54,7 +54,7 @@ func TestTheLogRefusesAForbiddenTaskSinceRules7(t *testing.T) {
 			m := state.ToWire(state.Submit{Task: asked}, w.now)
 			state.Stamp(m, logVersion)
 			if sent := m.GetSubmit().GetTask().GetRepository(); (sent != "") != refused {
-				t.Errorf("rules %d: the log has the repository %q", logVersion, sent)
+				t.Errorf("log version %d: the log has the repository %q", logVersion, sent)
 			}
 			entry, err := proto.Marshal(&ecsv1.Entry{Commands: []*ecsv1.Command{m}})
 			if err != nil {
@@ -67,9 +67,9 @@ func TestTheLogRefusesAForbiddenTaskSinceRules7(t *testing.T) {
 			got := w.sn().Task(asked.ID)
 			switch forbidden := errors.Is(out[0].Err, &task.Error{Code: task.CodeForbidden}); {
 			case forbidden != (refused && i == 1), forbidden != (got == nil):
-				t.Errorf("rules %d, %s: got %v and the task %v", logVersion, repository, out[0].Err, got)
+				t.Errorf("log version %d, %s: got %v and the task %v", logVersion, repository, out[0].Err, got)
 			case got != nil && got.Repository != "":
-				t.Errorf("rules %d: the accepted task keeps the repository %q", logVersion, got.Repository)
+				t.Errorf("log version %d: the accepted task keeps the repository %q", logVersion, got.Repository)
 			}
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"ecs/internal/task/wire"
 )
 
-// stamped is a command with the time and the rules that its proposer gave it.
+// stamped is a command with the time and the log version that its proposer gave it.
 type stamped struct {
 	Command
 	now        time.Time
@@ -155,7 +155,7 @@ func (c *change) liveOn(node task.NodeID) []*task.Task {
 	return live
 }
 
-// liveTask returns the task whose live attempt the token names, or nil.
+// liveTask returns the task whose live attempt has this ID, or nil.
 func (c *change) liveTask(id task.AttemptID) *task.Task {
 	t := c.task(id.Task)
 	if t == nil {
@@ -207,7 +207,8 @@ func (c *change) store(t *task.Task) {
 }
 
 // removeUnfinished removes a finished task from the tree of unfinished ones, and wakes
-// its watchers. Those who began to watch after it had finished watch its absence there.
+// its watchers. A reader that began to watch after the task had finished watches the place
+// in that tree where the task would be. Inserting and deleting the task wakes that reader.
 func (c *change) removeUnfinished(t *task.Task) {
 	n := toFixedID(t.ID)
 	if _, was := c.tasks.Delete(n[:]); !was {

@@ -17,8 +17,8 @@ type Command interface {
 	apply(c *change) Outcome
 }
 
-// Submit accepts a task. Seq, State and the times are set by Apply. Since rules 7 it refuses
-// a new task that the ceilings of its owner forbid.
+// Submit accepts a task. Seq, State and the times are set by Apply. From log version 7 on,
+// Apply refuses a new task that the ceilings of its owner forbid.
 //
 // Node, if set, is where the first attempt is to run, and Epoch is that node's epoch at
 // the time of the placement. Apply checks both as it checks a Decision: if they are no
@@ -50,7 +50,7 @@ type Decision struct {
 	Attempt int // number of the attempt that it starts
 	Node    task.NodeID
 	Epoch   uint64        // the node's epoch at the time of the decision
-	Queued  time.Duration // for the bill
+	Queued  time.Duration // for the task's timings
 }
 
 // Progress reports that an attempt's program has started.
@@ -92,7 +92,8 @@ type LoseNode struct {
 	Lease time.Duration
 }
 
-// LoseAttempt ends one attempt that has a longer lease of its own, which has expired.
+// LoseAttempt ends an attempt whose lease has expired. It is for attempts with a lease
+// longer than their node's, which LoseNode leaves running.
 type LoseAttempt struct {
 	AttemptID task.AttemptID
 	Reason    string
@@ -134,11 +135,12 @@ type Wish struct {
 	Owner string // the API key whose permission to use the image is checked
 }
 
-// Resume puts tasks whose backoff is over back into the queue: those of Tasks whose
-// RetryAt has passed by the leader's wall clock, and those of Waited regardless of
-// RetryAt, which may come from an earlier leader with a clock hours ahead. The leader
-// itself has measured the wait of those; they resume if the attempt that they back off
-// from is still their last.
+// Resume puts tasks whose backoff is over back into the queue.
+//
+// A task in Tasks resumes if its RetryAt has passed by the leader's wall clock. A task in
+// Waited resumes regardless of RetryAt, which may come from an earlier leader whose clock was
+// hours ahead: the current leader has measured the wait itself. Such a task resumes only if it
+// has had no further attempt in the meantime.
 type Resume struct {
 	Tasks  []task.ID
 	Waited []Waited

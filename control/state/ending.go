@@ -36,7 +36,7 @@ func (c *change) loseAttempt(t *task.Task, reason string) *task.Task {
 // An at-most-once task is never retried: its attempt may have started even if no start
 // was reported. After the first lost attempt the task is queued at once, because its old
 // node is avoided. After further lost attempts, and after a failed program, it backs off.
-// Attempts whose agent left in order don't count.
+// Attempts that ended because their agent left the cluster don't count against the limits.
 func (c *change) retry(t *task.Task, r *task.Result) bool {
 	if t.StopAs != "" || t.Spec.Delivery == task.AtMostOnce {
 		return false
@@ -119,15 +119,14 @@ func stopReason(t *task.Task, o task.Outcome) string {
 	return "cancelled on request"
 }
 
-// stale refuses a token that does not name a live attempt.
+// stale refuses an attempt ID that does not name a live attempt.
 func (c *change) stale(id task.AttemptID) Outcome {
 	out := refuse(task.CodeStale, fmt.Sprintf("attempt %d of task %s in epoch %d is not live", id.Attempt, id.Task, id.Epoch))
 	out.Task = c.task(id.Task)
 	return out
 }
 
-// merged adds the parts of a bill that come with a result to those that are already
-// known.
+// merged adds the timings that come with a result to those that are already known.
 func merged(b, with task.Timings) task.Timings {
 	return task.Timings{
 		Accepted:  cmp.Or(with.Accepted, b.Accepted),

@@ -11,7 +11,7 @@ import (
 )
 
 // Forbidding returns the names of the ceilings that a new task exceeds by itself, so that it may
-// not be accepted. The log decides by it: a change of its results needs new rules.
+// not be accepted. Apply calls it, so any change of its results needs a new log version.
 func Forbidding(c *access.Ceilings, t *task.Task) (ceilings []string) {
 	if c == nil {
 		return nil

@@ -22,8 +22,8 @@ func (c *change) occupied(owner string) occupied {
 }
 
 // Full returns the refusal that a new task gets because too many tasks wait, or nil. quota
-// is as in Submit. An owner without waiting tasks is not refused, because its task may be
-// placed at once although those of others wait.
+// is as in Submit. A full queue is no reason to refuse an owner without waiting tasks,
+// because that owner's task may be placed at once while the tasks of others wait.
 func (s *Store) Full(t *task.Task, quota int) error {
 	sn := s.Snapshot()
 	o := occupied{Counts: sn.counts, owner: t.Owner, own: sn.WaitingOf(t.Owner), limits: s.limits, logVersion: sn.LogVersion()}
@@ -39,8 +39,8 @@ func (s *Store) Full(t *task.Task, quota int) error {
 	return o.refuseWaiting(t, quota)
 }
 
-// refuseRetries refuses every new task if too many tasks back off before a retry. All
-// owners share the limit, so an owner may not reach it alone with failed tasks.
+// refuseRetries refuses every new task if too many tasks back off before a retry. All owners
+// share that limit, so the quota also keeps one owner from filling it with failed tasks.
 func (o *occupied) refuseRetries(quota int) error {
 	if o.BackingOff >= o.limits.MaxPending || o.BackingOffBytes >= o.limits.MaxPendingBytes {
 		return &task.Error{Code: task.CodeQueueFull, Message: fmt.Sprintf("%d tasks back off before a retry already, which is the limit", o.BackingOff)}

@@ -209,7 +209,7 @@ func (m *model) setNode() state.Command {
 
 func (m *model) nodeID() task.NodeID { return pick[task.NodeID](m, "n1", "n2", "n3", "n4", "n12") }
 
-// attemptID returns the token of a live attempt if there is one, or of an earlier one.
+// attemptID returns the ID of a live attempt if there is one, or of an earlier one.
 func (m *model) attemptID() task.AttemptID {
 	if len(m.attemptIDs) == 0 {
 		return task.AttemptID{Task: "t1", Attempt: 1, Epoch: 1}

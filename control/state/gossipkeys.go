@@ -163,16 +163,13 @@ func (c *change) readGossipKeys(r *bufio.Reader, h *ecsv1.SnapshotHeader) error 
 		}
 		c.gossip.put(keys)
 	}
-	for i := range h.GetGossipHolders() {
-		if err := protodelim.UnmarshalFrom(r, &m); err != nil {
-			return fmt.Errorf("gossip holder %d of %d: %w", i+1, h.GetGossipHolders(), err)
-		}
+	return readRecords(r, h.GetGossipHolders(), "gossip holder", func(m *ecsv1.SnapshotRecord) error {
 		holder := m.GetGossipHolder()
 		if holder.GetNode() == "" || holder.GetVersion() == 0 || !c.gossip.confirm(holder.GetNode(), holder.GetVersion()) {
-			return fmt.Errorf("gossip holder %d of %d: %q with version %d, or another record in its place", i+1, h.GetGossipHolders(), holder.GetNode(), holder.GetVersion())
+			return fmt.Errorf("%q with version %d, or another record in its place", holder.GetNode(), holder.GetVersion())
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // validate checks what the rest of this package relies on.

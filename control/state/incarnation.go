@@ -10,8 +10,8 @@ func (sn *Snapshot) IncarnationID() IncarnationID {
 	return IncarnationID{Cluster: sn.cluster, Recovery: sn.recovery}
 }
 
-// Foreign reports whether two states have different histories. A state without an
-// identity is foreign to none: it is about to receive one.
-func (l IncarnationID) Foreign(other IncarnationID) bool {
-	return l.Cluster != "" && other.Cluster != "" && l != other
+// Foreign reports whether two states have different histories. A state that has no
+// identity yet is never foreign, because it is about to receive one.
+func (id IncarnationID) Foreign(other IncarnationID) bool {
+	return id.Cluster != "" && other.Cluster != "" && id != other
 }

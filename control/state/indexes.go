@@ -12,10 +12,10 @@ import (
 	"ecs/internal/task"
 )
 
-// Indexes whose entries are not watched one by one are copy-on-write B-trees: an entry
-// takes about 50 bytes there, against 450 in a radix tree, which has two channels for
-// each. Finished tasks are in B-trees too; change.removeUnfinished explains how they are
-// watched. Their entries avoid pointers; packedTask explains why.
+// An index whose entries are not watched one by one is a copy-on-write B-tree. An entry takes
+// about 50 bytes there, but 450 in a radix tree, which allocates two channels for each entry.
+// Finished tasks are in B-trees too; change.removeUnfinished explains how they are watched.
+// Entries refer to finished tasks by number or ID, so that the garbage collector need not scan them.
 
 // timeEntry is a task's entry in an index by time.
 type timeEntry struct {
@@ -163,9 +163,11 @@ func (x *index[T]) publish() *btree.BTreeG[T] {
 	return x.published
 }
 
-// Deadline returns when the service has to act on a task, if ever: a pending task reaches
-// its queue limit or its total limit, one that backs off returns to the queue, a running
-// one reaches its total limit, a finished one may be forgotten.
+// Deadline returns when the leader next has to act on a task, if ever:
+//   - A pending task reaches its queue limit or its total limit.
+//   - A task that backs off returns to the queue.
+//   - A running task reaches its total limit.
+//   - A finished task may be forgotten.
 func Deadline(t *task.Task) (time.Time, bool) {
 	limits := t.Spec.Timeouts
 	var at time.Time

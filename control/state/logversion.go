@@ -8,9 +8,10 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// The rules are the version of the state machine. A command is applied by the rules that
-// its proposer stamped on it, so that an old log entry always has the same effect. Every
-// change of behaviour gets a new number. version.Rules has the list.
+// The log version is the version of the state machine. The proposer of a command stamps the
+// log version on it, and Apply behaves as that version did, so that an old log entry always has
+// the same effect. Every change of behaviour gets a new number; version.Log describes them.
+// Each constant here is the first log version that has a feature.
 const (
 	logVersionBackOffLost   = 1
 	logVersionFailedQuota   = 2
@@ -25,14 +26,14 @@ const (
 	logVersionCeilings      = 7
 )
 
-// LogVersionLabels are the first rules with constraints, isolation and SetNode.Description.
+// LogVersionLabels is the first log version with constraints, isolation and SetNode.Description.
 const LogVersionLabels = 6
 
-// LogVersionFilesTar are the first rules in which a task has a tar of files and a pull policy.
+// LogVersionFilesTar is the first log version in which a task has a tar of files and a pull policy.
 const LogVersionFilesTar = 7
 
-// UseLogVersion switches the cluster to newer rules, for good. The proposer has checked that
-// every control node supports them. Older rules change nothing.
+// UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
+// has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {
 	LogVersion uint32
 	Version    string // of the proposing control node, for people
@@ -46,23 +47,23 @@ func (cmd UseLogVersion) apply(c *change) Outcome {
 	return Outcome{}
 }
 
-// logVersionInUse are the rules that the cluster was last switched to.
+// logVersionInUse is the log version that the cluster was last switched to.
 type logVersionInUse struct {
 	logVersion uint32 // 0: never switched
-	version    string // of ECS, which introduced them
+	version    string // the release of ECS that made the switch
 }
 
-// LogVersion are the rules in use. New commands are decided by them, and snapshots and
-// messages contain only what they define.
+// LogVersion is the log version in use. New commands are stamped with it, and snapshots and
+// messages contain only the fields that it defines.
 func (sn *Snapshot) LogVersion() uint32 { return version.KnownLog(sn.inUse.logVersion) }
 
-// LogVersionRelease is the version of ECS that introduced the rules in use, for people; empty
-// for the rules of the first release.
+// LogVersionRelease is the release of ECS that switched the cluster to its log version, for
+// use in messages. It is empty if the cluster was never switched.
 func (sn *Snapshot) LogVersionRelease() string { return sn.inUse.version }
 
-// Stamp sets the rules by which a command is decided: those in use. The switch to newer
-// rules has the new number, so that a node that does not support them refuses it.
-// What a command has beyond these rules is dropped.
+// Stamp marks a command with the log version in use, and clears the fields that this version
+// does not have. The command that switches to a newer log version gets the new number, so
+// that a node that does not support it refuses the command.
 func Stamp(m *ecsv1.Command, inUse uint32) {
 	m.Rules = max(inUse, m.GetUseRules().GetRules())
 	if r := m.GetFinish().GetResult(); r != nil && inUse < logVersionMoreResults {
@@ -76,7 +77,7 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	}
 }
 
-// dropNewer removes from a result what rules older than 5 don't have.
+// dropNewer removes from a result the fields that log version 5 introduced.
 func dropNewer(r *ecsv1.Result) {
 	r.ImageUser, r.Usage = "", nil
 	if o := r.GetOutputs(); o != nil {
@@ -90,7 +91,7 @@ func dropNewer(r *ecsv1.Result) {
 	}
 }
 
-// errTooOld is the error of a version that does not support the cluster's rules.
+// errTooOld is the error of a release that does not support the cluster's log version.
 func errTooOld(logVersion uint32, by string) error {
 	if by == "" {
 		by = "the version that the other control nodes run"
@@ -99,7 +100,7 @@ func errTooOld(logVersion uint32, by string) error {
 		"its data stays as it is", logVersion, version.String(), version.Log, by)
 }
 
-// ErrLogVersionPending refuses a feature that needs rules newer than those in use.
+// ErrLogVersionPending refuses a feature that needs a newer log version than the one in use.
 func ErrLogVersionPending(what string) error {
 	return &task.Error{Code: task.CodeUpgrade, Message: what + " takes rules that are not in use yet: finish the upgrade of all control nodes, " +
 		"then run `ecsctl cluster upgrade finalize` or wait until that happens by itself"}

@@ -28,15 +28,15 @@ func headerOf(t *testing.T, sn *state.Snapshot) *ecsv1.SnapshotHeader {
 
 // The first release reads only format 1 and ignores unknown data. So that format is used
 // only while the state contains nothing newer.
-func TestTheSnapshotFormatDependsOnTheRules(t *testing.T) {
+func TestTheSnapshotFormatDependsOnTheLogVersion(t *testing.T) {
 	w := busy(t)
 	if h := headerOf(t, w.sn()); h.GetFormat() != 1 || h.GetRules() != 0 || w.sn().LogVersion() != version.FirstReleasedLog {
-		t.Errorf("before the switch: got format %d, rules %d in it and %d in use, want 1, 0 and %d",
+		t.Errorf("before the switch: got format %d, log version %d in it and %d in use, want 1, 0 and %d",
 			h.GetFormat(), h.GetRules(), w.sn().LogVersion(), version.FirstReleasedLog)
 	}
 	w.must(state.UseLogVersion{LogVersion: version.Log, Version: "v3"})
 	if h := headerOf(t, w.sn()); h.GetFormat() != 2 || h.GetRules() != version.Log {
-		t.Errorf("after the switch: got format %d and rules %d, want 2 and %d", h.GetFormat(), h.GetRules(), version.Log)
+		t.Errorf("after the switch: got format %d and log version %d, want 2 and %d", h.GetFormat(), h.GetRules(), version.Log)
 	}
 	other := state.NewStore(state.Limits{})
 	if err := other.Restore(bytes.NewReader(written(t, w.sn()))); err != nil {
@@ -44,14 +44,14 @@ func TestTheSnapshotFormatDependsOnTheRules(t *testing.T) {
 	}
 	same(t, other.Snapshot(), w.sn())
 	if got := other.Snapshot(); got.LogVersion() != version.Log || got.LogVersionRelease() != "v3" {
-		t.Errorf("restored: got rules %d of %q, want %d of v3", got.LogVersion(), got.LogVersionRelease(), version.Log)
+		t.Errorf("restored: got log version %d of %q, want %d of v3", got.LogVersion(), got.LogVersionRelease(), version.Log)
 	}
 	if out := w.must(state.UseLogVersion{LogVersion: version.FirstReleasedLog}); !out.Existed || w.sn().LogVersion() != version.Log {
-		t.Errorf("after a switch to older rules: got rules %d, want %d", w.sn().LogVersion(), version.Log)
+		t.Errorf("after a switch to an older log version: got log version %d, want %d", w.sn().LogVersion(), version.Log)
 	}
 }
 
-func TestASnapshotOfLaterRulesIsRefusedWithAnInstruction(t *testing.T) {
+func TestASnapshotOfALaterLogVersionIsRefusedWithAnInstruction(t *testing.T) {
 	w := newWorld(t)
 	b := snapshotOf(t, &ecsv1.SnapshotHeader{Format: 2, Index: 7, Rules: version.Log + 1, RulesVersion: "v9"}, nil, nil)
 	err := w.store.Restore(bytes.NewReader(b))
@@ -60,9 +60,9 @@ func TestASnapshotOfLaterRulesIsRefusedWithAnInstruction(t *testing.T) {
 	}
 }
 
-// TestStampKeepsToTheRulesInUse: a follower of the first release must be able to read all
+// TestStampKeepsToTheLogVersionInUse: a follower of the first release must be able to read all
 // commands except the switch itself.
-func TestStampKeepsToTheRulesInUse(t *testing.T) {
+func TestStampKeepsToTheLogVersionInUse(t *testing.T) {
 	for name, c := range map[string]struct {
 		cmd  state.Command
 		want uint32
@@ -73,13 +73,13 @@ func TestStampKeepsToTheRulesInUse(t *testing.T) {
 		m := state.ToWire(c.cmd, time.Now())
 		state.Stamp(m, 2)
 		if m.GetRules() != c.want {
-			t.Errorf("%s: got rules %d, want %d", name, m.GetRules(), c.want)
+			t.Errorf("%s: got log version %d, want %d", name, m.GetRules(), c.want)
 		}
 	}
 }
 
-// TestOlderRulesGetSmallerResults: a result holds only what the rules in use have.
-func TestOlderRulesGetSmallerResults(t *testing.T) {
+// TestOlderLogVersionsGetSmallerResults: a result holds only what the log version in use has.
+func TestOlderLogVersionsGetSmallerResults(t *testing.T) {
 	outputs := task.Outputs{Truncated: true, Missing: []int{0}}
 	more := outputs
 	more.LeftOut, more.LeftOutCount = []task.LeftOut{{Path: "/core", Bytes: 9}}, 3
@@ -88,7 +88,7 @@ func TestOlderRulesGetSmallerResults(t *testing.T) {
 		m := state.ToWire(state.Finish{Result: task.Result{Outputs: &given}}, time.Now())
 		state.Stamp(m, logVersion)
 		if got := *wire.ToResult(m.GetFinish().GetResult()).Outputs; !reflect.DeepEqual(got, want) {
-			t.Errorf("by rules %d: got %+v, want %+v", logVersion, got, want)
+			t.Errorf("by log version %d: got %+v, want %+v", logVersion, got, want)
 		}
 	}
 }
@@ -98,16 +98,16 @@ func TestAStoppedTaskKeepsTheGivenReason(t *testing.T) {
 		w := newWorld(t)
 		w.register("n1")
 		tok := w.live("t1", "n1")
-		w.byRules(logVersion, state.Stop{Task: "t1", Outcome: task.Cancelled, Reason: "cancelled by an operator"})
-		w.byRules(logVersion, state.Finish{AttemptID: tok, Result: task.Result{Outcome: task.Cancelled, Reason: "stopped on request"}})
+		w.byLogVersion(logVersion, state.Stop{Task: "t1", Outcome: task.Cancelled, Reason: "cancelled by an operator"})
+		w.byLogVersion(logVersion, state.Finish{AttemptID: tok, Result: task.Result{Outcome: task.Cancelled, Reason: "stopped on request"}})
 		if got := w.task("t1").Result; got.Outcome != task.Cancelled || got.Reason != want {
-			t.Errorf("by rules %d: got %s, %q, want cancelled, %q", logVersion, got.Outcome, got.Reason, want)
+			t.Errorf("by log version %d: got %s, %q, want cancelled, %q", logVersion, got.Outcome, got.Reason, want)
 		}
 	}
 }
 
-// TestAStopCanOnlyBeHastened: a later request shortens the time that a program still has.
-func TestAStopCanOnlyBeHastened(t *testing.T) {
+// TestAStopCanOnlyShortenTheGracePeriod: a later request shortens the time that a program still has.
+func TestAStopCanOnlyShortenTheGracePeriod(t *testing.T) {
 	for logVersion, want := range map[uint32][]time.Duration{
 		4: {0, 0, 0, 0},
 		5: {time.Minute, time.Minute, 5 * time.Second, task.NoGrace},
@@ -116,16 +116,16 @@ func TestAStopCanOnlyBeHastened(t *testing.T) {
 		w.register("n1")
 		w.live("t1", "n1")
 		for i, grace := range []time.Duration{time.Minute, 0, 5 * time.Second, task.NoGrace} {
-			w.byRules(logVersion, state.Stop{Task: "t1", Outcome: task.Cancelled, Grace: grace})
+			w.byLogVersion(logVersion, state.Stop{Task: "t1", Outcome: task.Cancelled, Grace: grace})
 			if got := w.task("t1").StopGrace; got != want[i] {
-				t.Errorf("by rules %d, request %d: got %s, want %s", logVersion, i+1, got, want[i])
+				t.Errorf("by log version %d, request %d: got %s, want %s", logVersion, i+1, got, want[i])
 			}
 		}
 	}
 }
 
 // TestATokenForSeveralNodes: the token admits the given number of nodes, each as often as
-// it repeats its request, and none once it is withdrawn. By older rules it is valid for
+// it repeats its request, and none once it is withdrawn. In older log versions it is valid for
 // one node.
 func TestATokenForSeveralNodes(t *testing.T) {
 	spend := func(node byte) state.SpendToken {
@@ -159,7 +159,7 @@ func TestATokenForSeveralNodes(t *testing.T) {
 	}
 
 	w = newWorld(t)
-	w.byRules(2, state.PutToken{Token: token})
+	w.byLogVersion(2, state.PutToken{Token: token})
 	w.must(spend(1))
 	wantCode(t, w.do(spend(2)).Err, task.CodeToken)
 }

@@ -287,7 +287,7 @@ func (m *model) decided(before *state.Snapshot, c state.Command, out state.Outco
 			break
 		}
 		if known == nil && out.Err != nil && max(before.Counts().Pending, before.Counts().BackingOff) < modelLimits.MaxPending {
-			m.Errorf("submit %s: refused although the queue has room: %v", c.Task.ID, out.Err)
+			m.Errorf("submit %s: refused although the queue has space: %v", c.Task.ID, out.Err)
 		}
 	}
 }
@@ -334,7 +334,7 @@ func (m *model) overQuota(before *state.Snapshot, c state.Submit) bool {
 func (m *model) again(c state.Command) {
 	before := m.w.sn()
 	if submit, ok := c.(state.Submit); ok && before.Task(submit.Task.ID) == nil {
-		return // the queue was full, and may have room now
+		return // the queue was full, and may have space now
 	}
 	if _, ok := c.(state.Resume); ok {
 		return // more backoffs may have ended in the meantime

@@ -19,13 +19,13 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// The formats of a snapshot's stream. The first release reads only formatWithoutLogVersion and
-// ignores rules in snapshots. State of newer rules is therefore written in
-// formatWithLogVersion: an old version refuses it, instead of silently dropping what it does
-// not know.
+// The formats of a snapshot's stream. The first release reads only formatWithoutLogVersion, and
+// does not look for a log version in a snapshot. The state of a newer log version is therefore
+// written in formatWithLogVersion, which that release refuses. Otherwise it would silently
+// drop what it does not know.
 const (
-	formatWithoutLogVersion = 1 // for rules 2 and older
-	formatWithLogVersion    = 2 // the header contains the version of the rules
+	formatWithoutLogVersion = 1 // for log version 2 and older
+	formatWithLogVersion    = 2 // the header contains the log version
 )
 
 func (sn *Snapshot) format() uint32 {
@@ -63,39 +63,43 @@ func (sn *Snapshot) Write(w io.Writer) error {
 		Rules:        sn.inUse.logVersion,
 		RulesVersion: sn.inUse.version,
 	}
-	err := writeRecord(out, &ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Header{Header: header}})
-	for n := range sn.Nodes() {
-		if err != nil {
-			break
-		}
-		err = writeRecord(out, &ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Node{Node: wire.FromNode(n)}})
-	}
-	sn.accepted.Scan(func(a seqEntry) bool {
-		if err == nil {
-			err = writeRecord(out, &ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Task{Task: sn.message(a)}})
-		}
-		return err == nil
-	})
-	for _, w := range sn.prewarms {
-		if err == nil {
-			err = writeRecord(out, &ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Wish{Wish: FromWish(w)}})
-		}
-	}
-	for _, records := range []iter.Seq[*ecsv1.SnapshotRecord]{sn.accessRecord.records(), sn.gossipRecord.records()} {
-		for m := range records {
-			if err != nil {
-				break
+	opts := protodelim.MarshalOptions{MarshalOptions: proto.MarshalOptions{Deterministic: true}}
+	for _, part := range []iter.Seq[*ecsv1.SnapshotRecord]{sn.firstRecords(header), sn.accessRecord.records(), sn.gossipRecord.records()} {
+		for m := range part {
+			if _, err := opts.MarshalTo(out, m); err != nil {
+				return fmt.Errorf("write snapshot %d: %w", sn.index, err)
 			}
-			err = writeRecord(out, m)
 		}
 	}
-	if err == nil {
-		err = out.Flush()
-	}
-	if err != nil {
+	if err := out.Flush(); err != nil {
 		return fmt.Errorf("write snapshot %d: %w", sn.index, err)
 	}
 	return nil
+}
+
+// firstRecords iterates over the records of the header, the nodes, the tasks and the prewarm
+// requests.
+func (sn *Snapshot) firstRecords(header *ecsv1.SnapshotHeader) iter.Seq[*ecsv1.SnapshotRecord] {
+	return func(yield func(*ecsv1.SnapshotRecord) bool) {
+		if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Header{Header: header}}) {
+			return
+		}
+		for n := range sn.Nodes() {
+			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Node{Node: wire.FromNode(n)}}) {
+				return
+			}
+		}
+		for a := range sn.accepted.Scan {
+			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Task{Task: sn.message(a)}}) {
+				return
+			}
+		}
+		for _, w := range sn.prewarms {
+			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Wish{Wish: FromWish(w)}}) {
+				return
+			}
+		}
+	}
 }
 
 // yielding lets other goroutines run after each write. On a node with one thread, requests
@@ -114,12 +118,6 @@ func (sn *Snapshot) message(a seqEntry) *ecsv1.Task {
 		return p.unmarshal()
 	}
 	return wire.FromTask(sn.byFixedID(a.id))
-}
-
-func writeRecord(w io.Writer, m *ecsv1.SnapshotRecord) error {
-	opts := protodelim.MarshalOptions{MarshalOptions: proto.MarshalOptions{Deterministic: true}}
-	_, err := opts.MarshalTo(w, m)
-	return err
 }
 
 // Hash is the SHA-256 of the output of Write. Replicas with the same index have the same
@@ -169,24 +167,24 @@ func (c *change) read(r *bufio.Reader) error {
 	c.index = header.GetIndex()
 	c.cluster, c.incarnation, c.recovery = header.GetCluster(), header.GetIncarnation(), header.GetRecovery()
 	c.recoveredAt = header.GetRecoveredAt()
-	for i := range header.GetNodes() {
-		if err := c.readNode(r); err != nil {
-			return fmt.Errorf("node %d of %d: %w", i+1, header.GetNodes(), err)
+	if n := header.GetWishes(); n > MaxWishes {
+		return fmt.Errorf("%d prewarm requests, at most %d are allowed", n, MaxWishes)
+	}
+	for _, part := range []struct {
+		count uint64
+		what  string
+		take  func(*ecsv1.SnapshotRecord) error
+	}{
+		{header.GetNodes(), "node", c.readNode},
+		{header.GetTasks(), "task", c.readTask},
+		{header.GetWishes(), "prewarm request", c.readPrewarm},
+		{header.GetKeys(), "key", c.readKey},
+		{header.GetTokens(), "token", c.readToken},
+		{header.GetRevoked(), "revoked certificate", c.readRevoked},
+	} {
+		if err := readRecords(r, part.count, part.what, part.take); err != nil {
+			return err
 		}
-	}
-	var seq uint64
-	for i := range header.GetTasks() {
-		t, err := c.readTask(r, seq)
-		if err != nil {
-			return fmt.Errorf("task %d of %d: %w", i+1, header.GetTasks(), err)
-		}
-		seq = t.Seq
-	}
-	if err := c.readWishes(r, header.GetWishes()); err != nil {
-		return err
-	}
-	if err := c.readAccess(r, header); err != nil {
-		return err
 	}
 	if err := c.readGossipKeys(r, header); err != nil {
 		return err
@@ -200,34 +198,36 @@ func (c *change) read(r *bufio.Reader) error {
 	return nil
 }
 
-func (c *change) readWishes(r *bufio.Reader, n uint64) error {
-	if n > MaxWishes {
-		return fmt.Errorf("%d prewarm requests, at most %d are allowed", n, MaxWishes)
-	}
-	for i := range n {
+// readRecords reads count records and passes each to take. what names them in errors.
+func readRecords(r *bufio.Reader, count uint64, what string, take func(*ecsv1.SnapshotRecord) error) error {
+	for i := range count {
 		var m ecsv1.SnapshotRecord
-		if err := protodelim.UnmarshalFrom(r, &m); err != nil {
-			return fmt.Errorf("prewarm request %d of %d: %w", i+1, n, err)
+		err := protodelim.UnmarshalFrom(r, &m)
+		if err == nil {
+			err = take(&m)
 		}
-		w := toWish(m.GetWish())
-		switch {
-		case m.GetWish() == nil:
-			return fmt.Errorf("prewarm request %d of %d: unexpected record %T", i+1, n, m.GetKind())
-		case w.Spec.Image == "" || w.Count == 0 || w.Count > MaxWishCount:
-			return fmt.Errorf("prewarm request %d of %d: %d containers of image %q", i+1, n, w.Count, w.Spec.Image)
-		case i > 0 && w.Spec.Image <= c.prewarms[i-1].Spec.Image:
-			return fmt.Errorf("prewarm request %d of %d: image %q follows %q", i+1, n, w.Spec.Image, c.prewarms[i-1].Spec.Image)
+		if err != nil {
+			return fmt.Errorf("%s %d of %d: %w", what, i+1, count, err)
 		}
-		c.prewarms = append(c.prewarms, w)
 	}
 	return nil
 }
 
-func (c *change) readNode(r *bufio.Reader) error {
-	var m ecsv1.SnapshotRecord
-	if err := protodelim.UnmarshalFrom(r, &m); err != nil {
-		return err
+func (c *change) readPrewarm(m *ecsv1.SnapshotRecord) error {
+	w := toWish(m.GetWish())
+	switch last := len(c.prewarms) - 1; {
+	case m.GetWish() == nil:
+		return fmt.Errorf("unexpected record %T", m.GetKind())
+	case w.Spec.Image == "" || w.Count == 0 || w.Count > MaxWishCount:
+		return fmt.Errorf("%d containers of image %q", w.Count, w.Spec.Image)
+	case last >= 0 && w.Spec.Image <= c.prewarms[last].Spec.Image:
+		return fmt.Errorf("image %q follows %q", w.Spec.Image, c.prewarms[last].Spec.Image)
 	}
+	c.prewarms = append(c.prewarms, w)
+	return nil
+}
+
+func (c *change) readNode(m *ecsv1.SnapshotRecord) error {
 	n := wire.ToNode(m.GetNode())
 	switch {
 	case n == nil:
@@ -241,23 +241,19 @@ func (c *change) readNode(r *bufio.Reader) error {
 	return nil
 }
 
-func (c *change) readTask(r *bufio.Reader, after uint64) (*task.Task, error) {
-	var m ecsv1.SnapshotRecord
-	if err := protodelim.UnmarshalFrom(r, &m); err != nil {
-		return nil, err
-	}
+func (c *change) readTask(m *ecsv1.SnapshotRecord) error {
 	t := wire.ToTask(m.GetTask())
 	if t == nil {
-		return nil, fmt.Errorf("unexpected record %T", m.GetKind())
+		return fmt.Errorf("unexpected record %T", m.GetKind())
 	}
 	if err := c.validate(t); err != nil {
-		return nil, fmt.Errorf("task %s: %w", t.ID, err)
+		return fmt.Errorf("task %s: %w", t.ID, err)
 	}
-	if t.Seq <= after {
-		return nil, fmt.Errorf("task %s: seq %d follows %d", t.ID, t.Seq, after)
+	if last, _ := c.accepted.work.Max(); t.Seq <= last.seq {
+		return fmt.Errorf("task %s: seq %d follows %d", t.ID, t.Seq, last.seq)
 	}
 	c.add(t)
-	return t, nil
+	return nil
 }
 
 // validate checks what the rest of this package relies on.

@@ -247,23 +247,23 @@ func TestRestoreRefusesInvalidSnapshots(t *testing.T) {
 	}
 }
 
-type brokenDisk struct{ room int }
+type brokenDisk struct{ space int }
 
 func (d *brokenDisk) Write(p []byte) (int, error) {
-	if len(p) > d.room {
-		n := d.room
-		d.room = 0
+	if len(p) > d.space {
+		n := d.space
+		d.space = 0
 		return n, io.ErrShortWrite
 	}
-	d.room -= len(p)
+	d.space -= len(p)
 	return len(p), nil
 }
 
 func TestWriteReturnsTheErrorOfTheDisk(t *testing.T) {
 	w := busy(t)
-	for _, room := range []int{0, 1, 100, len(written(t, w.sn())) - 1} {
-		if err := w.sn().Write(&brokenDisk{room: room}); err == nil {
-			t.Errorf("room for only %d bytes: got no error", room)
+	for _, space := range []int{0, 1, 100, len(written(t, w.sn())) - 1} {
+		if err := w.sn().Write(&brokenDisk{space: space}); err == nil {
+			t.Errorf("space for only %d bytes: got no error", space)
 		}
 	}
 }

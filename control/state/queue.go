@@ -51,7 +51,7 @@ func (a queueEntry) before(b queueEntry) bool {
 	return a.seq < b.seq
 }
 
-// rank returns the number of entries before e, which is known to be from low to high.
+// rank returns the number of entries before e. The caller knows that it is between low and high.
 func rank(in *btree.BTreeG[queueEntry], e queueEntry, low, high int) int {
 	for low < high {
 		middle := (low + high) / 2
@@ -105,8 +105,8 @@ func following(in *btree.BTreeG[queueEntry], at queueEntry) (next queueEntry) {
 	return next
 }
 
-// Heads iterates over the waiting tasks of an owner, but only over the first one of those
-// with equal needs. After finds the others.
+// Heads iterates over the waiting tasks of an owner, but yields only the first task of each
+// group with equal needs. After finds the others in a group.
 func (sn *Snapshot) Heads(owner string) iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
 		from := recordOf(sn.waiting, owner).head

@@ -3,8 +3,8 @@ package state
 // maxRecent is how many changes of owners a snapshot remembers at most.
 const maxRecent = 256
 
-// ownerChange says that a log entry has changed the waiting or running tasks of an owner. These form a
-// list that snapshots share. It is not part of the replicated state.
+// ownerChange says that a log entry has changed the waiting or running tasks of an owner. The changes
+// form a list that snapshots share. The list is not part of the replicated state.
 type ownerChange struct {
 	owner   string
 	earlier *ownerChange

@@ -90,7 +90,7 @@ func writeReplay(t *testing.T, name string) string {
 
 // addTasksAtCeilings submits a task that is just within its ceilings, and one beyond each of them.
 func addTasksAtCeilings(w *world) {
-	for t := range w.sn().Newest(0) { // makes room in the queue
+	for t := range w.sn().Newest(0) { // makes space in the queue
 		w.do(state.Stop{Task: t.ID, Outcome: task.Cancelled})
 	}
 	key := aKey("limited", access.Run)

@@ -200,14 +200,14 @@ func TestLossesInOldEntriesCauseNoBackoff(t *testing.T) {
 	w.register("n1")
 	w.finish(w.live("t1", "n1", retrying(3)), task.Interrupted)
 	tok := w.place("t1", "n1")
-	w.byRules(0, state.LoseAttempt{AttemptID: tok})
+	w.byLogVersion(0, state.LoseAttempt{AttemptID: tok})
 	if got := w.task("t1"); got.BackingOff || got.State != task.Pending || len(got.Attempts) != 2 {
 		t.Errorf("got %+v, want it in the queue at once", got)
 	}
 }
 
-// byRules applies a command as if a version with those rules had proposed it.
-func (w *world) byRules(logVersion uint32, c state.Command) state.Outcome {
+// byLogVersion applies a command as if a release with that log version had proposed it.
+func (w *world) byLogVersion(logVersion uint32, c state.Command) state.Outcome {
 	w.t.Helper()
 	old := state.ToWire(c, w.now)
 	old.Rules = logVersion
@@ -237,7 +237,7 @@ func TestLostAttemptsDoNotCountTowardsTheQuota(t *testing.T) {
 	lost("l1")
 	lost("l2")
 	quota := func(id task.ID) state.Submit { return state.Submit{Task: aTask(id), Quota: 2} }
-	wantCode(t, w.byRules(1, quota("old")).Err, task.CodeQuota)
+	wantCode(t, w.byLogVersion(1, quota("old")).Err, task.CodeQuota)
 	wantCode(t, w.do(quota("new")).Err, "")
 	w.exit(w.place("new", "n1"), 0)
 	w.exit(w.live("f1", "n1", rerun(2)), 3)
@@ -263,22 +263,22 @@ func TestLostAttemptsDoNotCountTowardsTheQuota(t *testing.T) {
 func TestTheQueueLimitIsCountedFromTheReturnToTheQueue(t *testing.T) {
 	w := newWorld(t)
 	w.register("n1")
-	for rules, late := range []bool{false, false, true} {
-		id := task.ID("t" + string(rune('0'+rules)))
+	for logVersion, late := range []bool{false, false, true} {
+		id := task.ID("t" + string(rune('0'+logVersion)))
 		at := w.exit(w.live(id, "n1", rerun(2)), 3).RetryAt()
 		w.now = at.Add(time.Hour)
-		w.byRules(uint32(rules), state.Resume{Tasks: []task.ID{id}})
+		w.byLogVersion(uint32(logVersion), state.Resume{Tasks: []task.ID{id}})
 		want := at
 		if late {
 			want = w.now
 		}
 		if got := state.QueuedSince(w.task(id)); !got.Equal(want) {
-			t.Errorf("by rules %d: the queue limit is counted from %s, want %s", rules, got, want)
+			t.Errorf("by log version %d: the queue limit is counted from %s, want %s", logVersion, got, want)
 		}
 	}
 }
 
-func TestRulesOfALaterVersionAreRefused(t *testing.T) {
+func TestALaterLogVersionIsRefused(t *testing.T) {
 	w := newWorld(t)
 	later := state.ToWire(state.Found{Cluster: "one"}, w.now)
 	later.Rules++

@@ -107,10 +107,10 @@ func (sn *Snapshot) Recovery() string { return sn.recovery }
 // RecoveredAt is the index at which this incarnation began, 0 for the first.
 func (sn *Snapshot) RecoveredAt() uint64 { return sn.recoveredAt }
 
-// Uncertain reports whether a pending task may be running nevertheless: it was unfinished
-// when the cluster was recovered and has not been placed since, but the lost control
-// nodes may have placed it. A known attempt may also run until its agent, which was told
-// to end it, has done so.
+// Uncertain reports whether a task may be running although it is pending. That is so if it was
+// unfinished when the cluster was recovered and has not been placed since. The lost control
+// nodes may have placed it without the survivor's knowledge, or its agent may not yet have
+// ended the attempt from before the recovery.
 func (sn *Snapshot) Uncertain(t *task.Task) bool { return uncertainSince(sn.recoveredAt, t) }
 
 func uncertainSince(recoveredAt uint64, t *task.Task) bool {
@@ -259,8 +259,8 @@ func (sn *Snapshot) Nodes() iter.Seq[*task.Node] { return nodesIn(sn.nodes) }
 
 // NodesSince iterates over the nodes that changed after the log entry with the given
 // index, including changes of their reserved resources. Its cost depends only on the
-// number of changed nodes. Removed nodes are not reported: they accepted no tasks before
-// either. A Restore changes all nodes.
+// number of changed nodes. Removed nodes are not reported, because they had already stopped
+// accepting tasks. A Restore changes all nodes.
 func (sn *Snapshot) NodesSince(index uint64) iter.Seq[*task.Node] {
 	return func(yield func(*task.Node) bool) {
 		sn.touched.Ascend(nodeEntry{index: index + 1}, func(e nodeEntry) bool { return yield(e.node) })
@@ -308,7 +308,8 @@ func watchPrefix[T any](tree *iradix.Tree[T], prefix []byte) <-chan struct{} {
 // treeWatch is closed when a B-tree changes.
 type treeWatch chan struct{}
 
-// follow sets the watch of the next snapshot, and returns what wakes the watchers of the one before.
+// follow sets w, the watch of a new snapshot. It is the previous snapshot's watch unless the
+// tree has changed. The returned function wakes the watchers of the previous snapshot.
 func (w *treeWatch) follow(before treeWatch, changed bool) (wake func()) {
 	if *w = before; !changed {
 		return func() {}

@@ -34,8 +34,8 @@ const (
 	DefaultMaxPendingBytes = 512 << 20
 )
 
-// MaxCommands is how many commands one log entry may contain: Seq and Epoch have a
-// command's position in their low 12 bits.
+// MaxCommands is how many commands one log entry may contain: Seq and Epoch keep a
+// command's position within its entry in their lowest ordinalBits bits.
 const MaxCommands = 1 << ordinalBits
 
 const ordinalBits = 12
@@ -101,8 +101,8 @@ func decode(entry []byte) ([]stamped, error) {
 	}
 	commands := make([]stamped, len(m.GetCommands()))
 	for i, cm := range m.GetCommands() {
-		// A switch to unknown rules is refused even if its stamp is known, because this version
-		// could not restore a snapshot with those rules.
+		// A switch to an unknown log version is refused even if the command's own stamp is
+		// known, because this release could not restore the snapshots after the switch.
 		if logVersion := max(cm.GetRules(), cm.GetUseRules().GetRules()); logVersion > version.Log {
 			return nil, errTooOld(logVersion, cm.GetUseRules().GetVersion())
 		}

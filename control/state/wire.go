@@ -11,7 +11,7 @@ import (
 )
 
 // ToWire converts a command for the log. It adds the proposer's wall clock and the newest
-// rules that this version supports. See Stamp for the rules in use.
+// log version that this release supports. Stamp replaces that by the one in use.
 func ToWire(c Command, now time.Time) *ecsv1.Command {
 	m := &ecsv1.Command{Now: wire.FromTime(now), Rules: version.Log}
 	switch c := c.(type) {

@@ -78,7 +78,7 @@ func (w *world) node(id task.NodeID) *task.Node {
 	return n
 }
 
-// register adds a node with room for 4 tasks of spec.
+// register adds a node with capacity for 4 tasks of spec.
 func (w *world) register(id task.NodeID, running ...task.AttemptID) *task.Node {
 	w.t.Helper()
 	return w.must(state.Register{Node: aNode(id), Running: running}).Node
