@@ -35,7 +35,9 @@ func (n *Node) KeepVoters(ctx context.Context, candidates func() map[string]Cand
 	if up == nil {
 		return
 	}
-	pilot := autopilot.New(&autopilotRaft{Raft: up.raft, node: n, ctx: ctx}, &autopilotApp{node: n, up: up, candidates: candidates},
+	reconfigure := func(f func(*Turn) error) error { return n.Reconfigure(ctx, f) }
+	pilot := autopilot.New(&autopilotRaft{Raft: up.raft, reconfigure: reconfigure},
+		&autopilotApp{up: up, stabilization: n.cfg.Stabilization, candidates: candidates},
 		autopilot.WithLogger(newHCLogger(n.cfg.Logger)),
 		autopilot.WithPromoter(promoter{}),
 		autopilot.WithUpdateInterval(updateInterval),
@@ -47,15 +49,15 @@ func (n *Node) KeepVoters(ctx context.Context, candidates func() map[string]Cand
 
 // autopilotApp is the application that autopilot calls.
 type autopilotApp struct {
-	node       *Node
-	up         *running
-	candidates func() map[string]Candidate
+	up            *running
+	stabilization time.Duration
+	candidates    func() map[string]Candidate
 }
 
 // AutopilotConfig implements autopilot.ApplicationIntegration.
 func (c *autopilotApp) AutopilotConfig() *autopilot.Config {
 	return &autopilot.Config{LastContactThreshold: failedAfter, MaxTrailingLogs: maxTrailing, MinQuorum: leastVoters,
-		ServerStabilizationTime: c.node.cfg.Stabilization}
+		ServerStabilizationTime: c.stabilization}
 }
 
 // NotifyState implements autopilot.ApplicationIntegration.
@@ -77,7 +79,7 @@ func (c *autopilotApp) KnownServers() map[raft.ServerID]*autopilot.Server {
 			status = autopilot.NodeLeft
 		}
 		servers[s.ID] = &autopilot.Server{ID: s.ID, Name: string(s.ID), Address: s.Address, NodeStatus: status,
-			Meta: map[string]string{metaZone: about.Zone}, IsLeader: string(s.ID) == c.node.cfg.ID}
+			Meta: map[string]string{metaZone: about.Zone}, IsLeader: s.ID == c.up.self}
 	}
 	return servers
 }
@@ -90,7 +92,7 @@ func (c *autopilotApp) FetchServerStats(_ context.Context, servers map[raft.Serv
 	stats := make(map[raft.ServerID]*autopilot.ServerStats)
 	term, last := c.up.raft.CurrentTerm(), c.up.raft.LastIndex()
 	for id := range servers {
-		if string(id) == c.node.cfg.ID {
+		if id == c.up.self {
 			stats[id] = &autopilot.ServerStats{LastTerm: term, LastIndex: last}
 			continue
 		}

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -15,8 +14,7 @@ import (
 // voter that a majority now needs.
 type autopilotRaft struct {
 	*raft.Raft
-	node *Node
-	ctx  context.Context // autopilot passes no context
+	reconfigure func(func(*Turn) error) error // see Node.Reconfigure
 }
 
 // errOutdated means that autopilot's decision was based on outdated data. Autopilot will
@@ -29,8 +27,8 @@ func (r *autopilotRaft) AddVoter(id raft.ServerID, addr raft.ServerAddress, _ ui
 		if s, ok := t.up.member(id); !ok || s.Address != addr || s.Suffrage == raft.Voter {
 			return fmt.Errorf("give a vote to %s at %s: %w", id, addr, errOutdated)
 		}
-		failed, ok := canAddVoter(t.up.voterStates(raft.ServerID(r.node.cfg.ID)))
-		if heard, answers := t.up.contact(string(id)); !ok || !answers || heard.Heard > t.up.maxContactAge() {
+		failed, ok := canAddVoter(t.up.voterStates())
+		if heard, answers := t.up.contact(id); !ok || !answers || heard.Heard > t.up.maxContactAge() {
 			return fmt.Errorf("give a vote to %s: it, or too many of the voters, do not answer: %w", id, errOutdated)
 		}
 		if failed != "" {
@@ -42,28 +40,10 @@ func (r *autopilotRaft) AddVoter(id raft.ServerID, addr raft.ServerAddress, _ ui
 	})
 }
 
-// voterStates returns what the leader, self, knows about every voter.
-func (up *running) voterStates(self raft.ServerID) (voters []voterState) {
-	for _, s := range up.servers() {
-		if s.Suffrage != raft.Voter {
-			continue
-		}
-		heard, ok := up.contact(string(s.ID))
-		leads := s.ID == self
-		voters = append(voters, voterState{id: string(s.ID), answers: leads || ok && heard.Heard <= up.maxContactAge(),
-			failed: !leads && (!ok || heard.Heard >= failedAfter)})
-	}
-	return voters
-}
-
-// maxContactAge is how old the last answer of a live node may be. One heartbeat may be
-// late.
-func (up *running) maxContactAge() time.Duration { return 2*up.transport.beat + 100*time.Millisecond }
-
 // DemoteVoter implements autopilot.Raft.
 func (r *autopilotRaft) DemoteVoter(id raft.ServerID, _ uint64, _ time.Duration) raft.IndexFuture {
 	return r.turn(func(t *Turn) error {
-		voters, alive := t.up.votersWithout(id, raft.ServerID(r.node.cfg.ID))
+		voters, alive := t.up.votersWithout(id)
 		if s, ok := t.up.member(id); !ok || s.Suffrage != raft.Voter || voters < leastVoters || 2*alive <= voters {
 			return fmt.Errorf("take the vote from %s, with %d of %d others alive: %w", id, alive, voters, errOutdated)
 		}
@@ -84,7 +64,7 @@ func (r *autopilotRaft) RemoveServer(id raft.ServerID, _ uint64, _ time.Duration
 }
 
 func (r *autopilotRaft) turn(f func(*Turn) error) raft.IndexFuture {
-	return changeFuture{r.node.Reconfigure(r.ctx, f)}
+	return changeFuture{r.reconfigure(f)}
 }
 
 // changeFuture is the future of a completed change.
@@ -95,28 +75,3 @@ func (d changeFuture) Error() error { return d.err }
 
 // Index implements raft.IndexFuture. It is not used.
 func (changeFuture) Index() uint64 { return 0 }
-
-// member finds a node in Raft's configuration.
-func (up *running) member(id raft.ServerID) (raft.Server, bool) {
-	for _, s := range up.servers() {
-		if s.ID == id {
-			return s, true
-		}
-	}
-	return raft.Server{}, false
-}
-
-// votersWithout counts the voters other than id, and those of them that recently answered
-// the leader, self.
-func (up *running) votersWithout(id, self raft.ServerID) (voters, alive int) {
-	for _, s := range up.servers() {
-		if s.Suffrage != raft.Voter || s.ID == id {
-			continue
-		}
-		voters++
-		if heard, ok := up.contact(string(s.ID)); s.ID == self || ok && heard.Heard < failedAfter {
-			alive++
-		}
-	}
-	return voters, alive
-}

@@ -50,7 +50,7 @@ func TestComposeCompletesAnEntryBeforeItIsProposed(t *testing.T) {
 		if n := len(compose.outcomes); n != 2 || compose.outcomes[1].Task.ID != "a" {
 			t.Errorf("the composer got %d outcomes, want 2", n)
 		}
-		compose.node = task.NodeID(strings.Repeat("n", 2*placementRoom)) // does not fit into the entry
+		compose.node = task.NodeID(strings.Repeat("n", 2*placementSpace)) // does not fit into the entry
 		compose.mu.Unlock()
 		if got := l.mustSubmit("b"); got.Task.State != task.Pending {
 			t.Errorf("got %+v, want it without a node", got.Task)

@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"sync"
 	"time"
+
+	"ecs/internal/wait"
 )
 
 const (
@@ -22,51 +23,31 @@ const (
 // errHung means that a write to the disk does not return. Its goroutine can't be stopped.
 var errHung = errors.New("the disk does not answer")
 
-// startWatchdog starts the disk's watchdog, unless the node stores nothing on disk.
-func (n *Node) startWatchdog(ctx context.Context, loops *sync.WaitGroup) {
-	probe := n.cfg.probe
-	var finish func()
+// watchDisk probes the node's disk until ctx ends. It calls fail if a probe fails or
+// hangs, and abandons the goroutine of a hanging probe.
+func watchDisk(ctx context.Context, cfg *Config, fail func(error)) {
+	probe := cfg.probe
 	if probe == nil {
-		if n.cfg.Stores != nil {
-			return
+		if cfg.Stores != nil {
+			return // the node stores nothing on disk
 		}
-		p := &diskProbe{path: filepath.Join(n.cfg.Dir, "probe")}
-		probe, finish = p.write, p.close
+		p := &diskProbe{path: filepath.Join(cfg.Dir, "probe")}
+		defer p.close()
+		probe = p.write
 	}
-	loops.Go(func() {
-		n.watchDisk(ctx, probe)
-		if finish != nil {
-			finish()
-		}
-	})
-}
-
-// watchDisk probes the disk until ctx ends. It stops the node if a probe fails or hangs;
-// the goroutine of a hanging probe is abandoned.
-func (n *Node) watchDisk(ctx context.Context, probe func() error) {
-	every := time.NewTimer(probeEvery)
-	defer every.Stop()
 	for {
 		start := time.Now()
-		done := make(chan error, 1)
-		go func() { done <- probe() }()
-		hung := time.NewTimer(hungAfter)
-		select {
-		case err := <-done:
-			hung.Stop()
-			n.cfg.Metrics.MeasureSince([]string{"replica", "disk", "probe"}, start)
-			if err != nil {
-				n.fail(fmt.Errorf("write to the disk: %w", err))
-				return
-			}
-		case <-hung.C:
-			n.fail(fmt.Errorf("%w for %v", errHung, hungAfter))
+		var err error
+		if !within(hungAfter, func() { err = probe() }) {
+			fail(fmt.Errorf("%w for %v", errHung, hungAfter))
 			return
 		}
-		every.Reset(probeEvery)
-		select {
-		case <-every.C:
-		case <-ctx.Done():
+		cfg.Metrics.MeasureSince([]string{"replica", "disk", "probe"}, start)
+		if err != nil {
+			fail(fmt.Errorf("write to the disk: %w", err))
+			return
+		}
+		if wait.Sleep(ctx, probeEvery) != nil {
 			return
 		}
 	}

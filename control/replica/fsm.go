@@ -16,17 +16,19 @@ var errHalted = errors.New("halted: an earlier entry could not be applied")
 // fsm applies Raft's committed entries to the state store. Raft calls it from one
 // goroutine.
 type fsm struct {
-	node      *Node
-	transport *transport
+	store     *state.Store
 	gate      *gate
-	stable    raft.StableStore
+	transport *transport
+	changed   *signal                               // fires for each new state
+	applied   func(term uint64, sn *state.Snapshot) // Config.Applied
+	fail      func(error)                           // stops the node
 	halted    bool
 }
 
-// changed wakes those who wait for a new state, and stores its lineage.
-func (f *fsm) changed() error {
-	f.node.applied.fire()
-	return f.node.storeIncarnation(f.node.cfg.Store.Snapshot().IncarnationID(), f.stable, f.gate)
+// publish wakes those who wait for a new state, and stores the state's incarnation.
+func (f *fsm) publish() error {
+	f.changed.fire()
+	return f.gate.storeIncarnation(f.store.Snapshot().IncarnationID())
 }
 
 // Apply implements raft.FSM. It returns []state.Outcome, or an error that has stopped the
@@ -35,18 +37,18 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	if f.halted {
 		return errHalted
 	}
-	outcomes, err := f.node.cfg.Store.Apply(entry.Index, entry.Data)
+	outcomes, err := f.store.Apply(entry.Index, entry.Data)
 	if err == nil {
-		err = f.changed()
+		err = f.publish()
 	}
 	if err != nil {
 		f.halted = true
-		f.node.fail(fmt.Errorf("apply entry %d: %w", entry.Index, err))
+		f.fail(fmt.Errorf("apply entry %d: %w", entry.Index, err))
 		return err
 	}
 	f.transport.committed(entry.Index, entry.Term)
-	if f.node.cfg.Applied != nil {
-		f.node.cfg.Applied(entry.Term, f.node.cfg.Store.Snapshot())
+	if f.applied != nil {
+		f.applied(entry.Term, f.store.Snapshot())
 	}
 	return outcomes
 }
@@ -56,19 +58,19 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted {
 		return nil, errHalted
 	}
-	return snapshot{f.node.cfg.Store.Snapshot()}, nil
+	return snapshot{f.store.Snapshot()}, nil
 }
 
 // Restore implements raft.FSM, at start and when the leader sends a snapshot.
 func (f *fsm) Restore(r io.ReadCloser) error {
-	err := f.node.cfg.Store.Restore(r)
+	err := f.store.Restore(r)
 	if err == nil {
-		err = f.changed()
+		err = f.publish()
 	}
 	if err != nil {
 		// Otherwise the leader would send the same snapshot again and again.
 		f.halted = true
-		f.node.fail(err)
+		f.fail(err)
 		return err
 	}
 	return nil

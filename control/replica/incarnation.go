@@ -9,34 +9,40 @@ import (
 	"ecs/control/state"
 )
 
-// incarnationKey is the stable store's key for the lineage. The lineage must be known before
-// the log is applied, and that needs a leader.
+// incarnationKey is the key under which the stable store has the incarnation's ID. The node
+// needs the ID to talk to its peers, and can apply its log only after it has heard from a leader.
 var incarnationKey = []byte("Lineage")
 
-// IncarnationID returns which cluster's history this node has: that of the applied state, also
-// from before a restart, or that which the leader gave when it admitted the node.
-func (n *Node) IncarnationID() state.IncarnationID {
-	if l := n.incarnation.Load(); l != nil {
-		return *l
+// incarnation returns the stored ID, or that of the state if none is stored.
+func (g *gate) incarnation() state.IncarnationID {
+	if id := g.stored.Load(); id != nil {
+		return *id
 	}
-	return n.cfg.Store.Snapshot().IncarnationID()
+	return g.store.Snapshot().IncarnationID()
 }
 
-// storeIncarnation stores the lineage. It closes connections that peers know under the
-// previous one.
-func (n *Node) storeIncarnation(l state.IncarnationID, stable raft.StableStore, gate *gate) error {
-	if l.Cluster == "" || l == n.IncarnationID() && n.incarnation.Load() != nil {
+// storeIncarnation stores a changed ID. It closes the connections that this node has dialed,
+// because their peers learned the previous ID from the preface.
+func (g *gate) storeIncarnation(id state.IncarnationID) error {
+	if old := g.stored.Load(); id.Cluster == "" || old != nil && *old == id {
 		return nil
 	}
-	if err := stable.Set(incarnationKey, appendNames(nil, l)); err != nil {
+	if err := g.stable.Set(incarnationKey, appendNames(nil, id)); err != nil {
 		return fmt.Errorf("store the cluster's identity: %w", err)
 	}
-	gate.redial(func() { n.incarnation.Store(&l) })
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.stored.Store(&id)
+	for c := range g.dialed {
+		_ = c.Conn.Close() // Raft will dial again
+	}
+	g.dialed = nil
 	return nil
 }
 
-// loadIncarnation reads what storeIncarnation stored.
-func (n *Node) loadIncarnation(stable raft.StableStore) error {
+// loadIncarnation reads the ID from stable, and makes storeIncarnation write there.
+func (g *gate) loadIncarnation(stable raft.StableStore) error {
+	g.stable = stable
 	data, err := stable.Get(incarnationKey)
 	if err != nil && err.Error() != "not found" {
 		return fmt.Errorf("read the cluster's identity: %w", err)
@@ -44,10 +50,10 @@ func (n *Node) loadIncarnation(stable raft.StableStore) error {
 	if len(data) == 0 {
 		return nil
 	}
-	l, err := readNames(bytes.NewReader(data))
+	id, err := readNames(bytes.NewReader(data))
 	if err != nil {
 		return fmt.Errorf("read the cluster's identity: %w", err)
 	}
-	n.incarnation.Store(&l)
+	g.stored.Store(&id)
 	return nil
 }

@@ -18,31 +18,13 @@ type Voter struct {
 	Voter bool   // false: it receives the log but has no vote
 }
 
-// leads reports whether r led in the given term at some moment during the call.
-func leads(r *raft.Raft, term uint64) bool {
-	now, leading := leadership(r)
-	return leading && now == term
-}
-
-// leadership returns the term, and whether r leads in it, as of one moment. Terms only
-// grow, so a state read between two equal terms belongs to that term.
-func leadership(r *raft.Raft) (term uint64, leading bool) {
-	for {
-		term = r.CurrentTerm()
-		leading = r.State() == raft.Leader
-		if r.CurrentTerm() == term {
-			return term, leading
-		}
-	}
-}
-
 // Leadership returns whether this node leads, in which term, and a channel that closes
 // when that may have changed. Leadership that was lost and won again in between shows
 // only as a higher term.
 func (n *Node) Leadership() (term uint64, leading bool, changed <-chan struct{}) {
 	changed = n.lead.wait()
 	if up := n.up.Load(); up != nil {
-		term, leading = leadership(up.raft)
+		term, leading = up.leadership()
 	}
 	return term, leading, changed
 }
@@ -98,12 +80,12 @@ func (n *Node) LastContact() time.Duration {
 	if up == nil {
 		return 0
 	}
-	if _, leading := leadership(up.raft); leading {
+	if _, leading := up.leadership(); leading {
 		return 0
 	}
 	last := up.raft.LastContact()
-	if last.Before(n.started) {
-		last = n.started
+	if last.Before(up.started) {
+		last = up.started
 	}
 	return time.Since(last)
 }
@@ -122,19 +104,6 @@ func (n *Node) Voters() []Voter {
 	return voters
 }
 
-func (up *running) servers() []raft.Server {
-	// GetConfiguration's future is complete at once and has no error.
-	return up.raft.GetConfiguration().Configuration().Servers
-}
-
-// Stats returns Raft's own statistics, for people.
-func (n *Node) Stats() map[string]string {
-	if up := n.up.Load(); up != nil {
-		return up.raft.Stats()
-	}
-	return map[string]string{}
-}
-
 // HasState reports whether this node has replicated state: a log entry or a snapshot. A
 // term alone does not count: an interrupted restore leaves one, and so does a leader
 // whose first entry never arrived. The result is valid only after Ready.
@@ -142,8 +111,6 @@ func (n *Node) HasState() bool {
 	up := n.up.Load()
 	return up != nil && up.hasState()
 }
-
-func (up *running) hasState() bool { return up.raft.LastIndex() > 0 } // includes the last snapshot's index
 
 // Bootstrap forms a new cluster of the given servers (addresses by ID), which include
 // this node. Several nodes may do it, if all give the same servers. It fails if the node
@@ -169,7 +136,7 @@ func (n *Node) Bootstrap(servers map[string]string) error {
 	if err := up.raft.BootstrapCluster(c).Error(); err != nil {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
-	up.gate.open.Store(true)
+	n.gate.open.Store(true)
 	return nil
 }
 

@@ -12,26 +12,28 @@ import (
 )
 
 // Admit lets this node accept connections from the cluster's peers. The leader has
-// decided that the node is new, and has not acknowledged anything before; l is the
-// lineage of the leader's state. See Config.Closed.
-func (n *Node) Admit(l state.IncarnationID) error {
-	up := n.up.Load()
-	if up == nil {
+// decided that the node is new, and has not acknowledged anything before. id is the
+// incarnation of the leader's state. See Config.Closed.
+func (n *Node) Admit(id state.IncarnationID) error {
+	if n.up.Load() == nil {
 		return nil
 	}
-	if err := n.storeIncarnation(l, up.stable, up.gate); err != nil {
+	if err := n.gate.storeIncarnation(id); err != nil {
 		return err
 	}
-	up.gate.open.Store(true)
+	n.gate.open.Store(true)
 	return nil
 }
 
 // Admitted reports whether this node accepts connections from peers: it has state, or was
 // admitted.
 func (n *Node) Admitted() bool {
-	up := n.up.Load()
-	return up != nil && up.gate.open.Load()
+	return n.up.Load() != nil && n.gate.open.Load()
 }
+
+// IncarnationID returns the incarnation that this node belongs to. It comes from the applied
+// state, also from before a restart, or from the leader that admitted the node.
+func (n *Node) IncarnationID() state.IncarnationID { return n.gate.incarnation() }
 
 // Turn is the exclusive right to change Raft's configuration, as the leader of one term.
 type Turn struct {
@@ -54,7 +56,7 @@ func (n *Node) Reconfigure(ctx context.Context, f func(*Turn) error) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		term, leading := leadership(up.raft)
+		term, leading := up.leadership()
 		if !leading {
 			return ErrNotLeader
 		}
@@ -96,7 +98,7 @@ func (t *Turn) demote(id string) error {
 const changeWithin = 5 * time.Second
 
 func (t *Turn) change(what string, do func(*raft.Raft) raft.Future) error {
-	if !leads(t.up.raft, t.term) {
+	if !t.up.leads(t.term) {
 		return fmt.Errorf("%s: %w", what, ErrNotLeader)
 	}
 	err := do(t.up.raft).Error()
@@ -119,7 +121,7 @@ type Contact struct {
 }
 
 // CaughtUp reports whether the follower has enough of the log to vote without delaying
-// commits. One that still receives a snapshot has not.
+// commits. A follower that is still receiving a snapshot has not caught up.
 func (c Contact) CaughtUp() bool { return c.Match > 0 && c.Match+maxTrailing >= c.last }
 
 // Contact returns what a follower's answers in the current term say about it, and whether
@@ -129,11 +131,5 @@ func (n *Node) Contact(id string) (Contact, bool) {
 	if up == nil {
 		return Contact{}, false
 	}
-	return up.contact(id)
-}
-
-func (up *running) contact(id string) (Contact, bool) {
-	c, ok := up.transport.contact(raft.ServerID(id), up.raft.CurrentTerm())
-	c.last = up.raft.LastIndex()
-	return c, ok
+	return up.contact(raft.ServerID(id))
 }

@@ -13,14 +13,14 @@ import (
 // meantime.
 func (n *Node) Barrier(ctx context.Context) error {
 	err := n.call(ctx, func(up *running) error {
-		term, leading := leadership(up.raft)
+		term, leading := up.leadership()
 		if !leading {
 			return ErrNotLeader
 		}
 		if err := up.raft.Barrier(enqueueWithin).Error(); err != nil {
 			return notLeader(err)
 		}
-		if leads(up.raft, term) {
+		if up.leads(term) {
 			up.established.Store(term)
 		}
 		return nil
@@ -36,32 +36,34 @@ func (n *Node) Barrier(ctx context.Context) error {
 // accepts answers to earlier requests. A process that was paused finds such answers when
 // it continues, although another node may lead by then.
 func (n *Node) Verify(ctx context.Context) error {
-	return n.verify(ctx, func(t *transport) (done func()) { return t.sendNow() })
+	return n.verify(ctx, true)
 }
 
 // VerifyAtNextBeat is Verify without extra requests: it waits for the answers to the next
 // regular heartbeats.
 func (n *Node) VerifyAtNextBeat(ctx context.Context) error {
-	return n.verify(ctx, func(*transport) (done func()) { return func() {} })
+	return n.verify(ctx, false)
 }
 
-func (n *Node) verify(ctx context.Context, begin func(*transport) (done func())) error {
+func (n *Node) verify(ctx context.Context, sendNow bool) error {
 	err := n.call(ctx, func(up *running) error {
 		begun := up.transport.requests.Load()
-		term, leading := leadership(up.raft)
+		term, leading := up.leadership()
 		if !leading {
 			return ErrNotLeader
 		}
-		defer begin(up.transport)()
+		if sendNow {
+			defer up.transport.sendNow()()
+		}
 		for ctx.Err() == nil {
 			// Raft's check sends a heartbeat to every follower now.
 			if err := up.raft.VerifyLeader().Error(); err != nil {
 				return notLeader(err)
 			}
-			if up.transport.confirmed(up.servers(), n.cfg.ID, term, begun) {
+			if up.transport.confirmed(up.servers(), up.self, term, begun) {
 				return nil
 			}
-			if !leads(up.raft, term) {
+			if !up.leads(term) {
 				return ErrNotLeader
 			}
 		}
@@ -83,14 +85,14 @@ func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 	}
 	// A new leader has all committed entries in its log, but may not have applied them
 	// yet.
-	if term, leading := leadership(up.raft); !leading {
+	if term, leading := up.leadership(); !leading {
 		return 0, ErrNotLeader
 	} else if up.established.Load() != term {
 		if err := n.Barrier(ctx); err != nil {
 			return 0, fmt.Errorf("read index: %w", err)
 		}
 	}
-	// What is acknowledged in this term was applied here before. The index must be read
+	// This node applies each entry of its own term before it acknowledges it. The index must be read
 	// before Verify: otherwise another leader could acknowledge something in between.
 	index := n.cfg.Store.Snapshot().Index()
 	if err := n.Verify(ctx); err != nil {

@@ -82,14 +82,14 @@ func TestAnswersToEarlierRequestsDoNotConfirmLeadership(t *testing.T) {
 		term := l.node.Term()
 		up := l.node.up.Load()
 		begun := up.transport.requests.Load()
-		if up.transport.confirmed(up.servers(), l.name, term, begun) {
+		if up.transport.confirmed(up.servers(), up.self, term, begun) {
 			t.Error("earlier answers confirmed the leadership")
 		}
 		time.Sleep(time.Second)
-		if !up.transport.confirmed(up.servers(), l.name, term, begun) {
+		if !up.transport.confirmed(up.servers(), up.self, term, begun) {
 			t.Error("the leadership is not confirmed after some heartbeats")
 		}
-		if up.transport.confirmed(up.servers(), l.name, term+1, begun) {
+		if up.transport.confirmed(up.servers(), up.self, term+1, begun) {
 			t.Error("answers of this term confirmed a later one")
 		}
 	})

@@ -99,15 +99,15 @@ func TestStartCompletesAnInterruptedRecovery(t *testing.T) {
 	propose(t, alone, state.Submit{Task: &task.Task{ID: "before"}})
 	d := alone[0]
 	d.stop()
-	f, err := openFiles(d.dir, logger(t, "recover"))
+	f, closeStores, err := openDir(d.dir, logger(t, "recover"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.log = kept{f.log}
-	if r, err := f.recover(d.id); err == nil {
+	f.Log = kept{f.Log}
+	if r, err := f.Recover(d.id); err == nil {
 		t.Fatalf("got %+v, want the log not deleted", r)
 	}
-	if err := f.close(); err != nil {
+	if err := closeStores(); err != nil {
 		t.Fatal(err)
 	}
 	d.start(t)
@@ -159,14 +159,14 @@ func TestAnInterruptedRestoreCanBeRepeated(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir, log := t.TempDir(), logger(t, "restore")
-	f, err := openFiles(dir, log)
+	f, closeStores, err := openDir(dir, log)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := f.nextTerm(7); err != nil { // then the restore is interrupted
 		t.Fatal(err)
 	}
-	if err := f.close(); err != nil {
+	if err := closeStores(); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []bool{true, false} {

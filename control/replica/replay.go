@@ -1,13 +1,15 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/hashicorp/raft"
-	wal "github.com/hashicorp/raft-wal"
 
 	"ecs/control/state"
 )
@@ -17,63 +19,32 @@ import (
 // index, or the whole log if upTo is 0. It also returns the last index of the log.
 // Entries at the end of the log may not be committed, so this is only for checks.
 func Replay(dir string, upTo uint64) (sn *state.Snapshot, last uint64, err error) {
-	unlock, err := lockDir(dir)
+	if _, err := os.Stat(filepath.Join(dir, "wal")); err != nil {
+		return nil, 0, fmt.Errorf("open the log in %s: %w", dir, err)
+	}
+	s, closeStores, err := openDir(dir, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, 0, err
 	}
-	defer func() { err = errors.Join(err, unlock()) }()
-	logger := newHCLogger(slog.New(slog.DiscardHandler))
-	log, err := wal.Open(filepath.Join(dir, "wal"), wal.WithLogger(logger))
-	if err != nil {
-		return nil, 0, fmt.Errorf("open the log in %s: %w", dir, err)
-	}
-	defer func() { err = errors.Join(err, log.Close()) }()
-	if last, err = log.LastIndex(); err != nil {
+	defer func() { err = errors.Join(err, closeStores()) }()
+	if last, err = s.Log.LastIndex(); err != nil {
 		return nil, 0, fmt.Errorf("read the last index of the log: %w", err)
 	}
-	if upTo == 0 {
-		upTo = last
+	upTo = cmp.Or(upTo, last)
+	list, err := s.Snapshots.List() // the newest first
+	if err != nil {
+		return nil, last, fmt.Errorf("list the snapshots in %s: %w", dir, err)
 	}
-	store := state.NewStore(state.Limits{})
-	if err := restoreUpTo(store, dir, upTo); err != nil {
-		return nil, last, err
+	old := &oldState{store: state.NewStore(state.Limits{})}
+	if i := slices.IndexFunc(list, func(meta *raft.SnapshotMeta) bool { return meta.Index <= upTo }); i >= 0 {
+		if _, err := s.restoreSnapshot(list[i].ID, old.store); err != nil {
+			return nil, last, fmt.Errorf("snapshot %s: %w", list[i].ID, err)
+		}
 	}
-	for at := store.Snapshot().Index() + 1; at <= upTo; at++ {
-		var entry raft.Log
-		if err := log.GetLog(at, &entry); err != nil {
-			return nil, last, fmt.Errorf("read entry %d: %w", at, err)
-		}
-		if entry.Type != raft.LogCommand {
-			continue
-		}
-		if _, err := store.Apply(at, entry.Data); err != nil {
+	for index := old.store.Snapshot().Index() + 1; index <= upTo; index++ {
+		if err := old.apply(s.Log, index); err != nil {
 			return nil, last, err
 		}
 	}
-	return store.Snapshot(), last, nil
-}
-
-// restoreUpTo restores the newest snapshot that is not after the given index, if there is
-// one.
-func restoreUpTo(store *state.Store, dir string, upTo uint64) error {
-	snapshots, err := raft.NewFileSnapshotStoreWithLogger(dir, retainSnapshots, newHCLogger(slog.New(slog.DiscardHandler)))
-	if err != nil {
-		return fmt.Errorf("open the snapshots in %s: %w", dir, err)
-	}
-	list, err := snapshots.List() // the newest first
-	if err != nil {
-		return fmt.Errorf("list the snapshots in %s: %w", dir, err)
-	}
-	for _, meta := range list {
-		if meta.Index > upTo {
-			continue
-		}
-		_, r, err := snapshots.Open(meta.ID)
-		if err != nil {
-			return fmt.Errorf("open snapshot %s: %w", meta.ID, err)
-		}
-		defer r.Close()
-		return store.Restore(r)
-	}
-	return nil
+	return old.store.Snapshot(), last, nil
 }

@@ -379,7 +379,7 @@ func TestANodeThatDoesNotRunIsNotTheLeader(t *testing.T) {
 	if err := n.Bootstrap(map[string]string{"a": "b:1"}); err == nil {
 		t.Error("bootstrap: got no error")
 	}
-	if n.HasState() || n.Term() != 0 || n.Voters() != nil || n.LastContact() != 0 || len(n.Stats()) != 0 {
+	if n.HasState() || n.Term() != 0 || n.Voters() != nil || n.LastContact() != 0 {
 		t.Error("a node that never ran has state")
 	}
 	if err := n.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "an ID is needed") {

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"syscall"
 	"time"
 
+	"github.com/armon/go-metrics"
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
 	"golang.org/x/sys/unix"
@@ -41,46 +43,66 @@ const (
 	cachedEntries = 64
 )
 
-// openStores opens the stores in Dir, or uses those in the configuration. closeStores
-// closes what was opened here.
-func (n *Node) openStores() (s *Stores, closeStores func() error, err error) {
-	if n.cfg.Stores != nil {
-		s = n.cfg.Stores
-		return &Stores{Log: n.guard(s.Log), Stable: s.Stable, Snapshots: s.Snapshots}, func() error { return nil }, nil
+// openStores returns the stores of a node that is about to run: those in cfg.Dir, or
+// cfg.Stores. The log calls fail after a permanent error. closeStores closes what was opened here.
+func openStores(cfg *Config, fail func(error)) (s *Stores, closeStores func() error, err error) {
+	if cfg.Stores != nil {
+		s = new(*cfg.Stores)
+		s.Log = &guardedLog{LogStore: s.Log, metrics: cfg.Metrics, fail: fail}
+		return s, func() error { return nil }, nil
 	}
-	logDir := filepath.Join(n.cfg.Dir, "wal")
+	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
+		return nil, nil, fmt.Errorf("create the log's directory: %w", err)
+	}
+	if err := checkFreeSpace(cfg.Dir); err != nil {
+		return nil, nil, err
+	}
+	if s, closeStores, err = openDir(cfg.Dir, cfg.Logger); err != nil {
+		return nil, nil, err
+	}
+	if s.Log, err = raft.NewLogCache(cachedEntries, &guardedLog{LogStore: s.Log, metrics: cfg.Metrics, fail: fail}); err != nil {
+		return nil, nil, errors.Join(fmt.Errorf("cache the log: %w", err), closeStores())
+	}
+	return s, closeStores, nil
+}
+
+// openDir locks dir and opens the stores in it, which it creates if they are missing.
+func openDir(dir string, logTo *slog.Logger) (s *Stores, closeStores func() error, err error) {
+	logDir := filepath.Join(dir, "wal")
 	if err := os.MkdirAll(logDir, 0o700); err != nil {
 		return nil, nil, fmt.Errorf("create the log's directory: %w", err)
 	}
-	if err := checkFreeSpace(n.cfg.Dir); err != nil {
-		return nil, nil, err
-	}
-	logger := newHCLogger(n.cfg.Logger)
-	unlock, err := lockDir(n.cfg.Dir)
+	unlock, err := lockDir(dir)
 	if err != nil {
 		return nil, nil, err
 	}
+	logger := newHCLogger(logTo)
 	log, err := wal.Open(logDir, wal.WithLogger(logger))
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("open %s: %w", logDir, err), unlock())
 	}
-	snapshots, err := raft.NewFileSnapshotStoreWithLogger(n.cfg.Dir, retainSnapshots, logger)
-	if err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("open the snapshots in %s: %w", n.cfg.Dir, err), log.Close(), unlock())
-	}
 	closeStores = func() error { return errors.Join(log.Close(), unlock()) }
-	cached, err := raft.NewLogCache(cachedEntries, n.guard(log))
+	snapshots, err := raft.NewFileSnapshotStoreWithLogger(dir, retainSnapshots, logger)
 	if err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("cache the log: %w", err), closeStores())
+		return nil, nil, errors.Join(fmt.Errorf("open the snapshots in %s: %w", dir, err), closeStores())
 	}
-	return &Stores{Log: cached, Stable: log, Snapshots: snapshots}, closeStores, nil
+	return &Stores{Log: log, Stable: log, Snapshots: snapshots}, closeStores, nil
+}
+
+// restoreSnapshot replaces the state in store by that of a stored snapshot.
+func (s *Stores) restoreSnapshot(id string, store *state.Store) (*raft.SnapshotMeta, error) {
+	meta, source, err := s.Snapshots.Open(id)
+	if err != nil {
+		return nil, err
+	}
+	return meta, errors.Join(store.Restore(source), source.Close())
 }
 
 // dropOutdatedLog deletes a log that ends before the newest snapshot, because new entries
 // could not follow it. This happens if the process ended just after it received a
 // snapshot, or if Recover was interrupted after it wrote one; that recovery is then
 // complete.
-func (n *Node) dropOutdatedLog(s *Stores) error {
+func (s *Stores) dropOutdatedLog(log *slog.Logger) error {
 	list, errList := s.Snapshots.List() // the newest first
 	first, errFirst := s.Log.FirstIndex()
 	last, errLast := s.Log.LastIndex()
@@ -90,15 +112,11 @@ func (n *Node) dropOutdatedLog(s *Stores) error {
 	if len(list) == 0 || last == 0 || last >= list[0].Index {
 		return nil
 	}
-	_, source, err := s.Snapshots.Open(list[0].ID)
-	if err == nil {
-		err = errors.Join(state.NewStore(state.Limits{}).Restore(source), source.Close())
-	}
-	if err != nil {
-		n.cfg.Logger.Warn("the newest snapshot can't be read, so the log is kept", "snapshot", list[0].ID, "err", err)
+	if _, err := s.restoreSnapshot(list[0].ID, state.NewStore(state.Limits{})); err != nil {
+		log.Warn("the newest snapshot can't be read, so the log is kept", "snapshot", list[0].ID, "err", err)
 		return nil
 	}
-	n.cfg.Logger.Warn("deleting the log, because it ends before the newest snapshot", "last", last, "snapshot", list[0].Index)
+	log.Warn("deleting the log, because it ends before the newest snapshot", "last", last, "snapshot", list[0].Index)
 	if err := s.Log.DeleteRange(first, last); err != nil {
 		return fmt.Errorf("delete a log that ends before the newest snapshot: %w", err)
 	}
@@ -116,6 +134,8 @@ func checkFreeSpace(dir string) error {
 	return nil
 }
 
+var errLocked = errors.New("another process uses this directory")
+
 // lockDir prevents a second process from using dir. Without it, that process would wait
 // silently for the log's own lock.
 func lockDir(dir string) (unlock func() error, err error) {
@@ -126,7 +146,7 @@ func lockDir(dir string) (unlock func() error, err error) {
 	}
 	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
-		err = errors.New("another process uses this directory")
+		err = errLocked
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), f.Close())
@@ -134,13 +154,12 @@ func lockDir(dir string) (unlock func() error, err error) {
 	return f.Close, nil // closing unlocks
 }
 
-// guard returns the log with a check of its errors: a permanent one stops the node. Raft
-// alone would start elections again and again.
-func (n *Node) guard(log raft.LogStore) *guardedLog { return &guardedLog{LogStore: log, node: n} }
-
+// guardedLog stops the node after a permanent error of the log. Raft alone would start
+// elections again and again.
 type guardedLog struct {
 	raft.LogStore
-	node *Node
+	metrics *metrics.Metrics
+	fail    func(error)
 }
 
 // IsMonotonic implements raft.MonotonicLogStore for logs that do.
@@ -154,7 +173,7 @@ func (g *guardedLog) StoreLog(entry *raft.Log) error { return g.StoreLogs([]*raf
 
 // StoreLogs implements raft.LogStore.
 func (g *guardedLog) StoreLogs(entries []*raft.Log) error {
-	defer g.node.cfg.Metrics.MeasureSince([]string{"replica", "log", "write"}, time.Now())
+	defer g.metrics.MeasureSince([]string{"replica", "log", "write"}, time.Now())
 	return g.check("write to", g.LogStore.StoreLogs(entries))
 }
 
@@ -165,7 +184,7 @@ func (g *guardedLog) DeleteRange(from, to uint64) error {
 
 func (g *guardedLog) check(what string, err error) error {
 	if diskBroken(err) {
-		g.node.fail(fmt.Errorf("%s the log: %w", what, err))
+		g.fail(fmt.Errorf("%s the log: %w", what, err))
 	}
 	return err
 }

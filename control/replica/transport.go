@@ -59,15 +59,15 @@ type peer struct {
 	wake        chan struct{}             // for notifyCommits
 }
 
-func newTransport(stream StreamLayer, timeout time.Duration, logger *hcLogger, leads func(term uint64) bool) *transport {
-	t := &transport{leads: leads, closing: make(chan struct{}), start: time.Now()}
+func newTransport(stream StreamLayer, timing Timing, logger *hcLogger, leads func(term uint64) bool) *transport {
+	t := &transport{leads: leads, closing: make(chan struct{}), beat: timing.HeartbeatTimeout / beatsPerTimeout, start: time.Now()}
 	t.mu.peers = make(map[raft.ServerID]*peer)
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  stream,
 		MaxPool: maxPool,
 		// Pipelining can deadlock (hashicorp/raft issue 611) and gains little.
 		MaxRPCsInFlight: 1,
-		Timeout:         timeout,
+		Timeout:         timing.RPCTimeout,
 		Logger:          logger,
 	})
 	return t
@@ -97,7 +97,7 @@ func heartbeat(q *raft.AppendEntriesRequest) bool {
 // term, unless a caller waits for the answer. Heartbeats to all followers are sent at the
 // same time, so that an idle leader wakes up only once for them.
 func (t *transport) pace(id raft.ServerID, term uint64) {
-	hurried := t.verifyStarted.wait()
+	needed := t.verifyStarted.wait()
 	if t.verifying.Load() > 0 {
 		return
 	}
@@ -115,7 +115,7 @@ func (t *transport) pace(id raft.ServerID, term uint64) {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-	case <-hurried:
+	case <-needed:
 	case <-t.closing:
 	}
 }
@@ -169,7 +169,7 @@ func (t *transport) answered(id raft.ServerID, addr raft.ServerAddress, q *raft.
 
 // confirmed reports whether a majority of the voters, including this node, confirmed its
 // leadership in the given term in answers to requests after the given number.
-func (t *transport) confirmed(servers []raft.Server, self string, term, after uint64) bool {
+func (t *transport) confirmed(servers []raft.Server, self raft.ServerID, term, after uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	voters, agree := 0, 0
@@ -178,7 +178,7 @@ func (t *transport) confirmed(servers []raft.Server, self string, term, after ui
 			continue
 		}
 		voters++
-		if s.ID == raft.ServerID(self) {
+		if s.ID == self {
 			agree++
 		} else if p := t.mu.peers[s.ID]; p != nil && p.term == term && p.lastRequest > after {
 			agree++

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -14,9 +15,10 @@ import (
 	"ecs/control/state"
 )
 
-// Every connection between peers begins with a preface, which contains the lineage of the
-// dialer's state. Without it, Raft would let the old leader of a cluster that was
-// recovered without it replace the new leader and overwrite what that has accepted.
+// Every connection between peers begins with a preface, which names the incarnation of the
+// dialer's state. Suppose that a cluster was recovered while its leader was unreachable.
+// Without the preface, Raft would let that old leader replace the new one when it returns,
+// and overwrite what the new one has accepted.
 //
 // The preface consists of prefaceMark, which differs from all of Raft's message types,
 // the preface's version, and the identities of cluster and recovery, each after a byte
@@ -30,54 +32,58 @@ const (
 var errForeign = errors.New("the peer belongs to another cluster, or to a separately recovered copy of this one")
 
 // appendPreface appends the preface to b. Identities are never longer than 255 bytes.
-func appendPreface(b []byte, l state.IncarnationID) []byte {
-	return appendNames(append(b, prefaceMark, prefaceVersion), l)
+func appendPreface(b []byte, id state.IncarnationID) []byte {
+	return appendNames(append(b, prefaceMark, prefaceVersion), id)
 }
 
-func appendNames(b []byte, l state.IncarnationID) []byte {
-	for _, name := range []string{l.Cluster, l.Recovery} {
+func appendNames(b []byte, id state.IncarnationID) []byte {
+	for _, name := range []string{id.Cluster, id.Recovery} {
 		name = name[:min(len(name), 255)]
 		b = append(append(b, byte(len(name))), name...)
 	}
 	return b
 }
 
-func readPreface(r io.Reader) (l state.IncarnationID, err error) {
+func readPreface(r io.Reader) (id state.IncarnationID, err error) {
 	head := make([]byte, 2)
 	if _, err := io.ReadFull(r, head); err != nil {
-		return l, err
+		return id, err
 	}
 	if head[0] != prefaceMark || head[1] != prefaceVersion {
-		return l, fmt.Errorf("a connection begins with %x instead of the expected preface: does the peer run another version?", head)
+		return id, fmt.Errorf("a connection begins with %x instead of the expected preface: does the peer run another version?", head)
 	}
 	return readNames(r)
 }
 
-func readNames(r io.Reader) (l state.IncarnationID, err error) {
-	for _, name := range []*string{&l.Cluster, &l.Recovery} {
+func readNames(r io.Reader) (id state.IncarnationID, err error) {
+	for _, name := range []*string{&id.Cluster, &id.Recovery} {
 		text := make([]byte, 255)
 		if _, err := io.ReadFull(r, text[:1]); err != nil {
-			return l, err
+			return id, err
 		}
 		text = text[:text[0]]
 		if _, err := io.ReadFull(r, text); err != nil {
-			return l, err
+			return id, err
 		}
 		*name = string(text)
 	}
-	return l, nil
+	return id, nil
 }
 
-// gate closes all connections from peers until this node may answer them, and always
-// those from foreign peers.
+// gate decides which peers this node talks to. It closes all inbound connections until the
+// node is admitted, and always closes those of peers from another incarnation.
 type gate struct {
 	StreamLayer
-	node    *Node
+	store  *state.Store
+	stable raft.StableStore // set by loadIncarnation
+	log    *slog.Logger
+
 	open    atomic.Bool
-	refused atomic.Pointer[state.IncarnationID] // of the foreign peer logged last
+	stored  atomic.Pointer[state.IncarnationID] // as in stable; nil on a node without state
+	refused atomic.Pointer[state.IncarnationID] // of the foreign peer that was logged last
 
 	mu     sync.Mutex
-	dialed map[*prefacedConn]struct{} // connections that sent the current lineage
+	dialed map[*prefacedConn]struct{} // connections whose preface has the current incarnation
 }
 
 // Accept implements net.Listener.
@@ -102,7 +108,7 @@ func (g *gate) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, e
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	c := &prefacedConn{Conn: conn, gate: g, preface: appendPreface(nil, g.node.IncarnationID())}
+	c := &prefacedConn{Conn: conn, gate: g, preface: appendPreface(nil, g.incarnation())}
 	if g.dialed == nil {
 		g.dialed = make(map[*prefacedConn]struct{})
 	}
@@ -110,35 +116,23 @@ func (g *gate) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, e
 	return c, nil
 }
 
-// redial closes all dialed connections when the node's lineage changes, because peers
-// know the lineage from the beginning of a connection.
-func (g *gate) redial(change func()) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	change()
-	for c := range g.dialed {
-		_ = c.Conn.Close() // Raft will dial again
-	}
-	g.dialed = nil
-}
-
 // foreign reports whether a peer must be ignored. Members of a recovered cluster always
-// know its lineage, because the leader tells them when it admits them.
+// know its incarnation, because the leader tells them when it admits them.
 func (g *gate) foreign(theirs state.IncarnationID) bool {
-	ours := g.node.IncarnationID()
+	ours := g.incarnation()
 	return ours.Foreign(theirs) || ours.Recovery != "" && theirs == (state.IncarnationID{})
 }
 
 // logForeign logs a foreign peer. The peer retries all the time, but is logged only once.
 func (g *gate) logForeign(conn net.Conn, theirs state.IncarnationID) {
 	if last := g.refused.Swap(&theirs); last == nil || *last != theirs {
-		g.node.cfg.Logger.Error("refused a connection from a foreign peer", "peer", conn.RemoteAddr().String(), "cluster", theirs.Cluster,
+		g.log.Error("refused a connection from a foreign peer", "peer", conn.RemoteAddr().String(), "cluster", theirs.Cluster,
 			"recovery", theirs.Recovery, "err", errForeign)
 	}
 }
 
 // checkedConn reads the preface at the first Read, so that a slow peer does not block
-// Accept. It checks the lineage at every Read, because that of this node may have
+// Accept. It checks the incarnation at every Read, because that of this node may have
 // changed. Like all of Raft's connections it has one reader.
 type checkedConn struct {
 	net.Conn

@@ -16,7 +16,7 @@ import (
 	"ecs/test/simulation/memnet"
 )
 
-// aGate returns an open gate of a node with the given lineage.
+// aGate returns an open gate of a node with the given incarnation.
 func aGate(t *testing.T, net *memnet.Net, name string, l state.IncarnationID) *gate {
 	t.Helper()
 	store := state.NewStore(state.Limits{})
@@ -38,7 +38,7 @@ func aGate(t *testing.T, net *memnet.Net, name string, l state.IncarnationID) *g
 		t.Fatal(err)
 	}
 	g := &gate{StreamLayer: NewStream(listener, listener.Addr().String(), host.DialFunc()),
-		node: &Node{cfg: Config{Store: store, Logger: logger(t, name)}}}
+		store: store, stable: raft.NewInmemStore(), log: logger(t, name)}
 	g.open.Store(true)
 	return g
 }
@@ -95,7 +95,7 @@ func TestForeignPeersAreRefused(t *testing.T) {
 	}
 }
 
-// The lineage is checked when data arrives, not only when the connection begins.
+// The incarnation is checked when data arrives, not only when the connection begins.
 func TestAPeerThatBecomesForeignIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := memnet.New(1)
@@ -127,7 +127,7 @@ func TestAPeerThatBecomesForeignIsIgnored(t *testing.T) {
 			t.Fatalf("%v, want data accepted from a peer that is not known to be foreign", err)
 		}
 		synctest.Wait() // it continues to read
-		if err := called.node.storeIncarnation(state.IncarnationID{Cluster: "two"}, raft.NewInmemStore(), called); err != nil {
+		if err := called.storeIncarnation(state.IncarnationID{Cluster: "two"}); err != nil {
 			t.Fatal(err)
 		}
 		_, err = conn.Write([]byte("later"))
@@ -149,17 +149,16 @@ func TestConnectionsWithAnOldIncarnationAreClosed(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		stable := raft.NewInmemStore()
 		want := state.IncarnationID{Cluster: "one", Recovery: "r"}
-		if err := caller.node.storeIncarnation(want, stable, caller); err != nil {
+		if err := caller.storeIncarnation(want); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := conn.Write([]byte("x")); err == nil {
 			t.Error("the old connection still works")
 		}
-		again := &Node{cfg: caller.node.cfg}
-		if err := again.loadIncarnation(stable); err != nil || again.IncarnationID() != want {
-			t.Errorf("got %+v, %v after a restart, want %+v", again.IncarnationID(), err, want)
+		again := &gate{store: caller.store}
+		if err := again.loadIncarnation(caller.stable); err != nil || again.incarnation() != want {
+			t.Errorf("got %+v, %v after a restart, want %+v", again.incarnation(), err, want)
 		}
 	})
 }
