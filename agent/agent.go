@@ -1,32 +1,16 @@
-// Package agent runs attempts on one node.
+// Package agent runs attempts on one node. It wires the parts below it together, starts the node
+// and makes it leave, and supervises the attempts.
 //
-// An Agent keeps a session with the cluster's leader, runs the attempts that the leader
-// assigns, and reports their results. An attempt never outlives its lease: the agent ends
-// it by contact plus the lease minus task.FenceAhead, where contact is when it sent the
-// last heartbeat that the leader has answered.
+// An Agent keeps a session with the cluster's leader (package session), runs each attempt that the
+// leader assigns (package runner), and reports the results. An attempt never outlives its lease
+// (package lease).
 //
-// These goroutines run:
-//
-//	session       connects to control nodes and finds the leader
-//	  leaderStream  one stream to the leader: a receiver and the only sender
-//	supervisor    manages the attempts; starts one runner for each
-//	  runner      one container, from the image to the removal
-//	lease         enforces deadlines, also without any other event
-//	health        probes the engine and lists its images
-//	diskWatch     ends programs that fill the disk
-//	warm          starts containers in advance (package warm)
-//	transfers     receives the output of agents that leave
-//	prewarmer     handles prewarm requests and pulls their images
-//	sweep         removes containers without an attempt
-//
-// If an agent is killed, its programs keep running, and the journal describes them. The
-// agent's next process on the same boot adopts all attempts whose lease has not ended.
-//
-// The reporter keeps the newest status of each attempt until the leader has acknowledged
-// it.
+// If an agent is killed, its programs keep running, and the journal describes them. The agent's
+// next process on the same boot adopts all attempts whose lease has not ended.
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,12 +21,18 @@ import (
 	"github.com/armon/go-metrics"
 	"google.golang.org/grpc"
 
+	"ecs/agent/handover"
+	"ecs/agent/health"
 	"ecs/agent/images"
 	"ecs/agent/journal"
+	"ecs/agent/lease"
+	"ecs/agent/runner"
 	"ecs/agent/runtime"
+	"ecs/agent/session"
 	"ecs/agent/spool"
 	"ecs/agent/warm"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 const (
@@ -53,40 +43,29 @@ const (
 	// DefaultWarmMemory is the default memory budget for warm containers, if there are
 	// any, and MaxWarmCount their maximum number.
 	DefaultWarmMemory = 128 << 20
-	MaxWarmCount      = 256
+	MaxWarmCount      = warm.MaxCount
+	// DefaultHandOver is how long a node that leaves for good waits at most for other agents to
+	// fetch its output.
+	DefaultHandOver = 2 * time.Minute
 
-	// The steps of leaving, after Grace, each have a time limit. With DefaultGrace they
-	// finish before the unit's TimeoutStopSec. Ending a container may take killTimeout,
-	// and is retried if it fails.
-	endTimeout       = leaveGrace + killTimeout + 5*time.Second
-	flushTimeout     = 5 * time.Second
-	goodbyeTimeout   = 3 * time.Second
-	removeAllTimeout = 30 * time.Second
+	// firstProbeTimeout is long, because the engine may have to set up networks first.
+	firstProbeTimeout = 30 * time.Second
 )
 
 // ErrKilled, as the cause of the end of Run's context, makes Run return at once, as if
 // the process had been killed: it ends, removes and reports nothing.
 var ErrKilled = errors.New("the agent was killed")
 
-// Images provides images. It is implemented by *images.Images.
-type Images interface {
-	// Ensure makes sure that an image is present which the owner may use. Errors are
-	// *runtime.Failure where the outcome is known. It ends with ctx.
-	Ensure(context.Context, images.Request) (runtime.Image, error)
-	// Present returns the images on the engine, which placement prefers.
-	Present(context.Context) []string
-}
-
 // Config holds the settings of New. Fields without a default are required, unless they
 // are marked as optional.
 type Config struct {
 	ID                  task.NodeID
 	Name, Zone, Version string
-	Capacity            task.Capacity     // see MeasureCapacity
+	Capacity            task.Capacity     // see health.MeasureCapacity
 	Attributes          map[string]string // optional
 	OutputAddr          string            // host:port where this node's output is served
 	Runtime             runtime.Runtime
-	Images              Images
+	Images              images.Provider
 	Spool               *spool.Spool
 	// OutputAge is how long the output of finished tasks is kept at most, even if their
 	// retention is longer. Default: spool.MaxAge.
@@ -108,8 +87,8 @@ type Config struct {
 	// JournalDir is the directory of the journal, which the agent needs to adopt its
 	// containers after a restart. Empty: it removes them instead.
 	JournalDir string
-	// FilesDir is a directory for the files that callers send for tasks until they are in their
-	// containers. It is on the file system of the runtime's directory. Default: the system's
+	// FilesDir holds the files that callers send for tasks, until they are unpacked in their
+	// containers. It has to be on the file system of the runtime's directory. Default: the system's
 	// directory for temporary files.
 	FilesDir string
 	// BootID identifies the boot of the machine. Default: the kernel's id.
@@ -138,59 +117,58 @@ type Config struct {
 	Grace   time.Duration
 	Log     *slog.Logger
 	Metrics *metrics.Metrics
+
+	disks func(dirs ...string) []health.Disk // see health.Config
 }
 
 // Agent runs attempts on one node.
 type Agent struct {
 	cfg        Config
-	lease      *lease
-	reporter   *reporter
-	health     *health
-	warm       *warm.Pool
-	prewarmer  *prewarmer
-	supervisor *supervisor
-	session    *session
 	journal    *journal.Journal
-	handover   *handover
-	transfers  *transfers
-	sweepNow   chan struct{} // one slot
+	lease      *lease.Lease
+	health     *health.Monitor
+	warm       *warm.Pool
+	prewarmer  *warm.Prewarmer
+	reporter   *session.Reporter
+	runners    *runner.Factory
+	supervisor *supervisor
+	sender     *handover.Sender
+	receiver   *handover.Receiver
+	session    *session.Session
 
-	// Used by prepare:
+	// prepare reads the journal only once, however often it retries.
 	recovered bool
-	unwanted  []journal.Record
+	unwanted  []journal.Record // attempts of an earlier process that were not adopted
 }
 
 // New makes an Agent. Run starts it.
 func New(cfg Config) *Agent {
-	if cfg.OutputAge == 0 {
-		cfg.OutputAge = spool.MaxAge
-	}
-	if cfg.Grace == 0 {
-		cfg.Grace = DefaultGrace
-	}
-	if cfg.HandOver == 0 {
-		cfg.HandOver = DefaultHandOver
-	}
+	cfg.OutputAge = cmp.Or(cfg.OutputAge, spool.MaxAge)
+	cfg.Grace = cmp.Or(cfg.Grace, DefaultGrace)
+	cfg.HandOver = cmp.Or(cfg.HandOver, DefaultHandOver)
 	if cfg.Removals <= 0 {
 		cfg.Removals = DefaultRemovals
 	}
 	cfg.Log = cfg.Log.With("node", cfg.ID)
-	a := &Agent{cfg: cfg, lease: newLease(cfg.Now), reporter: newReporter(), sweepNow: make(chan struct{}, 1),
-		journal: journal.New(cfg.JournalDir, cfg.Log)}
-	a.lease.journal, a.lease.log = a.journal, cfg.Log
+	a := &Agent{cfg: cfg, journal: journal.New(cfg.JournalDir, cfg.Log), reporter: session.NewReporter()}
 	a.warm = warm.New(warm.Config{Runtime: cfg.Runtime, Count: cfg.WarmCount, Memory: cfg.WarmMemory,
 		Removals: cfg.Removals, Now: cfg.Now, Log: cfg.Log, Metrics: cfg.Metrics})
-	a.lease.pool = a.warm
-	a.prewarmer = newPrewarmer(cfg.Images, a.warm, cfg.Log)
-	a.health = newHealth(&a.cfg, a.journal)
-	a.health.removed = a.warm.Removed
-	a.supervisor = newSupervisor(&services{node: cfg.ID, outputAddr: cfg.OutputAddr, filesDir: cfg.FilesDir, engine: cfg.Runtime,
-		images: cfg.Images, warm: a.warm, spool: cfg.Spool, journal: a.journal, lease: a.lease, reporter: a.reporter, health: a.health,
-		burst:    burst{memory: cfg.Capacity.Memory / putOffPart},
-		removing: make(chan struct{}, cfg.Removals), collecting: make(chan struct{}, collectSlots), log: cfg.Log, metrics: cfg.Metrics}, a.sweepNow)
-	a.session = newSession(&a.cfg, a.lease, a.supervisor, a.reporter, a.health)
-	a.handover, a.transfers = newHandover(), newTransfers(&a.cfg)
-	a.session.prewarmer, a.session.handover, a.session.transfers = a.prewarmer, a.handover, a.transfers
+	a.prewarmer = warm.NewPrewarmer(cfg.Images, a.warm, cfg.Log)
+	a.lease = lease.New(cfg.Now, a.warm, a.journal, cfg.Log)
+	a.health = health.New(health.Config{Runtime: cfg.Runtime, Images: cfg.Images, Journal: a.journal, Dir: cfg.JournalDir,
+		Disks: cfg.disks, Unfit: cfg.Unfit, Removed: a.warm.Removed, Log: cfg.Log})
+	a.runners = runner.NewFactory(runner.Config{Node: cfg.ID, OutputAddr: cfg.OutputAddr, FilesDir: cfg.FilesDir,
+		Memory: cfg.Capacity.Memory, Removals: cfg.Removals, Runtime: cfg.Runtime, Images: cfg.Images, Warm: a.warm, Spool: cfg.Spool,
+		Journal: a.journal, Lease: a.lease, Reporter: a.reporter, Health: a.health, Log: cfg.Log, Metrics: cfg.Metrics})
+	a.supervisor = newSupervisor(a.runners, a.lease, a.reporter, a.journal, cfg.Spool, cfg.Metrics)
+	a.sender, a.receiver = handover.NewSender(cfg.Spool, cfg.Log), handover.NewReceiver(cfg.Spool, cfg.DialAgent, cfg.Log)
+	var spoolFree func() int64
+	if cfg.DialAgent != nil {
+		spoolFree = cfg.Spool.Free
+	}
+	a.session = session.New(session.Config{Controls: cfg.Controls, Dial: cfg.Dial, Now: cfg.Now, Leave: cfg.Leave, Node: a.describe,
+		SpoolFree: spoolFree, Attempts: a.supervisor, Reporter: a.reporter, Lease: a.lease, Health: a.health, Warm: a.warm,
+		Prewarmer: a.prewarmer, Sender: a.sender, Receiver: a.receiver, Log: cfg.Log, Metrics: cfg.Metrics})
 	return a
 }
 
@@ -198,7 +176,7 @@ func New(cfg Config) *Agent {
 // new attempts, lets running ones continue for Grace, ends the rest without a report (the
 // leader places them elsewhere; if only the files of an ended program are missing, its
 // result is reported without them), sends its results, gives up the lease and removes its
-// containers. With ErrForGood or a Hurry, other agents fetch this node's output before
+// containers. With ErrForGood or a Preempt, other agents fetch this node's output before
 // it gives up the lease. Each step has a time limit.
 //
 // The error lists what could not be ended or removed, or is ErrKilled.
@@ -214,16 +192,16 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	defer loops.Wait()
 	defer stop()
 	loops.Go(func() { a.supervisor.run(life) })
-	loops.Go(func() { a.lease.watch(life) })
-	loops.Go(func() { a.lease.saveChanges(life) })
+	loops.Go(func() { a.lease.Watch(life) })
+	loops.Go(func() { a.lease.SaveChanges(life) })
 	if !a.prepare(ctx) {
 		return a.died(ctx)
 	}
-	loops.Go(func() { a.health.run(life) })
-	loops.Go(func() { newDiskWatch(a.supervisor).run(life) })
+	loops.Go(func() { a.health.Run(life) })
+	loops.Go(func() { a.health.WatchDisk(life, a.supervisor) })
 	loops.Go(func() { a.warm.Run(life) })
-	loops.Go(func() { a.prewarmer.run(life) })
-	loops.Go(func() { a.transfers.run(life) })
+	loops.Go(func() { a.prewarmer.Run(life) })
+	loops.Go(func() { a.receiver.Run(life) })
 	loops.Go(func() { a.sweep(life) })
 	loops.Go(func() { a.measure(life) })
 
@@ -232,7 +210,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	offline := make(chan struct{})
 	loops.Go(func() {
 		defer close(offline)
-		a.session.run(online)
+		a.session.Run(online)
 	})
 	<-ctx.Done()
 	if err := a.died(ctx); err != nil {
@@ -242,14 +220,20 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	if errors.Is(context.Cause(ctx), ErrForGood) {
 		p.handOver = a.cfg.HandOver
 	}
-	if hurry := new(Preempt); errors.As(context.Cause(ctx), &hurry) {
-		p = p.preempted(hurry.Within, time.Now())
+	if preemption := new(Preempt); errors.As(context.Cause(ctx), &preemption) {
+		p = p.preempted(preemption.Within, time.Now())
 	}
 	if err := a.leave(life, p, hangUp, offline); err != nil {
 		return fmt.Errorf("leave: %w", err)
 	}
 	return nil
 }
+
+// PrepareRestart prepares for the end of the process without the end of Run: the next
+// process adopts everything that runs. No further program is started. It returns when no
+// start is pending, or when ctx ends. Until the process ends, the agent keeps its lease
+// and continues everything else.
+func (a *Agent) PrepareRestart(ctx context.Context) { a.runners.StopStarting(ctx) }
 
 // died stops all changes on disk if the end of ctx simulates the end of the process.
 func (a *Agent) died(ctx context.Context) error {
@@ -265,7 +249,8 @@ func (a *Agent) died(ctx context.Context) error {
 // removes all other containers: a Hello must name every attempt that runs on the node. It
 // returns false if ctx ended before.
 func (a *Agent) prepare(ctx context.Context) bool {
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	pauses := wait.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}
+	for {
 		err := a.inspect(ctx)
 		if ctx.Err() != nil && err != nil {
 			return false
@@ -277,7 +262,7 @@ func (a *Agent) prepare(ctx context.Context) bool {
 			return true
 		}
 		a.cfg.Log.Warn("not ready", "err", err)
-		sleep(ctx, pause)
+		_ = pauses.Wait(ctx)
 	}
 }
 
@@ -298,7 +283,7 @@ func (a *Agent) inspect(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("probe the engine: %w", err)
 	}
-	a.health.fit(engine)
+	a.health.SetEngine(engine)
 	if err := a.reap(ctx); err != nil {
 		return fmt.Errorf("remove containers of an earlier run: %w", err)
 	}
@@ -310,62 +295,4 @@ func (a *Agent) inspect(ctx context.Context) error {
 		a.cfg.Log.Warn("tasks on this node have no network, so v1 tasks run on other nodes", "why", engine.EgressWhy)
 	}
 	return nil
-}
-
-// leave ends attempts and containers and tells the leader.
-func (a *Agent) leave(life context.Context, p pace, hangUp func(), offline <-chan struct{}) error {
-	a.cfg.Log.Info("leaving", "grace", p.grace)
-	a.health.leave()
-	a.warm.Shut()
-	a.transfers.leave()
-	_ = a.supervisor.leave() // the supervisor stops only after life has ended
-	graceful := a.within(life, p.grace, hasEnded)
-	a.lease.stopResuming()
-	if graceful != nil {
-		_ = a.supervisor.endAllForLeaving(errLeaving)
-	}
-	ended := a.within(life, endTimeout, hasEnded)
-	flushed := a.within(life, flushTimeout, isSettled)
-	a.handOver(life, p.left(time.Now()))
-	if ended == nil {
-		// Goodbye tells the leader that all attempts have ended.
-		close(a.session.farewell)
-		farewell := time.NewTimer(goodbyeTimeout)
-		defer farewell.Stop()
-		select {
-		case <-offline:
-		case <-farewell.C:
-			a.cfg.Log.Warn("could not say goodbye: there is no session with the leader")
-		}
-	} else {
-		ended = fmt.Errorf("end every attempt: %w", ended)
-	}
-	hangUp()
-	<-offline
-	if flushed != nil {
-		a.cfg.Log.Warn("results not acknowledged", "results", a.reporter.unacknowledged())
-	}
-	removed := a.emptied(life)
-	if removed != nil {
-		removed = fmt.Errorf("remove every container: %w", removed)
-	}
-	left := a.reap(life)
-	if left != nil {
-		left = fmt.Errorf("remove the last containers: %w", left)
-	}
-	return errors.Join(ended, removed, left)
-}
-
-// emptied waits until the containers of all attempts and all warm containers are removed.
-func (a *Agent) emptied(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, removeAllTimeout)
-	defer cancel()
-	return errors.Join(a.supervisor.awaitAll(ctx, isFinished), a.warm.Emptied(ctx))
-}
-
-// within waits until cond holds for every attempt.
-func (a *Agent) within(ctx context.Context, limit time.Duration, cond func(*attempt) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	return a.supervisor.awaitAll(ctx, cond)
 }

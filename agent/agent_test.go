@@ -1,7 +1,9 @@
 package agent
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -73,7 +75,7 @@ func TestOutputStaysWhenARepeatedResultIsStale(t *testing.T) {
 		// The result was committed, but the answer was lost, so the repeated one is
 		// stale.
 		c.settings(func() { c.noAcks, c.stale = false, true })
-		c.until("a repeat", 2*resendAfter, func() bool { return c.agent.reporter.unacknowledged() == 0 })
+		c.until("a repeat", 2*resendAfter, func() bool { return c.agent.reporter.Unacknowledged() == 0 })
 		if entries, _ := c.spool.Usage(); entries != 1 {
 			t.Errorf("got %d entries in the spool, want the one that the result refers to", entries)
 		}
@@ -370,4 +372,25 @@ func TestWhatACrashLeftIsGoneBeforeTheFirstHello(t *testing.T) {
 			t.Errorf("got %q warm slots, want the report that the pool is off", got)
 		}
 	})
+}
+
+func TestImageThatVanishesOnceIsFetchedAgain(t *testing.T) {
+	for _, often := range []int{1, 2} {
+		t.Run(fmt.Sprint(often), func(t *testing.T) {
+			inBubble(t, func(c *cluster) {
+				c.connected(5 * time.Second)
+				left := often
+				c.engine.fault("create", func(context.Context) error {
+					if left--; left >= 0 {
+						return &runtime.Failure{Outcome: task.ImageNotFound, Reason: "gone", Err: runtime.ErrNoImage}
+					}
+					return nil
+				})
+				got := c.result(c.assign("t1", command("exit 0")), time.Second).result
+				if want := []task.Outcome{"", task.Exited, task.Interrupted}[often]; got.Outcome != want {
+					t.Errorf("got %s (%s), want %s", got.Outcome, got.Reason, want)
+				}
+			})
+		})
+	}
 }

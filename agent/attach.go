@@ -4,6 +4,7 @@ import (
 	"context"
 	"syscall"
 
+	"ecs/agent/files"
 	"ecs/agent/output"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
@@ -13,8 +14,8 @@ var _ output.Attempts = (*Agent)(nil)
 
 // Input writes p to the standard input of an attempt's program, and closes it if eof is
 // set. See output.Attempts.
-func (a *Agent) Input(ctx context.Context, tok task.AttemptID, p []byte, eof bool) error {
-	c, err := a.supervisor.program(tok)
+func (a *Agent) Input(ctx context.Context, id task.AttemptID, p []byte, eof bool) error {
+	c, err := a.program(id)
 	if err != nil {
 		return err
 	}
@@ -22,8 +23,8 @@ func (a *Agent) Input(ctx context.Context, tok task.AttemptID, p []byte, eof boo
 }
 
 // Resize sets the size of an attempt's terminal, if it has one.
-func (a *Agent) Resize(ctx context.Context, tok task.AttemptID, rows, cols uint16) error {
-	c, err := a.supervisor.program(tok)
+func (a *Agent) Resize(ctx context.Context, id task.AttemptID, rows, cols uint16) error {
+	c, err := a.program(id)
 	if err != nil {
 		return err
 	}
@@ -31,31 +32,35 @@ func (a *Agent) Resize(ctx context.Context, tok task.AttemptID, rows, cols uint1
 }
 
 // Signal sends a signal to an attempt's program.
-func (a *Agent) Signal(ctx context.Context, tok task.AttemptID, signal syscall.Signal) error {
-	c, err := a.supervisor.program(tok)
+func (a *Agent) Signal(ctx context.Context, id task.AttemptID, signal syscall.Signal) error {
+	c, err := a.program(id)
 	if err != nil {
 		return err
 	}
 	return c.Signal(ctx, signal)
 }
 
-// program returns the container in which the attempt's program runs, or
-// output.ErrNoAttempt.
-func (s *supervisor) program(tok task.AttemptID) (runtime.Container, error) {
-	var live *runtime.Container
-	err := s.do(func() {
-		if m := s.attempts[tok]; m != nil && !m.ended {
-			live = m.live.Load()
-		}
-	})
-	if err != nil || live == nil {
-		return nil, output.ErrNoAttempt
+// SendFiles stores the tar that an attempt waits for. See output.Attempts.
+func (a *Agent) SendFiles(ctx context.Context, id task.AttemptID, begin func() error, next func(context.Context) ([]byte, error)) error {
+	r := a.supervisor.unended(id)
+	switch {
+	case r == nil:
+		return output.ErrNoAttempt
+	case r.Arrival() == nil:
+		return files.ErrNotAwaited
 	}
-	return *live, nil
+	return r.Arrival().Receive(ctx, a.cfg.FilesDir, begin, next)
 }
 
-// programRuns records that the program runs in the runner's container.
-func (r *runner) programRuns() {
-	r.lease.bind(r.attemptID, r.container.Renew)
-	r.live.Store(&r.container)
+// MayRead implements output.Grants.
+func (a *Agent) MayRead(ctx context.Context, node string, id task.AttemptID) error {
+	return a.sender.MayRead(ctx, node, id)
+}
+
+// program returns the container in which the attempt's program runs, or output.ErrNoAttempt.
+func (a *Agent) program(id task.AttemptID) (runtime.Container, error) {
+	if r := a.supervisor.unended(id); r != nil && r.Container() != nil {
+		return r.Container(), nil
+	}
+	return nil, output.ErrNoAttempt
 }

@@ -8,6 +8,7 @@ import (
 
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -62,7 +63,7 @@ func (n *control) Session(stream rpc.Sessions_SessionServer) error {
 	welcomed := answer.GetWelcome() != nil
 	slow := c.slowWelcome
 	c.mu.Unlock()
-	sleep(stream.Context(), slow)
+	_ = wait.Sleep(stream.Context(), slow)
 	c.mu.Lock()
 	if welcomed && stream.Context().Err() == nil {
 		c.line = stream

@@ -5,17 +5,29 @@ import (
 	"testing"
 	"time"
 
+	"ecs/agent/health"
 	"ecs/internal/task"
 )
 
 const gib = 1 << 30
+
+// setFreeSpace gives the node a disk of 100 GiB, of which free returns the free bytes.
+func (c *cluster) setFreeSpace(free func() int64) { c.freeSpace.Store(&free) }
+
+// disks implements health.Config.Disks. Without setFreeSpace, no disk can be examined.
+func (c *cluster) disks(...string) []health.Disk {
+	if free := c.freeSpace.Load(); free != nil {
+		return []health.Disk{{Dir: "/d", Free: (*free)(), Size: 100 * gib}}
+	}
+	return nil
+}
 
 // onDisk runs a test on a node whose disk has 100 GiB, of which so many bytes are free.
 func onDisk(t *testing.T, free int64, test func(c *cluster)) {
 	t.Helper()
 	inBubbleAfter(t, func(c *cluster) {
 		c.engine.disk.Store(free)
-		c.agent.health.mu.disks = func(...string) []disk { return []disk{{"/d", c.engine.disk.Load(), 100 * gib}} }
+		c.setFreeSpace(c.engine.disk.Load)
 	}, func(c *cluster) {
 		c.connected(5 * time.Second)
 		test(c)
@@ -49,10 +61,7 @@ func TestAProgramIsEndedAtItsDiskLimit(t *testing.T) {
 // Others free as much as the program writes, so the free space never shrinks.
 func TestTheDiskLimitHoldsWhileOthersFreeSpace(t *testing.T) {
 	onDisk(t, 50*gib, func(c *cluster) {
-		h := c.agent.health
-		h.mu.Lock()
-		h.mu.disks = func(...string) []disk { return []disk{{"/d", 50 * gib, 100 * gib}} }
-		h.mu.Unlock()
+		c.setFreeSpace(func() int64 { return 50 * gib })
 		tok := c.assign("t", withDisk(gib, "sleep 10s;write 2000000000;sleep 1h"))
 		wantKilled(t, c.result(tok, 2*time.Minute).result, "resources.disk allows 1GiB")
 	})

@@ -16,6 +16,7 @@ import (
 	"ecs/agent/images"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // engine is a container engine in which every call can be made to hang or fail.
@@ -75,7 +76,7 @@ func (e *engine) enter(ctx context.Context, call string) error {
 	fault, takes := e.faults[call], e.takes[call]
 	e.mu.Unlock()
 	if takes > 0 {
-		sleep(ctx, takes)
+		_ = wait.Sleep(ctx, takes)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

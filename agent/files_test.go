@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"ecs/agent/files"
 	"ecs/agent/output"
 	"ecs/agent/runtime/fake"
-	"ecs/agent/upload"
 	"ecs/internal/task"
 )
 
@@ -66,7 +66,7 @@ func TestFilesAreAwaited(t *testing.T) {
 		if err := c.agent.SendFiles(c.t.Context(), tok, begun, pieces(good[:700], broken)); !errors.Is(err, broken) {
 			t.Errorf("got %v, want the sender's error", err)
 		}
-		if err := c.agent.SendFiles(c.t.Context(), tok, begun, pieces([]byte(strings.Repeat("no tar", 200)), io.EOF)); !errors.As(err, new(*upload.Refused)) {
+		if err := c.agent.SendFiles(c.t.Context(), tok, begun, pieces([]byte(strings.Repeat("no tar", 200)), io.EOF)); !errors.As(err, new(*files.Refused)) {
 			t.Errorf("got %v, want it refused", err)
 		}
 		hanging := make(chan error)
@@ -75,8 +75,8 @@ func TestFilesAreAwaited(t *testing.T) {
 		if err := c.agent.SendFiles(c.t.Context(), tok, begun, pieces(good, io.EOF)); err != nil {
 			t.Errorf("got %v, want the files taken", err)
 		}
-		if err := <-hanging; !errors.Is(err, output.ErrReplaced) {
-			t.Errorf("the sender before: got %v, want %v", err, output.ErrReplaced)
+		if err := <-hanging; !errors.Is(err, files.ErrReplaced) {
+			t.Errorf("the sender before: got %v, want %v", err, files.ErrReplaced)
 		}
 		if got := c.result(tok, 5*time.Second).result; got.Outcome != task.Exited || string(got.Stdout.Head) != "text" {
 			t.Errorf("got %+v with %q", got, got.Stdout.Head)
@@ -101,8 +101,8 @@ func TestFilesThatDoNotCome(t *testing.T) {
 		if err := c.agent.SendFiles(c.t.Context(), partly, begun, pieces(tarOf(t, "text")[:700], errors.New("10.0.0.1 is gone"))); err == nil {
 			t.Error("a part of a tar was accepted")
 		}
-		if err := c.agent.SendFiles(c.t.Context(), other, begun, nil); !errors.Is(err, output.ErrNotAwaited) {
-			t.Errorf("got %v, want %v", err, output.ErrNotAwaited)
+		if err := c.agent.SendFiles(c.t.Context(), other, begun, nil); !errors.Is(err, files.ErrNotAwaited) {
+			t.Errorf("got %v, want %v", err, files.ErrNotAwaited)
 		}
 		if err := c.agent.SendFiles(c.t.Context(), task.AttemptID{Task: "none"}, begun, nil); !errors.Is(err, output.ErrNoAttempt) {
 			t.Errorf("got %v, want %v", err, output.ErrNoAttempt)
@@ -154,14 +154,14 @@ func TestAnAttemptWithoutRoomIsGivenUp(t *testing.T) {
 		once, often := c.assign("t1", awaiting("exit 0")), c.assign("t2", awaiting("exit 0"))
 		time.Sleep(time.Second)
 		send := func(tok task.AttemptID) error {
-			return c.agent.SendFiles(c.t.Context(), tok, func() error { return nil }, pieces(nil, upload.ErrNoRoom))
+			return c.agent.SendFiles(c.t.Context(), tok, func() error { return nil }, pieces(nil, files.ErrDiskFull))
 		}
 		began := time.Now()
-		for err := send(once); errors.Is(err, upload.ErrNoRoom) && time.Since(began) < time.Hour; err = send(often) {
+		for err := send(once); errors.Is(err, files.ErrDiskFull) && time.Since(began) < time.Hour; err = send(often) {
 			time.Sleep(10 * time.Second)
 		}
-		if took := time.Since(began); took < roomTimeout || took > 2*roomTimeout {
-			t.Errorf("the attempt waited for %s, want about %s", took, roomTimeout)
+		if took := time.Since(began); took < diskFullTimeout || took > 2*diskFullTimeout {
+			t.Errorf("the attempt waited for %s, want about %s", took, diskFullTimeout)
 		}
 		for _, tok := range []task.AttemptID{once, often} {
 			if got := c.result(tok, time.Minute).result; got.Outcome != task.Interrupted || !strings.Contains(got.Reason, "no room") {

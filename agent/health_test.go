@@ -71,7 +71,7 @@ func TestAnInterruptedAttemptTriggersAProbe(t *testing.T) {
 	})
 }
 
-func TestAnInterruptedAttemptDoesNotPreemptionASlowEngine(t *testing.T) {
+func TestAnInterruptedAttemptDoesNotProbeASlowEngineEarly(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		c.connected(5 * time.Second)
 		c.engine.hang("probe")
@@ -110,16 +110,11 @@ func TestNewImagesAreTold(t *testing.T) {
 	})
 }
 
-func TestANodeWithAFullDiskIsUnfitUntilThereIsRoom(t *testing.T) {
+func TestANodeWithAFullDiskIsUnfitUntilThereIsSpace(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		c.connected(5 * time.Second)
 		last := func() string { return c.beats[len(c.beats)-1].GetUnfit() }
-		free := func(bytes int64) {
-			h := c.agent.health
-			h.mu.Lock()
-			defer h.mu.Unlock()
-			h.mu.disks = func(...string) []disk { return []disk{{"/d", bytes, 100 << 30}} }
-		}
+		free := func(bytes int64) { c.setFreeSpace(func() int64 { return bytes }) }
 		free(1 << 20)
 		c.until("the report", probeEvery+time.Second, func() bool { return strings.Contains(last(), "/d is nearly full") })
 		free(50 << 30)

@@ -38,11 +38,12 @@ type cluster struct {
 	agent   *Agent
 	servers map[string]*grpc.Server
 
-	skew   atomic.Int64 // how far the lease's clock is ahead of the test's
-	cancel context.CancelFunc
-	kill   context.CancelCauseFunc
-	ended  chan struct{}
-	err    error
+	skew      atomic.Int64 // how far the lease's clock is ahead of the test's
+	freeSpace atomic.Pointer[func() int64]
+	cancel    context.CancelFunc
+	kill      context.CancelCauseFunc
+	ended     chan struct{}
+	err       error
 
 	mu        sync.Mutex
 	leader    string // "c1", ...; "" while there is none
@@ -129,7 +130,7 @@ func newCluster(t *testing.T, dir string, options ...func(*Config)) *cluster {
 				grpc.WithContextDialer(c.net.Host("a1").DialFunc()))
 		},
 		Now: func() time.Duration { return time.Since(start) + time.Duration(c.skew.Load()) },
-		Log: telemetry.NewLogger(testWriter{t}, -4), Metrics: telemetry.Discard()}
+		Log: telemetry.NewLogger(testWriter{t}, -4), Metrics: telemetry.Discard(), disks: c.disks}
 	for _, o := range options {
 		o(&cfg)
 	}

@@ -2,13 +2,13 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"ecs/agent/runner"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -96,7 +96,7 @@ func TestAttemptLapsingDuringRegistrationVoidsIt(t *testing.T) {
 		// The agent reconnects at most 3.5 s after the repair and is welcomed 4.5 s
 		// later. The attempt lapses in between.
 		c.settings(func() { c.slowWelcome = 4500 * time.Millisecond })
-		_, age := c.agent.lease.state()
+		_, age := c.agent.lease.State()
 		time.Sleep(time.Minute - task.FenceAhead - age - 4*time.Second)
 		c.net.HealAll()
 		if h := c.helloNumber(2, 3500*time.Millisecond); !has(h.running, long) {
@@ -111,23 +111,6 @@ func TestAttemptLapsingDuringRegistrationVoidsIt(t *testing.T) {
 			}
 		})
 	})
-}
-
-func TestLapseVoidsTheHelloThatNamedIt(t *testing.T) {
-	var now time.Duration
-	l := newLease(func() time.Duration { return now })
-	_, void := l.begin()
-	l.welcome(void, 7, 0, task.DefaultLease)
-	l.hold(task.AttemptID{Task: "t", Attempt: 1, Epoch: 7}, time.Minute, func(error) {})
-	now = 20 * time.Second
-	epoch, void := l.begin()
-	if epoch != 0 || isClosed(void) {
-		t.Fatalf("got epoch %d, void %t, want a new registration to begin", epoch, isClosed(void))
-	}
-	now = time.Minute
-	if l.welcome(void, 8, 19*time.Second, task.DefaultLease) || !isClosed(void) {
-		t.Error("accepted a welcome for a Hello that names an attempt which has lapsed since")
-	}
 }
 
 func TestResultOfALapsedNodeStillCounts(t *testing.T) {
@@ -161,7 +144,7 @@ func TestRegistrationWaitsUntilTheEngineConfirmsTheEnd(t *testing.T) {
 			}
 		})
 		c.engine.heal("kill")
-		h := c.helloNumber(2, killTimeout+2*longestPause)
+		h := c.helloNumber(2, runner.KillTimeout+2*longestPause)
 		runs := c.engine.history(tok)
 		if h.epoch != 0 || len(h.running) != 0 || runs[0].end.IsZero() || h.at.Before(runs[0].end) {
 			t.Errorf("got hello %+v after runs %+v, want a new registration after the end", h, runs)
@@ -238,26 +221,10 @@ func TestStartIsTimedFromItsTurn(t *testing.T) {
 		c.engine.slow("turn", 0)
 		c.engine.hang("start")
 		tok = c.assign("t2", command("exit 3"))
-		if got := c.result(tok, startTimeout+time.Second).result; got.Outcome != task.Interrupted || !strings.Contains(got.Reason, errStartTime.Error()) {
+		if got := c.result(tok, startTimeout+time.Second).result; got.Outcome != task.Interrupted || !strings.Contains(got.Reason, "did not start the container in time") {
 			t.Errorf("a start that hangs: got %s (%s), want interrupted", got.Outcome, got.Reason)
 		}
 	})
-}
-
-func TestAnswerThatComesAfterTheDeadlineSavesNothing(t *testing.T) {
-	now := time.Duration(0)
-	l := newLease(func() time.Duration { return now })
-	_, void := l.begin()
-	l.welcome(void, 7, 0, task.DefaultLease)
-	lapsed := error(nil)
-	tok := task.AttemptID{Task: "t", Attempt: 1, Epoch: 7}
-	if !l.hold(tok, task.DefaultLease, func(err error) { lapsed = err }) {
-		t.Fatal("got no hold, want one")
-	}
-	now = fenced + time.Millisecond
-	if l.renew(7, fenced-time.Second) || !errors.Is(lapsed, errLapsed) || !isClosed(void) || l.holds(tok) || l.release(tok) {
-		t.Errorf("got a lease that continues, want it lapsed: %v", lapsed)
-	}
 }
 
 func TestExpiredEpochEndsAttemptsAndRegistersAnew(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"ecs/internal/task"
 )
 
 func TestLeavingNodeFinishesWhatItCanAndSaysGoodbye(t *testing.T) {
@@ -79,7 +81,7 @@ func TestNoGoodbyeWhileAProgramMayRun(t *testing.T) {
 			}
 		})
 		c.engine.heal("remove")
-		if _, err := c.engine.Reap(t.Context(), c.agent.supervisor.claims.has); err != nil {
+		if _, err := c.engine.Reap(t.Context(), c.agent.supervisor.claims); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -136,7 +138,7 @@ func TestResultsAreHandedOverBeforeGoodbye(t *testing.T) {
 		c.settings(func() { c.noAcks = false })
 		<-c.ended
 		c.seen(func() {
-			if n := c.agent.reporter.unacknowledged(); n != 0 || c.goodbye.IsZero() {
+			if n := c.agent.reporter.Unacknowledged(); n != 0 || c.goodbye.IsZero() {
 				t.Errorf("got %d results not acknowledged, goodbye %s, want none and one", n, c.goodbye)
 			}
 		})
@@ -158,7 +160,11 @@ func TestAgentThatNeverFoundItsEngineEnds(t *testing.T) {
 // leader which tasks to run elsewhere, even if nobody fetches its output.
 func TestAPreemptedNodeSaysGoodbyeInTime(t *testing.T) {
 	inBubble(t, func(c *cluster) {
-		finished(t, c.spool, takeOf("old", "", nil), bytesOf(100_000, 1)) // output to hand over
+		old := c.spool.Create(task.AttemptID{Task: "old", Attempt: 1, Epoch: 3}, 16<<20) // output to hand over
+		if _, err := old.Stdout().Write(make([]byte, 100_000)); err != nil {
+			t.Fatal(err)
+		}
+		old.Finish()
 		brief := c.assign("brief", command("sleep 9s;exit 6"))
 		endless := c.assign("endless", command("sleep 1h"))
 		time.Sleep(time.Second)

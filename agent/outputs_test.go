@@ -175,7 +175,7 @@ func TestLeavingWhileItCollectsCostsOnlyTheFiles(t *testing.T) {
 			t.Errorf("got %v, want a clean end", c.err)
 		}
 		for i, tok := range toks {
-			c.lostFor(c.result(tok, time.Second).result, i, errLeaving.Error())
+			c.lostFor(c.result(tok, time.Second).result, i, "the node is leaving")
 		}
 		if n := c.results(endless); n != 0 {
 			t.Errorf("got %d results of a program that was still running, want none", n)
@@ -216,7 +216,7 @@ func TestAFewCollectAtOnce(t *testing.T) {
 		for _, tok := range toks {
 			got := c.result(tok, 2*collectTimeout+10*time.Second)
 			took = append(took, got.timings.Output.Round(time.Second))
-			if got.result.Outputs.Lost == errCollectTurn.Error() {
+			if got.result.Outputs.Lost == "the node was busy collecting the files of other tasks" {
 				busy++
 			}
 		}

@@ -141,7 +141,7 @@ func TestAgentKilledInAnyPhaseGivesOneResult(t *testing.T) {
 				if runs := engine.History(); len(runs) != 1 || runs[0].EndedAt.Sub(runs[0].StartedAt) != runFor {
 					t.Errorf("got runs %+v, want one of %s", runs, runFor)
 				}
-				if n := c.agent.reporter.unacknowledged(); n != 0 {
+				if n := c.agent.reporter.Unacknowledged(); n != 0 {
 					t.Errorf("got %d results not acknowledged, want none", n)
 				}
 			})

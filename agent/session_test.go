@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/agent/chans"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -25,7 +26,7 @@ func TestResumedSessionKeepsAttemptsAndRepeatsResults(t *testing.T) {
 		if took := h.at.Sub(elected); took > silence+task.Heartbeat+time.Second {
 			t.Errorf("got the new leader found after %s, want within a second of the silence", took)
 		}
-		c.until("the repeat", time.Second, func() bool { return c.agent.reporter.unacknowledged() == 0 })
+		c.until("the repeat", time.Second, func() bool { return c.agent.reporter.Unacknowledged() == 0 })
 		if n := c.results(ended); n < 2 {
 			t.Errorf("got the result %d times, want it repeated", n)
 		}
@@ -130,7 +131,7 @@ func TestWaitsUntilControlNodesAreKnown(t *testing.T) {
 	}, func(cfg *Config) {
 		known = make(chan struct{}) // has to be made within synctest
 		cfg.Controls = func() ([]string, <-chan struct{}) {
-			if isClosed(known) && appear {
+			if chans.IsClosed(known) && appear {
 				return []string{"c1:7448"}, nil
 			}
 			return nil, known

@@ -2,11 +2,23 @@ package agent
 
 import (
 	"context"
+	"maps"
+	"strconv"
 	"time"
+
+	"github.com/armon/go-metrics"
+
+	"ecs/agent/handover"
+	"ecs/agent/health"
+	"ecs/agent/warm"
+	"ecs/internal/task"
 )
 
 // measureEvery is the interval at which gauges are set.
 const measureEvery = 10 * time.Second
+
+// Handover is the progress of moving a leaving node's output to other agents.
+type Handover = handover.Progress
 
 // Status is an Agent's state, for people and for health checks.
 type Status struct {
@@ -26,16 +38,18 @@ type Status struct {
 // Status can be called at any time and from any goroutine. Before and after Run it
 // reports no attempts.
 func (a *Agent) Status() Status {
-	s := Status{Unreported: a.reporter.unacknowledged()}
-	s.Epoch, s.Contact = a.lease.state()
-	if l := a.session.current.Load(); l != nil {
-		s.Connected, s.Leader, s.Term = true, l.addr, l.term
-	}
-	s.Running, s.Removing = int(a.supervisor.running.Load()), int(a.supervisor.removals.Load())
-	p := a.health.state()
-	s.Handover = a.handover.status()
-	s.Unfit, s.Images = p.unfit, len(p.images)
+	s := Status{Unreported: a.reporter.Unacknowledged()}
+	s.Epoch, s.Contact = a.lease.State()
+	s.Leader, s.Term, s.Connected = a.session.Leader()
+	s.Running, s.Removing = a.supervisor.Running(), int(a.supervisor.removals.Load())
+	p := a.health.State()
+	s.Handover = a.sender.Progress()
+	s.Unfit, s.Images = p.Unfit, len(p.Images)
 	return s
+}
+
+func gauge[N int | int64](m *metrics.Metrics, name string, value N) {
+	m.SetGauge([]string{"agent", name}, float32(value))
 }
 
 // measure sets gauges until ctx ends.
@@ -48,9 +62,9 @@ func (a *Agent) measure(ctx context.Context) {
 		if s.Unfit != "" {
 			unfit = 1
 		}
-		gauge(a.cfg.Metrics, metricUnfit, unfit)
-		gauge(a.cfg.Metrics, metricUnreported, s.Unreported)
-		gauge(a.cfg.Metrics, metricContactAge, s.Contact.Milliseconds())
+		gauge(a.cfg.Metrics, "unfit", unfit)
+		gauge(a.cfg.Metrics, "results_unreported", s.Unreported)
+		gauge(a.cfg.Metrics, "contact_age_ms", s.Contact.Milliseconds())
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -58,3 +72,41 @@ func (a *Agent) measure(ctx context.Context) {
 		}
 	}
 }
+
+// describe describes this node for its registration.
+func (a *Agent) describe() *task.Node {
+	engine, now := a.health.Engine(), a.health.State()
+	attributes := map[string]string{}
+	maps.Copy(attributes, a.cfg.Attributes)
+	if engine.Egress {
+		attributes[task.AttributeEgress] = "true"
+	} else if engine.EgressWhy != "" {
+		attributes[task.AttributeEgressWhy] = engine.EgressWhy
+	}
+	if engine.GVisor {
+		attributes[task.AttributeGVisor] = "true"
+	} else if engine.GVisorWhy != "" {
+		attributes[task.AttributeGVisorWhy] = engine.GVisorWhy
+	}
+	if engine.Direct != "" {
+		attributes[task.AttributeDirect] = engine.Direct
+	} else if engine.DirectWhy != "" {
+		attributes[task.AttributeDirectWhy] = engine.DirectWhy
+	}
+	attributes[task.AttributeWarmSlots] = strconv.Itoa(warm.Slots(a.cfg.WarmCount, a.cfg.WarmMemory))
+	gossip := ""
+	if a.cfg.GossipAddr != nil {
+		gossip = a.cfg.GossipAddr()
+	}
+	return &task.Node{GossipAddr: gossip, ID: a.cfg.ID, Name: a.cfg.Name, Zone: a.cfg.Zone, Version: a.cfg.Version,
+		Capacity: a.cfg.Capacity, Attributes: attributes, OutputAddr: a.cfg.OutputAddr,
+		Engine: engine.Description, Unfit: now.Unfit}
+}
+
+// MeasureCapacity is health.MeasureCapacity.
+func MeasureCapacity(reserve task.Capacity) (task.Capacity, error) {
+	return health.MeasureCapacity(reserve)
+}
+
+// MeasurePids is health.MeasurePids.
+func MeasurePids() int64 { return health.MeasurePids() }

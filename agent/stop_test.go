@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/agent/runner"
 	"ecs/agent/runtime/fake"
 	"ecs/internal/task"
 )
@@ -109,7 +110,7 @@ func TestLeavingNodeSendsStopSignals(t *testing.T) {
 		if c.err != nil {
 			t.Errorf("got %v, want a clean end", c.err)
 		}
-		for tok, want := range map[task.AttemptID]time.Duration{saves: 2 * time.Second, ignores: leaveGrace, none: 0, stopping: leaveGrace} {
+		for tok, want := range map[task.AttemptID]time.Duration{saves: 2 * time.Second, ignores: runner.LeaveGrace, none: 0, stopping: runner.LeaveGrace} {
 			took := c.engine.history(tok)[0].end.Sub(began) - DefaultGrace
 			if took < want || took > want+time.Second {
 				t.Errorf("%s: got its end %s after the node's grace, want %s", tok.Task, took, want)

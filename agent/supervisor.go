@@ -9,6 +9,13 @@ import (
 
 	"github.com/armon/go-metrics"
 
+	"ecs/agent/chans"
+	"ecs/agent/health"
+	"ecs/agent/journal"
+	"ecs/agent/lease"
+	"ecs/agent/runner"
+	"ecs/agent/session"
+	"ecs/agent/spool"
 	"ecs/internal/task"
 )
 
@@ -16,14 +23,20 @@ import (
 var errStopped = errors.New("the supervisor has stopped")
 
 // supervisor manages the attempts of this node: it starts a runner for each and waits for
-// all of them. Its fields belong to the goroutine of run. Its methods pass a function to
+// all of them. Its state belongs to the goroutine of run. Its methods pass a function to
 // that goroutine and wait until it is done.
 type supervisor struct {
-	*services
-	calls   chan func()
-	stopped chan struct{}
-	claims  *claims
-	sweep   chan<- struct{}
+	factory  *runner.Factory
+	lease    *lease.Lease
+	reporter *session.Reporter
+	journal  *journal.Journal
+	spool    *spool.Spool
+	metrics  *metrics.Metrics
+
+	calls     chan func()
+	stopped   chan struct{}
+	leftovers chan struct{} // one slot: a runner has left a container to the sweeper
+	claimed   sync.Map      // the IDs of the attempts that have a container, or may get one
 
 	base     context.Context
 	attempts map[task.AttemptID]*attempt
@@ -39,7 +52,9 @@ type supervisor struct {
 
 // attempt is one attempt that belongs to this node.
 type attempt struct {
-	*runner
+	*runner.Runner
+	id       task.AttemptID
+	spec     *task.Spec
 	ended    bool // its program and container have ended
 	reported bool // it has ended with a result, which the reporter has
 	acked    bool // the leader has acknowledged the result
@@ -53,9 +68,10 @@ type waiter struct {
 	done  chan struct{}
 }
 
-func newSupervisor(k *services, sweep chan<- struct{}) *supervisor {
-	return &supervisor{services: k, calls: make(chan func()), stopped: make(chan struct{}),
-		claims: newClaims(), sweep: sweep, attempts: map[task.AttemptID]*attempt{}, recent: newRecent()}
+func newSupervisor(f *runner.Factory, l *lease.Lease, r *session.Reporter, j *journal.Journal, sp *spool.Spool, m *metrics.Metrics) *supervisor {
+	return &supervisor{factory: f, lease: l, reporter: r, journal: j, spool: sp, metrics: m,
+		calls: make(chan func()), stopped: make(chan struct{}), leftovers: make(chan struct{}, 1),
+		attempts: map[task.AttemptID]*attempt{}, recent: newRecent()}
 }
 
 // run handles calls until ctx has ended and then all runners have. Runners use ctx: what
@@ -104,8 +120,8 @@ func (s *supervisor) checkWaiters() {
 	}
 	s.running.Store(int64(running))
 	s.removals.Store(int64(removing))
-	gauge(s.metrics, metricRunning, running)
-	gauge(s.metrics, metricRemoving, removing)
+	gauge(s.metrics, "attempts_running", running)
+	gauge(s.metrics, "removals_pending", removing)
 	waiting := s.waiters[:0]
 	for _, w := range s.waiters {
 		if w.holds() {
@@ -136,59 +152,55 @@ func (s *supervisor) await(ctx context.Context, holds func() bool) error {
 	}
 }
 
-// assign starts an attempt, unless it is known, the node is leaving, or the attempt does
+// Assign starts an attempt, unless it is known, the node is leaving, or the attempt does
 // not belong to the current epoch.
-func (s *supervisor) assign(o order) error {
+func (s *supervisor) Assign(a runner.Assignment) error {
 	return s.do(func() {
-		if s.leaving || s.attempts[o.attemptID] != nil || s.recent.has(o.attemptID) {
+		if s.leaving || s.attempts[a.ID] != nil || s.recent.has(a.ID) {
 			return
 		}
-		r := newRunner(s.services, s.base, o)
-		if !s.lease.hold(o.attemptID, o.spec.Lease, r.abandon) {
-			r.abandon(nil)
-			r.log.Warn("ignored an attempt of another epoch", "epoch", o.attemptID.Epoch)
+		r := s.factory.New(s.base, a)
+		if !s.lease.Hold(a.ID, a.Spec.Lease, r.Abandon) {
+			r.Abandon(nil)
+			r.Log().Warn("ignored an attempt of another epoch", "epoch", a.ID.Epoch)
 			return
 		}
-		r.log.Info("attempt started", "image", o.spec.Image)
-		s.launch(&attempt{runner: r})
+		r.Log().Info("attempt started", "image", a.Spec.Image)
+		s.launch(&attempt{Runner: r, id: a.ID, spec: &a.Spec})
 	})
 }
 
 // launch starts a runner whose attempt is under the lease.
 func (s *supervisor) launch(m *attempt) {
-	s.attempts[m.attemptID] = m
-	s.claims.add(m.attemptID)
+	s.attempts[m.id] = m
+	s.claimed.Store(m.id, true)
 	s.live++
 	s.runners.Go(func() {
-		m.run(func(result *task.Result) { _ = s.do(func() { s.ended(m, result) }) })
-		_ = s.do(func() { s.done(m) })
+		leftover := m.Run(func(result *task.Result, spooled bool) { _ = s.do(func() { s.ended(m, result, spooled) }) })
+		_ = s.do(func() { s.done(m, leftover) })
 	})
 }
 
-func (s *supervisor) ended(m *attempt, result *task.Result) {
-	m.ended, m.reported = true, result != nil
-	// If the program will be run again, the task's record does not contain this attempt's
-	// output, so clients that follow it read it here.
-	again := m.reported && m.spec.ProgramRetries > 0 && m.spec.ProgramFailed(result)
-	m.spooled = m.reported && (again || !m.entry.InHead())
+func (s *supervisor) ended(m *attempt, result *task.Result, spooled bool) {
+	m.ended, m.reported, m.spooled = true, result != nil, spooled
 	outcome := "abandoned"
 	if result != nil {
 		outcome = string(result.Outcome)
 	} else {
-		s.reporter.acknowledge(m.attemptID, true) // removes the report that it runs, if there is one
+		s.reporter.Acknowledge(m.id, true) // removes the report that it runs, if there is one
 	}
-	if errors.Is(context.Cause(m.life), errLapsed) {
-		count(s.metrics, metricLapsed, 1)
+	if errors.Is(m.Abandoned(), lease.ErrLapsed) {
+		s.metrics.IncrCounter([]string{"agent", "leases_lapsed"}, 1)
 	}
-	s.metrics.IncrCounterWithLabels([]string{"agent", metricEnded}, 1, []metrics.Label{{Name: "outcome", Value: outcome}})
+	s.metrics.IncrCounterWithLabels([]string{"agent", "attempts_ended"}, 1, []metrics.Label{{Name: "outcome", Value: outcome}})
 }
 
-func (s *supervisor) done(m *attempt) {
+func (s *supervisor) done(m *attempt, leftover bool) {
 	m.done = true
 	s.live--
-	s.claims.drop(m.attemptID)
-	if m.maybeLeft {
-		notify(s.sweep)
+	s.claimed.Delete(m.id)
+	if leftover {
+		chans.Notify(s.leftovers)
 	}
 	s.forgetIfDone(m)
 }
@@ -196,65 +208,52 @@ func (s *supervisor) done(m *attempt) {
 // forgetIfDone removes an attempt for which nothing is left to do.
 func (s *supervisor) forgetIfDone(m *attempt) {
 	if m.reported && m.acked {
-		s.journal.Remove(m.attemptID)
+		s.journal.Remove(m.id)
 		if !m.spooled {
-			s.spool.Release(m.attemptID)
+			s.spool.Release(m.id)
 		}
 	}
 	if m.done && (m.acked || !m.reported) {
-		delete(s.attempts, m.attemptID)
-		s.recent.add(m.attemptID)
+		delete(s.attempts, m.id)
+		s.recent.add(m.id)
 	}
 }
 
-// stop ends an attempt as the leader requests. grace is that of the request, or zero.
-func (s *supervisor) stop(tok task.AttemptID, why *stopped, grace time.Duration) error {
+// Stop implements session.Attempts.
+func (s *supervisor) Stop(id task.AttemptID, why *runner.Stopped, grace time.Duration) error {
 	return s.do(func() {
-		if m := s.attempts[tok]; m != nil {
-			m.askToEnd(why, m.spec.Timeouts.AfterStop(grace))
+		if m := s.attempts[id]; m != nil {
+			m.Stop(why, m.spec.Timeouts.AfterStop(grace))
 		}
 	})
 }
 
-// answered handles the leader's answer to a status: final if the status was an attempt's
-// end, stale if the task does not wait for the attempt any more.
-func (s *supervisor) answered(tok task.AttemptID, final, stale bool) error {
+// Answered implements session.Attempts.
+func (s *supervisor) Answered(id task.AttemptID, final, stale bool) error {
 	return s.do(func() {
-		s.reporter.acknowledge(tok, final || stale)
-		m := s.attempts[tok]
+		s.reporter.Acknowledge(id, final || stale)
+		m := s.attempts[id]
 		switch {
 		case m == nil:
 		case m.reported && (final || stale):
 			m.acked = true
 			s.forgetIfDone(m)
 		case stale:
-			m.abandon(errForgotten)
+			m.Abandon(lease.ErrForgotten)
 		}
 	})
 }
 
-// forget ends attempts that the leader does not want any more.
-func (s *supervisor) forget(attemptIDs []task.AttemptID) error {
-	for _, tok := range attemptIDs {
-		if err := s.answered(tok, false, true); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// runningAttempts returns the attempts that run, and those whose result the leader has
-// not acknowledged. With sure set, it first waits until all abandoned attempts have
-// ended.
-func (s *supervisor) runningAttempts(ctx context.Context, sure bool) (running []task.AttemptID, err error) {
+// Unsettled implements session.Attempts.
+func (s *supervisor) Unsettled(ctx context.Context, awaitAbandoned bool) (running []task.AttemptID, err error) {
 	err = s.await(ctx, func() bool {
 		running = running[:0]
-		for tok, m := range s.attempts {
-			switch abandoned := !m.ended && m.life.Err() != nil; {
-			case abandoned && sure:
+		for id, m := range s.attempts {
+			switch abandoned := !m.ended && m.Abandoned() != nil; {
+			case abandoned && awaitAbandoned:
 				return false
 			case !m.ended && !abandoned, m.reported && !m.acked:
-				running = append(running, tok)
+				running = append(running, id)
 			}
 		}
 		return true
@@ -262,15 +261,50 @@ func (s *supervisor) runningAttempts(ctx context.Context, sure bool) (running []
 	return running, err
 }
 
+// Running implements health.Attempts.
+func (s *supervisor) Running() int { return int(s.running.Load()) }
+
+// Programs implements health.Attempts.
+func (s *supervisor) Programs() (map[task.AttemptID]*health.Program, error) {
+	all := map[task.AttemptID]*health.Program{}
+	return all, s.do(func() {
+		for id, m := range s.attempts {
+			if m.done {
+				continue
+			}
+			kill := func(reason string) { // do fails only when nothing runs any more
+				_ = s.do(func() { m.Stop(&runner.Stopped{Outcome: task.Exited, Reason: reason}, 0) })
+			}
+			all[id] = &health.Program{Container: m.Container(), DiskLimit: m.spec.Resources.Disk, Ended: m.ended, Kill: kill, Log: m.Log()}
+		}
+	})
+}
+
+// unended returns the runner of an attempt that has not ended, or nil.
+func (s *supervisor) unended(id task.AttemptID) (r *runner.Runner) {
+	_ = s.do(func() { // do fails only when nothing runs any more
+		if m := s.attempts[id]; m != nil && !m.ended {
+			r = m.Runner
+		}
+	})
+	return r
+}
+
+// claims reports whether the attempt has a container or may get one. It does not block.
+func (s *supervisor) claims(id task.AttemptID) bool {
+	_, claimed := s.claimed.Load(id)
+	return claimed
+}
+
 // leave prevents new attempts.
 func (s *supervisor) leave() error { return s.do(func() { s.leaving = true }) }
 
-// endAllForLeaving ends all attempts that still run; see runner.endForLeaving.
-func (s *supervisor) endAllForLeaving(why error) error {
+// endAllForLeaving ends all attempts that still run; see Runner.EndForLeaving.
+func (s *supervisor) endAllForLeaving() error {
 	return s.do(func() {
 		for _, m := range s.attempts {
 			if !m.ended {
-				m.endForLeaving(why)
+				m.EndForLeaving()
 			}
 		}
 	})

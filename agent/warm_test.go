@@ -12,6 +12,7 @@ import (
 	"ecs/agent/runtime/fake"
 	"ecs/agent/warm"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // warmed gives the agent a pool of warm containers.
@@ -258,7 +259,7 @@ func (s *slowToGo) Reap(ctx context.Context, keep func(task.AttemptID) bool) (in
 func (l lingering) Remove(ctx context.Context) error {
 	l.s.most.Store(max(l.s.most.Load(), l.s.removing.Add(1)))
 	defer l.s.removing.Add(-1)
-	defer sleep(ctx, l.s.takes)
+	defer func() { _ = wait.Sleep(ctx, l.s.takes) }()
 	return l.WarmContainer.Remove(ctx)
 }
 

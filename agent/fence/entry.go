@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ecs/agent/chans"
 	"ecs/internal/cgroup"
 )
 
@@ -137,7 +138,7 @@ func (s *Server) writeFiles(all bool) error {
 			e.stale, e.written = false, boottime()
 			due = append(due, e.Entry)
 		default:
-			notify(s.stale)
+			chans.Notify(s.stale)
 		}
 	}
 	s.mu.Unlock()
@@ -235,12 +236,4 @@ func (s *Server) trouble() string {
 		}
 	}
 	return ""
-}
-
-// notify fills a channel with one slot.
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -53,6 +53,15 @@ const (
 	knownNames  = 1_000  // size of the caches of image names
 )
 
+// Provider is what the users of *Images need of it.
+type Provider interface {
+	// Ensure makes sure that an image is present which the owner may use. Errors are
+	// *runtime.Failure where the outcome is known. It ends with ctx.
+	Ensure(context.Context, Request) (runtime.Image, error)
+	// Present returns the images on the engine, which placement prefers.
+	Present(context.Context) []string
+}
+
 // Request asks for an image for a task.
 type Request struct {
 	Ref   string // as in the task; a name without a registry means the default registry

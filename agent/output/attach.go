@@ -23,13 +23,6 @@ import (
 // ErrNoAttempt is returned by Attempts if no program of the attempt runs.
 var ErrNoAttempt = errors.New("no program of this attempt runs on this node")
 
-// ErrNotAwaited is returned by Attempts.SendFiles if the attempt does not wait for files, or
-// not any more.
-var ErrNotAwaited = errors.New("the attempt does not wait for files")
-
-// ErrReplaced is returned by Attempts.SendFiles if another call for the attempt came later.
-var ErrReplaced = errors.New("another request sends the files of this task now")
-
 // Attempts gives access to running programs. Its methods return nil, ErrNoAttempt,
 // runtime.ErrNoInput if the standard input is closed or was never open, the error of ctx,
 // or any other error.
@@ -44,7 +37,7 @@ type Attempts interface {
 	Signal(ctx context.Context, tok task.AttemptID, signal syscall.Signal) error
 	// SendFiles stores the tar that an attempt waits for. It calls begin once the attempt is
 	// ready, and then next for each piece, until that returns io.EOF. It also returns
-	// ErrNotAwaited, ErrReplaced, *upload.Refused, upload.ErrNoRoom and the errors of begin and
+	// files.ErrNotAwaited, files.ErrReplaced, *files.Refused, files.ErrDiskFull and the errors of begin and
 	// next.
 	SendFiles(ctx context.Context, tok task.AttemptID, begin func() error, next func(context.Context) ([]byte, error)) error
 }

@@ -18,9 +18,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 
+	"ecs/agent/files"
 	"ecs/agent/output"
 	"ecs/agent/runtime"
-	"ecs/agent/upload"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
@@ -161,8 +161,8 @@ func TestSentFiles(t *testing.T) {
 	if got := send(task.AttemptID{}); got != codes.NotFound {
 		t.Errorf("another attempt: got %v", got)
 	}
-	for err, want := range map[error]codes.Code{output.ErrNotAwaited: codes.FailedPrecondition, output.ErrReplaced: codes.Aborted,
-		&upload.Refused{Reason: "bad"}: codes.InvalidArgument, upload.ErrNoRoom: codes.ResourceExhausted} {
+	for err, want := range map[error]codes.Code{files.ErrNotAwaited: codes.FailedPrecondition, files.ErrReplaced: codes.Aborted,
+		&files.Refused{Reason: "bad"}: codes.InvalidArgument, files.ErrDiskFull: codes.ResourceExhausted} {
 		if p.fails = err; send(tok) != want {
 			t.Errorf("%v: want %v", err, want)
 		}

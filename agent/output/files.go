@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"ecs/agent/upload"
+	"ecs/agent/files"
 	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -28,18 +28,18 @@ func (s *AttachServer) SendFiles(stream grpc.ClientStreamingServer[ecsv1.FilesPi
 	begin := func() error { return stream.SendHeader(metadata.MD{}) }
 	ctx := stream.Context()
 	err = s.attempts.SendFiles(ctx, wire.ToAttemptID(first.GetToken()), begin, pieces(ctx, stream))
-	var refused *upload.Refused
+	var refused *files.Refused
 	switch {
 	case err == nil:
 		return stream.SendAndClose(&ecsv1.FilesStored{})
-	case errors.Is(err, ErrNotAwaited):
+	case errors.Is(err, files.ErrNotAwaited):
 		return status.Error(codes.FailedPrecondition, err.Error())
-	case errors.Is(err, ErrReplaced):
+	case errors.Is(err, files.ErrReplaced):
 		return status.Error(codes.Aborted, err.Error())
 	case errors.As(err, &refused):
 		return status.Error(codes.InvalidArgument, refused.Reason)
-	case errors.Is(err, upload.ErrNoRoom):
-		return status.Error(codes.ResourceExhausted, upload.ErrNoRoom.Error())
+	case errors.Is(err, files.ErrDiskFull):
+		return status.Error(codes.ResourceExhausted, files.ErrDiskFull.Error())
 	}
 	return answer(err)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/armon/go-metrics"
 
+	"ecs/agent/chans"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
 )
@@ -127,7 +128,7 @@ func (p *Pool) startOne(life context.Context, shape task.Shape) {
 	p.watchers.Go(func() {
 		select {
 		case <-c.Gone():
-			notify(p.wake)
+			chans.Notify(p.wake)
 		case <-life.Done():
 		}
 	})

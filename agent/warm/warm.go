@@ -17,6 +17,7 @@ import (
 
 	"github.com/armon/go-metrics"
 
+	"ecs/agent/chans"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
 )
@@ -47,6 +48,9 @@ const (
 	firstPause = time.Second
 	mostPause  = time.Minute
 )
+
+// MaxCount is the most warm containers that a node may have.
+const MaxCount = 256
 
 // Results of Take. All except Hit are reasons why there was no warm container.
 const (
@@ -135,7 +139,7 @@ func (p *Pool) take(spec *task.Spec, image string) (runtime.WarmContainer, strin
 	if p.mu.drained || p.mu.shut {
 		return nil, Draining
 	}
-	defer notify(p.wake)
+	defer chans.Notify(p.wake)
 	p.mu.version++
 	s, why := p.mu.shapes[shape], Empty
 	if s == nil {
@@ -172,7 +176,7 @@ func (p *Pool) Drop(c runtime.WarmContainer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.unwanted = append(p.mu.unwanted, c)
-	notify(p.wake)
+	chans.Notify(p.wake)
 }
 
 // Return returns an unused container that was taken for the spec, for another task. If it
@@ -190,7 +194,7 @@ func (p *Pool) Return(c runtime.WarmContainer, spec *task.Spec, image string) bo
 	b.renew(p.mu.lease)
 	s.ready = append(s.ready, b)
 	p.mu.version++
-	notify(p.wake)
+	chans.Notify(p.wake)
 	return true
 }
 
@@ -232,7 +236,7 @@ func (p *Pool) Prewarm(prewarms []PrewarmRequest) {
 			p.mu.version++
 		}
 	}
-	notify(p.wake)
+	chans.Notify(p.wake)
 }
 
 // Preempt marks the start of an urgent attempt: starting a warm container now would take
@@ -245,7 +249,7 @@ func (p *Pool) Preempt() (calm func()) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.mu.urgent--; p.mu.urgent == 0 {
-			notify(p.wake)
+			chans.Notify(p.wake)
 		}
 	})
 }
@@ -255,7 +259,7 @@ func (p *Pool) Extend(end time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mu.lease == 0 {
-		notify(p.wake)
+		chans.Notify(p.wake)
 	}
 	p.mu.lease = max(p.mu.lease, end)
 	for _, s := range p.mu.shapes {
@@ -312,7 +316,7 @@ func (p *Pool) Emptied(ctx context.Context) error {
 	case <-p.stopped:
 	case <-ctx.Done():
 	}
-	if isClosed(p.empty) {
+	if chans.IsClosed(p.empty) {
 		return nil
 	}
 	return cmp.Or(ctx.Err(), errStopped)
@@ -353,7 +357,7 @@ func (p *Pool) clearLocked() {
 	if p.mu.abort != nil {
 		p.mu.abort()
 	}
-	notify(p.wake)
+	chans.Notify(p.wake)
 }
 
 func (p *Pool) emptyLocked(shape task.Shape, s *shapePool) {
@@ -362,23 +366,7 @@ func (p *Pool) emptyLocked(shape task.Shape, s *shapePool) {
 	}
 	delete(p.mu.shapes, shape)
 	p.mu.version++
-	notify(p.wake)
+	chans.Notify(p.wake)
 }
 
-func isGone(c runtime.WarmContainer) bool { return isClosed(c.Gone()) }
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
-func notify(slot chan<- struct{}) {
-	select {
-	case slot <- struct{}{}:
-	default:
-	}
-}
+func isGone(c runtime.WarmContainer) bool { return chans.IsClosed(c.Gone()) }

@@ -1,0 +1,208 @@
+package files
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"ecs/agent/chans"
+	"ecs/agent/runtime"
+	"ecs/internal/task"
+)
+
+const (
+	// silenceTimeout is how long an attempt waits for its files while none arrive, and
+	// arrivalTimeout how long it waits altogether.
+	silenceTimeout = time.Minute
+	arrivalTimeout = time.Hour
+	// diskFullTimeout is how long an attempt waits for disk space before it leaves the task to
+	// another node.
+	diskFullTimeout = time.Minute
+)
+
+var (
+	// ErrNotAwaited means that the attempt does not wait for files, or has stopped waiting.
+	ErrNotAwaited = errors.New("the attempt does not wait for files")
+	// ErrReplaced means that a later sender has taken over.
+	ErrReplaced = errors.New("another request sends the files of this task now")
+)
+
+// Arrival passes the files that a caller sends to the attempt that waits for them. A sender may
+// connect before the attempt is ready, and again after a broken connection. The newest sender
+// replaces the others.
+type Arrival struct {
+	ready chan struct{} // closed when the attempt is ready for its files
+	over  chan struct{} // closed when the attempt has stopped waiting
+	turn  chan struct{} // a semaphore, held by the sender whose files are being stored
+
+	mu      sync.Mutex
+	replace context.CancelCauseFunc // ends the newest sender; nil: there was none
+	heard   time.Time               // when something arrived last
+	problem string                  // why the last sender failed
+	full    time.Time               // since when every sender has failed on a full disk; zero if the last one did not
+	path    string                  // the path of the tar, once it has arrived
+}
+
+// NewArrival returns an Arrival whose attempt is not ready yet.
+func NewArrival() *Arrival {
+	return &Arrival{ready: make(chan struct{}), over: make(chan struct{}), turn: make(chan struct{}, 1)}
+}
+
+// Close ends the wait, and returns the path of the tar if it has arrived.
+func (a *Arrival) Close() string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !chans.IsClosed(a.over) {
+		close(a.over)
+	}
+	return a.path
+}
+
+// note records that something has arrived.
+func (a *Arrival) note() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.heard = time.Now()
+}
+
+// Receive stores the tar from one sender. begin is called once the attempt is ready.
+func (a *Arrival) Receive(ctx context.Context, dir string, begin func() error, next func(context.Context) ([]byte, error)) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	a.mu.Lock()
+	if a.replace != nil {
+		a.replace(ErrReplaced)
+	}
+	a.replace = cancel
+	a.mu.Unlock()
+	select {
+	case a.turn <- struct{}{}:
+		defer func() { <-a.turn }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	select {
+	case <-a.ready:
+	case <-a.over:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if chans.IsClosed(a.over) {
+		return ErrNotAwaited
+	}
+	a.note()
+	if err := begin(); err != nil {
+		return err
+	}
+	path, err := Receive(dir, &pieceReader{ctx: ctx, to: a, next: next}, InputLimits())
+	if err == nil && !a.take(path) {
+		err = errors.Join(ErrNotAwaited, os.Remove(path))
+	}
+	if err != nil && !errors.Is(err, ErrReplaced) && a.failed(err) {
+		a.Close()
+	}
+	return err
+}
+
+// failed records why a sender has failed. It returns true if the disk has been full for too long.
+func (a *Arrival) failed(err error) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.problem = problemOf(err)
+	if !errors.Is(err, ErrDiskFull) {
+		a.full = time.Time{}
+		return false
+	}
+	if a.full.IsZero() {
+		a.full = time.Now()
+	}
+	return time.Since(a.full) >= diskFullTimeout
+}
+
+// problemOf returns what the task's result says about a sender that failed. It hides errors of the
+// disk and of connections, because they contain paths and addresses of the node.
+func problemOf(err error) string {
+	if errors.As(err, new(*Refused)) {
+		return err.Error()
+	}
+	return "they came only in part"
+}
+
+// take gives the tar to the attempt. It returns false if the attempt has stopped waiting.
+func (a *Arrival) take(path string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if chans.IsClosed(a.over) {
+		return false
+	}
+	a.path = path
+	close(a.over)
+	return true
+}
+
+// pieceReader reads the pieces of a tar.
+type pieceReader struct {
+	ctx  context.Context // ends when another sender replaces this one
+	to   *Arrival
+	next func(context.Context) ([]byte, error)
+	rest []byte
+}
+
+func (s *pieceReader) Read(p []byte) (n int, err error) {
+	for len(s.rest) == 0 {
+		if s.rest, err = s.next(s.ctx); err != nil {
+			return 0, err
+		}
+		s.to.note()
+	}
+	n = copy(p, s.rest)
+	s.rest = s.rest[n:]
+	return n, nil
+}
+
+// Await admits senders, waits for the files and returns the path of their tar. It is called once.
+func (a *Arrival) Await(ctx context.Context) (path string, err error) {
+	a.note()
+	close(a.ready)
+	whole, silence := time.NewTimer(arrivalTimeout), time.NewTimer(silenceTimeout)
+	defer whole.Stop()
+	defer silence.Stop()
+	for {
+		select {
+		case <-a.over:
+			return a.end("")
+		case <-silence.C:
+			a.mu.Lock()
+			left := silenceTimeout - time.Since(a.heard)
+			a.mu.Unlock()
+			if left > 0 {
+				silence.Reset(left)
+				continue
+			}
+			return a.end(fmt.Sprintf("nothing came for %s", silenceTimeout))
+		case <-whole.C:
+			return a.end(fmt.Sprintf("they may take %s", arrivalTimeout))
+		case <-ctx.Done():
+			return a.Close(), context.Cause(ctx)
+		}
+	}
+}
+
+// end ends the wait. why is the reason if the files have not arrived.
+func (a *Arrival) end(why string) (string, error) {
+	if path := a.Close(); path != "" {
+		return path, nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.full.IsZero() {
+		return "", ErrDiskFull // the node's fault, so the attempt is repeated
+	}
+	if a.problem != "" {
+		why += "; before that: " + a.problem
+	}
+	return "", &runtime.Failure{Outcome: task.StartFailed, Reason: "the files that the task waits for did not arrive: " + why}
+}

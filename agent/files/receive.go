@@ -1,0 +1,206 @@
+package files
+
+import (
+	"archive/tar"
+	"bufio"
+	"cmp"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/task"
+)
+
+const (
+	// spare is what has to stay free on the disk, besides the room for the unpacked files.
+	spare = 1 << 30
+	// lookEvery is after how many bytes the free space is checked.
+	lookEvery = 64 << 20
+	// small is the size up to which a tar needs no spare room: a node that takes tasks has that much.
+	small   = 4 << 20
+	buffer  = 256 << 10
+	maxPath = 4095
+)
+
+// Refused is a fault of the tar, for the caller.
+type Refused struct{ Reason string }
+
+// Error implements error.
+func (r *Refused) Error() string { return r.Reason }
+
+func refused(format string, args ...any) error { return &Refused{fmt.Sprintf(format, args...)} }
+
+// ErrDiskFull means that the files would fill the disk.
+var ErrDiskFull = errors.New("the disk of the task's node has no room for the files")
+
+// InputLimits returns the limits of a task.
+func InputLimits() Limits { return Limits{Bytes: task.MaxSentBytes, Entries: task.MaxSentEntries} }
+
+// Receive stores a tar in a new file in dir and returns its path. The tar may be compressed with
+// gzip; the file is not. Receive reads from until its end.
+// An error is from's, a *Refused, ErrDiskFull or one of the disk; then there is no file.
+func Receive(dir string, from io.Reader, l Limits) (name string, err error) {
+	f, err := os.CreateTemp(dir, "files-")
+	if err != nil {
+		return "", err
+	}
+	defer func() {
+		if err = errors.Join(err, f.Close()); err != nil {
+			name, err = "", errors.Join(err, os.Remove(f.Name()))
+		}
+	}()
+	out := bufio.NewWriterSize(&file{File: f, nextLook: small}, buffer)
+	arriving := &source{from: from, left: l.Bytes}
+	if err := store(out, arriving, l); err != nil {
+		return "", cmp.Or(arriving.err, err) // the tar ended because of the sender's error
+	}
+	return f.Name(), out.Flush()
+}
+
+// store checks a tar while it copies it.
+func store(out io.Writer, from io.Reader, l Limits) error {
+	start := bufio.NewReader(from)
+	from = start
+	// These are gzip's magic number and its only method. An error of Peek comes again with the next read.
+	if magic, _ := start.Peek(3); string(magic) == "\x1f\x8b\x08" {
+		plain, err := gzip.NewReader(start)
+		if err != nil {
+			return damaged(err)
+		}
+		from = &source{from: decompressed{plain}, left: l.Bytes}
+	}
+	if err := check(io.TeeReader(from, out), l); err != nil {
+		return err
+	}
+	// Some programs fill the last block of a tar, and gzip has its checksum at the end.
+	_, err := io.Copy(io.Discard, from)
+	return err
+}
+
+// decompressed reports the errors of gzip as faults of the tar.
+type decompressed struct{ from io.Reader }
+
+func (d decompressed) Read(p []byte) (int, error) {
+	n, err := d.from.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = damaged(err)
+	}
+	return n, err
+}
+
+func damaged(err error) error { return refused("what arrived is not a complete gzip file: %v", err) }
+
+// source is the tar as it arrives.
+type source struct {
+	from io.Reader
+	left int64
+	err  error // what went wrong, except for the end
+}
+
+func (s *source) Read(p []byte) (int, error) {
+	if s.err != nil {
+		return 0, s.err
+	}
+	n, err := s.from.Read(p)
+	if s.left -= int64(n); s.left < 0 {
+		err = refused("the tar is too big")
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		s.err = err
+	}
+	return n, err
+}
+
+// file writes to the disk as long as there is room.
+type file struct {
+	*os.File
+	written  int64
+	nextLook int64 // the free space is checked before the file grows beyond this size
+}
+
+func (f *file) Write(p []byte) (int, error) {
+	if f.written+int64(len(p)) > f.nextLook {
+		var disk unix.Statfs_t
+		if err := unix.Fstatfs(int(f.Fd()), &disk); err != nil {
+			return 0, fmt.Errorf("find the free space of the disk: %w", err)
+		}
+		if free := int64(disk.Bavail) * disk.Bsize; free < f.written+lookEvery+spare {
+			return 0, ErrDiskFull
+		}
+		f.nextLook += lookEvery
+	}
+	n, err := f.File.Write(p)
+	f.written += int64(n)
+	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+		err = ErrDiskFull
+	}
+	return n, err
+}
+
+// check reads a tar to its end.
+func check(from io.Reader, l Limits) error {
+	in, left := tar.NewReader(from), l.Bytes
+	for entries := 0; ; entries++ {
+		h, err := in.Next()
+		switch {
+		case errors.Is(err, io.EOF) && entries == 0:
+			return refused("the tar is empty")
+		case errors.Is(err, io.EOF):
+			return nil
+		case errors.Is(err, tar.ErrHeader), errors.Is(err, io.ErrUnexpectedEOF):
+			return refused("what arrived is not a complete tar: %v", err)
+		case err != nil:
+			return err
+		case entries == l.Entries:
+			return refused("the tar has more than %d entries", l.Entries)
+		}
+		// A sparse file is longer than its part of the tar.
+		if left -= h.Size; left < 0 {
+			return refused("the files are too big")
+		}
+		if err := checkEntry(h); err != nil {
+			return err
+		}
+	}
+}
+
+func checkEntry(h *tar.Header) error {
+	names := []string{h.Name}
+	switch h.Typeflag {
+	case tar.TypeXGlobalHeader:
+		return nil // git archive writes one
+	case tar.TypeReg, tar.TypeGNUSparse, tar.TypeDir, tar.TypeSymlink:
+	case tar.TypeLink:
+		names = append(names, h.Linkname)
+	default:
+		return refused("%q is neither a file nor a directory or link", h.Name)
+	}
+	if name, given := h.PAXRecords[initwire.NameRecord]; given && (name != path.Base(name) || slices.Contains([]string{".", "..", "/"}, name)) {
+		return refused("the record %s of %q must be the name of a file without a directory", initwire.NameRecord, h.Name)
+	}
+	for _, name := range names {
+		clean := path.Join("/", name)
+		switch {
+		case slices.Contains(strings.Split(name, "/"), ".."):
+			return refused(`%q contains ".."`, name)
+		case len(clean) > maxPath:
+			return refused("%.100q... is longer than %d bytes", name, maxPath)
+		case clean == "/" && h.Typeflag != tar.TypeDir:
+			return refused("%q is not the name of a file", name)
+		}
+		for _, closed := range []string{"/proc", "/sys", initwire.Dir} {
+			if strings.HasPrefix(clean+"/", closed+"/") {
+				return refused("%q is in %s, where a task can have no files of its own", name, closed)
+			}
+		}
+	}
+	return nil
+}

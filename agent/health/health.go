@@ -1,0 +1,276 @@
+// Package health measures what a node can offer, finds the reasons why it should take no tasks,
+// and ends programs that fill its disk.
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"ecs/agent/chans"
+	"ecs/agent/images"
+	"ecs/agent/runtime"
+)
+
+const (
+	probeEvery   = 5 * time.Second
+	probeTimeout = 5 * time.Second
+	// probePause is the minimum time between two probes. Interrupted attempts trigger extra ones.
+	probePause = time.Second
+	// slowProbes is how many consecutive probes have to time out before the node is
+	// unfit. A single one may do so while the machine starts many containers.
+	slowProbes = 2
+	// imagesEvery is the interval at which the list of images is updated, which placement
+	// uses. imagesPause is the minimum pause between two updates.
+	imagesEvery = 30 * time.Second
+	imagesPause = 5 * time.Second
+	maxImages   = 512
+)
+
+// Config holds what a Monitor examines.
+type Config struct {
+	Runtime runtime.Runtime
+	Images  images.Provider
+	Journal interface{ Check() error }
+	Dir     string                      // a directory on the disk where the agent stores output
+	Disks   func(dirs ...string) []Disk // measures file systems; nil asks the kernel
+	Unfit   func() string               // optional; returns another reason to take no tasks
+	Removed func(refs []string)         // is called with images that were removed from the engine
+	Log     *slog.Logger
+}
+
+// Monitor knows whether the node can take tasks, and which images it has. Its methods are safe for
+// concurrent use.
+type Monitor struct {
+	cfg      Config
+	changed  chan struct{} // one slot; see StateChanged
+	features chan struct{} // one slot; see FeaturesChanged
+	missing  chan struct{} // one slot: there is an image that is not in the list
+	failed   chan struct{} // one slot: an attempt was interrupted, so the engine may be down
+
+	mu struct {
+		sync.Mutex
+		engine  runtime.Engine
+		unfit   string // why the engine can't run tasks
+		journal string // why the journal can't be written
+		disk    string // which disk is nearly full
+		outer   string // the first reason from Config.Unfit, until it returns none
+		leaving bool
+		images  []string
+		version int // counts the changes of images
+	}
+}
+
+// New returns a Monitor. Run starts its checks.
+func New(cfg Config) *Monitor {
+	if cfg.Disks == nil {
+		cfg.Disks = disksOf
+	}
+	return &Monitor{cfg: cfg, changed: make(chan struct{}, 1), features: make(chan struct{}, 1),
+		missing: make(chan struct{}, 1), failed: make(chan struct{}, 1)}
+}
+
+// StateChanged receives a signal when State has changed, so that a heartbeat is due.
+func (h *Monitor) StateChanged() <-chan struct{} { return h.changed }
+
+// FeaturesChanged receives a signal when the engine's features have changed, so that the leader
+// needs a new description of the node.
+func (h *Monitor) FeaturesChanged() <-chan struct{} { return h.features }
+
+// Run probes until ctx ends.
+func (h *Monitor) Run(ctx context.Context) {
+	probe, list := time.NewTimer(probeEvery), time.NewTimer(0)
+	defer probe.Stop()
+	defer list.Stop()
+	var probed, looked time.Time
+	slow := 0
+	for {
+		select {
+		case <-probe.C:
+			slow = h.probe(ctx, slow)
+			h.checkJournal()
+			h.checkDisks()
+			probed = time.Now()
+			probe.Reset(probeEvery)
+		case <-h.failed:
+			// After a timeout, an early probe would give a busy engine less time to recover.
+			if slow == 0 {
+				probe.Reset(max(0, probePause-time.Since(probed)))
+			}
+		case <-h.missing:
+			list.Reset(max(0, imagesPause-time.Since(looked)))
+		case <-list.C:
+			h.listImages(ctx)
+			looked = time.Now()
+			list.Reset(imagesEvery)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// probe calls the engine once. slow is the number of consecutive probes that timed out.
+func (h *Monitor) probe(ctx context.Context, slow int) int {
+	limited, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	engine, err := h.cfg.Runtime.Probe(limited)
+	switch {
+	case ctx.Err() != nil:
+		return slow
+	case err == nil:
+		h.SetEngine(engine)
+		return 0
+	case limited.Err() != nil:
+		slow++
+		if slow >= slowProbes {
+			h.setUnfit(fmt.Sprintf("the container engine does not answer within %s", probeTimeout))
+		}
+		return slow
+	default:
+		h.setUnfit("the container engine does not work: " + err.Error())
+		return slow
+	}
+}
+
+// SetEngine records the result of a successful probe.
+func (h *Monitor) SetEngine(engine runtime.Engine) {
+	h.mu.Lock()
+	before := h.mu.engine
+	h.mu.engine = engine
+	if before.Description != "" && (before.GVisor != engine.GVisor || before.Direct != engine.Direct ||
+		before.DirectWhy != engine.DirectWhy || (before.GVisorWhy == "") != (engine.GVisorWhy == "")) {
+		chans.Notify(h.features)
+	}
+	h.mu.Unlock()
+	h.setUnfit("")
+}
+
+func (h *Monitor) setUnfit(why string) {
+	h.mu.Lock()
+	before := h.mu.unfit
+	// Keep the first reason until the engine works again: engines vary the text, and
+	// every change is committed.
+	if changed := (before == "") != (why == ""); !changed {
+		h.mu.Unlock()
+		return
+	}
+	h.mu.unfit = why
+	h.mu.Unlock()
+	if why == "" {
+		h.cfg.Log.Info("the container engine works again")
+	} else {
+		h.cfg.Log.Warn("the container engine does not work", "why", why)
+	}
+	chans.Notify(h.changed)
+}
+
+// checkJournal checks whether attempts can be started.
+func (h *Monitor) checkJournal() {
+	why := ""
+	if err := h.cfg.Journal.Check(); err != nil {
+		why = "the agent's journal does not work: " + err.Error()
+	}
+	h.mu.Lock()
+	changed := (h.mu.journal == "") != (why == "")
+	if changed {
+		h.mu.journal = why
+	}
+	h.mu.Unlock()
+	if changed {
+		h.cfg.Log.Warn("the agent's journal", "unfit", why)
+		chans.Notify(h.changed)
+	}
+}
+
+// Leave marks the node as leaving, so that it gets no more tasks.
+func (h *Monitor) Leave() {
+	h.mu.Lock()
+	h.mu.leaving = true
+	h.mu.Unlock()
+	chans.Notify(h.changed)
+}
+
+// listImages updates the list of images.
+func (h *Monitor) listImages(ctx context.Context) {
+	limited, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	list := h.cfg.Images.Present(limited)
+	if limited.Err() != nil {
+		return // the list may be incomplete
+	}
+	list = slices.Clone(list)
+	slices.Sort(list)
+	list = slices.Compact(list)
+	list = list[:min(len(list), maxImages)]
+	h.mu.Lock()
+	same := h.mu.version > 0 && slices.Equal(list, h.mu.images)
+	var gone []string
+	if !same {
+		for _, ref := range h.mu.images {
+			// If the list is full, a missing image was not necessarily removed.
+			if _, found := slices.BinarySearch(list, ref); !found && len(list) < maxImages {
+				gone = append(gone, ref)
+			}
+		}
+		h.mu.images, h.mu.version = list, h.mu.version+1
+	}
+	h.mu.Unlock()
+	if !same {
+		chans.Notify(h.changed)
+	}
+	if len(gone) > 0 {
+		h.cfg.Removed(gone)
+	}
+}
+
+// ImageUsed is called with the image of an attempt, and triggers an update if it is not in the
+// list.
+func (h *Monitor) ImageUsed(ref string) {
+	h.mu.Lock()
+	_, known := slices.BinarySearch(h.mu.images, ref)
+	full := len(h.mu.images) == maxImages
+	h.mu.Unlock()
+	if !known && !full {
+		chans.Notify(h.missing)
+	}
+}
+
+// AttemptInterrupted is called after an interrupted attempt, and triggers a probe. A node whose
+// engine is down would otherwise use up the retries of tasks until its next regular probe.
+func (h *Monitor) AttemptInterrupted() { chans.Notify(h.failed) }
+
+// State is the part of a heartbeat that describes the node.
+type State struct {
+	Unfit   string   // why the node takes no tasks; empty if it takes them
+	Images  []string // must not be modified
+	Version int      // increases whenever Images changes
+}
+
+// State returns the current state. It does not block.
+func (h *Monitor) State() State {
+	outer := ""
+	if h.cfg.Unfit != nil {
+		outer = h.cfg.Unfit()
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if outer == "" || h.mu.outer == "" {
+		h.mu.outer = outer // else keep the first reason
+	}
+	p := State{Unfit: cmp.Or(h.mu.unfit, h.mu.outer, h.mu.journal, h.mu.disk), Images: h.mu.images, Version: h.mu.version}
+	if h.mu.leaving {
+		p.Unfit = "the node is leaving"
+	}
+	return p
+}
+
+// Engine returns what the last successful probe found.
+func (h *Monitor) Engine() runtime.Engine {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.mu.engine
+}

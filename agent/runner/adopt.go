@@ -1,0 +1,67 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ecs/agent/journal"
+	"ecs/agent/runtime"
+)
+
+// Adopt returns the runner of an attempt that an earlier process started. ctx is as for New.
+func (f *Factory) Adopt(ctx context.Context, left journal.Record) *Runner {
+	r := f.New(ctx, Assignment{ID: left.AttemptID, Spec: left.Spec, CID: left.CID, Owner: left.Owner})
+	r.left, r.arrival = &left, nil // the container has its files already
+	r.record.base.Begun, r.record.base.Digest = left.Begun, left.Digest
+	r.times.Timings, r.times.startedAt = left.Timings, left.Begun
+	if left.Stop != nil {
+		r.life.askToEnd(&Stopped{Outcome: left.Stop.Outcome, Reason: left.Stop.Reason}, time.Until(left.Stop.KillAt))
+	}
+	return r
+}
+
+// adopt takes over the attempt's container and output from an earlier process. It retries
+// until it has them or knows that they are gone, even if the attempt is stopped or
+// abandoned meanwhile: otherwise a program that may still run could not be ended.
+func (r *Runner) adopt(stdout, stderr int64) error {
+	r.container.state = unadopted
+	pauses := retryPauses()
+	for {
+		handle, err := r.adoptOnce(stdout, stderr)
+		switch {
+		case err == nil:
+			r.container.take(handle)
+			r.programRuns()
+			r.log.Info("attempt adopted", "stdout", stdout, "stderr", stderr)
+			return nil
+		case errors.Is(err, runtime.ErrGone):
+			r.container.state, r.container.leftover = absent, true
+			return fmt.Errorf("adopt the attempt after a restart of the agent: %w", err)
+		case r.life.agent.Err() != nil:
+			return context.Cause(r.life.agent)
+		}
+		r.log.Warn("could not adopt an attempt, retrying", "err", err)
+		_ = pauses.Wait(r.life.agent)
+	}
+}
+
+func (r *Runner) adoptOnce(stdout, stderr int64) (runtime.Container, error) {
+	ctx, cancel := context.WithTimeout(r.life.agent, startTimeout)
+	defer cancel()
+	return r.cfg.Runtime.Adopt(ctx, runtime.Adoption{AttemptID: r.assigned.ID, Spec: r.assigned.Spec, Deadline: r.life.deadline,
+		Output: r.sink(), Stdout: stdout, Stderr: stderr})
+}
+
+// reopen reopens the output, and returns how much of each stream has been received.
+func (r *Runner) reopen() (stdout, stderr int64) {
+	var err error
+	r.entry, stdout, stderr, err = r.cfg.Spool.Reopen(r.assigned.ID, r.left.Output, r.assigned.Spec.MaxOutput)
+	if err != nil {
+		r.log.Error("the output from before the restart is lost", "err", err)
+		r.entry = r.cfg.Spool.Create(r.assigned.ID, r.assigned.Spec.MaxOutput)
+		return 0, 0
+	}
+	return stdout, stderr
+}

@@ -1,0 +1,129 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"ecs/agent/files"
+	"ecs/agent/runtime"
+	"ecs/agent/spool"
+	"ecs/internal/task"
+)
+
+const (
+	// collectTimeout limits the collection of an attempt's files. Before that, the attempt
+	// waits at most collectWait for a free slot.
+	collectTimeout = 30 * time.Second
+	collectWait    = 45 * time.Second
+	// collectSlots is how many attempts collect files at the same time, which needs the
+	// engine and the spool's disk.
+	collectSlots = 4
+)
+
+var (
+	errLeaving     = errors.New("the node is leaving")
+	errCollectTurn = errors.New("the node was busy collecting the files of other tasks")
+	errUnconfirmed = errors.New("the engine has not confirmed that the program ended")
+)
+
+// collect stores the files that the task asked for. The outcome of the attempt does not
+// depend on it. It returns nil if the attempt is abandoned meanwhile, or if the program
+// never ran.
+//
+// If another process adopts the attempt, it collects the files again: the container
+// exists until the leader has the result.
+func (r *Runner) collect(outcome task.Outcome) *task.Outputs {
+	if len(r.assigned.Spec.Outputs) == 0 || r.container.handle == nil || r.times.startedAt.IsZero() || !isProgramEnd(outcome) {
+		return nil
+	}
+	r.secure() // collecting may take some time
+	began := time.Now()
+	kept, err := r.collectUntilStopped()
+	took := time.Since(began)
+	if !r.times.endedAt.IsZero() {
+		r.times.Output += time.Since(r.times.endedAt)
+		r.times.endedAt = time.Now()
+	}
+	switch {
+	case r.life.abandoned():
+		return nil
+	case err != nil:
+		r.log.Warn("outputs are lost", "err", err, "took", took)
+		return &task.Outputs{Lost: runtime.Reason(lostReason(err))}
+	}
+	r.log.Info("outputs collected", "bytes", kept.Bytes, "entries", kept.Entries, "truncated", kept.Truncated,
+		"left out", kept.LeftOutCount, "missing", len(kept.Missing), "took", took)
+	return &kept
+}
+
+// collectUntilStopped collects the files. If the node leaves or the task is stopped after the
+// program has ended, only the files are lost.
+func (r *Runner) collectUntilStopped() (task.Outputs, error) {
+	if r.container.state != ended {
+		return task.Outputs{}, errUnconfirmed
+	}
+	within := r.life.attempt
+	if r.life.work.Err() == nil {
+		within = r.life.work // otherwise a stop has ended the program, and must not end the collection too
+	}
+	ctx, cut := context.WithCancelCause(within)
+	defer cut(nil)
+	r.cancelCollect.Store(&cut)
+	return r.collector.collect(ctx, r.container.handle, r.assigned.Spec.Outputs, r.entry)
+}
+
+// collector is a semaphore that limits how many attempts of a node collect files at the same time.
+type collector chan struct{}
+
+// collect waits for a free slot, and then stores the files at the paths in the spool.
+func (slots collector) collect(ctx context.Context, from files.Source, paths []string, entry *spool.Entry) (task.Outputs, error) {
+	select {
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
+	case <-time.After(collectWait):
+		return task.Outputs{}, errCollectTurn
+	case <-ctx.Done():
+		return task.Outputs{}, context.Cause(ctx)
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, collectTimeout, files.ErrCollectTimeout)
+	defer cancel()
+	to, err := entry.Tar()
+	if err != nil {
+		return task.Outputs{}, err
+	}
+	kept, err := files.Collect(ctx, from, paths, to, files.OutputLimits())
+	if err == nil {
+		err = to.Keep()
+	}
+	if err != nil {
+		to.Drop()
+		return task.Outputs{}, err
+	}
+	return kept, nil
+}
+
+// lostReason returns the reason for the task's caller. Other errors contain paths of this
+// machine, so they are only logged.
+func lostReason(err error) string {
+	var stop *Stopped
+	if errors.As(err, &stop) {
+		return "the task was stopped before they were collected: " + stop.Reason
+	}
+	for _, known := range []error{errLeaving, files.ErrCollectTimeout, errCollectTurn, errUnconfirmed, files.ErrSpoolFull} {
+		if errors.Is(err, known) {
+			return known.Error()
+		}
+	}
+	return "copying them failed on the node that ran the task; see the log of its agent"
+}
+
+// isProgramEnd reports whether the outcome is final because the program was run. Other
+// outcomes may lead to another attempt.
+func isProgramEnd(o task.Outcome) bool {
+	switch o {
+	case task.Exited, task.TimedOut, task.OOMKilled, task.Cancelled, task.DeadlineExceeded:
+		return true
+	}
+	return false
+}

@@ -1,0 +1,110 @@
+package runner
+
+import (
+	"context"
+	"time"
+
+	"ecs/agent/lease"
+	"ecs/agent/runtime"
+	"ecs/internal/task"
+)
+
+const (
+	// answerTimeout is how long the removal of a container waits for the result to be
+	// committed, because the removal would slow down the machine and so the result.
+	answerTimeout = 2 * time.Second
+	// quickAnswer is how long a result that its container can repeat waits for the leader
+	// before it is written to the journal.
+	quickAnswer = 50 * time.Millisecond
+)
+
+// conclude makes sure that the attempt has ended, and returns the result to report, or
+// nil if the attempt was abandoned. A repeatable result is not in the journal yet.
+//
+// After an infrastructure outcome the leader may place the next attempt at once, so it is
+// never reported before the engine has confirmed the end. Other outcomes are final: after
+// confirmTimeout they are reported without the confirmation.
+func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, repeatable bool) {
+	result = resultOf(exit, err)
+	if result.Outcome == task.Interrupted {
+		r.cfg.Health.AttemptInterrupted()
+	}
+	if result.Outcome.Infrastructure() {
+		r.container.ensureEnded(r.life.work)
+		if r.life.work.Err() != nil {
+			result = resultOf(exit, context.Cause(r.life.work)) // it was stopped meanwhile
+		}
+	}
+	if !r.life.abandoned() {
+		r.container.ensureEndedSoon(r.life.agent)
+	}
+	result.Outputs = r.collect(result.Outcome)
+	r.entry.KeepFor(r.assigned.Spec.Retention)
+	stdout, stderr := r.entry.Finish()
+	if !r.cfg.Lease.Release(r.assigned.ID) || r.life.abandoned() {
+		r.life.abandon(lease.ErrLapsed)
+		r.log.Info("attempt abandoned", "why", context.Cause(r.life.attempt))
+		if r.container.ensureEnded(r.life.agent) {
+			r.forget()
+		}
+		return nil, false
+	}
+	if r.times.endedAt.IsZero() {
+		r.times.endedAt = time.Now()
+	}
+	describeLimit(result, r.assigned.Spec.Timeouts)
+	result.Attempt, result.ImageDigest = r.assigned.ID.Attempt, r.record.base.Digest
+	result.Usage = exit.Usage
+	if r.assigned.Spec.User == "" {
+		result.ImageUser = runtime.Reason(exit.User) // an image may name a very long one
+	}
+	result.Stdout, result.Stderr = stdout, stderr
+	if !r.entry.InHead() {
+		result.Node, result.OutputAddr = r.cfg.Node, r.cfg.OutputAddr
+	}
+	// The container can repeat this exit and output for a process that adopts it. Usually the
+	// leader answers before the result needs to be written to the journal.
+	repeatable = err == nil && exit.Repeatable && r.entry.InHead()
+	if !repeatable {
+		r.record.writeResult(result)
+	}
+	r.log.Info("attempt ended", "outcome", result.Outcome, "code", result.ExitCode, "reason", result.Reason, "ran", r.times.Run)
+	return result, repeatable
+}
+
+// report sends the result to the leader. It returns when that is committed, or after a
+// time limit once the result is in the journal.
+func (r *Runner) report(result *task.Result, repeatable bool) {
+	answered := r.cfg.Reporter.Finished(r.assigned.ID, r.times.startedAt, result, r.times.Timings, r.times.endedAt)
+	if r.await(answered, quickAnswer) {
+		return
+	}
+	if repeatable {
+		r.record.writeResult(result)
+	}
+	if r.container.exists() {
+		r.await(answered, answerTimeout)
+	}
+}
+
+// await waits for an answer until the timeout or the end of the agent.
+func (r *Runner) await(answered <-chan struct{}, timeout time.Duration) bool {
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
+	select {
+	case <-answered:
+		return true
+	case <-timer.C:
+	case <-r.life.agent.Done():
+	}
+	return false
+}
+
+// forget deletes the data of an abandoned attempt that has ended.
+func (r *Runner) forget() {
+	r.cfg.Spool.Release(r.assigned.ID)
+	if r.record.exists() {
+		r.cfg.Lease.Save()
+		r.cfg.Journal.Remove(r.assigned.ID)
+	}
+}

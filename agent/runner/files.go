@@ -1,0 +1,66 @@
+package runner
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"time"
+
+	"ecs/agent/files"
+	"ecs/agent/runtime"
+	"ecs/internal/task"
+)
+
+// awaitFiles stores the task's files, if it has any. They are either part of its request, or its
+// caller sends them now.
+func (l *launcher) awaitFiles() (err error) {
+	switch {
+	case l.tar != "":
+		return nil
+	case len(l.Spec.FilesTar) > 0:
+		l.tar, err = storeTar(l.cfg.FilesDir, l.Spec.FilesTar)
+		return err
+	case l.arrival == nil:
+		return nil
+	}
+	l.endPreemption()
+	l.tar, err = l.arrival.Await(l.life.work)
+	if err != nil {
+		return err
+	}
+	return l.life.check()
+}
+
+// storeTar stores the tar of a request, and returns its path.
+func storeTar(dir string, tar []byte) (string, error) {
+	path, err := files.Receive(dir, bytes.NewReader(tar), files.InputLimits())
+	if refused, ok := errors.AsType[*files.Refused](err); ok {
+		return "", &runtime.Failure{Outcome: task.StartFailed, Reason: "the files of the request (files_tar) can't be used: " + refused.Reason}
+	}
+	return path, err
+}
+
+// dropFiles removes the tar, and refuses further senders.
+func (l *launcher) dropFiles() {
+	if l.arrival != nil {
+		l.tar = l.arrival.Close()
+	}
+	if l.tar == "" {
+		return
+	}
+	if err := os.Remove(l.tar); err != nil {
+		l.log.Warn("could not remove the files that were sent", "err", err)
+	}
+}
+
+// unpackTime is how long the start may take because of the files that were sent.
+func (l *launcher) unpackTime() time.Duration {
+	if l.tar == "" {
+		return 0
+	}
+	info, err := os.Stat(l.tar)
+	if err != nil {
+		return 0 // the start will fail
+	}
+	return time.Duration(info.Size()/unpackRate) * time.Second
+}

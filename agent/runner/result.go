@@ -1,0 +1,93 @@
+package runner
+
+import (
+	"errors"
+	"fmt"
+
+	"ecs/agent/runtime"
+	"ecs/internal/task"
+)
+
+// The attempt has exceeded one of its task's limits.
+var (
+	errPullTime = errors.New("the image was not available in time")
+	errRunTime  = errors.New("the program exceeded its run limit")
+)
+
+// Stopped is the reason why an attempt is stopped, and its outcome. The outcome task.Exited means
+// that the program is killed because it has written too much.
+type Stopped struct {
+	Outcome task.Outcome
+	Reason  string
+}
+
+// Error implements error.
+func (s *Stopped) Error() string { return s.Reason }
+
+// sigkilled is the exit code of a program that SIGKILL ended.
+const sigkilled = 137
+
+// resultOf converts the end of an attempt to its result.
+func resultOf(exit runtime.Exit, err error) *task.Result {
+	var stop *Stopped
+	var failure *runtime.Failure
+	switch {
+	case err == nil:
+		return resultOfExit(exit)
+	case errors.As(err, &stop) && stop.Outcome == task.Exited: // it has written too much
+		if stopExitCode(exit) != nil {
+			return resultOfExit(exit) // it had ended by itself
+		}
+		return &task.Result{Outcome: task.Exited, HasExit: true, ExitCode: sigkilled, Signal: "SIGKILL", Exceeded: task.ExceededDisk, Reason: stop.Reason}
+	case errors.As(err, &stop):
+		return &task.Result{Outcome: stop.Outcome, Reason: stop.Reason, StopExitCode: stopExitCode(exit)}
+	case errors.Is(err, errPullTime):
+		return &task.Result{Outcome: task.PullTimedOut, Reason: errPullTime.Error()}
+	case errors.Is(err, errRunTime):
+		return &task.Result{Outcome: task.TimedOut, Reason: errRunTime.Error()}
+	case errors.As(err, &failure):
+		reason := failure.Reason
+		if reason == "" && failure.Err != nil {
+			reason = failure.Err.Error()
+		}
+		return &task.Result{Outcome: failure.Outcome, Reason: runtime.Reason(reason)}
+	}
+	return &task.Result{Outcome: task.Interrupted, Reason: runtime.Reason(err.Error())}
+}
+
+func resultOfExit(exit runtime.Exit) *task.Result {
+	switch {
+	case exit.RunLimit:
+		return &task.Result{Outcome: task.TimedOut, Reason: errRunTime.Error(), StopExitCode: stopExitCode(exit)}
+	case exit.OOMKilled && (exit.Code == sigkilled || exit.Signal == "SIGKILL"):
+		return &task.Result{Outcome: task.OOMKilled, HasExit: true, ExitCode: sigkilled, Signal: "SIGKILL",
+			Reason: "the program needed more memory than its limit"}
+	case exit.Interrupted != "":
+		return &task.Result{Outcome: task.Interrupted, Reason: runtime.Reason(exit.Interrupted)}
+	}
+	result := &task.Result{Outcome: task.Exited, HasExit: true, ExitCode: exit.Code, Signal: exit.Signal}
+	if exit.Usage.OOMKills > 0 {
+		// The program continued and ended with its own exit code.
+		result.Reason = "one of its processes was killed because the container was out of memory"
+	}
+	return result
+}
+
+// stopExitCode returns the exit code of a program that ended by itself after its stop
+// signal, or nil.
+func stopExitCode(exit runtime.Exit) *int {
+	if exit.StartedAt.IsZero() || exit.Signal == "SIGKILL" || exit.Interrupted != "" || exit.Lapsed {
+		return nil
+	}
+	return &exit.Code
+}
+
+// describeLimit adds the exceeded limit to the reason.
+func describeLimit(result *task.Result, limits task.Timeouts) {
+	switch result.Outcome {
+	case task.PullTimedOut:
+		result.Reason = fmt.Sprintf("%s: the limit is %s", result.Reason, limits.Pull)
+	case task.TimedOut:
+		result.Reason = fmt.Sprintf("%s of %s", result.Reason, limits.Run)
+	}
+}

@@ -1,0 +1,233 @@
+// Package runner runs one attempt: it gets the image and a container, starts the program, waits for
+// its end, collects its files, reports the result and removes the container.
+//
+// A Runner takes these steps in one goroutine. Its lifetime says whether it may continue, a launcher
+// starts the program, its container tracks what the engine has confirmed, and its recorder writes
+// the journal. The runners of a node share a Factory, which limits how many of them collect files or
+// remove containers at the same time.
+package runner
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/armon/go-metrics"
+
+	"ecs/agent/files"
+	"ecs/agent/images"
+	"ecs/agent/journal"
+	"ecs/agent/lease"
+	"ecs/agent/runtime"
+	"ecs/agent/spool"
+	"ecs/agent/warm"
+	"ecs/internal/task"
+	"ecs/internal/telemetry"
+)
+
+const (
+	// LeaveGrace is the longest time between a program's stop signal and its kill if the node leaves.
+	LeaveGrace = 5 * time.Second
+	// secureTimeout is how long the end of an attempt waits for its output to be written to disk.
+	secureTimeout = time.Second
+)
+
+// Assignment is one attempt as the leader assigned it.
+type Assignment struct {
+	ID         task.AttemptID
+	Spec       task.Spec
+	Secrets    task.Secrets
+	CID, Owner string
+	Trace      string // W3C traceparent, or empty
+}
+
+// Reporter sends the statuses of attempts to the leader. It is implemented by *session.Reporter.
+type Reporter interface {
+	Running(id task.AttemptID, startedAt time.Time)
+	Finished(id task.AttemptID, startedAt time.Time, result *task.Result, timings task.Timings, endedAt time.Time) <-chan struct{}
+}
+
+// Health is told what attempts learn about the engine. It is implemented by *health.Monitor.
+type Health interface {
+	ImageUsed(ref string)
+	AttemptInterrupted()
+}
+
+// Config holds what runners need from their node. The settings are described in agent.Config.
+type Config struct {
+	Node                 task.NodeID
+	OutputAddr, FilesDir string
+	Memory               int64 // the node's capacity
+	Removals             int
+	Runtime              runtime.Runtime
+	Images               images.Provider
+	Warm                 *warm.Pool
+	Spool                *spool.Spool
+	Journal              *journal.Journal
+	Lease                *lease.Lease
+	Reporter             Reporter
+	Health               Health
+	Log                  *slog.Logger
+	Metrics              *metrics.Metrics
+}
+
+// Factory makes the runners of a node. Its methods are safe for concurrent use.
+type Factory struct {
+	cfg       Config
+	starts    pendingStarts
+	collector collector
+	remover   *remover
+}
+
+// NewFactory returns a Factory.
+func NewFactory(cfg Config) *Factory {
+	return &Factory{cfg: cfg, collector: make(collector, collectSlots),
+		remover: &remover{slots: make(chan struct{}, cfg.Removals), burst: burst{memory: cfg.Memory / putOffPart}}}
+}
+
+// StopStarting keeps all runners from starting further programs. It returns when no start is
+// pending, or when ctx ends.
+func (f *Factory) StopStarting(ctx context.Context) { f.starts.wait(ctx) }
+
+// Runner runs one attempt. Only one goroutine at a time may call Stop and EndForLeaving. Any
+// goroutine may call the other methods while Run is in progress.
+type Runner struct {
+	assigned  Assignment
+	cfg       *Config
+	starts    *pendingStarts
+	collector collector
+	remover   *remover
+	log       *slog.Logger
+	life      *lifetime
+	arrival   *files.Arrival  // nil if the task does not wait for files
+	left      *journal.Record // the record of an earlier process; nil if the attempt is new
+
+	live          atomic.Pointer[runtime.Container]       // set once the program runs
+	cancelCollect atomic.Pointer[context.CancelCauseFunc] // set once files are being collected
+
+	// These fields belong to the goroutine of Run.
+	container     container
+	record        recorder
+	times         timeline
+	entry         *spool.Entry
+	securing      sync.WaitGroup // calls of entry.Secure
+	endPreemption func()         // lets the pool start warm containers again, and removals proceed
+}
+
+// New returns the runner of a new attempt. ctx outlives the attempt. When it ends, the runner
+// gives up, and leaves behind what it has not ended or removed yet.
+func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
+	log := f.cfg.Log.With("task", a.ID.Task, "attempt", a.ID.Attempt, "cid", a.CID, "owner", a.Owner)
+	if id := telemetry.TraceID(a.Trace); id != "" {
+		log = log.With("trace", id)
+	}
+	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, collector: f.collector, remover: f.remover, log: log,
+		life: newLifetime(ctx, a.ID, f.cfg.Lease)}
+	r.container = container{log: log, metrics: f.cfg.Metrics, beforeEnd: func() {
+		if !r.life.abandoned() { // the output of an abandoned attempt is not needed
+			r.secure()
+		}
+	}}
+	r.record = recorder{journal: f.cfg.Journal, log: log, times: &r.times,
+		base: journal.Record{AttemptID: a.ID, Spec: a.Spec, CID: a.CID, Owner: a.Owner}}
+	if a.Spec.AwaitFiles {
+		r.arrival = files.NewArrival()
+	}
+	return r
+}
+
+// Run runs the attempt. It calls over once, with the result that it will report, or with nil if
+// the attempt was abandoned and has ended. spooled means that the spool has to keep the output.
+// Run then removes the container, and returns true if it has left one to the sweeper.
+func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover bool) {
+	defer r.life.abandon(nil) // frees the contexts
+	defer r.securing.Wait()
+	calm, started := r.cfg.Warm.Preempt(), r.remover.burst.enter()
+	r.endPreemption = func() { calm(); started() }
+	defer r.endPreemption()
+	exit, err := r.execute()
+	result, repeatable := r.conclude(exit, err)
+	if result == nil {
+		over(nil, false)
+	} else {
+		// If the program will be run again, the task's record does not contain this attempt's
+		// output, so clients that follow the task read it from the spool.
+		again := r.assigned.Spec.ProgramRetries > 0 && r.assigned.Spec.ProgramFailed(result)
+		over(result, again || !r.entry.InHead())
+		r.report(result, repeatable)
+	}
+	if r.container.exists() {
+		r.endPreemption()
+		if r.life.work.Err() == nil && r.container.state == ended { // a stopped program may be filling the disk
+			r.remover.burst.await(r.life.agent, cmp.Or(exit.Usage.MemoryPeak, r.assigned.Spec.Resources.Memory))
+		}
+		r.remover.remove(r.life.agent, &r.container)
+	}
+	return r.container.leftover
+}
+
+// execute runs the attempt until its program has ended or it can't continue. The error is a
+// *Stopped, errLeaving, an exceeded limit, a *runtime.Failure, the reason for an abandonment, or
+// an error of the engine.
+func (r *Runner) execute() (runtime.Exit, error) {
+	begin := r.launch
+	if r.left == nil {
+		r.entry = r.cfg.Spool.Create(r.assigned.ID, r.assigned.Spec.MaxOutput)
+	} else {
+		r.endPreemption()
+		stdout, stderr := r.reopen()
+		begin = func() error { return r.adopt(stdout, stderr) }
+	}
+	r.record.base.Output = r.entry.Name()
+	defer r.awaitReader()()
+	if err := begin(); err != nil {
+		return runtime.Exit{}, err
+	}
+	return r.wait()
+}
+
+func (r *Runner) launch() error {
+	l := launcher{Assignment: r.assigned, cfg: r.cfg, log: r.log, life: r.life, container: &r.container, record: &r.record,
+		times: &r.times, starts: r.starts, arrival: r.arrival, sink: r.sink(), endPreemption: r.endPreemption}
+	defer l.dropFiles()
+	if err := l.launch(); err != nil {
+		return err
+	}
+	r.programRuns()
+	return nil
+}
+
+// awaitReader makes the program wait for the reader that its task has announced. The waiting ends
+// when the attempt is abandoned, or when end is called.
+func (r *Runner) awaitReader() (end func()) {
+	if r.assigned.Spec.AwaitReader {
+		r.entry.AwaitReader()
+	}
+	unwatch := context.AfterFunc(r.life.attempt, func() { r.entry.Flow() })
+	return func() { unwatch(); r.entry.Flow() }
+}
+
+func (r *Runner) sink() runtime.Sink {
+	return runtime.Sink{Stdout: r.entry.Stdout(), Stderr: r.entry.Stderr()}
+}
+
+// programRuns records that the program runs in the runner's container.
+func (r *Runner) programRuns() {
+	r.cfg.Lease.Bind(r.assigned.ID, r.container.handle.Renew)
+	r.live.Store(new(r.container.handle))
+}
+
+// secure writes the output to disk. Until then the container has the only lasting copy of it.
+func (r *Runner) secure() {
+	done := make(chan struct{})
+	r.securing.Go(func() { defer close(done); r.entry.Secure() })
+	timeout := time.NewTimer(secureTimeout)
+	defer timeout.Stop()
+	select {
+	case <-done:
+	case <-timeout.C:
+	}
+}

@@ -1,0 +1,292 @@
+// Package session owns the agent's stream to the leader. It finds the leader, sends heartbeats and
+// the statuses of attempts, and passes the leader's messages to the parts of the agent.
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/armon/go-metrics"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+
+	"ecs/agent/chans"
+	"ecs/agent/handover"
+	"ecs/agent/health"
+	"ecs/agent/lease"
+	"ecs/agent/runner"
+	"ecs/agent/warm"
+	"ecs/internal/task"
+	"ecs/internal/wait"
+)
+
+// Reasons for the end of a session. Any other error is the connection's.
+var (
+	errSilent      = errors.New("no answer in time")
+	errUnreachable = errors.New("no connection in time")
+	errOldTerm     = errors.New("it belongs to an earlier term")
+	errNewTerm     = errors.New("the term has changed")
+	errChanged     = errors.New("the description of the node in its Hello is outdated")
+	errVoid        = errors.New("the lease lapsed")
+	errExpired     = errors.New("the leader reports that the lease is over")
+	errSaidGoodbye = errors.New("said goodbye")
+	errUnexpected  = errors.New("unexpected answer")
+)
+
+// redirected means that the control node is not the leader. addr is the leader, or empty
+// if there is none.
+type redirected struct{ addr string }
+
+func (r *redirected) Error() string { return fmt.Sprintf("not the leader, try %q", r.addr) }
+
+// refused means that the leader does not register this node.
+type refused struct{ reason string }
+
+func (r *refused) Error() string { return "refused: " + r.reason }
+
+// Attempts is the supervisor of the node's attempts. Its methods fail only after it has stopped.
+type Attempts interface {
+	// Assign starts an attempt.
+	Assign(runner.Assignment) error
+	// Stop ends an attempt at the leader's request. grace is that of the request, or zero.
+	Stop(id task.AttemptID, why *runner.Stopped, grace time.Duration) error
+	// Answered handles the leader's answer to a status. final means that the status was the
+	// attempt's end, and stale that the task does not wait for the attempt any more.
+	Answered(id task.AttemptID, final, stale bool) error
+	// Unsettled returns the attempts that run, and those whose result the leader has not
+	// acknowledged. With awaitAbandoned, it first waits until all abandoned attempts have ended.
+	Unsettled(ctx context.Context, awaitAbandoned bool) ([]task.AttemptID, error)
+}
+
+// Config says how to reach the leader, and which parts of the agent exchange messages with it.
+// Controls, Dial, Now and Leave are described in agent.Config.
+type Config struct {
+	Controls  func() (addrs []string, changed <-chan struct{})
+	Dial      func(ctx context.Context, addr string) (*grpc.ClientConn, error)
+	Now       func() time.Duration
+	Leave     func()
+	Node      func() *task.Node // describes this node for a Hello
+	SpoolFree func() int64      // the space for other agents' output; nil if the node accepts none
+	Attempts  Attempts
+	Reporter  *Reporter
+	Lease     *lease.Lease
+	Health    *health.Monitor
+	Warm      *warm.Pool
+	Prewarmer *warm.Prewarmer
+	Sender    *handover.Sender
+	Receiver  *handover.Receiver
+	Log       *slog.Logger
+	Metrics   *metrics.Metrics
+}
+
+// Session keeps this node connected to the leader: it finds the leader, registers or resumes, and
+// starts again when the connection breaks.
+type Session struct {
+	cfg      Config
+	farewell chan struct{}                // closed by Goodbye
+	current  atomic.Pointer[leaderStream] // the open stream, if there is one
+
+	// These fields belong to the goroutine of Run.
+	conns   map[string]*connection
+	targets targets
+	newest  uint64 // the highest known term
+	leader  string // the address of the last session
+}
+
+// New returns a Session that is not connected. Run connects it.
+func New(cfg Config) *Session {
+	random := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
+	return &Session{cfg: cfg, farewell: make(chan struct{}), conns: map[string]*connection{}, targets: newTargets(random)}
+}
+
+// Leader returns the address and the term of the leader, or false if no session is open.
+func (s *Session) Leader() (addr string, term uint64, connected bool) {
+	if l := s.current.Load(); l != nil {
+		return l.addr, l.term, true
+	}
+	return "", 0, false
+}
+
+// Goodbye tells the leader that all attempts have ended and that the node gives up its lease. Run
+// returns when the leader has answered. Goodbye does not block, and may be called only once.
+func (s *Session) Goodbye() { close(s.farewell) }
+
+// Run keeps a session open until ctx ends or goodbye was sent.
+func (s *Session) Run(ctx context.Context) {
+	defer s.connectTo(ctx, nil)
+	for ctx.Err() == nil {
+		addr := s.choose(ctx)
+		if addr == "" {
+			continue // ctx has ended, or a control node has appeared
+		}
+		err := s.visit(ctx, addr)
+		if ctx.Err() != nil || errors.Is(err, errSaidGoodbye) {
+			return
+		}
+		s.handleFailure(addr, err)
+	}
+}
+
+// choose returns the next control node to connect to, after a pause if necessary, or ""
+// to choose again.
+func (s *Session) choose(ctx context.Context) string {
+	addrs, changed := s.cfg.Controls()
+	if len(addrs) == 0 && s.leader != "" {
+		addrs = []string{s.leader} // gossip knows no control node, so try the last leader
+	}
+	addr, pause := s.targets.next(addrs, time.Now())
+	if addr == "" {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		return ""
+	}
+	s.connectTo(ctx, append(slices.Clone(addrs), addr))
+	if pause > 0 {
+		_ = wait.Sleep(ctx, pause) // Run checks ctx
+	}
+	return addr
+}
+
+// After maxWarnings consecutive failures, further ones are only logged at debug level.
+const maxWarnings = 10
+
+// handleFailure decides how to continue after a session has ended.
+func (s *Session) handleFailure(addr string, err error) {
+	now := time.Now()
+	var redirect *redirected
+	var refusal *refused
+	log := s.cfg.Log.With("control", addr, "err", err)
+	say := log.Warn
+	if s.targets.fails > maxWarnings {
+		say = log.Debug
+	}
+	switch {
+	case errors.As(err, &redirect):
+		log.Debug("redirected")
+		s.targets.redirected(addr, redirect.addr, now)
+		return
+	case errors.As(err, &refusal):
+		log.Error("registration refused")
+		s.targets.refused()
+		return
+	case errors.Is(err, errExpired), errors.Is(err, errVoid), errors.Is(err, errNewTerm):
+		say("the session with the leader ended")
+		s.targets.again(addr, now)
+		return
+	case errors.Is(err, errChanged):
+		s.targets.again(addr, now)
+		return
+	case errors.Is(err, errUnreachable):
+		say("can't reach a control node")
+		s.targets.fellSilent(addr, now)
+		return // the connection attempt continues
+	case errors.Is(err, errSilent):
+		say("a control node does not answer")
+		s.targets.fellSilent(addr, now)
+	default:
+		say("the connection to the leader broke")
+		s.targets.failed(now)
+	}
+	s.hangUp(addr)
+}
+
+// connection is a connection to a control node. There is one to each of them, so that a
+// session with a new leader needs no new handshake.
+type connection struct {
+	*grpc.ClientConn
+	made time.Time
+}
+
+// connectTimeout is how long a connection attempt may take before a new one is started:
+// if the other side was not reachable, packets are only repeated after growing pauses.
+const connectTimeout = 5 * time.Second
+
+// connectTo starts connections to these control nodes and closes all others.
+func (s *Session) connectTo(ctx context.Context, addrs []string) {
+	for addr := range s.conns {
+		if !slices.Contains(addrs, addr) {
+			s.hangUp(addr)
+		}
+	}
+	for _, addr := range addrs {
+		if c, err := s.conn(ctx, addr); err == nil {
+			c.Connect()
+		}
+	}
+}
+
+// conn returns the connection to a control node, and makes a new one if necessary.
+func (s *Session) conn(ctx context.Context, addr string) (*connection, error) {
+	if c := s.conns[addr]; c != nil {
+		switch state := c.GetState(); {
+		case state == connectivity.TransientFailure, state == connectivity.Connecting && time.Since(c.made) > connectTimeout:
+			s.hangUp(addr) // otherwise gRPC would wait before it retries
+		default:
+			return c, nil
+		}
+	}
+	c, err := s.cfg.Dial(ctx, addr)
+	if err != nil {
+		return nil, fmt.Errorf("dial %s: %w", addr, err)
+	}
+	s.conns[addr] = &connection{ClientConn: c, made: time.Now()}
+	return s.conns[addr], nil
+}
+
+func (s *Session) hangUp(addr string) {
+	if c := s.conns[addr]; c != nil {
+		delete(s.conns, addr)
+		_ = c.Close() // fails only if it was closed before
+	}
+}
+
+// visit opens a session with one control node and returns when it ends, with the reason.
+func (s *Session) visit(ctx context.Context, addr string) error {
+	epoch, void := s.cfg.Lease.Begin()
+	// The leader treats attempts that the Hello does not name as ended, so they have to
+	// end first.
+	running, err := s.cfg.Attempts.Unsettled(ctx, epoch == 0)
+	if err != nil {
+		return err
+	}
+	if chans.IsClosed(void) {
+		return errVoid // meanwhile the list of attempts has changed
+	}
+	conn, err := s.conn(ctx, addr)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	l := &leaderStream{cfg: &s.cfg, targets: &s.targets, farewell: s.farewell, term: s.newest, addr: addr, void: void, cancel: cancel}
+	err = l.open(ctx, conn, epoch, running)
+	s.newest = l.term
+	if err == nil {
+		s.leader = addr
+		s.current.Store(l)
+		err = l.serve(ctx)
+		s.current.Store(nil)
+	}
+	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, errSaidGoodbye) {
+		return cause // the cause, and not its effect on the stream
+	}
+	return err
+}
+
+// broken explains a closed stream: without an error it means that the control node has
+// stopped.
+func broken(err error) error {
+	if errors.Is(err, io.EOF) {
+		return errors.New("the control node ended the session")
+	}
+	return err
+}

@@ -1,0 +1,373 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ecs/agent/runner"
+	"ecs/internal/task"
+	"ecs/internal/task/wire"
+	"ecs/internal/version"
+	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/proto/ecs/v1/rpc"
+)
+
+const (
+	// silence is how long a leader may leave heartbeats unanswered before the node looks
+	// for another one.
+	silence = 2 * time.Second
+	// openTimeout limits the time to connect, resumeTimeout and registerTimeout the
+	// wait for the answer to a Hello: a registration is committed before it is answered.
+	openTimeout     = time.Second
+	resumeTimeout   = 1500 * time.Millisecond
+	registerTimeout = 5 * time.Second
+)
+
+// leaderStream is one stream to one control node.
+type leaderStream struct {
+	cfg        *Config
+	targets    *targets
+	farewell   <-chan struct{}
+	addr       string
+	void       <-chan struct{} // closed when the Hello is no longer correct
+	cancel     context.CancelCauseFunc
+	stream     rpc.Sessions_SessionClient
+	epoch      uint64
+	term       uint64 // the highest known term, which is that of the leader after its Welcome
+	heartbeats heartbeats
+	// leaving means that goodbye is being sent or was sent. If the leader then closes the
+	// stream without an error, that is its answer.
+	leaving atomic.Bool
+}
+
+// open connects, sends the Hello and handles the answer.
+func (l *leaderStream) open(ctx context.Context, conn *connection, epoch uint64, running []task.AttemptID) error {
+	timeout := time.AfterFunc(openTimeout, func() { l.cancel(errUnreachable) })
+	defer timeout.Stop()
+	stream, err := rpc.NewSessionsClient(conn).Session(ctx)
+	if err != nil {
+		return fmt.Errorf("open a session: %w", err)
+	}
+	l.stream = stream
+	limit := resumeTimeout
+	if epoch == 0 {
+		limit = registerTimeout
+	}
+	timeout.Stop()
+	timeout = time.AfterFunc(limit, func() { l.cancel(errSilent) })
+	defer timeout.Stop()
+	sent := l.cfg.Now()
+	hello := &ecsv1.Hello{Node: wire.FromNode(l.cfg.Node()), Epoch: epoch, Running: wire.FromAttemptIDs(running), Rules: version.Log}
+	if err := stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: hello}}); err != nil && !errors.Is(err, io.EOF) {
+		return fmt.Errorf("say hello: %w", err) // after io.EOF, Recv returns the reason
+	}
+	m, err := stream.Recv()
+	if err != nil {
+		return fmt.Errorf("say hello: %w", broken(err))
+	}
+	return l.welcome(m, epoch, sent)
+}
+
+func (l *leaderStream) welcome(m *ecsv1.ControlMessage, resumed uint64, sent time.Duration) error {
+	if err := l.checkRefused(m); err != nil {
+		return err
+	}
+	w := m.GetWelcome()
+	forget := wire.ToAttemptIDs(w.GetForget())
+	switch {
+	case w == nil:
+		return fmt.Errorf("%w to a hello: %T", errUnexpected, m.GetKind())
+	case m.GetTerm() < l.term:
+		return errOldTerm
+	case !l.cfg.Lease.Welcome(l.void, m.GetEpoch(), sent, time.Duration(w.GetLease()), forget...):
+		return errVoid
+	}
+	l.term, l.epoch = m.GetTerm(), m.GetEpoch()
+	l.cfg.Lease.Save()
+	l.cfg.Metrics.IncrCounter([]string{"agent", "sessions"}, 1)
+	if resumed == 0 {
+		l.cfg.Metrics.IncrCounter([]string{"agent", "registrations"}, 1)
+	}
+	l.cfg.Log.Info("session open", "control", l.addr, "term", l.term, "epoch", l.epoch, "resumed", resumed != 0, "forget", len(forget))
+	for _, id := range forget {
+		if err := l.cfg.Attempts.Answered(id, false, true); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkRefused returns an error if the answer redirects or refuses this node.
+func (l *leaderStream) checkRefused(m *ecsv1.ControlMessage) error {
+	if r := m.GetRedirect(); r != nil {
+		return &redirected{addr: r.GetRpcAddr()}
+	}
+	r := m.GetRefused()
+	switch {
+	case r == nil:
+		return nil
+	case m.GetTerm() != 0 && m.GetTerm() < l.term:
+		return errOldTerm // a former leader can't decide that
+	case r.GetExpired():
+		l.cfg.Lease.Revoke()
+		return fmt.Errorf("%w: %s", errExpired, r.GetReason())
+	}
+	return &refused{reason: r.GetReason()}
+}
+
+// serve exchanges messages until the stream has to end.
+func (l *leaderStream) serve(ctx context.Context) error {
+	in := make(chan *ecsv1.ControlMessage)
+	received, sent := make(chan error, 1), make(chan error, 1)
+	var both sync.WaitGroup
+	both.Go(func() { received <- l.receive(ctx, in) })
+	both.Go(func() { sent <- l.send(ctx) })
+	err := l.handleMessages(ctx, in, received, sent)
+	l.cancel(err)
+	both.Wait()
+	return err
+}
+
+// receive forwards the leader's messages.
+func (l *leaderStream) receive(ctx context.Context, in chan<- *ecsv1.ControlMessage) error {
+	for {
+		m, err := l.stream.Recv()
+		if err != nil {
+			return err
+		}
+		select {
+		case in <- m:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// handleMessages handles the leader's messages, and returns an error if there are none
+// for too long.
+func (l *leaderStream) handleMessages(ctx context.Context, in <-chan *ecsv1.ControlMessage, received, sent <-chan error) error {
+	quiet := time.NewTimer(silence)
+	defer quiet.Stop()
+	for {
+		select {
+		case m := <-in:
+			answered, err := l.handle(m)
+			if err != nil {
+				return err
+			}
+			if answered {
+				l.targets.contact(time.Now())
+				quiet.Reset(silence)
+			}
+		case err := <-sent:
+			if err != nil && !errors.Is(err, io.EOF) {
+				return fmt.Errorf("send to %s: %w", l.addr, err)
+			}
+			sent = nil // after io.EOF, received has the reason
+			quiet.Reset(silence)
+		case err := <-received:
+			if l.leaving.Load() && errors.Is(err, io.EOF) {
+				return errSaidGoodbye
+			}
+			return fmt.Errorf("receive from %s: %w", l.addr, broken(err))
+		case <-quiet.C:
+			return errSilent
+		case <-l.cfg.Health.FeaturesChanged():
+			return errChanged
+		case <-l.void:
+			return errVoid
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// handle processes one message and reports whether it answered a heartbeat.
+func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error) {
+	if err := l.checkRefused(m); err != nil {
+		return false, err
+	}
+	switch {
+	case m.GetTerm() < l.term:
+		return false, errOldTerm
+	case m.GetTerm() > l.term:
+		return false, errNewTerm // a new term requires a new Hello
+	case m.GetEpoch() != l.epoch:
+		return false, fmt.Errorf("%w: for epoch %d in epoch %d", errUnexpected, m.GetEpoch(), l.epoch)
+	}
+	switch kind := m.GetKind().(type) {
+	case *ecsv1.ControlMessage_Leave:
+		l.cfg.Log.Info("asked to leave the cluster")
+		if l.cfg.Leave != nil {
+			l.cfg.Leave()
+		}
+	case *ecsv1.ControlMessage_Heartbeat:
+		sent, known := l.heartbeats.answered(kind.Heartbeat.GetNumber())
+		if !known {
+			return false, nil
+		}
+		if !l.cfg.Lease.Renew(l.epoch, sent) {
+			return false, errVoid
+		}
+		l.cfg.Warm.Drain(kind.Heartbeat.GetDrain())
+		l.cfg.Prewarmer.Update(kind.Heartbeat.GetWishes())
+		return true, nil
+	case *ecsv1.ControlMessage_Assignment:
+		return false, l.assign(kind.Assignment)
+	case *ecsv1.ControlMessage_Stop:
+		return false, l.cfg.Attempts.Stop(wire.ToAttemptID(kind.Stop.GetToken()), stopFor(kind.Stop), time.Duration(kind.Stop.GetGrace()))
+	case *ecsv1.ControlMessage_Take:
+		l.cfg.Receiver.Start(kind.Take)
+	case *ecsv1.ControlMessage_CallOff:
+		l.cfg.Receiver.Cancel(wire.ToAttemptID(kind.CallOff.GetToken()))
+	case *ecsv1.ControlMessage_Grant:
+		l.cfg.Sender.Grant(kind.Grant)
+	case *ecsv1.ControlMessage_HandedOn:
+		l.cfg.Sender.Update(kind.HandedOn)
+	case *ecsv1.ControlMessage_Status:
+		a := kind.Status
+		return false, l.cfg.Attempts.Answered(wire.ToAttemptID(a.GetToken()), a.GetFinal(), a.GetStale())
+	}
+	return false, nil // a newer leader does not rely on messages that this agent does not know
+}
+
+func (l *leaderStream) assign(a *ecsv1.Assignment) error {
+	o := runner.Assignment{ID: wire.ToAttemptID(a.GetToken()), Spec: wire.ToSpec(a.GetSpec()), CID: a.GetCid(), Owner: a.GetOwner(), Trace: a.GetTrace()}
+	if secrets := wire.ToSecrets(a.GetSecrets()); secrets != nil {
+		o.Secrets = *secrets
+	}
+	l.cfg.Warm.Assigned() // the leader has counted it already
+	return l.cfg.Attempts.Assign(o)
+}
+
+func stopFor(m *ecsv1.StopAttempt) *runner.Stopped {
+	s := &runner.Stopped{Outcome: task.Outcome(m.GetOutcome()), Reason: m.GetReason()}
+	if s.Reason == "" && s.Outcome == task.DeadlineExceeded {
+		s.Reason = "the task's total time limit was reached"
+	}
+	if s.Reason == "" {
+		s.Reason = "stopped on request"
+	}
+	return s
+}
+
+// send is the only sender after the Hello. It sends heartbeats, and statuses in between.
+// It returns nil once it has sent goodbye.
+func (l *leaderStream) send(ctx context.Context) error {
+	l.cfg.Reporter.resend(0)
+	tick := time.NewTicker(task.Heartbeat)
+	defer tick.Stop()
+	var sent sentVersions
+	asked := l.cfg.Sender.Started()
+	err := l.beat(&sent)
+	for err == nil {
+		select {
+		case <-tick.C:
+			l.cfg.Reporter.resend(resendAfter)
+			err = l.beat(&sent)
+			continue
+		default: // a long queue of statuses must not delay a heartbeat
+		}
+		if report := l.cfg.Reporter.take(); report != nil {
+			err = l.report(report)
+			continue
+		}
+		select {
+		case <-tick.C:
+			l.cfg.Reporter.resend(resendAfter)
+			err = l.beat(&sent)
+		case <-l.cfg.Health.StateChanged():
+			err = l.beat(&sent)
+		case <-l.cfg.Reporter.ready:
+		case <-l.cfg.Receiver.ResultsReady():
+			err = l.sendTransferResults()
+		case <-asked:
+			asked = nil // once per session, because a new leader does not know about it
+			err = l.stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_HandOn{HandOn: &ecsv1.HandOn{}}})
+		case <-l.farewell:
+			l.leaving.Store(true)
+			err = l.stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Goodbye{Goodbye: &ecsv1.Goodbye{}}})
+			if err == nil {
+				return l.stream.CloseSend()
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return err
+}
+
+// sentVersions are the versions that were sent in the heartbeats of this session.
+type sentVersions struct {
+	images int    // version of the list of images
+	warm   uint64 // version of the warm containers; 0: nothing was sent
+}
+
+// beat sends a heartbeat, with everything that has changed since the last one.
+func (l *leaderStream) beat(sent *sentVersions) error {
+	p := l.cfg.Health.State()
+	h := &ecsv1.Heartbeat{Unfit: p.Unfit}
+	if p.Version != sent.images {
+		h.HasImages, h.Images, sent.images = true, p.Images, p.Version
+	}
+	if counts, version := l.cfg.Warm.Hints(); version != sent.warm {
+		sent.warm, h.HasParked = version, true
+		for shape, n := range counts {
+			h.Parked = append(h.Parked, &ecsv1.Parked{Shape: shape, Count: uint32(n)})
+		}
+	}
+	if l.cfg.SpoolFree != nil {
+		h.HasSpool, h.SpoolFree = true, l.cfg.SpoolFree()
+	}
+	h.Number = l.heartbeats.next(l.cfg.Now())
+	return l.stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Heartbeat{Heartbeat: h}})
+}
+
+// sendTransferResults sends the results of transfers.
+func (l *leaderStream) sendTransferResults() error {
+	return l.cfg.Receiver.SendResults(func(a *ecsv1.Taken) error {
+		return l.stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Taken{Taken: a}})
+	})
+}
+
+func (l *leaderStream) report(r *report) error {
+	return l.stream.Send(&ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: r.wire()}})
+}
+
+// heartbeats stores when unanswered heartbeats were sent. Its methods are safe for
+// concurrent use.
+type heartbeats struct {
+	mu   sync.Mutex
+	last uint64
+	sent map[uint64]time.Duration
+}
+
+// next counts a heartbeat that is sent now.
+func (b *heartbeats) next(now time.Duration) uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.sent == nil {
+		b.sent = map[uint64]time.Duration{}
+	}
+	b.last++
+	b.sent[b.last] = now
+	return b.last
+}
+
+// answered returns when a heartbeat was sent, and removes it and all earlier ones.
+func (b *heartbeats) answered(number uint64) (sent time.Duration, known bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	sent, known = b.sent[number]
+	for n := range b.sent {
+		if n <= number {
+			delete(b.sent, n)
+		}
+	}
+	return sent, known
+}
