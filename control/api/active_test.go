@@ -47,9 +47,10 @@ func newRevocationWorld(t *testing.T, lines ...string) (w *world, ring *auth.Key
 	if err != nil {
 		t.Fatal(err)
 	}
-	w = newWorld(t)
-	ring = auth.NewKeyring(file, access.Operate, w)
-	w.handler.cfg.Auth = ring
+	w = newWorld(t, func(c *Config) {
+		ring = auth.NewKeyring(file, access.Operate, c.Reader.(*world))
+		c.Auth = ring
+	})
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan struct{})
 	go func() { defer close(over); _ = w.handler.EndLapsed(ctx) }()
@@ -158,10 +159,9 @@ func TestKeyDeletedFromTheFileEndsItsRequests(t *testing.T) {
 		}
 		return p
 	}
-	count := ring.StillValid
-	left, release := w.handler.active.add(t.Context(), who("gone"), count)
+	left, release := w.handler.active.add(t.Context(), who("gone"))
 	defer release()
-	stays, release := w.handler.active.add(t.Context(), who("keep"), count)
+	stays, release := w.handler.active.add(t.Context(), who("keep"))
 	defer release()
 	text := strings.Join([]string{keep, "gone:" + hashed(t, "another"), ""}, "\n")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -177,7 +177,7 @@ func TestKeyDeletedFromTheFileEndsItsRequests(t *testing.T) {
 	}
 	// This covers a key that became invalid after authentication and before the request
 	// was added.
-	if late, release := w.handler.active.add(t.Context(), access.Principal{Key: "gone", Owner: "gone"}, count); late.Err() == nil {
+	if late, release := w.handler.active.add(t.Context(), access.Principal{Key: "gone", Owner: "gone"}); late.Err() == nil {
 		t.Error("a request starts although its key is not valid")
 	} else {
 		release()

@@ -23,6 +23,17 @@ type buffer struct {
 	reads   int
 }
 
+// attemptOf returns the number of the live attempt, or of the one whose result the task has.
+func attemptOf(t *task.Task) int {
+	switch {
+	case t.Result != nil:
+		return t.Result.Attempt
+	case t.Live() != nil:
+		return t.Live().Number
+	}
+	return 0
+}
+
 // stream returns the agent's buffer for a stream of the current attempt.
 func (w *world) stream(id task.ID, name string) *buffer {
 	return w.streamOf(w.Snapshot().Task(id), name)

@@ -340,11 +340,5 @@ func TestAttachmentEndsWhenItsClientDisconnects(t *testing.T) {
 	c.typeIn("x")
 	c.readUntil("the input to be read", func() bool { return c.stdin().Taken == 1 })
 	_ = c.conn.CloseNow()
-	gone := make(chan struct{})
-	go func() { defer close(gone); w.handler.attached.running.Wait() }()
-	select {
-	case <-gone:
-	case <-time.After(20 * time.Second):
-		t.Fatal("the attachment did not end after its client disconnected")
-	}
+	eventually(t, "the attachment to end after its client disconnected", func() bool { return inProgress(w.handler) == 0 })
 }

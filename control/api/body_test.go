@@ -104,7 +104,7 @@ func TestABodyThatComesTooSlowlyEndsItsRequest(t *testing.T) {
 			}
 		}()
 		status, p, last := c.answer()
-		if took := time.Since(began); status != http.StatusRequestTimeout || p.Code != api.CodeTooSlow || p.Limit != limitBodyRate || !last || took < bodyGrace || took > bodyGrace+2*time.Second {
+		if took := time.Since(began); status != http.StatusRequestTimeout || p.Code != api.CodeTooSlow || p.Limit != "body_rate" || !last || took < bodyGrace || took > bodyGrace+2*time.Second {
 			t.Errorf("got %d %+v after %s, connection closed: %v", status, p, took, last)
 		}
 		c.ended()

@@ -154,30 +154,11 @@ func TestNamesWithoutARegistryMeanTheDefaultOne(t *testing.T) {
 		"busybox": "registry.example.com/busybox", "team/app:1": "registry.example.com/team/app", "library/busybox:1": "registry.example.com/library/busybox",
 		"docker.io/busybox:1": "docker.io/library/busybox", "index.docker.io/team/app": "docker.io/team/app", "localhost:5000/a@sha256:" + strings.Repeat("0", 64): "localhost:5000/a",
 	} {
-		if got := r.repositoryOf(image); got != want {
+		if got := r.RepositoryOf(image); got != want {
 			t.Errorf("%s: got %s, want %s", image, got, want)
 		}
 	}
-	if got := (Registries{}).repositoryOf("busybox:1"); got != "docker.io/library/busybox" {
+	if got := (Registries{}).RepositoryOf("busybox:1"); got != "docker.io/library/busybox" {
 		t.Errorf("without a default registry: got %s, want docker.io/library/busybox", got)
 	}
-}
-
-// FuzzKeyChange checks that what is accepted stays within the limits.
-func FuzzKeyChange(f *testing.F) {
-	for _, seed := range []string{`{"rate":null}`, `{"max_cpu":"250m","networks":["egress"],"registries":["a.b/c"]}`, `{"weight":-1}`, `{"capabilities":["ALL"]}`, `[]`} {
-		f.Add([]byte(seed))
-	}
-	p := &parser{capAdd: task.DockerCaps()}
-	f.Fuzz(func(t *testing.T, body []byte) {
-		k, fields, err := p.keyChange(body)
-		if err != nil {
-			return
-		}
-		c := k.Ceilings
-		if len(fields) == 0 || c.Running < 0 || c.Running > access.MaxLimit || c.Weight < 0 || c.Weight > access.MaxWeight || c.Run < 0 || c.Run > task.MaxTimeout ||
-			c.MilliCPU < 0 || c.Memory < 0 || c.Registries != nil && len(c.Registries) == 0 || len(c.Capabilities) > len(task.DockerCaps()) {
-			t.Errorf("%s: got %+v", body, k)
-		}
-	})
 }

@@ -1,169 +1,99 @@
 package api
 
 import (
-	"fmt"
+	"context"
 	"log/slog"
 	"net/http"
 	"slices"
-	"strings"
-
-	"github.com/julienschmidt/httprouter"
+	"time"
 
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
-// nodes serves GET /v2/nodes.
-func (h *Handler) nodes(w http.ResponseWriter, r *http.Request, _ httprouter.Params) error {
-	if _, err := query(r, nil); err != nil {
-		return err
-	}
-	list := api.NodeList{Nodes: []api.Node{}}
-	for n := range h.cfg.Reader.Snapshot().Nodes() {
-		list.Nodes = append(list.Nodes, renderNode(n))
-	}
-	h.json(w, r, http.StatusOK, list)
-	return nil
+// Cluster reports the state of the cluster and carries out what operators request.
+type Cluster interface {
+	clusterManager
+	nodeManager
 }
 
-// node serves GET /v2/nodes/{id}.
-func (h *Handler) node(w http.ResponseWriter, r *http.Request, p httprouter.Params) error {
-	n, err := h.findNode(r, p.ByName("id"))
-	if err != nil {
-		return err
-	}
-	h.json(w, r, http.StatusOK, renderNode(n))
-	return nil
+type clusterDescriber interface {
+	Info(ctx context.Context) ClusterInfo
 }
 
-// drain serves POST /v2/nodes/{id}/drain and /undrain.
-func (h *Handler) drain(drain bool) handle {
-	return func(w http.ResponseWriter, r *http.Request, p httprouter.Params) error {
-		if err := noBody(w, r); err != nil {
-			return err
-		}
-		n, err := h.findNode(r, p.ByName("id"))
-		if err != nil {
-			return err
-		}
-		n, err = h.cfg.Cluster.Drain(r.Context(), n.ID, drain)
-		if err != nil {
-			return err
-		}
-		h.json(w, r, http.StatusOK, renderNode(n))
-		return nil
-	}
+// clusterManager is the part of Cluster that acts on the cluster as a whole.
+type clusterManager interface {
+	clusterDescriber
+	HealthChecker
+	// RotateGossipKey starts a rotation and returns before it ends. Info reports its
+	// progress. by is the API key of the caller.
+	RotateGossipKey(ctx context.Context, by string) error
+	// Upgrade reports which log version the cluster uses and what the next upgrade step is.
+	Upgrade(ctx context.Context) api.Upgrade
+	// FinalizeUpgrade switches to the newest log version that every control node supports. An
+	// error with task.CodeUpgrade names the node that prevents it.
+	FinalizeUpgrade(ctx context.Context) error
 }
 
-// leave serves POST /v2/nodes/{id}/leave.
-func (h *Handler) leave(w http.ResponseWriter, r *http.Request, p httprouter.Params) error {
-	if err := noBody(w, r); err != nil {
-		return err
-	}
-	values, err := query(r, []string{"force"})
-	if err != nil {
-		return err
-	}
-	force := first(values, "force")
-	if force != "" && force != "true" && force != "false" {
-		return badParameter("force", "must be true or false")
-	}
-	id, role, err := h.findMember(r, p.ByName("id"))
-	if err != nil {
-		return err
-	}
-	detail, err := h.cfg.Cluster.RequestLeave(r.Context(), id, force == "true")
-	if err != nil {
-		return err
-	}
-	h.json(w, r, http.StatusOK, api.Leaving{Node: id, Role: role, Detail: detail})
-	return nil
+// ClusterInfo is the cluster as this node sees it.
+type ClusterInfo struct {
+	Name    string // name of the cluster
+	Node    string // id of this node
+	Version string
+	Leader  string // id; empty if no leader is known
+	Term    uint64
+	Voters  []Voter
+	Members []Member
+	Gossip  Rotation
+	// MoreAgents is how many more agents would empty the queue.
+	MoreAgents int
+	// Warnings are texts for operators about other nodes than this one.
+	Warnings []string
 }
 
-// findMember finds a control node or an agent by id or name.
-func (h *Handler) findMember(r *http.Request, name string) (id, role string, err error) {
-	ids := controlsNamed(h.cfg.Cluster.Info(r.Context()), name)
-	if len(ids) > 1 {
-		return "", "", badParameter("id", fmt.Sprintf("matches more than one node: %s; use the id", strings.Join(ids, " and ")))
-	}
-	if len(ids) == 1 {
-		id, role = ids[0], roleControl
-		// An agent and a control node on the same machine have the same name by default.
-		if n, err := h.nodeNamed(name); id != name && (n != nil || err != nil) {
-			return "", "", badParameter("id", fmt.Sprintf("matches more than one node: the control node %s and an agent; use the id (ecsctl: --role)", id))
-		}
-		return id, role, nil
-	}
-	n, err := h.findNode(r, name)
-	if err != nil {
-		return "", "", err
-	}
-	return string(n.ID), "agent", nil
+// Rotation describes the gossip key and its last rotation.
+type Rotation struct {
+	Version       uint64 // of the keyring; 0 if the key from the settings was never rotated
+	KeyID, NextID string // the key that encrypts now, and the new one while a rotation is in progress
+	Step          string // add, use or remove; empty if no rotation is in progress
+	StartedAt     time.Time
+	EndedAt       time.Time
+	StartedBy     string
+	Waiting       []Holder // nodes that have not confirmed the current keyring
+	Skipped       []string // ids of nodes that the rotation did not wait for
 }
 
-const roleControl = "control"
-
-// controlsNamed returns the ids of the control nodes with the given id, name or Raft
-// address. It also looks in the Raft configuration, because gossip forgets nodes that are
-// down.
-func controlsNamed(info ClusterInfo, name string) (ids []string) {
-	for _, v := range info.Voters {
-		if v.ID == name {
-			return []string{name}
-		}
-		if v.Name == name || v.Addr == name {
-			ids = append(ids, v.ID)
-		}
-	}
-	for _, m := range info.Members {
-		if m.Role == roleControl && (m.Name == name || m.ID == name) && !slices.Contains(ids, m.ID) {
-			ids = append(ids, m.ID)
-		}
-	}
-	return ids
+// Holder is a node that has not confirmed the current keyring.
+type Holder struct {
+	ID, Name, Role string
+	Gone           bool // the node is not reachable; it gets the keyring when it is back
 }
 
-// findNode finds a node by id, or by name if only one node has that name. Before it
-// returns that there is no such node, it synchronizes with the leader.
-func (h *Handler) findNode(r *http.Request, name string) (*task.Node, error) {
-	n, err := h.nodeNamed(name)
-	if n != nil || err != nil {
-		return n, err
-	}
-	if err := h.sync(r.Context()); err != nil {
-		return nil, err
-	}
-	n, err = h.nodeNamed(name)
-	if n == nil && err == nil {
-		err = refusal(api.CodeNotFound, "there is no such node")
-	}
-	return n, err
+// Voter is a control node in the Raft configuration.
+type Voter struct {
+	ID, Addr string
+	Name     string // as gossip last reported it; empty if it has not since this node started
+	Voter    bool
 }
 
-func (h *Handler) nodeNamed(name string) (*task.Node, error) {
-	sn := h.cfg.Reader.Snapshot()
-	if n := sn.Node(task.NodeID(name)); n != nil {
-		return n, nil
-	}
-	var found *task.Node
-	for n := range sn.Nodes() {
-		if n.Name != name || n.Status == task.Left {
-			continue
-		}
-		if found != nil {
-			return nil, badParameter("id", fmt.Sprintf("matches more than one node: %s and %s; use the id", found.ID, n.ID))
-		}
-		found = n
-	}
-	return found, nil
+// Member is a process that gossip knows.
+type Member struct {
+	ID, Name, Role, Zone, Version, HTTPAddr string
+	Draining                                bool
+	Problem                                 string // why an agent can't register; empty if it can
 }
 
-// cluster serves GET /v2/cluster.
-func (h *Handler) cluster(w http.ResponseWriter, r *http.Request, _ httprouter.Params) error {
-	if _, err := query(r, nil); err != nil {
-		return err
-	}
-	info, health, sn := h.cfg.Cluster.Info(r.Context()), h.cfg.Cluster.Health(r.Context()), h.cfg.Reader.Snapshot()
+// clusterHandler serves /v2/cluster.
+type clusterHandler struct {
+	cluster  clusterManager
+	state    *stateView
+	backedUp func() // may be nil
+	log      *slog.Logger
+}
+
+// get serves GET /v2/cluster.
+func (h *clusterHandler) get(w http.ResponseWriter, r *http.Request) error {
+	info, health, sn := h.cluster.Info(r.Context()), h.cluster.Health(r.Context()), h.state.Snapshot()
 	counts := sn.Counts()
 	v := api.Cluster{
 		Name: info.Name, Node: info.Node, Version: info.Version, Leader: info.Leader, Term: info.Term, Applied: sn.Index(),
@@ -185,27 +115,19 @@ func (h *Handler) cluster(w http.ResponseWriter, r *http.Request, _ httprouter.P
 	v.GossipKey = renderRotation(info.Gossip)
 	v.Demand.Agents = info.MoreAgents
 	v.Health.Warnings = slices.Concat(v.Health.Warnings, info.Warnings)
-	h.json(w, r, http.StatusOK, v)
-	return nil
+	return writeJSON(w, http.StatusOK, v)
 }
 
 // rotateGossipKey serves POST /v2/cluster/gossip-key.
-func (h *Handler) rotateGossipKey(w http.ResponseWriter, r *http.Request, _ httprouter.Params) error {
-	if err := noBody(w, r); err != nil {
-		return err
-	}
-	if _, err := query(r, nil); err != nil {
-		return err
-	}
+func (h *clusterHandler) rotateGossipKey(w http.ResponseWriter, r *http.Request) error {
 	by := exchangeOf(r).principal.Key
-	if err := h.cfg.Cluster.RotateGossipKey(r.Context(), by); err != nil {
+	if err := h.cluster.RotateGossipKey(r.Context(), by); err != nil {
 		return err
 	}
-	rotation := h.cfg.Cluster.Info(r.Context()).Gossip
+	rotation := h.cluster.Info(r.Context()).Gossip
 	exchangeOf(r).auditAttrs = []slog.Attr{slog.String("key", rotation.NextID)}
-	h.cfg.Log.InfoContext(r.Context(), "rotation of the gossip key started", "key", rotation.NextID, "by", by)
-	h.json(w, r, http.StatusAccepted, renderRotation(rotation))
-	return nil
+	h.log.InfoContext(r.Context(), "rotation of the gossip key started", "key", rotation.NextID, "by", by)
+	return writeJSON(w, http.StatusAccepted, renderRotation(rotation))
 }
 
 func renderRotation(r Rotation) api.GossipKey {
@@ -219,25 +141,19 @@ func renderRotation(r Rotation) api.GossipKey {
 
 // snapshot serves POST /v2/cluster/snapshot. It sends the whole replicated state,
 // including everything that was committed before the request.
-func (h *Handler) snapshot(w http.ResponseWriter, r *http.Request, _ httprouter.Params) error {
-	if err := noBody(w, r); err != nil {
-		return err
-	}
-	if _, err := query(r, nil); err != nil {
-		return err
-	}
-	if err := h.sync(r.Context()); err != nil {
+func (h *clusterHandler) snapshot(w http.ResponseWriter, r *http.Request) error {
+	if err := h.state.sync(r.Context()); err != nil {
 		return err
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Disposition", `attachment; filename="ecs.snapshot"`)
 	w.WriteHeader(http.StatusOK)
 	// The snapshot ends with a checksum, so a reader can tell whether it is complete.
-	if err := h.cfg.Reader.Snapshot().Archive(w, h.cfg.Cluster.Info(r.Context()).Term); err != nil {
+	if err := h.state.Snapshot().Archive(w, h.cluster.Info(r.Context()).Term); err != nil {
 		panic(http.ErrAbortHandler)
 	}
-	if h.cfg.BackedUp != nil {
-		h.cfg.BackedUp()
+	if h.backedUp != nil {
+		h.backedUp()
 	}
 	return nil
 }
@@ -248,4 +164,19 @@ func renderHealth(health Health) api.Health {
 		v.Checks = append(v.Checks, api.Check{Name: c.Name, OK: c.OK, Detail: c.Detail})
 	}
 	return v
+}
+
+// upgrade serves GET /v2/cluster/upgrade.
+func (h *clusterHandler) upgrade(w http.ResponseWriter, r *http.Request) error {
+	return writeJSON(w, http.StatusOK, h.cluster.Upgrade(r.Context()))
+}
+
+// finalizeUpgrade serves POST /v2/cluster/upgrade.
+func (h *clusterHandler) finalizeUpgrade(w http.ResponseWriter, r *http.Request) error {
+	if err := h.cluster.FinalizeUpgrade(r.Context()); err != nil {
+		return err
+	}
+	u := h.cluster.Upgrade(r.Context())
+	h.log.InfoContext(r.Context(), "upgrade finalized on request", "rules", u.Rules, "by", exchangeOf(r).principal.Key)
+	return writeJSON(w, http.StatusOK, u)
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"ecs/control/state"
 	"ecs/internal/task"
@@ -164,43 +163,6 @@ func TestMetricsAndDocsAreServed(t *testing.T) {
 		if !strings.Contains(page, `<dt id="`+string(c.Code)+`">`) {
 			t.Errorf("/docs does not explain %s", c.Code)
 		}
-	}
-}
-
-func TestStepTimesAddUp(t *testing.T) {
-	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
-	tk := &task.Task{Attempts: []task.Attempt{{}}, Timings: task.Timings{Accepted: ms(1), Queued: ms(7), Placed: ms(3), Assigned: ms(1), Image: ms(2),
-		Create: ms(8), Start: ms(100), Run: ms(50), Output: ms(20), Reported: ms(1), LeaderTotal: ms(200)}}
-	sum := func(t api.Times) float64 {
-		total := 0.0
-		for _, part := range []*float64{t.Accepted, t.Committed, t.Queued, t.Placed, t.Assigned, t.Image, t.Create, t.Start, t.Run, t.Output, t.Reported, t.Recorded, t.Transfer, t.Answered} {
-			if part != nil {
-				total += *part
-			}
-		}
-		return total
-	}
-	later, overhead := stepTimes(tk, nil)
-	if *later.Total != 201 || sum(later) != 201 || overhead != ms(151) || later.Committed != nil || later.Answered != nil || later.Recorded != nil {
-		t.Errorf("got %+v and overhead %v, want 201 ms in total and no times that this node does not know", later, overhead)
-	}
-	start := time.Now()
-	own, overhead := stepTimes(tk, &nodeTimes{start: start, committed: ms(5), finished: start.Add(ms(210)), answered: start.Add(ms(214))})
-	if *own.Total != 214 || sum(own) != 214 || *own.Queued != 2 || *own.Committed != 5 || *own.Answered != 4 || overhead != ms(164) {
-		t.Errorf("got %+v and overhead %v, want 214 ms in total, with the commit subtracted from queued", own, overhead)
-	}
-	tk.Timings.Queued, tk.Timings.Placed, tk.Timings.LeaderTotal = 0, ms(4), ms(194) // placed as soon as it was accepted
-	own, _ = stepTimes(tk, &nodeTimes{start: start, committed: ms(5), finished: start.Add(ms(200)), answered: start.Add(ms(201))})
-	if *own.Total != 201 || sum(own) != 201 || *own.Placed != 0 || *own.Committed != 5 {
-		t.Errorf("got %+v, want the commit counted once", own)
-	}
-	tk.Timings.LeaderTotal = ms(10) // the clocks of the machines differ
-	if odd, overhead := stepTimes(tk, nil); *odd.Transfer != 0 || overhead < 0 {
-		t.Errorf("got transfer %v and overhead %v, want neither negative", *odd.Transfer, overhead)
-	}
-	tk.Attempts = nil
-	if never, _ := stepTimes(tk, nil); never.Run != nil || never.Placed != nil || never.Accepted == nil {
-		t.Errorf("got %+v, want no times of steps that the task never reached", never)
 	}
 }
 

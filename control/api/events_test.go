@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -106,8 +107,8 @@ func TestEventsTellStatesAndOutputInOrder(t *testing.T) {
 		if last := rest.ids[len(rest.ids)-1]; last != got.ids[len(got.ids)-1] {
 			t.Errorf("after event %d: got to %s, want %s", i, last, got.ids[len(got.ids)-1])
 		}
-		var seen eventID = parseEventID(after)
-		if want := "äx\nend\xc3"[seen.streams[0].offset:]; rest.text["1/stdout"] != want {
+		seen, _ := strconv.Atoi(strings.Split(after, ".")[1]) // the offset in stdout
+		if want := "äx\nend\xc3"[seen:]; rest.text["1/stdout"] != want {
 			t.Errorf("after %s: got %q, want %q", after, rest.text["1/stdout"], want)
 		}
 	}
@@ -157,18 +158,6 @@ func TestEventsOfAFinishedTaskTellItAll(t *testing.T) {
 	got := w.watch(context.Background(), id, "", nil)
 	if got.text["1/stdout"] != big || strings.Join(got.states, " ") != "finished" {
 		t.Errorf("got %d bytes and states %v, want all output and the state finished", len(got.text["1/stdout"]), got.states)
-	}
-}
-
-func TestEventIDsAreParsedAsWritten(t *testing.T) {
-	m := eventID{streams: [2]position{{1, 20}, {2, 0}}, state: task.Running, attempts: 2}
-	if got := parseEventID(m.String()); got != m {
-		t.Errorf("got %+v, want %+v", got, m)
-	}
-	for _, rubbish := range []string{"", "x", "1.2.3", "1.2.3.4.5.x", "-1.0.0.0.0.0", "1.2.3.4.5.6.7", "99999999999999999999.0.0.0.0.0"} {
-		if got := parseEventID(rubbish); got != (eventID{}) {
-			t.Errorf("%q: got %+v, want the zero value", rubbish, got)
-		}
 	}
 }
 

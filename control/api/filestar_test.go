@@ -84,11 +84,3 @@ func TestADigestStandsForTheFilesOfARepeatedRequest(t *testing.T) {
 		}
 	}
 }
-
-// The hashes of these forms are stored with tasks of released versions.
-func TestTheCanonicalFormWithoutADigestStays(t *testing.T) {
-	r, err := newWorld(t).handler.parse.v2([]byte(`{"image":"a:1", "await_files":true}`))
-	if want := "v2\n" + `{"await_files":true,"image":"a:1",}`; err != nil || string(r.canonical()) != want {
-		t.Errorf("got %q, %v, want %q", r.canonical(), err, want)
-	}
-}

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"ecs/control/auth"
-	"ecs/control/connlimit"
 	"ecs/internal/access"
 )
 
@@ -51,10 +50,8 @@ func goodCaller(t *testing.T, url string, count int) []time.Duration {
 
 // goodWorld returns a world with one key in the replicated state.
 func goodWorld(t *testing.T) *world {
-	w := newWorld(t, func(c *Config) { c.Limits = Limits{KeyRate: 1_000_000, AddressRate: 1_000_000} })
 	ring := auth.NewKeyring(nil, access.Run, (&keysOnly{access.Key{ID: "good", Role: access.Run, Hash: auth.HashSecret("right")}}).record(t))
-	w.handler.cfg.Auth = ring
-	return w
+	return newWorld(t, func(c *Config) { c.Auth, c.Limits = ring, Limits{KeyRate: 1_000_000, AddressRate: 1_000_000} })
 }
 
 // halfOpen opens connections that start a request without ending it. It then sends one
@@ -103,48 +100,6 @@ func TestHalfOpenConnectionsDoNotBlockOthers(t *testing.T) {
 	holding.Wait()
 }
 
-func TestOldestIdleConnectionIsClosedFirst(t *testing.T) {
-	d := &connTracker{idle: connlimit.New(2)}
-	s := &http.Server{Handler: http.NotFoundHandler()}
-	d.install(s)
-	var pipes []net.Conn
-	for range 6 {
-		a, b := net.Pipe()
-		defer b.Close()
-		pipes = append(pipes, a)
-		s.ConnState(a, http.StateNew)
-		switch len(pipes) {
-		case 2: // the second connection has sent a valid key
-			d.requestStarted(a)
-			d.authenticated(a)
-			d.requestEnded(a)
-		case 4: // the fourth connection has a request in progress
-			d.requestStarted(a)
-		}
-	}
-	closed := func(c net.Conn) bool {
-		c.SetReadDeadline(time.Now().Add(time.Millisecond))
-		_, err := c.Read(make([]byte, 1))
-		return err == io.ErrClosedPipe
-	}
-	for i, want := range []bool{true, false, true, false, false, false} {
-		if got := closed(pipes[i]); got != want {
-			t.Errorf("connection %d: closed %v, want %v", i, got, want)
-		}
-	}
-	d.requestEnded(pipes[3]) // with a wrong key, so it is now the newest idle connection
-	if closed(pipes[3]) || !closed(pipes[4]) {
-		t.Error("the server closed the connection whose request has just ended instead of the oldest idle one")
-	}
-	for _, c := range pipes {
-		s.ConnState(c, http.StateClosed)
-		d.requestEnded(c) // its handler ends after the connection was closed
-	}
-	if got := d.idle.Len() + len(d.conns); got != 0 {
-		t.Errorf("%d connections are remembered after all were closed", got)
-	}
-}
-
 // Connections over which only wrong secrets were sent stay unauthenticated. Otherwise,
 // clients could use up the file descriptors with one request for each connection. The
 // same applies to requests that exceed the limits of their key.
@@ -179,7 +134,7 @@ func TestOnlyAcceptedRequestsAuthenticateAConnection(t *testing.T) {
 	guess := dial(noop, basic(bob, "wrong"), http.StatusUnauthorized)
 	waits := dial("/v2/tasks/"+string(id)+"?wait=30s", basic(alice, "a-secret"), 0)
 	eventually(t, "alice's request to be in progress", func() bool {
-		return w.handler.limiters.keys.InProgress(alice) == 1
+		return inProgress(w.handler) == 1
 	})
 	beyond := dial(noop, basic(alice, "a-secret"), http.StatusTooManyRequests)
 	time.Sleep(authenticateWithin) // the server does not close a connection that is younger than this

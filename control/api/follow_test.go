@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"ecs/control/api/stream"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -27,17 +26,17 @@ type following struct {
 	done chan error
 }
 
-func (w *world) following(id task.ID) *following {
+func (w *world) following(id task.ID, outputs Outputs) *following {
 	r := &following{world: w, got: make([]string, 4), done: make(chan error, 1)}
-	f := &follower{h: w.handler, id: id, stream: api.Stdout, send: func(at position, data []byte) error {
+	send := func(attempt int, data []byte) error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.got[at.attempt] += string(data)
+		r.got[attempt] += string(data)
 		return nil
-	}}
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { r.done <- f.run(ctx) })
+	running.Go(func() { r.done <- stream.NewReader(&stateView{Reader: w}, outputs).Follow(ctx, id, api.Stdout, send) })
 	w.t.Cleanup(func() { cancel(); running.Wait() })
 	return r
 }
@@ -81,7 +80,7 @@ func TestTheTailOfAFailedAttemptIsFollowed(t *testing.T) {
 	id := w.submitted(retried)
 	tok := w.start(id)
 	first := w.stream(id, api.Stdout)
-	r := w.following(id)
+	r := w.following(id, w)
 	w.add(first, "begin", false)
 	r.has(1, "begin")
 	w.fail(tok)
@@ -97,36 +96,20 @@ func TestTheTailOfAFailedAttemptIsFollowed(t *testing.T) {
 	}
 }
 
-// An attempt may have ended before its follower has seen that it ran.
-func TestAFailedAttemptThatNobodySawIsReadByItsToken(t *testing.T) {
+func TestAttemptsThatFailedBeforeFollowingBeganAreSkipped(t *testing.T) {
 	w := newWorld(t)
 	id := w.submitted(retried)
 	tok := w.start(id)
 	w.print(id, api.Stdout, "of the first", true)
 	w.fail(tok)
 	w.resume(id)
-	early := w.following(id) // the first attempt ended before this follower started, so it is skipped
+	early := w.following(id, w) // the first attempt ended before this follower started, so it is skipped
 	tok = w.start(id)
-	late := &follower{h: w.handler, id: id, stream: api.Stdout, passed: 0, send: func(position, []byte) error { return nil }}
 	w.print(id, api.Stdout, "of the second", true)
 	early.has(2, "of the second")
 	w.fail(tok)
 	w.resume(id)
 	tok = w.start(id)
-	var sent []string
-	late.send = func(at position, data []byte) error {
-		sent = append(sent, fmt.Sprint(at.attempt, " ", string(data)))
-		return nil
-	}
-	if err := late.readEarlier(t.Context(), w.Snapshot().Task(id)); err != nil {
-		t.Fatal(err)
-	}
-	if want := []string{"1 of the first", "2 of the second"}; !slices.Equal(sent, want) {
-		t.Errorf("got %q, want %q", sent, want)
-	}
-	if err := late.readEarlier(t.Context(), w.Snapshot().Task(id)); err != nil || len(sent) != 2 {
-		t.Errorf("got %q, %v after the second call, want nothing more", sent, err)
-	}
 	w.print(id, api.Stdout, "of the third", true)
 	w.finish(tok, exited(0))
 	early.has(3, "of the third")
@@ -136,54 +119,6 @@ func TestAFailedAttemptThatNobodySawIsReadByItsToken(t *testing.T) {
 	}
 	if a := w.do(http.MethodGet, "/v2/tasks/"+string(id)+"/output", ""); string(a.body) != "of the third" {
 		t.Errorf("got %q, want the last attempt's output", a.body)
-	}
-}
-
-// trickle sends one piece of output a second. Then it closes the stream, or hangs if ends
-// is false.
-type trickle struct {
-	Outputs
-	pieces int
-	ends   bool
-}
-
-func (o trickle) Output(ctx context.Context, _ *task.Task, _ string, from, _ int64, _ bool, send func(OutputChunk) error) error {
-	for i := from; i < int64(o.pieces); i++ {
-		time.Sleep(time.Second)
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if err := send(OutputChunk{Offset: i, Data: []byte("x"), End: o.ends && i == int64(o.pieces)-1}); err != nil {
-			return err
-		}
-	}
-	if !o.ends {
-		<-ctx.Done()
-	}
-	return ctx.Err()
-}
-
-// All output of a failed attempt is sent, however slow the receiver is. If that is not
-// possible, the follower returns an error.
-func TestOutputOfAFailedAttemptIsCompleteOrReportedLost(t *testing.T) {
-	for _, ends := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
-			const pieces = 10
-			failed := task.Attempt{Number: 1, Outcome: task.Exited, StartedAt: time.Now()}
-			over := &task.Task{ID: "t1", State: task.Pending, Attempts: []task.Attempt{failed}}
-			sent := 0
-			f := &follower{h: &Handler{cfg: Config{Outputs: trickle{pieces: pieces, ends: ends}}}, id: "t1", stream: api.Stdout,
-				send: func(position, []byte) error { sent++; time.Sleep(3 * tailTimeout); return nil }}
-			if err := f.readEarlier(t.Context(), over); err != nil {
-				t.Fatal(err)
-			}
-			if sent != pieces {
-				t.Errorf("got %d pieces, want %d: the time of the receiver must not count", sent, pieces)
-			}
-			if (f.incomplete == 1) == ends {
-				t.Errorf("got attempt %d as incomplete, while the output ends: %v", f.incomplete, ends)
-			}
-		})
 	}
 }
 
@@ -210,8 +145,7 @@ func TestFollowerPausesInSpiteOfOtherTasks(t *testing.T) {
 	text := strings.Repeat("x", 100_000) // more than the replicated state has
 	w.print(id, api.Stdout, text, true)
 	w.finish(tok, exited(0))
-	w.handler.cfg.Outputs = restarting{Outputs: w, w: w, back: time.Now().Add(3 * firstPause)}
-	r := w.following(id)
+	r := w.following(id, restarting{Outputs: w, w: w, back: time.Now().Add(150 * time.Millisecond)}) // three times the first pause
 	if err := <-r.done; err != nil || r.got[1] != text {
 		t.Errorf("got %d bytes and %v, want %d", len(r.got[1]), err, len(text))
 	}

@@ -28,8 +28,7 @@ func (p passing) Attached(_ context.Context, _ *task.Task, stream string, offset
 
 // Clients that ask for all output get it with its gaps, and others as before.
 func TestAttachedClientsLearnOfGaps(t *testing.T) {
-	w := newWorld(t)
-	w.handler.cfg.Outputs = passing{w}
+	w := newWorld(t, func(c *Config) { c.Outputs = passing{c.Reader.(*world)} })
 	id := w.submitted(`{"image":"busybox:1"}`)
 	tok := w.start(id)
 	w.print(id, api.Stdout, "kept", true)

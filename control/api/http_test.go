@@ -180,10 +180,10 @@ func (stuck) Authenticate(ctx context.Context, _ auth.Attempt) (access.Principal
 }
 
 func TestRetryAfterComesWithEveryPassingRefusal(t *testing.T) {
-	h := &Handler{codes: codeTable()}
+	h := new(problemWriter)
 	for _, info := range api.Codes() {
 		rec := newRecorder()
-		h.problem(rec, newRequest(), &api.Problem{Code: info.Code})
+		h.fail(rec, newRequest(), &api.Problem{Code: info.Code})
 		seconds, _ := strconv.Atoi(rec.Header().Get("Retry-After"))
 		if rec.Code != info.Status || info.Retry != (seconds > 0) || info.Retry != (info.Status == http.StatusServiceUnavailable || info.Status == http.StatusTooManyRequests) {
 			t.Errorf("%s: got %d with Retry-After %d, want %d and one exactly for 429 and 503", info.Code, rec.Code, seconds, info.Status)

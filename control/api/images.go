@@ -2,11 +2,13 @@ package api
 
 import (
 	"context"
+	"fmt"
+	"log/slog"
 	"net/http"
+	"strings"
+	"time"
 
-	"github.com/julienschmidt/httprouter"
-
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/api/codec"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -42,26 +44,34 @@ type ImageCount struct {
 	Nodes, Parked int
 }
 
-// images serves GET /v2/images.
-func (h *Handler) images(w http.ResponseWriter, r *http.Request, _ httprouter.Params) error {
+// imageHandler serves /v2/images.
+type imageHandler struct {
+	images     ImageStore
+	state      *stateView
+	registries Registries
+	log        *slog.Logger
+}
+
+// list serves GET /v2/images.
+func (h *imageHandler) list(w http.ResponseWriter, r *http.Request) error {
 	q, err := query(r, []string{"node"})
 	if err != nil {
 		return err
 	}
 	var node task.NodeID
-	if name := first(q, "node"); name != "" {
-		n, err := h.findNode(r, name)
+	if name := q.Get("node"); name != "" {
+		n, err := h.state.findNode(r, name)
 		if err != nil {
 			return err
 		}
 		node = n.ID
 	}
-	found, err := h.cfg.Images.Images(r.Context(), node)
+	found, err := h.images.Images(r.Context(), node)
 	if err != nil {
 		return err
 	}
 	list := api.ImageList{Images: []api.Image{}, More: found.More}
-	sn := h.cfg.Reader.Snapshot()
+	sn := h.state.Snapshot()
 	for _, c := range found.Counts {
 		v := api.Image{Image: c.Image, Nodes: c.Nodes, Parked: c.Parked}
 		if requested, ok := sn.Wish(c.Image); ok {
@@ -72,57 +82,109 @@ func (h *Handler) images(w http.ResponseWriter, r *http.Request, _ httprouter.Pa
 	if node == "" {
 		list.Notes = h.prewarmNotes(list.Images)
 	}
-	h.json(w, r, http.StatusOK, list)
-	return nil
+	return writeJSON(w, http.StatusOK, list)
 }
 
 // warm serves POST /v2/images/warm.
-func (h *Handler) warm(w http.ResponseWriter, r *http.Request, _ httprouter.Params) error {
-	if _, err := query(r, nil); err != nil {
-		return err
-	}
+func (h *imageHandler) warm(w http.ResponseWriter, r *http.Request) error {
 	body, err := readBody(w, r, api.MaxBodyWarm)
 	if err != nil {
 		return err
 	}
-	prewarm, err := h.parse.prewarmRequest(body)
+	prewarm, err := codec.ParsePrewarm(body)
 	if err != nil {
 		return err
 	}
 	prewarm.Owner = exchangeOf(r).owner
 	if prewarm.Count > 0 { // a request that was allowed earlier can always be ended
-		if err := h.sync(r.Context()); err != nil { // the ceilings may have been lowered a moment ago
+		if err := h.state.sync(r.Context()); err != nil { // the ceilings may have been lowered a moment ago
 			return err
 		}
-		if err := permitImage(h.cfg.Registries, h.cfg.Reader.Snapshot().CeilingsOf(prewarm.Owner), prewarm.Owner, prewarm.Spec.Image); err != nil {
+		if err := permitImage(h.registries, h.state.Snapshot().CeilingsOf(prewarm.Owner), prewarm.Owner, prewarm.Spec.Image); err != nil {
 			return err
 		}
 	}
-	if err := h.cfg.Images.Wish(r.Context(), prewarm); err != nil {
+	if err := h.images.Wish(r.Context(), prewarm); err != nil {
 		return err
 	}
 	answer := api.WarmAnswer{Image: prewarm.Spec.Image, Count: prewarm.Count}
 	if prewarm.Count > 0 {
 		answer.Notes = h.notesFor(r.Context(), answer)
 	}
-	h.json(w, r, http.StatusOK, answer)
-	return nil
+	return writeJSON(w, http.StatusOK, answer)
 }
 
-// prewarmRequest parses the body of POST /v2/images/warm. The error is a *task.Error that
-// lists every fault.
-func (p *parser) prewarmRequest(body []byte) (state.Wish, error) {
-	f := new(strictjson.Faults)
-	root, ok := strictjson.Decode(body, f)
-	if !ok {
-		return state.Wish{}, f.Err()
+// maxNamed is how many images one note names.
+const maxNamed = 3
+
+// notesTimeout limits how long the answer to a prewarm request waits for the leader. The
+// request has already been stored.
+const notesTimeout = time.Second
+
+// notesFor returns notes about a new prewarm request. Only the leader knows which images
+// the nodes have. If it can't be reached, the notes say nothing about images.
+func (h *imageHandler) notesFor(ctx context.Context, made api.WarmAnswer) []string {
+	ctx, cancel := context.WithTimeout(ctx, notesTimeout)
+	defer cancel()
+	var requested []api.Image
+	found, err := h.images.Images(ctx, "")
+	if err != nil {
+		h.log.DebugContext(ctx, "cannot find out which nodes have the image of a prewarm request", "image", made.Image, "err", err)
 	}
-	o := strictjson.FieldsOf(root, f)
-	spec := task.Spec{Image: image(o, "image", parseImage)}
-	if v := o.Take("count"); v == nil {
-		f.Add(o.At("count"), "", "is missing; it is the number of warm containers in the whole cluster, and 0 cancels the request")
+	for _, c := range found.Counts {
+		if c.Image == made.Image {
+			requested = append(requested, api.Image{Image: c.Image, Nodes: c.Nodes, Parked: c.Parked, Warm: made.Count})
+		}
 	}
-	count, _ := o.Count("count", 0, state.MaxWishCount)
-	o.Done()
-	return state.Wish{Spec: spec.WithDefaults(task.V2, false), Count: int(count)}, f.Err()
+	return h.prewarmNotes(requested)
+}
+
+// prewarmNotes explains what prevents warm containers at the moment, and what to do.
+// These notes are not errors, because nodes and images may be added later.
+func (h *imageHandler) prewarmNotes(images []api.Image) []string {
+	capacity := h.images.Room()
+	if capacity.Requested == 0 {
+		return nil
+	}
+	if capacity.Nodes == 0 {
+		return []string{"no node accepts tasks now; images are pulled and containers started when one does"}
+	}
+	var notes []string
+	switch {
+	case capacity.Off == capacity.Nodes:
+		notes = append(notes, "the nodes only pull the image and start no warm containers, because warm containers are disabled on all of them; start agents with a --warm-count above 0 and enough --warm-memory for a container")
+	case capacity.Fits < capacity.Requested:
+		notes = append(notes, fmt.Sprintf("%d warm containers are requested, but when they are distributed round-robin, the nodes have room for only %d: %s",
+			capacity.Requested, capacity.Fits, capacityAdvice(capacity)))
+	}
+	if absent := missingImages(images); absent != "" {
+		notes = append(notes, fmt.Sprintf("no node has reported that it has %s yet; the nodes that need it pull it without credentials. "+
+			"If that fails, they start no containers, and the agent's log has the reason", absent))
+	}
+	return notes
+}
+
+// capacityAdvice suggests how to make room for more containers. Nodes on which warm
+// containers are disabled are counted in the distribution, too, because that makes them
+// pull the image.
+func capacityAdvice(capacity Room) string {
+	if capacity.Off == 0 {
+		return "raise --warm-count and --warm-memory of the agents, or request fewer"
+	}
+	return fmt.Sprintf("warm containers are disabled on %d of %d nodes; set --warm-count for their agents, or raise it for the others", capacity.Off, capacity.Nodes)
+}
+
+// missingImages returns the images of prewarm requests that no node has. An image with
+// warm containers exists, even if the agent has not reported it yet.
+func missingImages(images []api.Image) string {
+	var names []string
+	for _, i := range images {
+		if i.Warm > 0 && i.Nodes == 0 && i.Parked == 0 {
+			names = append(names, i.Image)
+		}
+	}
+	if more := len(names) - maxNamed; more > 0 {
+		names = append(names[:maxNamed], fmt.Sprintf("%d others", more))
+	}
+	return strings.Join(names, ", ")
 }

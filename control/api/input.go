@@ -1,177 +1,213 @@
 package api
 
 import (
-	"encoding/base64"
-	"math"
-	"path"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"os"
 	"strconv"
-	"strings"
+	"sync/atomic"
+	"time"
 
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/api/codec"
+	"ecs/control/api/stream"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 	"ecs/proto/api"
 )
 
-// input reads what the program gets as input: standard input, files and a terminal.
-func (p *parser) input(o *strictjson.Fields, s *task.Spec) {
-	s.OpenStdin = o.Bool("open_stdin")
-	s.TTY = o.Bool("tty")
-	if size := o.Object("tty_size"); size != nil {
-		rows, _ := size.Count("rows", 1, math.MaxUint16)
-		cols, _ := size.Count("cols", 1, math.MaxUint16)
-		if !s.TTY {
-			size.Faults.Add(size.Pointer, "", "has no effect without tty")
-		}
-		s.TTYSize = task.TTYSize{Rows: uint16(rows), Cols: uint16(cols)}
-		size.Done()
-	}
-	if v := o.Take("stdin"); v != nil {
-		s.Stdin, _ = content(*v, o.Faults)
-		s.StdinSize = int64(len(s.Stdin))
-		switch {
-		case s.OpenStdin:
-			o.Faults.Add(v.Pointer, "", "cannot be combined with open_stdin; send the input over attach")
-		case s.TTY:
-			o.Faults.Add(v.Pointer, "", "cannot be combined with tty; use open_stdin and send the input over attach")
-		}
-	}
-	s.Files = files(o)
-	s.AwaitFiles = o.Bool("await_files")
-	if v := o.Take("files_tar"); v != nil {
-		var valid bool
-		s.FilesTar, valid = content(*v, o.Faults)
-		s.FilesTarSize = int64(len(s.FilesTar))
-		switch {
-		case s.AwaitFiles:
-			o.Faults.Add(v.Pointer, "", "cannot be combined with await_files; send all files in one tar")
-		case valid && s.FilesTarSize == 0:
-			o.Faults.Add(v.Pointer, "", "must not be empty; leave it out if there are no files")
-		}
-	}
+// Inputs sends running programs their standard input and their files.
+type Inputs interface {
+	stream.Inputs
+	fileSender
 }
 
-// filesDigest reads the text that stands for the task's tar when requests with the same
-// idempotency key are compared.
-func filesDigest(o *strictjson.Fields) string {
-	digest := o.Text("files_digest")
-	if len(digest) > api.MaxFilesDigest || strings.ContainsFunc(digest, func(r rune) bool { return r < ' ' || r > '~' }) {
-		o.Faults.Add(o.At("files_digest"), "", "must be at most %d printable ASCII characters", api.MaxFilesDigest)
-	}
-	return digest
+type fileSender interface {
+	// SendFiles sends the tar that a task waits for to its live attempt. It reads the tar only
+	// once the attempt is ready for it. Errors that a caller can act on are *task.Error. Other
+	// errors, such as ErrNotReady, may go away.
+	SendFiles(ctx context.Context, t *task.Task, tar io.Reader) error
 }
 
-// content reads binary data, written as a string or as {"encoding": ..., "data": ...}.
-func content(v strictjson.Value, f *strictjson.Faults) ([]byte, bool) {
-	switch v.Kind {
-	case strictjson.Text:
-		return []byte(v.Text), true
-	case strictjson.Object:
-	default:
-		f.Add(v.Pointer, "", `must be a string, or an object with encoding and data, not %s`, v.Kind)
-		return nil, false
-	}
-	n := strictjson.FieldsOf(v, f)
-	encoding := n.Of("encoding", strictjson.Text)
-	data := n.Of("data", strictjson.Text)
-	if data == nil {
-		if _, wrong := find(n.Members, "data"); !wrong {
-			f.Add(n.At("data"), "", "is missing")
-		}
-	}
-	n.Done()
-	switch {
-	case data == nil:
-		return nil, false
-	case encoding == nil || encoding.Text == api.EncodingUTF8:
-		return []byte(data.Text), true
-	case encoding.Text != api.EncodingBase64:
-		f.Add(encoding.Pointer, "", `must be %q or %q`, api.EncodingUTF8, api.EncodingBase64)
-		return nil, false
-	}
-	b, err := base64.StdEncoding.Strict().DecodeString(data.Text)
+// ErrNotReady is returned by Inputs.SendFiles if the agent does not know the attempt yet, or
+// not any more.
+var ErrNotReady = errors.New("the attempt is not on its node now")
+
+// ErrNoRoom is returned by Inputs.SendFiles if the disk of the attempt's node is too full now.
+var ErrNoRoom = errors.New("the disk of the task's node has no room for the files now")
+
+const (
+	// diskFullRetry is the Retry-After if a node has no room. Other tasks have to end first, and each
+	// try sends the files again.
+	diskFullRetry = 10 * time.Second
+	// readyWithin is how long a request with files waits until the task is ready for them. It
+	// is shorter than common proxies allow.
+	readyWithin = 50 * time.Second
+	// pieceWithin is how long the next piece of the files may take.
+	pieceWithin = 30 * time.Second
+)
+
+// inputHandler serves the routes over which the owner of a task sends it input and files.
+type inputHandler struct {
+	state       *stateView
+	files       fileSender
+	attachments *stream.Attachments
+	audit       *auditor
+	log         *slog.Logger
+}
+
+// attach serves GET /v2/tasks/{id}/attach, a WebSocket. See openapi.yaml.
+func (h *inputHandler) attach(w http.ResponseWriter, r *http.Request) error {
+	from, err := resumeOf(r)
 	if err != nil {
-		f.Add(data.Pointer, "", "is not valid base64 (RFC 4648, with padding and without line breaks): %v", err)
-		return nil, false
+		return err
 	}
-	return b, true
+	t, err := h.state.findOwnTask(r)
+	if err != nil {
+		return err
+	}
+	x := exchangeOf(r)
+	return h.attachments.Serve(w, r, x.principal.Key, t, from, func() {
+		x.task = t.ID
+		h.audit.started(r, x)
+	})
 }
 
-// files reads the files that are created in the container before the program starts.
-func files(o *strictjson.Fields) []task.File {
-	v := o.Of("files", strictjson.Array)
-	if v == nil {
-		return nil
+func resumeOf(r *http.Request) (stream.Resume, error) {
+	q, err := query(r, []string{"stdout", "stderr", "stdin", "attempt", "writer"})
+	if err != nil {
+		return stream.Resume{}, err
 	}
-	if len(v.Items) > task.MaxFiles {
-		o.Faults.Add(v.Pointer, "", "must have at most %d files", task.MaxFiles)
-		return nil
+	a := stream.Resume{Writer: q.Get("writer"), All: wantsAllOutput(r)}
+	if a.Writer != "" && !validCID(a.Writer) {
+		return a, badParameter("writer", "must be at most "+strconv.Itoa(maxCID)+" letters, digits, '.', '_' and '-'")
 	}
-	list := make([]task.File, 0, len(v.Items))
-	for _, item := range v.Items {
-		n := strictjson.FieldsOf(item, o.Faults)
-		if item.Kind != strictjson.Object {
+	if a.Writer == "" {
+		a.Writer = randomHex()
+	}
+	attempt := int64(0)
+	for name, into := range map[string]*int64{"stdout": &a.Offsets[0], "stderr": &a.Offsets[1], "stdin": &a.Stdin, "attempt": &attempt} {
+		text := q.Get(name)
+		if text == "" {
 			continue
 		}
-		file := task.File{Path: n.Text("path"), Mode: fileMode(n)}
-		if _, there := find(n.Members, "path"); !there {
-			n.Faults.Add(n.At("path"), "", "is missing")
-		} else {
-			checkFilePath(n.Faults, n.At("path"), file.Path, list)
+		n, err := strconv.ParseInt(text, 10, 62)
+		if err != nil || n < 0 || name == "attempt" && n > 1<<30 {
+			return a, badParameter(name, "must be a whole number and not negative")
 		}
-		if c := n.Take("content"); c != nil {
-			file.Content, _ = content(*c, n.Faults)
-		} else {
-			n.Faults.Add(n.At("content"), "", `is missing; "" makes an empty file`)
-		}
-		file.Size = int64(len(file.Content))
-		n.Done()
-		list = append(list, file)
+		*into = n
 	}
-	return list
+	a.Attempt = int(attempt)
+	return a, nil
 }
 
-// fileMode reads permission bits in octal.
-func fileMode(n *strictjson.Fields) uint32 {
-	v := n.Of("mode", strictjson.Text)
-	if v == nil {
-		return task.FileMode
+// sendFiles serves PUT /v2/tasks/{id}/files: the tar that a task waits for.
+func (h *inputHandler) sendFiles(w http.ResponseWriter, r *http.Request) error {
+	t, err := h.state.findOwnTask(r)
+	if err != nil {
+		return err
 	}
-	mode, err := strconv.ParseUint(v.Text, 8, 32)
-	if err != nil || mode > task.MaxFileMode || len(v.Text) > 4 {
-		n.Faults.Add(v.Pointer, "", `must be permission bits in octal, such as "0644", at most "0777"`)
-	}
-	return uint32(mode)
-}
-
-// initDirectory is where every container has the init binary.
-const initDirectory = "/.ecs"
-
-// checkFilePath requires a clean absolute path that conflicts with no earlier file.
-func checkFilePath(f *strictjson.Faults, pointer, name string, before []task.File) {
+	exchangeOf(r).task = t.ID
 	switch {
-	case !strings.HasPrefix(name, "/"):
-		f.Add(pointer, "", "must be an absolute path")
-		return
-	case len(name) > maxPath:
-		f.Add(pointer, "", "must be at most %d bytes long", maxPath)
-		return
-	case path.Clean(name) != name || name == "/":
-		f.Add(pointer, "", `must be the clean path of a file: no ".", no "..", no "//" and no "/" at the end`)
-		return
-	case task.ClosedToFiles(name):
-		f.Add(pointer, "", "must not be in /proc, /sys or %s", initDirectory)
-		return
+	case !t.Spec.AwaitFiles:
+		return refusal(api.CodeBadRequest, "the task does not wait for files: submit it with await_files")
+	case r.Header.Get("Content-Encoding") != "":
+		return refusal(api.CodeMediaType, "send the tar without Content-Encoding")
+	case r.ContentLength > task.MaxSentBytes:
+		return refusal(api.CodeTooLarge, fmt.Sprintf("the files of a task may have at most %s", api.Size(task.MaxSentBytes)))
 	}
-	for _, other := range before {
+	removeReadDeadline(w)
+	body := &sentBody{from: r.Body, control: http.NewResponseController(w)}
+	waiting, cancel := context.WithTimeout(r.Context(), readyWithin)
+	defer cancel()
+	ctx, stop := context.WithCancel(r.Context())
+	defer stop()
+	defer context.AfterFunc(waiting, func() {
+		if !body.begun.Load() {
+			stop()
+		}
+	})()
+	backoff := wait.Backoff{First: 50 * time.Millisecond, Longest: 2 * time.Second}
+	for {
+		if t, err = h.placed(waiting, t); err != nil {
+			return err
+		}
+		err := h.files.SendFiles(ctx, t, body)
+		if err == nil {
+			return writeJSON(w, http.StatusOK, codec.RenderWithOutput(t, h.state.Snapshot()))
+		}
+		var refused *task.Error
 		switch {
-		case other.Path == "":
-		case other.Path == name:
-			f.Add(pointer, "", "is a duplicate")
-		case within(name, other.Path), within(other.Path, name):
-			f.Add(pointer, "", "conflicts with %s: a file cannot contain another one", other.Path)
+		case errors.Is(err, ErrNoRoom):
+			return &api.Problem{Code: api.CodeBusy, Detail: err.Error(), RetryAfter: diskFullRetry}
+		case errors.As(err, &refused):
+			return err
+		case body.err != nil:
+			return refusal(api.CodeBadRequest, "the files did not arrive as a whole: "+body.err.Error())
+		case r.Context().Err() != nil:
+			return r.Context().Err()
+		case body.begun.Load():
+			h.log.InfoContext(r.Context(), "could not send files to a task", "task", t.ID, "err", err)
+			return notReady("its node does not answer, or the attempt has ended")
+		case waiting.Err() != nil:
+			return notReady("it waits for its image, or its node does not answer")
+		}
+		if backoff.Wait(waiting) != nil && r.Context().Err() != nil {
+			return r.Context().Err()
 		}
 	}
 }
 
-// within reports whether name is dir or is inside it.
-func within(name, dir string) bool { return strings.HasPrefix(name+"/", dir+"/") }
+func notReady(why string) error { return &api.Problem{Code: api.CodeNotReady, Detail: why} }
+
+// placed waits until the task has a live attempt.
+func (h *inputHandler) placed(ctx context.Context, t *task.Task) (*task.Task, error) {
+	for {
+		now, changed := h.state.Snapshot().WatchTask(t.ID)
+		switch {
+		case now == nil:
+			return nil, codec.NoSuchTask()
+		case now.State == task.Finished:
+			return nil, refusal(api.CodeStale, "the task has finished")
+		case now.Live() != nil:
+			return now, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			if ctx.Err() == context.Canceled {
+				return nil, ctx.Err()
+			}
+			why, _ := h.state.WhyPending(context.WithoutCancel(ctx), now)
+			return nil, notReady("it waits for a node: " + why)
+		}
+	}
+}
+
+// sentBody is a request's body of any length. Only the pauses in it are limited.
+type sentBody struct {
+	from    io.Reader
+	control *http.ResponseController
+	begun   atomic.Bool
+	err     error // why it ended early
+}
+
+func (b *sentBody) Read(p []byte) (int, error) {
+	b.begun.Store(true)
+	_ = b.control.SetReadDeadline(time.Now().Add(pieceWithin)) // fails only with the writers of tests, which have no deadlines
+	n, err := b.from.Read(p)
+	if err != nil {
+		_ = b.control.SetReadDeadline(time.Time{}) // net/http would take an expired one for a disconnect
+	}
+	switch {
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		b.err = fmt.Errorf("nothing came for %s", pieceWithin)
+		return n, b.err
+	case err != nil && !errors.Is(err, io.EOF):
+		b.err = err
+	}
+	return n, err
+}

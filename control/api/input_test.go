@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/codec/strictjson"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -240,7 +239,7 @@ func TestBadV1BodiesAreRefused(t *testing.T) {
 		{"v1.0 with two tags", v10, `{"docker_image":"busybox:1","tag":"1","cmd":["x"]}`, 400, api.CodeImageRef, "/docker_image"},
 		{"v1.0 with a bad tag", v10, `{"docker_image":"busybox","tag":"a b","cmd":["x"]}`, 400, api.CodeImageRef, "/tag"},
 		{"v1.0 with an empty tag", v10, `{"docker_image":"busybox","tag":"","cmd":["x"]}`, 400, api.CodeImageRef, "/tag"},
-		{"v1.0 with a digest for a tag", v10, `{"docker_image":"busybox","tag":"1@` + digest + `","cmd":["x"]}`, 400, api.CodeImageRef, "/tag"},
+		{"v1.0 with a digest for a tag", v10, `{"docker_image":"busybox","tag":"1@sha256:` + strings.Repeat("0123456789abcdef", 4) + `","cmd":["x"]}`, 400, api.CodeImageRef, "/tag"},
 		{"v1.0 with a hash", v10, `{"docker_image":"sha256","tag":"69f0","cmd":["x"]}`, 400, api.CodeImageRef, "/docker_image"},
 	})
 }
@@ -307,17 +306,5 @@ func TestGoodBodiesAreUnderstood(t *testing.T) {
 	s = w.Snapshot().Task(id).Spec
 	if s.Resources.MilliCPU != 100 || s.InfrastructureRetries != task.DefaultRetries || s.Lease != task.DefaultLease || s.Timeouts.Queue != task.DefaultQueue || s.Network != task.NetworkNone {
 		t.Errorf("got defaults %+v", s)
-	}
-}
-
-func TestArgumentsAreBoundedTogether(t *testing.T) {
-	f := new(strictjson.Faults)
-	list := make([]string, 20)
-	for i := range list {
-		list[i] = strings.Repeat("x", 100_000)
-	}
-	checkTotal(f, list[:10], list[10:])
-	if len(f.List) != 1 || f.List[0].Code != task.CodeTooLarge {
-		t.Errorf("got %+v, want 2 MB refused", f.List)
 	}
 }

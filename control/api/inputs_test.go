@@ -59,6 +59,9 @@ func (k *fakeInputs) Input(ctx context.Context, t *task.Task, writer string) (In
 	return i, nil
 }
 
+// maxPieces is how many pieces of input an agent buffers.
+const maxPieces = 8
+
 // Give queues a piece like an agent, which refuses more than maxPieces.
 func (i *fakeInput) Give(offset int64, data []byte, end bool) error {
 	data = append([]byte(nil), data...)

@@ -9,7 +9,6 @@ import (
 
 	"ecs/control/auth"
 	"ecs/internal/access"
-	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -94,26 +93,4 @@ func TestOperatorsSeeAndStopTheTasksOfOthers(t *testing.T) {
 	if got := w.task(w.do(http.MethodPost, path+"/cancel", "", asOlga...)); got.Reason != "cancelled by an operator" {
 		t.Errorf("got reason %q", got.Reason)
 	}
-}
-
-// FuzzParseKey checks that every accepted key is within its limits.
-func FuzzParseKey(f *testing.F) {
-	for _, seed := range []string{`{"role":"run"}`, `{"role":"backup"}`, `{"name":"x","role":"admin","rate":1,"concurrency":0,"quota":5}`, `{"role":1}`, `[]`, "{\"role\":\"run\",\"rate\":1e3}"} {
-		f.Add([]byte(seed))
-	}
-	parse := &parser{capAdd: task.DockerCaps()}
-	f.Fuzz(func(t *testing.T, body []byte) {
-		k, err := parse.key(body)
-		if err != nil {
-			return
-		}
-		if _, unknown := access.ParseRole(string(k.Role)); unknown != nil || len(k.Name) > maxKeyName || k.ID != "" || k.Hash != "" {
-			t.Errorf("got %+v", k)
-		}
-		for _, n := range []int{k.Limits.Rate, k.Limits.Concurrency, k.Limits.Quota} {
-			if n < access.NoLimit || n > access.MaxLimit {
-				t.Errorf("got %+v", k.Limits)
-			}
-		}
-	})
 }

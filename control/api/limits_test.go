@@ -74,8 +74,8 @@ func (w *world) excessOf(path string, code api.Code, limit string, least int) {
 
 func TestAKeyHasItsRate(t *testing.T) {
 	w := newWorld(t, limited(Limits{KeyRate: 5}))
-	w.excessOf("/v2/tasks", api.CodeRateLimited, limitKeyRate, 5)
-	w.excessOf("/v1.1/_noop", api.CodeRateLimited, limitKeyRate, 0)
+	w.excessOf("/v2/tasks", api.CodeRateLimited, "key_rate", 5)
+	w.excessOf("/v1.1/_noop", api.CodeRateLimited, "key_rate", 0)
 	if a := w.do(http.MethodGet, "/v2/tasks", "", "Authorization", basic(bob, "b-secret")); a.status != http.StatusOK {
 		t.Errorf("got %d for another key", a.status)
 	}
@@ -111,8 +111,8 @@ func TestAnAddressIsLimitedOnlyWithoutAValidKey(t *testing.T) {
 			t.Errorf("got %d from a wait", status)
 		}
 	}
-	w.excessOf("/docs", api.CodeRateLimited, limitDocsRate, 2)
-	w.excessOf("/openapi.yaml", api.CodeRateLimited, limitDocsRate, 0)
+	w.excessOf("/docs", api.CodeRateLimited, "docs_rate", 2)
+	w.excessOf("/openapi.yaml", api.CodeRateLimited, "docs_rate", 0)
 }
 
 // A program that waits for many tasks at the same time is normal use.
@@ -131,7 +131,7 @@ func TestDefaultLimitsAllowHundredsOfWaits(t *testing.T) {
 		}()
 	}
 	eventually(t, "all requests to wait", func() bool {
-		return len(waits) > 0 || w.handler.limiters.keys.InProgress(alice) == callers
+		return len(waits) > 0 || inProgress(w.handler) == callers
 	})
 	w.finish(w.start(id), exited(0))
 	for range callers {
@@ -154,9 +154,9 @@ func TestRequestsInProgressAreBounded(t *testing.T) {
 	wait()
 	wait()
 	eventually(t, "both requests to wait", func() bool {
-		return w.handler.limiters.keys.InProgress(alice) == 2
+		return inProgress(w.handler) == 2
 	})
-	w.excess(w.do(http.MethodGet, "/v2/tasks", ""), api.CodeRateLimited, limitKeyConcurrency)
+	w.excess(w.do(http.MethodGet, "/v2/tasks", ""), api.CodeRateLimited, "key_concurrency")
 	w.finish(w.start(id), exited(0))
 	for range 2 {
 		if status := <-waits; status != http.StatusOK {
@@ -176,11 +176,7 @@ func inProgress(h *Handler) int {
 }
 
 func TestAKeysOwnLimitsComeFirst(t *testing.T) {
-	w := newWorld(t, limited(Limits{KeyRate: 1, AddressRate: 2, KeyQuota: 1}), func(c *Config) {
-		c.Auth = pairs{alice: "a-secret", bob: "b-secret", olga: "o-secret", root: "r-secret", "fast": "f-secret"}
-	})
-	ring := auth.NewKeyring(nil, access.Run, w)
-	w.handler.cfg.Auth = ring
+	w := newWorld(t, limited(Limits{KeyRate: 1, AddressRate: 2, KeyQuota: 1}), withKeyring(access.Run))
 	w.putKey("fast", "f", access.Run, access.Limits{Rate: access.NoLimit, Quota: 3})
 	w.putKey("slow", "s", access.Run, access.Limits{})
 	as := func(key, secret string) []string { return []string{"Authorization", basic(key, secret)} }
@@ -199,20 +195,7 @@ func TestAKeysOwnLimitsComeFirst(t *testing.T) {
 			t.Fatalf("got %d %s", a.status, a.body)
 		}
 	}
-	w.excess(w.do(http.MethodPost, "/v2/tasks", hello, as("fast", "f")...), api.CodeQuota, limitKeyQuota)
-}
-
-func TestAddressLimitsApplyToNetworks(t *testing.T) {
-	for remote, want := range map[string]string{
-		"192.0.2.7:1234": "192.0.2.7", "[::ffff:192.0.2.7]:1": "192.0.2.7", "[2001:db8:1:2:3:4:5:6]:80": "2001:db8:1:2::/64",
-		"[fe80::1%eth0]:80": "fe80::/64", "pipe": "pipe", "": "",
-	} {
-		r := httptest.NewRequest(http.MethodGet, "/", nil)
-		r.RemoteAddr = remote
-		if got := addressOf(r); got != want {
-			t.Errorf("%s: got %s, want %s", remote, got, want)
-		}
-	}
+	w.excess(w.do(http.MethodPost, "/v2/tasks", hello, as("fast", "f")...), api.CodeQuota, "key_quota")
 }
 
 // BenchmarkRefusedGuess measures what it costs to refuse a client that has sent too many

@@ -1,44 +1,69 @@
 package api
 
 import (
+	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
-	"strconv"
 	"time"
 
-	"github.com/julienschmidt/httprouter"
-
+	"ecs/control/api/limit"
 	"ecs/proto/api"
 )
 
-// logs serves GET /v2/logs: log lines of the caller's own requests from all nodes, and of
+// Logs searches the recent log lines of all nodes.
+type Logs interface {
+	// Logs collects the lines with one correlation id from every node. Nodes that do not
+	// answer in time are listed in the result.
+	Logs(ctx context.Context, search LogSearch) LogsFound
+}
+
+// LogSearch is a query for log lines.
+type LogSearch struct {
+	CID   string
+	Owner string // only lines of this API key; empty: of all keys
+	Lines int    // return at most this many, the newest
+}
+
+// LogsFound is the result of a search for log lines.
+type LogsFound struct {
+	Lines  [][]byte // JSON objects, oldest first
+	Cut    bool     // older lines were left out
+	Asked  int      // number of nodes that were asked
+	Silent []Silent // nodes that did not answer
+}
+
+// Silent is a node that returned no lines, and the reason.
+type Silent struct{ Node, Role, Detail string }
+
+// logHandler serves /v2/logs.
+type logHandler struct {
+	logs    Logs
+	callers *limit.Callers
+}
+
+// search serves GET /v2/logs: log lines of the caller's own requests from all nodes, and of
 // everybody's requests for an operator.
-func (h *Handler) logs(w http.ResponseWriter, r *http.Request, _ httprouter.Params) error {
+func (h *logHandler) search(w http.ResponseWriter, r *http.Request) error {
 	q, err := query(r, []string{"cid", "limit"})
 	if err != nil {
 		return err
 	}
-	search := LogSearch{CID: first(q, "cid"), Owner: exchangeOf(r).owner, Lines: api.DefaultLogLines}
+	search := LogSearch{CID: q.Get("cid"), Owner: exchangeOf(r).owner}
 	if !validCID(search.CID) {
 		return badParameter("cid", "must be a correlation id: 1 to 64 letters, digits, '.', '_' and '-'")
 	}
-	if text := first(q, "limit"); text != "" {
-		n, err := strconv.Atoi(text)
-		if err != nil || n < 1 || n > api.MaxLogLines {
-			return badParameter("limit", fmt.Sprintf("must be a number between 1 and %d", api.MaxLogLines))
-		}
-		search.Lines = n
+	if search.Lines, err = limitOf(q, api.DefaultLogLines, api.MaxLogLines); err != nil {
+		return err
 	}
 	if isOperator(r) {
 		search.Owner = "" // of all keys
 	}
-	end, err := h.limiters.startSearch(exchangeOf(r).principal.Key, time.Now())
+	end, err := h.callers.Search(exchangeOf(r).principal.Key, time.Now())
 	if err != nil {
 		return err
 	}
 	defer end()
-	found := h.cfg.Logs.Logs(r.Context(), search)
+	found := h.logs.Logs(r.Context(), search)
 	list := api.LogList{CID: search.CID, Lines: make([]json.RawMessage, 0, len(found.Lines)), Truncated: found.Cut,
 		Asked: found.Asked, Silent: make([]api.SilentNode, 0, len(found.Silent))}
 	for _, line := range found.Lines {
@@ -47,6 +72,5 @@ func (h *Handler) logs(w http.ResponseWriter, r *http.Request, _ httprouter.Para
 	for _, n := range found.Silent {
 		list.Silent = append(list.Silent, api.SilentNode{Node: n.Node, Role: n.Role, Detail: n.Detail})
 	}
-	h.json(w, r, http.StatusOK, list)
-	return nil
+	return writeJSON(w, http.StatusOK, list)
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/control/api/limit"
 	"ecs/proto/api"
 )
 
@@ -40,10 +41,10 @@ func TestLogsAreSearchedForTheCallerAloneUnlessItOperates(t *testing.T) {
 // Each search asks every node, so a key may have one at a time, and a node a few.
 func TestLogSearchesAreLimited(t *testing.T) {
 	w := newWorld(t)
-	g := w.handler.limiters
+	g := w.handler.root.gate.callers
 	var ends []func()
-	for i := range maxSearches {
-		end, err := g.startSearch(fmt.Sprint("key", i), time.Now())
+	for i := range limit.MaxSearches {
+		end, err := g.Search(fmt.Sprint("key", i), time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,16 +55,18 @@ func TestLogSearchesAreLimited(t *testing.T) {
 	if a := w.do(http.MethodGet, "/v2/logs?cid=c", ""); a.status != http.StatusOK {
 		t.Errorf("got %d %s", a.status, a.body)
 	}
-	end, err := g.startSearch(alice, time.Now())
+	end, err := g.Search(alice, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.excess(w.do(http.MethodGet, "/v2/logs?cid=c", ""), api.CodeRateLimited, limitLogsConcurrency)
+	w.excess(w.do(http.MethodGet, "/v2/logs?cid=c", ""), api.CodeRateLimited, "logs_concurrency")
 	end()
 	for _, end := range ends[1:] {
 		end()
 	}
-	if len(g.searches) != 0 {
-		t.Errorf("%d searches never ended", len(g.searches))
+	for i := range limit.MaxSearches {
+		if _, err := g.Search(fmt.Sprint("key", i), time.Now()); err != nil {
+			t.Errorf("got %v: a search never ended", err)
+		}
 	}
 }

@@ -149,7 +149,7 @@ func TestDescriptionNamesEveryRouteAndNoOther(t *testing.T) {
 		t.Fatal(err)
 	}
 	routed := make(map[string]bool)
-	for _, rt := range (&Handler{}).routes() {
+	for _, rt := range new(resources).routes() {
 		path := regexp.MustCompile(`:([a-z]+)`).ReplaceAllString(rt.path, "{$1}")
 		if strings.HasPrefix(path, "/v1") {
 			path = strings.TrimSuffix(path, "/") // described once, because generators make the same name of both

@@ -186,7 +186,13 @@ func TestExamplesAreAccepted(t *testing.T) {
 	tried := 0
 	for path, item := range doc.Paths {
 		node := item["post"]
-		var op operationYAML
+		var op struct {
+			RequestBody struct {
+				Content map[string]struct {
+					Examples map[string]struct{ Value any }
+				}
+			} `yaml:"requestBody"`
+		}
 		if err := node.Decode(&op); node.Kind != 0 && err != nil {
 			t.Fatal(err)
 		}

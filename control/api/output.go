@@ -5,23 +5,47 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/julienschmidt/httprouter"
-
+	"ecs/control/api/codec"
+	"ecs/control/api/stream"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
-// output serves GET /v2/tasks/{id}/output: the raw bytes of one stream.
-func (h *Handler) output(w http.ResponseWriter, r *http.Request, p httprouter.Params) error {
+// outputHandler serves what a task's program has produced: its output and its files.
+type outputHandler struct {
+	state  *stateView
+	output *stream.Reader
+	agents Outputs
+	log    *slog.Logger
+}
+
+// events serves GET /v2/tasks/{id}/events.
+func (h *outputHandler) events(w http.ResponseWriter, r *http.Request) error {
+	t, err := h.state.findTask(r)
+	if err != nil {
+		return err
+	}
+	removeReadDeadline(w)
+	if err := h.output.Events(w, r, t, wantsAllOutput(r) && t.Owner == exchangeOf(r).owner); err != nil {
+		h.log.DebugContext(r.Context(), "events ended early", "task", t.ID, "err", err)
+		panic(http.ErrAbortHandler)
+	}
+	return nil
+}
+
+// raw serves GET /v2/tasks/{id}/output: the raw bytes of one stream.
+func (h *outputHandler) raw(w http.ResponseWriter, r *http.Request) error {
 	q, err := query(r, []string{"stream", "follow", "offset"})
 	if err != nil {
 		return err
 	}
-	name := first(q, "stream")
+	name := q.Get("stream")
 	switch name {
 	case "":
 		name = api.Stdout
@@ -29,22 +53,18 @@ func (h *Handler) output(w http.ResponseWriter, r *http.Request, p httprouter.Pa
 	default:
 		return badParameter("stream", "must be stdout or stderr")
 	}
-	follow := false
-	switch first(q, "follow") {
-	case "", "false":
-	case "true":
-		follow = true
-	default:
-		return badParameter("follow", "must be true or false")
+	follow, err := boolOf(q, "follow")
+	if err != nil {
+		return err
 	}
-	offset, err := strconv.ParseInt(cmp.Or(first(q, "offset"), "0"), 10, 62)
+	offset, err := strconv.ParseInt(cmp.Or(q.Get("offset"), "0"), 10, 62)
 	switch {
 	case err != nil || offset < 0:
 		return badParameter("offset", "must be a whole number and not negative")
 	case offset > 0 && (follow || r.Header.Get("Range") != ""):
 		return badParameter("offset", "can't be used with follow or the header Range")
 	}
-	t, err := h.lookup(r, p)
+	t, err := h.state.findTask(r)
 	if err != nil {
 		return err
 	}
@@ -62,9 +82,9 @@ func (h *Handler) output(w http.ResponseWriter, r *http.Request, p httprouter.Pa
 }
 
 // finishedOutput serves the output of a finished task, from an offset or a range of it.
-func (h *Handler) finishedOutput(w http.ResponseWriter, r *http.Request, t *task.Task, name string, offset int64) error {
-	st := streamOf(t.Result, name)
-	etag := `"` + hashOf(st) + `"`
+func (h *outputHandler) finishedOutput(w http.ResponseWriter, r *http.Request, t *task.Task, name string, offset int64) error {
+	st := codec.StreamOf(t.Result, name)
+	etag := `"` + codec.HashOf(st) + `"`
 	describe(w.Header(), name, st)
 	w.Header().Set("ETag", etag)
 	w.Header().Set("Accept-Ranges", "bytes")
@@ -80,7 +100,7 @@ func (h *Handler) finishedOutput(w http.ResponseWriter, r *http.Request, t *task
 		}
 	}
 	if n > 0 && offset+n > int64(len(st.Head)) {
-		if err := h.available(r.Context(), t, name); err != nil {
+		if err := h.output.Check(r.Context(), t, name); err != nil {
 			return err
 		}
 	}
@@ -92,12 +112,12 @@ func (h *Handler) finishedOutput(w http.ResponseWriter, r *http.Request, t *task
 	if r.Method == http.MethodHead || n == 0 {
 		return nil
 	}
-	err := h.copyStream(r.Context(), t, name, offset, n, func(data []byte) error {
+	err := h.output.Copy(r.Context(), t, name, offset, n, func(data []byte) error {
 		_, err := w.Write(data)
 		return err
 	})
 	if err != nil {
-		h.cfg.Log.WarnContext(r.Context(), "output ended early", "task", t.ID, "stream", name, "err", err)
+		h.log.WarnContext(r.Context(), "output ended early", "task", t.ID, "stream", name, "err", err)
 		panic(http.ErrAbortHandler)
 	}
 	return nil
@@ -107,7 +127,7 @@ func (h *Handler) finishedOutput(w http.ResponseWriter, r *http.Request, t *task
 func describe(header http.Header, name string, st *task.Stream) {
 	header.Set(api.HeaderBytes, strconv.FormatInt(st.Bytes, 10))
 	header.Set(api.HeaderKept, strconv.FormatInt(st.Kept, 10))
-	header.Set(api.HeaderSHA256, hashOf(st))
+	header.Set(api.HeaderSHA256, codec.HashOf(st))
 	if st.Truncated {
 		header.Set(api.HeaderTruncated, fmt.Sprintf("%s=%d", name, st.Bytes))
 		if end := st.Bytes - int64(len(st.Tail)); end > st.Kept {
@@ -117,12 +137,12 @@ func describe(header http.Header, name string, st *task.Stream) {
 }
 
 // outputSoFar serves what a running attempt has written so far, from an offset.
-func (h *Handler) outputSoFar(w http.ResponseWriter, r *http.Request, t *task.Task, name string, offset int64) error {
+func (h *outputHandler) outputSoFar(w http.ResponseWriter, r *http.Request, t *task.Task, name string, offset int64) error {
 	if t.State == task.Pending {
 		return nil
 	}
 	begun := false
-	err := h.cfg.Outputs.Output(r.Context(), t, name, offset, 0, false, func(c OutputChunk) error {
+	err := h.agents.Output(r.Context(), t, name, offset, 0, false, func(c OutputChunk) error {
 		begun = true
 		_, err := w.Write(c.Data)
 		return err
@@ -132,12 +152,12 @@ func (h *Handler) outputSoFar(w http.ResponseWriter, r *http.Request, t *task.Ta
 		return nil
 	case begun:
 		panic(http.ErrAbortHandler)
-	case isLost(err) && t.State == task.Assigned:
+	case stream.IsLost(err) && t.State == task.Assigned:
 		return nil // the agent has not started the attempt yet
-	case isLost(err):
+	case stream.IsLost(err):
 		return &api.Problem{Code: api.CodeUnreachable, Task: string(t.ID), Detail: err.Error()}
 	}
-	return unavailable(t, name, err)
+	return stream.Unavailable(t, name, err)
 }
 
 // errNewAttempt ends a raw output stream if its attempt was lost, because the bytes that
@@ -146,32 +166,31 @@ var errNewAttempt = errors.New("the attempt was lost and the task was retried")
 
 // followOutput sends a stream while it is written, until the task has finished. The
 // trailers describe the stream. An answer without them is incomplete.
-func (h *Handler) followOutput(w http.ResponseWriter, r *http.Request, t *task.Task, name string) error {
+func (h *outputHandler) followOutput(w http.ResponseWriter, r *http.Request, t *task.Task, name string) error {
 	w.Header().Set("Trailer", strings.Join([]string{api.HeaderBytes, api.HeaderKept, api.HeaderSHA256, api.HeaderTruncated, api.HeaderGap}, ", "))
 	w.WriteHeader(http.StatusOK)
 	control := http.NewResponseController(w)
 	_ = control.Flush() // so that the client sees that it is connected; fails only with the writers of tests
-	sent := position{}
-	f := &follower{h: h, id: t.ID, stream: name, send: func(at position, data []byte) error {
-		if sent.offset > 0 && at.attempt != sent.attempt {
+	sent, sentAttempt := int64(0), 0
+	err := h.output.Follow(r.Context(), t.ID, name, func(attempt int, data []byte) error {
+		if sent > 0 && attempt != sentAttempt {
 			return errNewAttempt
 		}
 		if _, err := w.Write(data); err != nil {
 			return err
 		}
-		sent = position{attempt: at.attempt, offset: at.offset + int64(len(data))}
+		sent, sentAttempt = sent+int64(len(data)), attempt
 		return control.Flush()
-	}}
-	err := f.run(r.Context())
-	now := h.cfg.Reader.Snapshot().Task(t.ID)
-	if err == nil && (now == nil || now.Result == nil || streamOf(now.Result, name).Kept != sent.offset) {
+	})
+	now := h.state.Snapshot().Task(t.ID)
+	if err == nil && (now == nil || now.Result == nil || codec.StreamOf(now.Result, name).Kept != sent) {
 		err = io.ErrUnexpectedEOF // the output that was sent is not that of the final attempt
 	}
 	if err != nil {
-		h.cfg.Log.InfoContext(r.Context(), "output ended early", "task", t.ID, "stream", name, "err", err)
+		h.log.InfoContext(r.Context(), "output ended early", "task", t.ID, "stream", name, "err", err)
 		panic(http.ErrAbortHandler)
 	}
-	describe(w.Header(), name, streamOf(now.Result, name))
+	describe(w.Header(), name, codec.StreamOf(now.Result, name))
 	return nil
 }
 
@@ -211,4 +230,54 @@ func parseRange(text string, size int64) (from, n int64, ok bool, err error) {
 		return 0, 0, false, refusal(api.CodeRange, fmt.Sprintf("the output has %d bytes", size))
 	}
 	return first, last - first + 1, true, nil
+}
+
+// archive serves GET /v2/tasks/{id}/outputs: a tar archive of a finished task's files.
+func (h *outputHandler) archive(w http.ResponseWriter, r *http.Request) error {
+	t, err := h.state.findTask(r)
+	if err != nil {
+		return err
+	}
+	if len(t.Spec.Outputs) > 0 && t.State != task.Finished {
+		// It may have finished, and another node may already know.
+		if err := h.state.sync(r.Context()); err != nil {
+			return err
+		}
+		if t = h.state.visibleTask(r, t.ID); t == nil {
+			return codec.NoSuchTask()
+		}
+	}
+	if err := hasOutputs(t); err != nil {
+		return err
+	}
+	removeReadDeadline(w)
+	w.Header().Set("Content-Type", "application/x-tar")
+	return h.finishedOutput(w, r, t, api.OutputsTar, 0)
+}
+
+// hasOutputs returns nil if a task has an archive, else an error with the reason.
+func hasOutputs(t *task.Task) error {
+	refuse := func(code api.Code, format string, args ...any) error {
+		return &api.Problem{Code: code, Task: string(t.ID), Detail: fmt.Sprintf(format, args...)}
+	}
+	switch {
+	case len(t.Spec.Outputs) == 0:
+		return refuse(api.CodeNoOutputs, "the task did not request any; list the paths in its member outputs")
+	case t.State != task.Finished:
+		return refuse(api.CodeNotFinished, "the task is %s; its files are collected when its program has ended", t.State)
+	case t.Result.Outputs == nil && mayHaveRun(t):
+		return refuse(api.CodeOutputLost, "the files were lost with the attempt that wrote them; the outcome of the task is %s", t.Result.Outcome)
+	case t.Result.Outputs == nil:
+		return refuse(api.CodeNoOutputs, "the program never ran (%s), so there are no files", t.Result.Outcome)
+	case t.Result.Outputs.Lost != "":
+		return refuse(api.CodeOutputLost, "the files could not be kept: %s", t.Result.Outputs.Lost)
+	}
+	return nil
+}
+
+// mayHaveRun reports whether an attempt of the task may have started the program.
+func mayHaveRun(t *task.Task) bool {
+	return slices.ContainsFunc(t.Attempts, func(a task.Attempt) bool {
+		return a.Outcome.Infrastructure() || !a.StartedAt.IsZero() && a.Outcome != task.StartFailed
+	})
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"ecs/control/api/codec"
+	"ecs/control/api/limit"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -94,17 +96,17 @@ func TestAnswersShareOneBudget(t *testing.T) {
 	if n := len(got.Stdout.Data); n != 75_000 || got.OutputIncomplete {
 		t.Errorf("got %d bytes inline, want half of the budget for one stream", n)
 	}
-	b := newBudget(100)
-	if !b.reserve(60) || b.reserve(41) || !b.reserve(40) {
+	b := limit.NewBudget(100)
+	if !b.Reserve(60) || b.Reserve(41) || !b.Reserve(40) {
 		t.Error("the budget does not limit the reserved bytes")
 	}
-	b.release(60)
-	if !b.reserve(60) {
+	b.Release(60)
+	if !b.Reserve(60) {
 		t.Error("released bytes can't be reserved again")
 	}
-	h := &Handler{budget: newBudget(100_000)}
-	h.budget.reserve(100_000)
-	if err := h.answer(nil, nil, w.Snapshot().Task(task.ID(id)), 1<<20, nil); !errors.Is(err, &api.Problem{Code: api.CodeBusy}) {
+	h := &taskWriter{budget: limit.NewBudget(100_000)}
+	h.budget.Reserve(100_000)
+	if err := h.writeFinished(nil, nil, w.Snapshot().Task(task.ID(id)), 1<<20, nil); !errors.Is(err, &api.Problem{Code: api.CodeBusy}) {
 		t.Errorf("got %v, want busy", err)
 	}
 }
@@ -293,24 +295,6 @@ func TestDisconnectingClientEndsItsStream(t *testing.T) {
 	// not end.
 }
 
-// max_output can cut a stream inside a character. The rest stays text.
-func TestTextThatWasCutInsideACharacterStaysText(t *testing.T) {
-	text := []byte("one é")
-	for name, c := range map[string]struct {
-		stream task.Stream
-		want   string
-	}{
-		"cut by max_output": {task.Stream{Head: text[:5], Kept: 5, Bytes: 2000}, "one "},
-		"whole":             {task.Stream{Head: text, Kept: 6, Bytes: 6}, "one é"},
-		"not text":          {task.Stream{Head: []byte("a\xffb\xc3"), Kept: 4, Bytes: 9}, "a\xffb\xc3"},
-		"ended so":          {task.Stream{Head: text[:5], Kept: 5, Bytes: 5}, "one \xc3"},
-	} {
-		if got := beginning(&c.stream, 1<<20); string(got) != c.want {
-			t.Errorf("%s: got %q, want %q", name, got, c.want)
-		}
-	}
-}
-
 func TestFailedTaskHasAHint(t *testing.T) {
 	w := newWorld(t)
 	id := w.submitted(`{"image":"busybox:1"}`)
@@ -349,7 +333,7 @@ func TestTheEndOfATruncatedStreamIsKept(t *testing.T) {
 		t.Errorf("got the gap %q, want 5-94", got)
 	}
 	v := api.Task{Stdout: &api.Stream{}}
-	addTails(&v, &task.Task{Result: &task.Result{Stdout: st}})
+	codec.AddTails(&v, &task.Task{Result: &task.Result{Stdout: st}})
 	if got := v.Stdout; got.Tail != " end" || got.TailOffset != 96 || got.TailEncoding != api.EncodingUTF8 {
 		t.Errorf("got %+v, want the end without half a character", got)
 	}

@@ -16,6 +16,7 @@ import (
 	"ecs/control/api/limit"
 	"ecs/internal/access"
 	"ecs/internal/telemetry"
+	"ecs/internal/wait"
 	"ecs/proto/api"
 )
 
@@ -31,63 +32,43 @@ const (
 // this API with the rights of the signed-in key.
 type Pages func(w http.ResponseWriter, r *http.Request, v *Visit)
 
-// index serves GET /. Browsers are redirected to the dashboard; other clients get an
-// overview of the API.
-func (h *Handler) index(w http.ResponseWriter, r *http.Request, _ httprouter.Params) error {
-	v := api.Index{Version: h.cfg.Version, Documentation: "/docs", OpenAPI: "/openapi.yaml"}
-	if h.cfg.Pages != nil {
-		v.Dashboard = PagesPath
-		w.Header().Set("Vary", "Accept")
-		if strings.Contains(r.Header.Get("Accept"), "text/html") {
-			http.Redirect(w, r, PagesPath, http.StatusSeeOther)
-			return nil
-		}
-	}
-	h.json(w, r, http.StatusOK, v)
-	return nil
+// pageHandler passes the requests for the dashboard to Pages.
+type pageHandler struct {
+	render   Pages
+	router   http.Handler // the routes of the API, without authentication and limits
+	gate     *gate
+	sessions *sessions
+	callers  *limit.Callers
+	problems *problemWriter
+	state    Reader
 }
 
-func (h *Handler) page(w http.ResponseWriter, r *http.Request, _ httprouter.Params) {
+func (h *pageHandler) addRoutes(router *httprouter.Router) {
+	for _, method := range []string{http.MethodGet, http.MethodHead, http.MethodPost} {
+		router.Handle(method, PagesPath+"*page", h.serve)
+	}
+}
+
+func (h *pageHandler) serve(w http.ResponseWriter, r *http.Request, _ httprouter.Params) {
 	x := exchangeOf(r)
 	x.route = PagesPath
 	if !strings.HasPrefix(r.URL.Path, AssetsPath) {
 		// Caches must keep a separate copy for each visitor.
 		w.Header().Set("Vary", "Cookie")
 	}
-	h.cfg.Pages(w, r, &Visit{h: h, w: w, r: r, who: x.principal})
+	h.render(w, r, &Visit{h: h, w: w, r: r, who: x.principal})
 }
 
-// refusedPage has the dashboard show why a request was refused.
-func (h *Handler) refusedPage(w http.ResponseWriter, r *http.Request, err error) {
-	v := &Visit{h: h, w: w, r: r, who: exchangeOf(r).principal, refused: h.problemFor(r, err)}
-	h.complete(r, v.refused)
-	h.cfg.Pages(w, r, v)
-}
-
-// isPage reports whether a path is served by Pages.
-func (h *Handler) isPage(path string) bool {
-	return h.cfg.Pages != nil && strings.HasPrefix(path, PagesPath)
-}
-
-// admitVisitor counts a request for a page. Requests with a session count for its key,
-// others for their address. Pages need no authentication, because the dashboard has to
-// show the form for signing in.
-func (h *Handler) admitVisitor(r *http.Request) (end func(), err error) {
-	who, ok := h.visitor(r)
-	if !ok || strings.HasPrefix(r.URL.Path, AssetsPath) {
-		return h.limiters.docs(r, time.Now())
-	}
-	x := exchangeOf(r)
-	x.principal, x.owner = who, who.Owner
-	if end, err = h.limiters.key(who, time.Now()); err == nil {
-		markAuthenticated(r)
-	}
-	return end, err
+// refuse has the dashboard show why a request was refused.
+func (h *pageHandler) refuse(w http.ResponseWriter, r *http.Request, err error) {
+	v := &Visit{h: h, w: w, r: r, who: exchangeOf(r).principal}
+	v.refused, _ = h.problems.describe(r, err)
+	h.render(w, r, v)
 }
 
 // Visit is one request for a page. It is not safe for concurrent use.
 type Visit struct {
-	h   *Handler
+	h   *pageHandler
 	w   http.ResponseWriter
 	r   *http.Request
 	who access.Principal
@@ -109,7 +90,7 @@ func (v *Visit) Owner() string { return v.who.Owner }
 // Counts reports whether the visitor is still signed in. The session may have expired or
 // the key may have been revoked since the request came.
 func (v *Visit) Counts() bool {
-	who, ok := v.h.visitor(v.r)
+	who, ok := v.h.sessions.visitor(v.r)
 	return ok && who.Key == v.who.Key
 }
 
@@ -121,16 +102,12 @@ func (v *Visit) Lapsed() bool { return v.who.Key == "" && hasSession(v.r) }
 // false if ctx has ended.
 func (v *Visit) Pace(ctx context.Context) bool {
 	for {
-		err := v.h.limiters.countAgain(v.who, time.Now())
+		err := v.h.callers.CountAgain(v.who, time.Now())
 		var excess *limit.Excess
 		if !errors.As(err, &excess) {
 			return err == nil
 		}
-		due := time.NewTimer(excess.RetryAfter)
-		select {
-		case <-due.C:
-		case <-ctx.Done():
-			due.Stop()
+		if wait.Sleep(ctx, excess.RetryAfter) != nil {
 			return false
 		}
 	}
@@ -141,19 +118,18 @@ func (v *Visit) CID() string { return telemetry.CID(v.r.Context()) }
 
 // SignIn starts a session if the secret is correct. The error is an *api.Problem.
 func (v *Visit) SignIn(key, secret string) error {
-	removeReadDeadline(v.w) // as in admit
-	who, err := v.h.authenticate(v.r, key, secret, true)
+	removeReadDeadline(v.w) // the check of the secret may take longer than the read timeout
+	who, err := v.h.gate.authenticate(v.r, key, secret, true)
 	if err == nil {
 		v.who = who
 		x := exchangeOf(v.r)
 		x.principal, x.owner = who, who.Owner
-		err = v.h.beginSession(v.w, v.r, key)
+		err = v.h.sessions.begin(v.w, v.r, key)
 	}
 	if err == nil {
 		return nil
 	}
-	p := v.h.problemFor(v.r, err)
-	v.h.complete(v.r, p)
+	p, _ := v.h.problems.describe(v.r, err)
 	return p
 }
 
@@ -163,7 +139,7 @@ func (v *Visit) SignOut() { endSession(v.w, v.r) }
 // Changed returns channels that are closed when any task or node changes. The change may
 // concern a task that the visitor may not see.
 func (v *Visit) Changed() (tasks, nodes <-chan struct{}) {
-	sn := v.h.cfg.Reader.Snapshot()
+	sn := v.h.state.Snapshot()
 	return sn.Watch(), sn.WatchNodes()
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"html"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
@@ -15,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ecs/control/api/limit"
 	"ecs/control/auth"
 	"ecs/control/dashboard"
 	"ecs/control/state"
@@ -203,14 +203,14 @@ func TestForgedSessionsAreRefused(t *testing.T) {
 	now := time.Now()
 	w := newWorld(t, withPages, func(c *Config) { c.Now = func() time.Time { return now } })
 	rec := httptest.NewRecorder()
-	if err := w.handler.beginSession(rec, newRequest(), olga); err != nil {
+	if err := w.handler.root.gate.sessions.begin(rec, newRequest(), olga); err != nil {
 		t.Fatal(err)
 	}
 	token := rec.Result().Cookies()[0].Value
 	as := func(token string) bool {
 		r := newRequest()
 		r.AddCookie(&http.Cookie{Name: cookieBare, Value: token})
-		_, ok := w.handler.visitor(r)
+		_, ok := w.handler.root.gate.sessions.visitor(r)
 		return ok
 	}
 	if !as(token) {
@@ -240,8 +240,7 @@ func TestForgedSessionsAreRefused(t *testing.T) {
 }
 
 func TestSessionEndsWithItsKey(t *testing.T) {
-	w := newWorld(t, withPages)
-	w.handler.cfg.Auth = auth.NewKeyring(nil, "", w)
+	w := newWorld(t, withPages, withKeyring(""))
 	w.apply(state.PutKey{Key: access.Key{ID: "k1", Role: access.Run, Hash: auth.HashSecret("secret")}})
 	b := w.browser()
 	if a := b.do(http.MethodPost, "/ui/sign-in", "key=k1&secret=secret"); a.status != http.StatusSeeOther {
@@ -417,7 +416,7 @@ func TestLimitsOfAKeyCountForItsPages(t *testing.T) {
 	b := w.signedIn(alice)
 	w.shows(b.get("/ui/tasks"), http.StatusOK)
 	a := b.get("/ui/tasks")
-	w.shows(a, http.StatusTooManyRequests, limitKeyRate, "Try again in 1 s")
+	w.shows(a, http.StatusTooManyRequests, "key_rate", "Try again in 1 s")
 	if a.header.Get("Retry-After") != "1" {
 		t.Errorf("got Retry-After %q", a.header.Get("Retry-After"))
 	}
@@ -426,7 +425,7 @@ func TestLimitsOfAKeyCountForItsPages(t *testing.T) {
 // Automatic updates of a page count for the rate limit of its key, like requests.
 func TestPageUpdatesCountForTheRateLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := New(Config{Auth: pairs{}, Sealer: seals{}, Log: slog.New(slog.DiscardHandler), Limits: Limits{KeyRate: 2}})
+		h := &pageHandler{callers: limit.NewCallers(Limits{KeyRate: 2})}
 		v := &Visit{h: h, who: access.Principal{Key: alice, Owner: alice}}
 		began := time.Now()
 		for range 10 { // two at once, and then two a second
@@ -437,10 +436,10 @@ func TestPageUpdatesCountForTheRateLimit(t *testing.T) {
 		if took := time.Since(began); took < 4*time.Second || took > 5*time.Second {
 			t.Errorf("10 updates took %s, want 4s", took)
 		}
-		if _, err := h.limiters.key(v.who, time.Now()); err == nil {
+		if _, err := h.callers.Key(v.who, time.Now()); err == nil {
 			t.Error("a request is accepted although the updates have used up the rate")
 		}
-		if _, err := h.limiters.key(access.Principal{Key: bob, Owner: bob}, time.Now()); err != nil {
+		if _, err := h.callers.Key(access.Principal{Key: bob, Owner: bob}, time.Now()); err != nil {
 			t.Errorf("another key is refused: %v", err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())

@@ -4,12 +4,17 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"log/slog"
 	"math"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
+	"ecs/control/api/codec"
 	"ecs/control/api/limit"
+	"ecs/control/auth"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"
@@ -18,15 +23,6 @@ import (
 // retryAfter is the Retry-After of refusals that no bound caused, in seconds. It is
 // slightly longer than a normal leader election.
 const retryAfter = 2
-
-// codeTable returns the HTTP status and texts of every code.
-func codeTable() map[api.Code]api.CodeInfo {
-	table := make(map[api.Code]api.CodeInfo)
-	for _, info := range api.Codes() {
-		table[info.Code] = info
-	}
-	return table
-}
 
 // refusal returns a *task.Error without faults.
 func refusal(code api.Code, message string) error {
@@ -39,14 +35,43 @@ func badParameter(name, detail string) *api.Problem {
 		Errors: []api.Fault{{Parameter: name, Detail: detail}}}
 }
 
+// problemWriter turns errors into the problem documents (RFC 9457) that callers get.
+type problemWriter struct {
+	queue Queue // may be nil
+	log   *slog.Logger
+}
+
 // fail answers with the problem for err.
-func (h *Handler) fail(w http.ResponseWriter, r *http.Request, err error) {
-	h.problem(w, r, h.problemFor(r, err))
+func (h *problemWriter) fail(w http.ResponseWriter, r *http.Request, err error) {
+	p, retry := h.describe(r, err)
+	if p.RetryAfter > 0 {
+		w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(p.RetryAfter.Seconds()))))
+	} else if retry {
+		w.Header().Set("Retry-After", strconv.Itoa(retryAfter))
+	}
+	if p.Status == http.StatusUnauthorized {
+		w.Header().Set("WWW-Authenticate", `Basic realm="ecs", charset="UTF-8"`)
+	}
+	_ = writeDocument(w, p.Status, api.ProblemType, p) // a problem can always be encoded
+}
+
+// describe returns the complete problem for err, and notes its code for the audit record.
+// retry reports whether the code invites the caller to try again.
+func (h *problemWriter) describe(r *http.Request, err error) (p *api.Problem, retry bool) {
+	p = h.problemFor(r, err)
+	retry, ok := codec.CompleteProblem(p, telemetry.CID(r.Context()))
+	if !ok {
+		h.log.ErrorContext(r.Context(), "error with an unknown code", "code", p.Code, "detail", p.Detail)
+	}
+	if x := exchangeOf(r); x != nil {
+		x.code = p.Code
+	}
+	return p, retry
 }
 
 // problemFor converts an error to a problem. All errors go through it. It panics with
 // http.ErrAbortHandler if the client has disconnected.
-func (h *Handler) problemFor(r *http.Request, err error) *api.Problem {
+func (h *problemWriter) problemFor(r *http.Request, err error) *api.Problem {
 	var refused *task.Error
 	var excess *limit.Excess
 	var p *api.Problem
@@ -57,7 +82,7 @@ func (h *Handler) problemFor(r *http.Request, err error) *api.Problem {
 	case errors.As(err, &refused):
 		p = problemOf(refused)
 		if refused.Code == task.CodeQueueFull || refused.Code == task.CodeQuota || refused.Code == task.CodeBusy {
-			p.RetryAfter = h.roomAfter(r, refused.Code)
+			p.RetryAfter = queueRetryAfter(h.queue, r, refused.Code)
 		}
 	case errors.Is(err, context.Canceled) && errors.Is(context.Cause(r.Context()), errKeyInvalid):
 		p = &api.Problem{Code: api.CodeUnauthorized, Detail: errKeyInvalid.Error()}
@@ -66,26 +91,26 @@ func (h *Handler) problemFor(r *http.Request, err error) *api.Problem {
 	case errors.Is(err, context.DeadlineExceeded):
 		p = &api.Problem{Code: api.CodeUnknown, Detail: "the request was not completed in time"}
 	default:
-		h.cfg.Log.ErrorContext(r.Context(), "request failed", "path", r.URL.Path, "err", err)
+		h.log.ErrorContext(r.Context(), "request failed", "path", r.URL.Path, "err", err)
 		p = &api.Problem{Code: api.CodeInternal}
 	}
 	return p
 }
 
-// roomAfter returns when the caller of a request should try again because there was no
-// room for its task.
-func (h *Handler) roomAfter(r *http.Request, code task.Code) time.Duration {
+// queueRetryAfter returns when a caller should try again whose task did not fit into the
+// queue. It returns 0 if that is not known.
+func queueRetryAfter(queue Queue, r *http.Request, code task.Code) time.Duration {
 	x := exchangeOf(r)
-	if h.cfg.Queue == nil || x == nil {
+	if queue == nil || x == nil {
 		return 0
 	}
-	return h.cfg.Queue.RetryAfter(x.owner, code)
+	return queue.RetryAfter(x.owner, code)
 }
 
 func problemOf(e *task.Error) *api.Problem {
 	p := &api.Problem{Code: api.Code(e.Code), Detail: e.Message}
 	if e.Code == task.CodeQuota {
-		p.Limit = limitKeyQuota
+		p.Limit = "key_quota"
 	}
 	for _, f := range e.Faults {
 		p.Errors = append(p.Errors, api.Fault{Pointer: f.Pointer, Detail: f.Detail})
@@ -93,79 +118,33 @@ func problemOf(e *task.Error) *api.Problem {
 	return p
 }
 
-// problem answers with p.
-func (h *Handler) problem(w http.ResponseWriter, r *http.Request, p *api.Problem) {
-	info := h.complete(r, p)
-	if info.Retry || p.RetryAfter > 0 {
-		w.Header().Set("Retry-After", strconv.Itoa(retrySeconds(p)))
+// problemOfExcess returns a problem that names the limit and when to try again.
+func problemOfExcess(e *limit.Excess) *api.Problem {
+	p := &api.Problem{Code: api.CodeRateLimited, Limit: e.Limit, RetryAfter: e.RetryAfter}
+	switch {
+	case e.Limit == auth.LimitGuesses:
+		p.Detail = "too many requests with a wrong key or secret from this address"
+	case strings.HasSuffix(e.Limit, "_concurrency"):
+		p.Detail = fmt.Sprintf("too many requests are in progress (%s); wait until some have ended", e.Limit)
+	default:
+		p.Detail = fmt.Sprintf("too many requests (%s)", e.Limit)
 	}
-	if p.Status == http.StatusUnauthorized {
-		w.Header().Set("WWW-Authenticate", `Basic realm="ecs", charset="UTF-8"`)
-	}
-	h.write(w, r, p.Status, api.ProblemType, p)
+	return p
 }
 
-// complete sets the remaining fields of a problem. Status and title are those of its
-// code, unless they are set.
-func (h *Handler) complete(r *http.Request, p *api.Problem) api.CodeInfo {
-	info, known := h.codes[p.Code]
-	if !known && p.Status == 0 {
-		h.cfg.Log.ErrorContext(r.Context(), "error with an unknown code", "code", p.Code, "detail", p.Detail)
-		info = h.codes[api.CodeInternal]
-	}
-	if p.Status == 0 {
-		p.Status = info.Status
-	}
-	if p.Title == "" {
-		p.Title = info.Title
-	}
-	if x := exchangeOf(r); x != nil {
-		x.code = p.Code
-	}
-	p.Type = "/docs#" + string(p.Code)
-	p.CID = telemetry.CID(r.Context())
-	return info
+// writeJSON answers with a JSON document. If it returns an error, it has written nothing.
+func writeJSON(w http.ResponseWriter, status int, body any) error {
+	return writeDocument(w, status, "application/json", body)
 }
 
-// retrySeconds returns the value of Retry-After.
-func retrySeconds(p *api.Problem) int {
-	if p.RetryAfter > 0 {
-		return int(math.Ceil(p.RetryAfter.Seconds()))
-	}
-	return retryAfter
-}
-
-// json answers with a JSON document.
-func (h *Handler) json(w http.ResponseWriter, r *http.Request, status int, body any) {
-	h.write(w, r, status, "application/json", body)
-}
-
-func (h *Handler) write(w http.ResponseWriter, r *http.Request, status int, contentType string, body any) {
+func writeDocument(w http.ResponseWriter, status int, contentType string, body any) error {
 	b, err := json.Marshal(body)
-	if err != nil { // can't happen with our types
-		h.cfg.Log.ErrorContext(r.Context(), "encode answer", "err", err)
-		http.Error(w, "", http.StatusInternalServerError)
-		return
+	if err != nil {
+		return fmt.Errorf("encode answer: %w", err)
 	}
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Content-Length", strconv.Itoa(len(b)+1))
 	w.WriteHeader(status)
 	_, _ = w.Write(append(b, '\n')) // an error means that the client has disconnected
-}
-
-// outputLost returns the problem for output that no longer exists.
-func outputLost(t *task.Task, name, detail string) *api.Problem {
-	st := streamOf(t.Result, name)
-	return &api.Problem{Code: api.CodeOutputLost, Detail: detail, Task: string(t.ID),
-		Lost: &api.LostOutput{Stream: name, Bytes: st.Bytes, Kept: st.Kept, SHA256: hashOf(st)}}
-}
-
-func streamOf(r *task.Result, name string) *task.Stream {
-	switch {
-	case name == api.Stderr:
-		return &r.Stderr
-	case name == api.OutputsTar:
-		return r.Outputs.Stream()
-	}
-	return &r.Stdout
+	return nil
 }

@@ -1,252 +1,250 @@
 package api
 
 import (
-	"cmp"
-	"math"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"ecs/control/api/codec/strictjson"
-	"ecs/internal/task"
-	"ecs/internal/task/signals"
+	"ecs/control/api/limit"
 	"ecs/proto/api"
 )
 
-// Limits of API v2.
-const (
-	maxRetention    = 7 * 24 * time.Hour
-	minMilliCPU     = 1
-	minLimitCPU     = 10      // the engine accepts no limit below 0.01 cores
-	maxMilliCPU     = 1 << 20 // about a thousand cores; whether a node has that many is checked later
-	maxMemory       = math.MaxInt64 / 4
-	minShm          = 4 << 10 // a page
-	minDisk         = 1 << 20 // a program that writes nothing needs some files of the engine too
-	minGVisorMemory = 64 << 20
-)
-
-// request is a parsed body.
-type request struct {
-	api       task.API
-	spec      task.Spec
-	secrets   task.Secrets
-	maxInline int64
-	// canonical returns equal bytes for equivalent bodies. It is only called for requests
-	// with an idempotency key.
-	canonical func() []byte
-}
-
-// parser parses request bodies.
-type parser struct {
-	grammar *grammar
-	capAdd  []string // the capabilities that tasks may request
-}
-
-// v2 parses the body of POST /v2/tasks. The error is a *task.Error that lists every
-// fault.
-func (p *parser) v2(body []byte) (request, error) {
-	f := new(strictjson.Faults)
-	root, ok := strictjson.Decode(body, f)
-	if !ok {
-		return request{}, f.Err()
+// query returns the query parameters. It returns an error for unknown ones, so that a
+// misspelt ?wait is not ignored, and for repeated ones, except for those in many.
+func query(r *http.Request, known []string, many ...string) (url.Values, error) {
+	values, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		return nil, refusal(api.CodeBadRequest, "the query string cannot be read: "+err.Error())
 	}
-	r := request{api: task.V2, maxInline: api.DefaultInline}
-	o := strictjson.FieldsOf(root, f)
-	o.Guesses = guesses
-	o.NotYet("webhook")
-	p.program(o, &r)
-	p.input(o, &r.spec)
-	digested := filesDigest(o) != ""
-	r.canonical = func() []byte {
-		if digested {
-			return strictjson.Canonical("v2", without(root, "files_tar", "await_files"))
+	var p *api.Problem
+	for name, all := range values {
+		var detail string
+		switch {
+		case slices.Contains(many, name):
+		case !slices.Contains(known, name):
+			detail = "is not a query parameter of this request"
+		case len(all) > 1:
+			detail = "is set more than once"
 		}
-		return strictjson.Canonical("v2", root)
-	}
-	r.spec.Outputs = outputPaths(o)
-	p.resources(o, &r.spec)
-	if m := r.spec.Resources.Memory; r.spec.Isolation == task.IsolationGVisor && m != 0 && m < minGVisorMemory {
-		f.Add(o.At("resources")+"/memory", "", "must be at least %s with gVisor, which needs some of it", api.Size(minGVisorMemory))
-	}
-	if nested := o.Object("timeouts"); nested != nil {
-		r.spec.Timeouts = timeouts(nested)
-	}
-	r.spec.Delivery = strictjson.Choice(o, "delivery", task.AtLeastOnce, task.AtMostOnce)
-	retry(o, &r.spec)
-	r.spec.Lease = o.Duration("lease", task.DefaultLease, task.MaxLease)
-	p.placement(o, &r.spec)
-	priority, _ := o.Count("priority", -task.MaxPriority, task.MaxPriority)
-	r.spec.Priority = int(priority)
-	if nested := o.Object("registry_auth"); nested != nil {
-		r.secrets.Auth = credentials(nested)
-	}
-	r.spec.MaxOutput = o.Size("max_output", 1, task.MaxOutput)
-	if v := o.Take("max_inline"); v != nil {
-		r.maxInline = o.Size("max_inline", 0, api.MaxInline)
-	}
-	p.labels(o, &r.spec)
-	r.spec.Retention = o.Duration("retention", time.Second, maxRetention)
-	o.Done()
-	return r, f.Err()
-}
-
-// program reads the members that describe the program and its environment.
-func (p *parser) program(o *strictjson.Fields, r *request) {
-	s := &r.spec
-	s.Image = image(o, "image", parseImage)
-	if pull := strictjson.Choice(o, "pull", api.PullAlways, api.PullMissing, api.PullNever); pull != api.PullMissing {
-		s.Pull = task.PullPolicy(pull)
-	}
-	s.Command = o.Texts("command")
-	s.Entrypoint = o.Texts("entrypoint")
-	switch {
-	case s.Command != nil && len(s.Command) == 0:
-		o.Faults.Add(o.At("command"), "", "must not be empty; leave it out to run the image's own command")
-	case len(s.Command) > 0 && s.Command[0] == "" && len(s.Entrypoint) == 0:
-		o.Faults.Add(o.At("command")+"/0", "", "must not be empty")
-	}
-	if len(s.Entrypoint) > 0 && s.Entrypoint[0] == "" {
-		o.Faults.Add(o.At("entrypoint")+"/0", "", "must not be empty")
-	}
-	s.Env = variables(o, "env")
-	r.secrets.Env = variables(o, "secret_env")
-	checkArguments(o.Faults, o.At("command"), s.Command)
-	checkArguments(o.Faults, o.At("entrypoint"), s.Entrypoint)
-	checkEnv(o.Faults, o.At("env"), s.Env)
-	checkEnv(o.Faults, o.At("secret_env"), r.secrets.Env)
-	checkTotal(o.Faults, s.Command, s.Entrypoint, s.Env, r.secrets.Env)
-	s.Workdir = o.Text("workdir")
-	checkWorkdir(o.Faults, o.At("workdir"), s.Workdir)
-	s.User = o.Text("user")
-	p.grammar.checkUser(o.Faults, o.At("user"), s.User)
-	s.Ulimits = ulimits(o.Faults, o.At("ulimits"), o.Texts("ulimits"))
-	s.DefaultCaps = strictjson.Choice(o, "capabilities", api.CapabilitiesNone, api.CapabilitiesDocker) == api.CapabilitiesDocker
-	s.CapAdd = capabilities(o.Faults, o.At("cap_add"), o.Texts("cap_add"), p.capAdd)
-	s.Network = strictjson.Choice(o, "network", task.NetworkNone, task.NetworkEgress)
-	if strictjson.Choice(o, "isolation", api.IsolationDefault, api.IsolationGVisor) == api.IsolationGVisor {
-		s.Isolation = task.IsolationGVisor
-	}
-	if text := o.Text("stop_signal"); text != "" {
-		signal, ok := signals.Parse(text)
-		if !ok {
-			o.Faults.Add(o.At("stop_signal"), "", "must be the name or number of a signal, such as SIGTERM")
-		}
-		s.StopSignal = signals.Name(signal)
-	}
-}
-
-func (p *parser) resources(o *strictjson.Fields, s *task.Spec) {
-	n := o.Object("resources")
-	if n == nil {
-		return
-	}
-	r := &s.Resources
-	r.MilliCPU = n.CPU("cpu", minMilliCPU, maxMilliCPU)
-	r.MilliCPULimit = n.CPU("cpu_limit", minLimitCPU, maxMilliCPU)
-	switch {
-	case r.MilliCPULimit == 0:
-	case r.MilliCPU == 0:
-		r.MilliCPU = min(task.DefaultMilliCPU, r.MilliCPULimit)
-	case r.MilliCPULimit < r.MilliCPU:
-		n.Faults.Add(n.At("cpu_limit"), "", "must not be less than cpu")
-	}
-	r.Memory = n.Size("memory", task.MinMemory, maxMemory)
-	r.Pids, _ = n.Count("pids", 1, task.MaxPids)
-	r.Shm = n.Size("shm", minShm, maxMemory)
-	r.Disk = n.Size("disk", minDisk, maxMemory)
-	n.Done()
-}
-
-func (p *parser) placement(o *strictjson.Fields, s *task.Spec) {
-	n := o.Object("placement")
-	if n == nil {
-		return
-	}
-	s.Placement.Constraints = constraints(n.Faults, n.At("constraints"), n.Texts("constraints"))
-	s.Placement.Zones = n.Texts("zones")
-	p.grammar.checkZones(n.Faults, n.At("zones"), s.Placement.Zones)
-	s.Placement.Spread = strictjson.Choice(n, "spread", task.SpreadNodes, task.BinPack)
-	n.Done()
-}
-
-func (p *parser) labels(o *strictjson.Fields, s *task.Spec) {
-	v := o.Of("labels", strictjson.Object)
-	if v == nil {
-		return
-	}
-	if len(v.Members) > task.MaxLabels {
-		o.Faults.Add(v.Pointer, "", "must have at most %d labels", task.MaxLabels)
-		return
-	}
-	s.Labels = make(map[string]string, len(v.Members))
-	for _, m := range v.Members {
-		if m.Kind != strictjson.Text {
-			o.Faults.Add(m.Pointer, "", "must be a string, not %s", m.Kind)
+		if detail == "" {
 			continue
 		}
-		p.grammar.checkLabel(o.Faults, m.Pointer, m.Name, m.Text)
-		s.Labels[m.Name] = m.Text
-	}
-}
-
-func timeouts(n *strictjson.Fields) task.Timeouts {
-	t := task.Timeouts{
-		Queue: n.Duration("queue", time.Millisecond, task.MaxTimeout),
-		Pull:  n.Duration("pull", time.Millisecond, task.MaxTimeout),
-		Run:   n.Duration("run", time.Millisecond, task.MaxTimeout),
-		Total: n.Duration("total", time.Millisecond, task.MaxTimeout),
-	}
-	if n.Take("grace") != nil {
-		// A stored zero means the default.
-		t.Grace = cmp.Or(n.Duration("grace", 0, task.MaxGrace), task.NoGrace)
-	}
-	n.Done()
-	return t
-}
-
-// image reads an image reference, which is required.
-func image(o *strictjson.Fields, name string, parse func(string) (string, error)) string {
-	v := o.Of(name, strictjson.Text)
-	if v == nil {
-		if _, wrong := find(o.Members, name); !wrong {
-			o.Faults.Add(o.At(name), "", "is missing")
-		}
-		return ""
-	}
-	ref, err := parse(v.Text)
-	if err != nil {
-		o.Faults.Add(v.Pointer, task.CodeImageRef, "%v", err)
-	}
-	return ref
-}
-
-// find returns a member unless it is absent or null.
-func find(members []strictjson.Member, name string) (strictjson.Member, bool) {
-	for _, m := range members {
-		if m.Name == name && m.Kind != strictjson.Null {
-			return m, true
+		if p == nil {
+			p = badParameter(name, detail)
+		} else {
+			p.Errors = append(p.Errors, api.Fault{Parameter: name, Detail: detail})
 		}
 	}
-	return strictjson.Member{}, false
+	if p != nil {
+		return nil, p
+	}
+	return values, nil
 }
 
-// without returns an object without the members of these names.
-func without(object strictjson.Value, names ...string) strictjson.Value {
-	object.Members = slices.DeleteFunc(slices.Clone(object.Members), func(m strictjson.Member) bool { return slices.Contains(names, m.Name) })
-	return object
+// noQuery wraps a handler that has no query parameters, and refuses requests with one.
+func noQuery(next handle) handle {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		if _, err := query(r, nil); err != nil {
+			return err
+		}
+		return next(w, r)
+	}
 }
 
-// credentials reads the caller's name and password for the registry.
-func credentials(n *strictjson.Fields) *task.RegistryAuth {
-	auth := &task.RegistryAuth{Username: n.Text("username"), Password: n.Text("password"), Email: n.Text("email")}
-	for _, name := range []string{"username", "password"} {
-		if v, ok := find(n.Members, name); !ok || v.Kind == strictjson.Text && v.Text == "" {
-			n.Faults.Add(n.At(name), "", "is missing or empty")
+// boolOf parses a query parameter that is true or false. If it is absent, it is false.
+func boolOf(q url.Values, name string) (bool, error) {
+	text := q.Get(name)
+	if text != "" && text != "true" && text != "false" {
+		return false, badParameter(name, "must be true or false")
+	}
+	return text == "true", nil
+}
+
+// limitOf parses ?limit, the maximum length of a list.
+func limitOf(q url.Values, otherwise, most int) (int, error) {
+	text := q.Get("limit")
+	if text == "" {
+		return otherwise, nil
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 1 || n > most {
+		return 0, badParameter("limit", fmt.Sprintf("must be a number between 1 and %d", most))
+	}
+	return n, nil
+}
+
+// wantsAllOutput reports whether the client asks for all output of its task, see api.HeaderAttached.
+func wantsAllOutput(r *http.Request) bool { return r.Header.Get(api.HeaderAttached) == "true" }
+
+const (
+	// Every body may take bodyGrace, and one more second for each bodyRate bytes
+	// received, but at most readTimeout. Without this, a client that sends one byte a
+	// second could occupy its share of concurrent requests for the whole readTimeout.
+	bodyGrace = 10 * time.Second
+	bodyRate  = 1 << 10
+
+	// A request that is refused because of its headers may have a body. Many clients send
+	// the whole body before they read the answer, so the server reads and discards up to
+	// maxDiscarded bytes of it for up to discardTimeout. Then the client gets the answer
+	// and keeps its connection. At most maxDiscards bodies are read in this way at the
+	// same time, and maxDiscardsPerAddress from one address, because clients could start
+	// bodies that never end.
+	discardTimeout        = time.Second
+	maxDiscarded          = 256 << 10
+	maxDiscards           = 64
+	maxDiscardsPerAddress = 4
+)
+
+// readBody reads a body of at most limit bytes. Afterwards the request has no read
+// deadline, so that its handler may take longer.
+func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
+	if e := r.Header.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "identity") {
+		return nil, refusal(api.CodeMediaType, "send the body without Content-Encoding")
+	}
+	tooLarge := func() error {
+		return refusal(api.CodeTooLarge, fmt.Sprintf("the body may have at most %s", api.Size(limit)))
+	}
+	if r.ContentLength > limit {
+		return nil, tooLarge()
+	}
+	in := newBodyReader(w, http.MaxBytesReader(w, r.Body, limit))
+	body, err := io.ReadAll(in)
+	if err == nil {
+		return inUTF8(body)
+	}
+	var beyond *http.MaxBytesError
+	switch {
+	case errors.As(err, &beyond):
+		return nil, tooLarge()
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return nil, in.tooSlow()
+	}
+	return nil, refusal(api.CodeBadRequest, "cannot read the body: "+err.Error())
+}
+
+// inUTF8 removes the byte-order mark that editors and shells of Windows write. JSON between
+// systems must be UTF-8 (RFC 8259, section 8.1), so UTF-16 is refused with its name.
+func inUTF8(body []byte) ([]byte, error) {
+	if bytes.HasPrefix(body, []byte{0xff, 0xfe}) || bytes.HasPrefix(body, []byte{0xfe, 0xff}) {
+		return nil, refusal(api.CodeBadRequest, "the body is encoded in UTF-16: send it in UTF-8 (in PowerShell: Out-File -Encoding utf8)")
+	}
+	return bytes.TrimPrefix(body, []byte("\ufeff")), nil
+}
+
+// noBody wraps a handler that reads no body, and refuses requests with one.
+func noBody(next handle) handle {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		if err := readEmptyBody(w, r); err != nil {
+			return err
+		}
+		return next(w, r)
+	}
+}
+
+// readEmptyBody returns an error unless the body is empty or an empty object.
+func readEmptyBody(w http.ResponseWriter, r *http.Request) error {
+	body, err := readBody(w, r, api.MaxBodyV1)
+	if err != nil || len(body) == 0 {
+		return err
+	}
+	return strictjson.Parse(body, func(*strictjson.Fields) {})
+}
+
+// removeReadDeadline removes the read deadline, which would otherwise end the request's
+// context, for handlers that take long.
+func removeReadDeadline(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // fails only with the writers of tests, which have no deadlines
+}
+
+// bodyReader reads a body and requires the rate that bodyGrace and bodyRate set. It
+// removes the deadline at the end of the body: net/http keeps reading to notice that the
+// client disconnects, and would take an expired deadline for that.
+type bodyReader struct {
+	from     io.Reader
+	control  *http.ResponseController
+	began    time.Time
+	due      time.Time
+	received int64
+}
+
+func newBodyReader(w http.ResponseWriter, from io.Reader) *bodyReader {
+	s := &bodyReader{from: from, control: http.NewResponseController(w), began: time.Now()}
+	s.extend()
+	return s
+}
+
+// Read implements io.Reader. If the body is too slow, it returns os.ErrDeadlineExceeded.
+func (s *bodyReader) Read(p []byte) (int, error) {
+	n, err := s.from.Read(p)
+	s.received += int64(n)
+	switch {
+	case errors.Is(err, io.EOF):
+		s.deadline(time.Time{})
+	case err == nil:
+		s.extend()
+	}
+	return n, err
+}
+
+// extend moves the deadline if it changes by a second or more.
+func (s *bodyReader) extend() {
+	within := min(bodyGrace+time.Duration(s.received)*time.Second/bodyRate, readTimeout)
+	if due := s.began.Add(within); due.Sub(s.due) >= time.Second {
+		s.due = due
+		s.deadline(due)
+	}
+}
+
+func (s *bodyReader) deadline(t time.Time) {
+	_ = s.control.SetReadDeadline(t) // fails only with the writers of tests, which have no deadlines
+}
+
+func (s *bodyReader) tooSlow() error {
+	return &api.Problem{Code: api.CodeTooSlow, Limit: "body_rate",
+		Detail: fmt.Sprintf("only %d bytes of the body arrived in %s; a body may take %s, one more second for every KiB received, and at most %s",
+			s.received, time.Since(s.began).Round(time.Second), bodyGrace, readTimeout)}
+}
+
+// discarder limits how many bodies of refused requests are read at the same time.
+type discarder struct {
+	all       chan struct{}
+	byAddress *limit.Limiter
+}
+
+func newDiscarder() *discarder {
+	return &discarder{all: make(chan struct{}, maxDiscards), byAddress: limit.New(limit.MaxCallers)}
+}
+
+// discardBody reads and discards the body of a refused request for a short time. If the
+// body does not end by then, the connection is closed.
+func (d *discarder) discardBody(w http.ResponseWriter, r *http.Request) {
+	if r.Body == http.NoBody || r.ProtoMajor > 1 || r.Header.Get("Expect") != "" {
+		return // there is no body, or net/http handles it
+	}
+	control := http.NewResponseController(w)
+	deadline := time.Now() // by default, accept only what has arrived with the headers
+	if end, err := d.byAddress.Take(limit.AddressOf(r), limit.Bound{AtOnce: maxDiscardsPerAddress}, [2]string{}, deadline); err == nil {
+		defer end()
+		select {
+		case d.all <- struct{}{}:
+			defer func() { <-d.all }()
+			deadline = deadline.Add(discardTimeout)
+		default:
 		}
 	}
-	if strings.Contains(auth.Username, ":") {
-		n.Faults.Add(n.At("username"), "", "must not contain a colon")
+	_ = control.SetReadDeadline(deadline) // fails only with the writers of tests, which have no deadlines
+	if _, err := io.CopyN(io.Discard, r.Body, maxDiscarded); errors.Is(err, io.EOF) {
+		return
 	}
-	n.Done()
-	return auth
+	w.Header().Set("Connection", "close")
+	_ = control.SetReadDeadline(time.Now()) // so that net/http does not read on, either
 }

@@ -1,13 +1,12 @@
 package api
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"strings"
-
-	"github.com/julienschmidt/httprouter"
 
 	"ecs/control/api/codec/strictjson"
 	"ecs/internal/access"
@@ -15,25 +14,34 @@ import (
 	"ecs/proto/api"
 )
 
-// revocations serves GET /v2/revocations.
-func (h *Handler) revocations(w http.ResponseWriter, r *http.Request, _ httprouter.Params) error {
-	if _, err := query(r, nil); err != nil {
-		return err
-	}
-	if err := h.sync(r.Context()); err != nil {
+type revoker interface {
+	// Revoke makes all certificates of a node invalid, or the one with a serial number.
+	Revoke(ctx context.Context, r access.Revoked) error
+}
+
+// revocationHandler serves /v2/revocations.
+type revocationHandler struct {
+	authority revoker
+	cluster   clusterDescriber
+	state     *stateView
+	log       *slog.Logger
+}
+
+// list serves GET /v2/revocations.
+func (h *revocationHandler) list(w http.ResponseWriter, r *http.Request) error {
+	if err := h.state.sync(r.Context()); err != nil {
 		return err
 	}
 	list := api.RevocationList{Revocations: []api.Revocation{}}
-	for v := range h.cfg.Reader.Snapshot().Revoked() {
+	for v := range h.state.Snapshot().Revoked() {
 		list.Revocations = append(list.Revocations, renderRevocation(v))
 	}
-	h.json(w, r, http.StatusOK, list)
-	return nil
+	return writeJSON(w, http.StatusOK, list)
 }
 
-// revoke serves POST /v2/revocations.
-func (h *Handler) revoke(w http.ResponseWriter, r *http.Request, _ httprouter.Params) error {
-	body, err := h.readSmall(w, r)
+// create serves POST /v2/revocations.
+func (h *revocationHandler) create(w http.ResponseWriter, r *http.Request) error {
+	body, err := readBody(w, r, maxAdmission)
 	if err != nil {
 		return err
 	}
@@ -50,11 +58,11 @@ func (h *Handler) revoke(w http.ResponseWriter, r *http.Request, _ httprouter.Pa
 	}
 	exchangeOf(r).auditAttrs = asked() // now with the id of the node
 	v.RevokedBy = exchangeOf(r).principal.Key
-	if err := h.cfg.Authority.Revoke(r.Context(), v); err != nil {
+	if err := h.authority.Revoke(r.Context(), v); err != nil {
 		return err
 	}
-	h.cfg.Log.InfoContext(r.Context(), "certificate revoked", "revoked", v.Node, "serial", v.Serial, "by", v.RevokedBy)
-	sn := h.cfg.Reader.Snapshot()
+	h.log.InfoContext(r.Context(), "certificate revoked", "revoked", v.Node, "serial", v.Serial, "by", v.RevokedBy)
+	sn := h.state.Snapshot()
 	made := sn.RevokedNode(v.Node)
 	if v.Serial != "" {
 		made = sn.RevokedSerial(v.Serial)
@@ -62,17 +70,16 @@ func (h *Handler) revoke(w http.ResponseWriter, r *http.Request, _ httprouter.Pa
 	if made == nil {
 		return fmt.Errorf("the revocation of %s%s is missing from the replicated state after it was created", v.Node, v.Serial)
 	}
-	h.json(w, r, http.StatusCreated, renderRevocation(made))
-	return nil
+	return writeJSON(w, http.StatusCreated, renderRevocation(made))
 }
 
 // resolveRevoked replaces a node's name by its id, because certificates contain ids. With
 // force, it accepts an id that is unknown.
-func (h *Handler) resolveRevoked(r *http.Request, v *access.Revoked, force bool) error {
+func (h *revocationHandler) resolveRevoked(r *http.Request, v *access.Revoked, force bool) error {
 	if v.Node == "" {
 		return nil
 	}
-	id, _, err := h.findMember(r, v.Node)
+	id, _, err := h.state.findMember(r, h.cluster.Info(r.Context()), v.Node)
 	if err == nil {
 		v.Node = id
 		return nil
@@ -88,8 +95,8 @@ func (h *Handler) resolveRevoked(r *http.Request, v *access.Revoked, force bool)
 
 // wasAdmitted reports whether a node with this id joined with a token. It may never have
 // connected since.
-func (h *Handler) wasAdmitted(id string) bool {
-	for t := range h.cfg.Reader.Snapshot().Tokens() {
+func (h *revocationHandler) wasAdmitted(id string) bool {
+	for t := range h.state.Snapshot().Tokens() {
 		if t.Node == id && !t.Withdrawn() {
 			return true
 		}
@@ -100,6 +107,9 @@ func (h *Handler) wasAdmitted(id string) bool {
 // maxSerial is the maximum length of a serial number, in hexadecimal digits: RFC 5280
 // allows 20 bytes.
 const maxSerial = 40
+
+// maxNodeName is the maximum length of the id or name of a node, in bytes.
+const maxNodeName = 128
 
 // parseSerial parses a serial number as different tools print it: with colons, in upper
 // case or with leading zeros. It returns the form in which certificates are compared.
@@ -115,26 +125,22 @@ func parseSerial(text string) (string, bool) {
 // parseRevocation parses the body of POST /v2/revocations. It returns the node as the
 // caller named it, by id or name.
 func parseRevocation(body []byte) (v access.Revoked, force bool, err error) {
-	f := new(strictjson.Faults)
-	root, ok := strictjson.Decode(body, f)
-	if !ok {
-		return v, false, f.Err()
-	}
-	o := strictjson.FieldsOf(root, f)
-	v = access.Revoked{Node: o.Text("node"), Serial: o.Text("serial")}
-	force = o.Bool("force")
-	switch {
-	case (v.Node == "") == (v.Serial == ""):
-		f.Add("", "", "must name either a node or a serial number")
-	case v.Serial != "":
-		if v.Serial, ok = parseSerial(v.Serial); !ok {
-			f.Add(o.At("serial"), "", "must be a serial number above 0 in at most %d hexadecimal digits", maxSerial)
+	err = strictjson.Parse(body, func(o *strictjson.Fields) {
+		v = access.Revoked{Node: o.Text("node"), Serial: o.Text("serial")}
+		force = o.Bool("force")
+		switch {
+		case (v.Node == "") == (v.Serial == ""):
+			o.Faults.Add("", "", "must name either a node or a serial number")
+		case v.Serial != "":
+			var ok bool
+			if v.Serial, ok = parseSerial(v.Serial); !ok {
+				o.Faults.Add(o.At("serial"), "", "must be a serial number above 0 in at most %d hexadecimal digits", maxSerial)
+			}
+		case len(v.Node) > maxNodeName:
+			o.Faults.Add(o.At("node"), "", "is longer than %d bytes", maxNodeName)
 		}
-	case len(v.Node) > maxKeyName:
-		f.Add(o.At("node"), "", "is longer than %d bytes", maxKeyName)
-	}
-	o.Done()
-	return v, force, f.Err()
+	})
+	return v, force, err
 }
 
 func renderRevocation(v *access.Revoked) api.Revocation {

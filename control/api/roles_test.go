@@ -73,7 +73,7 @@ func (keyPerRole) StillValid(access.Principal) bool { return true }
 func TestRoutesNeedTheirRoles(t *testing.T) {
 	w := newWorld(t, func(c *Config) { c.Auth = keyPerRole{} })
 	allowed := allowedCallers()
-	for _, rt := range w.handler.routes() {
+	for _, rt := range new(resources).routes() {
 		name := rt.method + " " + rt.path
 		callers, listed := allowed[name]
 		if !listed {

@@ -1,19 +1,20 @@
 package api
 
 import (
+	"fmt"
 	"net/http"
-	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/julienschmidt/httprouter"
 
+	"ecs/control/api/docs"
+	"ecs/internal/access"
 	"ecs/proto/api"
 )
 
-// handle serves one route. Handler.fail answers with the error it returns. After it has
-// started its answer, it must return nil or panic with http.ErrAbortHandler.
-type handle func(w http.ResponseWriter, r *http.Request, p httprouter.Params) error
+// handle serves one route. The router answers with the problem for the error that it returns.
+// After it has started its answer, it must return nil or panic with http.ErrAbortHandler.
+type handle func(w http.ResponseWriter, r *http.Request) error
 
 type route struct {
 	method, path string
@@ -21,79 +22,119 @@ type route struct {
 	open         bool // needs no key
 }
 
-// routes returns all routes. openapi.yaml describes them.
-func (h *Handler) routes() []route {
+// resources has the handler of each resource.
+type resources struct {
+	status      *statusHandler
+	tasks       *taskHandler
+	v1          *v1Handler
+	output      *outputHandler
+	input       *inputHandler
+	nodes       *nodeHandler
+	images      *imageHandler
+	cluster     *clusterHandler
+	keys        *keyHandler
+	tokens      *tokenHandler
+	join        *joinHandler
+	revocations *revocationHandler
+	logs        *logHandler
+}
+
+// routes returns all routes. openapi.yaml describes them, and roleFor says who may use them.
+func (h resources) routes() []route {
 	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
 	list := []route{
-		{get, "/", h.index, true},
-		{get, "/docs", h.docs, true},
-		{get, "/openapi.yaml", h.openAPI, true},
-		{get, "/metrics", h.metrics, false},
+		{get, "/", h.status.index, true},
+		{get, "/docs", docs.ServePage, true},
+		{get, "/openapi.yaml", docs.ServeOpenAPI, true},
+		{get, "/metrics", h.status.metrics, false},
 
-		{post, "/v2/tasks", h.submit, false},
-		{get, "/v2/tasks", h.list, false},
-		{get, "/v2/tasks/:id", h.get, false},
-		{get, "/v2/tasks/:id/output", h.output, false},
-		{get, "/v2/tasks/:id/outputs", h.outputs, false},
-		{get, "/v2/tasks/:id/events", h.events, false},
-		{post, "/v2/tasks/:id/cancel", h.cancel, false},
-		{get, "/v2/tasks/:id/attach", h.attach, false},
-		{http.MethodPut, "/v2/tasks/:id/files", h.sendFiles, false},
+		{post, "/v2/tasks", h.tasks.submit, false},
+		{get, "/v2/tasks", h.tasks.list, false},
+		{get, "/v2/tasks/:id", h.tasks.get, false},
+		{post, "/v2/tasks/:id/cancel", h.tasks.cancel, false},
+		{get, "/v2/tasks/:id/output", h.output.raw, false},
+		{get, "/v2/tasks/:id/outputs", noQuery(h.output.archive), false},
+		{get, "/v2/tasks/:id/events", noQuery(h.output.events), false},
+		{get, "/v2/tasks/:id/attach", h.input.attach, false},
+		{http.MethodPut, "/v2/tasks/:id/files", noQuery(h.input.sendFiles), false},
 
-		{get, "/v2/nodes", h.nodes, false},
-		{get, "/v2/nodes/:id", h.node, false},
-		{post, "/v2/nodes/:id/drain", h.drain(true), false},
-		{post, "/v2/nodes/:id/undrain", h.drain(false), false},
-		{get, "/v2/images", h.images, false},
-		{post, "/v2/images/warm", h.warm, false},
-		{post, "/v2/nodes/:id/leave", h.leave, false},
-		{get, "/v2/cluster", h.cluster, false},
-		{post, "/v2/cluster/snapshot", h.snapshot, false},
-		{post, "/v2/cluster/gossip-key", h.rotateGossipKey, false},
-		{get, "/v2/cluster/upgrade", h.upgrade, false},
-		{post, "/v2/cluster/upgrade", h.finalizeUpgrade, false},
+		{get, "/v2/nodes", noQuery(h.nodes.list), false},
+		{get, "/v2/nodes/:id", h.nodes.get, false},
+		{post, "/v2/nodes/:id/drain", noBody(h.nodes.drain(true)), false},
+		{post, "/v2/nodes/:id/undrain", noBody(h.nodes.drain(false)), false},
+		{post, "/v2/nodes/:id/leave", noBody(h.nodes.leave), false},
+		{get, "/v2/images", h.images.list, false},
+		{post, "/v2/images/warm", noQuery(h.images.warm), false},
+		{get, "/v2/cluster", noQuery(h.cluster.get), false},
+		{post, "/v2/cluster/snapshot", noBody(noQuery(h.cluster.snapshot)), false},
+		{post, "/v2/cluster/gossip-key", noBody(noQuery(h.cluster.rotateGossipKey)), false},
+		{get, "/v2/cluster/upgrade", noQuery(h.cluster.upgrade), false},
+		{post, "/v2/cluster/upgrade", noBody(noQuery(h.cluster.finalizeUpgrade)), false},
 
-		{get, "/v2/keys", h.keys, false},
-		{post, "/v2/keys", h.makeKey, false},
-		{http.MethodPatch, "/v2/keys/:id", h.updateKey, false},
-		{del, "/v2/keys/:id", h.revokeKey, false},
-		{post, "/v2/join/tokens", h.makeToken, false},
-		{get, "/v2/join/tokens", h.tokens, false},
-		{del, "/v2/join/tokens/:id", h.withdrawToken, false},
-		{post, "/v2/join", h.admitNode, true},
-		{get, "/v2/revocations", h.revocations, false},
-		{post, "/v2/revocations", h.revoke, false},
-		{get, "/v2/logs", h.logs, false},
+		{get, "/v2/keys", noQuery(h.keys.list), false},
+		{post, "/v2/keys", noQuery(h.keys.create), false},
+		{http.MethodPatch, "/v2/keys/:id", noQuery(h.keys.update), false},
+		{del, "/v2/keys/:id", noBody(h.keys.revoke), false},
+		{post, "/v2/join/tokens", noQuery(h.tokens.create), false},
+		{get, "/v2/join/tokens", noQuery(h.tokens.list), false},
+		{del, "/v2/join/tokens/:id", noBody(h.tokens.withdraw), false},
+		{post, "/v2/join", encryptedOnly(noQuery(h.join.admit)), true},
+		{get, "/v2/revocations", noQuery(h.revocations.list), false},
+		{post, "/v2/revocations", noQuery(h.revocations.create), false},
+		{get, "/v2/logs", h.logs.search, false},
 	}
 	for _, version := range []string{"/v1.0", "/v1.1"} {
-		run := h.run(version == "/v1.0")
+		run := h.v1.run(version == "/v1.0")
 		list = append(list,
 			route{post, version + "/tasks", run, false},
 			route{post, version + "/tasks/", run, false},
-			route{get, version + "/_version", h.versionV1, false},
-			route{get, version + "/_noop", h.noopV1, false},
-			route{get, version + "/_health", h.healthV1, false},
+			route{get, version + "/_version", h.status.versionV1, false},
+			route{get, version + "/_noop", h.status.noopV1, false},
+			route{get, version + "/_health", h.status.healthV1, false},
 		)
 	}
 	return list
 }
 
-// newRouter returns the router with all routes and the dashboard, and the paths that need
+// roleFor returns the lowest role that may use a route. Routes that are not listed here
+// need the role admin.
+func roleFor(rt route) access.Role {
+	read := rt.method == http.MethodGet
+	under := func(prefix string) bool {
+		return rt.path == prefix || strings.HasPrefix(rt.path, prefix+"/")
+	}
+	switch {
+	case under("/v2/tasks"), under("/v1.0"), under("/v1.1"), under("/v2/logs"):
+		return access.Run
+	case under("/v2/nodes") && !strings.HasSuffix(rt.path, "/leave"), under("/v2/images"), under("/metrics"), under("/v2/cluster") && read:
+		return access.Operate
+	case rt.path == "/v2/cluster/snapshot":
+		return access.Backup
+	case under("/v2/keys"), under("/v2/join"), under("/v2/revocations"): // join tokens admit nodes to the cluster
+		return access.Admin
+	}
+	return access.Admin
+}
+
+// isOperator reports whether the caller may see and stop the tasks of other keys.
+func isOperator(r *http.Request) bool { return exchangeOf(r).principal.Role.May(access.Operate) }
+
+// newRouter returns the router for the routes, and the paths that need
 // no key. The router does not redirect similar paths, such as those with a trailing
 // slash.
-func (h *Handler) newRouter() (http.Handler, map[string]bool) {
+func newRouter(routes []route, problems *problemWriter) (*httprouter.Router, map[string]bool) {
 	router := httprouter.New()
 	router.RedirectTrailingSlash = false
 	router.RedirectFixedPath = false
 	router.NotFound = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		h.problem(w, r, &api.Problem{Code: api.CodeNotFound, Detail: "there is no such path; see /docs"})
+		problems.fail(w, r, &api.Problem{Code: api.CodeNotFound, Detail: "there is no such path; see /docs"})
 	})
 	router.MethodNotAllowed = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		h.problem(w, r, &api.Problem{Code: api.CodeNotAllowed, Detail: "this path only supports " + w.Header().Get("Allow")})
+		problems.fail(w, r, &api.Problem{Code: api.CodeNotAllowed, Detail: "this path only supports " + w.Header().Get("Allow")})
 	})
 	open := make(map[string]bool)
-	for _, rt := range h.routes() {
-		served := h.serve(rt)
+	for _, rt := range routes {
+		served := serve(rt, problems)
 		router.Handle(rt.method, rt.path, served)
 		if rt.method == http.MethodGet && !strings.HasSuffix(rt.path, "/events") && !strings.HasSuffix(rt.path, "/attach") {
 			router.Handle(http.MethodHead, rt.path, served)
@@ -102,61 +143,24 @@ func (h *Handler) newRouter() (http.Handler, map[string]bool) {
 			open[rt.path] = true
 		}
 	}
-	if h.cfg.Pages != nil {
-		for _, method := range []string{http.MethodGet, http.MethodHead, http.MethodPost} {
-			router.Handle(method, PagesPath+"*page", h.page)
-		}
-	}
 	return router, open
 }
 
-func (h *Handler) serve(rt route) httprouter.Handle {
-	return func(w http.ResponseWriter, r *http.Request, p httprouter.Params) {
-		exchangeOf(r).route = rt.path
-		if !rt.open && !h.may(w, r, rt) {
+// serve checks the caller's role, calls the handler of a route, and answers with its error.
+func serve(rt route, problems *problemWriter) httprouter.Handle {
+	need := roleFor(rt)
+	return func(w http.ResponseWriter, r *http.Request, params httprouter.Params) {
+		x := exchangeOf(r)
+		x.route = rt.path
+		if has := x.principal.Role; !rt.open && !has.May(need) {
+			problems.fail(w, r, refusal(api.CodeForbidden, fmt.Sprintf("the key has the role %s; this request needs the role %s", has, need)))
 			return
 		}
-		if err := rt.handle(w, r, p); err != nil {
-			h.fail(w, r, err)
+		for _, p := range params {
+			r.SetPathValue(p.Key, p.Value)
+		}
+		if err := rt.handle(w, r); err != nil {
+			problems.fail(w, r, err)
 		}
 	}
-}
-
-// query returns the query parameters. It returns an error for unknown ones, so that a
-// misspelt ?wait is not ignored, and for repeated ones, except for those in many.
-func query(r *http.Request, known []string, many ...string) (map[string][]string, error) {
-	values, err := url.ParseQuery(r.URL.RawQuery)
-	if err != nil {
-		return nil, refusal(api.CodeBadRequest, "the query string cannot be read: "+err.Error())
-	}
-	var p *api.Problem
-	for name, all := range values {
-		var detail string
-		switch {
-		case slices.Contains(many, name):
-		case !slices.Contains(known, name):
-			detail = "is not a query parameter of this request"
-		case len(all) > 1:
-			detail = "is set more than once"
-		}
-		if detail == "" {
-			continue
-		}
-		if p == nil {
-			p = badParameter(name, detail)
-		} else {
-			p.Errors = append(p.Errors, api.Fault{Parameter: name, Detail: detail})
-		}
-	}
-	if p != nil {
-		return nil, p
-	}
-	return values, nil
-}
-
-func first(values map[string][]string, name string) string {
-	if v := values[name]; len(v) > 0 {
-		return v[0]
-	}
-	return ""
 }

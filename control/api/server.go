@@ -1,9 +1,12 @@
 package api
 
 import (
+	"net"
 	"net/http"
+	"strings"
 	"time"
 
+	"ecs/control/api/limit"
 	"ecs/control/connlimit"
 )
 
@@ -14,6 +17,19 @@ const (
 	idleTimeout       = 60 * time.Second
 	maxHeaderBytes    = 16 << 10
 	maxStreams        = 100 // of one HTTP/2 connection
+)
+
+// maxUnauthenticated limits the open connections that have no request in progress and
+// have never sent a valid key. Regular clients authenticate within milliseconds. Without
+// this limit, half-open connections and clients that guess secrets could use up the file
+// descriptors.
+//
+// Thousands of regular clients may connect at the same moment, for example after a restart.
+// So up to maxArriving connections are kept for authenticateWithin.
+const (
+	maxUnauthenticated = 512
+	maxArriving        = 4096
+	authenticateWithin = time.Second
 )
 
 // ProxiedIdleTimeout is the IdleTimeout of a server behind trusted proxies. A proxy must
@@ -34,7 +50,7 @@ func NewServer(handler http.Handler) *http.Server {
 		MaxHeaderBytes:    maxHeaderBytes,
 		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
 	}
-	(&connTracker{idle: connlimit.NewWithGrace(maxUnauthenticated, maxArriving, authenticateWithin)}).install(s)
+	limit.Connections(s, connlimit.NewWithGrace(maxUnauthenticated, maxArriving, authenticateWithin))
 	return s
 }
 
@@ -47,5 +63,32 @@ func refuseTwoLengths(next http.Handler) http.Handler {
 			return
 		}
 		next.ServeHTTP(w, r)
+	})
+}
+
+// NewRedirect returns the handler for a port without TLS. It redirects every request to
+// the same URL with HTTPS. port is the HTTPS port that clients use. Requests other than
+// GET and HEAD are redirected with 308, which keeps the method and body. Note that the
+// client has already sent its secret unencrypted.
+func NewRedirect(port string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		host := r.Host
+		if h, _, err := net.SplitHostPort(host); err == nil {
+			host = h
+		}
+		host = strings.Trim(host, "[]")
+		if host == "" || strings.Trim(strings.ToLower(host), "abcdefghijklmnopqrstuvwxyz0123456789.-:") != "" {
+			http.Error(w, "this port only redirects to HTTPS, and the request names no host", http.StatusBadRequest)
+			return
+		}
+		if port != "443" || strings.Contains(host, ":") {
+			host = net.JoinHostPort(host, port)
+		}
+		status := http.StatusPermanentRedirect
+		if r.Method == http.MethodGet || r.Method == http.MethodHead {
+			status = http.StatusMovedPermanently
+		}
+		w.Header().Set("Connection", "close")
+		http.Redirect(w, r, "https://"+host+r.URL.RequestURI(), status)
 	})
 }

@@ -26,29 +26,34 @@ const (
 	maxToken = 1024
 )
 
-// A session is a token with a MAC, made with the cluster's key, over the API key, the
-// expiry time and the stored hash of the secret. So it is valid on every control node and
-// after a restart, without stored state. It becomes invalid when the key is revoked or
-// its secret changes.
+// sessions signs browsers in to the dashboard. A session is a cookie with a MAC, made with
+// the cluster's key, over the API key, the expiry time and the stored hash of the secret. So
+// it is valid on every control node and after a restart, without stored state. It becomes
+// invalid when the key is revoked or its secret changes.
+type sessions struct {
+	keys Authenticator
+	mac  func([]byte) []byte
+	now  func() time.Time
+}
 
-func (h *Handler) signSession(key, stamp string, until int64) []byte {
+func (s *sessions) sign(key, stamp string, until int64) []byte {
 	text := []byte("ecs dashboard session v1\x00")
 	for _, part := range []string{key, stamp} {
 		text = binary.BigEndian.AppendUint64(text, uint64(len(part)))
 		text = append(text, part...)
 	}
-	return h.cfg.Sealer.MAC(binary.BigEndian.AppendUint64(text, uint64(until)))
+	return s.mac(binary.BigEndian.AppendUint64(text, uint64(until)))
 }
 
-// beginSession sets the cookie for a key whose secret was checked.
-func (h *Handler) beginSession(w http.ResponseWriter, r *http.Request, key string) error {
-	_, stamp, ok := h.cfg.Auth.Holder(key)
+// begin sets the cookie for a key whose secret was checked.
+func (s *sessions) begin(w http.ResponseWriter, r *http.Request, key string) error {
+	_, stamp, ok := s.keys.Holder(key)
 	if !ok { // revoked since the check
 		return errWrongCredentials()
 	}
-	until := h.cfg.Now().Add(sessionLifetime).Unix()
+	until := s.now().Add(sessionLifetime).Unix()
 	encode := base64.RawURLEncoding.EncodeToString
-	token := strings.Join([]string{encode([]byte(key)), strconv.FormatInt(until, 36), encode(h.signSession(key, stamp, until))}, ".")
+	token := strings.Join([]string{encode([]byte(key)), strconv.FormatInt(until, 36), encode(s.sign(key, stamp, until))}, ".")
 	setSession(w, r, token, int(sessionLifetime/time.Second))
 	return nil
 }
@@ -96,7 +101,7 @@ func hasSession(r *http.Request) bool {
 }
 
 // visitor returns the principal of the session in a request.
-func (h *Handler) visitor(r *http.Request) (access.Principal, bool) {
+func (s *sessions) visitor(r *http.Request) (access.Principal, bool) {
 	c, err := sessionCookie(r)
 	if err != nil || len(c.Value) > maxToken {
 		return access.Principal{}, false
@@ -112,8 +117,8 @@ func (h *Handler) visitor(r *http.Request) (access.Principal, bool) {
 	if badKey != nil || badEnd != nil || badSum != nil {
 		return access.Principal{}, false
 	}
-	who, stamp, ok := h.cfg.Auth.Holder(string(key))
-	if !ok || !hmac.Equal(sum, h.signSession(string(key), stamp, until)) || h.cfg.Now().Unix() >= until {
+	who, stamp, ok := s.keys.Holder(string(key))
+	if !ok || !hmac.Equal(sum, s.sign(string(key), stamp, until)) || s.now().Unix() >= until {
 		return access.Principal{}, false
 	}
 	return who, true

@@ -1,73 +1,75 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
 
-	"github.com/julienschmidt/httprouter"
 	"google.golang.org/protobuf/proto"
 
+	"ecs/control/api/codec"
+	"ecs/control/api/limit"
 	"ecs/control/state"
+	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"
 )
 
-// submit serves POST /v2/tasks.
-func (h *Handler) submit(w http.ResponseWriter, r *http.Request, _ httprouter.Params) error {
-	q, err := query(r, []string{"wait", "max_inline"})
-	if err != nil {
-		return err
-	}
-	wait, err := waitOf(q)
-	if err != nil {
-		return err
-	}
-	body, err := readBody(w, r, api.MaxBodyV2)
-	if err != nil {
-		return err
-	}
-	if err := h.refuseEarly(w, r); err != nil {
-		return err
-	}
-	req, err := h.parse.v2(body)
-	if err != nil {
-		return err
-	}
-	inline, err := inlineOf(q, req.maxInline) // so that req can be freed while the caller waits
-	if err != nil {
-		return err
-	}
-	req.spec.AwaitReader = wantsAll(r)
-	t, own, err := h.accept(r, req, wait > 0)
-	if err != nil {
-		return err
-	}
-	w.Header().Set("Location", "/v2/tasks/"+string(t.ID))
-	if wait == 0 {
-		h.json(w, r, http.StatusAccepted, withStoredOutput(h.render(t), t))
-		return nil
-	}
-	if t, err = h.await(r.Context(), t, wait); err != nil {
-		return err
-	}
-	if t.State != task.Finished {
-		h.json(w, r, http.StatusAccepted, h.explained(r.Context(), t))
-		return nil
-	}
-	return h.answer(w, r, t, inline, own)
+// Tasks submits and stops tasks. Errors that a caller can act on are *task.Error.
+type Tasks interface {
+	// Submit commits a new task. existed is true if an earlier request with the same
+	// idempotency key created the returned task. quota is how many tasks of its owner may
+	// wait for a node; 0 is no limit.
+	Submit(ctx context.Context, t *task.Task, quota int) (committed *task.Task, existed bool, err error)
+	// Stop requests that a task ends with the given outcome. An empty owner stands for an
+	// operator, who may stop any task. grace replaces that of the task; see
+	// task.Task.StopGrace.
+	Stop(ctx context.Context, id task.ID, owner string, outcome task.Outcome, reason string, grace time.Duration) (*task.Task, error)
+}
+
+// Queue tells whether there is room for another task.
+type Queue interface {
+	// Refuse returns an error if there is no room for a new task of the owner. key is the
+	// idempotency key of the request, or "". Without an error the task may still be refused
+	// later.
+	Refuse(owner, key string, quota int) error
+	// RetryAfter returns when a caller should try again whose task was refused with
+	// task.CodeQueueFull, task.CodeQuota or task.CodeBusy.
+	RetryAfter(owner string, code task.Code) time.Duration
+}
+
+// Sealer encrypts secrets that only agents may read, and computes keyed hashes.
+type Sealer interface {
+	Seal(plain, bound []byte) ([]byte, error)
+	MAC(data []byte) []byte
+}
+
+// submitter turns a parsed request into a committed task, for all versions of the API.
+type submitter struct {
+	tasks      Tasks
+	queue      Queue // may be nil
+	state      *stateView
+	sealer     Sealer
+	registries Registries
+	callers    *limit.Callers
+	pressure   *limit.Backpressure
+	audit      *auditor
+	newID      func() task.ID
+	now        func() time.Time
 }
 
 // refuseEarly refuses a new task if there is no room for it. It comes before everything else
 // that costs time, so that the service can refuse many more tasks than it can run.
-func (h *Handler) refuseEarly(w http.ResponseWriter, r *http.Request) error {
-	if h.cfg.Queue == nil {
+func (s *submitter) refuseEarly(w http.ResponseWriter, r *http.Request) error {
+	if s.queue == nil {
 		return nil
 	}
 	key, err := keyOf(r)
@@ -75,86 +77,83 @@ func (h *Handler) refuseEarly(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	x := exchangeOf(r)
-	err = h.cfg.Queue.Refuse(x.owner, key, h.quota(x))
+	err = s.queue.Refuse(x.owner, key, s.callers.Quota(x.principal))
 	if refused, ok := errors.AsType[*task.Error](err); ok && refused.Code == task.CodeBusy {
-		x.pause = h.pressure.refuse(w)
+		x.pause = s.pressure.Refuse(w)
 	}
 	return err
 }
 
-// quota is how many tasks of the caller may wait; 0: no limit.
-func (h *Handler) quota(x *exchange) int { return max(h.limiters.limitsOf(x.principal).Quota, 0) }
-
 // accept submits the task of a request. The second value has the times on this node; it
 // is nil if an earlier request had already submitted the task.
-func (h *Handler) accept(r *http.Request, req request, waiting bool) (*task.Task, *nodeTimes, error) {
+func (s *submitter) accept(r *http.Request, req codec.Request, waiting bool) (*task.Task, *codec.NodeTimes, error) {
 	key, err := keyOf(r)
 	if err != nil {
 		return nil, nil, err
 	}
 	x := exchangeOf(r)
-	t := task.Task{ID: h.cfg.NewID(), CID: telemetry.CID(r.Context()), Trace: x.trace.parent, Owner: x.owner, Key: key,
-		API: req.api, Repository: h.cfg.Registries.repositoryOf(req.spec.Image)}
+	t := task.Task{ID: s.newID(), CID: telemetry.CID(r.Context()), Trace: x.trace.parent, Owner: x.owner, Key: key,
+		API: req.API, Repository: s.registries.RepositoryOf(req.Spec.Image)}
 	if x.principal.Key != x.owner {
 		t.SubmittedBy = x.principal.Key
 	}
 	if key != "" {
-		t.BodyMAC = h.cfg.Sealer.MAC(req.canonical())
+		t.BodyMAC = s.sealer.MAC(req.Canonical())
 	}
-	committed, own, err := h.propose(r, t, req, waiting)
+	committed, own, err := s.propose(r, t, req, waiting)
 	if errors.Is(err, &task.Error{Code: task.CodeForbidden}) {
 		// This node may have judged by old ceilings, or fitted the defaults to them. The request may
 		// also repeat one that was accepted before the ceilings were lowered.
-		if err := h.sync(r.Context()); err != nil {
+		if err := s.state.sync(r.Context()); err != nil {
 			return nil, nil, err
 		}
-		if committed, err = h.cfg.Reader.Snapshot().Repeated(&t); committed == nil && err == nil {
-			committed, own, err = h.propose(r, t, req, waiting)
+		if committed, err = s.state.Snapshot().Repeated(&t); committed == nil && err == nil {
+			committed, own, err = s.propose(r, t, req, waiting)
 		}
 	}
 	if err != nil {
 		return nil, nil, err
 	}
 	x.task = committed.ID
-	h.pressure.accept()
+	s.pressure.Accept()
 	if waiting {
-		h.audit.started(r, x)
+		s.audit.started(r, x)
 	}
 	return committed, own, nil
 }
 
 // propose gives t the spec of the request and submits it, unless the ceilings that this node
 // knows forbid it. Its results are those of accept.
-func (h *Handler) propose(r *http.Request, t task.Task, req request, waiting bool) (*task.Task, *nodeTimes, error) {
-	x, sn := exchangeOf(r), h.cfg.Reader.Snapshot()
+func (s *submitter) propose(r *http.Request, t task.Task, req codec.Request, waiting bool) (*task.Task, *codec.NodeTimes, error) {
+	x, sn := exchangeOf(r), s.state.Snapshot()
 	ceilings := sn.CeilingsOf(t.Owner)
-	fitDefaults(&req.spec, req.api, ceilings)
-	t.Spec = req.spec.WithDefaults(req.api, waiting)
-	x.auditAttrs = h.audit.taskAttrs(&t.Spec)
-	if err := permit(h.cfg.Registries, ceilings, &t); err != nil {
+	fitDefaults(&req.Spec, req.API, ceilings)
+	t.Spec = req.Spec.WithDefaults(req.API, waiting)
+	x.auditAttrs = s.audit.taskAttrs(&t.Spec)
+	if err := permit(s.registries, ceilings, &t); err != nil {
 		return nil, nil, err
 	}
 	if sn.LogVersion() >= 5 { // earlier ones would lose it
-		t.Spec.HideInput(&req.secrets)
+		t.Spec.HideInput(&req.Secrets)
 	}
-	if err := h.seal(&t, req.secrets); err != nil {
+	if err := s.seal(&t, req.Secrets); err != nil {
 		return nil, nil, err
 	}
-	proposed := h.cfg.Now()
+	proposed := s.now()
 	t.Timings.Accepted = proposed.Sub(x.start)
-	committed, existed, err := h.cfg.Tasks.Submit(r.Context(), &t, h.quota(x))
+	committed, existed, err := s.tasks.Submit(r.Context(), &t, s.callers.Quota(x.principal))
 	if err != nil || existed {
 		return committed, nil, err
 	}
-	now := h.cfg.Now()
+	now := s.now()
 	x.trace.part("committed", proposed, now)
-	return committed, &nodeTimes{start: x.start, committed: now.Sub(proposed)}, nil
+	return committed, &codec.NodeTimes{Start: x.start, Committed: now.Sub(proposed)}, nil
 }
 
 // seal encrypts the secrets of a task, with its input and files: the log and snapshots keep
 // entries for some time after the task has been deleted. Only control nodes can decrypt them,
 // for the agent that runs the task.
-func (h *Handler) seal(t *task.Task, secrets task.Secrets) error {
+func (s *submitter) seal(t *task.Task, secrets task.Secrets) error {
 	if secrets.Auth == nil && len(secrets.Env)+len(secrets.Stdin)+len(secrets.Files)+len(secrets.FilesTar) == 0 {
 		return nil
 	}
@@ -162,7 +161,7 @@ func (h *Handler) seal(t *task.Task, secrets task.Secrets) error {
 	if err != nil {
 		return fmt.Errorf("encode secrets of task %s: %w", t.ID, err)
 	}
-	if t.Spec.Secrets, err = h.cfg.Sealer.Seal(plain, []byte(t.ID)); err != nil {
+	if t.Spec.Secrets, err = s.sealer.Seal(plain, []byte(t.ID)); err != nil {
 		return fmt.Errorf("seal secrets of task %s: %w", t.ID, err)
 	}
 	t.Spec.HasAuth = secrets.Auth != nil
@@ -171,103 +170,6 @@ func (h *Handler) seal(t *task.Task, secrets task.Secrets) error {
 		t.Spec.SecretEnvNames = append(t.Spec.SecretEnvNames, name)
 	}
 	return nil
-}
-
-// await waits until the task has finished, until limit has elapsed, or until this node
-// shuts down, and returns its current state. Callers then continue to wait on another
-// node. With limit 0 it waits for the end of the task, even if the node shuts down. If
-// the caller disconnects, the task continues.
-func (h *Handler) await(ctx context.Context, t *task.Task, limit time.Duration) (*task.Task, error) {
-	var over <-chan time.Time
-	var stopping <-chan struct{}
-	if limit > 0 {
-		stopping = h.attached.closing
-		timer := time.NewTimer(limit)
-		defer timer.Stop()
-		over = timer.C
-	}
-	there := false
-	for t.State != task.Finished {
-		now, changed := h.cfg.Reader.Snapshot().WatchTask(t.ID)
-		if now == nil && there {
-			return nil, errNotFound() // it has finished and was deleted in the meantime
-		}
-		if now == nil && h.cfg.Reader.CatchUp(ctx, state.AcceptedAt(t)) == nil {
-			there = true // the task was committed, but this node had not applied it yet
-			continue
-		}
-		if now != nil {
-			t = now
-			if t.State == task.Finished {
-				break
-			}
-		}
-		select {
-		case <-changed:
-		case <-over:
-			return t, nil
-		case <-stopping:
-			return t, nil
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-	return t, nil
-}
-
-// explainTimeout limits how long an answer waits for the leader's explanation.
-const explainTimeout = time.Second
-
-// explained returns a task as the API shows it, with the reason if it is pending.
-func (h *Handler) explained(ctx context.Context, t *task.Task) api.Task {
-	v := withStoredOutput(h.render(t), t)
-	if t.State != task.Pending {
-		return v
-	}
-	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
-	defer cancel()
-	because, position, err := h.cfg.Explainer.Explain(ctx, t.ID)
-	if err != nil {
-		h.cfg.Log.DebugContext(ctx, "no explanation", "task", t.ID, "err", err)
-		return v
-	}
-	v.WaitingBecause, v.QueuePosition = because, position
-	return v
-}
-
-// waitOf parses ?wait. It returns 0 if it is absent.
-func waitOf(q map[string][]string) (time.Duration, error) {
-	if _, asked := q["wait"]; !asked {
-		return 0, nil
-	}
-	text := first(q, "wait")
-	if text == "" {
-		return api.DefaultWait, nil
-	}
-	d, err := api.ParseDuration(text)
-	if err != nil {
-		return 0, badParameter("wait", err.Error())
-	}
-	if d <= 0 || d > api.MaxWait {
-		return 0, badParameter("wait", fmt.Sprintf("must be more than 0 and at most %s", api.Duration(api.MaxWait)))
-	}
-	return d, nil
-}
-
-// inlineOf parses ?max_inline.
-func inlineOf(q map[string][]string, otherwise int64) (int64, error) {
-	text := first(q, "max_inline")
-	if text == "" {
-		return otherwise, nil
-	}
-	n, err := api.ParseSize(text)
-	if err != nil {
-		return 0, badParameter("max_inline", err.Error())
-	}
-	if n < 0 || n > api.MaxInline {
-		return 0, badParameter("max_inline", fmt.Sprintf("must be between 0 and %s", api.Size(api.MaxInline)))
-	}
-	return n, nil
 }
 
 // keyOf returns the idempotency key, or "" if there is none.
@@ -288,4 +190,99 @@ func keyOf(r *http.Request) (string, error) {
 		return "", badParameter(api.HeaderIdempotencyKey, "contains control characters or invalid UTF-8")
 	}
 	return key, nil
+}
+
+// fitDefaults lowers the defaults of a task to its owner's ceilings, so that only a task that asks
+// for more is refused.
+func fitDefaults(s *task.Spec, version task.API, c *access.Ceilings) {
+	if c == nil {
+		return
+	}
+	if version == task.V1 { // its requests can't choose memory, network or capabilities
+		if c.Memory > 0 {
+			s.Resources.Memory = min(cmp.Or(s.Resources.Memory, task.DefaultV1Memory), c.Memory)
+		}
+		if c.Networks != nil && !slices.Contains(c.Networks, string(task.NetworkEgress)) {
+			s.Network = task.NetworkNone
+		}
+		if c.Capabilities != nil {
+			s.DefaultCaps = false
+			s.CapAdd = slices.DeleteFunc(task.DockerCaps(), func(name string) bool { return !slices.Contains(c.Capabilities, name) })
+		}
+	}
+	if s.Timeouts.Run == 0 && c.Run > 0 {
+		longest := state.LongestRun(c.Run, s.Timeouts)
+		if longest <= 0 {
+			longest = c.Run // the task will be refused for its grace period
+		}
+		s.Timeouts.Run = min(task.DefaultRun, longest)
+	}
+	if s.Resources.MilliCPU == 0 && c.MilliCPU > 0 {
+		s.Resources.MilliCPU = min(task.DefaultMilliCPU, c.MilliCPU)
+	}
+	if s.Resources.Memory == 0 && c.Memory > 0 {
+		s.Resources.Memory = min(task.DefaultMemory, c.Memory)
+	}
+}
+
+// permit refuses a new task that the registries of the cluster or the ceilings of its owner forbid.
+func permit(cluster Registries, c *access.Ceilings, t *task.Task) error {
+	var faults []task.Fault
+	if !access.InRegistries(cluster.Allowed, t.Repository) {
+		text := fmt.Sprintf("%s is not allowed in this cluster, only images of %s (whoever operates the control nodes can change this with their setting registries)",
+			t.Repository, strings.Join(cluster.Allowed, ", "))
+		faults = append(faults, task.Fault{Pointer: "/image", Detail: text})
+	}
+	for _, ceiling := range state.Forbidding(c, t) {
+		faults = append(faults, ceilingFault(ceiling, c, t))
+	}
+	if faults == nil {
+		return nil
+	}
+	details := make([]string, len(faults))
+	for i, f := range faults {
+		details[i] = f.Pointer + " " + f.Detail
+	}
+	return &task.Error{Code: task.CodeForbidden, Message: strings.Join(details, "; "), Faults: faults}
+}
+
+// permitImage refuses an image that an owner may not run.
+func permitImage(cluster Registries, c *access.Ceilings, owner, image string) error {
+	var registries access.Ceilings
+	if c != nil {
+		registries.Registries = c.Registries
+	}
+	return permit(cluster, &registries, &task.Task{Owner: owner, Repository: cluster.RepositoryOf(image)})
+}
+
+// ceilingFault explains how a task exceeds the ceiling of that name, and who can change it.
+func ceilingFault(ceiling string, c *access.Ceilings, t *task.Task) task.Fault {
+	fault := func(pointer, flag, format string, args ...any) task.Fault {
+		return task.Fault{Pointer: pointer, Detail: fmt.Sprintf(format, args...) +
+			fmt.Sprintf(" (an admin can change this with `ecsctl keys update %s --%s`)", t.Owner, flag)}
+	}
+	who, s := access.OwnerText(t.Owner), &t.Spec
+	switch ceiling {
+	case access.FieldRegistries:
+		return fault("/image", "registries", "%s may not run %s, only images of %s", who, t.Repository, strings.Join(c.Registries, ", "))
+	case access.FieldRun:
+		run := s.Timeouts.Run
+		if run > c.Run {
+			return fault("/timeouts/run", "max-run", "a task of %s may run for at most %s, not %s", who, api.Duration(c.Run), api.Duration(run))
+		}
+		both := c.Run + task.DefaultGrace
+		return fault("/timeouts/grace", "max-run", "a task of %s may run for at most %s, or %s with its grace period: after a run limit of %s, the grace period may be at most %s, not %s",
+			who, api.Duration(c.Run), api.Duration(both), api.Duration(run), api.Duration(both-run), api.Duration(s.Timeouts.Grace))
+	case access.FieldCPU:
+		return fault("/resources/cpu", "max-cpus", "all tasks of %s together may reserve %s CPU, and this one alone asks for %s", who, api.CPU(c.MilliCPU), api.CPU(s.Resources.MilliCPU))
+	case access.FieldMemory:
+		return fault("/resources/memory", "max-memory", "all tasks of %s together may have %s of memory, and this one alone asks for %s", who, api.Size(c.Memory), api.Size(s.Resources.Memory))
+	case access.FieldNetworks:
+		return fault("/network", "networks", "%s may not use the network %s, only %s", who, s.Network, strings.Join(c.Networks, ", "))
+	}
+	pointer := "/cap_add"
+	if s.DefaultCaps {
+		pointer = "/capabilities"
+	}
+	return fault(pointer, "capabilities", "%s may not give a program the capability %s, only %s", who, state.ForbiddenCapability(c, s), cmp.Or(strings.Join(c.Capabilities, ", "), "none"))
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/control/api/codec"
 	"ecs/control/auth"
 	"ecs/control/state"
 	"ecs/internal/access"
@@ -38,7 +39,7 @@ func (instant) Submit(_ context.Context, t *task.Task, _ int) (*task.Task, bool,
 }
 
 func (instant) Stop(context.Context, task.ID, string, task.Outcome, string, time.Duration) (*task.Task, error) {
-	return nil, errNotFound()
+	return nil, codec.NoSuchTask()
 }
 
 // BenchmarkSubmitAndWait measures what a task costs the node that accepts it, without the

@@ -2,148 +2,84 @@ package api
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/julienschmidt/httprouter"
-
+	"ecs/control/api/codec"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
-const (
-	// maxScanned is how many tasks are examined for one page of a list. Reading a
-	// finished task takes a few microseconds.
-	maxScanned = 2000
-	// maxLive is up to how many tasks on nodes are examined at once, which takes some
-	// milliseconds.
-	maxLive = 20_000
-	// maxReadBytes limits the stored size of the examined tasks, except the last one.
-	maxReadBytes = 16 << 20
-	// maxPageBytes limits the stored size of the tasks on one page, except the last one.
-	maxPageBytes = 4 << 20
-)
-
-// errNotFound is the error for a task that does not exist or belongs to another key.
-func errNotFound() error { return refusal(api.CodeNotFound, "there is no such task") }
-
-// lookup finds a task that the caller may see. Before it returns that there is none, it
-// synchronizes with the leader. It does the same for tasks of other keys, so that the
-// response time does not reveal whether a task exists.
-func (h *Handler) lookup(r *http.Request, p httprouter.Params) (*task.Task, error) {
-	id := task.ID(p.ByName("id"))
-	if !validCID(string(id)) { // task ids use the same characters
-		return nil, errNotFound()
-	}
-	if t := h.visibleTask(r, id); t != nil {
-		return t, nil
-	}
-	if err := h.sync(r.Context()); err != nil {
-		return nil, err
-	}
-	if t := h.visibleTask(r, id); t != nil {
-		return t, nil
-	}
-	return nil, errNotFound()
+// taskHandler submits, shows, lists and cancels tasks.
+type taskHandler struct {
+	tasks       Tasks
+	state       *stateView
+	submitter   *submitter
+	answers     *taskWriter
+	allowedCaps []string // the capabilities that tasks may request
 }
 
-// current finds a task that the caller may see, as it was at some time after the request
-// came. So a client that reads from another node than it wrote to sees its own changes.
-// Finished tasks never change, so they need no synchronization.
-func (h *Handler) current(r *http.Request, p httprouter.Params) (*task.Task, error) {
-	t, err := h.lookup(r, p)
-	if err != nil || t.State == task.Finished {
-		return t, err
-	}
-	if err := h.sync(r.Context()); err != nil {
-		return nil, err
-	}
-	return h.lookup(r, p)
-}
-
-// lookupOwn finds a task of the caller. It does not find the tasks of others for
-// operators, because only the owner may send input to a program.
-func (h *Handler) lookupOwn(r *http.Request, p httprouter.Params) (*task.Task, error) {
-	t, err := h.lookup(r, p)
-	if err == nil && t.Owner != exchangeOf(r).owner {
-		return nil, errNotFound()
-	}
-	return t, err
-}
-
-// visibleTask finds a task that the caller may see: its own, or any task for an operator.
-func (h *Handler) visibleTask(r *http.Request, id task.ID) *task.Task {
-	if t := h.cfg.Reader.Snapshot().Task(id); t != nil && (t.Owner == exchangeOf(r).owner || isOperator(r)) {
-		return t
-	}
-	return nil
-}
-
-// sync waits until this node's state is up to date. It fails without a leader.
-func (h *Handler) sync(ctx context.Context) error {
-	err := h.cfg.Reader.Sync(ctx)
-	var refused *task.Error
-	switch {
-	case err == nil:
-		return nil
-	case errors.As(err, &refused), ctx.Err() != nil:
+// submit serves POST /v2/tasks.
+func (h *taskHandler) submit(w http.ResponseWriter, r *http.Request) error {
+	q, err := query(r, []string{"wait", "max_inline"})
+	if err != nil {
 		return err
 	}
-	h.cfg.Log.WarnContext(ctx, "cannot synchronize with the leader", "err", err)
-	return refusal(api.CodeNoLeader, "this node can't read the current state now; try again or use another node")
-}
-
-// answerOptions tells how to answer with a task that may not have finished.
-type answerOptions struct {
-	wait       time.Duration // 0: do not wait
-	inline     int64
-	unfinished int // HTTP status if it has not finished
-}
-
-// answerOptionsOf parses ?wait and ?max_inline. Without either, the answer has only the
-// output that is in the replicated state.
-func answerOptionsOf(r *http.Request, unfinished int, others ...string) (s answerOptions, err error) {
-	q, err := query(r, append(others, "wait", "max_inline"))
+	wait, err := waitOf(q)
 	if err != nil {
-		return s, err
+		return err
 	}
-	s.unfinished = unfinished
-	if s.wait, err = waitOf(q); err != nil {
-		return s, err
+	body, err := readBody(w, r, api.MaxBodyV2)
+	if err != nil {
+		return err
 	}
-	otherwise := int64(task.HeadBytes)
-	if s.wait > 0 {
-		otherwise = api.DefaultInline
+	if err := h.submitter.refuseEarly(w, r); err != nil {
+		return err
 	}
-	s.inline, err = inlineOf(q, otherwise)
-	return s, err
+	req, err := codec.ParseTask(body, h.allowedCaps)
+	if err != nil {
+		return err
+	}
+	inline, err := inlineOf(q, req.MaxInline) // so that req can be freed while the caller waits
+	if err != nil {
+		return err
+	}
+	req.Spec.AwaitReader = wantsAllOutput(r)
+	t, own, err := h.submitter.accept(r, req, wait > 0)
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Location", "/v2/tasks/"+string(t.ID))
+	if wait == 0 {
+		return writeJSON(w, http.StatusAccepted, codec.RenderWithOutput(t, h.state.Snapshot()))
+	}
+	return h.answers.write(w, r, t, answerOptions{wait: wait, inline: inline, unfinished: http.StatusAccepted}, own)
 }
 
 // get serves GET /v2/tasks/{id}.
-func (h *Handler) get(w http.ResponseWriter, r *http.Request, p httprouter.Params) error {
-	s, err := answerOptionsOf(r, http.StatusOK)
+func (h *taskHandler) get(w http.ResponseWriter, r *http.Request) error {
+	opts, err := answerOptionsOf(r, http.StatusOK)
 	if err != nil {
 		return err
 	}
-	t, err := h.current(r, p)
+	t, err := h.state.findCurrentTask(r)
 	if err != nil {
 		return err
 	}
-	return h.answerTask(w, r, t, s)
+	return h.answers.write(w, r, t, opts, nil)
 }
 
 // cancel serves POST /v2/tasks/{id}/cancel.
-func (h *Handler) cancel(w http.ResponseWriter, r *http.Request, p httprouter.Params) error {
-	s, err := answerOptionsOf(r, http.StatusAccepted, "grace")
+func (h *taskHandler) cancel(w http.ResponseWriter, r *http.Request) error {
+	opts, err := answerOptionsOf(r, http.StatusAccepted, "grace")
 	if err != nil {
 		return err
 	}
@@ -151,18 +87,18 @@ func (h *Handler) cancel(w http.ResponseWriter, r *http.Request, p httprouter.Pa
 	if err != nil {
 		return err
 	}
-	if err := noBody(w, r); err != nil {
+	if err := readEmptyBody(w, r); err != nil {
 		return err
 	}
-	t, err := h.lookup(r, p)
+	t, err := h.state.findTask(r)
 	if err != nil {
 		return err
 	}
-	t, err = h.cfg.Tasks.Stop(r.Context(), t.ID, t.Owner, task.Cancelled, cancelledBy(r, t), grace)
+	t, err = h.tasks.Stop(r.Context(), t.ID, t.Owner, task.Cancelled, cancelledBy(r, t), grace)
 	if err != nil {
 		return err
 	}
-	return h.answerTask(w, r, t, s)
+	return h.answers.write(w, r, t, opts, nil)
 }
 
 // graceOf parses ?grace. It returns 0 if it is absent, and task.NoGrace for 0s.
@@ -192,25 +128,22 @@ func cancelledBy(r *http.Request, t *task.Task) string {
 	return "cancelled by its owner"
 }
 
-// answerTask answers with a task, after its end if the request asks for that.
-func (h *Handler) answerTask(w http.ResponseWriter, r *http.Request, t *task.Task, s answerOptions) error {
-	if s.wait > 0 {
-		removeReadDeadline(w)
-		var err error
-		if t, err = h.await(r.Context(), t, s.wait); err != nil {
-			return err
-		}
-	}
-	if t.State != task.Finished {
-		h.json(w, r, s.unfinished, h.explained(r.Context(), t))
-		return nil
-	}
-	return h.answer(w, r, t, s.inline, nil)
-}
+const (
+	// maxScanned is how many tasks are examined for one page of a list. Reading a
+	// finished task takes a few microseconds.
+	maxScanned = 2000
+	// maxLive is up to how many tasks on nodes are examined at once, which takes some
+	// milliseconds.
+	maxLive = 20_000
+	// maxReadBytes limits the stored size of the examined tasks, except the last one.
+	maxReadBytes = 16 << 20
+	// maxPageBytes limits the stored size of the tasks on one page, except the last one.
+	maxPageBytes = 4 << 20
+)
 
 // list serves GET /v2/tasks: the caller's own tasks, newest first. Operators can also
 // list the tasks of another key or of all keys.
-func (h *Handler) list(w http.ResponseWriter, r *http.Request, _ httprouter.Params) error {
+func (h *taskHandler) list(w http.ResponseWriter, r *http.Request) error {
 	q, err := query(r, []string{"limit", "cursor", "owner"}, "state", "label")
 	if err != nil {
 		return err
@@ -219,7 +152,7 @@ func (h *Handler) list(w http.ResponseWriter, r *http.Request, _ httprouter.Para
 	if err != nil {
 		return err
 	}
-	tasks, err := h.tasksOf(r, first(q, "owner"), f)
+	tasks, err := h.tasksOf(r, q.Get("owner"), f)
 	if err != nil {
 		return err
 	}
@@ -236,16 +169,10 @@ func (h *Handler) list(w http.ResponseWriter, r *http.Request, _ httprouter.Para
 		read += cost
 		if f.matches(t) {
 			size += cost
-			v := h.render(t)
-			if t.Result != nil {
-				times, overhead := stepTimes(t, nil)
-				v.Times, v.OverheadMS = &times, ms(overhead)
-			}
-			page.Tasks = append(page.Tasks, v)
+			page.Tasks = append(page.Tasks, codec.RenderWithTimes(t, h.state.Snapshot()))
 		}
 	}
-	h.json(w, r, http.StatusOK, page)
-	return nil
+	return writeJSON(w, http.StatusOK, page)
 }
 
 // allOwners selects the tasks of all keys.
@@ -253,12 +180,12 @@ const allOwners = "*"
 
 // tasksOf returns the tasks of an owner, newest first. The owner "" is the caller. If
 // that is cheap, it leaves out tasks that the filter excludes.
-func (h *Handler) tasksOf(r *http.Request, owner string, f filter) (iter.Seq[*task.Task], error) {
+func (h *taskHandler) tasksOf(r *http.Request, owner string, f filter) (iter.Seq[*task.Task], error) {
 	own := exchangeOf(r).owner
 	if owner != "" && owner != own && !isOperator(r) {
 		return nil, refusal(api.CodeForbidden, fmt.Sprintf("listing the tasks of other keys needs the role %s", access.Operate))
 	}
-	sn := h.cfg.Reader.Snapshot()
+	sn := h.state.Snapshot()
 	owner = cmp.Or(owner, own)
 	n := sn.Counts()
 	few := n.Pending+n.BackingOff+n.Live <= maxScanned // of all owners
@@ -269,8 +196,7 @@ func (h *Handler) tasksOf(r *http.Request, owner string, f filter) (iter.Seq[*ta
 	case few:
 		return newestFirst(sn.Unfinished(), owner, f.before), nil
 	}
-	switch {
-	case owner == allOwners:
+	if owner == allOwners {
 		return sn.Newest(f.before), nil
 	}
 	return sn.NewestOf(owner, f.before), nil
@@ -315,8 +241,8 @@ type label struct {
 	any        bool // with any value
 }
 
-func filterOf(q map[string][]string) (filter, error) {
-	f := filter{states: make(map[task.State]bool), limit: api.DefaultList}
+func filterOf(q url.Values) (filter, error) {
+	f := filter{states: make(map[task.State]bool)}
 	for _, names := range q["state"] {
 		for name := range strings.SplitSeq(names, ",") {
 			s, ok := task.ParseState(name)
@@ -333,14 +259,11 @@ func filterOf(q map[string][]string) (filter, error) {
 		}
 		f.labels = append(f.labels, label{key: key, value: value, any: !exact})
 	}
-	if text := first(q, "limit"); text != "" {
-		n, err := strconv.Atoi(text)
-		if err != nil || n < 1 || n > api.MaxList {
-			return f, badParameter("limit", fmt.Sprintf("must be a number between 1 and %d", api.MaxList))
-		}
-		f.limit = n
+	var err error
+	if f.limit, err = limitOf(q, api.DefaultList, api.MaxList); err != nil {
+		return f, err
 	}
-	if text := first(q, "cursor"); text != "" {
+	if text := q.Get("cursor"); text != "" {
 		seq, err := strconv.ParseUint(text, 36, 64)
 		if err != nil || seq == 0 {
 			return f, badParameter("cursor", "is not a valid cursor; use next_cursor from the previous page")

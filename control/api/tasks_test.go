@@ -433,7 +433,7 @@ func TestListPagesAreBoundedInBytes(t *testing.T) {
 func TestDeletedTaskEndsLongPolls(t *testing.T) {
 	w := newWorld(t)
 	id := w.submitted(hello)
-	h := &Handler{cfg: Config{Reader: w}}
+	h := &taskWriter{state: &stateView{Reader: w}}
 	pending := w.Snapshot().Task(id)
 	w.finish(w.start(id), exited(0))
 	w.apply(state.Forget{Tasks: []task.ID{id}})

@@ -1,48 +1,80 @@
 package api
 
 import (
+	"cmp"
+	"context"
 	"encoding/hex"
 	"log/slog"
 	"net/http"
 	"strings"
 	"time"
 
-	"github.com/julienschmidt/httprouter"
-
+	"ecs/control/api/codec/strictjson"
 	"ecs/internal/access"
 	"ecs/proto/api"
 )
 
-// tokens serves GET /v2/join/tokens.
-func (h *Handler) tokens(w http.ResponseWriter, r *http.Request, _ httprouter.Params) error {
-	if _, err := query(r, nil); err != nil {
+// tokenIssuer is the part of Authority that manages join tokens.
+type tokenIssuer interface {
+	// MakeToken creates a token. It fails with task.CodeUpgrade if the cluster's log version
+	// does not support r.
+	MakeToken(ctx context.Context, r api.TokenRequest, by string) (api.JoinToken, time.Time, error)
+	// Withdraw makes a token invalid.
+	Withdraw(ctx context.Context, t *access.Token, by string) error
+	// Vouched reports whether the key that created a token may still create tokens.
+	Vouched(t *access.Token) bool
+}
+
+// tokenHandler serves /v2/join/tokens.
+type tokenHandler struct {
+	authority tokenIssuer
+	state     *stateView
+	log       *slog.Logger
+}
+
+// create serves POST /v2/join/tokens.
+func (h *tokenHandler) create(w http.ResponseWriter, r *http.Request) error {
+	body, err := readBody(w, r, maxAdmission)
+	if err != nil {
 		return err
 	}
-	if err := h.sync(r.Context()); err != nil {
+	req, err := parseTokenRequest(body)
+	if err != nil {
+		return err
+	}
+	exchangeOf(r).auditAttrs = []slog.Attr{slog.String("role", req.Role)}
+	by := exchangeOf(r).principal.Key
+	token, ends, err := h.authority.MakeToken(r.Context(), req, by)
+	if err != nil {
+		return err
+	}
+	h.log.InfoContext(r.Context(), "join token created", "role", req.Role, "uses", max(1, req.Uses), "expires", ends, "by", by)
+	return writeJSON(w, http.StatusCreated, api.IssuedToken{Token: token.String(), Role: req.Role, ExpiresAt: ends, Uses: req.Uses})
+}
+
+// list serves GET /v2/join/tokens.
+func (h *tokenHandler) list(w http.ResponseWriter, r *http.Request) error {
+	if err := h.state.sync(r.Context()); err != nil {
 		return err
 	}
 	list := api.TokenList{Tokens: []api.Token{}}
-	for t := range h.cfg.Reader.Snapshot().Tokens() {
+	for t := range h.state.Snapshot().Tokens() {
 		list.Tokens = append(list.Tokens, h.renderToken(t))
 	}
-	h.json(w, r, http.StatusOK, list)
-	return nil
+	return writeJSON(w, http.StatusOK, list)
 }
 
 // minTokenID is the minimum length of an abbreviated token id, in hex digits.
 const minTokenID = 6
 
-// withdrawToken serves DELETE /v2/join/tokens/{id}.
-func (h *Handler) withdrawToken(w http.ResponseWriter, r *http.Request, p httprouter.Params) error {
-	if err := noBody(w, r); err != nil {
-		return err
-	}
-	id := strings.ToLower(p.ByName("id"))
+// withdraw serves DELETE /v2/join/tokens/{id}.
+func (h *tokenHandler) withdraw(w http.ResponseWriter, r *http.Request) error {
+	id := strings.ToLower(r.PathValue("id"))
 	exchangeOf(r).auditAttrs = []slog.Attr{slog.String("id", id)}
 	if len(id) < minTokenID || len(id) > 2*len(access.Token{}.Hash) || strings.Trim(id, "0123456789abcdef") != "" {
 		return badParameter("id", "must be the id of a token from GET /v2/join/tokens, or at least its first 6 digits")
 	}
-	if err := h.sync(r.Context()); err != nil {
+	if err := h.state.sync(r.Context()); err != nil {
 		return err
 	}
 	t, err := h.tokenNamed(id)
@@ -51,26 +83,25 @@ func (h *Handler) withdrawToken(w http.ResponseWriter, r *http.Request, p httpro
 	}
 	if t.SpentAt.IsZero() {
 		by := exchangeOf(r).principal.Key
-		if err := h.cfg.Authority.Withdraw(r.Context(), t, by); err != nil {
+		if err := h.authority.Withdraw(r.Context(), t, by); err != nil {
 			return err
 		}
-		h.cfg.Log.InfoContext(r.Context(), "join token withdrawn", "id", id, "by", by)
+		h.log.InfoContext(r.Context(), "join token withdrawn", "id", id, "by", by)
 	}
-	now := h.cfg.Reader.Snapshot().Token(t.Hash)
+	now := h.state.Snapshot().Token(t.Hash)
 	if now == nil { // deleted to make room for newer tokens
 		return refusal(api.CodeNotFound, "there is no such token")
 	}
 	if !now.SpentAt.IsZero() && !now.Withdrawn() {
 		return refusal(api.CodeStale, "a node has already joined with this token; revoke the node's certificates instead (POST /v2/revocations)")
 	}
-	h.json(w, r, http.StatusOK, h.renderToken(now))
-	return nil
+	return writeJSON(w, http.StatusOK, h.renderToken(now))
 }
 
 // tokenNamed finds a token by the first digits of its id.
-func (h *Handler) tokenNamed(id string) (*access.Token, error) {
+func (h *tokenHandler) tokenNamed(id string) (*access.Token, error) {
 	var found *access.Token
-	for t := range h.cfg.Reader.Snapshot().Tokens() {
+	for t := range h.state.Snapshot().Tokens() {
 		if !strings.HasPrefix(hex.EncodeToString(t.Hash[:]), id) {
 			continue
 		}
@@ -85,7 +116,7 @@ func (h *Handler) tokenNamed(id string) (*access.Token, error) {
 	return found, nil
 }
 
-func (h *Handler) renderToken(t *access.Token) api.Token {
+func (h *tokenHandler) renderToken(t *access.Token) api.Token {
 	v := api.Token{ID: hex.EncodeToString(t.Hash[:]), Role: t.Role, State: api.TokenOpen,
 		CreatedAt: t.CreatedAt, CreatedBy: t.CreatedBy, ExpiresAt: t.ExpiresAt, SpentAt: t.SpentAt}
 	if t.Several() {
@@ -105,8 +136,19 @@ func (h *Handler) renderToken(t *access.Token) api.Token {
 		v.State, v.Node = api.TokenUsed, t.Node
 	case !time.Now().Before(t.ExpiresAt):
 		v.State = api.TokenExpired
-	case !h.cfg.Authority.Vouched(t):
+	case !h.authority.Vouched(t):
 		v.State = api.TokenVoid
 	}
 	return v
+}
+
+func parseTokenRequest(body []byte) (req api.TokenRequest, err error) {
+	err = strictjson.Parse(body, func(o *strictjson.Fields) {
+		req.Role = nodeRole(o)
+		req.TTL = api.Duration(cmp.Or(o.Duration("ttl", time.Second, api.MaxTokenTTL), api.DefaultTokenTTL))
+		if uses, _ := o.Count("uses", 1, api.MaxTokenUses); uses > 1 { // a single use is written as 0
+			req.Uses = int(uses)
+		}
+	})
+	return req, err
 }

@@ -3,16 +3,20 @@ package api
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
-	"github.com/julienschmidt/httprouter"
-
+	"ecs/control/api/codec"
+	"ecs/control/api/limit"
+	"ecs/control/api/stream"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -24,27 +28,40 @@ const (
 	lostRetry = 5 * time.Second
 )
 
+// v1Handler runs tasks for API v1.
+type v1Handler struct {
+	submitter *submitter
+	answers   *taskWriter
+	queue     Queue // may be nil
+	output    *stream.Reader
+	budget    *limit.Budget
+	memory    int64 // of every task, in bytes
+	now       func() time.Time
+	log       *slog.Logger
+	waiting   v1Waiting
+}
+
 // run serves POST /v1.1/tasks and /v1.0/tasks. It answers when the task has finished. The
 // task continues if the caller disconnects.
-func (h *Handler) run(separate bool) handle {
-	return func(w http.ResponseWriter, r *http.Request, _ httprouter.Params) error {
+func (h *v1Handler) run(separateTag bool) handle {
+	return func(w http.ResponseWriter, r *http.Request) error {
 		body, err := readBody(w, r, api.MaxBodyV1)
 		if err != nil {
 			return err
 		}
-		if err := h.refuseEarly(w, r); err != nil {
+		if err := h.submitter.refuseEarly(w, r); err != nil {
 			return err
 		}
-		req, err := h.parse.v1(body, separate)
+		req, err := codec.ParseTaskV1(body, separateTag)
 		if err != nil {
 			return err
 		}
-		req.spec.Resources.Memory = h.cfg.V1Memory
+		req.Spec.Resources.Memory = h.memory
 		// Counted before the task exists: a node that shuts down must not miss a request
 		// whose task was accepted a moment ago.
-		h.v1Waiting.enter()
-		defer h.v1Waiting.leave()
-		t, own, err := h.accept(r, req, true)
+		h.waiting.enter()
+		defer h.waiting.leave()
+		t, own, err := h.submitter.accept(r, req, true)
 		if errors.Is(err, &task.Error{Code: task.CodeUnschedulable}) {
 			// API v1 has no resource settings, so the caller can't fix this: the cluster
 			// is too small.
@@ -54,10 +71,10 @@ func (h *Handler) run(separate bool) handle {
 		if err != nil {
 			return err
 		}
-		if t, err = h.await(r.Context(), t, 0); err != nil {
+		if t, err = h.answers.await(r.Context(), t, 0); err != nil {
 			return err
 		}
-		return h.answerV1(w, r, t, own)
+		return h.answer(w, r, t, own)
 	}
 }
 
@@ -79,23 +96,19 @@ func failuresV1() map[task.Outcome]api.Problem {
 	}
 }
 
-func (h *Handler) answerV1(w http.ResponseWriter, r *http.Request, t *task.Task, own *nodeTimes) error {
+func (h *v1Handler) answer(w http.ResponseWriter, r *http.Request, t *task.Task, own *codec.NodeTimes) error {
 	if own != nil {
-		own.finished = h.cfg.Now()
-		own.answered = own.finished
+		own.Finished = h.now()
+		own.Answered = own.Finished
 	}
-	times, overhead := stepTimes(t, own)
-	if own != nil {
-		h.stats.answered(t.Result.Outcome, overhead)
-	}
-	serverTiming(w, times)
+	h.answers.reportTimes(w, t, own)
 	w.Header().Set("Location", "/v2/tasks/"+string(t.ID))
 	truncated(w, t.Result)
 	switch t.Result.Outcome {
 	case task.Exited:
-		return h.exitedV1(w, r, t, t.Result.ExitCode)
+		return h.exited(w, r, t, t.Result.ExitCode)
 	case task.OOMKilled:
-		return h.exitedV1(w, r, t, exitOOM)
+		return h.exited(w, r, t, exitOOM)
 	}
 	outcome, detail := t.Result.Outcome, t.Result.Reason
 	if outcome == task.ImageDenied && !t.Spec.HasAuth {
@@ -104,7 +117,7 @@ func (h *Handler) answerV1(w http.ResponseWriter, r *http.Request, t *task.Task,
 	}
 	p := failuresV1()[outcome]
 	if outcome == task.QueueExpired {
-		p.RetryAfter = cmp.Or(h.roomAfter(r, task.CodeQueueFull), p.RetryAfter)
+		p.RetryAfter = cmp.Or(queueRetryAfter(h.queue, r, task.CodeQueueFull), p.RetryAfter)
 	}
 	p.Code, p.Detail, p.Task = api.Code(outcome), detail, string(t.ID)
 	return &p
@@ -114,7 +127,7 @@ func (h *Handler) answerV1(w http.ResponseWriter, r *http.Request, t *task.Task,
 func truncated(w http.ResponseWriter, result *task.Result) {
 	var cut []string
 	for _, name := range []string{api.Stdout, api.Stderr} {
-		if st := streamOf(result, name); st.Truncated {
+		if st := codec.StreamOf(result, name); st.Truncated {
 			cut = append(cut, fmt.Sprintf("%s=%d", name, st.Bytes))
 		}
 	}
@@ -127,16 +140,16 @@ func truncated(w http.ResponseWriter, result *task.Result) {
 // chunk, its base64 encoding and the write buffer.
 const v1OutputMemory = 256 << 10
 
-// exitedV1 answers with status 201, the exit code and the output. The output is streamed.
+// exited answers with status 201, the exit code and the output. The output is streamed.
 // If it can't be read to its end, the connection is closed, so that the client notices
 // that the answer is incomplete.
-func (h *Handler) exitedV1(w http.ResponseWriter, r *http.Request, t *task.Task, code int) error {
-	if !h.budget.reserve(v1OutputMemory) {
-		return h.budget.refusal(t.Owner, "repeat the request with the same Idempotency-Key")
+func (h *v1Handler) exited(w http.ResponseWriter, r *http.Request, t *task.Task, code int) error {
+	if !h.budget.Reserve(v1OutputMemory) {
+		return h.budget.Refusal(t.Owner, "repeat the request with the same Idempotency-Key")
 	}
-	defer h.budget.release(v1OutputMemory)
+	defer h.budget.Release(v1OutputMemory)
 	for _, name := range []string{api.Stdout, api.Stderr} {
-		if err := h.available(r.Context(), t, name); err != nil {
+		if err := h.output.Check(r.Context(), t, name); err != nil {
 			return err
 		}
 	}
@@ -152,9 +165,9 @@ func (h *Handler) exitedV1(w http.ResponseWriter, r *http.Request, t *task.Task,
 	return nil
 }
 
-func (h *Handler) base64Of(r *http.Request, to io.Writer, t *task.Task, name string) {
+func (h *v1Handler) base64Of(r *http.Request, to io.Writer, t *task.Task, name string) {
 	enc := base64.NewEncoder(base64.StdEncoding, to)
-	err := h.copyStream(r.Context(), t, name, 0, -1, func(data []byte) error {
+	err := h.output.Copy(r.Context(), t, name, 0, -1, func(data []byte) error {
 		_, err := enc.Write(data)
 		return err
 	})
@@ -162,7 +175,52 @@ func (h *Handler) base64Of(r *http.Request, to io.Writer, t *task.Task, name str
 		err = enc.Close()
 	}
 	if err != nil {
-		h.cfg.Log.WarnContext(r.Context(), "answer ended early", "task", t.ID, "stream", name, "err", err)
+		h.log.WarnContext(r.Context(), "answer ended early", "task", t.ID, "stream", name, "err", err)
 		panic(http.ErrAbortHandler)
+	}
+}
+
+// v1Waiting counts the API v1 requests that submit a task or wait for its end. Such a request
+// can't be continued on another node, so a node waits for them when it shuts down.
+type v1Waiting struct {
+	mu   sync.Mutex
+	n    int
+	none chan struct{} // closed when the count returns to 0; nil before the first request
+}
+
+func (h *v1Waiting) enter() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.n == 0 {
+		h.none = make(chan struct{})
+	}
+	h.n++
+}
+
+func (h *v1Waiting) leave() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.n--
+	if h.n == 0 {
+		close(h.none)
+	}
+}
+
+// await waits until no API v1 request waits for a task, or until ctx ends. It reports
+// whether there were any.
+func (h *v1Waiting) await(ctx context.Context) (waited bool) {
+	for {
+		h.mu.Lock()
+		n, none := h.n, h.none
+		h.mu.Unlock()
+		if n == 0 {
+			return waited
+		}
+		waited = true
+		select {
+		case <-none:
+		case <-ctx.Done():
+			return true
+		}
 	}
 }

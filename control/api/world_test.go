@@ -100,6 +100,11 @@ func (seals) MAC(data []byte) []byte {
 	return sum[:]
 }
 
+// withKeyring checks keys against the world's replicated state.
+func withKeyring(role access.Role) func(*Config) {
+	return func(c *Config) { c.Auth = auth.NewKeyring(nil, role, c.Reader.(*world)) }
+}
+
 func newWorld(t *testing.T, changes ...func(*Config)) *world {
 	t.Helper()
 	return newWorldOn(t, func(*http.Server) {}, changes...)

@@ -133,17 +133,6 @@ func (l *Limiter) Take(who string, b Bound, names [2]string, now time.Time) (end
 	}, nil
 }
 
-// InProgress returns how many requests of a caller are in progress. It does not include
-// requests for which Bound.AtOnce was 0.
-func (l *Limiter) InProgress(who string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if e := l.known[who]; e != nil {
-		return e.Value.(*usage).atOnce
-	}
-	return 0
-}
-
 // Check returns an *Excess with the given name if no token is left. It takes none.
 func (l *Limiter) Check(who string, b Bound, name string, now time.Time) error {
 	l.mu.Lock()

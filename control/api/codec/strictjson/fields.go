@@ -26,6 +26,18 @@ type Fields struct {
 // maxNames is the number of members of the largest request.
 const maxNames = 32
 
+// Parse decodes a body that must be an object, and calls read with its fields. Members that
+// read has not asked for are faults. The error is a *task.Error that lists every fault.
+func Parse(body []byte, read func(*Fields)) error {
+	f := new(Faults)
+	if root, ok := Decode(body, f); ok {
+		o := FieldsOf(root, f)
+		read(o)
+		o.Done()
+	}
+	return f.Err()
+}
+
 // FieldsOf returns the fields of v. It adds a fault if v is not an object.
 func FieldsOf(v Value, f *Faults) *Fields {
 	if v.Kind != Object {
@@ -38,9 +50,14 @@ func FieldsOf(v Value, f *Faults) *Fields {
 // At returns the JSON pointer of a member, which need not exist.
 func (f *Fields) At(name string) string { return f.Pointer + "/" + Escape(name) }
 
-// Take returns a member, or nil if it is absent or null.
+// Take is like Member, and also marks the member as read.
 func (f *Fields) Take(name string) *Value {
 	f.taken = append(f.taken, name)
+	return f.Member(name)
+}
+
+// Member returns a member, or nil if it is absent or null.
+func (f *Fields) Member(name string) *Value {
 	for i := range f.Members {
 		if m := &f.Members[i]; m.Name == name && m.Kind != Null {
 			return &m.Value

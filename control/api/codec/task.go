@@ -1,0 +1,134 @@
+package codec
+
+import (
+	"strings"
+	"time"
+
+	"ecs/control/state"
+	"ecs/internal/task"
+	"ecs/internal/task/hint"
+	"ecs/internal/telemetry"
+	"ecs/proto/api"
+)
+
+// RenderTask returns a task as the API shows it, without the content of its output. The
+// names of its nodes come from sn.
+func RenderTask(t *task.Task, sn *state.Snapshot) api.Task {
+	v := api.Task{
+		ID: string(t.ID), Owner: t.Owner, SubmittedBy: t.SubmittedBy, CID: t.CID, TraceID: telemetry.TraceID(t.Trace), IdempotencyKey: t.Key, State: t.State.String(),
+		Attempts: make([]api.Attempt, 0, len(t.Attempts)), SubmittedAt: t.SubmittedAt, FinishedAt: t.FinishedAt, NotBefore: t.RetryAt(),
+		Spec: renderSpec(&t.Spec),
+	}
+	for i := range t.Attempts {
+		v.Attempts = append(v.Attempts, renderAttempt(t, &t.Attempts[i], sn))
+	}
+	if a := currentAttempt(t); a != nil {
+		v.Node, v.NodeName, v.Zone = string(a.Node), nodeName(sn, a.Node), a.Zone
+	}
+	if t.State != task.Finished {
+		v.Stopping = string(t.StopAs)
+		return v
+	}
+	renderResult(&v, t)
+	return v
+}
+
+// RenderWithTimes is like RenderTask, but adds the times of the steps if the task has finished.
+func RenderWithTimes(t *task.Task, sn *state.Snapshot) api.Task {
+	v := RenderTask(t, sn)
+	if t.Result != nil {
+		times, overhead := StepTimes(t, nil)
+		v.Times, v.OverheadMS = &times, Millis(overhead)
+	}
+	return v
+}
+
+// RenderWithOutput is like RenderTask, but adds the first and last bytes of the output, which
+// are in the replicated state.
+func RenderWithOutput(t *task.Task, sn *state.Snapshot) api.Task {
+	v := RenderTask(t, sn)
+	if t.Result != nil && v.Stdout != nil {
+		v.Stdout.Encoding, v.Stdout.Data = EncodeData(Beginning(&t.Result.Stdout, api.MaxInline))
+		v.Stderr.Encoding, v.Stderr.Data = EncodeData(Beginning(&t.Result.Stderr, api.MaxInline))
+		AddTails(&v, t)
+		AddHint(&v, t, nil)
+	}
+	return v
+}
+
+// nodeName returns the name of a node, or "" if the cluster no longer knows the node.
+func nodeName(sn *state.Snapshot, id task.NodeID) string {
+	if n := sn.Node(id); n != nil {
+		return n.Name
+	}
+	return ""
+}
+
+// AddHint adds advice for a task that failed. The advice depends on the end of the task's
+// standard error. stderr is what the caller has fetched of that stream, or nil.
+func AddHint(v *api.Task, t *task.Task, stderr []byte) {
+	switch st := &t.Result.Stderr; {
+	case len(st.Tail) > 0:
+		stderr = st.Tail
+	case len(st.Head) >= len(stderr):
+		stderr = st.Head
+	}
+	var all []string
+	for _, h := range hint.For(v, stderr) {
+		all = append(all, h.Why+": try "+h.Field)
+	}
+	v.Hint = strings.Join(all, "; ")
+}
+
+func renderAttempt(t *task.Task, a *task.Attempt, sn *state.Snapshot) api.Attempt {
+	v := api.Attempt{Number: a.Number, Node: string(a.Node), NodeName: nodeName(sn, a.Node), Zone: a.Zone, Outcome: string(a.Outcome), Reason: a.Reason,
+		Placed: a.PlacedAt, Started: a.StartedAt, Ended: a.EndedAt, RetryAt: a.RetryAt}
+	switch r := t.Result; {
+	case a.HasExit:
+		v.ExitCode = &a.ExitCode
+	case r != nil && r.Attempt == a.Number && r.HasExit && r.Outcome == a.Outcome:
+		v.ExitCode = &r.ExitCode
+	}
+	return v
+}
+
+// currentAttempt returns the running attempt, or the one whose result the task has.
+func currentAttempt(t *task.Task) *task.Attempt {
+	if t.State == task.Pending || len(t.Attempts) == 0 {
+		return nil
+	}
+	if t.State == task.Finished && t.Result != nil {
+		for i := range t.Attempts {
+			if t.Attempts[i].Number == t.Result.Attempt {
+				return &t.Attempts[i]
+			}
+		}
+	}
+	return &t.Attempts[len(t.Attempts)-1]
+}
+
+func renderResult(v *api.Task, t *task.Task) {
+	r := t.Result
+	if r == nil {
+		return
+	}
+	v.Outcome, v.Signal, v.Reason, v.ImageDigest = string(r.Outcome), r.Signal, r.Reason, r.ImageDigest
+	v.ImageUser, v.Warm = r.ImageUser, t.Timings.Warm
+	v.StopExitCode, v.Exceeded = r.StopExitCode, r.Exceeded
+	if r.HasExit {
+		v.ExitCode = &r.ExitCode
+	}
+	v.Stdout, v.Stderr = renderStream(&r.Stdout), renderStream(&r.Stderr)
+	v.Outputs = renderOutputs(t)
+	if u := r.Usage; u != (task.Usage{}) {
+		v.Usage = &api.Usage{CPU: api.Duration(u.CPU.Round(cpuUnit)), MemoryPeak: api.Size(u.MemoryPeak), OOMKills: u.OOMKills, PidsRefused: u.PidsRefused}
+	}
+}
+
+// cpuUnit is the precision of processor times. Init needs about as much.
+const cpuUnit = 100 * time.Microsecond
+
+// renderStream describes a stream, without its content.
+func renderStream(st *task.Stream) *api.Stream {
+	return &api.Stream{Bytes: st.Bytes, Kept: st.Kept, SHA256: HashOf(st), Truncated: st.Truncated}
+}

@@ -1,0 +1,117 @@
+package limit
+
+import (
+	"cmp"
+	"net/http"
+	"time"
+
+	"ecs/control/connlimit"
+	"ecs/internal/access"
+	"ecs/proto/api"
+)
+
+// Limits are the limits for callers on one node. 0 means no limit. Limits of a single key
+// take precedence over the first three.
+type Limits struct {
+	KeyRate        int // requests a second of one key
+	KeyConcurrency int // requests of one key at the same time, including long polls
+	KeyQuota       int // tasks of one key that wait for a node, in the whole cluster
+
+	// Of one address, for requests without a valid key. Those of a key count only until this node has
+	// checked its secret.
+	AddressRate, AddressConcurrency int
+	DocsRate, DocsConcurrency       int // of one address, for routes that need no key
+}
+
+// DefaultLimits returns limits that are higher than one program with hundreds of parallel
+// tasks needs, and much lower than the capacity of a node, so that no caller can use all
+// of it. Many callers may share an address. One key may fill half of the queue.
+func DefaultLimits() Limits {
+	return Limits{KeyRate: 200, KeyConcurrency: 1000, KeyQuota: 50_000, AddressRate: 400, AddressConcurrency: 2000, DocsRate: 50, DocsConcurrency: 50}
+}
+
+// MaxCallers is how many keys or addresses one limiter of the HTTP API remembers.
+const MaxCallers = 10_000
+
+// MaxSearches limits the concurrent searches for log lines, because each one asks every node.
+const MaxSearches = 4
+
+// AddressOf returns the network of a request's client. Limits by address apply to all of it.
+func AddressOf(r *http.Request) string { return connlimit.Network(r.RemoteAddr) }
+
+// Callers enforces Limits. A method that returns a function has counted a request as in
+// progress, and that function ends it. A request over a limit gets an *Excess. The methods
+// may be called concurrently.
+type Callers struct {
+	limits                Limits
+	keys, addresses, docs *Limiter
+	logs                  *Limiter      // searches for log lines, by key
+	searches              chan struct{} // all searches for log lines in progress
+	searchTimes           RetryTimes
+}
+
+// NewCallers returns a Callers that has counted no request yet.
+func NewCallers(l Limits) *Callers {
+	return &Callers{limits: l, keys: New(MaxCallers), addresses: New(MaxCallers), docs: New(MaxCallers),
+		logs: New(MaxCallers), searches: make(chan struct{}, MaxSearches)}
+}
+
+// Anonymous counts a request for a route that needs no key.
+func (c *Callers) Anonymous(r *http.Request, now time.Time) (func(), error) {
+	return c.docs.Take(AddressOf(r), perSecond(c.limits.DocsRate, c.limits.DocsConcurrency),
+		[2]string{"docs_rate", "docs_concurrency"}, now)
+}
+
+// Address counts a request for its address while the caller is unknown. Call end when the caller was
+// checked: the request of a valid key does not count any more.
+func (c *Callers) Address(r *http.Request, now time.Time) (end func(valid bool), err error) {
+	who, b := AddressOf(r), perSecond(c.limits.AddressRate, c.limits.AddressConcurrency)
+	done, err := c.addresses.Take(who, b, [2]string{"address_rate", "address_concurrency"}, now)
+	return func(valid bool) {
+		done()
+		if valid && b.Rate > 0 {
+			c.addresses.Refund(who, b, time.Now())
+		}
+	}, err
+}
+
+// Key counts a request with a valid key.
+func (c *Callers) Key(p access.Principal, now time.Time) (func(), error) {
+	l := c.limitsOf(p)
+	return c.keys.Take(p.Key, perSecond(max(l.Rate, 0), max(l.Concurrency, 0)), [2]string{"key_rate", "key_concurrency"}, now)
+}
+
+// CountAgain counts another request within the current one.
+func (c *Callers) CountAgain(p access.Principal, now time.Time) error {
+	_, err := c.keys.Take(p.Key, perSecond(max(c.limitsOf(p).Rate, 0), 0), [2]string{"key_rate", "key_concurrency"}, now)
+	return err
+}
+
+// Quota returns how many tasks of a key may wait for a node. 0 means no limit.
+func (c *Callers) Quota(p access.Principal) int { return max(c.limitsOf(p).Quota, 0) }
+
+// limitsOf returns the limits of a key: its own, and those of the node for the rest.
+func (c *Callers) limitsOf(p access.Principal) access.Limits {
+	return p.Limits.Over(access.Limits{Rate: cmp.Or(c.limits.KeyRate, access.NoLimit),
+		Concurrency: cmp.Or(c.limits.KeyConcurrency, access.NoLimit), Quota: cmp.Or(c.limits.KeyQuota, access.NoLimit)})
+}
+
+// Search counts a search for log lines. Each key may have one in progress.
+func (c *Callers) Search(who string, now time.Time) (func(), error) {
+	end, err := c.logs.Take(who, Bound{AtOnce: 1}, [2]string{"", "logs_concurrency"}, now)
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case c.searches <- struct{}{}:
+		return func() { <-c.searches; c.searchTimes.Freed(1, time.Now()); end() }, nil
+	default:
+		end()
+		return nil, &api.Problem{Code: api.CodeBusy, RetryAfter: c.searchTimes.Next(who, MaxSearches, now), Detail: "too many searches for log lines are in progress on this node; try again or use another node"}
+	}
+}
+
+// perSecond returns a bound that allows the requests of one second at once.
+func perSecond(rate, atOnce int) Bound {
+	return Bound{Rate: float64(rate), Burst: rate, AtOnce: atOnce}
+}

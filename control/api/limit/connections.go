@@ -1,0 +1,113 @@
+package limit
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"sync"
+
+	"ecs/control/connlimit"
+)
+
+// connTracker limits the unauthenticated idle connections of a server. Requests in
+// progress are not counted; they have limits of their own.
+type connTracker struct {
+	idle *connlimit.Set
+
+	mu    sync.Mutex
+	conns map[net.Conn]*connInfo
+}
+
+// connInfo is the state of an open connection.
+type connInfo struct {
+	requests      int  // requests in progress
+	authenticated bool // a valid key was sent over this connection
+}
+
+// Connections makes a server close unauthenticated connections without a request in progress
+// when there are more than the set idle allows. Its handler has to call MarkAuthenticated.
+func Connections(s *http.Server, idle *connlimit.Set) { (&connTracker{idle: idle}).install(s) }
+
+func (d *connTracker) install(s *http.Server) {
+	d.conns = make(map[net.Conn]*connInfo)
+	s.ConnState = d.stateChanged
+	s.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		return context.WithValue(ctx, connKey{}, &trackedConn{d, c})
+	}
+	next := s.Handler
+	s.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if g, ok := r.Context().Value(connKey{}).(*trackedConn); ok {
+			d.requestStarted(g.conn)
+			defer d.requestEnded(g.conn)
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+type connKey struct{}
+
+// trackedConn is how a request refers to its connection.
+type trackedConn struct {
+	tracker *connTracker
+	conn    net.Conn
+}
+
+// MarkAuthenticated marks the connection of a request as authenticated.
+func MarkAuthenticated(r *http.Request) {
+	if g, ok := r.Context().Value(connKey{}).(*trackedConn); ok {
+		g.tracker.authenticated(g.conn)
+	}
+}
+
+func (d *connTracker) stateChanged(c net.Conn, state http.ConnState) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch state {
+	case http.StateNew:
+		d.conns[c] = &connInfo{}
+		d.addIdle(c)
+	case http.StateClosed, http.StateHijacked:
+		delete(d.conns, c)
+		d.idle.Forget(c)
+	}
+}
+
+func (d *connTracker) requestStarted(c net.Conn) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if v := d.conns[c]; v != nil {
+		v.requests++
+		d.idle.Forget(c)
+	}
+}
+
+func (d *connTracker) requestEnded(c net.Conn) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	v := d.conns[c]
+	if v == nil {
+		return // the connection was closed or hijacked
+	}
+	if v.requests--; v.requests == 0 && !v.authenticated {
+		d.addIdle(c)
+	}
+}
+
+func (d *connTracker) authenticated(c net.Conn) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if v := d.conns[c]; v != nil {
+		v.authenticated = true
+	}
+}
+
+// addIdle adds an idle connection. If there are too many, it closes others.
+func (d *connTracker) addIdle(c net.Conn) {
+	for _, oldest := range d.idle.Add(c) {
+		if secure, ok := oldest.(*tls.Conn); ok {
+			oldest = secure.NetConn() // closing the TLS connection could block while it sends an alert
+		}
+		_ = oldest.Close() // net/http notices that it was closed
+	}
+}

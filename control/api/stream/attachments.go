@@ -1,0 +1,127 @@
+package stream
+
+import (
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"ecs/control/api/limit"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// maxAttached limits the clients that are attached over one node at the same time.
+const maxAttached = 1000
+
+// Resume says where a client that attaches continues. Its numbers are 0 for a new client.
+type Resume struct {
+	Attempt int      // the attempt that Offsets belong to
+	Offsets [2]int64 // how much of standard output and standard error the client has
+	Stdin   int64    // how much of the client's input the program has read
+	Writer  string   // identifies the client across its connections
+	All     bool     // the client also wants output that is not kept; see api.HeaderAttached
+}
+
+// Attachments serves attached clients, limits their number, and disconnects them when the
+// node shuts down. Its methods may be called concurrently.
+type Attachments struct {
+	tasks   Tasks
+	output  *Reader
+	inputs  Inputs
+	log     *slog.Logger
+	closing chan struct{}
+	running sync.WaitGroup
+	times   limit.RetryTimes
+
+	mu     sync.Mutex
+	n      int
+	closed bool
+}
+
+// NewAttachments returns an Attachments without clients.
+func NewAttachments(tasks Tasks, output *Reader, inputs Inputs, log *slog.Logger) *Attachments {
+	return &Attachments{tasks: tasks, output: output, inputs: inputs, log: log, closing: make(chan struct{})}
+}
+
+// Serve turns a request of an API key into a WebSocket that is attached to t, and returns
+// when the attachment has ended. It calls opened as soon as the WebSocket is open. If it
+// returns an error, it has not answered the request.
+func (s *Attachments) Serve(w http.ResponseWriter, r *http.Request, key string, t *task.Task, from Resume, opened func()) error {
+	if r.ProtoMajor != 1 || !headerHas(r.Header, "Connection", "upgrade") || !headerHas(r.Header, "Upgrade", "websocket") {
+		return &api.Problem{Code: api.CodeBadRequest, Detail: "this call needs a WebSocket: use HTTP/1.1 with the header Upgrade: websocket; a proxy in between must pass on the headers Upgrade and Connection"}
+	}
+	if err := s.enter(key); err != nil {
+		return err
+	}
+	defer s.leave()
+	conn, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{api.AttachProtocol}})
+	if err != nil {
+		s.log.DebugContext(r.Context(), "cannot open a WebSocket", "task", t.ID, "err", err)
+		return nil // Accept has sent the error
+	}
+	opened()
+	conn.SetReadLimit(1 + max(api.AttachPiece, api.AttachText))
+	a := &attachment{tasks: s.tasks, closing: s.closing, t: t, conn: conn, from: from, input: newInputBuffer(from.Stdin, t.Spec.OpenStdin)}
+	pump := &inputPump{tasks: s.tasks, inputs: s.inputs, log: s.log, buffer: a.input, id: t.ID, writer: from.Writer}
+	code, reason, err := a.serve(r.Context(), s.output, pump)
+	if err != nil {
+		s.log.DebugContext(r.Context(), "attachment ended early", "task", t.ID, "err", err)
+	}
+	if code == 0 {
+		_ = conn.CloseNow() // the client has disconnected
+		return nil
+	}
+	_ = conn.Close(code, reason) // an error means that the client has disconnected
+	return nil
+}
+
+// enter counts a new attachment, or returns why there can be none now.
+func (s *Attachments) enter(key string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.closed:
+		return &api.Problem{Code: api.CodeBusy, Detail: "this node is shutting down; use another one"}
+	case s.n == maxAttached:
+		return &api.Problem{Code: api.CodeBusy, RetryAfter: s.times.Next(key, s.n, time.Now()),
+			Detail: "too many clients are attached over this node; try again or use another one"}
+	}
+	s.n++
+	s.running.Add(1)
+	return nil
+}
+
+func (s *Attachments) leave() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.n--
+	s.times.Freed(1, time.Now())
+	s.running.Done()
+}
+
+// Closing returns a channel that is closed when Close is called.
+func (s *Attachments) Closing() <-chan struct{} { return s.closing }
+
+// Close tells all clients to attach over another node, refuses new ones, and waits until
+// the attachments have ended.
+func (s *Attachments) Close() {
+	s.mu.Lock()
+	if !s.closed {
+		s.closed = true
+		close(s.closing)
+	}
+	s.mu.Unlock()
+	s.running.Wait()
+}
+
+// headerHas reports whether a comma-separated header contains a word, ignoring case.
+func headerHas(header http.Header, name, word string) bool {
+	return slices.ContainsFunc(header.Values(name), func(list string) bool {
+		return slices.ContainsFunc(strings.Split(list, ","), func(w string) bool { return strings.EqualFold(strings.TrimSpace(w), word) })
+	})
+}

@@ -1,0 +1,37 @@
+package stream
+
+import (
+	"testing"
+
+	"ecs/internal/task"
+)
+
+func TestEventIDsAreParsedAsWritten(t *testing.T) {
+	m := eventID{streams: [2]position{{1, 20}, {2, 0}}, state: task.Running, attempts: 2}
+	if got := parseEventID(m.String()); got != m {
+		t.Errorf("got %+v, want %+v", got, m)
+	}
+	for _, rubbish := range []string{"", "x", "1.2.3", "1.2.3.4.5.x", "-1.0.0.0.0.0", "1.2.3.4.5.6.7", "99999999999999999999.0.0.0.0.0"} {
+		if got := parseEventID(rubbish); got != (eventID{}) {
+			t.Errorf("%q: got %+v, want the zero value", rubbish, got)
+		}
+	}
+}
+
+// FuzzEventID tests the parser of the header Last-Event-ID.
+func FuzzEventID(f *testing.F) {
+	f.Add("1.2.3.4.2.1")
+	f.Add("0.0.0.0.0.0")
+	f.Add("-1.0.0.0.0.0")
+	f.Fuzz(func(t *testing.T, lastEvent string) {
+		m := parseEventID(lastEvent)
+		for _, p := range m.streams {
+			if p.offset < 0 || p.attempt < 0 {
+				t.Errorf("%q is parsed as %+v", lastEvent, m)
+			}
+		}
+		if again := parseEventID(m.String()); again != m {
+			t.Errorf("%q is parsed as %+v, which is written and parsed as %+v", lastEvent, m, again)
+		}
+	})
+}

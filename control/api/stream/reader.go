@@ -1,0 +1,186 @@
+// Package stream carries the output of tasks to clients and their input to programs, for as
+// long as that takes. A Reader fetches and follows output and sends it as server-sent events.
+// Attachments serves the WebSockets of attached clients.
+//
+// The package does not check who may see a task. Its caller has done that.
+package stream
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"time"
+
+	"ecs/control/api/codec"
+	"ecs/control/state"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// Tasks reads tasks from the replicated state as this node has it.
+type Tasks interface {
+	Snapshot() *state.Snapshot
+	// WhyPending returns why a task waits for a node, and its position in the queue. The
+	// reason is empty if the task is not pending or the leader does not answer.
+	WhyPending(ctx context.Context, t *task.Task) (because string, position int)
+}
+
+// Chunk is a part of a stream.
+type Chunk struct {
+	Offset    int64
+	Data      []byte // valid until send returns
+	End       bool   // this is the last chunk of the stream
+	Truncated bool
+	Bytes     int64 // how many bytes the program wrote; set with End
+}
+
+// Outputs reads the output of running attempts and finished tasks. For finished tasks it
+// also reads the stream api.OutputsTar, the files that the task left. With limit 0 it
+// reads to the end. With follow it returns when the stream of the current attempt ends.
+// If the output no longer exists, the error is a *task.Error with CodeOutputLost.
+type Outputs interface {
+	Output(ctx context.Context, t *task.Task, stream string, offset, limit int64, follow bool, send func(Chunk) error) error
+	// Attached is Output with follow for an attached client. It also reads what is not kept,
+	// and the program waits for it. If it does not wait any longer, a later chunk starts after
+	// the end of the previous one.
+	Attached(ctx context.Context, t *task.Task, stream string, offset int64, send func(Chunk) error) error
+}
+
+// Reader reads the output of tasks. Its methods may be called concurrently.
+type Reader struct {
+	tasks   Tasks
+	outputs Outputs
+}
+
+// NewReader returns a Reader that gets the output from outputs.
+func NewReader(tasks Tasks, outputs Outputs) *Reader { return &Reader{tasks: tasks, outputs: outputs} }
+
+// FetchTimeout limits how long an answer waits for output that is stored on an agent.
+const FetchTimeout = 30 * time.Second
+
+// Missing returns how many bytes must be fetched from an agent to answer with up to
+// maxInline bytes of a stream. It is 0 if the replicated state has them.
+func Missing(st *task.Stream, maxInline int64) int64 {
+	need := min(st.Kept, maxInline)
+	if need <= int64(len(st.Head)) {
+		return 0
+	}
+	return need
+}
+
+// Fetch returns the first n bytes of a stream. It checks the hash of a whole stream.
+func (r *Reader) Fetch(ctx context.Context, t *task.Task, name string, n int64) ([]byte, error) {
+	data := make([]byte, 0, n)
+	err := r.outputs.Output(ctx, t, name, 0, n, false, func(c Chunk) error {
+		if c.Offset != int64(len(data)) || int64(len(data)+len(c.Data)) > n {
+			return fmt.Errorf("read %s of task %s: got %d bytes at offset %d, want offset %d and at most %d bytes in all", name, t.ID, len(c.Data), c.Offset, len(data), n)
+		}
+		data = append(data, c.Data...)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	st := codec.StreamOf(t.Result, name)
+	if int64(len(data)) != n || n == st.Kept && sha256.Sum256(data) != st.SHA256 {
+		return nil, fmt.Errorf("read %s of task %s: got %d bytes, but not the %d bytes that were recorded", name, t.ID, len(data), n)
+	}
+	return data, nil
+}
+
+// Check checks that the output of a finished task can be read, before the answer
+// starts with a status that can't be changed any more.
+func (r *Reader) Check(ctx context.Context, t *task.Task, name string) error {
+	if Missing(codec.StreamOf(t.Result, name), api.MaxInline) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, FetchTimeout)
+	defer cancel()
+	st := codec.StreamOf(t.Result, name)
+	got := false
+	// Read the last byte, because the replicated state has the first ones.
+	err := r.outputs.Output(ctx, t, name, st.Kept-1, 1, false, func(c Chunk) error {
+		got = got || len(c.Data) > 0
+		return nil
+	})
+	if got {
+		return nil
+	}
+	if err == nil {
+		err = &task.Error{Code: task.CodeOutputLost, Message: "the end of the output is missing"}
+	}
+	return Unavailable(t, name, err)
+}
+
+// Unavailable returns the problem for output that is lost, or for output that can't be
+// reached at the moment.
+func Unavailable(t *task.Task, name string, err error) error {
+	switch {
+	case IsLost(err):
+		st := codec.StreamOf(t.Result, name)
+		return &api.Problem{Code: api.CodeOutputLost, Detail: err.Error(), Task: string(t.ID),
+			Lost: &api.LostOutput{Stream: name, Bytes: st.Bytes, Kept: st.Kept, SHA256: codec.HashOf(st)}}
+	case errors.Is(err, context.Canceled):
+		return err
+	}
+	return &api.Problem{Code: api.CodeUnreachable, Task: string(t.ID), Detail: err.Error()}
+}
+
+// maxResumes is how often Copy continues after a failed read.
+const maxResumes = 2
+
+// Copy sends n bytes of a finished task's stream in order, starting at offset. With
+// n < 0 it sends everything after offset. If a read fails, it continues at the same
+// position. It checks the hash if it sends the whole stream.
+func (r *Reader) Copy(ctx context.Context, t *task.Task, name string, offset, n int64, send func([]byte) error) error {
+	st := codec.StreamOf(t.Result, name)
+	end := st.Kept
+	if n >= 0 {
+		end = min(end, offset+n)
+	}
+	hash, whole := sha256.New(), offset == 0 && end == st.Kept
+	var failed error // the error of send; the output itself is available
+	next := offset
+	if head := int64(len(st.Head)); next < min(head, end) {
+		data := st.Head[next:min(head, end)]
+		hash.Write(data)
+		if err := send(data); err != nil {
+			return err
+		}
+		next += int64(len(data))
+	}
+	for resumed := 0; next < end; resumed++ {
+		err := r.outputs.Output(ctx, t, name, next, end-next, false, func(c Chunk) error {
+			if len(c.Data) == 0 {
+				return nil
+			}
+			if c.Offset != next || next+int64(len(c.Data)) > end {
+				return fmt.Errorf("got %d bytes at offset %d, want offset %d and at most %d bytes in all", len(c.Data), c.Offset, next, end)
+			}
+			next += int64(len(c.Data))
+			hash.Write(c.Data)
+			failed = send(c.Data)
+			return failed
+		})
+		switch {
+		case failed != nil:
+			return failed
+		case next >= end:
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case IsLost(err), resumed == maxResumes:
+			return fmt.Errorf("%s of task %s ends at byte %d of %d: %w", name, t.ID, next, end, cmp.Or(err, errors.New("the output ended early")))
+		}
+	}
+	if whole && end > 0 && [sha256.Size]byte(hash.Sum(nil)) != st.SHA256 {
+		return fmt.Errorf("%s of task %s does not match its recorded hash", name, t.ID)
+	}
+	return nil
+}
+
+// IsLost reports whether following ended because output no longer exists.
+func IsLost(err error) bool {
+	return errors.Is(err, &task.Error{Code: task.CodeOutputLost})
+}
