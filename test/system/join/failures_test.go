@@ -3,6 +3,7 @@ package join
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"io"
 	"log"
 	"net/http"
@@ -40,7 +41,7 @@ func TestAJoinIsRepeatedAfterEachFailure(t *testing.T) {
 	fails(token, "https://127.0.0.1:"+first.rpc, "not the HTTP API of a control node", "--endpoint")
 
 	// A file that can't be written costs no token.
-	if err := os.Symlink("missing", second.in("etc/sealed")); err != nil {
+	if err := errors.Join(os.Remove(second.in("etc/sealed")), os.Symlink("missing", second.in("etc/sealed"))); err != nil {
 		t.Fatal(err)
 	}
 	fails(token, first.url(), "the token has not been used", "etc/sealed")
