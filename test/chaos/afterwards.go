@@ -26,7 +26,7 @@ const (
 // afterwards queries every control node for what a client may need long after the faults:
 // the output of tasks, the answer for an idempotency key, and a snapshot of the whole
 // state.
-func (r *trial) afterwards(ctx context.Context, h *check.History, w *workload) error {
+func (r *experiment) afterwards(ctx context.Context, h *check.History, w *workload) error {
 	rng := rand.New(rand.NewPCG(r.seed, 2000))
 	var ended []check.Record
 	for _, t := range h.Finals[r.c.nodes[0].name] {
@@ -72,7 +72,7 @@ func fetch(ctx context.Context, n *node, t check.Record, stream string) check.Fe
 
 // live hashes the state that each control node has in memory, at the same log index on
 // all of them.
-func (r *trial) live(ctx context.Context, h *check.History) error {
+func (r *experiment) live(ctx context.Context, h *check.History) error {
 	within, cancel := context.WithTimeout(ctx, equalWithin)
 	defer cancel()
 	var failed error

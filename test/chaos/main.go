@@ -219,7 +219,7 @@ func chaos(ctx context.Context, o options) (err error) {
 		return c.close(within)
 	})
 	defer func() { err = errors.Join(err, closeAll()) }()
-	r := &trial{options: o, c: c, engine: engine}
+	r := &experiment{options: o, c: c, engine: engine}
 	h, err := r.history(ctx, closeAll)
 	if h == nil {
 		return err

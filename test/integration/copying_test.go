@@ -108,14 +108,14 @@ func TestFilesWaitForRoomOnTheNode(t *testing.T) {
 	if err != nil || len(dirs) != len(c.Agents()) {
 		t.Fatalf("got the directories %v, %v, want one for each agent", dirs, err)
 	}
-	makeRoom := sync.OnceFunc(func() {
+	freeCapacity := sync.OnceFunc(func() {
 		for _, dir := range dirs {
 			if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {
 				t.Error(err)
 			}
 		}
 	})
-	defer makeRoom()
+	defer freeCapacity()
 	for _, dir := range dirs {
 		if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=16m"); err != nil {
 			t.Fatal(err)
@@ -130,7 +130,7 @@ func TestFilesWaitForRoomOnTheNode(t *testing.T) {
 	proxy.ModifyResponse = func(r *http.Response) error {
 		if r.Request.Method == http.MethodPut && r.StatusCode != http.StatusOK {
 			refusals <- fmt.Sprint(r.StatusCode, " ", r.Header.Get("Retry-After"))
-			makeRoom()
+			freeCapacity()
 		}
 		return nil
 	}

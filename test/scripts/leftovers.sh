@@ -19,7 +19,7 @@ ours() {
 	rules
 	docker images -a --no-trunc --format '{{.Repository}} {{.Tag}} {{.ID}}' |
 		awk '$1 ~ /^(ecs-(test|demo|images-test)|(127\.0\.0\.1|localhost):[0-9][0-9][0-9][0-9][0-9]\/)/ { print "image", ($2 == "<none>" ? $3 : $1 ":" $2) }'
-	# The empty image of a trial start has no name. It stays if its agent is stopped during the import.
+	# The empty image of a probe has no name. It stays if its agent is stopped during the import.
 	docker images -q --no-trunc --filter label=ecs.cluster --filter dangling=true | sed 's/^/image /'
 }
 

@@ -46,7 +46,7 @@ type Options struct {
 	Audit io.Writer
 	// FirstKey stores a control node's first admin key. Nil: none is created.
 	FirstKey func(node string) control.FirstKey
-	// Released reports whether a control node announces only the rules of the first
+	// Released reports whether a control node announces only the log version of the first
 	// release. It is called at each start. Nil: none does.
 	Released func(node string) bool
 }

@@ -58,7 +58,7 @@ func TestAShortTaskCostsTwoEntriesOfTheLog(t *testing.T) {
 func TestABurstIsPlacedAtOnceAndEvenly(t *testing.T) {
 	simulation.Bubble(t, simulation.Options{Agents: 6}, func(c *simulation.Cluster) {
 		var all sync.WaitGroup
-		for i := range 30 { // there is room for 24
+		for i := range 30 { // there is capacity for 24
 			all.Go(func() {
 				if _, err := c.Client.Submit(context.Background(), fmt.Sprint("key", i), simulation.Script("sleep", "5s")); err != nil {
 					t.Error(err)

@@ -119,7 +119,7 @@ func (c *Cluster) gossipConfig(h *memnet.Host, keys *gossip.Keyring) gossip.Conf
 		Logger: c.logger(h.Name()), Metrics: telemetry.Discard()}
 }
 
-// FinalizeAfter is how long all control nodes must run a version before its rules are
+// FinalizeAfter is how long all control nodes must run a version before its log version is
 // enabled.
 const FinalizeAfter = time.Minute
 

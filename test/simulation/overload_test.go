@@ -23,7 +23,7 @@ func TestFiveTimesTheCapacity(t *testing.T) {
 		request := simulation.Script("sleep", "500ms")
 		var best atomic.Int64
 		var callers sync.WaitGroup
-		for i := range 24 { // twice as many as there is room for
+		for i := range 24 { // twice as many as there is capacity for
 			callers.Go(func() {
 				for began := time.Now(); time.Since(began) < span; best.Add(1) {
 					if _, err := c.Client.Run(c.Controls[i%3], request); err != nil {

@@ -9,9 +9,9 @@ import (
 	"ecs/test/simulation"
 )
 
-// TestNewerRulesComeInByThemselves: newer rules are enabled once every control node has
+// A newer log version is enabled once every control node has
 // known them for a while, not earlier.
-func TestNewerRulesComeInByThemselves(t *testing.T) {
+func TestANewerLogVersionIsEnabledAutomatically(t *testing.T) {
 	var upgraded atomic.Bool
 	old := func(node string) bool { return node == "c3" && !upgraded.Load() }
 	simulation.Bubble(t, simulation.Options{Released: old}, func(c *simulation.Cluster) {
@@ -19,7 +19,7 @@ func TestNewerRulesComeInByThemselves(t *testing.T) {
 			t.Helper()
 			for _, n := range c.Controls {
 				if got := n.Snapshot().LogVersion(); got != logVersion {
-					t.Errorf("%s: got rules %d on %s, want %d", when, got, n.Name(), logVersion)
+					t.Errorf("%s: got log version %d on %s, want %d", when, got, n.Name(), logVersion)
 				}
 			}
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 // backups saves the cluster as root on a control node does, without an API key, and has
-// the backup restored into a trial cluster.
+// the backup restored into a temporary cluster.
 func (c *cluster) backups(t *testing.T, want string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -29,6 +29,6 @@ func (c *cluster) backups(t *testing.T, want string) {
 		t.Fatalf("backup: got %d %s%s, want %s", code, out, stderr, want)
 	}
 	if out, stderr, code := c.Ecsctl("cluster", "backup", "test", dir, "--key", private); code != 0 || !strings.Contains(out, "is good") || !strings.Contains(out, want) {
-		t.Errorf("restore the backup into a trial cluster: got %d %s%s", code, out, stderr)
+		t.Errorf("restore the backup into a temporary cluster: got %d %s%s", code, out, stderr)
 	}
 }

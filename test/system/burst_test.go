@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	burst = 200
-	room  = 20 // tasks that the cluster can run at the same time
+	burst    = 200
+	capacity = 20 // tasks that the cluster can run at the same time
 )
 
 // TestBurstThroughALostLeader submits 200 tasks at the same time through three control
@@ -50,8 +50,8 @@ func TestBurstThroughALostLeader(t *testing.T) {
 		busiest = max(busiest, c.checkCapacity(t))
 		return c.finished(0) == burst
 	})
-	if busiest > room {
-		t.Errorf("%d attempts at the same time, but there is only room for %d", busiest, room)
+	if busiest > capacity {
+		t.Errorf("%d attempts at the same time, but there is only capacity for %d", busiest, capacity)
 	}
 	for n, id := range ids {
 		got := c.Task(n, id)

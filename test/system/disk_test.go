@@ -96,7 +96,7 @@ func TestWhoFillsTheDiskIsKilled(t *testing.T) {
 	if _, err := io.WriteString(typed, "before\n"); err != nil {
 		t.Fatal(err)
 	}
-	// They write in pieces, and go on when there is no room, so they end only when they are killed.
+	// They write in pieces, and go on when there is no space, so they end only when they are killed.
 	for _, tt := range []struct {
 		args []string
 		want string

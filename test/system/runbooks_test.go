@@ -77,7 +77,7 @@ func (c *cluster) shell(dir string) runbook.Shell {
 	}
 }
 
-// fillUp drains one of three agents and gives the others more to do than they have room for.
+// fillUp drains one of three agents and gives the others more to do than they have capacity for.
 func (c *cluster) fillUp(t *testing.T) (cancel func()) {
 	t.Helper()
 	tasks := []string{"tasks", "cancel"}

@@ -19,8 +19,8 @@ import (
 // marks is a program that detects whether its container was used before.
 const marks = "test ! -e /marker || exit 9; echo used > /marker; echo fresh"
 
-// parked returns the cluster's warm containers, including those that already run a task.
-func (c *cluster) parked(t *testing.T) []string {
+// warmContainers returns the cluster's warm containers, including those that already run a task.
+func (c *cluster) warmContainers(t *testing.T) []string {
 	t.Helper()
 	name, err := c.Name()
 	if err != nil {
@@ -59,7 +59,7 @@ func TestNoContainerIsUsedTwice(t *testing.T) {
 			}
 			warm[got.Warm]++
 		})
-		harness.Within(t, 30*time.Second, "there is a warm container", func() bool { return len(c.parked(t)) > 0 })
+		harness.Within(t, 30*time.Second, "there is a warm container", func() bool { return len(c.warmContainers(t)) > 0 })
 	}
 	t.Logf("warm: %v", warm)
 	if warm["hit"] < rounds/2 || warm["first"] == 0 || warm["empty"] == 0 {
@@ -88,8 +88,8 @@ func TestPrewarmRequestsStartContainers(t *testing.T) {
 		}
 		return slices.Contains(list.Images, api.Image{Image: harness.Busybox, Nodes: 2, Warm: 4, Parked: 4})
 	})
-	if n := len(c.parked(t)); n != 4 {
-		t.Errorf("parked: got %d, want 4", n)
+	if n := len(c.warmContainers(t)); n != 4 {
+		t.Errorf("warm containers: got %d, want 4", n)
 	}
 	for i := range 3 { // through each control node
 		if got := c.Run(t, i, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("exit 4")}); got.Warm != "hit" || harness.CodeOf(got) != "4" {
@@ -100,7 +100,7 @@ func TestPrewarmRequestsStartContainers(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Containers that recent tasks have caused remain, as without a prewarm request.
-	harness.Within(t, 60*time.Second, "there are fewer warm containers", func() bool { return len(c.parked(t)) < 4 })
+	harness.Within(t, 60*time.Second, "there are fewer warm containers", func() bool { return len(c.warmContainers(t)) < 4 })
 }
 
 // TestThirdTaskIsWarm also kills the agent: its warm containers are removed after it
@@ -114,23 +114,23 @@ func TestThirdTaskIsWarm(t *testing.T) {
 			t.Errorf("first: got %s, code %s", got.Warm, harness.CodeOf(got))
 		}
 	}
-	harness.Within(t, 30*time.Second, "there are two warm containers", func() bool { return len(c.parked(t)) == 2 && c.InUse(t) == 0 })
-	before := fmt.Sprint(c.parked(t))
+	harness.Within(t, 30*time.Second, "there are two warm containers", func() bool { return len(c.warmContainers(t)) == 2 && c.InUse(t) == 0 })
+	before := fmt.Sprint(c.warmContainers(t))
 	time.Sleep(time.Second) // it may have been listed a moment before it was ready
 	if got := c.Run(t, 0, req); got.Warm != "hit" || harness.CodeOf(got) != "4" {
 		t.Errorf("third: got %s, code %s", got.Warm, harness.CodeOf(got))
 	}
 	harness.Within(t, 30*time.Second, "there is another warm container", func() bool {
-		return slices.ContainsFunc(c.parked(t), func(id string) bool { return !strings.Contains(before, id) })
+		return slices.ContainsFunc(c.warmContainers(t), func(id string) bool { return !strings.Contains(before, id) })
 	})
-	left := fmt.Sprint(c.parked(t))
+	left := fmt.Sprint(c.warmContainers(t))
 	agent := c.Agents()[0]
 	if err := syscall.Kill(agent.PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	c.Restart(t, agent)
 	harness.Within(t, 40*time.Second, "the warm containers are gone", func() bool {
-		for _, id := range c.parked(t) {
+		for _, id := range c.warmContainers(t) {
 			if strings.Contains(left, id) {
 				return false
 			}

@@ -241,20 +241,20 @@ const mostOpen = 4096
 func (c *caller) open(ctx context.Context, perSec float64, span time.Duration) ([]float64, error) {
 	total := int(perSec * span.Seconds())
 	took, failed := make([]float64, total), make([]error, total)
-	room := make(chan struct{}, mostOpen)
+	slots := make(chan struct{}, mostOpen)
 	began := time.Now()
 	var all sync.WaitGroup
 	for i := range total {
 		due := began.Add(time.Duration(float64(i) / perSec * float64(time.Second)))
 		time.Sleep(time.Until(due))
 		select {
-		case room <- struct{}{}:
+		case slots <- struct{}{}:
 		default:
 			all.Wait()
 			return nil, fmt.Errorf("%d tasks are in flight: the service is too slow for %.0f tasks per second", mostOpen, perSec)
 		}
 		all.Go(func() {
-			defer func() { <-room }()
+			defer func() { <-slots }()
 			failed[i] = c.one(ctx)
 			took[i] = millis(due)
 		})

@@ -45,17 +45,17 @@ func measureDirect(ctx context.Context, o options, rep *report, engine *client.C
 }
 
 // lookDirect is look for containers that were started directly.
-func (c *cluster) lookDirect() (parked map[string]bool, others int, err error) {
+func (c *cluster) lookDirect() (warm map[string]bool, others int, err error) {
 	dirs, err := docker.DirectContainers(*c.direct, c.Cluster, "*")
-	parked = map[string]bool{}
+	warm = map[string]bool{}
 	for _, dir := range dirs {
-		if _, err := os.Stat(filepath.Join(dir, "pid")); err == nil && strings.HasPrefix(filepath.Base(dir), "parked-") {
-			parked[dir] = true
+		if _, err := os.Stat(filepath.Join(dir, "pid")); err == nil && strings.HasPrefix(filepath.Base(dir), "warm-") {
+			warm[dir] = true
 		} else {
 			others++
 		}
 	}
-	return parked, others, err
+	return warm, others, err
 }
 
 // leftDirect returns an error if the machine has more mounts, cgroups, processes or files of containers than

@@ -99,8 +99,8 @@ func (c *cluster) removed(ctx context.Context) func() {
 		ctx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
 		for {
-			parked, others, err := c.look(ctx)
-			if err == nil && len(parked)+others == 0 || ctx.Err() != nil {
+			warm, others, err := c.look(ctx)
+			if err == nil && len(warm)+others == 0 || ctx.Err() != nil {
 				return
 			}
 			time.Sleep(20 * time.Millisecond)

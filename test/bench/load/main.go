@@ -46,12 +46,12 @@ type options struct {
 
 	burstImage, burstCommand string
 
-	doorRounds, doorRequests int            // of each attack, with and without it
-	attacks                  *regexp.Regexp // selects the attacks
+	attackRounds, attackRequests int            // of each attack, with and without it
+	attacks                      *regexp.Regexp // selects the attacks
 }
 
 // parts are the parts in the order in which they run.
-var parts = []string{"single", "parked", "throughput", "operations", "idle", "swarm", "nomad", "direct", "burst", "controlplane", "overload", "needs", "door"}
+var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "burst", "controlplane", "overload", "needs", "unauthenticated"}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -76,7 +76,7 @@ func main() {
 }
 
 func parse(args []string) (options, error) {
-	o := options{inFlight: []int{1, 64, 512}, warmups: 5, repeats: 3, warmup: 5 * time.Second, span: 8 * time.Second, batch: 120, doorRounds: 5, doorRequests: 1000}
+	o := options{inFlight: []int{1, 64, 512}, warmups: 5, repeats: 3, warmup: 5 * time.Second, span: 8 * time.Second, batch: 120, attackRounds: 5, attackRequests: 1000}
 	f := flag.NewFlagSet("load", flag.ExitOnError)
 	only := f.String("only", "", "`PARTS` to run, of "+strings.Join(parts, ",")+"; all by default")
 	quick := f.Bool("quick", false, "fewer rounds and repeats: about 12 minutes for all parts")
@@ -96,7 +96,7 @@ func parse(args []string) (options, error) {
 	_ = f.Parse(args) // it exits on errors
 	if *quick {
 		o.rounds, o.warmups, o.idleFor, o.repeats, o.warmup, o.span, o.batch = 15, 2, 5*time.Second, 2, 3*time.Second, 3*time.Second, 40
-		o.doorRounds = 3
+		o.attackRounds = 3
 	}
 	bin, err := filepath.Abs(o.bin) // processes have their own working directories
 	if err != nil {

@@ -25,14 +25,14 @@ type origin struct {
 // report is the results of a run.
 type report struct {
 	origin
-	Rows         []row         `json:"rows,omitempty"`
-	Parked       *parked       `json:"parked,omitempty"`
-	Throughput   []throughput  `json:"throughput,omitempty"`
-	Idle         []idle        `json:"idle,omitempty"`
-	ControlPlane *controlPlane `json:"control_plane,omitempty"`
-	Overload     []overload    `json:"overload,omitempty"`
-	Needs        *needs        `json:"needs,omitempty"`
-	Door         *door         `json:"door,omitempty"`
+	Rows            []row            `json:"rows,omitempty"`
+	WarmCost        *warmCost        `json:"warmcost,omitempty"`
+	Throughput      []throughput     `json:"throughput,omitempty"`
+	Idle            []idle           `json:"idle,omitempty"`
+	ControlPlane    *controlPlane    `json:"control_plane,omitempty"`
+	Overload        []overload       `json:"overload,omitempty"`
+	Needs           *needs           `json:"needs,omitempty"`
+	Unauthenticated *unauthenticated `json:"unauthenticated,omitempty"`
 	// Operations are the latencies of each operation of the API, by method and path, as
 	// in openapi.yaml.
 	Operations map[string]latency `json:"operations,omitempty"`
@@ -109,8 +109,8 @@ func (r *report) replace(part string, by *report) {
 	switch part {
 	case "single":
 		r.Rows = slices.Clone(by.Rows)
-	case "parked":
-		r.Parked = by.Parked
+	case "warmcost":
+		r.WarmCost = by.WarmCost
 	case "swarm", "nomad": // additional rows in the table of single
 		r.Rows = append(slices.DeleteFunc(r.Rows, func(old row) bool {
 			return slices.ContainsFunc(by.Rows, func(now row) bool { return now.Name == old.Name })
@@ -131,8 +131,8 @@ func (r *report) replace(part string, by *report) {
 		r.Overload = by.Overload
 	case "needs":
 		r.Needs = by.Needs
-	case "door":
-		r.Door = by.Door
+	case "unauthenticated":
+		r.Unauthenticated = by.Unauthenticated
 	}
 }
 
@@ -142,8 +142,8 @@ func (r *report) text() string {
 	if len(r.Rows) > 0 {
 		printRows(w, r.Rows)
 	}
-	if r.Parked != nil {
-		r.Parked.print(w)
+	if r.WarmCost != nil {
+		r.WarmCost.print(w)
 	}
 	if len(r.Throughput) > 0 {
 		printThroughput(w, r.Throughput)
@@ -170,8 +170,8 @@ func (r *report) text() string {
 	if r.Needs != nil {
 		r.Needs.print(w)
 	}
-	if r.Door != nil {
-		r.Door.print(w)
+	if r.Unauthenticated != nil {
+		r.Unauthenticated.print(w)
 	}
 	for _, note := range r.Notes {
 		fmt.Fprintln(w, note)

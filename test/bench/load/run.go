@@ -45,14 +45,14 @@ func run(ctx context.Context, o options) error {
 		}
 		rep.Needs = found
 	}
-	if o.wants("door") {
-		found, err := measureDoor(ctx, o)
+	if o.wants("unauthenticated") {
+		found, err := measureUnauthenticated(ctx, o)
 		if err != nil {
-			return fmt.Errorf("the door: %w", err)
+			return fmt.Errorf("unauthenticated clients: %w", err)
 		}
-		rep.Door = found
+		rep.Unauthenticated = found
 	}
-	if slices.ContainsFunc([]string{"single", "parked", "throughput", "operations", "idle", "swarm", "nomad", "direct", "burst"}, o.wants) {
+	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "burst"}, o.wants) {
 		if err := withEngine(ctx, o, rep); err != nil {
 			return err
 		}
@@ -83,9 +83,9 @@ func withEngine(ctx context.Context, o options, rep *report) error {
 			return err
 		}
 	}
-	if o.wants("parked") {
-		if err := measureParked(ctx, o, rep, engine); err != nil {
-			return fmt.Errorf("parked containers: %w", err)
+	if o.wants("warmcost") {
+		if err := measureWarmCost(ctx, o, rep, engine); err != nil {
+			return fmt.Errorf("warm containers: %w", err)
 		}
 	}
 	if o.wants("swarm") {

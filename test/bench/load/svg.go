@@ -10,7 +10,7 @@ import (
 
 const (
 	plotWidth, labelWidth, barHeight = 760, 290, 18
-	barRoom                          = plotWidth - labelWidth - 90
+	barWidth                         = plotWidth - labelWidth - 90
 )
 
 // plot draws the report as bars: durations of single tasks, and containers and tasks per
@@ -85,7 +85,7 @@ func (p *plot) chart(title string, bars []bar) {
 		if strings.HasPrefix(b.label, "ECS") || strings.HasSuffix(title, "tasks a second") {
 			fill = "#2f6fde"
 		}
-		width := max(1, b.value/max(most, 1e-9)*barRoom)
+		width := max(1, b.value/max(most, 1e-9)*barWidth)
 		fmt.Fprintf(&p.body, "<rect x=\"%d\" y=\"%d\" width=\"%.1f\" height=\"%d\" fill=\"%s\"/>\n", labelWidth, p.y, width, barHeight-4, fill)
 		p.y += barHeight - 7
 		p.line(10, "black", 12, b.label)

@@ -88,16 +88,16 @@ func (v *visitor) times(ctx context.Context, count int) ([]float64, error) {
 func (v *visitor) under(ctx context.Context, p planned, o options, node devcluster.Node) (siege, error) {
 	s := siege{Name: p.name}
 	var quiet, attacked []float64
-	before, err := v.times(ctx, o.doorRequests)
+	before, err := v.times(ctx, o.attackRequests)
 	if err != nil {
 		return s, err
 	}
-	for round := range o.doorRounds {
+	for round := range o.attackRounds {
 		meanwhile, err := v.attacked(ctx, p.from(round), o, node, &s)
 		if err != nil {
 			return s, err
 		}
-		after, err := v.times(ctx, o.doorRequests)
+		after, err := v.times(ctx, o.attackRequests)
 		if err != nil {
 			return s, err
 		}
@@ -129,7 +129,7 @@ func (v *visitor) attacked(ctx context.Context, cfg attack.Config, o options, no
 	profiled := make(chan error, 1)
 	go func() { profiled <- o.profileAttack(ctx, s.Name, node) }()
 	cpu, theirs, began := cpuSeconds(pid), cpuSeconds(of), time.Now()
-	times, err := v.times(ctx, o.doorRequests)
+	times, err := v.times(ctx, o.attackRequests)
 	took := time.Since(began).Seconds()
 	s.CPUPercent, s.StrangersPercent = 100*(cpuSeconds(pid)-cpu)/took, 100*(cpuSeconds(of)-theirs)/took
 	done, ended := attacker.end()

@@ -73,7 +73,7 @@ func (c *cluster) filled(ctx context.Context, within time.Duration) error {
 
 // look returns the warm containers, including those that have already run a task and are
 // not removed yet, and the number of other containers.
-func (c *cluster) look(ctx context.Context) (parked map[string]bool, others int, err error) {
+func (c *cluster) look(ctx context.Context) (warm map[string]bool, others int, err error) {
 	if c.direct != nil {
 		return c.lookDirect()
 	}
@@ -81,15 +81,15 @@ func (c *cluster) look(ctx context.Context) (parked map[string]bool, others int,
 	if err != nil {
 		return nil, 0, fmt.Errorf("list warm containers: %w", err)
 	}
-	parked = map[string]bool{}
+	warm = map[string]bool{}
 	for _, found := range list {
 		if found.Labels["ecs.parked"] != "" && found.State == container.StateRunning {
-			parked[found.ID] = true
+			warm[found.ID] = true
 		} else {
 			others++
 		}
 	}
-	return parked, others, nil
+	return warm, others, nil
 }
 
 // warmWays returns the ways that find a warm container each time.

@@ -57,7 +57,7 @@ func (c *cluster) apply(commands ...state.Command) ([]state.Outcome, time.Durati
 }
 
 // Run places the tasks of a number of owners, which all wait at the start, on nodes of
-// different sizes in three zones. Placed tasks finish a moment later, so that there is room for all.
+// different sizes in three zones. Placed tasks finish a moment later, so that there is capacity for all.
 func Run(nodes, tasks, owners int) (Result, error) {
 	c := &cluster{store: state.NewStore(state.Limits{MaxPending: tasks}), now: time.Unix(1_700_000_000, 0)}
 	if err := c.fill(nodes, tasks, owners); err != nil {

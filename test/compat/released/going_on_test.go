@@ -134,7 +134,7 @@ func (c *revived) checkOutput(ctx context.Context, t *testing.T) {
 
 // checkUnfinished waits until the unfinished tasks of the killed cluster have changed:
 // those that were running were lost, and run again if they may; those that were waiting
-// run if there is room. Then it cancels all of them but those for checkWaiting.
+// run if there is capacity. Then it cancels all of them but those for checkWaiting.
 func (c *revived) checkUnfinished(ctx context.Context, t *testing.T) {
 	t.Helper()
 	want := make(map[string]string) // outcomes by task

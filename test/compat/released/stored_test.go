@@ -66,7 +66,7 @@ func (r release) checkSnapshot(t *testing.T, file []byte, dir string) {
 	if err := store.Snapshot().Archive(&again, term); err != nil {
 		t.Fatal(err)
 	}
-	// Until the cluster switches to newer rules, control nodes of the released
+	// Until the cluster switches to a newer log version, control nodes of the released
 	// version must be able to read what this version writes.
 	if !bytes.Equal(again.Bytes(), file) {
 		t.Errorf("written again the snapshot is different: got %d bytes, want the same %d", again.Len(), len(file))
@@ -97,7 +97,7 @@ func (r release) checkBackup(t *testing.T, dir string) {
 func (r release) checkRecord(t *testing.T, sn *state.Snapshot, dir string) {
 	t.Helper()
 	if sn.LogVersion() != r.LogVersion {
-		t.Errorf("got rules %d, want %d", sn.LogVersion(), r.LogVersion)
+		t.Errorf("got log version %d, want %d", sn.LogVersion(), r.LogVersion)
 	}
 	for _, fault := range lost("", readJSON[any](t, r, "record.json"), asJSON(t, map[string]any{
 		"keys": slices.Collect(sn.Keys()), "tokens": slices.Collect(sn.Tokens()),

@@ -45,7 +45,7 @@ func (b *builder) today(ctx context.Context) (programs, error) {
 	return b.build(ctx, "../../..", "today", version.Log)
 }
 
-// next builds them as a version with newer rules.
+// next builds them as a version with a newer log version.
 func (b *builder) next(ctx context.Context) (programs, error) {
 	return b.build(ctx, "../../..", "next", version.Log+1, "-tags", "ecs_next_log_version")
 }

@@ -42,12 +42,12 @@ func TestUpgrade(t *testing.T) {
 		}
 	})
 	if *everything {
-		t.Run("to the next rules", upgradeToTheNextLogVersion)
+		t.Run("to the next log version", upgradeToTheNextLogVersion)
 	}
 }
 
 // upgradeToTheNextLogVersion upgrades a cluster of the current programs to an artificial
-// version with newer rules.
+// version with a newer log version.
 func upgradeToTheNextLogVersion(t *testing.T) {
 	today, err := builds.today(life)
 	if err != nil {
@@ -170,7 +170,7 @@ func (c *cluster) finalize(t *testing.T, p programs) {
 	})
 }
 
-// tooOld matches the error for rules or a snapshot that a version does not know.
+// tooOld matches the error for a log version or a snapshot that a version does not know.
 var tooOld = regexp.MustCompile(`this version (\(\S+\) )?(knows those up to|supports only rules up to|reads|reads formats up to) \d`)
 
 // oldNodeEnds starts the old version on a control node of a cluster that can't go back:
@@ -194,7 +194,7 @@ func (c *cluster) oldNodeEnds(t *testing.T, old, fresh programs) {
 	select {
 	case <-n.daemon.ended:
 	case <-ctx.Done():
-		t.Errorf("%s runs with version %s, which does not know the rules in use", n.Name, old.version)
+		t.Errorf("%s runs with version %s, which does not know the log version in use", n.Name, old.version)
 	}
 	said, err := os.ReadFile(log)
 	if err != nil {

@@ -240,7 +240,7 @@ func (c *conn) tryWrite(b []byte) (int, *wake, error) {
 	if n == len(b) {
 		return n, nil, nil
 	}
-	// Wait until there is room or the other end closes.
+	// Wait until there is space or the other end closes.
 	return n, &wake{c.out.changed.wait(), c.in.changed.wait(), earlier(again, c.writeBefore)}, nil
 }
 

@@ -1,5 +1,5 @@
 // Command gce shows the whole life of a cluster on Google Compute Engine, without Google: the
-// APIs are a stand-in on this machine, whose instances are machines in containers.
+// APIs are a fake on this machine, whose instances are machines in containers.
 package main
 
 import (

@@ -32,7 +32,7 @@ const (
 )
 
 // stage is all that a person has who makes a cluster on Google Cloud: packages, ecsctl, a
-// deployment.json, and a project, which is a stand-in here.
+// deployment.json, and a project, which is a fake here.
 type stage struct {
 	root  string    // of the source code
 	out   io.Writer // for people
@@ -43,7 +43,7 @@ type stage struct {
 	env   []string // of ecsctl: what `ecsctl dep create` has printed to export
 }
 
-// newStage builds the packages and prepares the stand-in. end has to be called, unless there is
+// newStage builds the packages and prepares the fake. end has to be called, unless there is
 // an error.
 func newStage(ctx context.Context, root string, out io.Writer) (s *stage, err error) {
 	s = &stage{root: root, out: out, began: time.Now()}

@@ -1,5 +1,5 @@
 // Command table prints the cost of a placement on 100, 1,000 and 10,000 nodes, and that of
-// using a queue whose tasks find no room.
+// using a queue whose tasks find no capacity.
 package main
 
 import (

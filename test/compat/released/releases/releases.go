@@ -7,7 +7,7 @@ import "testing"
 // Release is a version that all later ones stay compatible with.
 type Release struct {
 	Commit     string // also the name of its folder in test/compat/released/testdata
-	LogVersion uint32 // the newest rules that it knows
+	LogVersion uint32 // the newest log version that it knows
 	// Lacks are the files of later releases' folders that it could not write yet.
 	Lacks []string
 }

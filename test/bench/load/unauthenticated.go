@@ -26,9 +26,9 @@ import (
 // for the service.
 const attackCommand = "attack"
 
-// door is the effect of unauthenticated clients on others: the latency of a small request
+// unauthenticated is the effect of unauthenticated clients on others: the latency of a small request
 // with a valid key, without other requests and during each attack.
-type door struct {
+type unauthenticated struct {
 	// Remembered is how long it takes to check a key and secret that were valid before,
 	// in microseconds, with 1,000 stored keys.
 	Remembered checked `json:"remembered_us"`
@@ -78,8 +78,8 @@ const distributedSources = 250
 // validKeyRequest is the measured request. Apart from authentication it does nothing.
 const validKeyRequest = "GET /v1.1/_noop HTTP/1.1\r\nHost: ecs\r\nAuthorization: Basic %s\r\n\r\n"
 
-// measureDoor measures one control node with the limits of a deployment.
-func measureDoor(ctx context.Context, o options) (*door, error) {
+// measureUnauthenticated measures one control node with the limits of a deployment.
+func measureUnauthenticated(ctx context.Context, o options) (*unauthenticated, error) {
 	dir, err := os.MkdirTemp("", "ecs-bench-")
 	if err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func measureDoor(ctx context.Context, o options) (*door, error) {
 			warn("end the control node: %v", err)
 		}
 	}()
-	d := &door{Requests: o.doorRequests}
+	d := &unauthenticated{Requests: o.attackRequests}
 	if d.Remembered, err = measureRemembered(); err != nil {
 		return nil, err
 	}
@@ -104,7 +104,7 @@ func measureDoor(ctx context.Context, o options) (*door, error) {
 		return nil, err
 	}
 	defer visitor.conn.Close()
-	if _, err := visitor.times(ctx, o.doorRequests); err != nil { // for warming up
+	if _, err := visitor.times(ctx, o.attackRequests); err != nil { // for warming up
 		return nil, err
 	}
 	for _, s := range sieges(status.Nodes[0].HTTP, visitor) {
@@ -203,7 +203,7 @@ func measureRemembered() (checked, error) {
 	return checked{at(took, 0.5), at(took, 0.99)}, nil
 }
 
-func (d *door) print(w *strings.Builder) {
+func (d *unauthenticated) print(w *strings.Builder) {
 	fmt.Fprintf(w, "a request with a valid key, quiet and under attack; milliseconds, rounds of %d\n\n", d.Requests)
 	t := newTable(w, "", "quiet p50", "p99", "attacked p50", "p99", "p99 ratio", "a second", "CPU %", "theirs")
 	for _, s := range d.Attacks {

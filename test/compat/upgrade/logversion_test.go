@@ -13,14 +13,14 @@ import (
 	"ecs/proto/api"
 )
 
-// newMember is a member of a task that the log may hold only from some rules on.
+// newMember is a member of a task that the log may hold only from some log version on.
 type newMember struct {
 	name       string
 	logVersion uint32
 	request    api.TaskRequest // its program prints name
 }
 
-// membersSince returns the members that rules up to the given ones don't have.
+// membersSince returns the members that log versions up to the given one don't have.
 func membersSince(t *testing.T, logVersion uint32) (later []newMember) {
 	t.Helper()
 	var files bytes.Buffer

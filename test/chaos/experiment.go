@@ -24,15 +24,15 @@ const (
 	leftWithin  = time.Minute
 )
 
-// trial is one run, from a cluster that has not been started to its history.
-type trial struct {
+// experiment is one run, from a cluster that has not been started to its history.
+type experiment struct {
 	options
 	c      *cluster
 	engine *client.Client
 	began  time.Time
 }
 
-func (r *trial) say(format string, args ...any) {
+func (r *experiment) say(format string, args ...any) {
 	fmt.Printf("%6.1fs  "+format+"\n", append([]any{time.Since(r.began).Seconds()}, args...)...)
 }
 
@@ -40,7 +40,7 @@ func (r *trial) say(format string, args ...any) {
 // tasks have finished and collects the state of all nodes. If it returns a history and an
 // error, something could not be done or recorded, but the history is valid. Without a
 // history the run was interrupted and there is nothing to check.
-func (r *trial) history(ctx context.Context, closeAll func() error) (*check.History, error) {
+func (r *experiment) history(ctx context.Context, closeAll func() error) (*check.History, error) {
 	r.began = time.Now()
 	fmt.Printf("seed %d, faults for %s, in %s\n", r.seed, r.last, r.c.dir)
 	for _, n := range r.c.nodes {
@@ -136,7 +136,7 @@ func (r *trial) history(ctx context.Context, closeAll func() error) (*check.Hist
 
 // enough returns a function that reports whether the faults may end: when their time is
 // over and there were enough of them and enough work, or when that takes too long.
-func (r *trial) enough(m *nemesis, w *workload) (over func() bool) {
+func (r *experiment) enough(m *nemesis, w *workload) (over func() bool) {
 	began := time.Now()
 	return func() bool {
 		took := time.Since(began)
@@ -146,7 +146,7 @@ func (r *trial) enough(m *nemesis, w *workload) (over func() bool) {
 
 // settle waits until every control node has the result of every task and gossip is
 // complete. If that fails, the checks report it.
-func (r *trial) settle(ctx context.Context, h *check.History) {
+func (r *experiment) settle(ctx context.Context, h *check.History) {
 	within, cancel := context.WithTimeout(ctx, check.SettleWithin(h.Tasks))
 	defer cancel()
 	err := until(within, "every task ended, on every control node", func() bool {
@@ -221,7 +221,7 @@ func everything(ctx context.Context, c *api.Client) (records []check.Record, ope
 }
 
 // left waits until nothing of the tasks is left, and records what is.
-func (r *trial) left(ctx context.Context, h *check.History, seen witnesses) error {
+func (r *experiment) left(ctx context.Context, h *check.History, seen witnesses) error {
 	within, cancel := context.WithTimeout(ctx, leftWithin)
 	defer cancel()
 	var failed error
@@ -242,7 +242,7 @@ func (r *trial) left(ctx context.Context, h *check.History, seen witnesses) erro
 }
 
 // programs lists the running processes of tasks.
-func (r *trial) programs() (names []string) {
+func (r *experiment) programs() (names []string) {
 	lines, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is valid
 	for _, name := range lines {
 		if line, err := os.ReadFile(name); err == nil && strings.Contains(string(line), "\x00"+programCommand+"\x00"+r.c.dir) {
@@ -253,7 +253,7 @@ func (r *trial) programs() (names []string) {
 }
 
 // sizes counts the resources of the processes.
-func (r *trial) sizes() map[string]int {
+func (r *experiment) sizes() map[string]int {
 	sizes := make(map[string]int)
 	for _, n := range r.c.nodes {
 		for _, what := range []string{"fd", "task"} {
@@ -265,7 +265,7 @@ func (r *trial) sizes() map[string]int {
 	return sizes
 }
 
-func (r *trial) lives(h *check.History, seen witnesses) (err error) {
+func (r *experiment) lives(h *check.History, seen witnesses) (err error) {
 	if h.Lives, err = processLives(r.c.witness); err != nil {
 		return err
 	}
@@ -276,7 +276,7 @@ func (r *trial) lives(h *check.History, seen witnesses) (err error) {
 
 // hashes rebuilds the state from each control node's disk, from its newest snapshot and
 // the log after it, up to the last index that all of them have.
-func (r *trial) hashes(h *check.History) error {
+func (r *experiment) hashes(h *check.History) error {
 	common := ^uint64(0)
 	for _, n := range r.c.controls() {
 		_, last, err := replica.Replay(raftDir(n), 0)
@@ -302,7 +302,7 @@ func (r *trial) hashes(h *check.History) error {
 }
 
 // summary prints how much was done.
-func (r *trial) summary(h *check.History) {
+func (r *experiment) summary(h *check.History) {
 	results, kinds, outcomes := make(map[string]int), make(map[string]int), make(map[string]int)
 	for _, op := range h.Ops {
 		results[op.Kind+" "+op.Result]++

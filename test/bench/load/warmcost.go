@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// parkedTogether is the number of warm containers that are measured on one agent.
-	parkedTogether = 50
-	// parkedWithin is how long it may take to start them, one after the other.
-	parkedWithin = 4 * time.Minute
+	// warmTogether is the number of warm containers that are measured on one agent.
+	warmTogether = 50
+	// warmWithin is how long it may take to start them, one after the other.
+	warmWithin = 4 * time.Minute
 )
 
-// parked is the cost of warm containers and of the agent with them. Memory is the average
+// warmCost is the cost of warm containers and of the agent with them. Memory is the average
 // of one container; CPU is the sum of all, in percent of a core.
-type parked struct {
+type warmCost struct {
 	Containers int `json:"containers"`
 	// InitMiB is the proportional set size of both processes in the container, ShimMiB
 	// that of the engine's shim process.
@@ -48,15 +48,15 @@ type keeper struct {
 	CPUPercent  float64 `json:"cpu_percent"` // of a core
 }
 
-// measureParked lets one agent start the requested number of warm containers and measures
+// measureWarmCost lets one agent start the requested number of warm containers and measures
 // them while there are no tasks.
-func measureParked(ctx context.Context, o options, rep *report, engine *client.Client) error {
+func measureWarmCost(ctx context.Context, o options, rep *report, engine *client.Client) error {
 	dir, err := os.MkdirTemp("", "ecs-bench-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	c, err := up(ctx, dir, engine, devcluster.Options{HTTPPort: o.port, Binaries: o.bin, Agents: 1, WarmCount: parkedTogether})
+	c, err := up(ctx, dir, engine, devcluster.Options{HTTPPort: o.port, Binaries: o.bin, Agents: 1, WarmCount: warmTogether})
 	if err != nil {
 		return err
 	}
@@ -70,20 +70,20 @@ func measureParked(ctx context.Context, o options, rep *report, engine *client.C
 		return err
 	}
 	before := engineMiB()
-	if _, err := calls.Warm(ctx, images.Busybox, parkedTogether); err != nil {
+	if _, err := calls.Warm(ctx, images.Busybox, warmTogether); err != nil {
 		return fmt.Errorf("request warm containers: %w", err)
 	}
-	c.pool.size = parkedTogether
-	if err := c.filled(ctx, parkedWithin); err != nil {
+	c.pool.size = warmTogether
+	if err := c.filled(ctx, warmWithin); err != nil {
 		return err
 	}
-	rep.Parked, err = c.watchParked(ctx, before, o.idleFor)
+	rep.WarmCost, err = c.watchWarmCost(ctx, before, o.idleFor)
 	return err
 }
 
-// watchParked measures all warm containers.
-func (c *cluster) watchParked(ctx context.Context, before float64, d time.Duration) (*parked, error) {
-	p := &parked{Containers: len(c.pool.seen)}
+// watchWarmCost measures all warm containers.
+func (c *cluster) watchWarmCost(ctx context.Context, before float64, d time.Duration) (*warmCost, error) {
+	p := &warmCost{Containers: len(c.pool.seen)}
 	share := 1 / float64(p.Containers)
 	var insides, shims []int
 	for id := range c.pool.seen {
@@ -139,9 +139,9 @@ func (c *cluster) keepers(agent, fence, engine *keeper) map[int]*keeper {
 }
 
 // sumMiB returns the total memory of one container.
-func (p *parked) sumMiB() float64 { return p.InitMiB + p.ShimMiB + p.KernelMiB + p.EngineMiB }
+func (p *warmCost) sumMiB() float64 { return p.InitMiB + p.ShimMiB + p.KernelMiB + p.EngineMiB }
 
-func (p *parked) print(w *strings.Builder) {
+func (p *warmCost) print(w *strings.Builder) {
 	t := newTable(w, "a warm container", "its init MiB", "the engine's shim MiB", "kernel MiB", "engine MiB", "sum MiB")
 	t.row("mean of %d\t%.1f\t%.1f\t%.1f\t%.1f\t%.1f", p.Containers, p.InitMiB, p.ShimMiB, p.KernelMiB, p.EngineMiB, p.sumMiB())
 	t.end()
