@@ -18,20 +18,20 @@ const (
 )
 
 // accounts returns the instances' service accounts and their permissions in the project.
-func (m *Manager) accounts(ctx context.Context) []*resource {
-	return []*resource{m.serviceAccount(ctx, roleControl), m.serviceAccount(ctx, roleAgent), m.permissions(ctx), m.useOfAgents(ctx)}
+func (bp *blueprint) accounts(ctx context.Context) []*resource {
+	return []*resource{bp.serviceAccount(ctx, roleControl), bp.serviceAccount(ctx, roleAgent), bp.permissions(ctx), bp.useOfAgents(ctx)}
 }
 
 func member(email string) string { return "serviceAccount:" + email }
 
-func (m *Manager) serviceAccount(ctx context.Context, role string) *resource {
-	d, accounts := m.d, m.IAM.Projects.ServiceAccounts
+func (bp *blueprint) serviceAccount(ctx context.Context, role string) *resource {
+	d, accounts := bp.d, bp.project.IAM.Projects.ServiceAccounts
 	email, name := d.account(role), d.named(role)
 	path := "projects/" + d.Project + "/serviceAccounts/" + email
 	r := &resource{kind: "service account", name: name}
 	r.look = func(ctx context.Context) (*found, error) {
 		var have *iam.ServiceAccount
-		err := m.request(ctx, "look for "+r.String(), func() (err error) { have, err = accounts.Get(path).Context(ctx).Do(); return err })
+		err := bp.project.request(ctx, "look for "+r.String(), func() (err error) { have, err = accounts.Get(path).Context(ctx).Do(); return err })
 		if missing(err) {
 			return nil, nil
 		}
@@ -41,22 +41,22 @@ func (m *Manager) serviceAccount(ctx context.Context, role string) *resource {
 		return &found{state: have.Email, foreign: have.Description != d.mark()}, nil
 	}
 	r.create = func(ctx context.Context) error {
-		return m.request(ctx, "create "+r.String(), func() error {
+		return bp.project.request(ctx, "create "+r.String(), func() error {
 			_, err := accounts.Create("projects/"+d.Project, &iam.CreateServiceAccountRequest{AccountId: name,
 				ServiceAccount: &iam.ServiceAccount{DisplayName: "ECS " + role + " instances of " + d.Name, Description: d.mark()}}).Context(ctx).Do()
 			return err
 		})
 	}
 	r.remove = func(ctx context.Context) error {
-		return m.request(ctx, "remove "+r.String(), func() error { _, err := accounts.Delete(path).Context(ctx).Do(); return err })
+		return bp.project.request(ctx, "remove "+r.String(), func() error { _, err := accounts.Delete(path).Context(ctx).Do(); return err })
 	}
 	return r
 }
 
 // permissions are the accounts' roles in the project's IAM policy, which also has other
 // members.
-func (m *Manager) permissions(ctx context.Context) *resource {
-	projects, project := m.Projects.Projects, m.d.Project
+func (bp *blueprint) permissions(ctx context.Context) *resource {
+	projects, project := bp.project.Projects.Projects, bp.d.Project
 	var policy *cloudresourcemanager.Policy
 	get := func(ctx context.Context) (err error) {
 		// Version 3 includes conditions, which would be lost otherwise.
@@ -64,7 +64,7 @@ func (m *Manager) permissions(ctx context.Context) *resource {
 			Options: &cloudresourcemanager.GetPolicyOptions{RequestedPolicyVersion: 3}}).Context(ctx).Do()
 		return err
 	}
-	return m.policy("permissions in project", project, []grant{{controlRole, member(m.d.account(roleControl))}, {agentRole, member(m.d.account(roleAgent))}}, access{
+	return bp.policy("permissions in project", project, []grant{{controlRole, member(bp.d.account(roleControl))}, {agentRole, member(bp.d.account(roleAgent))}}, access{
 		get: func(ctx context.Context) ([]binding, error) {
 			err := get(ctx)
 			if err != nil {
@@ -89,11 +89,11 @@ func (m *Manager) permissions(ctx context.Context) *resource {
 }
 
 // useOfAgents lets control instances create instances with the agents' account.
-func (m *Manager) useOfAgents(ctx context.Context) *resource {
-	accounts := m.IAM.Projects.ServiceAccounts
-	path := "projects/" + m.d.Project + "/serviceAccounts/" + m.d.account(roleAgent)
+func (bp *blueprint) useOfAgents(ctx context.Context) *resource {
+	accounts := bp.project.IAM.Projects.ServiceAccounts
+	path := "projects/" + bp.d.Project + "/serviceAccounts/" + bp.d.account(roleAgent)
 	var policy *iam.Policy
-	return m.policy("permission to use account", m.d.named(roleAgent), []grant{{userRole, member(m.d.account(roleControl))}}, access{
+	return bp.policy("permission to use account", bp.d.named(roleAgent), []grant{{userRole, member(bp.d.account(roleControl))}}, access{
 		get: func(ctx context.Context) (all []binding, err error) {
 			if policy, err = accounts.GetIamPolicy(path).OptionsRequestedPolicyVersion(3).Context(ctx).Do(); err != nil {
 				return nil, err

@@ -17,24 +17,24 @@ const (
 // balancer returns the static address and the passthrough load balancer behind it: a
 // forwarding rule for the ports 80 and 443, and a backend service with one instance group
 // in each zone. Only control instances are in the groups.
-func (m *Manager) balancer(ctx context.Context) []*resource {
-	all := []*resource{m.address(ctx), m.healthCheck(ctx)}
+func (bp *blueprint) balancer(ctx context.Context) []*resource {
+	all := []*resource{bp.address(ctx), bp.healthCheck(ctx)}
 	var backends []*compute.Backend
-	for _, zone := range m.d.Zones {
-		group := m.instanceGroup(ctx, zone)
+	for _, zone := range bp.d.Zones {
+		group := bp.instanceGroup(ctx, zone)
 		all = append(all, group)
 		// CONNECTION is the only mode of passthrough load balancers.
-		backends = append(backends, &compute.Backend{BalancingMode: "CONNECTION", Group: m.d.zonal(zone, "instanceGroups", group.name)})
+		backends = append(backends, &compute.Backend{BalancingMode: "CONNECTION", Group: bp.d.zonal(zone, "instanceGroups", group.name)})
 	}
-	return append(all, m.backendService(ctx, backends), m.forwardingRule(ctx))
+	return append(all, bp.backendService(ctx, backends), bp.forwardingRule(ctx))
 }
 
-func (m *Manager) address(ctx context.Context) *resource {
-	d, addresses := m.d, m.Compute.Addresses
+func (bp *blueprint) address(ctx context.Context) *resource {
+	d, addresses := bp.d, bp.project.Compute.Addresses
 	first := &compute.Address{Name: d.Prefix(), Description: d.mark(), AddressType: "EXTERNAL"}
 	want := *first
 	want.Labels = d.labels() // the API's description says that only setLabels sets them
-	return computeResource(m, "address", want.Name, &want, calls[compute.Address]{
+	return computeResource(bp.project, "address", want.Name, &want, calls[compute.Address]{
 		get: addresses.Get(d.Project, d.Region, want.Name).Context(ctx),
 		insert: func(id string) changer {
 			return addresses.Insert(d.Project, d.Region, first).RequestId(id).Context(ctx)
@@ -52,12 +52,12 @@ func (m *Manager) address(ctx context.Context) *resource {
 
 // healthCheck notices within 13 s that a control node fails its check. A node that leaves
 // accepts requests for 20 s after that.
-func (m *Manager) healthCheck(ctx context.Context) *resource {
-	d, checks := m.d, m.Compute.RegionHealthChecks
+func (bp *blueprint) healthCheck(ctx context.Context) *resource {
+	d, checks := bp.d, bp.project.Compute.RegionHealthChecks
 	want := &compute.HealthCheck{Name: d.Prefix(), Description: d.mark(), Type: "HTTP",
 		CheckIntervalSec: 5, TimeoutSec: 3, HealthyThreshold: 2, UnhealthyThreshold: 2,
 		HttpHealthCheck: &compute.HTTPHealthCheck{Port: healthPort, RequestPath: healthPath, PortSpecification: "USE_FIXED_PORT"}}
-	return computeResource(m, "health check", want.Name, want, calls[compute.HealthCheck]{
+	return computeResource(bp.project, "health check", want.Name, want, calls[compute.HealthCheck]{
 		get: checks.Get(d.Project, d.Region, want.Name).Context(ctx),
 		insert: func(id string) changer {
 			return checks.Insert(d.Project, d.Region, want).RequestId(id).Context(ctx)
@@ -73,10 +73,10 @@ func (m *Manager) healthCheck(ctx context.Context) *resource {
 
 // instanceGroup is an unmanaged one, so that Google never chooses which instance is
 // deleted.
-func (m *Manager) instanceGroup(ctx context.Context, zone string) *resource {
-	d, groups := m.d, m.Compute.InstanceGroups
+func (bp *blueprint) instanceGroup(ctx context.Context, zone string) *resource {
+	d, groups := bp.d, bp.project.Compute.InstanceGroups
 	want := &compute.InstanceGroup{Name: d.named(zone), Description: d.mark(), Network: d.global("networks", d.Prefix())}
-	return computeResource(m, "instance group", want.Name, want, calls[compute.InstanceGroup]{
+	return computeResource(bp.project, "instance group", want.Name, want, calls[compute.InstanceGroup]{
 		get: groups.Get(d.Project, zone, want.Name).Context(ctx),
 		insert: func(id string) changer {
 			return groups.Insert(d.Project, zone, want).RequestId(id).Context(ctx)
@@ -87,12 +87,12 @@ func (m *Manager) instanceGroup(ctx context.Context, zone string) *resource {
 	})
 }
 
-func (m *Manager) backendService(ctx context.Context, backends []*compute.Backend) *resource {
-	d, services := m.d, m.Compute.RegionBackendServices
+func (bp *blueprint) backendService(ctx context.Context, backends []*compute.Backend) *resource {
+	d, services := bp.d, bp.project.Compute.RegionBackendServices
 	want := &compute.BackendService{Name: d.Prefix(), Description: d.mark(), Protocol: "TCP", LoadBalancingScheme: "EXTERNAL",
 		HealthChecks: []string{d.regional("healthChecks", d.Prefix())}, Backends: backends,
 		ConnectionDraining: &compute.ConnectionDraining{DrainingTimeoutSec: drainSeconds}}
-	return computeResource(m, "backend service", want.Name, want, calls[compute.BackendService]{
+	return computeResource(bp.project, "backend service", want.Name, want, calls[compute.BackendService]{
 		get: services.Get(d.Project, d.Region, want.Name).Context(ctx),
 		insert: func(id string) changer {
 			return services.Insert(d.Project, d.Region, want).RequestId(id).Context(ctx)
@@ -108,15 +108,15 @@ func (m *Manager) backendService(ctx context.Context, backends []*compute.Backen
 	})
 }
 
-func (m *Manager) forwardingRule(ctx context.Context) *resource {
-	d, rules := m.d, m.Compute.ForwardingRules
+func (bp *blueprint) forwardingRule(ctx context.Context) *resource {
+	d, rules := bp.d, bp.project.Compute.ForwardingRules
 	want := &compute.ForwardingRule{Name: d.Prefix(), Description: d.mark(),
 		IPProtocol: "TCP", LoadBalancingScheme: "EXTERNAL", Ports: publicPorts,
 		BackendService: d.regional("backendServices", d.Prefix())}
 	first := *want
 	first.IPAddress = d.regional("addresses", d.Prefix()) // the API returns the address itself
 	want.Labels = d.labels()
-	return computeResource(m, "forwarding rule", want.Name, want, calls[compute.ForwardingRule]{
+	return computeResource(bp.project, "forwarding rule", want.Name, want, calls[compute.ForwardingRule]{
 		get: rules.Get(d.Project, d.Region, want.Name).Context(ctx),
 		insert: func(id string) changer {
 			return rules.Insert(d.Project, d.Region, &first).RequestId(id).Context(ctx)

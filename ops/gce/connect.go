@@ -16,6 +16,7 @@ import (
 
 	"ecs/internal/gce"
 	"ecs/internal/pki"
+	"ecs/internal/wait"
 )
 
 // controlName is the server name for which every control node answers with a certificate
@@ -97,24 +98,24 @@ func (m *Manager) Endpoint(ctx context.Context) (Endpoint, error) {
 	if len(all) == 0 {
 		return Endpoint{}, fmt.Errorf("the project %s has no cluster %s: create it with `ecsctl dep create %s`", m.d.Project, m.d.Name, m.d.Path)
 	}
-	return Endpoint{}, fmt.Errorf("%w. %s", errNotFormed, m.whereToLook(all))
+	return Endpoint{}, fmt.Errorf("%w. %s", errNotFormed, m.d.whereToLook(all))
 }
 
 var errNotFormed = errors.New("the cluster has not formed yet: no control instance has a certificate")
 
 // whereToLook says where the messages of the first control node are.
-func (m *Manager) whereToLook(all []*Instance) string {
+func (d *Deployment) whereToLook(all []*Instance) string {
 	controls := ofRole(all, roleControl)
 	if len(controls) == 0 {
-		return fmt.Sprintf("It has no control instance: run `ecsctl dep create %s` again", m.d.Path)
+		return fmt.Sprintf("It has no control instance: run `ecsctl dep create %s` again", d.Path)
 	}
 	first := controls[max(0, slices.IndexFunc(controls, func(i *Instance) bool { return i.Founder }))]
-	return "The log of the first one: " + m.logOf(first)
+	return "The log of the first one: " + d.logOf(first)
 }
 
 // logOf returns the command that prints what an instance's start-up script says.
-func (m *Manager) logOf(i *Instance) string {
-	return fmt.Sprintf("gcloud compute instances get-serial-port-output %s --zone %s --project %s", i.Name, i.Zone, m.d.Project)
+func (d *Deployment) logOf(i *Instance) string {
+	return fmt.Sprintf("gcloud compute instances get-serial-port-output %s --zone %s --project %s", i.Name, i.Zone, d.Project)
 }
 
 // AwaitCluster waits until the cluster answers at its public address, and saves the
@@ -138,10 +139,10 @@ func (m *Manager) AwaitCluster(ctx context.Context, within time.Duration) (Endpo
 			last = err
 		}
 		if state != told {
-			m.say("waiting for up to %s until %s", within, state)
+			m.project.say("waiting for up to %s until %s", within, state)
 			told = state
 		}
-		if sleep(ctx, m.lookEvery) != nil {
+		if wait.Sleep(ctx, m.lookEvery) != nil {
 			if context.Cause(ctx) == errTooLong {
 				return Endpoint{}, fmt.Errorf("after %s: %w", within, last)
 			}

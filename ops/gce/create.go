@@ -1,7 +1,6 @@
 package gce
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -10,8 +9,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strings"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/api/compute/v1"
@@ -26,7 +23,7 @@ func (m *Manager) Create(ctx context.Context, p *Packages, dryRun bool) (address
 	if err := m.check(p); err != nil {
 		return "", err
 	}
-	if err := m.begin(ctx); err != nil {
+	if err := m.project.begin(ctx); err != nil {
 		return "", err
 	}
 	all, err := m.Instances(ctx)
@@ -34,14 +31,14 @@ func (m *Manager) Create(ctx context.Context, p *Packages, dryRun bool) (address
 		return "", err
 	}
 	if _, missing := os.Stat(m.d.AuthorityFile()); missing == nil && len(ofRole(all, roleControl)) == 0 {
-		m.say("all control nodes of the earlier cluster %s are gone, and its tasks with them: this creates a new cluster", m.d.Name)
+		m.project.say("all control nodes of the earlier cluster %s are gone, and its tasks with them: this creates a new cluster", m.d.Name)
 	}
 	first, err := m.firstKey(all, dryRun)
 	if err != nil {
 		return "", err
 	}
-	for _, r := range slices.Concat(m.accounts(ctx), m.buckets(ctx), m.network(ctx), m.balancer(ctx)) {
-		if err := m.ensure(ctx, r, dryRun); err != nil {
+	for _, r := range m.blueprint.foundation(ctx) {
+		if err := m.project.ensure(ctx, r, dryRun); err != nil {
 			return "", err
 		}
 	}
@@ -60,7 +57,7 @@ func (m *Manager) check(p *Packages) error {
 	known := len(m.d.Warnings)
 	_, err := m.d.PublicFiles("")
 	for _, w := range m.d.Warnings[known:] {
-		m.say("warning: %s", w)
+		m.project.say("warning: %s", w)
 	}
 	return errors.Join(err, p.fit(m.d))
 }
@@ -80,20 +77,20 @@ func (m *Manager) prepare(ctx context.Context, p *Packages, address string, firs
 		return nil, nil, err
 	}
 	packages := m.d.packagesBucket() + "/" + p.folder
-	control, err = m.template(machine{role: roleControl, packages: packages, firstKey: firstKeyAttribute(first), settings: hashOf(files)})
+	control, err = m.d.template(machine{role: roleControl, packages: packages, firstKey: firstKeyAttribute(first), settings: hashOf(files)})
 	if err != nil {
 		return nil, nil, err
 	}
-	if agent, err = m.template(machine{role: roleAgent, packages: packages}); err != nil {
+	if agent, err = m.d.template(machine{role: roleAgent, packages: packages}); err != nil {
 		return nil, nil, err
 	}
 	if !dryRun {
-		if err := errors.Join(m.upload(ctx, p), m.publish(ctx, files)); err != nil {
+		if err := errors.Join(m.store.upload(ctx, p), m.store.publish(ctx, files)); err != nil {
 			return nil, nil, err
 		}
 	}
 	for _, t := range []*compute.InstanceTemplate{control, agent} {
-		if err := m.ensure(ctx, m.templateResource(ctx, t), dryRun); err != nil {
+		if err := m.project.ensure(ctx, m.blueprint.templateResource(ctx, t), dryRun); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -112,30 +109,11 @@ func hashOf(files map[string][]byte) string {
 
 // Address returns the cluster's public address, or "" if there is none yet.
 func (m *Manager) Address(ctx context.Context) (string, error) {
-	f, err := m.address(ctx).look(ctx)
+	f, err := m.blueprint.address(ctx).look(ctx)
 	if err != nil || f == nil {
 		return "", err
 	}
 	return f.state, nil
-}
-
-// publish copies the certificates and settings of the control nodes into their bucket.
-func (m *Manager) publish(ctx context.Context, files map[string][]byte) error {
-	bucket := m.d.controlBucket()
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		old, err := m.read(ctx, bucket, name)
-		if err != nil {
-			return err
-		}
-		if old != nil && bytes.Equal(old, files[name]) {
-			continue
-		}
-		if err := m.put(ctx, bucket, name, files[name]); err != nil {
-			return err
-		}
-		m.say("wrote %s for the control nodes", name)
-	}
-	return m.empty(ctx, bucket, func(name string) bool { return strings.HasPrefix(name, filesFolder) && files[name] == nil })
 }
 
 // populate creates the instances that are missing, and puts the control instances behind
@@ -147,27 +125,27 @@ func (m *Manager) populate(ctx context.Context, all []*Instance, control, agent 
 	}
 	older := slices.DeleteFunc(slices.Clone(all), func(i *Instance) bool { return i.madeFrom(control) || i.madeFrom(agent) })
 	if len(older) > 0 {
-		m.say("%d of %d machines have other packages or settings than these: `ecsctl dep upgrade %s` replaces them", len(older), len(all), m.d.Path)
+		m.project.say("%d of %d machines have other packages or settings than these: `ecsctl dep upgrade %s` replaces them", len(older), len(all), m.d.Path)
 	}
 	if dryRun {
-		controls, agents := m.missing(all, scale)
+		controls, agents := m.d.missing(all, scale)
 		if controls+agents > 0 {
-			m.say("would create %d instances (%s), %d of them with a control node", controls+agents, m.d.MachineType, controls)
+			m.project.say("would create %d instances (%s), %d of them with a control node", controls+agents, m.d.MachineType, controls)
 		}
 		return nil
 	}
 	if !slices.ContainsFunc(ofRole(present(all), roleControl), func(i *Instance) bool { return i.Founder || i.Authority != "" }) {
 		// It has a fixed name, so that two commands at the same time make only one.
-		c := &crowd{manager: m, present: present(all)}
-		if err := errors.Join(c.add(ctx, control, true), m.settle(ctx)); err != nil {
+		c := &crowd{machines: m.machines, present: present(all)}
+		if err := errors.Join(c.add(ctx, control, true), m.project.settle(ctx)); err != nil {
 			return err
 		}
 		if all, err = m.Instances(ctx); err != nil {
 			return err
 		}
 	}
-	c := &crowd{manager: m, present: present(all)}
-	controls, agents := m.missing(all, scale)
+	c := &crowd{machines: m.machines, present: present(all)}
+	controls, agents := m.d.missing(all, scale)
 	var making errgroup.Group
 	for range controls {
 		making.Go(func() error { return c.add(ctx, control, false) })
@@ -177,7 +155,7 @@ func (m *Manager) populate(ctx context.Context, all []*Instance, control, agent 
 	}
 	err = making.Wait()
 	for _, zone := range m.d.Zones {
-		err = errors.Join(err, m.join(ctx, zone, c.present))
+		err = errors.Join(err, m.machines.join(ctx, zone, c.present))
 	}
 	return err
 }
@@ -188,12 +166,12 @@ func present(all []*Instance) []*Instance {
 }
 
 // missing returns how many instances to create. A running cluster creates agents itself.
-func (m *Manager) missing(all []*Instance, scale Scale) (controls, agents int) {
+func (d *Deployment) missing(all []*Instance, scale Scale) (controls, agents int) {
 	all = present(all)
 	if !slices.ContainsFunc(all, func(i *Instance) bool { return i.Authority != "" }) {
 		agents = max(0, scale.Min-len(ofRole(all, roleAgent)))
 	}
-	return max(0, m.d.ControlNodes-len(ofRole(all, roleControl))), agents
+	return max(0, d.ControlNodes-len(ofRole(all, roleControl))), agents
 }
 
 // firstScale returns the wanted number of agents. It is set when the cluster is created,
@@ -202,7 +180,7 @@ func (m *Manager) firstScale(ctx context.Context, template string, dryRun bool) 
 	agents := m.d.Nodes - m.d.ControlNodes
 	first := Scale{Min: agents, Max: agents, Template: template, Zones: m.d.Zones}
 	if dryRun {
-		if f, err := m.bucket(ctx, m.d.controlBucket()).look(ctx); f == nil {
+		if f, err := m.blueprint.bucket(ctx, m.d.controlBucket()).look(ctx); f == nil {
 			return first, err
 		}
 	}
@@ -217,71 +195,5 @@ func (m *Manager) firstScale(ctx context.Context, template string, dryRun bool) 
 	if dryRun {
 		return first, nil
 	}
-	return first, m.setScale(ctx, first)
-}
-
-// crowd chooses zones for instances that are created at the same time.
-type crowd struct {
-	manager *Manager
-	mu      sync.Mutex
-	present []*Instance
-}
-
-// add creates an instance in the zone with the fewest of its role. If Google has no
-// machine free there, it tries the next one.
-func (c *crowd) add(ctx context.Context, t *compute.InstanceTemplate, founder bool) error {
-	role := t.Properties.Labels[labelRole]
-	place := &Instance{Role: role}
-	var full []string // zones without a free machine
-	var last error
-	for {
-		c.mu.Lock()
-		c.present = slices.DeleteFunc(c.present, func(i *Instance) bool { return i == place })
-		zone := c.manager.zoneFor(role, c.present, full)
-		if zone != "" {
-			place.Zone = zone
-			c.present = append(c.present, place)
-		}
-		c.mu.Unlock()
-		if zone == "" {
-			return last
-		}
-		made, err := c.manager.newInstance(ctx, t, zone, founder)
-		if err == nil {
-			c.mu.Lock()
-			*place = *made
-			c.mu.Unlock()
-			return nil
-		}
-		full, last = append(full, zone), fmt.Errorf("the cluster lacks a machine: %w", err)
-		if !noRoom(err) {
-			full = c.manager.d.Zones // no other zone would help
-		}
-	}
-}
-
-// zoneFor returns the best zone for a new instance: the one with the fewest instances of its
-// role, then with the fewest of all. It returns "" if all are full, and for a control node
-// also if it would have to share a zone because another one is full.
-func (m *Manager) zoneFor(role string, present []*Instance, full []string) string {
-	count := func(zone string) (n int) {
-		for _, i := range present {
-			if i.Zone == zone {
-				n++
-				if i.Role == role {
-					n += maxNodes
-				}
-			}
-		}
-		return n
-	}
-	zones := slices.Clone(m.d.Zones)
-	slices.SortStableFunc(zones, func(a, b string) int { return count(a) - count(b) })
-	least := count(zones[0]) / maxNodes
-	for _, zone := range zones {
-		if !slices.Contains(full, zone) && (role == roleAgent || count(zone)/maxNodes == least) {
-			return zone
-		}
-	}
-	return ""
+	return first, m.store.setScale(ctx, first)
 }

@@ -50,22 +50,22 @@ func taken(err error) bool {
 	return errors.As(err, &fault) && (fault.status == http.StatusConflict || fault.has("alreadyExists", "RESOURCE_ALREADY_EXISTS"))
 }
 
-// passing reports whether the same request may succeed later, without a change by a
+// temporary reports whether the same request may succeed later, without a change by a
 // person: the service is overloaded or has an error, or another change of the resource or
 // of one that it needs has not ended.
-func passing(err error) bool {
+func temporary(err error) bool {
 	fault := new(Fault)
 	if !errors.As(err, &fault) { // no answer, or an incomplete one
 		return !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded)
 	}
-	return fault.status >= 500 && !noRoom(err) || fault.status == http.StatusTooManyRequests || fault.status == http.StatusPreconditionFailed ||
+	return fault.status >= 500 && !outOfCapacity(err) || fault.status == http.StatusTooManyRequests || fault.status == http.StatusPreconditionFailed ||
 		fault.has("rateLimitExceeded", "userRateLimitExceeded", "resourceNotReady", "RESOURCE_NOT_READY",
 			"resourceInUseByAnotherResource", "RESOURCE_IN_USE_BY_ANOTHER_RESOURCE",
 			"INTERNAL_ERROR", "SERVICE_UNAVAILABLE", "RESOURCE_OPERATION_RATE_EXCEEDED", "OPERATION_CANCELED_BY_USER")
 }
 
 // explain turns the error of a request into a Fault. Other errors keep what was tried.
-func (m *Manager) explain(what string, err error) error {
+func (p *project) explain(what string, err error) error {
 	bad := new(googleapi.Error)
 	if !errors.As(err, &bad) {
 		if strings.Contains(err.Error(), "could not find default credentials") {
@@ -87,12 +87,12 @@ func (m *Manager) explain(what string, err error) error {
 			}
 		}
 	}
-	f.Remedy = m.remedy(f)
+	f.Remedy = p.remedy(f)
 	return f
 }
 
 // explainOperation returns the error of an operation that has ended, or nil.
-func (m *Manager) explainOperation(what string, op *compute.Operation) error {
+func (p *project) explainOperation(what string, op *compute.Operation) error {
 	if op.Error == nil || len(op.Error.Errors) == 0 {
 		return nil
 	}
@@ -103,7 +103,7 @@ func (m *Manager) explainOperation(what string, op *compute.Operation) error {
 		reasons = append(reasons, e.Message)
 	}
 	f.Reason = strings.Join(reasons, "; ")
-	f.Remedy = m.remedy(f)
+	f.Remedy = p.remedy(f)
 	return f
 }
 
@@ -122,8 +122,8 @@ var (
 )
 
 // remedy returns what a person can do, or "".
-func (m *Manager) remedy(f *Fault) string {
-	project := m.d.Project
+func (p *project) remedy(f *Fault) string {
+	project := p.d.Project
 	switch {
 	case f.has("accessNotConfigured", "SERVICE_DISABLED"):
 		return fmt.Sprintf("Enable the APIs: gcloud services enable %s --project %s", requiredAPIs, project)

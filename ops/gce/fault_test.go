@@ -23,7 +23,7 @@ func TestErrorsNameResourceReasonAndRemedy(t *testing.T) {
 		"no capacity": {func(c *cloud) { c.SetFull("europe-west1-c", true) }, `, "zones": ["europe-west1-b", "europe-west1-c", "europe-west1-d"]`,
 			[]string{"in europe-west1-c", "set other zones"}},
 		"name taken": {func(c *cloud) {
-			_, err := c.manager(deployment(t, "")).Compute.Networks.Insert("demo-project", &compute.Network{Name: "ecs", ForceSendFields: []string{"AutoCreateSubnetworks"}}).Do()
+			_, err := c.manager(deployment(t, "")).project.Compute.Networks.Insert("demo-project", &compute.Network{Name: "ecs", ForceSendFields: []string{"AutoCreateSubnetworks"}}).Do()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -43,8 +43,8 @@ func TestErrorsNameResourceReasonAndRemedy(t *testing.T) {
 }
 
 // The texts are those of the real API.
-func TestRemediesOfWhatTheStandInDoesNotRefuse(t *testing.T) {
-	m := &Manager{d: &Deployment{Project: "demo-project"}}
+func TestRemediesOfWhatTheFakeDoesNotRefuse(t *testing.T) {
+	m := New(nil, &Deployment{Project: "demo-project"}, nil)
 	for want, err := range map[string]*googleapi.Error{
 		"gcloud services enable compute.googleapis.com": {Code: http.StatusForbidden, Errors: []googleapi.ErrorItem{{Reason: "accessNotConfigured"}},
 			Message: "Compute Engine API has not been used in project 1 before or it is disabled."},
@@ -52,7 +52,7 @@ func TestRemediesOfWhatTheStandInDoesNotRefuse(t *testing.T) {
 			Message: "The user does not have access to service account 'x@y.iam.gserviceaccount.com'. Required 'iam.serviceAccounts.actAs' permission"},
 		"gcloud auth application-default login": {Code: http.StatusUnauthorized, Message: "Request had invalid authentication credentials."},
 	} {
-		if got := m.explain("create it", err); !strings.Contains(got.Error(), want) || !strings.Contains(got.Error(), "create it: "+strings.TrimSuffix(err.Message, ".")) {
+		if got := m.project.explain("create it", err); !strings.Contains(got.Error(), want) || !strings.Contains(got.Error(), "create it: "+strings.TrimSuffix(err.Message, ".")) {
 			t.Errorf("got %v, want %q", got, want)
 		}
 	}

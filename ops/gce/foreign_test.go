@@ -33,8 +33,8 @@ func TestMachinesOfOthersStay(t *testing.T) {
 		Labels:            map[string]string{labelCluster: d.Name, labelRole: roleAgent},
 		Disks:             []*compute.AttachedDisk{{Boot: true, InitializeParams: &compute.AttachedDiskInitializeParams{SourceImage: d.Image}}},
 		NetworkInterfaces: []*compute.NetworkInterface{{Subnetwork: d.regional("subnetworks", d.named(d.Region))}}}
-	if err := m.change(t.Context(), "create an instance", func(id string) (*compute.Operation, error) {
-		return m.Compute.Instances.Insert(d.Project, zone, own).RequestId(id).Do()
+	if err := m.project.change(t.Context(), "create an instance", func(id string) (*compute.Operation, error) {
+		return m.project.Compute.Instances.Insert(d.Project, zone, own).RequestId(id).Do()
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestMachinesOfOthersStay(t *testing.T) {
 	if err != nil || len(all) != 3 {
 		t.Errorf("got %d instances of the cluster, %v, want 3", len(all), err)
 	}
-	if _, err := m.Compute.Instances.Get(d.Project, zone, own.Name).Do(); err != nil {
+	if _, err := m.project.Compute.Instances.Get(d.Project, zone, own.Name).Do(); err != nil {
 		t.Errorf("the operator's own machine is gone: %v", err)
 	}
 }

@@ -190,7 +190,7 @@ func TestChangedSettingsReachTheBucketAndNothingElseGoes(t *testing.T) {
 	create()
 	m := c.manager(d)
 	for _, name := range []string{"backups/monday", "files/tls.key"} { // the second is of an earlier certificate
-		if err := m.put(t.Context(), d.controlBucket(), name, []byte("x")); err != nil {
+		if err := m.store.put(t.Context(), d.controlBucket(), name, []byte("x")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -199,11 +199,11 @@ func TestChangedSettingsReachTheBucketAndNothingElseGoes(t *testing.T) {
 	if said := c.output(); !strings.Contains(said, "3 of 3 machines have other packages or settings") {
 		t.Errorf("how the machines get the new settings is missing:\n%s", said)
 	}
-	names, err := m.objects(t.Context(), d.controlBucket())
+	names, err := m.store.objects(t.Context(), d.controlBucket())
 	if err != nil || !slices.Equal(names, []string{"backups/monday", scaleFile, settingsFile}) {
 		t.Errorf("got the objects %v, %v", names, err)
 	}
-	if text, err := m.read(t.Context(), d.controlBucket(), settingsFile); err != nil || !strings.Contains(string(text), "api_domain: tasks.example.com") {
+	if text, err := m.store.read(t.Context(), d.controlBucket(), settingsFile); err != nil || !strings.Contains(string(text), "api_domain: tasks.example.com") {
 		t.Errorf("got the settings %s, %v", text, err)
 	}
 }

@@ -2,7 +2,6 @@ package gce
 
 import (
 	"context"
-	"slices"
 	"strings"
 )
 
@@ -15,16 +14,12 @@ type Status struct {
 // Inspect returns the state of everything that the cluster needs. The instances are in
 // Instances.
 func (m *Manager) Inspect(ctx context.Context) (all []Status, err error) {
-	if err := m.begin(ctx); err != nil {
+	if err := m.project.begin(ctx); err != nil {
 		return nil, err
 	}
-	templates, err := m.templates(ctx)
+	resources, err := m.blueprint.all(ctx)
 	if err != nil {
 		return nil, err
-	}
-	resources := slices.Concat(m.accounts(ctx), m.buckets(ctx), m.network(ctx), m.balancer(ctx))
-	for _, t := range templates {
-		resources = append(resources, m.templateResource(ctx, t))
 	}
 	for _, r := range resources {
 		f, err := r.look(ctx)

@@ -40,13 +40,19 @@ func (i *Instance) ends() bool {
 	return slices.Contains([]string{"STOPPING", "PENDING_STOP", "STOPPED", "TERMINATED", "SUSPENDING", "SUSPENDED"}, i.Status)
 }
 
-// Instances returns the machines of the cluster by zone and name. Others may have its label,
+// machines lists, creates and deletes the instances of the cluster.
+type machines struct {
+	project *project
+	d       *Deployment
+}
+
+// list returns the machines of the cluster by zone and name. Others may have its label,
 // because control nodes are found by it (setting join); they have no template of ours, and
 // nobody but their owner may delete them.
-func (m *Manager) Instances(ctx context.Context) (all []*Instance, err error) {
-	err = m.request(ctx, "list the instances", func() error {
+func (ms *machines) list(ctx context.Context) (all []*Instance, err error) {
+	err = ms.project.request(ctx, "list the instances", func() error {
 		all = nil
-		return m.Compute.Instances.AggregatedList(m.d.Project).Filter("labels."+labelCluster+"="+m.d.Name).
+		return ms.project.Compute.Instances.AggregatedList(ms.d.Project).Filter("labels."+labelCluster+"="+ms.d.Name).
 			Pages(ctx, func(page *compute.InstanceAggregatedList) error {
 				for _, scope := range page.Items {
 					for _, i := range scope.Instances {
@@ -80,66 +86,66 @@ func ofRole(all []*Instance, role string) []*Instance {
 }
 
 // newInstance creates an instance of the template. A founder makes the cluster.
-func (m *Manager) newInstance(ctx context.Context, t *compute.InstanceTemplate, zone string, founder bool) (*Instance, error) {
+func (ms *machines) newInstance(ctx context.Context, t *compute.InstanceTemplate, zone string, founder bool) (*Instance, error) {
 	role := t.Properties.Labels[labelRole]
-	name := m.d.named(role + "-" + strings.ToLower(rand.Text()[:6]))
+	name := ms.d.named(role + "-" + strings.ToLower(rand.Text()[:6]))
 	want := &compute.Instance{Name: name}
 	if founder {
-		name = m.d.named(role + "-first")
+		name = ms.d.named(role + "-first")
 		want.Name = name
 		// What the request has replaces the template's, so all attributes are needed.
 		yes := "true"
 		want.Metadata = &compute.Metadata{Items: append(slices.Clone(t.Properties.Metadata.Items), &compute.MetadataItems{Key: attributeFound, Value: &yes})}
 	}
-	err := m.change(ctx, fmt.Sprintf("create instance %s in %s", name, zone), func(id string) (*compute.Operation, error) {
-		return m.Compute.Instances.Insert(m.d.Project, zone, want).
-			SourceInstanceTemplate(m.d.global("instanceTemplates", t.Name)).RequestId(id).Context(ctx).Do()
+	err := ms.project.change(ctx, fmt.Sprintf("create instance %s in %s", name, zone), func(id string) (*compute.Operation, error) {
+		return ms.project.Compute.Instances.Insert(ms.d.Project, zone, want).
+			SourceInstanceTemplate(ms.d.global("instanceTemplates", t.Name)).RequestId(id).Context(ctx).Do()
 	})
 	if err != nil && !taken(err) { // taken: by a repetition after an error that had no effect, or by another founder
 		return nil, err
 	}
-	m.say("created instance %s in %s", name, zone)
+	ms.project.say("created instance %s in %s", name, zone)
 	return &Instance{Name: name, Zone: zone, Role: role, Founder: founder}, nil
 }
 
-// noRoom reports whether Google has no such machine left in a zone.
-func noRoom(err error) bool {
+// outOfCapacity reports whether Google has no such machine left in a zone.
+func outOfCapacity(err error) bool {
 	fault := new(Fault)
 	return errors.As(err, &fault) && fault.has("ZONE_RESOURCE_POOL_EXHAUSTED", "ZONE_RESOURCE_POOL_EXHAUSTED_WITH_DETAILS", "stockout")
 }
 
 // dismiss marks an instance that is to go.
-func (m *Manager) dismiss(ctx context.Context, i *Instance) error {
-	return m.change(ctx, "label instance "+i.Name, func(id string) (*compute.Operation, error) {
-		have, err := m.Compute.Instances.Get(m.d.Project, i.Zone, i.Name).Context(ctx).Do()
+func (ms *machines) dismiss(ctx context.Context, i *Instance) error {
+	return ms.project.change(ctx, "label instance "+i.Name, func(id string) (*compute.Operation, error) {
+		have, err := ms.project.Compute.Instances.Get(ms.d.Project, i.Zone, i.Name).Context(ctx).Do()
 		if err != nil {
 			return nil, err
 		}
 		next := &compute.InstancesSetLabelsRequest{Labels: maps.Clone(have.Labels), LabelFingerprint: have.LabelFingerprint}
 		next.Labels[labelLeaving] = "true"
-		return m.Compute.Instances.SetLabels(m.d.Project, i.Zone, i.Name, next).RequestId(id).Context(ctx).Do()
+		return ms.project.Compute.Instances.SetLabels(ms.d.Project, i.Zone, i.Name, next).RequestId(id).Context(ctx).Do()
 	})
 }
 
 // deleteInstance deletes an instance, and returns without an error if it does not exist.
-func (m *Manager) deleteInstance(ctx context.Context, i *Instance) error {
-	err := m.change(ctx, fmt.Sprintf("delete instance %s in %s", i.Name, i.Zone), func(id string) (*compute.Operation, error) {
-		return m.Compute.Instances.Delete(m.d.Project, i.Zone, i.Name).RequestId(id).Context(ctx).Do()
+func (ms *machines) deleteInstance(ctx context.Context, i *Instance) error {
+	err := ms.project.change(ctx, fmt.Sprintf("delete instance %s in %s", i.Name, i.Zone), func(id string) (*compute.Operation, error) {
+		return ms.project.Compute.Instances.Delete(ms.d.Project, i.Zone, i.Name).RequestId(id).Context(ctx).Do()
 	})
 	if err != nil && !missing(err) {
 		return err
 	}
-	m.say("deleted instance %s", i.Name)
+	ms.project.say("deleted instance %s", i.Name)
 	return nil
 }
 
 // join puts the control instances of a zone into its group, behind the load balancer.
-func (m *Manager) join(ctx context.Context, zone string, all []*Instance) error {
-	group := m.d.named(zone)
+func (ms *machines) join(ctx context.Context, zone string, all []*Instance) error {
+	group := ms.d.named(zone)
 	var members []string
-	err := m.request(ctx, "list the members of instance group "+group, func() error {
+	err := ms.project.request(ctx, "list the members of instance group "+group, func() error {
 		members = nil
-		return m.Compute.InstanceGroups.ListInstances(m.d.Project, zone, group, &compute.InstanceGroupsListInstancesRequest{}).
+		return ms.project.Compute.InstanceGroups.ListInstances(ms.d.Project, zone, group, &compute.InstanceGroupsListInstancesRequest{}).
 			Pages(ctx, func(page *compute.InstanceGroupsListInstances) error {
 				for _, i := range page.Items {
 					members = append(members, last(i.Instance))
@@ -153,13 +159,13 @@ func (m *Manager) join(ctx context.Context, zone string, all []*Instance) error 
 	add := &compute.InstanceGroupsAddInstancesRequest{}
 	for _, i := range all {
 		if i.Role == roleControl && i.Zone == zone && !slices.Contains(members, i.Name) {
-			add.Instances = append(add.Instances, &compute.InstanceReference{Instance: m.d.zonal(zone, "instances", i.Name)})
+			add.Instances = append(add.Instances, &compute.InstanceReference{Instance: ms.d.zonal(zone, "instances", i.Name)})
 		}
 	}
 	if len(add.Instances) == 0 {
 		return nil
 	}
-	return m.change(ctx, "add instances to group "+group, func(id string) (*compute.Operation, error) {
-		return m.Compute.InstanceGroups.AddInstances(m.d.Project, zone, group, add).RequestId(id).Context(ctx).Do()
+	return ms.project.change(ctx, "add instances to group "+group, func(id string) (*compute.Operation, error) {
+		return ms.project.Compute.InstanceGroups.AddInstances(ms.d.Project, zone, group, add).RequestId(id).Context(ctx).Do()
 	})
 }

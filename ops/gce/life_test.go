@@ -19,6 +19,7 @@ import (
 	"google.golang.org/api/option"
 	"google.golang.org/api/storage/v1"
 
+	"ecs/internal/wait"
 	gcefake "ecs/test/fake/gce"
 )
 
@@ -74,7 +75,7 @@ func live(t *testing.T, seed uint64) {
 
 	scale(Scale{Min: 2, Max: 2})
 	s.running.Go(func() {
-		if sleep(s.ctx, s.between(30, 400)) == nil {
+		if wait.Sleep(s.ctx, s.between(30, 400)) == nil {
 			s.lose(roleControl)
 		}
 	})

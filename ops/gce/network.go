@@ -25,9 +25,9 @@ const subnetRange = "10.240.0.0/20"
 
 // network returns the cluster's network, with firewall rules that admit callers, health
 // checks and the other nodes, and nobody to SSH.
-func (m *Manager) network(ctx context.Context) []*resource {
-	d, project := m.d, m.d.Project
-	networks, subnetworks := m.Compute.Networks, m.Compute.Subnetworks
+func (bp *blueprint) network(ctx context.Context) []*resource {
+	d, project := bp.d, bp.d.Project
+	networks, subnetworks := bp.project.Compute.Networks, bp.project.Compute.Subnetworks
 	network := &compute.Network{Name: d.Prefix(), Description: d.mark(), AutoCreateSubnetworks: false,
 		RoutingConfig: &compute.NetworkRoutingConfig{RoutingMode: "REGIONAL"},
 		// Without this field the API makes a legacy network.
@@ -38,12 +38,12 @@ func (m *Manager) network(ctx context.Context) []*resource {
 		return &compute.FirewallAllowed{IPProtocol: "tcp", Ports: ports}
 	}
 	return []*resource{
-		computeResource(m, "network", network.Name, network, calls[compute.Network]{
+		computeResource(bp.project, "network", network.Name, network, calls[compute.Network]{
 			get:    networks.Get(project, network.Name).Context(ctx),
 			insert: func(id string) changer { return networks.Insert(project, network).RequestId(id).Context(ctx) },
 			delete: func(id string) changer { return networks.Delete(project, network.Name).RequestId(id).Context(ctx) },
 		}),
-		computeResource(m, "subnetwork", subnet.Name, subnet, calls[compute.Subnetwork]{
+		computeResource(bp.project, "subnetwork", subnet.Name, subnet, calls[compute.Subnetwork]{
 			get: subnetworks.Get(project, d.Region, subnet.Name).Context(ctx),
 			insert: func(id string) changer {
 				return subnetworks.Insert(project, d.Region, subnet).RequestId(id).Context(ctx)
@@ -53,20 +53,20 @@ func (m *Manager) network(ctx context.Context) []*resource {
 			},
 			state: func(s *compute.Subnetwork) string { return s.IpCidrRange },
 		}),
-		m.firewall(ctx, &compute.Firewall{Name: d.named("public"), SourceRanges: []string{"0.0.0.0/0"},
+		bp.firewall(ctx, &compute.Firewall{Name: d.named("public"), SourceRanges: []string{"0.0.0.0/0"},
 			TargetTags: []string{d.named(roleControl)}, Allowed: []*compute.FirewallAllowed{tcp(publicPorts)}}),
-		m.firewall(ctx, &compute.Firewall{Name: d.named("health"), SourceRanges: probeRanges,
+		bp.firewall(ctx, &compute.Firewall{Name: d.named("health"), SourceRanges: probeRanges,
 			TargetTags: []string{d.named(roleControl)}, Allowed: []*compute.FirewallAllowed{tcp(healthPorts)}}),
-		m.firewall(ctx, &compute.Firewall{Name: d.named("internal"), SourceTags: []string{d.Prefix()}, TargetTags: []string{d.Prefix()},
+		bp.firewall(ctx, &compute.Firewall{Name: d.named("internal"), SourceTags: []string{d.Prefix()}, TargetTags: []string{d.Prefix()},
 			Allowed: []*compute.FirewallAllowed{tcp(nodePorts), tcp(gossipPorts), {IPProtocol: "udp", Ports: gossipPorts}, {IPProtocol: "icmp"}}}),
 	}
 }
 
-func (m *Manager) firewall(ctx context.Context, want *compute.Firewall) *resource {
-	project, firewalls := m.d.Project, m.Compute.Firewalls
-	want.Description, want.Direction = m.d.mark(), "INGRESS"
-	want.Network = m.d.global("networks", m.d.Prefix())
-	return computeResource(m, "firewall rule", want.Name, want, calls[compute.Firewall]{
+func (bp *blueprint) firewall(ctx context.Context, want *compute.Firewall) *resource {
+	project, firewalls := bp.d.Project, bp.project.Compute.Firewalls
+	want.Description, want.Direction = bp.d.mark(), "INGRESS"
+	want.Network = bp.d.global("networks", bp.d.Prefix())
+	return computeResource(bp.project, "firewall rule", want.Name, want, calls[compute.Firewall]{
 		get:    firewalls.Get(project, want.Name).Context(ctx),
 		insert: func(id string) changer { return firewalls.Insert(project, want).RequestId(id).Context(ctx) },
 		delete: func(id string) changer { return firewalls.Delete(project, want.Name).RequestId(id).Context(ctx) },

@@ -85,8 +85,8 @@ func (p *Packages) names() []string {
 
 // upload copies the packages into the bucket. An object appears there only when it is
 // complete, so one that exists is good.
-func (m *Manager) upload(ctx context.Context, p *Packages) error {
-	there, err := m.objects(ctx, m.d.packagesBucket())
+func (store *objectStore) upload(ctx context.Context, p *Packages) error {
+	there, err := store.objects(ctx, store.d.packagesBucket())
 	if err != nil {
 		return err
 	}
@@ -99,10 +99,10 @@ func (m *Manager) upload(ctx context.Context, p *Packages) error {
 		if err != nil {
 			return fmt.Errorf("read a package: %w", err)
 		}
-		if err := m.put(ctx, m.d.packagesBucket(), object, content); err != nil {
+		if err := store.put(ctx, store.d.packagesBucket(), object, content); err != nil {
 			return err
 		}
-		m.say("uploaded %s %s (%d MB)", name, p.Version, len(content)>>20)
+		store.project.say("uploaded %s %s (%d MB)", name, p.Version, len(content)>>20)
 	}
 	return nil
 }

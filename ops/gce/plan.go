@@ -18,7 +18,7 @@ const (
 	silentFor = 15 * time.Minute
 	// surgeShare limits how many agents are replaced at the same time: one in this many.
 	surgeShare = 4
-	// headroom is how much more room than their tasks need the agents have before some are
+	// headroom is how much more capacity than their tasks need the agents have before some are
 	// removed.
 	headroom = 1.25
 )

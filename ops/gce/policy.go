@@ -29,7 +29,7 @@ type access struct {
 
 // policy describes grants in an IAM policy as a resource. The policy belongs to another
 // resource, and everything else in it stays.
-func (m *Manager) policy(kind, name string, grants []grant, a access) *resource {
+func (bp *blueprint) policy(kind, name string, grants []grant, a access) *resource {
 	r := &resource{kind: kind, name: name}
 	// all reads the policy and returns the number of grants in it, and what it lacks.
 	all := func(ctx context.Context) (bindings []binding, lacks []grant, excess int, err error) {
@@ -53,7 +53,7 @@ func (m *Manager) policy(kind, name string, grants []grant, a access) *resource 
 	r.look = func(ctx context.Context) (*found, error) {
 		var lacks []grant
 		excess := 0
-		err := m.request(ctx, "read the "+r.String(), func() (err error) { _, lacks, excess, err = all(ctx); return err })
+		err := bp.project.request(ctx, "read the "+r.String(), func() (err error) { _, lacks, excess, err = all(ctx); return err })
 		if missing(err) || err == nil && len(lacks) == len(grants) {
 			return nil, nil
 		}
@@ -69,7 +69,7 @@ func (m *Manager) policy(kind, name string, grants []grant, a access) *resource 
 	// The policy is read again each time, because a change by somebody else makes the
 	// request fail with 409 or 412 (etag).
 	r.create = func(ctx context.Context) error {
-		return m.shared(ctx, "change the "+r.String(), func() error {
+		return bp.project.shared(ctx, "change the "+r.String(), func() error {
 			bindings, lacks, _, err := all(ctx)
 			if err != nil {
 				return err
@@ -91,7 +91,7 @@ func (m *Manager) policy(kind, name string, grants []grant, a access) *resource 
 	}
 	r.update = r.create
 	r.remove = func(ctx context.Context) error {
-		return m.shared(ctx, "remove the "+r.String(), func() error {
+		return bp.project.shared(ctx, "remove the "+r.String(), func() error {
 			bindings, _, _, err := all(ctx)
 			if err != nil {
 				return err

@@ -5,21 +5,22 @@ import (
 	"fmt"
 	"strings"
 
+	"ecs/internal/wait"
 	"ecs/proto/api"
 )
 
 // SetAgents writes the wanted number of agents. The Scaler on the leading control node
 // carries it out; AwaitAgents shows how it goes.
 func (m *Manager) SetAgents(ctx context.Context, wanted Scale) error {
-	if err := m.begin(ctx); err != nil {
+	if err := m.project.begin(ctx); err != nil {
 		return err
 	}
-	now, err := m.presentScale(ctx)
+	now, err := m.store.presentScale(ctx)
 	if err != nil {
 		return err
 	}
 	now.Min, now.Max, now.Zones = wanted.Min, wanted.Max, m.d.Zones
-	return m.setScale(ctx, *now)
+	return m.store.setScale(ctx, *now)
 }
 
 // AwaitAgents waits until the number of agents is within the Scale, all of them work and
@@ -31,20 +32,20 @@ func (m *Manager) AwaitAgents(ctx context.Context, fleet Fleet) error {
 			return err
 		}
 		if state != told {
-			m.say("%s", state)
+			m.project.say("%s", state)
 			told = state
 		}
 		if done {
 			return nil
 		}
-		if err := sleep(ctx, m.lookEvery); err != nil {
+		if err := wait.Sleep(ctx, m.lookEvery); err != nil {
 			return err
 		}
 	}
 }
 
 func (m *Manager) agentsState(ctx context.Context, fleet Fleet) (state string, done bool, err error) {
-	scale, err := m.presentScale(ctx)
+	scale, err := m.store.presentScale(ctx)
 	if err != nil {
 		return "", false, err
 	}
@@ -99,10 +100,10 @@ func (m *Manager) AwaitNodes(ctx context.Context, fleet Fleet) error {
 			return nil
 		}
 		if state := fmt.Sprintf("%d of %d control nodes vote, and %d of %d machines run tasks", votes, m.d.ControlNodes, ready, len(all)); state != told {
-			m.say("%s", state)
+			m.project.say("%s", state)
 			told = state
 		}
-		if err := sleep(ctx, m.lookEvery); err != nil {
+		if err := wait.Sleep(ctx, m.lookEvery); err != nil {
 			return fmt.Errorf("the cluster is not complete: %s; `journalctl` on the others has the reason: %w", told, err)
 		}
 	}

@@ -6,31 +6,35 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/api/compute/v1"
 
+	"ecs/internal/wait"
 	"ecs/proto/api"
 )
 
 // replacement replaces control instances that were not made from the template. It keeps no
 // state of its own, so that it goes on after an interruption.
 type replacement struct {
-	*Manager
+	d        *Deployment
+	machines *machines
 	fleet    Fleet
 	template *compute.InstanceTemplate
 }
 
-func (r *replacement) run(ctx context.Context) error {
+// run repeats step with the given pause, and reports each new thing that it waits for.
+func (r *replacement) run(ctx context.Context, pause time.Duration, say func(format string, args ...any)) error {
 	for told := ""; ; {
 		next, err := r.step(ctx)
 		if err != nil || next == "" {
 			return err
 		}
 		if next != told {
-			r.say("%s", next)
+			say("%s", next)
 			told = next
 		}
-		if err := sleep(ctx, r.lookEvery); err != nil {
+		if err := wait.Sleep(ctx, pause); err != nil {
 			return err
 		}
 	}
@@ -79,7 +83,7 @@ func lookAt(ctx context.Context, fleet Fleet) (*fleetView, error) {
 // step takes the next step, and returns what it waits for; "" if every control instance is
 // replaced.
 func (r *replacement) step(ctx context.Context) (waits string, err error) {
-	all, err := r.Instances(ctx)
+	all, err := r.machines.list(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -92,7 +96,7 @@ func (r *replacement) step(ctx context.Context) (waits string, err error) {
 	for _, i := range controls {
 		if id, _, _ := view.control(i); id == "" && i.madeFrom(r.template) {
 			return fmt.Sprintf("waiting until the new control node %s has joined. If that takes more than 10 minutes, see its log (%s), "+
-				"correct the cause, and run ecsctl dep upgrade again", i.Name, r.logOf(i)), nil
+				"correct the cause, and run ecsctl dep upgrade again", i.Name, r.d.logOf(i)), nil
 		}
 	}
 	if votes := view.votes(); votes < r.d.ControlNodes && len(controls) >= r.d.ControlNodes && !slices.ContainsFunc(old, func(i *Instance) bool { return i.Leaving }) {
@@ -100,7 +104,7 @@ func (r *replacement) step(ctx context.Context) (waits string, err error) {
 	}
 	// An interrupted run may have left a new one outside of its group.
 	for _, zone := range r.d.Zones {
-		if err := r.join(ctx, zone, controls); err != nil {
+		if err := r.machines.join(ctx, zone, controls); err != nil {
 			return "", err
 		}
 	}
@@ -115,7 +119,7 @@ func (r *replacement) step(ctx context.Context) (waits string, err error) {
 	default:
 		staying = slices.DeleteFunc(slices.Clone(controls), func(i *Instance) bool { return i == old[0] })
 	}
-	c := &crowd{manager: r.Manager, present: staying}
+	c := &crowd{machines: r.machines, present: staying}
 	return "waiting until a new control node has joined", c.add(ctx, r.template, false)
 }
 
@@ -142,7 +146,7 @@ func (r *replacement) order(old []*Instance, view *fleetView) {
 // balancer has noticed.
 func (r *replacement) sendAway(ctx context.Context, i *Instance, view *fleetView) (waits string, err error) {
 	if !i.Leaving {
-		return "replacing " + i.Name, r.dismiss(ctx, i)
+		return "replacing " + i.Name, r.machines.dismiss(ctx, i)
 	}
 	a := &agent{Instance: i, node: view.agents[i.Name]}
 	id, _, reachable := view.control(i)
@@ -157,7 +161,7 @@ func (r *replacement) sendAway(ctx context.Context, i *Instance, view *fleetView
 	case id != "":
 		return r.leave(ctx, "the control node on "+i.Name, id, !reachable)
 	}
-	return "deleting " + i.Name, r.deleteInstance(ctx, i)
+	return "deleting " + i.Name, r.machines.deleteInstance(ctx, i)
 }
 
 // leave asks a node to leave. The answer may be that it is leaving already, or why it can't

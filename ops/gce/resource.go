@@ -3,10 +3,14 @@ package gce
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
+
+	"ecs/internal/wait"
 
 	"google.golang.org/api/compute/v1"
 	"google.golang.org/api/googleapi"
@@ -55,11 +59,11 @@ type calls[T any] struct {
 
 // computeResource describes a resource of the Compute API. Fields that want does not set
 // are not compared.
-func computeResource[T any](m *Manager, kind, name string, want *T, c calls[T]) *resource {
+func computeResource[T any](p *project, kind, name string, want *T, c calls[T]) *resource {
 	r := &resource{kind: kind, name: name}
 	var have *T
 	r.look = func(ctx context.Context) (*found, error) {
-		err := m.request(ctx, "look for "+r.String(), func() (err error) { have, err = c.get.Do(); return err })
+		err := p.request(ctx, "look for "+r.String(), func() (err error) { have, err = c.get.Do(); return err })
 		if missing(err) {
 			return nil, nil
 		}
@@ -67,7 +71,7 @@ func computeResource[T any](m *Manager, kind, name string, want *T, c calls[T]) 
 			return nil, err
 		}
 		f := &found{}
-		if f.foreign, f.differs, err = m.compare(want, have); err != nil {
+		if f.foreign, f.differs, err = compare(want, have); err != nil {
 			return nil, fmt.Errorf("compare %s: %w", r, err)
 		}
 		if c.state != nil {
@@ -77,13 +81,13 @@ func computeResource[T any](m *Manager, kind, name string, want *T, c calls[T]) 
 	}
 	do := func(verb string, send func(id string) changer) func(context.Context) error {
 		return func(ctx context.Context) error {
-			return m.change(ctx, verb+" "+r.String(), func(id string) (*compute.Operation, error) { return send(id).Do() })
+			return p.change(ctx, verb+" "+r.String(), func(id string) (*compute.Operation, error) { return send(id).Do() })
 		}
 	}
 	r.create, r.remove = do("create", c.insert), do("remove", c.delete)
 	if c.patch != nil {
 		r.update = func(ctx context.Context) error {
-			return m.change(ctx, "change "+r.String(), func(id string) (op *compute.Operation, err error) {
+			return p.change(ctx, "change "+r.String(), func(id string) (op *compute.Operation, err error) {
 				if have, err = c.get.Do(); err != nil { // with the current fingerprint
 					return nil, err
 				}
@@ -96,7 +100,7 @@ func computeResource[T any](m *Manager, kind, name string, want *T, c calls[T]) 
 
 // compare returns whether a resource belongs to somebody else, and its differences from
 // what is wanted.
-func (m *Manager) compare(want, have any) (foreign bool, differs []string, err error) {
+func compare(want, have any) (foreign bool, differs []string, err error) {
 	wanted, err := members(want)
 	if err != nil {
 		return false, nil, err
@@ -161,4 +165,81 @@ func asText(v any) string {
 		return fmt.Sprint(v)
 	}
 	return string(b)
+}
+
+// ensure makes a resource as it is wanted. With dryRun it only says what it would do.
+func (p *project) ensure(ctx context.Context, r *resource, dryRun bool) error {
+	end, created, updated := time.Now().Add(timeout), false, false
+	pauses := wait.Backoff{First: firstPause, Longest: lastPause}
+	for {
+		f, err := r.look(ctx)
+		switch {
+		case err != nil:
+			return err
+		case f == nil && dryRun:
+			p.say("would create %s", r)
+			return nil
+		case f == nil:
+			if err = r.create(ctx); err == nil {
+				p.say("created %s", r)
+				created = true
+				continue
+			} else if !taken(err) || time.Now().After(end) {
+				return p.nameTaken(r, err)
+			}
+			// An earlier command may have begun to make it.
+		case f.foreign:
+			return p.nameTaken(r, &Fault{What: "create " + r.String(), Reason: "a resource with this name exists, and ecsctl has not made it", status: 409})
+		case len(f.differs) == 0:
+			return nil
+		case r.update == nil || updated && time.Now().After(end):
+			return fmt.Errorf("%s is not as it should be (%s), and it can't be changed: remove the cluster and create it again", r, strings.Join(f.differs, "; "))
+		case dryRun:
+			p.say("would change %s: %s", r, strings.Join(f.differs, "; "))
+			return nil
+		default:
+			if err := r.update(ctx); err != nil {
+				return err
+			}
+			updated = true
+			if !created { // else what can be set only afterwards
+				p.say("changed %s: %s", r, strings.Join(f.differs, "; "))
+			}
+		}
+		if err := pauses.Wait(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// nameTaken adds what to do when somebody else has the name.
+func (p *project) nameTaken(r *resource, err error) error {
+	fault := new(Fault)
+	if errors.As(err, &fault) && taken(err) {
+		fault.Remedy = fmt.Sprintf("Set another name in %s (now %q), or remove that %s", p.d.Path, p.d.Name, r.kind)
+	}
+	return err
+}
+
+func (p *project) discard(ctx context.Context, r *resource, dryRun bool) error {
+	if r.remove == nil {
+		return nil
+	}
+	f, err := r.look(ctx)
+	if err != nil || f == nil {
+		return err
+	}
+	switch {
+	case f.foreign:
+		p.say("left %s alone, because ecsctl has not made it", r)
+		return nil
+	case dryRun:
+		p.say("would remove %s", r)
+		return nil
+	}
+	if err := r.remove(ctx); err != nil && !missing(err) {
+		return err
+	}
+	p.say("removed %s", r)
+	return nil
 }

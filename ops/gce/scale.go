@@ -48,35 +48,35 @@ func (s Scale) String() string {
 	return fmt.Sprintf("%d..%d", s.Min, s.Max)
 }
 
-// Scale returns the wanted number of agents, or nil if it was never set.
-func (m *Manager) Scale(ctx context.Context) (*Scale, error) {
-	text, err := m.read(ctx, m.d.controlBucket(), scaleFile)
+// scale returns the wanted number of agents, or nil if it was never set.
+func (store *objectStore) scale(ctx context.Context) (*Scale, error) {
+	text, err := store.read(ctx, store.d.controlBucket(), scaleFile)
 	if err != nil || text == nil {
 		return nil, err
 	}
 	s := new(Scale)
 	if err := json.Unmarshal(text, s); err != nil {
-		return nil, fmt.Errorf("read gs://%s/%s: %w", m.d.controlBucket(), scaleFile, err)
+		return nil, fmt.Errorf("read gs://%s/%s: %w", store.d.controlBucket(), scaleFile, err)
 	}
 	return s, nil
 }
 
-// presentScale is Scale for a cluster that must exist.
-func (m *Manager) presentScale(ctx context.Context) (*Scale, error) {
-	s, err := m.Scale(ctx)
+// presentScale is scale for a cluster that must exist.
+func (store *objectStore) presentScale(ctx context.Context) (*Scale, error) {
+	s, err := store.scale(ctx)
 	if err == nil && s == nil {
-		err = fmt.Errorf("the project %s has no complete cluster %s: run `ecsctl dep create %s` first", m.d.Project, m.d.Name, m.d.Path)
+		err = fmt.Errorf("the project %s has no complete cluster %s: run `ecsctl dep create %s` first", store.d.Project, store.d.Name, store.d.Path)
 	}
 	return s, err
 }
 
-func (m *Manager) setScale(ctx context.Context, s Scale) error {
+func (store *objectStore) setScale(ctx context.Context, s Scale) error {
 	text, err := json.Marshal(s)
 	if err != nil {
 		return err
 	}
-	if old, err := m.read(ctx, m.d.controlBucket(), scaleFile); err != nil || bytes.Equal(old, text) {
+	if old, err := store.read(ctx, store.d.controlBucket(), scaleFile); err != nil || bytes.Equal(old, text) {
 		return err
 	}
-	return m.put(ctx, m.d.controlBucket(), scaleFile, text)
+	return store.put(ctx, store.d.controlBucket(), scaleFile, text)
 }

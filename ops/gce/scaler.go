@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/api/compute/v1"
 
+	"ecs/internal/wait"
 	"ecs/proto/api"
 )
 
@@ -25,10 +26,12 @@ type Fleet interface {
 // Scaler keeps the number of agents within the Scale, replaces lost ones and those of an
 // older template. One runs on each control instance, and only the leader's acts.
 type Scaler struct {
-	manager *Manager
-	fleet   Fleet
-	heard   map[string]time.Time // see agent.heard, by name of the instance
-	recent  []sample             // of the last calmFor, since this control node leads
+	project  *project
+	store    *objectStore
+	machines *machines
+	fleet    Fleet
+	heard    map[string]time.Time // see agent.heard, by name of the instance
+	recent   []sample             // of the last calmFor, since this control node leads
 }
 
 // sample is how many agents were needed at a time.
@@ -39,7 +42,7 @@ type sample struct {
 
 // NewScaler returns a Scaler. fleet is the local control node.
 func NewScaler(m *Manager, fleet Fleet) *Scaler {
-	return &Scaler{manager: m, fleet: fleet, heard: map[string]time.Time{}}
+	return &Scaler{project: m.project, store: m.store, machines: m.machines, fleet: fleet, heard: map[string]time.Time{}}
 }
 
 const (
@@ -54,10 +57,10 @@ func (s *Scaler) Run(ctx context.Context) error {
 	for {
 		pause := stepEvery
 		if err := s.Step(ctx); err != nil && ctx.Err() == nil {
-			s.manager.say("%v; trying again in %s", err, afterError)
+			s.project.say("%v; trying again in %s", err, afterError)
 			pause = afterError
 		}
-		if err := sleep(ctx, pause); err != nil {
+		if err := wait.Sleep(ctx, pause); err != nil {
 			return err
 		}
 	}
@@ -73,7 +76,7 @@ func (s *Scaler) Step(ctx context.Context) error {
 		s.recent = nil
 		return err
 	}
-	s.manager.d.Zones = scale.Zones
+	s.machines.d.Zones = scale.Zones
 	now := time.Now()
 	want := s.wanted(staying(agents, now), *scale, demand, now)
 	return s.carryOut(ctx, decide(agents, want, now), scale, agents)
@@ -103,12 +106,12 @@ func (s *Scaler) observe(ctx context.Context) (scale *Scale, demand api.Demand, 
 	if cluster.Leader != cluster.Node {
 		return nil, demand, nil, nil
 	}
-	scale, err = s.manager.Scale(ctx)
+	scale, err = s.store.scale(ctx)
 	if err != nil || scale == nil { // `ecsctl dep create` has not come so far
 		return nil, demand, nil, err
 	}
 	// The Scaler beside the leader before may have begun something.
-	if err := s.manager.settle(ctx); err != nil {
+	if err := s.project.settle(ctx); err != nil {
 		return nil, demand, nil, err
 	}
 	agents, err = s.agents(ctx, scale)
@@ -117,7 +120,7 @@ func (s *Scaler) observe(ctx context.Context) (scale *Scale, demand api.Demand, 
 
 // agents returns the instances that only run an agent, with what the cluster knows of them.
 func (s *Scaler) agents(ctx context.Context, scale *Scale) ([]*agent, error) {
-	instances, err := s.manager.Instances(ctx)
+	instances, err := s.machines.list(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +144,6 @@ func (s *Scaler) agents(ctx context.Context, scale *Scale) ([]*agent, error) {
 }
 
 func (s *Scaler) carryOut(ctx context.Context, p plan, scale *Scale, agents []*agent) error {
-	m := s.manager
 	var acting errgroup.Group
 	each := func(agents []*agent, act func(*agent) error) {
 		for _, a := range agents {
@@ -149,14 +151,14 @@ func (s *Scaler) carryOut(ctx context.Context, p plan, scale *Scale, agents []*a
 		}
 	}
 	each(p.choose, func(a *agent) error {
-		m.say("removing agent %s", a.Name)
-		return m.dismiss(ctx, a.Instance)
+		s.project.say("removing agent %s", a.Name)
+		return s.machines.dismiss(ctx, a.Instance)
 	})
 	each(p.drain, func(a *agent) error { _, err := s.fleet.Drain(ctx, a.node.ID, true); return s.told(a, "drain", err) })
 	each(p.leave, func(a *agent) error { _, err := s.fleet.Leave(ctx, a.node.ID, false); return s.told(a, "leave", err) })
-	each(p.delete, func(a *agent) error { return m.deleteInstance(ctx, a.Instance) })
+	each(p.delete, func(a *agent) error { return s.machines.deleteInstance(ctx, a.Instance) })
 	if p.create > 0 {
-		c := &crowd{manager: m}
+		c := &crowd{machines: s.machines}
 		for _, a := range agents {
 			c.present = append(c.present, a.Instance)
 		}

@@ -116,7 +116,7 @@ func TestAgentsComeAndGoAsWanted(t *testing.T) {
 		}
 	}
 	all, _ := f.m.Instances(t.Context())
-	if err := f.m.deleteInstance(t.Context(), ofRole(all, roleAgent)[0]); err != nil { // a Spot machine is preempted
+	if err := f.m.machines.deleteInstance(t.Context(), ofRole(all, roleAgent)[0]); err != nil { // a Spot machine is preempted
 		t.Fatal(err)
 	}
 	settle(t, c, d, f)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"ecs/internal/wait"
 	"ecs/proto/api"
 )
 
@@ -16,7 +17,7 @@ const drainFor = 20 * time.Second
 
 // live is the passing of time in the cluster.
 func (s *simulation) live() {
-	for sleep(s.ctx, time.Second) == nil {
+	for wait.Sleep(s.ctx, time.Second) == nil {
 		s.mu.Lock()
 		s.work()
 		s.vote()

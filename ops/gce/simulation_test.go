@@ -17,6 +17,7 @@ import (
 	"google.golang.org/api/compute/v1"
 
 	"ecs/internal/gce"
+	"ecs/internal/wait"
 	gcefake "ecs/test/fake/gce"
 	server "ecs/test/fake/gce/machines/metadata"
 )
@@ -82,7 +83,7 @@ func (s *simulation) between(low, high int) time.Duration {
 
 // Start boots an instance, which then joins the cluster by itself.
 func (s *simulation) Start(ctx context.Context, i *compute.Instance) error {
-	if err := sleep(ctx, s.between(5, 20)); err != nil {
+	if err := wait.Sleep(ctx, s.between(5, 20)); err != nil {
 		return err
 	}
 	n := &simulated{Instance: i}
@@ -114,7 +115,7 @@ func (s *simulation) Delete(ctx context.Context, i *compute.Instance) error {
 	}
 	n.off()
 	s.mu.Unlock()
-	return sleep(ctx, s.between(5, 30))
+	return wait.Sleep(ctx, s.between(5, 30))
 }
 
 // Balance notes which instances are behind the load balancer.
@@ -130,7 +131,7 @@ func (s *simulation) Balance(_ context.Context, b *gcefake.Balancer) error {
 
 // boot does what the start-up script and `ecsctl dep join` do.
 func (s *simulation) boot(n *simulated) {
-	if sleep(n.ctx, s.between(20, 60)) != nil {
+	if wait.Sleep(n.ctx, s.between(20, 60)) != nil {
 		return
 	}
 	p := s.process(1<<30, token(n.ServiceAccounts[0].Email))
@@ -138,7 +139,7 @@ func (s *simulation) boot(n *simulated) {
 	m := New(p.clients(s.t), &Deployment{Name: n.Labels[labelCluster], Project: "demo-project"}, func(string) {})
 	s.persist(n, "read the packages", func() error { return s.readPackages(n, m) })
 	if n.Labels[labelRole] == roleControl {
-		s.persist(n, "read its settings", func() error { _, err := m.objects(n.ctx, n.attribute("ecs-control-bucket")); return err })
+		s.persist(n, "read its settings", func() error { _, err := m.store.objects(n.ctx, n.attribute("ecs-control-bucket")); return err })
 	}
 	if !s.join(n, m) {
 		return
@@ -171,7 +172,7 @@ func token(account string) string {
 func (s *simulation) persist(n *simulated, what string, do func() error) {
 	var err error
 	for range 30 {
-		if err = do(); err == nil || sleep(n.ctx, 10*time.Second) != nil {
+		if err = do(); err == nil || wait.Sleep(n.ctx, 10*time.Second) != nil {
 			return
 		}
 	}
@@ -180,7 +181,7 @@ func (s *simulation) persist(n *simulated, what string, do func() error) {
 
 func (s *simulation) readPackages(n *simulated, m *Manager) error {
 	bucket, folder, _ := strings.Cut(n.attribute("ecs-packages"), "/")
-	names, err := m.objects(n.ctx, bucket)
+	names, err := m.store.objects(n.ctx, bucket)
 	if err != nil {
 		return err
 	}
@@ -189,7 +190,7 @@ func (s *simulation) readPackages(n *simulated, m *Manager) error {
 		return fmt.Errorf("got the packages %q in %s", names, folder)
 	}
 	for _, name := range names {
-		answer, err := m.Storage.Objects.Get(bucket, name).Context(n.ctx).Download()
+		answer, err := m.project.Storage.Objects.Get(bucket, name).Context(n.ctx).Download()
 		if err != nil {
 			return err
 		}
@@ -227,7 +228,7 @@ func (s *simulation) join(n *simulated, m *Manager) bool {
 		if authority != "" {
 			return n.alive()
 		}
-		if sleep(n.ctx, 5*time.Second) != nil {
+		if wait.Sleep(n.ctx, 5*time.Second) != nil {
 			break
 		}
 	}
@@ -236,13 +237,13 @@ func (s *simulation) join(n *simulated, m *Manager) bool {
 
 // label tells the others the cluster's authority.
 func (s *simulation) label(n *simulated, m *Manager, authority string) error {
-	return m.change(n.ctx, "label "+n.Name, func(id string) (*compute.Operation, error) {
-		have, err := m.Compute.Instances.Get(m.d.Project, last(n.Zone), n.Name).Context(n.ctx).Do()
+	return m.project.change(n.ctx, "label "+n.Name, func(id string) (*compute.Operation, error) {
+		have, err := m.project.Compute.Instances.Get(m.d.Project, last(n.Zone), n.Name).Context(n.ctx).Do()
 		if err != nil {
 			return nil, err
 		}
 		have.Labels[labelAuthority] = authority
-		return m.Compute.Instances.SetLabels(m.d.Project, last(n.Zone), n.Name,
+		return m.project.Compute.Instances.SetLabels(m.d.Project, last(n.Zone), n.Name,
 			&compute.InstancesSetLabelsRequest{Labels: have.Labels, LabelFingerprint: have.LabelFingerprint}).RequestId(id).Context(n.ctx).Do()
 	})
 }
@@ -311,7 +312,7 @@ func (s *simulation) await(what string, is func() bool) {
 		if time.Since(begin) > 2*time.Hour {
 			s.t.Fatalf("after 2 simulated hours there are not %s", what)
 		}
-		if err := sleep(s.ctx, time.Second); err != nil {
+		if err := wait.Sleep(s.ctx, time.Second); err != nil {
 			s.t.Fatal(err)
 		}
 	}
@@ -340,7 +341,7 @@ func (s *simulation) lose(role string) {
 	p := s.process(1<<30, "")
 	defer p.kill()
 	m := New(p.clients(s.t), &Deployment{Name: defaultName, Project: "demo-project"}, func(string) {})
-	if err := m.deleteInstance(s.ctx, instanceOf(i)); err != nil {
+	if err := m.machines.deleteInstance(s.ctx, instanceOf(i)); err != nil {
 		s.t.Fatal(err)
 	}
 }

@@ -29,8 +29,7 @@ type machine struct {
 
 // template returns the instance template for a role. Its name has a hash of its content, so
 // that a changed one is a new template.
-func (m *Manager) template(of machine) (*compute.InstanceTemplate, error) {
-	d := m.d
+func (d *Deployment) template(of machine) (*compute.InstanceTemplate, error) {
 	labels := d.labels()
 	labels[labelRole] = of.role
 	p := &compute.InstanceProperties{
@@ -85,11 +84,11 @@ func metadata(attributes map[string]string) *compute.Metadata {
 	return m
 }
 
-func (m *Manager) templateResource(ctx context.Context, want *compute.InstanceTemplate) *resource {
-	templates, project := m.Compute.InstanceTemplates, m.d.Project
+func (bp *blueprint) templateResource(ctx context.Context, want *compute.InstanceTemplate) *resource {
+	templates, project := bp.project.Compute.InstanceTemplates, bp.d.Project
 	// The name has a hash of everything else.
 	known := &compute.InstanceTemplate{Name: want.Name, Description: want.Description}
-	return computeResource(m, "instance template", want.Name, known, calls[compute.InstanceTemplate]{
+	return computeResource(bp.project, "instance template", want.Name, known, calls[compute.InstanceTemplate]{
 		get:    templates.Get(project, want.Name).Context(ctx),
 		insert: func(id string) changer { return templates.Insert(project, want).RequestId(id).Context(ctx) },
 		delete: func(id string) changer { return templates.Delete(project, want.Name).RequestId(id).Context(ctx) },
@@ -97,12 +96,12 @@ func (m *Manager) templateResource(ctx context.Context, want *compute.InstanceTe
 }
 
 // templates returns all instance templates of the cluster.
-func (m *Manager) templates(ctx context.Context) (all []*compute.InstanceTemplate, err error) {
-	err = m.request(ctx, "list instance templates", func() error {
+func (bp *blueprint) templates(ctx context.Context) (all []*compute.InstanceTemplate, err error) {
+	err = bp.project.request(ctx, "list instance templates", func() error {
 		all = nil
-		return m.Compute.InstanceTemplates.List(m.d.Project).Pages(ctx, func(page *compute.InstanceTemplateList) error {
+		return bp.project.Compute.InstanceTemplates.List(bp.d.Project).Pages(ctx, func(page *compute.InstanceTemplateList) error {
 			for _, t := range page.Items {
-				if t.Description == m.d.mark() {
+				if t.Description == bp.d.mark() {
 					all = append(all, t)
 				}
 			}

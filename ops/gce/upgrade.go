@@ -16,14 +16,14 @@ func (m *Manager) Upgrade(ctx context.Context, p *Packages, fleet Fleet, dryRun 
 	if err := m.check(p); err != nil {
 		return err
 	}
-	if err := m.begin(ctx); err != nil {
+	if err := m.project.begin(ctx); err != nil {
 		return err
 	}
-	if _, err := m.presentScale(ctx); err != nil {
+	if _, err := m.store.presentScale(ctx); err != nil {
 		return err
 	}
-	for _, r := range m.balancer(ctx) { // deployment.json may name other zones
-		if err := m.ensure(ctx, r, dryRun); err != nil {
+	for _, r := range m.blueprint.balancer(ctx) { // deployment.json may name other zones
+		if err := m.project.ensure(ctx, r, dryRun); err != nil {
 			return err
 		}
 	}
@@ -42,16 +42,16 @@ func (m *Manager) Upgrade(ctx context.Context, p *Packages, fleet Fleet, dryRun 
 	if dryRun {
 		return m.wouldReplace(ctx, control, agent)
 	}
-	r := &replacement{Manager: m, fleet: fleet, template: control}
-	if err := r.run(ctx); err != nil {
+	r := &replacement{d: m.d, machines: m.machines, fleet: fleet, template: control}
+	if err := r.run(ctx, m.lookEvery, m.project.say); err != nil {
 		return err
 	}
-	scale, err := m.presentScale(ctx) // `ecsctl dep scale` may have run meanwhile
+	scale, err := m.store.presentScale(ctx) // `ecsctl dep scale` may have run meanwhile
 	if err != nil {
 		return err
 	}
 	scale.Template, scale.Zones = agent.Name, m.d.Zones
-	if err := m.setScale(ctx, *scale); err != nil {
+	if err := m.store.setScale(ctx, *scale); err != nil {
 		return err
 	}
 	if err := m.AwaitAgents(ctx, fleet); err != nil {
@@ -64,7 +64,7 @@ func (m *Manager) wouldReplace(ctx context.Context, templates ...*compute.Instan
 	all, err := m.Instances(ctx)
 	for _, i := range all {
 		if !slices.ContainsFunc(templates, i.madeFrom) {
-			m.say("would replace instance %s in %s", i.Name, i.Zone)
+			m.project.say("would replace instance %s in %s", i.Name, i.Zone)
 		}
 	}
 	return err
@@ -76,16 +76,16 @@ func (i *Instance) madeFrom(t *compute.InstanceTemplate) bool {
 
 // tidy deletes the templates and packages that no machine uses any more.
 func (m *Manager) tidy(ctx context.Context, p *Packages, used ...string) error {
-	templates, err := m.templates(ctx)
+	templates, err := m.blueprint.templates(ctx)
 	if err != nil {
 		return err
 	}
 	for _, t := range templates {
 		if !slices.Contains(used, t.Name) {
-			if err := m.discard(ctx, m.templateResource(ctx, t), false); err != nil {
+			if err := m.project.discard(ctx, m.blueprint.templateResource(ctx, t), false); err != nil {
 				return err
 			}
 		}
 	}
-	return m.empty(ctx, m.d.packagesBucket(), func(name string) bool { return !strings.HasPrefix(name, p.folder+"/") })
+	return m.store.empty(ctx, m.d.packagesBucket(), func(name string) bool { return !strings.HasPrefix(name, p.folder+"/") })
 }

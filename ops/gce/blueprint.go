@@ -1,0 +1,32 @@
+package gce
+
+import (
+	"context"
+	"slices"
+)
+
+// blueprint describes the resources that a cluster needs, apart from its instances.
+type blueprint struct {
+	project *project
+	store   *objectStore
+	d       *Deployment
+}
+
+// foundation returns the resources that the instance templates need, in the order of
+// their creation.
+func (bp *blueprint) foundation(ctx context.Context) []*resource {
+	return slices.Concat(bp.accounts(ctx), bp.buckets(ctx), bp.network(ctx), bp.balancer(ctx))
+}
+
+// all returns the foundation, followed by the instance templates that exist.
+func (bp *blueprint) all(ctx context.Context) ([]*resource, error) {
+	templates, err := bp.templates(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := bp.foundation(ctx)
+	for _, t := range templates {
+		all = append(all, bp.templateResource(ctx, t))
+	}
+	return all, nil
+}
