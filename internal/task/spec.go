@@ -170,7 +170,7 @@ type Spread string
 // The ways to choose a node within a zone.
 const (
 	SpreadNodes Spread = "spread" // the node with the fewest reservations first
-	BinPack     Spread = "pack"   // the fullest node with enough room first
+	BinPack     Spread = "pack"   // the fullest node with enough free capacity first
 )
 
 // Secrets are available only to the attempt's agent. They are encrypted in Spec.Secrets

@@ -18,7 +18,7 @@ import (
 	gcefake "ecs/test/fake/gce"
 )
 
-// cloud is a stand-in of the Google APIs, and what a manager has said about it.
+// cloud is a fake of the Google APIs, and what a manager has said about it.
 type cloud struct {
 	*gcefake.Server
 	t       *testing.T

@@ -20,7 +20,7 @@ var (
 // https://cloud.google.com/load-balancing/docs/health-checks#fw-netlb
 var probeRanges = []string{"35.191.0.0/16", "130.211.0.0/22", "209.85.152.0/22", "209.85.204.0/22"}
 
-// subnetRange has room for 4,091 machines. Docker's own networks are elsewhere.
+// subnetRange has addresses for 4,091 machines. Docker's own networks are elsewhere.
 const subnetRange = "10.240.0.0/20"
 
 // network returns the cluster's network, with firewall rules that admit callers, health

@@ -34,8 +34,8 @@ func (s *simulation) inOrder() []*simulated {
 	return all
 }
 
-// room is how many tasks an agent runs at the same time.
-const room = 3
+// slots is how many tasks an agent runs at the same time.
+const slots = 3
 
 // submit adds tasks to the queue. Some come all the time, too.
 func (s *simulation) submit(tasks int) {
@@ -64,7 +64,7 @@ func (s *simulation) work() {
 		}
 		// Like control/place, it chooses the emptiest.
 		emptiest := slices.MinFunc(agents, func(a, b *simulated) int { return len(a.agent.tasks) - len(b.agent.tasks) })
-		if len(emptiest.agent.tasks) >= room {
+		if len(emptiest.agent.tasks) >= slots {
 			return
 		}
 		s.queue--
@@ -136,7 +136,7 @@ func controlID(n *simulated) string { return "control/" + n.Name }
 // Cluster implements Fleet.
 func (v *view) Cluster(context.Context) (c *api.Cluster, err error) {
 	err = v.call(func() error {
-		c = &api.Cluster{Node: "control/" + v.on, Demand: api.Demand{Agents: (v.queue + room - 1) / room}}
+		c = &api.Cluster{Node: "control/" + v.on, Demand: api.Demand{Agents: (v.queue + slots - 1) / slots}}
 		if v.leader != nil {
 			c.Leader = controlID(v.leader)
 		}
@@ -174,7 +174,7 @@ func (v *view) Nodes(context.Context) (all []api.Node, err error) {
 				status = "draining"
 			}
 			all = append(all, api.Node{ID: "agent/" + n.Name, Name: n.Name, Status: status, Drain: a.drain, Attempts: len(a.tasks),
-				Capacity: api.Capacity{CPU: 1000 * room}, Reserved: api.Capacity{CPU: api.CPU(1000 * len(a.tasks))}})
+				Capacity: api.Capacity{CPU: 1000 * slots}, Reserved: api.Capacity{CPU: api.CPU(1000 * len(a.tasks))}})
 		}
 		return nil
 	})

@@ -14,7 +14,7 @@ import (
 	pagefake "ecs/test/fake/statuspage"
 )
 
-// world has a stand-in for each service, and control nodes that only know who leads.
+// world has a fake of each service, and control nodes that only know who leads.
 type world struct {
 	*pagefake.Net
 	pingdom *pagefake.Pingdom

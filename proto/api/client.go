@@ -25,9 +25,11 @@ import (
 // Client calls the service through any of its control nodes. Calls are repeated: after a
 // connection error, a 503, or a proxy's 502 or 504, the next endpoint is tried at once. When
 // all have failed they are tried again, not before the answer's Retry-After, until the call's
-// context or the client's patience ends. If the wait would be longer than that, the call fails
-// at once, with the time in Problem.RetryAfter. They are not tried again if no endpoint has a
-// trusted certificate. MakeKey and MakeToken create something new each time. They are repeated
+// context ends or the client's timeout (WithPatience) has passed. If the wait would be longer
+// than that, the call fails at once, with the time in Problem.RetryAfter. They are not tried
+// again if no endpoint has a trusted certificate.
+//
+// MakeKey and MakeToken create something new each time. They are repeated
 // only if nothing can have been created; otherwise the error is an *Uncertain.
 //
 // A Client may be used concurrently. Errors that the service returned are *Problem.
@@ -212,7 +214,7 @@ func (c *Client) do(ctx context.Context, q call) (resp *http.Response, err error
 	return resp, nil
 }
 
-// repeat tries endpoints until one succeeds, repeating cannot help, or patience ends.
+// repeat tries endpoints until one succeeds, repeating cannot help, or the timeout has passed.
 func (c *Client) repeat(ctx context.Context, timeout time.Duration, try func(endpoint string) error) error {
 	deadline := time.Now().Add(timeout)
 	for round := 0; ; round++ {

@@ -135,7 +135,7 @@ func TestClientAsksOneNodeWhetherAFullQueueHasRoom(t *testing.T) {
 	_, err := c.Submit(context.Background(), TaskRequest{Image: "busybox:1"}, SubmitOptions{})
 	var p *Problem
 	if !errors.As(err, &p) || p.RetryAfter != time.Hour {
-		t.Errorf("got %v, want the refusal with its Retry-After at once, because that is longer than the client's patience", err)
+		t.Errorf("got %v, want the refusal with its Retry-After at once, because that is longer than the client's timeout", err)
 	}
 	if n := asked.Load(); n != 1 {
 		t.Errorf("got %d requests, want 1", n)

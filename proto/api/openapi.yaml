@@ -1385,7 +1385,7 @@ components:
           additionalProperties: false
           properties:
             zones: {type: array, maxItems: 32, items: {type: string}}
-            spread: {enum: [spread, pack], description: 'Whether to prefer the emptiest or the fullest node with enough room; default spread'}
+            spread: {enum: [spread, pack], description: 'Whether to prefer the emptiest or the fullest node with enough free capacity; default spread'}
             constraints:
               type: array
               maxItems: 16

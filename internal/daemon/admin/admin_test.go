@@ -35,8 +35,8 @@ func (n *node) Leave(_ context.Context, force bool, say func(string)) error {
 	return n.err
 }
 
-// door serves a node from a directory whose name is too long for a socket.
-func door(t *testing.T, n Node) *Client {
+// serveNode serves a node from a directory whose name is too long for a socket.
+func serveNode(t *testing.T, n Node) *Client {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), strings.Repeat("long", 30))
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -67,7 +67,7 @@ func door(t *testing.T, n Node) *Client {
 
 func TestProgressAndErrorsReachTheOperator(t *testing.T) {
 	n := &node{}
-	c := door(t, n)
+	c := serveNode(t, n)
 	if a, err := c.About(t.Context()); err != nil || a.ID != "n1" {
 		t.Errorf("got %+v, %v", a, err)
 	}
@@ -149,7 +149,7 @@ func (c *controlNode) Operator() (http.Handler, error) {
 }
 
 func TestTheHTTPAPINeedsNoKeyOnTheSocket(t *testing.T) {
-	client, err := door(t, &controlNode{}).API()
+	client, err := serveNode(t, &controlNode{}).API()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +161,7 @@ func TestTheHTTPAPINeedsNoKeyOnTheSocket(t *testing.T) {
 
 func TestOnlyAControlNodeFormsAClusterAndInvites(t *testing.T) {
 	n := &controlNode{}
-	c := door(t, n)
+	c := serveNode(t, n)
 	var said []string
 	if err := c.FoundCluster(t.Context(), func(s string) { said = append(said, s) }); err != nil || !n.founded || !slices.Equal(said, []string{"it forms"}) {
 		t.Errorf("got %v, %v, %t", said, err, n.founded)
@@ -174,7 +174,7 @@ func TestOnlyAControlNodeFormsAClusterAndInvites(t *testing.T) {
 	if _, err := c.Invite(t.Context(), want); err == nil || !strings.Contains(err.Error(), "no authority") {
 		t.Errorf("got %v, want the daemon's own error", err)
 	}
-	agent := door(t, &node{})
+	agent := serveNode(t, &node{})
 	if err := agent.FoundCluster(t.Context(), func(string) {}); err == nil {
 		t.Error("an agent formed a cluster")
 	}

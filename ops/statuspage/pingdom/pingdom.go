@@ -40,7 +40,7 @@ const (
 // Client calls the API.
 type Client struct{ api rest.Client }
 
-// New returns a client. An empty base is URL; patience is that of rest.Client. The token
+// New returns a client. An empty base is URL; timeout is that of rest.Client. The token
 // needs the access level "Read/Write" for changes of checks.
 func New(base, token string, timeout time.Duration, transport http.RoundTripper) *Client {
 	return &Client{rest.Client{

@@ -14,7 +14,7 @@ func (s *Server) prepareBackendService(_ *call, r *record) *apiError {
 	setDefaults(r.body, map[string]any{"loadBalancingScheme": "EXTERNAL", "protocol": "TCP", "sessionAffinity": "NONE"})
 	scheme := r.body["loadBalancingScheme"]
 	if scheme != "EXTERNAL" || r.body["protocol"] != "TCP" {
-		return failf(http.StatusNotImplemented, "notImplemented", "The stand-in implements only backend services with the scheme EXTERNAL and the protocol TCP")
+		return failf(http.StatusNotImplemented, "notImplemented", "The fake implements only backend services with the scheme EXTERNAL and the protocol TCP")
 	}
 	if checks, _ := r.body["healthChecks"].([]any); len(checks) != 1 {
 		return invalidf("resource.healthChecks", "", "A regional backend service must have one health check.")

@@ -31,7 +31,7 @@ func TestMalformedRequests(t *testing.T) {
 		{"body that is no JSON", "POST", at + "/global/networks", `name=a`, 400, "Invalid JSON"},
 		{"body for a method without one", "POST", at + "/zones/europe-west1-b/instances/a/start", `{"name":"a"}`, 400, "takes no body"},
 		{"missing parameter", "POST", "/storage/v1/b", `{"name":"abc"}`, 400, "Required parameter: project"},
-		{"method that the stand-in lacks", "POST", at + "/global/networks/a/switchToCustomMode", "", 501, "does not implement"},
+		{"method that the fake lacks", "POST", at + "/global/networks/a/switchToCustomMode", "", 501, "does not implement"},
 		{"unknown zone", "GET", at + "/zones/europe-west1-a/instances", "", 400, "Unknown zone"},
 		{"unknown region", "GET", at + "/regions/europe-west99", "", 404, "was not found"},
 	} {

@@ -160,7 +160,7 @@ func isOwner(binding map[string]any) bool {
 
 func (s *Server) checkBinding(binding map[string]any) *apiError {
 	if role, _ := binding["role"].(string); roles[role] == nil || binding["condition"] != nil {
-		return failf(http.StatusNotImplemented, "notImplemented", "The stand-in does not know the role %q, or its binding has a condition", role)
+		return failf(http.StatusNotImplemented, "notImplemented", "The fake does not know the role %q, or its binding has a condition", role)
 	}
 	members, _ := binding["members"].([]any)
 	for _, member := range members {

@@ -61,7 +61,7 @@ func checkDisks(field string, instance map[string]any) *apiError {
 	for i, disk := range disks {
 		parameters, _ := disk["initializeParams"].(map[string]any)
 		if parameters["sourceImage"] == nil || disk["source"] != nil {
-			return failf(http.StatusNotImplemented, "notImplemented", "The stand-in implements only disks that are made of an image: %s.disks[%d]", field, i)
+			return failf(http.StatusNotImplemented, "notImplemented", "The fake implements only disks that are made of an image: %s.disks[%d]", field, i)
 		}
 	}
 	if len(interfaces(instance)) == 0 {

@@ -29,7 +29,7 @@ func (s *Server) page(c *call, all map[string]map[string]any, in func(path strin
 		return nil, "", invalidf("filter", c.query.Get("filter"), "Invalid list filter expression: %v.", err)
 	}
 	if order := c.query.Get("orderBy"); order != "" && order != "name" {
-		return nil, "", failf(http.StatusNotImplemented, "notImplemented", "The stand-in does not implement orderBy=%s", order)
+		return nil, "", failf(http.StatusNotImplemented, "notImplemented", "The fake does not implement orderBy=%s", order)
 	}
 	for path, body := range all {
 		if in(path) && matches(body) {

@@ -18,7 +18,7 @@ func (s *Server) prepareNetwork(_ *call, r *record) *apiError {
 		return invalidf("resource.autoCreateSubnetworks", "", "Legacy networks can no longer be created: set autoCreateSubnetworks to true or false")
 	}
 	if auto {
-		return failf(http.StatusNotImplemented, "notImplemented", "The stand-in does not implement networks with autoCreateSubnetworks")
+		return failf(http.StatusNotImplemented, "notImplemented", "The fake does not implement networks with autoCreateSubnetworks")
 	}
 	return nil
 }
@@ -66,14 +66,14 @@ func (s *Server) prepareFirewall(_ *call, r *record) *apiError {
 
 func (s *Server) prepareAddress(c *call, r *record) *apiError {
 	if r.body["addressType"] == "INTERNAL" {
-		return failf(http.StatusNotImplemented, "notImplemented", "The stand-in does not implement internal addresses")
+		return failf(http.StatusNotImplemented, "notImplemented", "The fake does not implement internal addresses")
 	}
 	if fault := s.checkQuota(c.vars["region"], "STATIC_ADDRESSES", 1); fault != nil {
 		return fault
 	}
 	address := s.freeExternal()
 	if address == "" {
-		return failf(http.StatusForbidden, "quotaExceeded", "The stand-in has no more external addresses: see Config.ExternalAddresses")
+		return failf(http.StatusForbidden, "quotaExceeded", "The fake has no more external addresses: see Config.ExternalAddresses")
 	}
 	setDefaults(r.body, map[string]any{"addressType": "EXTERNAL", "networkTier": "PREMIUM"})
 	r.body["address"] = address
@@ -84,7 +84,7 @@ func (s *Server) prepareAddress(c *call, r *record) *apiError {
 func (s *Server) prepareHealthCheck(_ *call, r *record) *apiError {
 	kind, _ := r.body["type"].(string)
 	if kind != "HTTP" {
-		return failf(http.StatusNotImplemented, "notImplemented", "The stand-in does not implement health checks of the type %q", kind)
+		return failf(http.StatusNotImplemented, "notImplemented", "The fake does not implement health checks of the type %q", kind)
 	}
 	// The defaults are those of the discovery document.
 	setDefaults(r.body, map[string]any{"checkIntervalSec": 5, "timeoutSec": 5, "healthyThreshold": 2, "unhealthyThreshold": 2, "httpHealthCheck": map[string]any{}})

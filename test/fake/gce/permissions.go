@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// roles are the permissions of predefined roles, for the methods that the stand-in has:
+// roles are the permissions of predefined roles, for the methods that the fake has:
 // https://cloud.google.com/iam/docs/roles-permissions
 var roles = map[string][]string{
 	"roles/owner":          {"*"},

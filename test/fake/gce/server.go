@@ -1,4 +1,4 @@
-// Package gce is a stand-in of the Google APIs that a cluster on Compute Engine uses:
+// Package gce is a fake of the Google APIs that a cluster on Compute Engine uses:
 // Compute, IAM, the projects' IAM policy and Cloud Storage. It keeps state, behaves as the
 // APIs' documentation says, and checks each request against their discovery documents.
 package gce
@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// Config says what the stand-in offers. The zero value is a project with the usual quotas
+// Config says what the fake offers. The zero value is a project with the usual quotas
 // and with instances that are only records.
 type Config struct {
 	// Project is the ID of the only project, "demo-project" if it is empty.
@@ -53,7 +53,7 @@ type Config struct {
 // this user's.
 const Owner = "user:operator@example.com"
 
-// Server is the stand-in. It is an http.Handler, for use with an http.Server of the caller.
+// Server is the fake. It is an http.Handler, for use with an http.Server of the caller.
 type Server struct {
 	config   Config
 	machines Machines
@@ -127,7 +127,7 @@ func (s *Server) Close() {
 }
 
 // Violations returns the requests that the real APIs would refuse as malformed, each with
-// the reason, and those that the stand-in does not implement.
+// the reason, and those that the fake does not implement.
 func (s *Server) Violations() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -316,7 +316,7 @@ func (s *Server) handle(api string, c *call) (any, *apiError) {
 }
 
 func notImplemented(c *call) *apiError {
-	return failf(http.StatusNotImplemented, "notImplemented", "The stand-in does not implement %s", c.method.ID)
+	return failf(http.StatusNotImplemented, "notImplemented", "The fake does not implement %s", c.method.ID)
 }
 
 // number returns a number that nothing else has: for IDs, generations and fingerprints.

@@ -17,7 +17,7 @@ const (
 	place   = "europe-west1"
 )
 
-// serve starts a stand-in and returns it with a client of the Compute API. The test fails if
+// serve starts a fake and returns it with a client of the Compute API. The test fails if
 // a request is malformed.
 func serve(t *testing.T, config Config) (*Server, string) {
 	t.Helper()

@@ -18,7 +18,7 @@ type Point struct {
 	Counter int // how many points were merged
 }
 
-// Cachet is a stand-in for the API of Cachet 2.4 or of the core of Cachet 3.
+// Cachet is a fake of the API of Cachet 2.4 or of the core of Cachet 3.
 type Cachet struct {
 	Version int
 	Token   string

@@ -19,7 +19,7 @@ type Result struct {
 	Description  string `json:"statusdesclong"`
 }
 
-// Pingdom is a stand-in for version 3.1 of the API.
+// Pingdom is a fake of version 3.1 of the API.
 type Pingdom struct {
 	Token string
 	// ReadOnly makes the token one with the access level "Read".

@@ -1,4 +1,4 @@
-// Package statuspage has stand-ins of Pingdom and Cachet for tests. They refuse what the real
+// Package statuspage has fakes of Pingdom and Cachet for tests. They refuse what the real
 // services refuse, and can be slow, busy or down.
 package statuspage
 

@@ -1,6 +1,6 @@
-// Package machines makes the instances of the stand-in gcefake real: each is a machine of its
+// Package machines makes the instances of the fake Compute API real: each is a machine of its
 // own (see ecs/test/harness/machine/container) with a metadata server, on a network from which it
-// reaches only the others and the stand-in. A haproxy is the load balancer of a forwarding
+// reaches only the others and the fake. A haproxy is the load balancer of a forwarding
 // rule.
 //
 // It needs root, Docker Engine, and haproxy (test/scripts/setup/tools.sh haproxy).
@@ -42,7 +42,7 @@ type Config struct {
 	Log func(line string)
 }
 
-// Cloud has the machines and load balancers of one stand-in. It implements gcefake.Machines.
+// Cloud has the machines and load balancers of one fake. It implements gcefake.Machines.
 type Cloud struct {
 	config   Config
 	id       string // in the names of containers

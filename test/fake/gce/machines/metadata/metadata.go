@@ -1,4 +1,4 @@
-// Package metadata is a stand-in for the metadata server of a Compute Engine instance. It
+// Package metadata is a fake of the metadata server of a Compute Engine instance. It
 // answers as https://cloud.google.com/compute/docs/metadata describes, for the values that
 // ECS and Google's client library read. Processes find it through GCE_METADATA_HOST.
 package metadata

@@ -173,9 +173,9 @@ func inJSON(value any) reply {
 	return reply{http.StatusOK, "application/json", string(body)}
 }
 
-// tokenPrefix begins the access tokens. The account follows, so that the stand-in of the
+// tokenPrefix begins the access tokens. The account follows, so that the fake of the
 // APIs knows who calls.
-const tokenPrefix = "ya29.stand-in."
+const tokenPrefix = "ya29.fake."
 
 func accessToken(account string) any {
 	const lifetime = time.Hour
