@@ -74,7 +74,7 @@ check: ## gofmt, vet, staticcheck, tidy go.mod
 	@test/scripts/setup/go.sh
 	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$unformatted" ] || { echo "gofmt would change:" $$unformatted; exit 1; }
 	$(GO) vet -tags full,measure ./...
-	$(GO) vet ./agent/images ./agent/runtime/docker ./cmd/ecs-init # `make test` compiles these only with a tag
+	$(GO) vet ./agent/images ./agent/runtime/direct ./agent/runtime/docker ./agent/runtime/egress ./cmd/ecs-init # `make test` compiles these only with a tag
 	$(GO) tool staticcheck -tags full,measure ./...
 	$(GO) mod tidy -diff
 

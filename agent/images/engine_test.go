@@ -16,7 +16,7 @@ import (
 
 	"ecs/agent/images"
 	"ecs/agent/runtime"
-	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/direct"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	"ecs/test/fake/registry"
@@ -24,7 +24,7 @@ import (
 
 // engine is the real engine, and removes the images that the test adds.
 type engine struct {
-	*docker.Runtime
+	*direct.Runtime
 	client *client.Client
 }
 
@@ -37,7 +37,7 @@ func newEngine(t *testing.T) engine {
 	if _, err := c.Ping(t.Context()); err != nil {
 		t.Fatalf("no Docker Engine answers (%v); run: test/scripts/setup/engine.sh up", err)
 	}
-	e := engine{client: c, Runtime: docker.New(docker.Config{
+	e := engine{client: c, Runtime: direct.New(direct.Config{
 		Client: c, Cluster: "images-test", Node: "n1", Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard(),
 	})}
 	t.Cleanup(func() { _ = c.Close() })

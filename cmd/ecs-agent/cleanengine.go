@@ -8,7 +8,7 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/direct"
 	"ecs/internal/node"
 )
 
@@ -33,7 +33,7 @@ func (o *options) clean(ctx context.Context, log *slog.Logger) (err error) {
 		return fmt.Errorf("engine address %q: %w", o.dockerHost, err)
 	}
 	defer engine.Close()
-	removed, err := docker.Cleanup(ctx, engine, id.Cluster)
+	removed, err := direct.Cleanup(ctx, engine, id.Cluster)
 	log.Info("engine cleaned", "cluster", id.Cluster, "removed", removed)
 	return err
 }

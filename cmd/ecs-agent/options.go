@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"ecs/agent"
-	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/direct"
 	"ecs/agent/spool"
 	"ecs/internal/access"
 	"ecs/internal/daemon"
@@ -63,7 +63,7 @@ func (o *options) define(fs *flag.FlagSet) {
 	o.given = given{} // they may be read again
 	o.reserve = daemon.Reserve{CPUs: 100, Memory: 256 << 20}
 	o.localImages = daemon.Choice{Value: "allow", Allowed: []string{"allow", "deny"}}
-	o.runtime = daemon.Choice{Value: string(docker.ModeDocker), Allowed: []string{string(docker.ModeDocker), string(docker.ModeDirect), string(docker.ModeAuto)}}
+	o.runtime = daemon.Choice{Value: string(direct.ModeDocker), Allowed: []string{string(direct.ModeDocker), string(direct.ModeDirect), string(direct.ModeAuto)}}
 	o.spoolSize = 2 << 30
 	o.warmMemory = agent.DefaultWarmMemory
 	o.Place.Define(fs, "/var/lib/ecs/agent")
@@ -87,7 +87,7 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.Var(&o.imageCache, "image-cache", "maximum `SIZE` of the images that the agent has pulled: those that were not used for longest are removed; images that you brought to the engine are not; 0: never remove any")
 	fs.Var(&o.spoolSize, "spool-size", "maximum `SIZE` of output kept on disk; the oldest is removed first")
 	fs.DurationVar(&o.spoolAge, "spool-age", spool.MaxAge, "`DURATION` after which the output of a finished task is removed, if it was not removed at the end of the task's retention")
-	fs.IntVar(&o.starts, "starts", docker.DefaultStarts, "how many containers `N` are started at the same time, and how many are removed; agents that share an engine should divide this number")
+	fs.IntVar(&o.starts, "starts", direct.DefaultStarts, "how many containers `N` are started at the same time, and how many are removed; agents that share an engine should divide this number")
 	fs.IntVar(&o.warmCount, "warm-count", 0, "maximum number `N` of warm containers, started in advance for tasks like the recent ones; 0: none")
 	fs.Var(&o.warmMemory, "warm-memory", "`SIZE` of memory for warm containers, at 12MiB each; it is part of what --reserve keeps from tasks")
 	fs.DurationVar(&o.grace, "grace", agent.DefaultGrace, "`DURATION` for which running tasks may continue when the agent is stopped")

@@ -20,7 +20,7 @@ import (
 	"ecs/agent/fence"
 	"ecs/agent/images"
 	"ecs/agent/output"
-	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/direct"
 	"ecs/agent/spool"
 	"ecs/internal/daemon"
 	"ecs/internal/daemon/admin"
@@ -65,8 +65,8 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	exported := o.exported()
 	measured, scrape := exported.Sink, exported.Handler()
 	outer := o.outerFence(log)
-	engine := docker.New(docker.Config{Host: o.dockerHost, Cluster: id.Cluster, Node: id.ID, Egress: o.egress, EgressDeny: o.egressDeny,
-		Mode: docker.Mode(o.runtime.Value), InitBinary: o.init, StateDir: data.Path("containers"), Starts: o.starts, Fence: outer, Log: log, Metrics: measured})
+	engine := direct.New(direct.Config{Host: o.dockerHost, Cluster: id.Cluster, Node: id.ID, Egress: o.egress, EgressDeny: o.egressDeny,
+		Mode: direct.Mode(o.runtime.Value), InitBinary: o.init, StateDir: data.Path("containers"), Starts: o.starts, Fence: outer, Log: log, Metrics: measured})
 	peers, lookup := data.Peers(log), o.Lookup(id.ID, log)
 	gossiping, err := o.gossip(ctx, log, measured, func(ctx context.Context, members []gossip.Member) []string {
 		return slices.Concat(peers, lookup.Rejoin(ctx, members))
@@ -270,7 +270,7 @@ func (o *options) serveOutput(ctx context.Context, listener net.Listener, guard 
 }
 
 // closeEngine closes the connections to the engine.
-func closeEngine(ctx context.Context, engine *docker.Runtime) error {
+func closeEngine(ctx context.Context, engine *direct.Runtime) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*time.Second)
 	defer cancel()
 	if err := engine.Close(ctx); err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/client"
 	"golang.org/x/sys/unix"
 
-	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/direct"
 )
 
 func startDetached(programs int, cmd *exec.Cmd) error {
@@ -35,9 +35,9 @@ func cleanEngine(ctx context.Context, host, cluster, agent string) error {
 	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
 	if agent == "" {
-		_, err = docker.Cleanup(ctx, engine, cluster)
+		_, err = direct.Cleanup(ctx, engine, cluster)
 	} else {
-		_, err = docker.CleanupNode(ctx, engine, cluster, agent)
+		_, err = direct.CleanupNode(ctx, engine, cluster, agent)
 	}
 	return err
 }

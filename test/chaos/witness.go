@@ -20,7 +20,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/client"
 
-	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/direct"
 	"ecs/test/chaos/check"
 	"ecs/test/images"
 )
@@ -237,7 +237,7 @@ func (w *containerWitness) left(ctx context.Context) ([]string, error) {
 		}
 	}
 	info, unknown := w.engine.Info(ctx)
-	dirs, unread := docker.DirectContainers(info, w.cluster, "*")
+	dirs, unread := direct.Containers(info, w.cluster, "*")
 	return append(names, dirs...), errors.Join(err, unknown, unread)
 }
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"ecs/agent/runtime/direct"
-	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/direct/oci"
 	"ecs/test/chaos/check"
 )
 
@@ -25,7 +25,7 @@ func (w *containerWitness) runDirect(ctx context.Context) {
 	info, err := w.engine.Info(ctx)
 	for err == nil && ctx.Err() == nil {
 		var dirs []string
-		dirs, err = docker.DirectContainers(info, w.cluster, "*")
+		dirs, err = direct.Containers(info, w.cluster, "*")
 		for _, dir := range dirs {
 			ran = w.openDirect(dir) || ran
 		}
@@ -63,7 +63,7 @@ func (r remains) direct(ctx context.Context) error {
 	for _, root := range []string{info.DockerRootDir, "/var/lib/containerd", filepath.Join(runsDir, r.prefix+"*", "*", "*", "data")} {
 		homes, _ := filepath.Glob(filepath.Join(root, "ecs-direct@"+r.prefix+"*")) // the pattern is valid
 		for _, home := range homes {
-			_, failed := direct.RemoveAll(ctx, home)
+			_, failed := oci.RemoveAll(ctx, home)
 			err = errors.Join(err, failed)
 		}
 	}

@@ -1,23 +1,22 @@
 package docker
 
 import (
-	"errors"
-	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
-	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/container"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 )
 
 // The engine's status codes don't show whose fault an error is (an unknown user is a
 // 500). So errors are classified by the call that failed and by their text. An error that
-// no rule matches is the engine's fault: those are retried, errors of the task are not.
+// no rule matches counts as the engine's fault. The task is then retried, which it is not
+// after an error of its own.
 
 // isRefusal reports whether the engine received the call and refused it. After any other
 // error it is unknown whether the engine did what it was asked.
@@ -48,10 +47,6 @@ func engineText(err error) string {
 	return strings.TrimSpace(strings.TrimSuffix(s, ": unknown"))
 }
 
-func startFailed(reason string, err error) *runtime.Failure {
-	return &runtime.Failure{Outcome: task.StartFailed, Reason: runtime.Reason(reason), Err: err}
-}
-
 func imageVanished() *runtime.Failure {
 	return &runtime.Failure{Outcome: task.ImageNotFound, Reason: "the image was removed from the engine before it could be run", Err: runtime.ErrNoImage}
 }
@@ -72,88 +67,29 @@ func createError(err error) error {
 	switch {
 	case errdefs.IsNotFound(err) && strings.Contains(text, "No such image"):
 		return imageVanished()
-	case errdefs.IsInvalidArgument(err):
-		return startFailed(text, nil)
-	case callersFault(text):
-		return startFailed(text, nil)
+	case errdefs.IsInvalidArgument(err), callersFault(text):
+		return container.StartFailure(text)
 	}
 	return err
 }
 
 // startError classifies a refused start. The engine executes ecs-init, so a failure to do
 // so is never the task's fault. But the image may have files where the engine has to
-// mount something, or the engine may not have as much as the task's ulimits allow.
+// mount something, or the task's ulimits may be higher than the engine's own.
 func startError(err error, ulimits bool) error {
 	text := engineText(err)
 	if callersFault(text) {
-		return startFailed(text, nil)
+		return container.StartFailure(text)
 	}
 	if m := rlimitRefused.FindStringSubmatch(text); ulimits && m != nil {
 		number, _ := strconv.Atoi(m[1]) // it has digits only
-		return startFailed(tooHigh(initwire.RlimitName(number)), nil)
+		return container.LimitTooHigh(initwire.RlimitName(number))
 	}
 	return err
 }
 
 // rlimitRefused matches the OCI runtime's message for a limit that the kernel refused.
 var rlimitRefused = regexp.MustCompile(`setting rlimit type (\d+): operation not permitted`)
-
-func tooHigh(limit string) string {
-	return fmt.Sprintf("the ulimit %s is higher than the engine of this node allows", limit)
-}
-
-// failedError says why init could not execute the program. starved: the kernel has killed
-// a process of the container because it was out of memory.
-func failedError(f initwire.Failed, program, user string, starved bool) error {
-	errno := unix.Errno(f.Errno)
-	if program == "" {
-		return startFailed(f.Text, nil)
-	}
-	switch f.Reason {
-	case initwire.NoCommand, initwire.NotExecutable:
-		return startFailed(execReason(program, errno), nil)
-	case initwire.BadUser:
-		return startFailed(userReason(user, f.Text), nil)
-	case initwire.BadLimit:
-		if limit, _, _ := strings.Cut(f.Text, ":"); errno == unix.EPERM {
-			return startFailed(tooHigh(limit), nil)
-		}
-		return startFailed("set the ulimit "+f.Text, nil)
-	}
-	switch errno {
-	case unix.EAGAIN, unix.ENOMEM, unix.EMFILE, unix.ENFILE, unix.EIO, unix.ENOSPC, unix.EDQUOT:
-		return fmt.Errorf("execute the program: %s", f.Text) // the node's fault
-	}
-	if starved {
-		return startFailed("the program was not executed because the container was out of memory", nil)
-	}
-	return startFailed(f.Text, nil)
-}
-
-// userReason returns the message for a user that init did not find.
-func userReason(user, text string) string {
-	name, group, _ := strings.Cut(user, ":")
-	switch {
-	case strings.Contains(text, "no such user"):
-		return fmt.Sprintf("unable to find user %s: no matching entries in passwd file", name)
-	case strings.Contains(text, "no such group"):
-		return fmt.Sprintf("unable to find group %s: no matching entries in group file", group)
-	case strings.Contains(text, "ids go from"):
-		return "uids and gids must be in range 0-2147483647"
-	}
-	return text
-}
-
-// execReason returns the message for a program that can't be executed.
-func execReason(program string, errno unix.Errno) string {
-	switch errno {
-	case unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.ENAMETOOLONG:
-		return fmt.Sprintf("no such command: %q (it, or the interpreter it names, is not in the image)", program)
-	case unix.EACCES, unix.EISDIR, unix.EPERM:
-		return fmt.Sprintf("%q can't be executed: permission denied", program)
-	}
-	return fmt.Sprintf("%q can't be executed: %s", program, errno.Error())
-}
 
 // callerFaultTexts match errors that occur because the image has something else where the
 // engine has to mount something.
@@ -169,10 +105,4 @@ func callersFault(text string) bool {
 		}
 	}
 	return false
-}
-
-// asFailure is errors.As for a *runtime.Failure.
-func asFailure(err error) (*runtime.Failure, bool) {
-	var f *runtime.Failure
-	return f, errors.As(err, &f)
 }

@@ -8,9 +8,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
-	"golang.org/x/sys/unix"
 
-	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime"
 	"ecs/internal/task"
 )
 
@@ -45,7 +44,7 @@ func TestStartErrors(t *testing.T) {
 		{errdefs.ErrNotFound, "network ecs-1 not found", "", false},
 		{errdefs.ErrInternal, "no space left on device", "", false},
 	} {
-		f, ok := asFailure(startError(refusal(tt.kind, tt.text), tt.ulimits))
+		f, ok := errors.AsType[*runtime.Failure](startError(refusal(tt.kind, tt.text), tt.ulimits))
 		switch {
 		case tt.want == "" && ok:
 			t.Errorf("%s: got %v, want the engine's fault", tt.text, f)
@@ -67,7 +66,7 @@ func TestCreateErrors(t *testing.T) {
 		{errdefs.ErrConflict, "the container name is in use", ""},
 		{errdefs.ErrNotFound, "network x not found", ""},
 	} {
-		f, _ := asFailure(createError(refusal(tt.kind, tt.text)))
+		f, _ := errors.AsType[*runtime.Failure](createError(refusal(tt.kind, tt.text)))
 		var got task.Outcome
 		if f != nil {
 			got = f.Outcome
@@ -125,7 +124,7 @@ func TestPullErrors(t *testing.T) {
 		{"failed to extract layer (application/vnd.oci.image.layer.v1.tar+gzip sha256:00) to overlayfs as \"extract-1\": write /x: no space left on device", false, ""},
 		{"wrong diff id calculated on extraction \"sha256:00\"", false, task.ImageInvalid},
 	} {
-		f, _ := asFailure(pullError(named(t, "r/x:1"), tt.auth, errStream{tt.text}))
+		f, _ := errors.AsType[*runtime.Failure](pullError(named(t, "r/x:1"), tt.auth, errStream{tt.text}))
 		var got task.Outcome
 		if f != nil {
 			got = f.Outcome
@@ -134,12 +133,12 @@ func TestPullErrors(t *testing.T) {
 			t.Errorf("%s (credentials: %v): got %q, want %q", tt.text, tt.auth, got, tt.want)
 		}
 	}
-	if _, ok := asFailure(pullError(named(t, "r/x:1"), false, errors.New("Cannot connect to the Docker daemon"))); ok {
+	if _, ok := errors.AsType[*runtime.Failure](pullError(named(t, "r/x:1"), false, errors.New("Cannot connect to the Docker daemon"))); ok {
 		t.Error("no engine: got a failure of the task, want the engine's fault")
 	}
 	// The repository's name must not affect the result.
 	text := "unexpected status from HEAD request to https://r/v2/denied/manifests/sha256:00: 500 Internal Server Error"
-	if f, _ := asFailure(pullError(named(t, "r.test/denied:1"), true, errStream{text})); f == nil || f.Outcome != task.ImageUnavailable {
+	if f, _ := errors.AsType[*runtime.Failure](pullError(named(t, "r.test/denied:1"), true, errStream{text})); f == nil || f.Outcome != task.ImageUnavailable {
 		t.Errorf("%s: got %v, want image_unavailable", text, f)
 	}
 	// If the status code is sufficient, no text is needed.
@@ -147,7 +146,7 @@ func TestPullErrors(t *testing.T) {
 		errdefs.ErrUnauthenticated: task.ImageDenied, errdefs.ErrPermissionDenied: task.ImageDenied,
 		errdefs.ErrNotFound: task.ImageNotFound, errdefs.ErrResourceExhausted: task.ImageUnavailable, errdefs.ErrUnavailable: task.ImageUnavailable,
 	} {
-		if f, _ := asFailure(pullError(named(t, "r/x:1"), true, refusal(kind, "no"))); f == nil || f.Outcome != want {
+		if f, _ := errors.AsType[*runtime.Failure](pullError(named(t, "r/x:1"), true, refusal(kind, "no"))); f == nil || f.Outcome != want {
 			t.Errorf("%v: got %v, want %s", kind, f, want)
 		}
 	}
@@ -160,32 +159,6 @@ func named(t *testing.T, ref string) reference.Named {
 		t.Fatal(err)
 	}
 	return name
-}
-
-// Messages of init for programs that it could not execute.
-func TestFailedFrames(t *testing.T) {
-	for _, tt := range []struct {
-		frame   initwire.Failed
-		starved bool
-		want    string // the reason, or empty for the node's fault
-	}{
-		{initwire.Failed{Reason: initwire.NoCommand, Errno: int(unix.ENOENT)}, false, `no such command: "x"`},
-		{initwire.Failed{Reason: initwire.NotExecutable, Errno: int(unix.EACCES)}, false, `"x" can't be executed: permission denied`},
-		{initwire.Failed{Reason: initwire.NotExecutable, Errno: int(unix.ENOEXEC)}, false, `"x" can't be executed: exec format error`},
-		{initwire.Failed{Reason: initwire.BadUser, Text: `user "u:g": no such user in /etc/passwd`}, false, "unable to find user u:"},
-		{initwire.Failed{Reason: initwire.BadUser, Text: `user "u:g": no such group in /etc/group: "g"`}, false, "unable to find group g:"},
-		{initwire.Failed{Reason: initwire.BadUser, Text: "this id is reserved"}, false, "reserved"},
-		{initwire.Failed{Reason: initwire.BadArg, Errno: int(unix.E2BIG), Text: "argument list too long"}, false, "too long"},
-		{initwire.Failed{Reason: initwire.BadOther, Text: "the container could not be prepared"}, false, "could not be prepared"},
-		{initwire.Failed{Reason: initwire.BadOther, Text: "the container could not be prepared"}, true, "out of memory"},
-		{initwire.Failed{Reason: initwire.BadOther, Errno: int(unix.ENOMEM)}, false, ""},
-		{initwire.Failed{Reason: initwire.BadFile, Errno: int(unix.ENOSPC)}, false, ""},
-	} {
-		f, ok := asFailure(failedError(tt.frame, "x", "u:g", tt.starved))
-		if ok != (tt.want != "") || ok && (f.Outcome != task.StartFailed || !strings.Contains(f.Reason, tt.want)) {
-			t.Errorf("%+v: got %v, want %q", tt.frame, f, tt.want)
-		}
-	}
 }
 
 // FuzzPullStream checks that any stream comes to an end and errors in it are found.

@@ -12,26 +12,26 @@ import (
 	"github.com/containerd/errdefs"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/container"
 )
 
-// copyOut has the engine read the file system within the
-// container's root itself, whether or not the container runs.
-func (c viaEngine) copyOut(ctx context.Context, path string) (io.ReadCloser, error) {
-	content, err := c.r.copyFrom(ctx, c.id, path)
+// CopyOut has the engine read the container's file system, which works whether or not it runs.
+func (b *backend) CopyOut(ctx context.Context, path string) (io.ReadCloser, error) {
+	content, err := b.engine.copyFrom(ctx, b.record.Container, path)
 	if err == nil {
 		return content, nil
 	}
 	if errdefs.IsNotFound(err) {
 		// The engine also returns "not found" if the container itself is gone.
-		if _, gone := c.r.inspect(ctx, c.id); gone != nil {
-			return nil, fmt.Errorf("copy from container %s: %w", short(c.id), gone)
+		if _, gone := b.engine.inspect(ctx, b.record.Container); gone != nil {
+			return nil, fmt.Errorf("copy from container %s: %w", container.ShortID(b.record.Container), gone)
 		}
 		return nil, runtime.ErrNoPath
 	}
 	if isNoPath(err, path) {
 		return nil, runtime.ErrNoPath
 	}
-	return nil, fmt.Errorf("copy from container %s: %w", short(c.id), err)
+	return nil, fmt.Errorf("copy from container %s: %w", container.ShortID(b.record.Container), err)
 }
 
 // tooManyLinks is the start of the engine's message for a loop of symbolic links that it
@@ -59,32 +59,32 @@ func isNoPath(err error, path string) bool {
 
 // copyFrom asks the engine for the tar. The answer has to begin within shortCall; reading
 // the rest ends with ctx or Close.
-func (r *Runtime) copyFrom(ctx context.Context, id, path string) (io.ReadCloser, error) {
+func (e *Engine) copyFrom(ctx context.Context, id, path string) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	late := fmt.Errorf("no answer from the engine in %s", shortCall)
 	hangs := time.AfterFunc(shortCall, func() { cancel(late) })
 	begun := time.Now()
-	content, _, err := r.client.CopyFromContainer(ctx, id, path)
+	content, _, err := e.client.CopyFromContainer(ctx, id, path)
 	if !hangs.Stop() && err == nil {
 		err = errors.Join(late, content.Close())
 	}
-	r.measure("copy", begun, err)
+	e.measure("copy", begun, err)
 	if err != nil {
 		defer cancel(nil)
 		if context.Cause(ctx) == late {
-			r.unanswered.Add(1)
+			e.unanswered.Add(1)
 			return nil, late
 		}
 		if ctx.Err() == nil {
-			r.unanswered.Store(0)
+			e.unanswered.Store(0)
 		}
 		return nil, err
 	}
-	r.unanswered.Store(0)
+	e.unanswered.Store(0)
 	return &copying{content, cancel}, nil
 }
 
-// copyStream is an answer that is being read.
+// copying is an answer that is being read.
 type copying struct {
 	io.ReadCloser
 	cancel context.CancelCauseFunc

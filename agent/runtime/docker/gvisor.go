@@ -10,11 +10,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/docker/docker/api/types/container"
+	engineapi "github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/system"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/container"
 	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/atomicfile"
 	"ecs/internal/task"
 )
 
@@ -77,25 +79,26 @@ func ociRuntime(engine system.Info, asked task.Isolation) (string, error) {
 	return name, err
 }
 
-// probeGVisor records in e whether gVisor works, which depends on the kernel. gVisor counts as working until a trial
-// has failed. probeGVisor waits for the trial until ctx ends. It returns an error if all tasks need gVisor and it fails.
-func (r *Runtime) probeGVisor(ctx context.Context, engine system.Info, mayTry bool, e *runtime.Engine) error {
+// ProbeGVisor records in e whether gVisor works, which depends on the kernel. gVisor counts as working until a probe
+// has failed. ProbeGVisor waits for the probe until ctx ends, and starts none unless mayTry is set.
+// It returns an error if all tasks need gVisor and it fails.
+func (p *Prober) ProbeGVisor(ctx context.Context, engine system.Info, mayTry bool, e *runtime.Engine) error {
 	name, err := gvisorRuntime(engine)
 	always := isGVisor(engine, engine.DefaultRuntime)
-	if name != "" && mayTry && r.gvisor.needed() {
-		r.runProbe(ctx, &r.gvisor, func(ctx context.Context) *probeResult {
-			err := r.tryStart(ctx, task.IsolationGVisor)
-			return &probeResult{err: err, final: err == nil || isEngineFault(err) && !always}
+	if name != "" && mayTry && p.gvisor.Needed() {
+		p.gvisor.Run(ctx, p.life, func(ctx context.Context) *ProbeResult {
+			err := p.tryStart(ctx, task.IsolationGVisor)
+			return &ProbeResult{Err: err, Final: err == nil || isEngineFault(err) && !always}
 		})
 	}
-	if found := r.gvisor.last.Load(); name != "" && found != nil && found.err != nil {
-		err = fmt.Errorf("no container starts in gVisor: %s", remedyFor(found.err))
+	if found := p.gvisor.Last(); name != "" && found != nil && found.Err != nil {
+		err = fmt.Errorf("no container starts in gVisor: %s", RemedyFor(found.Err))
 	}
 	switch {
 	case err == nil:
 		e.GVisor = name != ""
 	case always:
-		r.forget() // the engine may get other settings at any time
+		p.engine.forgetFacts() // the engine may get other settings at any time
 		return fmt.Errorf(`gVisor is the engine's default runtime, but %w; or set "default-runtime": "runc" in /etc/docker/daemon.json`, err)
 	default:
 		e.GVisorWhy = runtime.Reason(err.Error()) + "; once that is fixed, restart the agent"
@@ -104,7 +107,7 @@ func (r *Runtime) probeGVisor(ctx context.Context, engine system.Info, mayTry bo
 }
 
 // useGVisor changes the settings of a container so that it runs in the runtime with that name.
-func (r *Runtime) useGVisor(ctx context.Context, name string, dir hostDir, c *container.Config, h *container.HostConfig) error {
+func (d *Driver) useGVisor(ctx context.Context, name string, dir container.Dir, c *engineapi.Config, h *engineapi.HostConfig) error {
 	c.Env[slices.Index(c.Env, initwire.GVisorEnv)] += "=1"
 	h.Runtime = name
 	*h.PidsLimit += gvisorPids
@@ -114,18 +117,18 @@ func (r *Runtime) useGVisor(ctx context.Context, name string, dir hostDir, c *co
 	}
 	// The engine's name server listens on the loopback interface of the container's network namespace.
 	// gVisor has a loopback interface of its own, so programs ask the servers behind it themselves.
-	pid, err := enginePID(ctx, r.client)
+	servers, err := d.engine.NameServers(ctx)
 	if err != nil {
 		return fmt.Errorf("find the engine's name servers: %w", err)
 	}
 	var text []byte
-	for _, server := range nameServers(pid) {
+	for _, server := range servers {
 		if !server.IsLoopback() {
 			text = fmt.Appendf(text, "nameserver %s\n", server)
 		}
 	}
 	if text == nil {
-		return nil // the engine's is the only chance, and works with --network=host
+		return nil // only the engine's name server is left, which works if runsc has --network=host
 	}
 	machine, _ := os.ReadFile(resolvConf) // it need not exist
 	for line := range strings.Lines(string(machine)) {
@@ -133,7 +136,7 @@ func (r *Runtime) useGVisor(ctx context.Context, name string, dir hostDir, c *co
 			text = append(text, line...)
 		}
 	}
-	file := filepath.Join(dir.path, filepath.Base(resolvConf))
+	file := filepath.Join(dir.Path, filepath.Base(resolvConf))
 	h.Mounts = append(h.Mounts, readOnly(file, resolvConf))
-	return writeAtomic(file, text, 0o644)
+	return atomicfile.Write(file, text, 0o644)
 }

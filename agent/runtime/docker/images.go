@@ -2,59 +2,106 @@ package docker
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/api/types/registry"
 
 	"ecs/agent/runtime"
-	"ecs/internal/task"
-	"ecs/proto/api"
+	"ecs/agent/runtime/container"
 )
+
+// maxConfigs limits the cache of image settings.
+const maxConfigs = 1024
+
+// Images implements runtime.ImageStore on the engine. It is safe for concurrent use.
+type Images struct {
+	engine  *Engine
+	life    *container.Lifetime
+	lookups lookups
+	watch   sync.Once
+
+	mu      sync.Mutex
+	configs map[string]container.ImageConfig // by id, which identifies content, so no entry gets outdated
+}
+
+// NewImages makes an Images without any I/O. It watches the engine's events until life ends.
+func NewImages(engine *Engine, life *container.Lifetime) *Images {
+	return &Images{engine: engine, life: life, configs: map[string]container.ImageConfig{}}
+}
+
+// Config returns the settings of the image with that id, from the cache or the engine.
+func (s *Images) Config(ctx context.Context, id string) (container.ImageConfig, error) {
+	s.mu.Lock()
+	config, known := s.configs[id]
+	s.mu.Unlock()
+	if known {
+		return config, nil
+	}
+	found, err := s.inspect(ctx, id)
+	if errdefs.IsNotFound(err) {
+		s.lookups.forget()
+		return config, imageVanished()
+	}
+	if err != nil {
+		return config, err
+	}
+	if c := found.Config; c != nil {
+		config = container.ImageConfig{Entrypoint: c.Entrypoint, Cmd: c.Cmd, Env: c.Env, Workdir: c.WorkingDir, User: c.User, StopSignal: c.StopSignal}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.configs) >= maxConfigs {
+		clear(s.configs)
+	}
+	s.configs[id] = config
+	return config, nil
+}
+
+func (s *Images) inspect(ctx context.Context, name string) (found image.InspectResponse, err error) {
+	err = s.engine.call(ctx, "image_inspect", shortCall, func(ctx context.Context) (err error) {
+		found, err = s.engine.client.ImageInspect(ctx, name)
+		return err
+	})
+	return found, err
+}
 
 // Inspect implements runtime.ImageStore. It uses a cache, because a busy engine takes
 // milliseconds to answer. The engine's events invalidate the cache.
-func (r *Runtime) Inspect(ctx context.Context, ref string) (runtime.StoredImage, error) {
+func (s *Images) Inspect(ctx context.Context, ref string) (runtime.StoredImage, error) {
 	name, err := canonical(ref)
 	if err != nil {
 		return runtime.StoredImage{}, fmt.Errorf("inspect image: %w", err)
 	}
-	r.watchImages()
-	found, known, version := r.lookups.get(name.String())
+	s.watch.Do(s.watchEvents)
+	found, known, version := s.lookups.get(name.String())
 	if known {
 		return found, nil
 	}
-	if found, err = r.lookUp(ctx, name.String()); err == nil {
-		r.lookups.put(name.String(), found, version)
+	if found, err = s.LookUp(ctx, name.String()); err == nil {
+		s.lookups.put(name.String(), found, version)
 	}
 	return found, err
 }
 
-// lookUp asks the engine for an image by its canonical name.
-func (r *Runtime) lookUp(ctx context.Context, name string) (runtime.StoredImage, error) {
-	var found image.InspectResponse
-	err := r.call(ctx, "image_inspect", shortCall, func(ctx context.Context) (err error) {
-		found, err = r.client.ImageInspect(ctx, name)
-		return err
-	})
+// LookUp asks the engine for an image by its canonical name, without the cache.
+func (s *Images) LookUp(ctx context.Context, name string) (runtime.StoredImage, error) {
+	found, err := s.inspect(ctx, name)
 	if errdefs.IsNotFound(err) {
 		return runtime.StoredImage{}, fmt.Errorf("inspect image %s: %w", name, runtime.ErrNoImage)
 	}
 	if err != nil {
 		return runtime.StoredImage{}, fmt.Errorf("inspect image %s: %w", name, err)
 	}
-	s := runtime.StoredImage{ID: found.ID, Platform: found.Os + "/" + found.Architecture, Bytes: found.Size, Tagged: slices.ContainsFunc(found.RepoTags, isTag)}
+	stored := runtime.StoredImage{ID: found.ID, Platform: found.Os + "/" + found.Architecture, Bytes: found.Size, Tagged: slices.ContainsFunc(found.RepoTags, isTag)}
 	if found.Variant != "" {
-		s.Platform += "/" + found.Variant
+		stored.Platform += "/" + found.Variant
 	}
-	return s, nil
+	return stored, nil
 }
 
 // canonical returns the full form of a reference. The engine would take "6" for any image
@@ -70,8 +117,8 @@ func canonical(ref string) (reference.Named, error) {
 // List implements runtime.ImageStore. Names are as the engine writes them: without the
 // default registry. With the containerd image store the engine also lists
 // "repository@digest" as a tag; those are left out.
-func (r *Runtime) List(ctx context.Context) ([]string, error) {
-	found, err := r.listImages(ctx)
+func (s *Images) List(ctx context.Context) ([]string, error) {
+	found, err := s.listImages(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -87,8 +134,8 @@ func (r *Runtime) List(ctx context.Context) ([]string, error) {
 }
 
 // Holds implements runtime.ImageStore.
-func (r *Runtime) Holds(ctx context.Context, repository string) (bool, error) {
-	found, err := r.listImages(ctx)
+func (s *Images) Holds(ctx context.Context, repository string) (bool, error) {
+	found, err := s.listImages(ctx)
 	return slices.ContainsFunc(found, func(i image.Summary) bool {
 		return slices.ContainsFunc(i.RepoDigests, func(ref string) bool {
 			name, err := canonical(ref)
@@ -97,9 +144,9 @@ func (r *Runtime) Holds(ctx context.Context, repository string) (bool, error) {
 	}), err
 }
 
-func (r *Runtime) listImages(ctx context.Context) (found []image.Summary, err error) {
-	err = r.call(ctx, "image_list", shortCall, func(ctx context.Context) (err error) {
-		found, err = r.client.ImageList(ctx, image.ListOptions{})
+func (s *Images) listImages(ctx context.Context) (found []image.Summary, err error) {
+	err = s.engine.call(ctx, "image_list", shortCall, func(ctx context.Context) (err error) {
+		found, err = s.engine.client.ImageList(ctx, image.ListOptions{})
 		return err
 	})
 	if err != nil {
@@ -113,18 +160,13 @@ func (r *Runtime) listImages(ctx context.Context) (found []image.Summary, err er
 func isTag(ref string) bool { return ref != "<none>:<none>" && !strings.Contains(ref, "@") }
 
 // Remove implements runtime.ImageStore.
-func (r *Runtime) Remove(ctx context.Context, ref string) error {
+func (s *Images) Remove(ctx context.Context, ref string) error {
 	name, err := canonical(ref)
 	if err != nil {
 		return fmt.Errorf("remove image: %w", err)
 	}
-	if r.wantsDirect() {
-		if found, err := r.lookUp(ctx, ref); err == nil {
-			r.dropTemplatesOf(ctx, found.ID)
-		}
-	}
-	err = r.call(ctx, "image_remove", removeImage, func(ctx context.Context) error {
-		_, err := r.client.ImageRemove(ctx, name.String(), image.RemoveOptions{PruneChildren: true})
+	err = s.engine.call(ctx, "image_remove", removeImage, func(ctx context.Context) error {
+		_, err := s.engine.client.ImageRemove(ctx, name.String(), image.RemoveOptions{PruneChildren: true})
 		return err
 	})
 	switch {
@@ -137,170 +179,4 @@ func (r *Runtime) Remove(ctx context.Context, ref string) error {
 		return fmt.Errorf("remove image %s: %w", name, err)
 	}
 	return nil
-}
-
-// Pull implements runtime.ImageStore. It has no time limit of its own, and the engine
-// waits forever for a registry that does not answer. So the caller watches progress.
-func (r *Runtime) Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func()) error {
-	name, err := canonical(ref)
-	if err != nil {
-		return fmt.Errorf("pull: %w", err)
-	}
-	credentials := ""
-	if auth != nil {
-		login := registry.AuthConfig{Username: auth.Username, Password: auth.Password, ServerAddress: reference.Domain(name)}
-		if auth.Username == api.RegistryTokenUser {
-			login = registry.AuthConfig{IdentityToken: auth.Password, ServerAddress: login.ServerAddress}
-		}
-		credentials, err = registry.EncodeAuthConfig(login)
-		if err != nil {
-			return fmt.Errorf("pull %s: %w", name, err)
-		}
-	}
-	stream, err := r.client.ImagePull(ctx, name.String(), image.PullOptions{RegistryAuth: credentials})
-	if err == nil {
-		err = follow(stream, progress)
-		stream.Close()
-	}
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(context.Cause(ctx), context.DeadlineExceeded):
-		return &runtime.Failure{Outcome: task.PullTimedOut, Reason: fmt.Sprintf("image %s was not pulled in time", name), Err: ctx.Err()}
-	case ctx.Err() != nil:
-		return fmt.Errorf("pull %s: %w", name, context.Cause(ctx))
-	}
-	return pullError(name, auth != nil, err)
-}
-
-// pullMessage is one message in the stream of a pull or an import. Errors are messages
-// too, sent long after the status code 200.
-type pullMessage struct {
-	ID       string `json:"id"` // of a layer, or empty
-	Status   string `json:"status"`
-	Progress struct {
-		Current int64 `json:"current"`
-	} `json:"progressDetail"`
-	Error       string `json:"error"`
-	ErrorDetail struct {
-		Message string `json:"message"`
-	} `json:"errorDetail"`
-}
-
-// errStream is an error that the engine sent in such a stream.
-type errStream struct{ text string }
-
-func (e errStream) Error() string { return e.text }
-
-// follow reads a pull's stream to its end. Only a new state of a layer, or more bytes of
-// it, count as progress: with the containerd image store the engine repeats every layer's
-// position ten times a second, even if the registry sends nothing.
-func follow(stream io.Reader, progress func()) error {
-	type state struct {
-		status string
-		bytes  int64
-	}
-	layers := map[string]state{}
-	return eachMessage(stream, func(m pullMessage) {
-		now := state{m.Status, m.Progress.Current}
-		if before, known := layers[m.ID]; !known || before != now {
-			layers[m.ID] = now
-			progress()
-		}
-	})
-}
-
-// eachMessage reads a stream to its end or to an error message in it.
-func eachMessage(stream io.Reader, take func(pullMessage)) error {
-	for in := json.NewDecoder(stream); ; {
-		var m pullMessage
-		err := in.Decode(&m)
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("read the engine's progress: %w", err)
-		}
-		if text := m.ErrorDetail.Message; text != "" || m.Error != "" {
-			if text == "" {
-				text = m.Error
-			}
-			return errStream{text}
-		}
-		take(m)
-	}
-}
-
-// pullRules classify the engine's errors of failed pulls; the first match decides. The
-// texts are the engine's own with the old image store and containerd's with the new one:
-// see distribution/errors.go and daemon/containerd/registry_errors.go of moby, and
-// core/remotes/docker of containerd. Status codes are not enough: a missing image is a
-// 500 with one store and a 404 with the other, and errors after the first layer have
-// none.
-var pullRules = []struct {
-	outcome task.Outcome
-	reason  string
-	is      func(error) bool // matches the status code, or nil
-	texts   []string
-}{
-	{"", "", nil, []string{"no space left on device", "failed to mount"}}, // the node's fault
-	{task.ImageUnavailable, "the registry has an internal error; try again later", nil, []string{"error parsing http"}},
-	{task.ImageInvalid, "it has nothing for this platform", nil, []string{
-		"no matching manifest for", "cannot be used on this platform", "does not match the specified platform", "no match for platform"}},
-	{task.ImageInvalid, "a part of it is missing in the registry", nil, []string{
-		"unknown blob", "blob unknown", "could not fetch content descriptor"}},
-	{task.ImageInvalid, "the registry sent corrupt data or something else than an image", nil, []string{
-		"filesystem layer verification failed", "verification failed for digest", "image config verification failed",
-		"manifest verification failed", "archive/tar", "gzip: invalid", "zlib: invalid", "invalid tar header",
-		"failed to register layer", "unsupported manifest media type", "unsupported media type", "missing signature key",
-		"invalid character", "image did not match", "does not match digest", "digest mismatch", "layers from manifest don't match",
-		"mediatype in manifest", "application/vnd",
-		"unexpected commit digest", "unexpected commit size", "failed to extract layer", "wrong diff id", "diffids don't match",
-		"mismatched image rootfs", "unexpected media type", "media-type:", "unrecognised mediatype"}},
-	{task.ImageUnavailable, "the registry's rate limit is reached; try again later", errdefs.IsResourceExhausted, []string{
-		"toomanyrequests", "too many requests", "rate limit"}},
-	{task.ImageDenied, "the registry denies access", credentialsRefused, []string{"unauthorized", "authentication required",
-		"no basic auth credentials", "denied", "forbidden", "incorrect username or password", "authorization failed"}},
-	{task.ImageNotFound, "it is not in the registry", errdefs.IsNotFound, []string{"manifest unknown", "name unknown",
-		"repository name not known", "not found", "name_unknown", "manifest_unknown"}},
-	{task.ImageUnavailable, "the engine of this node does not trust the registry or its token service; see " + certsDir + " and the engine's insecure-registries",
-		nil, []string{"x509:", "server gave http response to https client"}},
-	{task.ImageUnavailable, "the registry can't be reached; try again later", errdefs.IsUnavailable, []string{"no such host", "connection refused",
-		"connection reset", "i/o timeout", "timeout exceeded", "timeout awaiting", "no route to host", "network is unreachable",
-		"eof", "tls:", "server misbehaving", "received unexpected http status",
-		"request canceled", "temporary failure in name resolution", "blob upload unknown",
-		"unexpected status from", "error from registry", "failed to do request", "failed to fetch", "short read"}},
-}
-
-// credentialsRefused reports whether the status code means missing, wrong or insufficient
-// credentials.
-func credentialsRefused(err error) bool {
-	return errdefs.IsUnauthorized(err) || errdefs.IsPermissionDenied(err)
-}
-
-// pullError classifies the failure of a pull.
-func pullError(name reference.Named, withAuth bool, err error) error {
-	var stream errStream
-	if !isRefusal(err) && !errors.As(err, &stream) {
-		return fmt.Errorf("pull %s: %w", name, err) // the engine's own fault
-	}
-	text := engineText(err)
-	// The repository's name may contain words such as "denied".
-	low := strings.ToLower(strings.ReplaceAll(text, "/"+reference.Path(name), ""))
-	for _, rule := range pullRules {
-		known := rule.is != nil && rule.is(err) ||
-			slices.ContainsFunc(rule.texts, func(t string) bool { return strings.Contains(low, t) })
-		switch {
-		case !known:
-			continue
-		case rule.outcome == "":
-			return fmt.Errorf("pull %s: %w", name, err)
-		case rule.outcome == task.ImageDenied && !withAuth:
-			return &runtime.Failure{Outcome: task.ImageNotFound, Err: errors.New(text),
-				Reason: fmt.Sprintf("image %s is missing or private; pass registry credentials", name)}
-		}
-		return &runtime.Failure{Outcome: rule.outcome, Err: errors.New(text),
-			Reason: fmt.Sprintf("image %s: %s", name, rule.reason)}
-	}
-	return fmt.Errorf("pull %s: %w", name, err)
 }

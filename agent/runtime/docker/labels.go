@@ -1,10 +1,9 @@
 package docker
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
-	"fmt"
+	"crypto/rand"
 	"strconv"
+	"strings"
 
 	"github.com/docker/docker/api/types/filters"
 
@@ -18,65 +17,63 @@ const (
 	labelTask    = "ecs.task"
 	labelAttempt = "ecs.attempt"
 	labelEpoch   = "ecs.epoch"
-	// labelParked marks containers that were started as warm containers, for people and
+	// labelWarm marks containers that were started as warm containers, for people and
 	// their filters.
-	labelParked = "ecs.parked"
+	labelWarm = "ecs.parked"
 	// labelTemplate marks templates in the same way.
 	labelTemplate = "ecs.template"
 )
 
-// containerName is the same each time an attempt's container is created, so that a
-// container whose creation was not confirmed is found again. On a network it does not show the
-// task: the engine's name server tells every container the names of its neighbours' addresses
-// (moby, libnetwork, Network.ResolveIP).
-func containerName(t task.AttemptID, on task.Network) string {
-	name := fmt.Sprintf("%s-%d", t.Task, t.Attempt)
-	if on == task.NetworkEgress {
-		sum := sha256.Sum256([]byte(name))
-		name = hex.EncodeToString(sum[:16])
-	}
-	return "ecs-" + name
+// templatePrefix begins the task id in the attempt ID of a template.
+const templatePrefix = "template-"
+
+// NewTemplateID returns an attempt ID for which Driver.Build makes a template: a container
+// whose init only waits, so that its configuration and its layers can be copied.
+func NewTemplateID() task.AttemptID {
+	return task.AttemptID{Task: task.ID(templatePrefix + strings.ToLower(rand.Text()))}
 }
 
-func (r *Runtime) labels(t task.AttemptID) map[string]string {
+// IsTemplate reports whether an attempt ID is a template's.
+func IsTemplate(t task.AttemptID) bool {
+	return t.Attempt == 0 && strings.HasPrefix(string(t.Task), templatePrefix)
+}
+
+func (e *Engine) labels(t task.AttemptID) map[string]string {
 	labels := map[string]string{
-		labelCluster: r.cfg.Cluster,
-		labelNode:    r.cfg.Node,
+		labelCluster: e.cluster,
+		labelNode:    e.node,
 		labelTask:    string(t.Task),
 		labelAttempt: strconv.Itoa(t.Attempt),
 		labelEpoch:   strconv.FormatUint(t.Epoch, 10),
 	}
-	if isTemplateAttemptID(t) {
+	if IsTemplate(t) {
 		labels[labelTemplate] = "true"
-	} else if isWarmAttemptID(t) {
-		labels[labelParked] = "true"
+	} else if t.Attempt == 0 {
+		labels[labelWarm] = "true"
 	}
 	return labels
 }
 
-// attemptIDOf reads an attempt's token from labels; ok is false if they contain none.
+// attemptIDOf reads an attempt ID from labels; ok is false if they contain none.
 func attemptIDOf(labels map[string]string) (t task.AttemptID, ok bool) {
 	attempt, err := strconv.Atoi(labels[labelAttempt])
-	if err != nil {
+	epoch, errEpoch := strconv.ParseUint(labels[labelEpoch], 10, 64)
+	if err != nil || errEpoch != nil || labels[labelTask] == "" {
 		return task.AttemptID{}, false
 	}
-	epoch, err := strconv.ParseUint(labels[labelEpoch], 10, 64)
-	if err != nil {
-		return task.AttemptID{}, false
-	}
-	return task.AttemptID{Task: task.ID(labels[labelTask]), Attempt: attempt, Epoch: epoch}, labels[labelTask] != ""
+	return task.AttemptID{Task: task.ID(labels[labelTask]), Attempt: attempt, Epoch: epoch}, true
 }
 
 // owns reports whether the labels are this agent's.
-func (r *Runtime) owns(labels map[string]string) bool {
-	return labels[labelCluster] == r.cfg.Cluster && labels[labelNode] == r.cfg.Node
+func (e *Engine) owns(labels map[string]string) bool {
+	return labels[labelCluster] == e.cluster && labels[labelNode] == e.node
 }
 
 // ownFilter selects objects with this agent's labels.
-func (r *Runtime) ownFilter() filters.Args {
-	return filters.NewArgs(
-		filters.Arg("label", labelCluster+"="+r.cfg.Cluster),
-		filters.Arg("label", labelNode+"="+r.cfg.Node))
+func (e *Engine) ownFilter() filters.Args {
+	only := clusterFilter(e.cluster)
+	only.Add("label", labelNode+"="+e.node)
+	return only
 }
 
 // clusterFilter selects objects that any agent of the cluster made.

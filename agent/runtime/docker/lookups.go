@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 
 	"ecs/agent/runtime"
+	"ecs/internal/wait"
 )
 
 const (
@@ -27,10 +28,9 @@ const (
 
 // lookups caches which image a name means on the engine. It is only used while the
 // engine's events are received, and any event about an image clears it. The zero value
-// caches nothing until watchImages has connected.
+// caches nothing until watchEvents has connected.
 type lookups struct {
 	mu        sync.Mutex
-	started   bool
 	listening bool
 	version   uint64 // incremented whenever the cache is cleared
 	known     map[string]*lookup
@@ -92,8 +92,8 @@ func (l *lookups) wanted() (refs []string, version uint64) {
 // forget clears the cache.
 func (l *lookups) forget() { l.reset(nil) }
 
-// reset clears the cache and records whether events are received from now on; nil:
-// unchanged.
+// reset clears the cache and records whether events are received from now on, unless
+// listening is nil.
 func (l *lookups) reset(listening *bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -104,36 +104,26 @@ func (l *lookups) reset(listening *bool) {
 	clear(l.known)
 }
 
-// begin reports whether the caller has to start the watch, which is true once.
-func (l *lookups) begin() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	first := !l.started
-	l.started = true
-	return first
-}
-
-// watchImages starts receiving the engine's events about images, once. It ends with the
-// Runtime.
-func (r *Runtime) watchImages() {
-	if r.life.Err() != nil || !r.lookups.begin() {
+// watchEvents starts to receive the engine's events about images.
+func (s *Images) watchEvents() {
+	if s.life.Err() != nil {
 		return
 	}
-	r.tasks.Go(func() {
-		for r.life.Err() == nil {
-			err := r.followImageEvents(r.life)
-			r.log.Debug("not receiving the engine's image events, retrying", "err", err)
-			sleep(r.life, eventsRetry)
+	s.life.Go(func() {
+		for s.life.Err() == nil {
+			err := s.followImageEvents(s.life)
+			s.engine.log.Debug("not receiving the engine's image events, retrying", "err", err)
+			_ = wait.Sleep(s.life, eventsRetry)
 		}
 	})
 }
 
 // followImageEvents handles events until the connection ends.
-func (r *Runtime) followImageEvents(ctx context.Context) error {
+func (s *Images) followImageEvents(ctx context.Context) error {
 	// Events reads the client's API version without a lock, so a call that negotiates it
 	// has to come first.
-	err := r.call(ctx, "version", shortCall, func(ctx context.Context) error {
-		_, err := r.client.ServerVersion(ctx)
+	err := s.engine.call(ctx, "version", shortCall, func(ctx context.Context) error {
+		_, err := s.engine.client.ServerVersion(ctx)
 		return err
 	})
 	if err != nil {
@@ -142,7 +132,7 @@ func (r *Runtime) followImageEvents(ctx context.Context) error {
 	// The engine may answer before it watches for events. With Since it also sends the
 	// events from now until then.
 	now := time.Now()
-	heard, broken := r.client.Events(ctx, events.ListOptions{
+	heard, broken := s.engine.client.Events(ctx, events.ListOptions{
 		Since:   fmt.Sprintf("%d.%09d", now.Unix(), now.Nanosecond()),
 		Filters: filters.NewArgs(filters.Arg("type", string(events.ImageEventType))),
 	})
@@ -151,25 +141,21 @@ func (r *Runtime) followImageEvents(ctx context.Context) error {
 		return err
 	default:
 	}
-	listening := true
-	r.lookups.reset(&listening)
-	defer func() {
-		listening = false
-		r.lookups.reset(&listening)
-	}()
+	s.lookups.reset(new(true))
+	defer s.lookups.reset(new(false))
 	again := time.NewTicker(refresh)
 	defer again.Stop()
 	for {
 		select {
 		case <-heard:
-			r.lookups.forget()
+			s.lookups.forget()
 		case <-again.C:
-			refs, version := r.lookups.wanted()
+			refs, version := s.lookups.wanted()
 			for _, ref := range refs {
-				if found, err := r.lookUp(ctx, ref); err == nil {
-					r.lookups.put(ref, found, version)
+				if found, err := s.LookUp(ctx, ref); err == nil {
+					s.lookups.put(ref, found, version)
 				} else {
-					r.lookups.forget()
+					s.lookups.forget()
 				}
 			}
 		case err := <-broken:

@@ -1,10 +1,9 @@
 package docker
 
 import (
-	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -23,14 +22,18 @@ const (
 	enginePIDs = "/var/run/docker.pid"
 )
 
-// nameServers returns the servers that tasks' queries are sent to. On a network like ours
+// NameServers returns the servers that tasks' queries are sent to. On a network like ours
 // a container asks the engine's resolver, which forwards queries from the container's
 // network namespace, so they pass our firewall rules (libnetwork, Resolver.dialExtDNS, in
 // Engine 20.10 to 29). Only if the machine's resolv.conf has a loopback address does it
 // forward them from the machine's own namespace.
-func nameServers(pid int) []netip.Addr {
+func (e *Engine) NameServers(ctx context.Context) ([]netip.Addr, error) {
+	pid, err := e.pid(ctx)
+	if err != nil {
+		return nil, err
+	}
 	if servers := engineServers(pid); len(servers) > 0 {
-		return servers // they replace the machine's
+		return servers, nil // they replace the machine's
 	}
 	text, _ := os.ReadFile(resolvConf) // without the file the engine uses public servers, which no rule blocks
 	servers := parseResolvConf(string(text))
@@ -39,7 +42,7 @@ func nameServers(pid int) []netip.Addr {
 			servers = parseResolvConf(string(text)) // as libnetwork, resolvconf.Path
 		}
 	}
-	return servers
+	return servers, nil
 }
 
 func parseResolvConf(text string) []netip.Addr {
@@ -99,10 +102,7 @@ func engineArgs(pid int) []string {
 	if err != nil {
 		return nil
 	}
-	var args []string
-	for arg := range bytes.SplitSeq(bytes.TrimSuffix(text, []byte{0}), []byte{0}) {
-		args = append(args, string(arg))
-	}
+	args := strings.Split(strings.TrimSuffix(string(text), "\x00"), "\x00")
 	if filepath.Base(args[0]) != "dockerd" {
 		return nil
 	}
@@ -120,19 +120,4 @@ func flagValues(args []string, name string) []string {
 		}
 	}
 	return found
-}
-
-// ownAddresses returns the machine's own addresses.
-func ownAddresses() (map[netip.Addr]bool, error) {
-	all, err := net.InterfaceAddrs()
-	if err != nil {
-		return nil, fmt.Errorf("list this machine's addresses: %w", err)
-	}
-	own := map[netip.Addr]bool{}
-	for _, a := range all {
-		if p, err := netip.ParsePrefix(a.String()); err == nil {
-			own[p.Addr().Unmap()] = true
-		}
-	}
-	return own, nil
 }

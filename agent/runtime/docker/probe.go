@@ -9,73 +9,87 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/image"
 
 	"ecs/agent/runtime"
-	"ecs/agent/runtime/direct"
+	"ecs/agent/runtime/container"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
-// probeInterval is the pause between trial starts.
+// probeInterval is the pause between probes.
 const probeInterval = 5 * time.Second
 
-// errSilentInit: the container runs, but its init did not connect.
-var errSilentInit = fmt.Errorf("its init did not connect in %s", initTimeout)
+// Prober finds out whether containers can start at all, and whether they can in gVisor. A probe
+// starts a warm container of an empty image without network, and removes it again. Until a
+// start has failed, the Prober assumes that the engine works. It is safe for concurrent use.
+type Prober struct {
+	engine       *Engine
+	life         *container.Lifetime
+	startWarm    func(context.Context, runtime.WarmSpec) (runtime.WarmContainer, error)
+	releaseImage func(ctx context.Context, id string)
+	gvisor       FeatureProbe
 
-// probe finds out whether the engine can start any container. After a failed start, it
-// starts a container of an empty image without network. If that fails too, Probe returns
-// an error until a trial succeeds. The zero value assumes that the engine works.
-type probe struct {
 	mu      sync.Mutex
 	running bool
-	failed  error // the result of the last trial; nil: containers start
+	failed  error // the result of the last probe; nil: containers start
 }
 
-// verdict returns why no container starts, or nil.
-func (t *probe) verdict() error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.failed
+// NewProber makes a Prober whose probes end with life. It calls releaseImage before it removes
+// the empty image, so that the caller can remove what else it has made of that image.
+func NewProber(engine *Engine, life *container.Lifetime,
+	startWarm func(context.Context, runtime.WarmSpec) (runtime.WarmContainer, error),
+	releaseImage func(ctx context.Context, id string)) *Prober {
+	return &Prober{engine: engine, life: life, startWarm: startWarm, releaseImage: releaseImage}
 }
 
-// begin reports whether the caller has to run a trial, as none is running.
-func (t *probe) begin() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	first := !t.running
-	t.running = true
+// Verdict returns why no container starts and what to do about it, or nil if containers start.
+func (p *Prober) Verdict() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.failed != nil {
+		return fmt.Errorf("no container can be started: %s", RemedyFor(p.failed))
+	}
+	return nil
+}
+
+// begin reports whether the caller has to run a probe, as none is running.
+func (p *Prober) begin() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	first := !p.running
+	p.running = true
 	return first
 }
 
-// end records the result of a trial and reports whether another one is needed.
-func (t *probe) end(err error) (again bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+// end records the result of a probe and reports whether another one is needed.
+func (p *Prober) end(err error) (again bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if err == nil || isEngineFault(err) {
-		t.failed = err
+		p.failed = err
 	}
-	t.running = t.failed != nil
-	return t.running
+	p.running = p.failed != nil
+	return p.running
 }
 
-// startProbe starts trials if the error of a failed start may be the engine's fault.
-func (r *Runtime) startProbe(err error) {
-	if image, _ := r.direct.trying.Load().(string); image != "" {
-		return // that trial goes on to the next OCI runtime
-	}
-	if !isEngineFault(err) || r.life.Err() != nil || !r.probe.begin() {
+// StartFailed runs probes in the background if the error of a failed start may be the engine's
+// fault. If the first one fails too, they go on until one succeeds.
+func (p *Prober) StartFailed(err error) {
+	if !isEngineFault(err) || p.life.Err() != nil || !p.begin() {
 		return
 	}
-	r.tasks.Go(func() {
+	p.life.Go(func() {
 		for level := slog.LevelWarn; ; level = slog.LevelDebug {
-			err := r.tryStart(r.life, "")
-			if err != nil && r.life.Err() == nil {
-				r.log.Log(r.life, level, "no container can be started", "err", err)
+			err := p.tryStart(p.life, "")
+			if err != nil && p.life.Err() == nil {
+				p.engine.log.Log(p.life, level, "no container can be started", "err", err)
 			}
-			if !r.probe.end(err) || !sleep(r.life, probeInterval) {
+			if !p.end(err) || wait.Sleep(p.life, probeInterval) != nil {
 				return
 			}
 		}
@@ -84,52 +98,53 @@ func (r *Runtime) startProbe(err error) {
 
 // tryStart starts a container and removes it. It uses an image of its own, because a
 // task's image may be the reason why its container does not start.
-func (r *Runtime) tryStart(ctx context.Context, in task.Isolation) error {
-	return r.withEmptyImage(ctx, func(s task.Shape) error {
+func (p *Prober) tryStart(ctx context.Context, in task.Isolation) error {
+	return p.WithEmptyImage(ctx, func(s task.Shape) error {
 		s.Isolation = in
-		return r.startAndRemove(ctx, s)
+		return p.StartAndRemove(ctx, s)
 	})
 }
 
-func (r *Runtime) startAndRemove(ctx context.Context, s task.Shape) error {
-	c, err := r.StartWarm(ctx, runtime.WarmSpec{Shape: s})
+// StartAndRemove starts a warm container of that shape and removes it.
+func (p *Prober) StartAndRemove(ctx context.Context, s task.Shape) error {
+	c, err := p.startWarm(ctx, runtime.WarmSpec{Shape: s})
 	if err != nil {
 		return err
 	}
 	undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), longCall)
 	defer cancel()
 	if left := c.Remove(undo); left != nil {
-		r.log.Warn("a container may be left behind", "image", s.Image, "err", left)
+		p.engine.log.Warn("a container may be left behind", "image", s.Image, "err", left)
 	}
 	return nil
 }
 
-// withEmptyImage calls do with a shape whose image exists only meanwhile.
-func (r *Runtime) withEmptyImage(ctx context.Context, do func(task.Shape) error) error {
-	id, err := r.importEmpty(ctx)
+// WithEmptyImage calls do with a shape whose image exists only during that call.
+func (p *Prober) WithEmptyImage(ctx context.Context, do func(task.Shape) error) error {
+	id, err := p.importEmpty(ctx)
 	if err != nil {
 		return fmt.Errorf("import an empty image: %w", err)
 	}
 	err = do(task.Shape{Image: id})
 	undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), longCall)
 	defer cancel()
-	r.dropTemplatesOf(undo, id)
-	if _, left := r.client.ImageRemove(undo, id, image.RemoveOptions{}); left != nil && !errdefs.IsNotFound(left) {
-		r.log.Warn("an image may be left behind", "image", id, "err", left)
+	p.releaseImage(undo, id)
+	if _, left := p.engine.client.ImageRemove(undo, id, image.RemoveOptions{}); left != nil && !errdefs.IsNotFound(left) {
+		p.engine.log.Warn("an image may be left behind", "image", id, "err", left)
 	}
 	return err
 }
 
 // importEmpty creates an image without files and name and returns its id, which is the
-// engine's last message. If the image is left behind, Cleanup finds it by its label.
-func (r *Runtime) importEmpty(ctx context.Context) (id string, err error) {
+// engine's last message. If the image is left behind, RemoveProbeImages finds it by its label.
+func (p *Prober) importEmpty(ctx context.Context) (id string, err error) {
 	var files bytes.Buffer
 	if err := tar.NewWriter(&files).Close(); err != nil {
 		return "", err
 	}
-	err = r.call(ctx, "image_import", longCall, func(ctx context.Context) error {
-		stream, err := r.client.ImageImport(ctx, image.ImportSource{Source: &files, SourceName: "-"}, "",
-			image.ImportOptions{Changes: []string{fmt.Sprintf("LABEL %s=%q", labelCluster, r.cfg.Cluster)}})
+	err = p.engine.call(ctx, "image_import", longCall, func(ctx context.Context) error {
+		stream, err := p.engine.client.ImageImport(ctx, image.ImportSource{Source: &files, SourceName: "-"}, "",
+			image.ImportOptions{Changes: []string{fmt.Sprintf("LABEL %s=%q", labelCluster, p.engine.cluster)}})
 		if err != nil {
 			return err
 		}
@@ -142,12 +157,12 @@ func (r *Runtime) importEmpty(ctx context.Context) (id string, err error) {
 // isEngineFault reports whether a failed start may be the engine's fault, and not that of
 // the task or of a short absence of the engine.
 func isEngineFault(err error) bool {
-	if _, callers := asFailure(err); callers {
+	if _, callers := errors.AsType[*runtime.Failure](err); callers {
 		return false
 	}
-	var ended exitNote
-	return isRefusal(err) || errors.As(err, new(errStream)) || errors.As(err, new(direct.Refused)) ||
-		errors.Is(err, errSilentInit) || errors.As(err, &ended) && ended.err == nil
+	var ended container.Ended
+	return isRefusal(err) || errors.As(err, new(errStream)) || errors.As(err, new(container.Refused)) ||
+		errors.Is(err, container.ErrSilentInit) || errors.As(err, &ended) && ended.Err == nil
 }
 
 // remedies are instructions for known errors that prevent all containers from starting.
@@ -158,20 +173,17 @@ var remedies = []struct{ text, remedy string }{
 	// https://github.com/google/gvisor/issues/10704
 	{"cannot run with network enabled in root network namespace",
 		"the network of this gVisor does not work with this kernel: install a later gVisor, or run `runsc install -- --host-uds=open --overlay2=none --network=host && systemctl reload docker`"},
-	{errSilentInit.Error(),
+	{container.ErrSilentInit.Error(),
 		"containers run, but can't reach the agent's socket: check whether SELinux or another policy forbids it (ausearch -m avc)"},
-	{exitNote{code: initFault}.Error(),
+	{container.Ended{Code: initFault}.Error(),
 		"ecs-init lacks capabilities, /proc or system calls in containers: check the engine's settings and its OCI runtime"},
 }
 
 // initFault is the exit code of ecs-init if the container lacks something that it needs.
 const initFault = 70
 
-// noStart says why no container starts and what to do.
-func noStart(err error) error { return fmt.Errorf("no container can be started: %s", remedyFor(err)) }
-
-// remedyFor returns what to do about a failed start, or else the engine's message.
-func remedyFor(err error) string {
+// RemedyFor returns what to do about a failed start, or else the engine's message.
+func RemedyFor(err error) string {
 	text := engineText(err)
 	for _, r := range remedies {
 		if strings.Contains(err.Error(), r.text) {
@@ -179,4 +191,52 @@ func remedyFor(err error) string {
 		}
 	}
 	return runtime.Reason(text)
+}
+
+// FeatureProbe tests whether an optional feature such as gVisor works, by starting a container
+// with it. On a busy machine that can take longer than the caller waits, so it runs in the background.
+// The zero value is ready to use.
+type FeatureProbe struct {
+	last atomic.Pointer[ProbeResult] // nil: there is no result yet
+
+	mu   sync.Mutex
+	done chan struct{} // closed at the end of the running probe; nil: none runs
+}
+
+// ProbeResult is the result of a FeatureProbe.
+type ProbeResult struct {
+	Err   error
+	Final bool // no further probe is needed
+}
+
+// Last returns the latest result, or nil.
+func (t *FeatureProbe) Last() *ProbeResult { return t.last.Load() }
+
+// Needed reports whether another probe has to run.
+func (t *FeatureProbe) Needed() bool {
+	last := t.last.Load()
+	return last == nil || !last.Final
+}
+
+// Run calls try unless a probe is running already, and waits for the end of that probe or of ctx. try
+// returns nil if it was interrupted before it had a result.
+func (t *FeatureProbe) Run(ctx context.Context, life *container.Lifetime, try func(context.Context) *ProbeResult) {
+	t.mu.Lock()
+	if t.done == nil && life.Err() == nil {
+		t.done = make(chan struct{})
+		life.Go(func() {
+			t.last.Store(try(life))
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			close(t.done)
+			t.done = nil
+		})
+	}
+	done := t.done
+	t.mu.Unlock()
+	select {
+	case <-done:
+	case <-ctx.Done():
+	case <-life.Done():
+	}
 }

@@ -17,8 +17,8 @@ import (
 // A file system can have quotas that the engine does not use. The container is made without
 // them then; most engines for tests have none.
 func TestAContainerIsMadeWhereTheEngineRefusesItsDiskLimit(t *testing.T) {
-	r := New(Config{Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()})
-	defer r.Close(t.Context())
+	r := NewEngine(NewClient(""), "", "", slog.New(slog.DiscardHandler), telemetry.Discard())
+	defer r.client.Close()
 	if err := images.Ensure(t.Context(), r.client); err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/direct"
 )
 
 // burstSize is the number of tasks that arrive at the same moment.
@@ -19,14 +19,14 @@ const burstSize = 100
 
 // burst is how long they took on one agent.
 type burst struct {
-	Runtime docker.Mode `json:"runtime"`
+	Runtime direct.Mode `json:"runtime"`
 	Warm    int         `json:"warm_containers"`
 	Took    spread      `json:"took"`
 }
 
 func measureBursts(ctx context.Context, o options, engine *client.Client) ([]burst, error) {
 	var all []burst
-	for _, mode := range []docker.Mode{docker.ModeDocker, docker.ModeDirect} {
+	for _, mode := range []direct.Mode{direct.ModeDocker, direct.ModeDirect} {
 		for _, warm := range []int{0, 24, burstSize} {
 			err := withAgent(ctx, o, engine, mode, warm, func(c *cluster) error {
 				took, err := c.burst(ctx, o, warm)

@@ -11,13 +11,13 @@ import (
 
 	"github.com/docker/docker/client"
 
-	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/direct"
 	"ecs/internal/cgroup"
 	"ecs/ops/devcluster"
 )
 
 // withAgent calls do with a cluster that has one agent, as a machine does.
-func withAgent(ctx context.Context, o options, engine *client.Client, mode docker.Mode, warm int, do func(*cluster) error) error {
+func withAgent(ctx context.Context, o options, engine *client.Client, mode direct.Mode, warm int, do func(*cluster) error) error {
 	dir, err := os.MkdirTemp("", "ecs-bench-")
 	if err != nil {
 		return err
@@ -33,7 +33,7 @@ func withAgent(ctx context.Context, o options, engine *client.Client, mode docke
 
 // measureDirect compares the engine with an agent that starts containers itself.
 func measureDirect(ctx context.Context, o options, rep *report, engine *client.Client) error {
-	return withAgent(ctx, o, engine, docker.ModeDirect, 0, func(c *cluster) (err error) {
+	return withAgent(ctx, o, engine, direct.ModeDirect, 0, func(c *cluster) (err error) {
 		const name = "ECS direct"
 		raw := newRaw(engine).way()
 		if rep.Direct, err = oneAtATime(ctx, []way{raw, c.leader.way(name, c.removed(ctx))}, o.warmups, o.rounds); err != nil {
@@ -46,7 +46,7 @@ func measureDirect(ctx context.Context, o options, rep *report, engine *client.C
 
 // lookDirect is look for containers that were started directly.
 func (c *cluster) lookDirect() (warm map[string]bool, others int, err error) {
-	dirs, err := docker.DirectContainers(*c.direct, c.Cluster, "*")
+	dirs, err := direct.Containers(*c.direct, c.Cluster, "*")
 	warm = map[string]bool{}
 	for _, dir := range dirs {
 		if _, err := os.Stat(filepath.Join(dir, "pid")); err == nil && strings.HasPrefix(filepath.Base(dir), "warm-") {
@@ -61,7 +61,7 @@ func (c *cluster) lookDirect() (warm map[string]bool, others int, err error) {
 // leftDirect returns an error if the machine has more mounts, cgroups, processes or files of containers than
 // those of the cluster's warm ones. No other cluster may start containers directly meanwhile.
 func (c *cluster) leftDirect() error {
-	dirs, err := docker.DirectContainers(*c.direct, c.Cluster, "*")
+	dirs, err := direct.Containers(*c.direct, c.Cluster, "*")
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/client"
 
-	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/direct"
 	"ecs/ops/devcluster"
 	"ecs/test/images"
 )
@@ -32,19 +32,19 @@ func up(ctx context.Context, dir string, engine *client.Client, o devcluster.Opt
 		return nil, err
 	}
 	o.Dir = filepath.Join(dir, "dev")
-	var direct *system.Info
-	if o.Runtime == string(docker.ModeDirect) {
+	var directInfo *system.Info
+	if o.Runtime == string(direct.ModeDirect) {
 		info, err := engine.Info(ctx)
 		if err != nil {
 			return nil, err
 		}
-		direct = &info
+		directInfo = &info
 	}
 	status, err := devcluster.Up(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{Status: status, engine: engine, direct: direct, all: busybox(status, status.Endpoints...)}
+	c := &cluster{Status: status, engine: engine, direct: directInfo, all: busybox(status, status.Endpoints...)}
 	for _, n := range status.Nodes {
 		switch {
 		case n.Role == "control" && n.Leader:

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/direct"
 	"ecs/internal/cgroup"
 )
 
@@ -60,7 +60,7 @@ func (c *Cluster) initOf(t *testing.T, container string) (pid int) {
 		return in.State.Pid
 	}
 	info, err := Engine.Info(t.Context())
-	dirs, unread := docker.DirectContainers(info, "*", "*")
+	dirs, unread := direct.Containers(info, "*", "*")
 	for _, dir := range dirs {
 		if text, err := os.ReadFile(filepath.Join(dir, "pid")); err == nil && filepath.Base(dir) == container {
 			pid, _ = strconv.Atoi(string(text))

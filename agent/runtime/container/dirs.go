@@ -1,0 +1,263 @@
+package container
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/atomicfile"
+	"ecs/internal/task"
+)
+
+const (
+	// binaryPrefix is the prefix of the names of copies of ecs-init. A hash of the
+	// content follows.
+	binaryPrefix = "init-"
+	// binaryMode lets every user execute the copy, but not read or change it.
+	binaryMode = 0o711
+	recordEnd  = ".json"
+	// offlineName is the directory of offlineFiles.
+	offlineName = "offline"
+)
+
+// offlineFiles are the files in /etc of a container without network. Init writes its hosts.
+var offlineFiles = map[string]string{
+	"hostname":    Hostname + "\n",
+	"resolv.conf": "# no network\n",
+}
+
+var errNoStateDir = errors.New("no state directory is set for containers")
+
+// Dirs is the agent's state directory. Each container has a directory there, which is mounted
+// in the container. Beside it is a record, with which the agent's next process finds the
+// container again.
+type Dirs struct {
+	root, binary string
+
+	mu        sync.Mutex
+	installed string      // path of the current copy, or empty
+	source    fs.FileInfo // the file it was copied from
+}
+
+// NewDirs returns the state directory at root, without any I/O. binary is the path of ecs-init.
+func NewDirs(root, binary string) *Dirs { return &Dirs{root: root, binary: binary} }
+
+// Install copies the program that is PID 1 to where directories can link to it, and
+// returns the copy's path. A copy is never changed, because containers run it.
+func (h *Dirs) Install() (string, error) {
+	if h.root == "" {
+		return "", errNoStateDir
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	info, err := os.Stat(h.binary)
+	if err != nil {
+		return "", fmt.Errorf("find the program that is PID 1 of containers: %w", err)
+	}
+	if _, gone := os.Stat(h.installed); gone == nil && os.SameFile(info, h.source) &&
+		info.ModTime().Equal(h.source.ModTime()) && info.Size() == h.source.Size() {
+		return h.installed, nil
+	}
+	path, err := h.copy()
+	if err != nil {
+		return "", fmt.Errorf("install the program that is PID 1 of containers: %w", err)
+	}
+	h.installed, h.source = path, info
+	return path, nil
+}
+
+func (h *Dirs) copy() (string, error) {
+	text, err := os.ReadFile(h.binary)
+	if err != nil {
+		return "", err
+	}
+	if err := os.MkdirAll(h.root, 0o700); err != nil {
+		return "", err
+	}
+	sum := sha256.Sum256(text)
+	name := binaryPrefix + hex.EncodeToString(sum[:8])
+	path := filepath.Join(h.root, name)
+	if _, err = os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		err = atomicfile.Write(path, text, binaryMode)
+	}
+	if err != nil {
+		return "", err
+	}
+	return path, h.removeOldBinaries(name)
+}
+
+// OfflineFiles returns the paths of the files that containers without network need in /etc.
+// The engine supplies only some of them for such containers, or none.
+func (h *Dirs) OfflineFiles() (files []string, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	path := filepath.Join(h.root, offlineName)
+	err = os.MkdirAll(path, 0o755)
+	for name, want := range offlineFiles {
+		file := filepath.Join(path, name)
+		files = append(files, file)
+		if there, gone := os.ReadFile(file); gone != nil || string(there) != want {
+			err = errors.Join(err, atomicfile.Write(file, []byte(want), 0o644))
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("write the /etc files of containers without network: %w", err)
+	}
+	slices.Sort(files)
+	return files, nil
+}
+
+// removeOldBinaries removes copies of earlier versions. Running containers keep their
+// link.
+func (h *Dirs) removeOldBinaries(name string) error {
+	old, err := filepath.Glob(filepath.Join(h.root, binaryPrefix+"*"))
+	for _, path := range old {
+		if filepath.Base(path) != name {
+			err = errors.Join(err, os.Remove(path))
+		}
+	}
+	return err
+}
+
+// Dir is what one container has on the host: a directory, which keeps its name, and a
+// record, whose name contains the attempt. Both names end in the same random number.
+type Dir struct{ Path, record string }
+
+// Plan is what a Driver needs to build a container.
+type Plan struct {
+	AttemptID task.AttemptID
+	Shape     task.Shape
+	Dir       Dir    // to be mounted at initwire.Dir
+	Nonce     string // for init's environment
+}
+
+// Plan makes the directory of a new container, with a link to the program that is PID 1. It
+// removes the records of earlier containers of the same attempt.
+func (h *Dirs) Plan(t task.AttemptID, s task.Shape) (Plan, error) {
+	binary, err := h.Install()
+	if err != nil {
+		return Plan{}, err
+	}
+	if err := h.forget(t); err != nil {
+		return Plan{}, fmt.Errorf("forget an earlier container: %w", err)
+	}
+	path, err := os.MkdirTemp(h.root, DirPrefix(t))
+	if err != nil {
+		return Plan{}, fmt.Errorf("make the attempt's directory: %w", err)
+	}
+	err = errors.Join(os.Chmod(path, 0o711), os.Link(binary, filepath.Join(path, initwire.Binary)))
+	if err != nil {
+		return Plan{}, errors.Join(fmt.Errorf("make the attempt's directory: %w", err), os.RemoveAll(path))
+	}
+	return Plan{t, s, Dir{path, path + recordEnd}, rand.Text()}, nil
+}
+
+// assign renames the record of a warm container for its attempt, which had no container
+// before.
+func (h Dir) assign(t task.AttemptID) (Dir, error) {
+	to := filepath.Join(filepath.Dir(h.Path), DirPrefix(t)+suffixOf(h.Path)[1:]+recordEnd)
+	if err := os.Rename(h.record, to); err != nil {
+		return Dir{}, fmt.Errorf("give the container's record to the attempt: %w", err)
+	}
+	return Dir{h.Path, to}, nil
+}
+
+// suffixOf returns the random number at the end of a name, which is the same for
+// everything of one container.
+func suffixOf(name string) string { return filepath.Ext(strings.TrimSuffix(name, recordEnd)) }
+
+// RelatedPaths returns the paths of a container's directory and record, given one of them.
+func RelatedPaths(name string) (found []string) {
+	root := filepath.Dir(name)
+	entries, _ := os.ReadDir(root) // the directory was removed, or is on another machine
+	for _, e := range entries {
+		if _, ok := AttemptIDOfDir(e.Name()); ok && suffixOf(e.Name()) == suffixOf(name) {
+			found = append(found, filepath.Join(root, e.Name()))
+		}
+	}
+	return found
+}
+
+// DirPrefix is the prefix of the names of an attempt's record and directory (a warm
+// container's directory keeps its first name). A random number follows, as an attempt can
+// have several containers.
+func DirPrefix(t task.AttemptID) string { return fmt.Sprintf("%s.%d.%d.", t.Task, t.Attempt, t.Epoch) }
+
+// AttemptIDOfDir parses the name of a directory or record.
+func AttemptIDOfDir(name string) (t task.AttemptID, ok bool) {
+	var part [3]string // number, epoch, attempt; from the end, as a task id may contain dots
+	name = strings.TrimSuffix(name, recordEnd)
+	for i := range part {
+		dot := strings.LastIndexByte(name, '.')
+		if dot <= 0 {
+			return t, false
+		}
+		name, part[i] = name[:dot], name[dot+1:]
+	}
+	attempt, err1 := strconv.Atoi(part[2])
+	epoch, err2 := strconv.ParseUint(part[1], 10, 64)
+	return task.AttemptID{Task: task.ID(name), Attempt: attempt, Epoch: epoch}, err1 == nil && err2 == nil
+}
+
+// Sweep removes the directories and records of all attempts for which keep returns false.
+func (h *Dirs) Sweep(keep func(task.AttemptID) bool) error {
+	entries, err := os.ReadDir(h.root)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err // an incomplete listing could lack the record that claims a directory
+	}
+	claimed := map[string]bool{} // by number: a warm container's directory is not named after its attempt
+	for _, e := range entries {
+		if t, ok := AttemptIDOfDir(e.Name()); ok && keep(t) {
+			claimed[suffixOf(e.Name())] = true
+		}
+	}
+	for _, e := range entries {
+		if _, ok := AttemptIDOfDir(e.Name()); ok && !claimed[suffixOf(e.Name())] {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(h.root, e.Name())))
+		}
+	}
+	return err
+}
+
+// giveTar makes a tar visible in the container, where every user may read it: with
+// userns-remap, the container's root is another user than this process. It is a link, so the
+// tar must be on the same file system.
+func (h Dir) giveTar(path string) error {
+	to := filepath.Join(h.Path, initwire.Tar)
+	err := os.Chmod(path, 0o644)
+	if err == nil {
+		err = h.dropTar()
+	}
+	if err == nil {
+		err = os.Link(path, to)
+	}
+	if err != nil {
+		return fmt.Errorf("give the container the files that were sent: %w", err)
+	}
+	return nil
+}
+
+func (h Dir) dropTar() error {
+	if err := os.Remove(filepath.Join(h.Path, initwire.Tar)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// Remove removes the record and the directory. It is idempotent.
+func (h Dir) Remove() error {
+	return errors.Join(os.RemoveAll(h.record), os.RemoveAll(h.Path))
+}

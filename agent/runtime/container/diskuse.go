@@ -1,0 +1,133 @@
+package container
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	blockSize = 512 // of Stat_t.Blocks
+	// readAtOnce is how many entries of a directory are in memory: a program may make
+	// millions of them.
+	readAtOnce = 1024
+)
+
+// diskUse counts the bytes that files occupy on disks. Programs may change the files
+// meanwhile.
+type diskUse struct{ bytes int64 }
+
+// DiskUse returns how many bytes the files below a directory occupy.
+func DiskUse(ctx context.Context, dir string) (int64, error) {
+	var u diskUse
+	err := u.tree(ctx, dir, ".")
+	return u.bytes, err
+}
+
+// add counts a file. The size of a file with hard links is divided among its names.
+func (u *diskUse) add(st *unix.Stat_t) {
+	used := st.Blocks * blockSize
+	if used > st.Size {
+		// xfs reserves up to the file's size beyond its end, and frees that when space gets short.
+		used = max(st.Size, used-st.Size)
+	}
+	u.bytes += used / max(1, int64(st.Nlink))
+}
+
+// tree counts a file, or a directory with everything in it. name is relative to root. Links
+// that lead out of root are not followed. tree stops with the cause of ctx when that ends.
+func (u *diskUse) tree(ctx context.Context, root, name string) error {
+	top, err := os.OpenRoot(root)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) {
+		return nil // the container was removed
+	}
+	if err != nil {
+		return fmt.Errorf("open its files: %w", err)
+	}
+	defer top.Close()
+	for left := []string{name}; len(left) > 0; {
+		name, left = left[len(left)-1], left[:len(left)-1]
+		below, err := u.directory(ctx, top, name)
+		if err != nil {
+			return err
+		}
+		left = append(left, below...)
+	}
+	return nil
+}
+
+// directory counts the files of a directory and returns its subdirectories. If name
+// is not a directory, it counts that file.
+func (u *diskUse) directory(ctx context.Context, top *os.Root, name string) (below []string, err error) {
+	// O_NONBLOCK: the program may put a pipe there.
+	dir, err := top.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, nil // it is gone
+	}
+	defer dir.Close()
+	var st unix.Stat_t
+	if unix.Fstat(int(dir.Fd()), &st) != nil {
+		return nil, nil
+	}
+	if st.Mode&unix.S_IFMT != unix.S_IFDIR {
+		u.add(&st)
+		return nil, nil
+	}
+	u.bytes += st.Blocks * blockSize
+	for {
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		names, err := dir.Readdirnames(readAtOnce)
+		for _, entry := range names {
+			if unix.Fstatat(int(dir.Fd()), entry, &st, unix.AT_SYMLINK_NOFOLLOW) != nil {
+				continue
+			}
+			if st.Mode&unix.S_IFMT == unix.S_IFDIR {
+				below = append(below, filepath.Join(name, entry))
+			} else {
+				u.add(&st)
+			}
+		}
+		if err != nil { // usually io.EOF
+			return below, nil
+		}
+	}
+}
+
+// deletedFiles counts files that have no name any more, but are open or mapped by one of the
+// processes.
+func (u *diskUse) deletedFiles(ctx context.Context, pids []int) {
+	type file struct{ device, inode uint64 }
+	counted := map[file]bool{}
+	for _, pid := range pids {
+		for _, kind := range []string{"fd", "map_files"} {
+			dir := fmt.Sprintf("/proc/%d/%s", pid, kind)
+			names, err := os.ReadDir(dir)
+			if err != nil || ctx.Err() != nil {
+				continue // the process has ended
+			}
+			for _, name := range names {
+				path := filepath.Join(dir, name.Name())
+				var st unix.Stat_t
+				if unix.Stat(path, &st) != nil || st.Nlink > 0 || st.Blocks == 0 || st.Mode&unix.S_IFMT != unix.S_IFREG ||
+					counted[file{st.Dev, st.Ino}] || inMemory(path) {
+					continue
+				}
+				counted[file{st.Dev, st.Ino}] = true
+				u.add(&st)
+			}
+		}
+	}
+}
+
+// inMemory reports whether a file is on a file system that counts as memory.
+func inMemory(path string) bool {
+	var s unix.Statfs_t
+	return unix.Statfs(path, &s) != nil || s.Type == unix.TMPFS_MAGIC || s.Type == unix.HUGETLBFS_MAGIC
+}

@@ -1,0 +1,204 @@
+package container
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/task"
+	"ecs/internal/task/signals"
+	"ecs/internal/wait"
+)
+
+const (
+	// SignalCodes plus a signal's number is the exit code of a process that the signal has ended.
+	SignalCodes = 128
+	// KilledCode is the exit code after SIGKILL.
+	KilledCode = SignalCodes + int(unix.SIGKILL)
+	// A frozen init can't report that its container was paused, so Wait checks that every
+	// pauseCheckInterval. Only pauseChecks positive results in a row count, because a kill
+	// freezes the container too.
+	pauseCheckInterval = time.Second
+	pauseChecks        = 4
+	// finalStateTimeout is how long the backend may take to notice that a container has ended.
+	finalStateTimeout = 2 * time.Second
+	finalStatePause   = 20 * time.Millisecond
+)
+
+// Reasons for an interruption.
+const (
+	engineLost = "the engine went away while the program ran"
+	removed    = "the container was removed from outside ECS"
+	paused     = "the container was paused from outside ECS"
+	unreported = "the program ended while the agent was not running, and how is unknown"
+)
+
+// Wait implements runtime.Container.
+func (c *container) Wait(ctx context.Context) (runtime.Exit, error) {
+	lost, err := c.await(ctx)
+	if err != nil {
+		return runtime.Exit{}, fmt.Errorf("wait for container %s: %w", c.procs, err)
+	}
+	exit, err := c.exitOf(ctx)
+	if err != nil {
+		return exit, fmt.Errorf("wait for container %s: %w", c.procs, err)
+	}
+	if lost != "" {
+		exit.Interrupted = lost
+	}
+	exit.User, exit.Usage = c.user, c.procs.usage()
+	if exit.Usage == (task.Usage{}) { // init has ended too, and its cgroup is gone
+		exit.Usage = c.link.report.used
+	}
+	return exit, nil
+}
+
+// await waits until no process of the program is left. lost is the reason if the
+// container had to be ended because it was paused.
+func (c *container) await(ctx context.Context) (lost string, err error) {
+	look := time.NewTicker(pauseCheckInterval)
+	defer look.Stop()
+	for times := 0; ; {
+		select {
+		case <-c.link.done:
+			if errors.Is(c.link.report.lost, errLapsed) {
+				return "", c.killContainer(ctx)
+			}
+			return lost, nil
+		case <-look.C:
+			if times++; !c.procs.isPaused() {
+				times = 0
+			}
+			if times >= pauseChecks {
+				lost = paused
+				if err := c.killContainer(ctx); err != nil {
+					return "", err
+				}
+			}
+		case <-ctx.Done():
+			return "", ctx.Err()
+		}
+	}
+}
+
+// exitOf returns how the program ended.
+func (c *container) exitOf(ctx context.Context) (runtime.Exit, error) {
+	switch {
+	case c.link.report.failed != nil:
+		return runtime.Exit{}, failedError(*c.link.report.failed, c.argv0, c.user, c.procs.hadOOMKill())
+	case c.link.report.exit != nil:
+		return c.exitReported(ctx, *c.link.report.exit), nil
+	}
+	if errors.Is(c.link.report.lost, errEnded) || errors.Is(c.link.report.lost, errLapsed) {
+		return c.exitUnreported(ctx)
+	}
+	return runtime.Exit{}, c.link.report.lost
+}
+
+// exitReported is the exit as reported by init. The backend is asked only about exit codes
+// that a signal from outside may have caused.
+func (c *container) exitReported(ctx context.Context, e initwire.Exit) runtime.Exit {
+	exit := runtime.Exit{
+		Code:     e.Code,
+		RunLimit: e.Cause == initwire.CauseRunLimit,
+		Lapsed:   e.Cause == initwire.CauseLease,
+		Run:      max(0, e.Ended-e.Started),
+		Output:   max(0, c.link.report.at-e.Ended),
+	}
+	if e.StartedAt != 0 { // else the program was ended before it started
+		exit.StartedAt = time.Unix(0, int64(e.StartedAt))
+	}
+	if e.Signal != 0 {
+		exit.Signal = signals.Name(unix.Signal(e.Signal))
+	}
+	switch {
+	case e.Cause != initwire.CauseProgram, isClosed(c.stopped) && e.Signal == int(unix.SIGKILL):
+	case e.Code == KilledCode && c.procs.hadOOMKill():
+		exit.OOMKilled, exit.Signal = true, "SIGKILL"
+	case c.backend.EndedWithEngine(ctx, e):
+		exit.Interrupted = engineLost
+	case e.Code > SignalCodes && !c.sentByUs(e.Code-SignalCodes):
+		if sig, _ := c.backend.KilledFromOutside(ctx, e.Code, Reported{Start: true, Exit: true}); sig != 0 {
+			exit.Signal = signals.Name(sig)
+			exit.Interrupted = killedBy(sig)
+		}
+	}
+	exit.Repeatable = exit.Interrupted == "" // init does not know of an interruption, so it could not repeat it
+	return exit
+}
+
+func killedBy(sig unix.Signal) string {
+	return fmt.Sprintf("the container was killed from outside ECS (%s)", signals.Name(sig))
+}
+
+// exitUnreported is the exit of a container that ended without a report of init. If
+// nothing outside the container ended it, the program did.
+func (c *container) exitUnreported(ctx context.Context) (runtime.Exit, error) {
+	exit := runtime.Exit{Code: KilledCode, Signal: "SIGKILL"}
+	if s := c.link.report.started; s != nil {
+		exit.StartedAt, exit.Run = time.Unix(0, int64(s.Unix)), max(0, c.link.report.at-s.Boottime)
+	}
+	switch {
+	case isClosed(c.stopped):
+		return exit, nil
+	case c.link.report.at >= c.lease.end()-task.FenceAhead:
+		exit.Lapsed = true
+		return exit, nil
+	case errors.Is(c.link.report.lost, errLapsed):
+		exit.Interrupted = errLapsed.Error()
+		return exit, nil
+	case c.link.report.used.OOMKills > 0:
+		exit.OOMKilled = true
+		return exit, nil
+	}
+	state, err := c.finalState(ctx)
+	switch {
+	case ctx.Err() != nil:
+		return exit, ctx.Err()
+	case errors.Is(err, ErrNotFound):
+		exit.Interrupted = removed
+	case err != nil:
+		exit.Interrupted = engineLost
+	case state.OOMKilled:
+		exit.OOMKilled = true
+	default:
+		exit.Interrupted = c.interruptionOf(ctx)
+		if !state.Running && state.ExitCode > 0 && state.ExitCode != KilledCode {
+			exit.Code, exit.Signal = state.ExitCode, ""
+		}
+	}
+	return exit, nil
+}
+
+// interruptionOf says what ended the container from outside, or returns "" if nothing
+// did.
+func (c *container) interruptionOf(ctx context.Context) string {
+	sig, err := c.backend.KilledFromOutside(ctx, KilledCode, Reported{Start: c.link.report.started != nil})
+	switch {
+	case sig != 0:
+		return killedBy(sig)
+	case err != nil:
+		return engineLost
+	case c.link.report.started == nil:
+		return unreported // an earlier process of the agent may have ended it
+	case isClosed(c.ended) && c.end.Err != nil:
+		return engineLost // the engine was restarted, and has ended its containers
+	}
+	return ""
+}
+
+// finalState returns the container's state, after waiting a short time for the backend
+// to notice that it has ended.
+func (c *container) finalState(ctx context.Context) (State, error) {
+	for deadline := time.Now().Add(finalStateTimeout); ; {
+		state, err := c.backend.State(ctx)
+		if err != nil || !state.Running || time.Now().After(deadline) || wait.Sleep(ctx, finalStatePause) != nil {
+			return state, err
+		}
+	}
+}

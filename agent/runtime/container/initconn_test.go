@@ -1,0 +1,124 @@
+package container
+
+import (
+	"bytes"
+	"net"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/container/initwire"
+)
+
+// connect returns both ends of a connection.
+func connect(t *testing.T) (ours, theirs *net.UnixConn) {
+	t.Helper()
+	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: filepath.Join(t.TempDir(), "s"), Net: "unix"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	if ours, err = net.DialUnix("unix", nil, listener.Addr().(*net.UnixAddr)); err != nil {
+		t.Fatal(err)
+	}
+	if theirs, err = listener.AcceptUnix(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { ours.Close(); theirs.Close() })
+	return ours, theirs
+}
+
+// initEnd is the init's end of a connection.
+type initEnd struct {
+	t    *testing.T
+	conn *net.UnixConn
+	in   *initwire.Reader
+	out  *initwire.Writer
+	line *initConn
+	gone chan error
+}
+
+// takenUp adopts an attempt with the given positions of stored and acknowledged output.
+func takenUp(t *testing.T, c *container, have, acked initwire.Position) *initEnd {
+	t.Helper()
+	ours, theirs := connect(t)
+	if err := theirs.SetDeadline(time.Now().Add(writeTimeout)); err != nil {
+		t.Fatal(err)
+	}
+	e := &initEnd{t: t, conn: theirs, in: initwire.NewReader(theirs), out: initwire.NewWriter(theirs),
+		line: newInitConn(ours), gone: make(chan error, 1)}
+	if err := c.link.resume(e.line, have, acked); err != nil {
+		t.Fatal(err)
+	}
+	go func() { e.gone <- c.link.listen(e.line) }()
+	return e
+}
+
+// says waits for a position that the agent sends.
+func (e *initEnd) says(kind initwire.Kind, want initwire.Position) {
+	e.t.Helper()
+	f, err := e.in.Next()
+	if err != nil || f.Kind != kind {
+		e.t.Fatalf("got a frame of kind %d, %v, want %d", f.Kind, err, kind)
+	}
+	if got, err := f.Position(); err != nil || got != want {
+		e.t.Errorf("got %+v, %v, want %+v", got, err, want)
+	}
+}
+
+func (e *initEnd) send(kind initwire.Kind, from int64, data []byte) {
+	e.t.Helper()
+	if err := e.out.Data(kind, from, data, nil); err != nil {
+		e.t.Fatal(err)
+	}
+}
+
+// hangUp closes the connection once the agent has received everything.
+func (e *initEnd) hangUp() {
+	e.t.Helper()
+	e.conn.CloseWrite()
+	if err := <-e.gone; err == nil {
+		e.t.Error("got an end of the program")
+	}
+	e.line.close()
+	if f, err := e.in.Next(); err == nil {
+		e.t.Errorf("got a frame of kind %d, want nothing more", f.Kind)
+	}
+}
+
+// After a broken connection, init sends unacknowledged output again, and the agent takes
+// only what it does not have. Small amounts are not acknowledged.
+func TestABrokenConnectionLosesAndDoublesNothing(t *testing.T) {
+	var stdout, stderr bytes.Buffer
+	c := fakeContainer(t, fakeBackend{}, nil)
+	c.assign(runtime.StartRequest{Output: runtime.Sink{Stdout: &stdout, Stderr: &stderr}}, nil)
+	out, errs := make([]byte, ackAfter+7232), []byte("err")
+	for i := range out {
+		out[i] = byte(i % 251)
+	}
+	const first = 20_000
+
+	e := takenUp(t, c, initwire.Position{}, initwire.Position{})
+	e.says(initwire.KindResume, initwire.Position{})
+	e.send(initwire.KindStdout, 0, out[:first])
+	e.send(initwire.KindStderr, 0, errs)
+	e.hangUp()
+
+	e = takenUp(t, c, e.line.have, e.line.acked)
+	e.says(initwire.KindResume, initwire.Position{})
+	e.send(initwire.KindStdout, 0, out[:first/2])
+	e.send(initwire.KindStdout, first/2, out[first/2:30_000]) // the agent has the first part
+	e.send(initwire.KindStderr, 0, errs)
+	e.send(initwire.KindStdout, 30_000, out[30_000:])
+	all := initwire.Position{Stdout: int64(len(out))} // nothing of stderr
+	e.says(initwire.KindAck, all)
+	e.hangUp()
+
+	e = takenUp(t, c, e.line.have, e.line.acked)
+	e.says(initwire.KindResume, all)
+	e.hangUp()
+	if !bytes.Equal(stdout.Bytes(), out) || stderr.String() != "err" {
+		t.Errorf("got %d bytes and %q, want %d and each once", stdout.Len(), stderr.String(), len(out))
+	}
+}

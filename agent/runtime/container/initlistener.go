@@ -1,0 +1,166 @@
+package container
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/wait"
+)
+
+const (
+	// unready is the socket's temporary name, until its permissions are set.
+	unready = "t"
+	// helloTimeout is how long a connected process may take to send its Hello.
+	helloTimeout = 5 * time.Second
+)
+
+// initListener accepts the connection of an attempt's init. It is open only while one is
+// expected.
+type initListener struct {
+	dir *os.File
+	l   *net.UnixListener
+}
+
+// listenForInit opens the socket in the container's directory. The kernel limits a socket's path
+// to 107 bytes, so the directory is named by its descriptor.
+func listenForInit(path string) (*initListener, error) {
+	dir, err := os.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("listen for the container: %w", err)
+	}
+	d := &initListener{dir: dir}
+	err = errors.Join(d.unlink(unready), d.unlink(initwire.Socket))
+	if err == nil {
+		d.l, err = net.ListenUnix("unix", &net.UnixAddr{Name: d.path(unready), Net: "unix"})
+	}
+	if err == nil {
+		d.l.SetUnlinkOnClose(false)
+		err = errors.Join(os.Chmod(d.path(unready), 0o666), os.Rename(d.path(unready), d.path(initwire.Socket)))
+	}
+	if err != nil {
+		d.close()
+		return nil, fmt.Errorf("listen for the container: %w", err)
+	}
+	return d, nil
+}
+
+func (d *initListener) path(name string) string {
+	return fmt.Sprintf("/proc/self/fd/%d/%s", d.dir.Fd(), name)
+}
+
+func (d *initListener) unlink(name string) error {
+	if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// close is idempotent. It also removes the socket, so that no process in the container
+// can connect.
+func (d *initListener) close() {
+	if d.l != nil {
+		_ = d.unlink(initwire.Socket)
+		d.l.Close()
+		d.l = nil
+	}
+	d.dir.Close()
+}
+
+// accept returns the connection of the container's PID 1 after its Hello, and its pid on
+// the host. All other connections are closed.
+func (d *initListener) accept(ctx context.Context, procs *processes) (*initConn, int, error) {
+	listener := d.l // d.l is nil after close
+	unwatch := context.AfterFunc(ctx, func() { listener.SetDeadline(time.Unix(1, 0)) })
+	defer unwatch()
+	for {
+		conn, err := listener.AcceptUnix()
+		if err != nil {
+			if ctx.Err() != nil {
+				err = context.Cause(ctx)
+			}
+			return nil, 0, err
+		}
+		l, pid, err := verifyPeer(conn, procs)
+		if err == nil {
+			return l, pid, nil
+		}
+		conn.Close()
+	}
+}
+
+// acceptUnless is accept for an init that may never come. Whenever it has waited for a while
+// in vain, it passes the error to giveUp, and returns the result unless that is nil.
+func (d *initListener) acceptUnless(ctx context.Context, procs *processes, giveUp func(error) error) (*initConn, error) {
+	for timeouts := (wait.Backoff{First: firstRedial, Longest: longestRedial}); ; {
+		soon, cancel := context.WithTimeout(ctx, timeouts.Next())
+		l, _, err := d.accept(soon, procs)
+		cancel()
+		if err == nil {
+			return l, nil
+		}
+		if err := giveUp(err); err != nil {
+			return nil, err
+		}
+		if err := d.l.SetDeadline(time.Time{}); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// verifyPeer checks, without the engine, that the connected process is the init of this
+// container.
+func verifyPeer(conn *net.UnixConn, procs *processes) (*initConn, int, error) {
+	pid, err := PeerPID(conn)
+	if err != nil {
+		return nil, 0, err
+	}
+	// In gVisor one process connects for the whole sandbox, so only the nonce identifies init.
+	if !procs.contains(pid) || !procs.inGVisor() && !isPID1(pid) {
+		return nil, 0, fmt.Errorf("process %d is not the init of container %s", pid, procs)
+	}
+	l := newInitConn(conn)
+	if err := conn.SetReadDeadline(time.Now().Add(helloTimeout)); err != nil {
+		return nil, 0, err
+	}
+	f, err := l.in.Next()
+	if err != nil {
+		return nil, 0, err
+	}
+	m, err := f.Message()
+	if err != nil {
+		return nil, 0, err
+	}
+	hello, ok := m.(initwire.Hello)
+	if !ok || hello.Nonce != procs.nonce || hello.Version != initwire.Version {
+		return nil, 0, fmt.Errorf("process %d did not send a valid Hello", pid)
+	}
+	l.hello = hello
+	if procs.inGVisor() {
+		l.behind = boottime() - hello.Clock
+	}
+	return l, pid, conn.SetReadDeadline(time.Time{})
+}
+
+// PeerPID returns the process at the other end of a connection.
+func PeerPID(conn *net.UnixConn) (int, error) {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return 0, err
+	}
+	var peer *unix.Ucred
+	outer := raw.Control(func(fd uintptr) {
+		peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+	})
+	if err = errors.Join(outer, err); err != nil {
+		return 0, err
+	}
+	return int(peer.Pid), nil
+}

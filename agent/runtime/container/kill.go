@@ -1,0 +1,137 @@
+package container
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/cgroup"
+)
+
+const (
+	// killTimeout is how long init may take to kill the program and send the rest of its
+	// output, before the container is killed without it. Init shares the program's CPU time.
+	killTimeout = 3 * time.Second
+	// exitNoticeTimeout is how long the backend may take to notice that a container has
+	// ended, before the container is removed as a running one. It normally takes 50 ms.
+	exitNoticeTimeout = 5 * time.Second
+)
+
+// Kill implements runtime.Container.
+func (c *container) Kill(ctx context.Context) error {
+	if c.markKilled() == refused {
+		if c.warm != nil && c.procs.cgroup != "" {
+			return c.killContainer(ctx) // the init of a warm container runs already
+		}
+		return nil
+	}
+	select {
+	case <-c.startDone:
+	case <-ctx.Done():
+		return fmt.Errorf("kill container %s: its start is under way: %w", c.procs, ctx.Err())
+	}
+	switch c.phase() {
+	case refused:
+		return nil
+	case maybeRunning:
+		if c.procs.cgroup == "" {
+			return c.Remove(ctx) // the container may still start, unless it is removed
+		}
+	}
+	if err := c.killProgram(ctx); err != nil {
+		return fmt.Errorf("kill container %s: %w", c.procs, err)
+	}
+	return nil
+}
+
+// markKilled marks the container as killed by the agent, prevents its start, and returns its phase.
+func (c *container) markKilled() phase {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !isClosed(c.stopped) {
+		close(c.stopped)
+	}
+	if c.mu.phase == created {
+		c.mu.phase = refused
+	}
+	return c.mu.phase
+}
+
+// killProgram has init kill every other process of a started container, and returns when
+// they have ended. If init does not answer, it kills the whole container.
+func (c *container) killProgram(ctx context.Context) error {
+	if l := c.link.conn.Load(); l != nil && l.send(initwire.Kill{}) == nil {
+		awaitClosed(ctx, c.link.done, killTimeout)
+	}
+	if isClosed(c.link.done) && c.link.report.lost == nil {
+		return nil // init reports the exit only when no other process is left
+	}
+	return c.killContainer(ctx)
+}
+
+// killContainer kills every process of a started container, init included. It tries the
+// fence first, then the cgroup, then the backend.
+func (c *container) killContainer(ctx context.Context) error {
+	if c.procs.cgroup == "" {
+		return c.backend.Kill(ctx)
+	}
+	if c.lease.killByFence(ctx) {
+		return nil
+	}
+	err := cgroup.Kill(ctx, c.procs.cgroup)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	// An agent that is not root may not kill the cgroup, but the engine can do that for it.
+	if failed := c.backend.Kill(ctx); failed != nil {
+		return errors.Join(err, failed)
+	}
+	return nil
+}
+
+// Remove implements runtime.Container.
+func (c *container) Remove(ctx context.Context) error {
+	if c.markKilled() == starting {
+		select {
+		case <-c.startDone:
+		case <-ctx.Done():
+			return fmt.Errorf("remove container %s: its start is under way: %w", c.procs, ctx.Err())
+		}
+	}
+	c.mu.Lock()
+	removed := c.mu.removed
+	c.mu.Unlock()
+	if removed {
+		return nil
+	}
+	if l := c.link.conn.Load(); l != nil && isClosed(c.link.done) && l.send(initwire.Done{}) == nil {
+		// Init now exits by itself. If the engine still believed that the container runs, the
+		// removal would cost one more call of the OCI runtime.
+		awaitClosed(ctx, c.ended, exitNoticeTimeout)
+	}
+	err := c.backend.Remove(ctx)
+	c.life.End(errRemoved)
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	c.mu.removed = true
+	c.mu.Unlock()
+	c.lease.removeFromFence(ctx, c.log)
+	if err := c.dir.Remove(); err != nil {
+		return fmt.Errorf("remove the directory of container %s: %w", c.procs, err)
+	}
+	c.warm.disown()
+	return nil
+}
+
+// awaitClosed waits until the channel is closed, the timeout has passed or ctx has ended.
+func awaitClosed(ctx context.Context, c <-chan struct{}, timeout time.Duration) {
+	select {
+	case <-c:
+	case <-time.After(timeout):
+	case <-ctx.Done():
+	}
+}

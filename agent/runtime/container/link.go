@@ -1,0 +1,306 @@
+package container
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/cgroup"
+	"ecs/internal/task"
+	"ecs/internal/wait"
+)
+
+const (
+	// While it waits for a connection, a link checks whether the container still has
+	// processes. The pauses between the checks grow from firstRedial to longestRedial.
+	firstRedial   = 5 * time.Millisecond
+	longestRedial = 100 * time.Millisecond
+	// adoptTimeout is how long the init of an adopted container may take to reconnect. It
+	// connects as soon as it sees the socket, and retries every second.
+	adoptTimeout = 10 * time.Second
+	// stateTimeout is how long the backend may take to say whether the container runs.
+	stateTimeout = 10 * time.Second
+)
+
+var (
+	errEnded  = errors.New("no process of the container is left")
+	errLapsed = errors.New("the container's init did not reconnect before its lease ended")
+)
+
+// link is the conversation with one container's init, over any number of connections. It passes
+// output to the sink and input to init, and collects what init reports.
+type link struct {
+	life  *Lifetime
+	procs *processes
+	lease *lease
+	dir   string // has the socket
+
+	// assign sets these fields.
+	sink  runtime.Sink
+	input *input
+	log   *slog.Logger
+
+	conn    atomic.Pointer[initConn] // nil: not connected
+	report  initReport
+	started chan struct{} // closed when init reports the program's start, or after done
+	done    chan struct{} // closed when init has reported everything, or can't any more
+}
+
+// initReport is what init has reported. Each field is written once, by follow, before
+// started or done is closed.
+type initReport struct {
+	started *initwire.Started
+	failed  *initwire.Failed
+	exit    *initwire.Exit
+	at      time.Duration // when the exit, or the loss of init, became known
+	lost    error         // why init will report nothing more, or nil
+	used    task.Usage    // when init was lost
+	sink    error         // the sink's first error
+}
+
+func newLink(life *Lifetime, procs *processes, lease *lease, dir string) *link {
+	return &link{life: life, procs: procs, lease: lease, dir: dir, started: make(chan struct{}), done: make(chan struct{})}
+}
+
+// assign connects the program's streams to an attempt.
+func (k *link) assign(o runtime.StartRequest, log *slog.Logger) {
+	k.sink, k.input, k.log = o.Output, newInput(o.Spec.OpenStdin, int64(len(o.Spec.Stdin))), log
+}
+
+// disconnect closes a connection and stops using it.
+func (k *link) disconnect(l *initConn) {
+	k.input.attach(nil)
+	k.conn.Store(nil)
+	l.close()
+}
+
+// send sends a message to init. If the program has ended, it does nothing.
+func (k *link) send(m initwire.Message) error {
+	if isClosed(k.done) {
+		return nil
+	}
+	l := k.conn.Load()
+	if l == nil {
+		return fmt.Errorf("container %s: %w", k.procs, errDisconnected)
+	}
+	if err := l.send(m); err != nil && !isClosed(k.done) {
+		return fmt.Errorf("container %s: %w", k.procs, err)
+	}
+	return nil
+}
+
+// follow reads init's messages until init has reported how the program ended, or can't
+// any more. Only follow writes to the sink.
+func (k *link) follow(l *initConn) {
+	for {
+		err := k.listen(l)
+		if err == nil {
+			break
+		}
+		k.report.at = boottime()
+		k.report.used = k.procs.usage() // the engine removes the cgroup soon
+		k.disconnect(l)
+		if l, err = k.awaitReconnect(l.have, l.acked, err); err != nil {
+			k.report.lost = err
+			break
+		}
+	}
+	k.input.close()
+	if k.report.sink != nil {
+		k.log.Warn("output sink failed", "container", k.procs.String(), "err", k.report.sink)
+	}
+	close(k.done)
+	if k.report.started == nil {
+		close(k.started) // after done, so that Start sees the reason
+	}
+	if l != nil {
+		<-k.life.Done()
+		k.disconnect(l)
+	}
+}
+
+// listen handles the messages of one connection. It returns nil when init has reported
+// the program's end.
+func (k *link) listen(l *initConn) error {
+	unwatch := context.AfterFunc(k.life, func() { l.conn.SetReadDeadline(time.Unix(1, 0)) })
+	defer unwatch()
+	for {
+		f, err := l.in.Next()
+		if err != nil {
+			return err
+		}
+		over, err := k.handleFrame(l, f)
+		if over || err != nil {
+			return err
+		}
+	}
+}
+
+// handleFrame handles one message; over reports whether it was the last.
+func (k *link) handleFrame(l *initConn, f initwire.Frame) (over bool, err error) {
+	switch f.Kind {
+	case initwire.KindStdout:
+		return false, k.writeOutput(l, f, k.sink.Stdout, &l.have.Stdout)
+	case initwire.KindStderr:
+		return false, k.writeOutput(l, f, k.sink.Stderr, &l.have.Stderr)
+	}
+	m, err := f.Message()
+	if err != nil {
+		return false, err
+	}
+	switch m := m.(type) {
+	case initwire.Started:
+		if k.report.started == nil {
+			m.Boottime += l.behind
+			k.report.started = &m
+			close(k.started)
+		}
+	case initwire.StdinTaken:
+		k.input.taken(m)
+	case initwire.Failed:
+		k.report.failed, k.report.at = &m, boottime()
+		return true, nil
+	case initwire.Exit:
+		m.Started, m.Ended = m.Started+l.behind, m.Ended+l.behind
+		k.report.exit, k.report.at = &m, boottime()
+		return true, nil
+	default:
+		return false, fmt.Errorf("unexpected message of kind %d from init", f.Kind)
+	}
+	return false, nil
+}
+
+// writeOutput writes the part of the data that the sink does not have yet.
+func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *int64) error {
+	offset, data, err := f.Data()
+	if err != nil {
+		return err
+	}
+	if gap := offset - *have; gap > 0 {
+		// An earlier process acknowledged these bytes but could not store them.
+		if s, ok := to.(runtime.Skipper); ok {
+			s.Skip(gap)
+		}
+		*have = offset
+	}
+	if known := *have - offset; known < int64(len(data)) {
+		if _, err := to.Write(data[known:]); err != nil && k.report.sink == nil {
+			k.report.sink = err // the sink has counted them anyway
+		}
+		*have += int64(len(data)) - known
+	}
+	l.acknowledge()
+	return nil
+}
+
+// awaitReconnect waits until init reconnects, as long as the container has processes and
+// the lease lasts. Later renewals don't count, because init does not learn of them.
+func (k *link) awaitReconnect(have, acked initwire.Position, broken error) (*initConn, error) {
+	until := k.lease.end() - task.OuterFenceAhead
+	for {
+		if cause := context.Cause(k.life); cause != nil {
+			return nil, cause
+		}
+		l, err := k.reconnect(have, acked, until)
+		if err == nil {
+			k.log.Info("reconnected to container", "container", k.procs.String(), "broke", broken)
+			return l, nil
+		}
+		if errors.Is(err, errEnded) || errors.Is(err, errLapsed) {
+			return nil, err
+		}
+		k.log.Warn("can't reconnect to container, retrying", "container", k.procs.String(), "err", err)
+		if wait.Sleep(k.life, longestRedial) != nil {
+			return nil, context.Cause(k.life)
+		}
+	}
+}
+
+func (k *link) reconnect(have, acked initwire.Position, until time.Duration) (*initConn, error) {
+	listener, err := listenForInit(k.dir)
+	if err != nil {
+		return nil, errors.Join(err, k.lostCause(until))
+	}
+	defer listener.close()
+	l, err := listener.acceptUnless(k.life, k.procs, func(failed error) error {
+		if err := k.lostCause(until); err != nil || errors.Is(failed, context.DeadlineExceeded) {
+			return err
+		}
+		return failed
+	})
+	if err != nil {
+		return nil, err
+	}
+	return l, k.resume(l, have, acked)
+}
+
+// awaitAdoptedInit waits until the init of an adopted container connects. If the container
+// has ended, it completes the report and returns neither a connection nor an error.
+func (k *link) awaitAdoptedInit(ctx context.Context) (*initConn, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, adoptTimeout, fmt.Errorf("its init did not reconnect within %s", adoptTimeout))
+	defer cancel()
+	defer context.AfterFunc(k.life, cancel)()
+	listener, err := listenForInit(k.dir)
+	if err != nil {
+		return nil, err
+	}
+	defer listener.close()
+	l, err := listener.acceptUnless(ctx, k.procs, func(error) error {
+		if ctx.Err() == nil && errors.Is(k.lostCause(noLease), errEnded) {
+			return errEnded
+		}
+		return context.Cause(ctx)
+	})
+	if !errors.Is(err, errEnded) {
+		return l, err
+	}
+	k.report.lost, k.report.at = err, boottime()
+	k.input.close()
+	close(k.done)
+	close(k.started)
+	return nil, nil
+}
+
+// resume continues on a new connection. Init keeps everything that is not
+// acknowledged and sends it again, as a later process may need it.
+func (k *link) resume(l *initConn, have, acked initwire.Position) error {
+	if err := l.begin(k.life, acked); err != nil {
+		l.close()
+		return err
+	}
+	l.have = have
+	k.conn.Store(l)
+	l.renew(k.lease.end() - task.FenceAhead)
+	if err := k.input.resume(l, l.hello.Stdin); err != nil {
+		k.disconnect(l)
+		return err
+	}
+	return nil
+}
+
+// lostCause says why init will not reconnect, or returns nil if it still may.
+func (k *link) lostCause(until time.Duration) error {
+	if cause := context.Cause(k.life); cause != nil {
+		return cause
+	}
+	if k.procs.cgroup != "" && cgroup.Empty(k.procs.cgroup) {
+		return errEnded
+	}
+	if k.procs.cgroup == "" {
+		ctx, cancel := context.WithTimeout(k.life, stateTimeout)
+		defer cancel()
+		if state, err := k.procs.backend.State(ctx); err == nil && !state.Running {
+			return errEnded
+		}
+	}
+	if boottime() >= until {
+		return errLapsed
+	}
+	return nil
+}

@@ -1,0 +1,174 @@
+package container
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"regexp"
+	"strings"
+
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/task"
+)
+
+// Driver makes, finds and removes the containers of one agent.
+type Driver interface {
+	// Build makes a container without starting it. It replaces an earlier one of the same attempt.
+	Build(ctx context.Context, p Plan) (Backend, error)
+	// Find returns the container of a record, and the attempt ID with which it was built. The
+	// error is runtime.ErrGone if this agent has no such container.
+	Find(ctx context.Context, r Record) (Backend, task.AttemptID, error)
+	// Remove removes a container in any state.
+	Remove(ctx context.Context, id string) error
+}
+
+// Config holds what a Manager needs.
+type Config struct {
+	Driver Driver
+	// Image returns the settings of the image with that id.
+	Image  func(ctx context.Context, id string) (ImageConfig, error)
+	Dirs   *Dirs
+	Starts *StartQueue
+	Fence  Fence // nil: there is no fence
+	// StartFailed receives the error of every container that could not be built or launched.
+	StartFailed func(error)
+	// Life ends all goroutines of the containers. The containers themselves keep running.
+	Life *Lifetime
+	Log  *slog.Logger
+}
+
+// Manager creates and adopts the containers of one agent, and knows which attempts its warm
+// containers were given to. It is safe for concurrent use.
+type Manager struct {
+	cfg    Config
+	owners warmOwners
+}
+
+// NewManager makes a Manager without any I/O.
+func NewManager(cfg Config) *Manager { return &Manager{cfg: cfg} }
+
+// fullID matches a complete image id. The engine also accepts any unique prefix, even a
+// single digit, which could select another task's image.
+var fullID = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
+
+// Create does what runtime.Runtime.Create describes.
+func (m *Manager) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
+	if !fullID.MatchString(o.Image.ID) {
+		return nil, fmt.Errorf("create container: image %q is not a full id", o.Image.ID)
+	}
+	if f := checkArguments(o); f != nil {
+		return nil, f
+	}
+	request, err := m.initRequest(ctx, o)
+	if err != nil {
+		return nil, fmt.Errorf("create container: %w", err)
+	}
+	shape := o.Spec.Shape()
+	shape.Image = o.Image.ID
+	c, err := m.build(ctx, o.AttemptID, shape)
+	if err != nil {
+		return nil, err
+	}
+	c.assign(o, request)
+	return c, nil
+}
+
+// build makes a container and its directory.
+func (m *Manager) build(ctx context.Context, t task.AttemptID, s task.Shape) (*container, error) {
+	plan, err := m.cfg.Dirs.Plan(t, s)
+	if err != nil {
+		return nil, fmt.Errorf("create container: %w", err)
+	}
+	backend, err := m.cfg.Driver.Build(ctx, plan)
+	if err != nil {
+		m.cfg.StartFailed(err)
+		return nil, errors.Join(fmt.Errorf("create container %s: %w", Name(t, s.Network), err), plan.Dir.Remove())
+	}
+	return m.newContainer(&processes{backend: backend, nonce: plan.Nonce}, plan.Dir), nil
+}
+
+func (m *Manager) newContainer(p *processes, dir Dir) *container {
+	life := NewLifetime(m.cfg.Life)
+	life.Go(func() {
+		<-life.Done()
+		p.backend.Close()
+	})
+	lease := &lease{procs: p, fence: m.cfg.Fence}
+	return &container{backend: p.backend, procs: p, lease: lease, link: newLink(life, p, lease, dir.Path), dir: dir,
+		starts: m.cfg.Starts, startFailed: m.cfg.StartFailed, life: life, log: m.cfg.Log,
+		stopped: make(chan struct{}), startDone: make(chan struct{}), ended: make(chan struct{})}
+}
+
+// Adopt does what runtime.Runtime.Adopt describes.
+func (m *Manager) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Container, error) {
+	c, err := m.find(ctx, a)
+	if err == nil {
+		if err = c.resumeAdopted(ctx, initwire.Position{Stdout: a.Stdout, Stderr: a.Stderr}); err != nil {
+			c.life.End(err)
+			c.warm.disown() // Reap still finds the attempt in the record
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("adopt container %s: %w", Name(a.AttemptID, a.Spec.Network), err)
+	}
+	return c, nil
+}
+
+// find looks up the attempt's record and checks that its container exists.
+func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, error) {
+	dir, rec, err := m.cfg.Dirs.find(a.AttemptID)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, runtime.ErrGone
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read its record: %w", err)
+	}
+	backend, builtAs, err := m.cfg.Driver.Find(ctx, rec)
+	if err == nil && builtAs != a.AttemptID && !isWarmAttemptID(builtAs) {
+		backend.Close()
+		err = runtime.ErrGone
+	}
+	if errors.Is(err, runtime.ErrGone) {
+		err = errors.Join(err, dir.Remove())
+	}
+	if err != nil {
+		return nil, err
+	}
+	c := m.newContainer(&processes{backend: backend, nonce: rec.Nonce, cgroup: rec.Cgroup, cpuBefore: rec.CPU}, dir)
+	c.assign(runtime.StartRequest{AttemptID: a.AttemptID, Spec: a.Spec, Output: a.Output, Deadline: a.Deadline}, nil)
+	c.stopSignal = stopSignal(a.Spec, backend.Record().StopSignal)
+	if isWarmAttemptID(builtAs) { // only the record says which attempt the warm container was bound to
+		c.warm = &warmState{attemptID: builtAs, owners: &m.owners}
+		m.owners.bind(builtAs, a.AttemptID)
+	}
+	c.mu.phase = running
+	close(c.startDone)
+	return c, nil
+}
+
+// Name returns the name of an attempt's container. It is the same each time, so that a container
+// whose creation was not confirmed is found again. On a network the name hides the task, because
+// the engine's name server tells every container the names of its neighbours' addresses
+// (moby, libnetwork, Network.ResolveIP).
+func Name(t task.AttemptID, on task.Network) string {
+	name := fmt.Sprintf("%s-%d", t.Task, t.Attempt)
+	if on == task.NetworkEgress {
+		sum := sha256.Sum256([]byte(name))
+		name = hex.EncodeToString(sum[:16])
+	}
+	return "ecs-" + name
+}
+
+// ShortID shortens the id of an engine's container as the docker command does. The id of a
+// container that was started directly contains dots, and stays whole.
+func ShortID(id string) string {
+	if strings.Contains(id, ".") {
+		return id
+	}
+	return id[:min(12, len(id))]
+}

@@ -1,0 +1,143 @@
+package container
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/mountinfo"
+	"ecs/internal/cgroup"
+	"ecs/internal/task"
+)
+
+// processes looks at one container from the host, through its cgroup and /proc.
+type processes struct {
+	backend   Backend
+	nonce     string        // with which its init proves who it is
+	cgroup    string        // empty if it is not known
+	cpuBefore time.Duration // see countCPU
+}
+
+func (p *processes) id() string     { return p.backend.Record().Container }
+func (p *processes) inGVisor() bool { return p.backend.Record().GVisor }
+
+// String returns the container's id for messages.
+func (p *processes) String() string { return ShortID(p.id()) }
+
+// record returns what the agent's next process needs to adopt the container.
+func (p *processes) record() Record {
+	r := p.backend.Record()
+	r.Nonce, r.Cgroup, r.CPU = p.nonce, p.cgroup, p.cpuBefore
+	return r
+}
+
+// findCgroup learns the container's cgroup from one of its processes.
+func (p *processes) findCgroup(pid int) error {
+	dir, err := cgroup.Of(pid)
+	if err == nil && !strings.Contains(dir, p.id()) { // the process id was reused meanwhile
+		return fmt.Errorf("pid %d is in %s", pid, dir)
+	}
+	p.cgroup = dir
+	return err
+}
+
+// contains reports whether a process belongs to the container.
+func (p *processes) contains(pid int) bool {
+	groups, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+	return err == nil && strings.Contains(string(groups), p.id())
+}
+
+// isPID1 reports whether a process is PID 1 of a namespace below the agent's.
+func isPID1(pid int) bool {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // the process may have ended
+	for line := range strings.Lines(string(status)) {
+		if pids, ok := strings.CutPrefix(line, "NSpid:"); ok {
+			words := strings.Fields(pids)
+			return len(words) > 1 && words[len(words)-1] == "1"
+		}
+	}
+	return false
+}
+
+// countCPU stores the processor time that the container has needed before its program
+// starts.
+func (p *processes) countCPU() { p.cpuBefore = cgroup.CPUTime(p.cgroup) }
+
+// usage returns what the program and its children have used, as far as the container's
+// cgroup exists and the kernel provides it. The peak of the memory includes the start of
+// the container, which needs some MiB too.
+func (p *processes) usage() task.Usage {
+	u := cgroup.UsageOf(p.cgroup)
+	return task.Usage{CPU: max(0, u.CPU-p.cpuBefore), MemoryPeak: u.MemoryPeak, OOMKills: u.OOMKills, PidsRefused: u.RefusedForks}
+}
+
+// hadOOMKill reports whether the kernel has killed a process of the container for lack of
+// memory.
+func (p *processes) hadOOMKill() bool {
+	n, err := cgroup.OOMKills(p.cgroup)
+	return err == nil && n > 0
+}
+
+// isPaused reports whether the cgroup is frozen.
+func (p *processes) isPaused() bool {
+	if rest, ok := strings.CutPrefix(p.cgroup, cgroup.Root+"/"); ok {
+		if _, path, ok := strings.Cut(rest, "/"); ok {
+			state, err := os.ReadFile(filepath.Join(cgroup.Root, "freezer", path, "freezer.state"))
+			if err == nil {
+				return strings.TrimSpace(string(state)) == "FROZEN"
+			}
+		}
+	}
+	events, err := os.ReadFile(filepath.Join(p.cgroup, "cgroup.events"))
+	return err == nil && strings.Contains(string(events), "frozen 1")
+}
+
+// written does what runtime.Container.Written describes. It counts the files itself where it
+// can. The engine would count sparse files with their whole length, and would leave out volumes
+// and files that were deleted while they are open.
+func (p *processes) written(ctx context.Context) (int64, error) {
+	pids, err := cgroup.Pids(p.cgroup)
+	if err != nil {
+		return 0, err
+	}
+	i := slices.IndexFunc(pids, p.hasMounts)
+	if i < 0 {
+		return 0, nil // the container has ended
+	}
+	// A program can't have a mount namespace of its own, because that needs SYS_ADMIN.
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", pids[i]))
+	if err != nil {
+		return 0, err
+	}
+	var use diskUse
+	use.deletedFiles(ctx, pids)
+	for _, m := range mountinfo.Parse(string(text)) {
+		switch upper := m.Option("upperdir"); {
+		case m.Point == "/" && filepath.IsAbs(upper):
+			err = errors.Join(err, use.tree(ctx, upper, "."))
+		case m.Point == "/":
+			n, failed := p.backend.LayerSize(ctx, upper)
+			use.bytes, err = use.bytes+n, errors.Join(err, failed)
+		case m.Point == initwire.Dir: // writable for the file server of gVisor, but not for the program
+		case m.Writable && filepath.IsAbs(m.Source): // volumes, and files of /etc
+			err = errors.Join(err, use.tree(ctx, fmt.Sprintf("/proc/%d/root", pids[i]), strings.TrimPrefix(m.Point, "/")))
+		}
+	}
+	return use.bytes, err
+}
+
+// hasMounts reports whether the mounts of a process show the container's files. That is true
+// of init, or in gVisor of its file server.
+func (p *processes) hasMounts(pid int) bool {
+	if !p.inGVisor() {
+		return p.contains(pid) && isPID1(pid)
+	}
+	_, err := os.Lstat(fmt.Sprintf("/proc/%d/root%s", pid, initwire.Path))
+	return err == nil
+}

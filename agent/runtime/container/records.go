@@ -1,0 +1,134 @@
+package container
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"ecs/internal/atomicfile"
+	"ecs/internal/task"
+)
+
+// Record is what the agent's next process has to know about an attempt that may have
+// started. Agents of other releases read and write it too.
+type Record struct {
+	Container string        `json:"container"` // its id
+	Nonce     string        `json:"nonce"`
+	Cgroup    string        `json:"cgroup"`
+	CPU       time.Duration `json:"cpu,omitempty"` // see countCPU
+	GVisor    bool          `json:"gvisor,omitempty"`
+	// A container that was started directly also records its own directory, the task id in its
+	// template's attempt ID, and its image's stop signal.
+	Direct     string `json:"direct,omitempty"`
+	Template   string `json:"template,omitempty"`
+	StopSignal string `json:"stop_signal,omitempty"`
+}
+
+// owners returns the attempts of containers by container id, as recorded. A record can be
+// unreadable after a power failure. That is an error only if keep returns true for its
+// attempt.
+func (h *Dirs) owners(keep func(task.AttemptID) bool) (map[string]task.AttemptID, error) {
+	found := map[string]task.AttemptID{}
+	return found, h.eachRecord(keep, func(t task.AttemptID, r Record) { found[r.Container] = t })
+}
+
+// Templates returns the templates of the attempts for which keep returns true, or nil if they are not all known.
+func (h *Dirs) Templates(keep func(task.AttemptID) bool) map[string]bool {
+	found := map[string]bool{}
+	if h.eachRecord(keep, func(_ task.AttemptID, r Record) { found[r.Template] = true }) != nil {
+		return nil
+	}
+	return found
+}
+
+// HasAttempts reports whether there is a record of an attempt.
+func (h *Dirs) HasAttempts() (some bool) {
+	_ = h.eachRecord(func(t task.AttemptID) bool { some = some || !isWarmAttemptID(t); return false }, nil) // Reap reports errors
+	return some
+}
+
+func (h *Dirs) eachRecord(keep func(task.AttemptID) bool, do func(task.AttemptID, Record)) error {
+	entries, err := os.ReadDir(h.root)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		t, ok := AttemptIDOfDir(e.Name())
+		if !ok || !strings.HasSuffix(e.Name(), recordEnd) || !keep(t) {
+			continue
+		}
+		r, gone := readRecord(filepath.Join(h.root, e.Name()))
+		if gone == nil {
+			do(t, r)
+		} else if !errors.Is(gone, fs.ErrNotExist) {
+			err = errors.Join(err, fmt.Errorf("record %s: %w", e.Name(), gone))
+		}
+	}
+	return err
+}
+
+func readRecord(path string) (r Record, err error) {
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(text, &r)
+	}
+	return r, err
+}
+
+// find returns the record of an attempt that may have started.
+func (h *Dirs) find(t task.AttemptID) (Dir, Record, error) {
+	names, err := h.records(t)
+	if err != nil || len(names) == 0 {
+		return Dir{}, Record{}, errors.Join(err, fs.ErrNotExist)
+	}
+	found := Dir{record: names[0]}
+	for _, path := range RelatedPaths(names[0]) {
+		if !strings.HasSuffix(path, recordEnd) {
+			found.Path = path
+		}
+	}
+	r, err := readRecord(names[0])
+	return found, r, err
+}
+
+// forget removes the records of earlier containers of the same attempt.
+func (h *Dirs) forget(t task.AttemptID) error {
+	names, err := h.records(t)
+	for _, name := range names {
+		if gone := os.Remove(name); gone != nil && !errors.Is(gone, fs.ErrNotExist) {
+			err = errors.Join(err, gone)
+		}
+	}
+	return err
+}
+
+func (h *Dirs) records(t task.AttemptID) ([]string, error) {
+	entries, err := os.ReadDir(h.root)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var found []string
+	for _, e := range entries {
+		if of, ok := AttemptIDOfDir(e.Name()); ok && of == t && strings.HasSuffix(e.Name(), recordEnd) {
+			found = append(found, filepath.Join(h.root, e.Name()))
+		}
+	}
+	return found, err
+}
+
+// write stores the record for the agent's next process.
+func (h Dir) write(r Record) error {
+	text, err := json.Marshal(r)
+	if err == nil {
+		err = atomicfile.Write(h.record, text, 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("write the container's record: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,219 @@
+package container
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ecs/agent/fence"
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/cgroup"
+	"ecs/internal/task"
+)
+
+// initTimeout is how long the init of a started container may take to connect.
+const initTimeout = 30 * time.Second
+
+// Start implements runtime.Container.
+func (c *container) Start(ctx context.Context) error {
+	c.mu.Lock()
+	before := c.mu.phase
+	if before == created {
+		c.mu.phase = starting
+	}
+	c.mu.Unlock()
+	switch before {
+	case created:
+	case refused:
+		return errKilled
+	default:
+		return fmt.Errorf("start container %s: it was started before", c.procs)
+	}
+	after, err := c.start(ctx)
+	c.mu.Lock()
+	c.mu.phase = after
+	c.mu.Unlock()
+	close(c.startDone)
+	if err != nil {
+		return fmt.Errorf("start container %s: %w", c.procs, err)
+	}
+	return nil
+}
+
+// start starts the container. It starts the program only when both init and the fence are
+// able to end it at the end of its lease.
+func (c *container) start(ctx context.Context) (phase, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	c.life.Go(func() {
+		select {
+		case <-c.stopped:
+			cancel(errKilled)
+		case <-c.life.Done():
+			cancel(context.Cause(c.life))
+		case <-ctx.Done():
+		}
+	})
+	if c.warm != nil {
+		return c.startWarm(ctx)
+	}
+	l, after, err := c.startInit(ctx, false)
+	if err != nil {
+		return after, err
+	}
+	if err := c.checkAllowed(ctx); err != nil {
+		l.conn.Close()
+		return maybeRunning, err
+	}
+	if err := l.begin(ctx, initwire.Position{}, c.finalRequest(l)); err != nil {
+		l.close()
+		return running, err
+	}
+	return running, c.awaitProgram(ctx, l)
+}
+
+// startInit starts the container, records it and adds it to the fence. It returns the connection
+// to its init, which waits for a start request. Warm containers start with lowPriority.
+func (c *container) startInit(ctx context.Context, lowPriority bool) (*initConn, phase, error) {
+	listener, err := listenForInit(c.dir.Path)
+	if err != nil {
+		return nil, refused, err
+	}
+	var l *initConn
+	mayRun, err := c.starts.Launch(ctx, c.backend, lowPriority)
+	if err == nil {
+		l, err = c.awaitInit(ctx, listener)
+	} else if mayRun && context.Cause(ctx) == errKilled && !errors.Is(err, errKilled) {
+		err = errors.Join(err, errKilled)
+	}
+	listener.close() // init needs no second connection
+	if err != nil && ctx.Err() == nil {
+		c.startFailed(err)
+	}
+	if !mayRun {
+		return nil, refused, err
+	}
+	if err == nil {
+		if err = c.recordAndFence(ctx); err != nil {
+			l.conn.Close()
+		}
+	}
+	return l, maybeRunning, err
+}
+
+// awaitInit waits for the container's init to connect. If the container ends first, the
+// error has its exit code.
+func (c *container) awaitInit(ctx context.Context, listener *initListener) (*initConn, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, initTimeout, ErrSilentInit)
+	defer cancel()
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	c.life.Go(func() {
+		c.watch()
+		if c.life.Err() == nil {
+			fail(fmt.Errorf("its init has ended: %w", c.end)) // without effect once init has connected
+		}
+	})
+	l, pid, err := listener.accept(ctx, c.procs)
+	if err != nil {
+		return nil, fmt.Errorf("wait for the container's init: %w", err)
+	}
+	if err := c.procs.findCgroup(pid); err != nil && c.lease.fence != nil {
+		l.conn.Close()
+		return nil, fmt.Errorf("the fence can't end the container: %w", err)
+	}
+	return l, nil
+}
+
+// recordAndFence writes the record for the agent's next process, and adds the container to the fence.
+func (c *container) recordAndFence(ctx context.Context) error {
+	c.procs.countCPU()
+	c.lease.begin()
+	if err := c.dir.write(c.procs.record()); err != nil {
+		return err
+	}
+	return c.lease.addToFence(ctx)
+}
+
+// checkAllowed asks whether the program may still start, as the wait for the engine may
+// have been long. Then it gives the container the files that were sent for the program.
+func (c *container) checkAllowed(ctx context.Context) error {
+	if c.checkStart != nil {
+		if err := c.checkStart(); err != nil {
+			return err
+		}
+	}
+	if c.tar != "" {
+		if err := c.dir.giveTar(c.tar); err != nil {
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// finalRequest returns the start request with the current lease.
+func (c *container) finalRequest(l *initConn) initwire.StartRequest {
+	c.request.Lease = c.lease.end() - task.FenceAhead
+	request := *c.request
+	request.Lease -= l.behind
+	return request
+}
+
+// awaitProgram waits until init, which has the start request, reports that the program runs or
+// could not be started.
+func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
+	told := c.request.Lease
+	c.request = nil // frees files and input, which may be large
+	c.link.conn.Store(l)
+	c.link.input.attach(l)
+	if end := c.lease.end() - task.FenceAhead; end > told { // the lease was renewed meanwhile
+		l.renew(end)
+	}
+	c.life.Go(func() { c.link.follow(l) })
+	select {
+	case <-c.link.started:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if c.tar != "" {
+		if err := c.dir.dropTar(); err != nil { // the tar is removed with the container at the latest
+			c.log.Warn("could not remove the files that were sent", "container", c.procs.String(), "err", err)
+		}
+	}
+	if isClosed(c.link.done) && c.link.report.failed != nil {
+		return failedError(*c.link.report.failed, c.argv0, c.user, c.procs.hadOOMKill())
+	}
+	return nil
+}
+
+// resumeAdopted takes the place of Start for an adopted container. It adds the container to the
+// fence and reconnects to init. If the container has ended without a report of init, Wait returns
+// what can still be found out.
+func (c *container) resumeAdopted(ctx context.Context, from initwire.Position) error {
+	c.lease.begin()
+	// An error of the fence does not matter if the container has ended.
+	err := c.lease.addToFence(ctx)
+	if err != nil && !errors.Is(err, fence.ErrEnded) && (c.procs.cgroup == "" || !cgroup.Empty(c.procs.cgroup)) {
+		return err
+	}
+	c.life.Go(c.watch)
+	l, err := c.link.awaitAdoptedInit(ctx)
+	if l == nil {
+		return err
+	}
+	if !l.hello.Ordered {
+		l.conn.Close()
+		if err := c.killContainer(ctx); err != nil {
+			return fmt.Errorf("end a container whose program was never started: %w", err)
+		}
+		c.lease.removeFromFence(ctx, c.log)
+		return runtime.ErrGone
+	}
+	if err := c.link.resume(l, from, from); err != nil {
+		return err
+	}
+	c.life.Go(func() { c.link.follow(l) })
+	return nil
+}

@@ -1,0 +1,239 @@
+package container
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"ecs/agent/fence"
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/task"
+)
+
+// TestUnreadableRecords: a power failure leaves empty records. They only matter for
+// attempts that are still wanted.
+func TestUnreadableRecords(t *testing.T) {
+	r := NewManager(Config{Dirs: NewDirs(t.TempDir(), "")})
+	mine, other := task.AttemptID{Task: "mine", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "other", Attempt: 1, Epoch: 2}
+	homeOf := func(tok task.AttemptID) Dir {
+		path := r.cfg.Dirs.root + "/" + DirPrefix(tok) + string(tok.Task)
+		return Dir{path, path + recordEnd}
+	}
+	warm := func(id string) Summary {
+		return Summary{ID: id, AttemptID: task.AttemptID{Task: task.ID(warmPrefix + id)}}
+	}
+	found := []Summary{warm("p1"), warm("p2"), {ID: "m", AttemptID: mine}, {ID: "o", AttemptID: other}}
+	claims := func(tok task.AttemptID) bool { return tok == mine }
+	expect := func(what string, fails bool, want ...string) {
+		t.Helper()
+		got, err := r.unclaimed(found, claims)
+		if !slices.Equal(got, want) || (err != nil) != fails {
+			t.Errorf("%s: got %v, %v; want %v", what, got, err, want)
+		}
+	}
+	if err := homeOf(mine).write(Record{Container: "p1"}); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(homeOf(other).Path+recordEnd, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	expect("another's record is empty", false, "p2", "o")
+	if err := os.Truncate(homeOf(mine).Path+recordEnd, 0); err != nil {
+		t.Fatal(err)
+	}
+	expect("the record is empty", true, "o")
+	if err := r.cfg.Dirs.Sweep(claims); err != nil {
+		t.Error(err)
+	}
+	if _, err := os.Stat(homeOf(other).Path + recordEnd); err == nil {
+		t.Error("the other attempt's record is left")
+	}
+}
+
+// TestWarmDirectoryBecomesAnAttempts: the directory is mounted, so it keeps its path, but
+// belongs to the attempt from then on.
+func TestWarmDirectoryBecomesAnAttempts(t *testing.T) {
+	h := NewDirs(t.TempDir(), os.Args[0])
+	mine, other := task.AttemptID{Task: "a.b", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "other", Attempt: 1, Epoch: 2}
+	given := map[task.AttemptID]Dir{}
+	for _, tok := range []task.AttemptID{mine, other} {
+		plan, err := h.Plan(task.AttemptID{Task: task.ID(warmPrefix + tok.Task)}, task.Shape{})
+		warm := plan.Dir
+		if err == nil {
+			err = warm.write(Record{Container: string(tok.Task)})
+		}
+		if err == nil {
+			given[tok], err = warm.assign(tok)
+		}
+		if err != nil || given[tok].Path != warm.Path {
+			t.Fatalf("got %+v, %v, want the directory %s", given[tok], err, warm.Path)
+		}
+	}
+	if err := h.Sweep(func(tok task.AttemptID) bool { return tok == mine }); err != nil {
+		t.Fatal(err)
+	}
+	if found, rec, err := h.find(mine); err != nil || found != given[mine] || rec.Container != "a.b" {
+		t.Errorf("got %+v, %+v, %v, want %+v", found, rec, err, given[mine])
+	}
+	if _, err := os.Stat(filepath.Join(given[mine].Path, initwire.Binary)); err != nil {
+		t.Error(err)
+	}
+	if left := RelatedPaths(given[other].Path); len(left) != 0 {
+		t.Errorf("got %v left of an attempt that is not kept", left)
+	}
+	if left := RelatedPaths(given[mine].Path); len(left) != 2 {
+		t.Errorf("got %v, want a directory and a record", left)
+	}
+	if err := given[mine].Remove(); err != nil || len(RelatedPaths(given[mine].Path)) != 0 {
+		t.Errorf("got %v, %v, want nothing left", RelatedPaths(given[mine].Path), err)
+	}
+}
+
+// TestClaimsEnd: Reap removes a warm container's owner when the attempt is not kept.
+func TestClaimsEnd(t *testing.T) {
+	r := NewManager(Config{Dirs: NewDirs(t.TempDir(), "")})
+	place, owner := task.AttemptID{Task: warmPrefix + "p"}, task.AttemptID{Task: "t", Attempt: 1, Epoch: 1}
+	found := []Summary{{ID: "p", AttemptID: place}}
+	r.owners.bind(place, owner)
+	for _, claimed := range []bool{true, false} {
+		ids, err := r.unclaimed(found, func(tok task.AttemptID) bool { return claimed && tok == owner })
+		if _, known := r.owners.owner(place); err != nil || known != claimed || (len(ids) == 0) != claimed {
+			t.Errorf("claimed %v: got %v, %v, known %v", claimed, ids, err, known)
+		}
+	}
+}
+
+// TestFailedBindLeavesNoClaim: the first failed Bind removes the container from the
+// owners.
+func TestFailedBindLeavesNoClaim(t *testing.T) {
+	b := &warmState{gone: make(chan struct{})}
+	if usable, first := b.claim(); !usable || !first {
+		t.Errorf("first: got %v, %v", usable, first)
+	}
+	if usable, first := b.claim(); usable || first {
+		t.Errorf("second: got %v, %v; the claim may be the first's", usable, first)
+	}
+	b = &warmState{gone: make(chan struct{})}
+	b.markGone()
+	if usable, first := b.claim(); usable || !first {
+		t.Errorf("ended: got %v, %v; want the claim dropped", usable, first)
+	}
+}
+
+// outerFence counts the calls to the fence.
+type outerFence struct {
+	Fence
+	adds   []time.Duration
+	answer error
+	holds  time.Duration
+
+	renewals int
+}
+
+func (f *outerFence) Add(_ context.Context, e fence.Entry) error {
+	f.adds = append(f.adds, e.Deadline)
+	return f.answer
+}
+
+func (f *outerFence) Holds(string) time.Duration { return f.holds }
+
+func TestFenceConfirmsWhatItDoesNotNearlyKnow(t *testing.T) {
+	bad := errors.New("bad")
+	for name, tt := range map[string]struct {
+		lasts  time.Duration // remaining time until the fence's deadline
+		lag    time.Duration // how much older the confirmed deadline is
+		answer error
+		asked  bool
+		want   error
+	}{
+		"as confirmed":     {lasts: time.Hour},
+		"some beats later": {lasts: time.Hour, lag: fenceLag},
+		"much later":       {lasts: time.Hour, lag: fenceLag + 1, asked: true},
+		"near":             {lasts: fencedFor + time.Second, lag: time.Second, asked: true},
+		"unhealthy":        {lasts: time.Hour, lag: time.Hour, asked: true},
+		"refused":          {lasts: time.Hour, lag: time.Hour, answer: bad, asked: true, want: bad},
+		"ended":            {lasts: time.Hour, lag: time.Hour, answer: fence.ErrEnded, asked: true, want: runtime.ErrWarmGone},
+	} {
+		end := boottime() + tt.lasts
+		f := &outerFence{holds: end - tt.lag, answer: tt.answer}
+		c := fakeContainer(t, fakeBackend{}, f)
+		c.lease.extend(end + task.OuterFenceAhead)
+		if err := c.lease.updateFence(t.Context()); !errors.Is(err, tt.want) {
+			t.Errorf("%s: got %v, want %v", name, err, tt.want)
+		}
+		if asked := slices.Equal(f.adds, []time.Duration{end}); asked != tt.asked || f.renewals == 0 != tt.asked {
+			t.Errorf("%s: got questions %v and %d renewals", name, f.adds, f.renewals)
+		}
+	}
+}
+
+func (f *outerFence) Renew(string, time.Duration) { f.renewals++ }
+
+// A bound container starts in a moment, with the lease as it is then. Until that,
+// renewals wake neither init nor the fence.
+func TestBoundContainerHearsOfItsLeaseWithItsStartRequest(t *testing.T) {
+	end := boottime() + time.Hour
+	for name, tt := range map[string]struct {
+		bound bool
+		phase phase
+		told  bool
+	}{
+		"warm":    {told: true},
+		"bound":   {bound: true},
+		"begins":  {bound: true, phase: starting, told: true},
+		"running": {bound: true, phase: running, told: true},
+	} {
+		f := &outerFence{}
+		l := newInitConn(nil)
+		c := fakeContainer(t, fakeBackend{}, f)
+		c.warm, c.mu.phase = &warmState{bound: tt.bound}, tt.phase
+		c.link.conn.Store(l)
+		c.Renew(end)
+		if told := l.mu.lease != 0; told != tt.told || (f.renewals == 1) != tt.told || c.lease.end() != end {
+			t.Errorf("%s: init told %t, fence told %d times, lease %s; want told %t", name, told, f.renewals, c.lease.end(), tt.told)
+		}
+	}
+}
+
+// If the start is cancelled while the start request is sent, the start request is never completed.
+func TestCutStartRequestIsNeverCompleted(t *testing.T) {
+	ours, theirs := connect(t)
+	l := newInitConn(ours)
+	go l.write() // as in a warm container
+	ctx, cancel := context.WithCancel(t.Context())
+	sent := make(chan error, 1)
+	request := initwire.StartRequest{Argv: []string{"sh"}, Input: make([]byte, initwire.KindStartRequest.MaxPayload()-1000)} // more than a socket takes
+	go func() { sent <- l.resume(ctx, initwire.Position{}, request) }()
+	in := initwire.NewReader(theirs)
+	if f, err := in.Next(); err != nil || f.Kind != initwire.KindResume {
+		t.Fatalf("got %v, %v", f.Kind, err)
+	}
+	cancel()
+	l.renew(time.Minute) // another message must not extend the write's time limit
+	select {
+	case err := <-sent:
+		if err == nil {
+			t.Fatal("got no error")
+		}
+	case <-time.After(writeTimeout / 2):
+		t.Fatal("the write was not interrupted")
+	}
+	read := make(chan []byte, 1)
+	go func() {
+		rest, _ := io.ReadAll(theirs) // the bytes up to the end are checked
+		read <- rest
+	}()
+	l.renew(time.Hour)
+	l.close()
+	rest := <-read
+	if len(rest) == 0 || bytes.ContainsFunc(rest[len(rest)/2:], func(r rune) bool { return r != 0 }) {
+		t.Errorf("got %d bytes, want the input's zeros to the end, no lease after them", len(rest))
+	}
+}

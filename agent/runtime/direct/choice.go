@@ -1,0 +1,145 @@
+package direct
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/docker/docker/api/types/system"
+
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/container"
+	"ecs/agent/runtime/direct/oci"
+	"ecs/agent/runtime/docker"
+	"ecs/internal/task"
+)
+
+// Mode says what starts the containers of tasks without network.
+type Mode string
+
+// The modes. In each of them, the containers of an earlier process are adopted however they were started.
+const (
+	ModeDocker Mode = "docker" // the engine, as for the empty Mode
+	ModeDirect Mode = "direct" // crun or runc; Probe fails where that does not work
+	ModeAuto   Mode = "auto"   // crun or runc where that works, and otherwise the engine
+)
+
+// ociPrograms returns the OCI runtimes, and prepares this process for them.
+var ociPrograms = sync.OnceValues(oci.Prepare)
+
+// choice decides whether containers are started directly, and with which OCI runtime. It finds
+// that out with a probe.
+type choice struct {
+	mode      Mode
+	engine    *docker.Engine
+	prober    *docker.Prober
+	templates *templates
+	life      *container.Lifetime
+	log       *slog.Logger
+
+	probe  docker.FeatureProbe
+	on     atomic.Bool
+	index  atomic.Int32 // of the OCI runtime in ociPrograms
+	trying atomic.Value // the id of the image of a probe that is under way, or ""
+}
+
+// program returns the path of the OCI runtime, or "".
+func (c *choice) program() string {
+	if programs, err := ociPrograms(); err == nil {
+		return programs[c.index.Load()]
+	}
+	return ""
+}
+
+func (c *choice) wanted() bool { return c.mode == ModeDirect || c.mode == ModeAuto }
+
+// startsDirectly reports whether a container is started without the engine. Only the engine can
+// give a container a network, a disk quota or gVisor. If no probe has a result yet,
+// startsDirectly waits for one, and the next describe reports it.
+func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker.Facts) bool {
+	if c.wanted() && c.probe.Last() == nil && c.trying.Load() != s.Image {
+		c.choose(ctx, engine.Info)
+	}
+	return (c.on.Load() || c.trying.Load() == s.Image) && hasPlainRuntime(engine.Info) &&
+		s.Network != task.NetworkEgress && s.Isolation == "" && !engine.SetsQuota(s.Resources)
+}
+
+// startFailed passes the error of a failed start to the prober, except while this choice's own
+// probe runs. That probe expects failures, and goes on to the next OCI runtime.
+func (c *choice) startFailed(err error) {
+	if image, _ := c.trying.Load().(string); image == "" {
+		c.prober.StartFailed(err)
+	}
+}
+
+// hasPlainRuntime reports whether the engine's default runtime isolates no more than crun and runc do.
+func hasPlainRuntime(engine system.Info) bool {
+	name := engine.DefaultRuntime
+	return slices.Contains([]string{"runc", "crun", "io.containerd.runc.v2"}, filepath.Base(cmp.Or(engine.Runtimes[name].Path, name)))
+}
+
+// describe records in e whether containers are started directly. It returns an error if they must be
+// and can't. It waits for a probe until ctx ends.
+func (c *choice) describe(ctx context.Context, engine system.Info, e *runtime.Engine) error {
+	oci.CollectOrphans()                                              // a removal does that too, but a container may run for long
+	if c.probe.Needed() || c.on.Load() && c.prober.Verdict() != nil { // for example after an upgrade of the engine
+		c.choose(ctx, engine)
+	}
+	switch found := c.probe.Last(); {
+	case found == nil: // see startsDirectly
+	case found.Err == nil:
+		e.Direct = filepath.Base(c.program())
+	case found.Final:
+		e.DirectWhy = docker.RemedyFor(found.Err)
+	default:
+		return fmt.Errorf("containers can't be started directly: %s; or set the agent's runtime to auto", docker.RemedyFor(found.Err))
+	}
+	return nil
+}
+
+// choose runs the probe that decides whether containers are started directly. It waits for it until ctx ends.
+func (c *choice) choose(ctx context.Context, engine system.Info) {
+	c.probe.Run(ctx, c.life, func(ctx context.Context) *docker.ProbeResult {
+		err := c.try(ctx, engine)
+		c.on.Store(err == nil)
+		if err != nil && (ctx.Err() != nil || c.engine.Away(ctx)) {
+			return nil
+		}
+		return &docker.ProbeResult{Err: err, Final: err == nil || c.mode == ModeAuto}
+	})
+}
+
+// try chooses the first OCI runtime that starts a container. An old crun refuses the configuration of a
+// new engine.
+func (c *choice) try(ctx context.Context, engine system.Info) error {
+	programs, err := ociPrograms()
+	if err != nil {
+		return err
+	}
+	if !hasPlainRuntime(engine) {
+		return errors.New("the engine's default runtime is " + engine.DefaultRuntime)
+	}
+	return c.prober.WithEmptyImage(ctx, func(s task.Shape) (err error) {
+		// The image can't be removed while its template is being made, so this wait ends only with c.life.
+		if _, err := c.templates.acquire(context.WithoutCancel(ctx), s, s.Image); err != nil {
+			return err
+		}
+		defer c.templates.release(s.Image)
+		c.trying.Store(s.Image)
+		defer c.trying.Store("")
+		for i, program := range programs {
+			c.index.Store(int32(i))
+			if err = c.prober.StartAndRemove(ctx, s); err == nil {
+				break
+			}
+			c.log.Warn("an OCI runtime starts no container", "runtime", program, "err", err)
+		}
+		return err
+	})
+}

@@ -1,0 +1,345 @@
+//go:build full
+
+package direct_test
+
+import (
+	"archive/tar"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/image"
+	"github.com/docker/docker/client"
+	"github.com/google/go-cmp/cmp"
+
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/direct"
+	"ecs/agent/runtime/direct/oci"
+	"ecs/agent/runtime/runtimetest"
+	"ecs/internal/cgroup"
+	"ecs/internal/task"
+	"ecs/test/images"
+)
+
+// rootEngine is engine for tests that start containers directly.
+func rootEngine(t testing.TB) *client.Client {
+	c := engine(t)
+	if os.Geteuid() != 0 {
+		t.Skip("needs root to start containers without the engine")
+	}
+	return c
+}
+
+// directDirs returns the directories of the containers that node n1 has started directly and whose ids begin so.
+func directDirs(t testing.TB, c *client.Client, cluster, prefix string) (found []string) {
+	t.Helper()
+	info, err := c.Info(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if found, err = direct.Containers(info, cluster, "n1"); err != nil {
+		t.Fatal(err)
+	}
+	return slices.DeleteFunc(found, func(dir string) bool { return !strings.HasPrefix(filepath.Base(dir), prefix) })
+}
+
+func TestDirectConformance(t *testing.T) {
+	c := rootEngine(t)
+	tried := directRuntime(t, c, newCluster(t, c))
+	runtimetest.Run(t, func(t *testing.T) runtimetest.Harness {
+		cluster := newCluster(t, c)
+		h := harness(t, c, cluster, func(t testing.TB, cfg direct.Config) *direct.Runtime {
+			cfg.Mode = direct.ModeDirect
+			r := runtimeWith(t, cfg)
+			r.SkipDirectProbe(tried)
+			return r
+		})
+		each := func(t *testing.T, prefix string, do func(*oci.Container, context.Context) error) {
+			for _, dir := range directDirs(t, c, cluster, prefix) {
+				box := oci.At(dir)
+				box.Close() // so that the runtime gets the exit code
+				if err := do(box, t.Context()); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		h.Strike = func(t *testing.T, tok task.AttemptID, how runtimetest.Strike) {
+			if each(t, string(tok.Task), (*oci.Container).Kill); how == runtimetest.RemoveIt {
+				each(t, string(tok.Task), (*oci.Container).Remove)
+			}
+		}
+		h.KillWarm = func(t *testing.T) { each(t, "parked-", (*oci.Container).Kill) }
+		h.Count = func(t *testing.T) int { return len(directDirs(t, c, cluster, "")) }
+		return h
+	})
+}
+
+// waiting is a program that has started and continues with the rest of its script after finish.
+type waiting struct {
+	runtime.Container
+	request runtime.StartRequest
+	out     strings.Builder
+}
+
+func startWaiting(t *testing.T, r *direct.Runtime, in runtime.Image, s task.Spec, rest string) *waiting {
+	t.Helper()
+	s.OpenStdin, s.Command = true, []string{"sh", "-c", "exec 2>&1; read line; " + rest}
+	w := &waiting{request: requestOf(in, s)}
+	w.request.Output = runtime.Sink{Stdout: &w.out, Stderr: io.Discard}
+	var err error
+	if w.Container, err = r.Create(t.Context(), w.request); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := w.Remove(context.Background()); err != nil {
+			t.Error(err)
+		}
+	})
+	if err := w.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return w
+}
+
+func (w *waiting) finish(t *testing.T) (runtime.Exit, string) {
+	t.Helper()
+	if err := w.Input(t.Context(), []byte("\n"), true); err != nil {
+		t.Fatal(err)
+	}
+	exit, err := w.Wait(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return exit, w.out.String()
+}
+
+func directRuntime(t *testing.T, c *client.Client, cluster string) *direct.Runtime {
+	t.Helper()
+	r := runtimeWith(t, direct.Config{Client: c, Cluster: cluster, Node: "n1", Mode: direct.ModeDirect, StateDir: stateDir(t)})
+	e, err := r.Probe(t.Context())
+	if err != nil || e.Direct == "" {
+		t.Fatalf("probe: got %+v, %v; want direct starts", e, err)
+	}
+	t.Logf("%s, with %s", e.Description, e.Direct)
+	return r
+}
+
+// ociConfig reads a configuration without the values that name its container, and without the limit of open
+// files, which a container of the engine inherits.
+func ociConfig(t *testing.T, dir string) (config map[string]any) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(dir, "config.json"))
+	if err == nil {
+		err = json.Unmarshal(regexp.MustCompile(`NONCE=\w+`).ReplaceAll(text, nil), &config)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	delete(config["root"].(map[string]any), "path")
+	delete(config["linux"].(map[string]any), "cgroupsPath")
+	mounts := map[any]any{} // the engine does not keep their order
+	for _, m := range config["mounts"].([]any) {
+		m := m.(map[string]any)
+		if mounts[m["destination"]] = m; m["type"] == "bind" {
+			delete(m, "source")
+		}
+	}
+	config["mounts"] = mounts
+	process := config["process"].(map[string]any)
+	process["rlimits"] = process["rlimits"].([]any)[:2] // the task's; the program's view has the inherited ones
+	return config
+}
+
+func TestDirectIsolationIsTheEngines(t *testing.T) {
+	c := rootEngine(t)
+	cluster, busybox := newCluster(t, c), imageOf(t, c, images.Busybox)
+	s := task.Spec{CapAdd: []string{"MKNOD"}, Ulimits: []task.Ulimit{{Name: "nofile", Soft: 1500, Hard: 2000}},
+		Resources: task.Resources{Memory: 48 << 20, Shm: 8 << 20, Pids: 77, MilliCPULimit: 700}}
+	const view = `grep -E '^(Cap|Seccomp|NoNewPrivs|Umask|[UG]id|Groups|SigIgn)' /proc/self/status
+		cat /proc/self/limits /proc/self/attr/current /proc/self/oom_score_adj /etc/hosts; env | sort; hostname; ls /sys/class/net; stat -c %a:%u /
+		awk '$2 !~ "^/sys/fs/cgroup/" && $3 != "devtmpfs" && ($3 != "tmpfs" || $2 !~ "^/proc/") { print $2, substr($4, 1, 2) }' /proc/mounts | sort
+		head -c 9 /proc/kcore /proc/keys /proc/timer_list; ls /sys/firmware; unshare -U true; mknod /loop b 7 250 && head -c 1 /loop
+		cd /sys/fs/cgroup; cat memory.max pids.max cpu.max memory/memory.limit_in_bytes pids/pids.max cpu/cpu.cfs_quota_us; touch -c pids.max pids/pids.max`
+	r := directRuntime(t, c, cluster)
+	theirs, ours := startWaiting(t, newRuntime(t, c, cluster, "n2", false), busybox, s, view), startWaiting(t, r, busybox, s, view)
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", inspect(t, c, theirs.request.AttemptID).State.Pid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	shim := strings.Fields(string(stat))[3]
+	if diff := cmp.Diff(ociConfig(t, "/proc/"+shim+"/cwd"), ociConfig(t, directDirs(t, c, cluster, "")[0])); diff != "" {
+		t.Errorf("the configuration differs (-engine +direct):\n%s", diff)
+	}
+	_, want := theirs.finish(t)
+	for _, w := range []*waiting{ours, startWaiting(t, r, busybox, s, view)} { // the second may get the compiled filter of the first
+		_, got := w.finish(t)
+		if diff := cmp.Diff(want, got); diff != "" || !strings.Contains(got, "Seccomp:\t2") || !strings.Contains(got, "50331648") {
+			t.Errorf("the program sees (-engine +direct):\n%s\n%s", diff, got)
+		}
+	}
+}
+
+// Tasks of an engine of their own survive a prune, a forced removal of their image, and the engine's end.
+func TestDirectTasksDoNotNeedTheEngine(t *testing.T) {
+	d := newDaemon(t)
+	c := clientAt(t, d.host())
+	r, busybox := directRuntime(t, c, newCluster(t, c)), imageOf(t, c, images.Busybox)
+	for _, how := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+		t.Run(how.String(), func(t *testing.T) {
+			var all []*waiting
+			for range 8 {
+				all = append(all, startWaiting(t, r, busybox, task.Spec{}, "grep -c ^root: /etc/passwd | tee /out; exit 3"))
+			}
+			_, err1 := c.ContainersPrune(t.Context(), filters.NewArgs())
+			_, err2 := c.ImagesPrune(t.Context(), filters.NewArgs(filters.Arg("dangling", "false")))
+			if _, err := c.ImageRemove(t.Context(), busybox.ID, image.RemoveOptions{Force: true}); err == nil || err1 != nil || err2 != nil {
+				t.Errorf("got %v and %v for the prunes, and %v for the removal; want only that refused", err1, err2, err)
+			}
+			d.stop(how)
+			defer d.start()
+			for _, w := range all {
+				if exit, out := w.finish(t); exit.Code != 3 || exit.Interrupted != "" || out != "1\n" || listOut(t, w, "/out") != "out:2 " {
+					t.Errorf("got %+v and %q, want its own end", exit, out)
+				}
+			}
+		})
+	}
+}
+
+// listOut returns the names and sizes of what is copied from a path.
+func listOut(t *testing.T, c runtime.Container, path string) (list string) {
+	t.Helper()
+	files, err := c.CopyOut(t.Context(), path)
+	if err != nil {
+		return err.Error()
+	}
+	defer files.Close()
+	for in := tar.NewReader(files); ; {
+		h, err := in.Next()
+		if err != nil {
+			return list
+		}
+		list += fmt.Sprintf("%s:%d%s ", h.Name, h.Size, h.Linkname)
+	}
+}
+
+func TestDirectFilesStayInTheirContainer(t *testing.T) {
+	c := rootEngine(t)
+	made, err := c.ContainerCreate(t.Context(), &container.Config{Image: images.Busybox, Cmd: []string{"true"}}, nil, nil, nil, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	withVolume, err := c.ContainerCommit(t.Context(), made.ID, container.CommitOptions{Changes: []string{"VOLUME /data/v"}})
+	if err = errors.Join(err, c.ContainerRemove(t.Context(), made.ID, container.RemoveOptions{})); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if _, err := c.ImageRemove(context.Background(), withVolume.ID, image.RemoveOptions{}); err != nil {
+			t.Error(err)
+		}
+	})
+	r, outside := directRuntime(t, c, newCluster(t, c)), t.TempDir()
+	for range 2 { // the second finds nothing of the first
+		w := startWaiting(t, r, runtime.Image{ID: withVolume.ID}, task.Spec{},
+			"cd /data/v && ls; echo hi >a; ln a b; mkfifo c; ln -s / /abs; ln -s ../../../../../../../.. /rel")
+		if exit, out := w.finish(t); exit.Code != 0 || out != "" {
+			t.Errorf("got %+v and %q, want an empty volume", exit, out)
+		}
+		for path, want := range map[string]string{
+			"/abs/rel/data/v": "v/:0 v/a:3 v/b:0v/a v/c:0 ", "/abs": "abs:0/ ",
+			"/abs" + outside: runtime.ErrNoPath.Error(), "/rel" + outside: runtime.ErrNoPath.Error(),
+		} {
+			if got := listOut(t, w, path); got != want {
+				t.Errorf("%s: got %q, want %q", path, got, want)
+			}
+		}
+	}
+}
+
+// An agent that is restarted with the runtime docker keeps a task of direct and its template, until it has ended.
+func TestDirectTaskIsAdoptedInAnotherMode(t *testing.T) {
+	c := rootEngine(t)
+	cfg := direct.Config{Client: c, Cluster: newCluster(t, c), Node: "n1", Mode: direct.ModeDirect, StateDir: stateDir(t)}
+	first := runtimeWith(t, cfg)
+	if _, err := first.Probe(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	w := startWaiting(t, first, imageOf(t, c, images.Busybox), task.Spec{}, "echo hi")
+	err := first.Close(t.Context())
+	cfg.Mode = direct.ModeDocker
+	next := runtimeWith(t, cfg)
+	templatesAfterReap := func(keep bool) int {
+		_, err := next.Reap(t.Context(), func(tok task.AttemptID) bool { return keep && tok == w.request.AttemptID })
+		left, failed := c.ContainerList(t.Context(), container.ListOptions{All: true, Filters: of(cfg.Cluster, "n1")})
+		if err != nil || failed != nil {
+			t.Fatal(err, failed)
+		}
+		return len(left)
+	}
+	if n := min(templatesAfterReap(true), templatesAfterReap(true)); n != 1 || err != nil {
+		t.Errorf("got %d templates and %v, want 1", n, err)
+	}
+	adopted, err := next.Adopt(t.Context(), runtime.Adoption{AttemptID: w.request.AttemptID, Spec: w.request.Spec, Output: w.request.Output})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Container = adopted
+	if _, out := w.finish(t); out != "hi\n" {
+		t.Errorf("got %q", out)
+	}
+	if n, dirs := templatesAfterReap(false), directDirs(t, c, cfg.Cluster, ""); n != 0 || len(dirs) != 0 {
+		t.Errorf("%d templates and %v are left", n, dirs)
+	}
+}
+
+func TestFirstTaskAfterARestartIsStartedDirectly(t *testing.T) {
+	c := rootEngine(t)
+	cfg := direct.Config{Client: c, Cluster: newCluster(t, c), Node: "n1", Mode: direct.ModeDirect, StateDir: stateDir(t)}
+	for i := range 2 {
+		r := runtimeWith(t, cfg)
+		_, err := r.Probe(t.Context())
+		w := startWaiting(t, r, imageOf(t, c, images.Busybox), task.Spec{}, "true")
+		if err = errors.Join(err, r.Close(t.Context())); err != nil || len(directDirs(t, c, cfg.Cluster, string(w.request.AttemptID.Task))) != 1 {
+			t.Errorf("after %d restarts the task was not started directly: %v", i, err)
+		}
+	}
+	if _, err := runtimeWith(t, cfg).Reap(t.Context(), func(task.AttemptID) bool { return false }); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestFirstReapOnlyEndsManyContainers(t *testing.T) {
+	c := rootEngine(t)
+	cfg := direct.Config{Client: c, Cluster: newCluster(t, c), Node: "n1", Mode: direct.ModeDirect, StateDir: stateDir(t)}
+	first := runtimeWith(t, cfg)
+	_, err := first.Probe(t.Context())
+	const many = 20
+	for range many {
+		startWaiting(t, first, imageOf(t, c, images.Busybox), task.Spec{}, "true")
+	}
+	if err = errors.Join(err, first.Close(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	next := runtimeWith(t, cfg)
+	for _, want := range []int{0, many} {
+		if n, err := next.Reap(t.Context(), func(task.AttemptID) bool { return false }); n != want || err != nil {
+			t.Errorf("%d were removed (%v), want %d", n, err, want)
+		}
+		for _, dir := range directDirs(t, c, cfg.Cluster, "") {
+			if !cgroup.Empty(cgroup.At("/ecs/" + filepath.Base(dir))) {
+				t.Errorf("%s still runs", dir)
+			}
+		}
+	}
+}

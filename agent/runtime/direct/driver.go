@@ -1,0 +1,203 @@
+package direct
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/docker/docker/api/types/system"
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/container"
+	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/direct/oci"
+	"ecs/agent/runtime/docker"
+	"ecs/internal/cgroup"
+	"ecs/internal/task"
+)
+
+// launchTimeout is how long the OCI runtime may take to start a container.
+const launchTimeout = time.Minute
+
+// dirName is the name of the directory of an agent's containers. It is in docker.DataDir, because
+// that is on the disk that the operator has chosen for containers.
+func dirName(cluster, node string) string { return "ecs-direct@" + cluster + "@" + node }
+
+// Containers returns the directories of the containers that the agents of a cluster have started
+// directly, and that the engine therefore does not list. node is a pattern for filepath.Match.
+func Containers(engine system.Info, cluster, node string) ([]string, error) {
+	return filepath.Glob(filepath.Join(docker.DataDir(engine), dirName(cluster, node), "[^.]*"))
+}
+
+// driver implements container.Driver for both kinds of containers. The id of one that is started
+// directly is the name of its container.Dir, and so begins with its attempt ID.
+type driver struct {
+	engine    *docker.Engine
+	fallback  *docker.Driver
+	templates *templates
+	choice    *choice
+	dirName   string
+	used      atomic.Pointer[string] // the directory of the containers, once there were some
+}
+
+// Build leaves a container to the engine if it can't be started directly.
+func (d *driver) Build(ctx context.Context, p container.Plan) (container.Backend, error) {
+	engine, err := d.engine.Facts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if d.choice.startsDirectly(ctx, p.Shape, engine) {
+		b, err := d.build(ctx, p, filepath.Join(docker.DataDir(engine.Info), d.dirName))
+		if !errors.As(err, new(oci.Unsupported)) {
+			return b, err
+		}
+	}
+	return d.fallback.Build(ctx, p)
+}
+
+// build makes a container in dir. It needs the engine only if there is no template of its shape yet.
+func (d *driver) build(ctx context.Context, p container.Plan, dir string) (container.Backend, error) {
+	d.used.Store(&dir)
+	earlier, err := oci.List(dir)
+	for _, other := range earlier {
+		if strings.HasPrefix(other, container.DirPrefix(p.AttemptID)) {
+			err = errors.Join(err, d.Remove(ctx, other))
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("replace an earlier container: %w", err)
+	}
+	id := filepath.Base(p.Dir.Path)
+	from, err := d.templates.acquire(ctx, p.Shape, id)
+	if err != nil {
+		return nil, err
+	}
+	made, err := from.Create(filepath.Join(dir, id), oci.Init{Dir: p.Dir.Path, Nonce: p.Nonce})
+	if err != nil {
+		d.templates.release(id)
+		return nil, err
+	}
+	return d.backendOf(made, container.Record{Container: id, Direct: made.Dir(), Template: string(from.attemptID.Task), StopSignal: from.stopSignal}), nil
+}
+
+func (d *driver) backendOf(c *oci.Container, r container.Record) *backend {
+	return &backend{Container: c, record: r, program: d.choice.program, remove: d.remove}
+}
+
+func (d *driver) Find(ctx context.Context, r container.Record) (container.Backend, task.AttemptID, error) {
+	if r.Direct == "" {
+		return d.fallback.Find(ctx, r)
+	}
+	t, ok := container.AttemptIDOfDir(r.Container)
+	if _, err := os.Stat(r.Direct); !ok || errors.Is(err, fs.ErrNotExist) {
+		return nil, t, runtime.ErrGone
+	}
+	return d.backendOf(oci.At(r.Direct), r), t, nil
+}
+
+// list returns this agent's containers, however they were started, and its templates.
+func (d *driver) list(ctx context.Context) (containers, templates []container.Summary, err error) {
+	if containers, templates, err = d.fallback.List(ctx); err != nil {
+		return nil, nil, err
+	}
+	engine, err := d.engine.Facts(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	dir := filepath.Join(docker.DataDir(engine.Info), d.dirName)
+	ids, err := oci.List(dir)
+	if errors.Is(err, unix.EACCES) {
+		return containers, templates, nil // only root starts containers directly
+	}
+	var direct []container.Summary
+	for _, id := range ids {
+		if t, ok := container.AttemptIDOfDir(id); ok {
+			d.used.Store(&dir)
+			direct = append(direct, container.Summary{ID: id, AttemptID: t})
+		}
+	}
+	return append(direct, containers...), templates, err
+}
+
+func (d *driver) Remove(ctx context.Context, id string) error {
+	if _, isDirect := container.AttemptIDOfDir(id); !isDirect {
+		return d.fallback.Remove(ctx, id)
+	}
+	ctx, cancel := context.WithTimeout(ctx, docker.RemoveTimeout)
+	defer cancel()
+	return d.remove(ctx, oci.At(filepath.Join(*d.used.Load(), id))) // such an id comes from list or build, which set used
+}
+
+func (d *driver) remove(ctx context.Context, c *oci.Container) error {
+	if err := c.Remove(ctx); err != nil {
+		c.Close()
+		d.engine.CountLeak()
+		return err
+	}
+	d.templates.release(c.ID())
+	return nil
+}
+
+// removeEmptyDir removes the directory of the containers if none is left.
+func (d *driver) removeEmptyDir(ctx context.Context) {
+	if dir := d.used.Load(); dir != nil {
+		if ids, err := oci.List(*dir); err == nil && len(ids) == 0 {
+			_, _ = oci.RemoveAll(ctx, *dir) // Cleanup removes what is left
+		}
+	}
+}
+
+// backend implements container.Backend for a container that is started directly.
+type backend struct {
+	*oci.Container
+	record  container.Record
+	program func() string // returns the path of the OCI runtime
+	remove  func(context.Context, *oci.Container) error
+}
+
+func (b *backend) Record() container.Record { return b.record }
+
+func (b *backend) Remove(ctx context.Context) error { return b.remove(ctx, b.Container) }
+
+func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, launchTimeout)
+	defer cancel()
+	return true, b.Start(ctx, b.program())
+}
+
+func (b *backend) State(ctx context.Context) (container.State, error) {
+	if !b.Exists() {
+		return container.State{}, container.ErrNotFound
+	}
+	if !cgroup.Empty(b.Cgroup()) {
+		return container.State{Running: true}, nil
+	}
+	code, err := b.Wait(ctx)
+	oomKills, _ := cgroup.OOMKills(b.Cgroup()) // 0 if the kernel does not count them
+	return container.State{ExitCode: code, OOMKilled: oomKills > 0}, err
+}
+
+// KilledFromOutside recognises only a SIGKILL for init, which the kernel accepts from no process in
+// the container. Other signals can come from inside too, so they count as the program's own end.
+func (b *backend) KilledFromOutside(ctx context.Context, _ int, reported container.Reported) (unix.Signal, error) {
+	if reported.Exit {
+		return 0, nil
+	}
+	code, err := b.Wait(ctx)
+	if code == container.KilledCode || code == oci.Unknown && reported.Start {
+		return unix.SIGKILL, err
+	}
+	return 0, err
+}
+
+func (*backend) EndedWithEngine(context.Context, initwire.Exit) bool { return false }
+
+// LayerSize is never needed, because the container's overlay mount names its layer with a full path.
+func (*backend) LayerSize(context.Context, string) (int64, error) { return 0, errors.ErrUnsupported }

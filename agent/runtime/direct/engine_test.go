@@ -1,0 +1,183 @@
+//go:build engine || full
+
+package direct_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/client"
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/fence"
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/direct"
+	"ecs/internal/task"
+	"ecs/internal/telemetry"
+	"ecs/test/harness/programs"
+	"ecs/test/images"
+)
+
+// initBinary is the program under test in the containers, outer the fence.
+var (
+	initBinary string
+	outer      *fence.Client
+)
+
+// installInit builds initBinary when the first test needs it.
+var installInit = sync.OnceValue(func() error {
+	return programs.Install(context.Background(), filepath.Dir(initBinary), "ecs/cmd/ecs-init")
+})
+
+func TestMain(m *testing.M) { os.Exit(setUp(m)) }
+
+func setUp(m *testing.M) int {
+	dir, err := os.MkdirTemp("", "ecs-docker-test-")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(dir)
+	initBinary = filepath.Join(dir, "ecs-init")
+	ctx, cancel := context.WithCancel(context.Background())
+	log := slog.New(slog.DiscardHandler)
+	outer = fence.New(filepath.Join(dir, "fence"), log)
+	server := fence.NewServer(fence.ServerConfig{Socket: filepath.Join(dir, "fence"), StateDir: filepath.Join(dir, "entries"), Log: log})
+	var both sync.WaitGroup
+	for _, run := range []func(context.Context) error{server.Run, outer.Run} {
+		both.Go(func() {
+			if err := run(ctx); err != nil && ctx.Err() == nil {
+				fmt.Fprintln(os.Stderr, "fence:", err)
+			}
+		})
+	}
+	code := m.Run()
+	cancel()
+	both.Wait()
+	return code
+}
+
+// engine returns a client of this machine's engine, which has the test images. Without an
+// engine the test fails.
+func engine(t testing.TB) *client.Client {
+	t.Helper()
+	c, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	if _, err := c.Ping(ctx); err != nil {
+		t.Fatalf("no Docker Engine answers (%v); run: test/scripts/setup/engine.sh up", err)
+	}
+	if err := images.Ensure(ctx, c); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// signalsInit marks a test that sends signals to a container's init, and skips it if the user is not root.
+func signalsInit(t *testing.T) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("sending a signal to a container's init needs root")
+	}
+}
+
+var clusters atomic.Int64
+
+// newCluster names a cluster for this test and checks at the end that nothing of it is
+// left.
+func newCluster(t testing.TB, c *client.Client) string {
+	// The count comes first, because a network is named after the first 8 characters.
+	cluster := fmt.Sprintf("%02x%06x", clusters.Add(1)%256, time.Now().UnixMilli()%0xffffff)
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		if _, err := direct.Cleanup(ctx, c, cluster); err != nil {
+			t.Error(err)
+		}
+	})
+	return cluster
+}
+
+func newRuntime(t testing.TB, c *client.Client, cluster, node string, egress bool) *direct.Runtime {
+	return runtimeWith(t, direct.Config{Client: c, Cluster: cluster, Node: node, Egress: egress, EgressDeny: []string{denied},
+		StateDir: stateDir(t)})
+}
+
+// runtimeWith makes a runtime that is closed at the end of the test.
+func runtimeWith(t testing.TB, cfg direct.Config) *direct.Runtime {
+	if err := installInit(); err != nil {
+		t.Fatal(err)
+	}
+	cfg.InitBinary = initBinary
+	if os.Geteuid() == 0 { // a fence serves only root
+		cfg.Fence = outer
+	}
+	if cfg.Metrics == nil {
+		cfg.Metrics = telemetry.Discard()
+	}
+	if cfg.Log == nil {
+		cfg.Log = slog.New(slog.NewTextHandler(t.Output(), nil))
+	}
+	r := direct.New(cfg)
+	t.Cleanup(func() { r.Close(context.Background()) })
+	return r
+}
+
+// stateDir returns a directory in which no attempt may have left anything at the end.
+func stateDir(t testing.TB) string {
+	dir := filepath.Join(t.TempDir(), "containers")
+	t.Cleanup(func() {
+		left, err := os.ReadDir(dir)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			t.Error(err)
+		}
+		for _, e := range left {
+			if !strings.HasPrefix(e.Name(), "init-") && !strings.HasPrefix(e.Name(), "template-") && e.Name() != "offline" { // shared by all containers
+				t.Errorf("left in the state directory: %s", e.Name())
+			}
+		}
+	})
+	return dir
+}
+
+// imageOf returns a test image for Create.
+func imageOf(t testing.TB, c *client.Client, name string) runtime.Image {
+	t.Helper()
+	found, err := c.ImageInspect(t.Context(), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return runtime.Image{ID: found.ID, Digest: found.ID}
+}
+
+func of(cluster, node string) filters.Args {
+	return filters.NewArgs(filters.Arg("label", "ecs.cluster="+cluster), filters.Arg("label", "ecs.node="+node))
+}
+
+func clusterLabel(cluster string) filters.Args {
+	return filters.NewArgs(filters.Arg("label", "ecs.cluster="+cluster))
+}
+
+func boottime() time.Duration {
+	var now unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &now); err != nil {
+		panic(err)
+	}
+	return time.Duration(now.Nano())
+}
+
+func nameOf(tok task.AttemptID) string { return fmt.Sprintf("ecs-%s-%d", tok.Task, tok.Attempt) }

@@ -1,0 +1,159 @@
+//go:build full
+
+package direct_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/system"
+	"github.com/docker/docker/client"
+
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/direct"
+	"ecs/internal/task"
+	"ecs/test/images"
+)
+
+func itoa(n int) string { return strconv.Itoa(n) }
+
+// TestNetworkSuitsTheHost covers what differs between hosts: the MTU, the location of
+// name servers, and other programs that change the firewall.
+func TestNetworkSuitsTheHost(t *testing.T) {
+	if !apart(t, "--installed", "--dns="+ownAddress, "--dns="+neighbour) {
+		return
+	}
+	c := clientAt(t, os.Getenv("DOCKER_HOST"))
+	lan(t)
+	cluster := newCluster(t, c)
+	host := c.DaemonHost()
+	fresh := func() *direct.Runtime { // one without cached results
+		return runtimeWith(t, direct.Config{Host: host, Cluster: cluster, Node: "n1", Egress: true, StateDir: stateDir(t)})
+	}
+	offered := func(r *direct.Runtime) runtime.Engine {
+		t.Helper()
+		e, err := r.Probe(t.Context())
+		if err != nil || !e.Egress {
+			t.Fatalf("probe: got %+v, %v; want egress", e, err)
+		}
+		return e
+	}
+	prog := imageOf(t, c, images.Prog)
+	run := func(r *direct.Runtime, image runtime.Image, command ...string) string {
+		t.Helper()
+		res := runRequest(t, r, requestOf(image, task.Spec{Command: command, Network: task.NetworkEgress}))
+		if res.err != nil {
+			t.Errorf("%q: %v", command, res.err)
+		}
+		return strings.TrimSpace(res.stdout)
+	}
+
+	// An earlier release created the network, and a task still uses it.
+	_, err := c.NetworkCreate(t.Context(), "ecs-"+cluster, network.CreateOptions{Driver: "bridge", Labels: map[string]string{"ecs.cluster": cluster},
+		Options: map[string]string{"com.docker.network.bridge.name": "ecs-" + cluster}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	sh(t, "docker run -d --rm --name old --network ecs-"+cluster+" "+images.Prog+" prog sleep 1m")
+
+	r := fresh()
+	offered(r)
+	if got := run(r, imageOf(t, c, images.Busybox), "cat", "/sys/class/net/eth0/mtu"); got != itoa(uplinkSize) {
+		t.Errorf("MTU: got %s, want the uplink's %d", got, uplinkSize)
+	}
+	if out, err := exec.Command("docker", "inspect", "-f", "{{.State.Running}}", "old").CombinedOutput(); err != nil || strings.TrimSpace(string(out)) != "true" {
+		t.Errorf("the task on the earlier network: got %s, %v; want it to run on", out, err)
+	}
+	sh(t, "docker rm -f old")
+	r = fresh()
+	offered(r)
+	if n := networks(t, c, cluster); n != 1 {
+		t.Errorf("networks after the last task on the earlier one: got %d, want 1", n)
+	}
+
+	for _, name := range []string{"own.test", "neighbour.test"} {
+		if got := run(r, prog, "prog", "connect", name+":80"); !strings.Contains(got, "127.0.0.1:80") {
+			t.Errorf("%s: got %q, want its address found", name, got)
+		}
+	}
+	closed := func(r *direct.Runtime) {
+		t.Helper()
+		if got := run(r, prog, "prog", "connect", neighbour+":80"); !strings.HasPrefix(got, "refused") {
+			t.Errorf("the neighbour: got %q, want refused", got)
+		}
+	}
+	closed(r)
+
+	sh(t, "iptables -D FORWARD -j DOCKER-USER")
+	r = fresh()
+	offered(r)
+	closed(r)
+
+	sh(t, "iptables -F")
+	if e, err := fresh().Probe(t.Context()); err != nil || e.Egress || !strings.Contains(e.EgressWhy, "systemctl restart docker") {
+		t.Errorf("after iptables -F: got %+v, %v; want no egress, and the remedy", e, err)
+	}
+
+	host = withNFTables(t, c)
+	sh(t, "iptables -P FORWARD DROP")
+	if e, err := fresh().Probe(t.Context()); err != nil || e.Egress || !strings.Contains(e.EgressWhy, "iptables -P FORWARD ACCEPT") {
+		t.Errorf("with nftables, and a policy left behind: got %+v, %v; want no egress, and the remedy", e, err)
+	}
+	sh(t, "iptables -P FORWARD ACCEPT")
+	r = fresh()
+	offered(r)
+	closed(r)
+	sh(t, "iptables -F FORWARD")
+	if got := run(r, prog, "prog", "connect", neighbour+":80"); got != "connected" {
+		t.Errorf("the neighbour without our rules: got %q, want connected, or the test proves nothing", got)
+	}
+}
+
+// withNFTables returns the address of an engine that claims to use nftables, as Engine 29
+// can. Of its own rules only address translation is left, and a replacement for the
+// program nft lists every interface.
+func withNFTables(t *testing.T, c *client.Client) string {
+	t.Helper()
+	programs := t.TempDir()
+	nft := "#!/bin/sh\nip -o link | sed 's/[^ ]* \\([^:@]*\\).*/\"\\1\"/'\n"
+	if err := os.WriteFile(filepath.Join(programs, "nft"), []byte(nft), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", programs+":"+os.Getenv("PATH"))
+	info, err := c.Info(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	info.FirewallBackend = &system.FirewallInfo{Driver: "nftables"}
+	g := newGate(t, c)
+	g.spoil(func(_ http.Handler, w http.ResponseWriter, r *http.Request) bool {
+		asked := strings.HasSuffix(r.URL.Path, "/info")
+		if asked {
+			w.Header().Set("Content-Type", "application/json")
+			_ = json.NewEncoder(w).Encode(info)
+		}
+		return asked
+	})
+	return g.host
+}
+
+func TestPullSettingsAreTheEngines(t *testing.T) {
+	if !apart(t, "--installed", "--insecure-registry=named.test:5000", "--insecure-registry=10.1.0.0/16", "--registry-mirror=http://127.0.0.1:1") {
+		return
+	}
+	c := engine(t)
+	got, err := newRuntime(t, c, newCluster(t, c), "n1", false).PullSettings(t.Context())
+	if err != nil || !slices.Equal(got.Insecure, []string{"named.test:5000"}) || !slices.Equal(got.Mirrors, []string{"http://127.0.0.1:1/"}) ||
+		!slices.Contains(got.InsecureNetworks, netip.MustParsePrefix("10.1.0.0/16")) {
+		t.Errorf("got %+v, %v, want the insecure registry, the insecure network and the mirror with which the engine was started", got, err)
+	}
+}

@@ -1,0 +1,237 @@
+package oci
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime/container"
+	"ecs/internal/cgroup"
+)
+
+const (
+	// cgroupParent holds the cgroups of all containers, unless the engine has a cgroup-parent. Then
+	// parentFile has that.
+	cgroupParent = "/ecs"
+	parentFile   = "cgroup-parent"
+	pidFile      = "pid"
+	logFile      = "log"
+	// kernelSlack is the timer slack of ordinary processes, in nanoseconds. The agent's is much larger.
+	kernelSlack = 50_000
+	// finishWithin is how long the OCI runtime may continue when its start is cancelled.
+	finishWithin = 3 * time.Second
+)
+
+// Container is one container. Its methods are safe for concurrent use, but Remove must not be called
+// during Start.
+type Container struct {
+	dir      string
+	parent   string    // of its cgroup; empty: cgroupParent
+	template *Template // nil unless this process has created it
+
+	mu   sync.Mutex
+	root *os.File // its root file system; nil: not mounted by this process
+	init *process // nil: not started, or not known to this process
+}
+
+// Init is what a container's ecs-init has of its own.
+type Init struct {
+	Dir   string // mounted at initwire.Dir
+	Nonce string
+}
+
+// Create makes a container without starting it. The last element of dir, a new directory, is its id, which no
+// other container of the machine may have.
+func (t *Template) Create(dir string, in Init) (*Container, error) {
+	c := &Container{dir: dir, template: t, parent: t.config.Load().parent}
+	config, err := t.config.Load().copyFor(c, in)
+	if err != nil {
+		return nil, err
+	}
+	layers, err := json.Marshal(t.layers)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	upper := c.path(upperDir)
+	err = errors.Join(os.Mkdir(c.path(rootDir), 0o700), os.Mkdir(c.path(workDir), 0o700), os.Mkdir(upper, 0o700),
+		os.Chown(upper, int(t.root.Uid), int(t.root.Gid)), unix.Chmod(upper, t.root.Mode&0o7777),
+		os.WriteFile(c.path(configFile), config, 0o600), os.WriteFile(c.path(layersFile), layers, 0o600))
+	if err == nil && c.parent != "" {
+		err = os.WriteFile(c.path(parentFile), []byte(c.parent), 0o600)
+	}
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(dir))
+	}
+	return c, nil
+}
+
+// At returns the container with that directory, which an earlier process may have made. Close or Remove
+// must follow.
+func At(dir string) *Container {
+	parent, _ := os.ReadFile(filepath.Join(dir, parentFile)) // most have none
+	c := &Container{dir: dir, parent: string(parent)}
+	c.init = findProcess(c.path(pidFile), c.cgroupPath())
+	return c
+}
+
+// ID returns the container's id. The path of its cgroup contains it.
+func (c *Container) ID() string { return filepath.Base(c.dir) }
+
+// Dir returns the container's directory.
+func (c *Container) Dir() string { return c.dir }
+
+// Cgroup returns the directory of the container's cgroup.
+func (c *Container) Cgroup() string { return cgroup.At(c.cgroupPath()) }
+
+// Exists reports whether the container was not removed.
+func (c *Container) Exists() bool {
+	_, err := os.Stat(c.dir)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+func (c *Container) path(name string) string { return filepath.Join(c.dir, name) }
+func (c *Container) cgroupPath() string      { return filepath.Join(cmp.Or(c.parent, cgroupParent), c.ID()) }
+func (c *Container) state() string           { return filepath.Join(filepath.Dir(c.dir), stateDir) }
+
+// Start starts the first process with one execution of the OCI runtime. After an error there may be processes
+// until Remove. The error is a container.Refused unless ctx has ended.
+func (c *Container) Start(ctx context.Context, program string) error {
+	err := isolated(func() error {
+		unix.Umask(0o022) // of this thread alone
+		root, err := c.template.layers.mount(c.dir, true)
+		if err != nil {
+			return err
+		}
+		c.mu.Lock()
+		c.root = root
+		c.mu.Unlock()
+		if err := c.template.makeVolumes(c.path(rootDir)); err != nil {
+			return err
+		}
+		return c.run(ctx, program)
+	})
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return context.Cause(ctx)
+	case err != nil:
+		return container.Refused{Err: err}
+	}
+	c.template.keepFilter(c)
+	init, err := openProcess(c.path(pidFile)) // a child keeps its id until it is waited for
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.init = init
+	return err
+}
+
+// run executes the OCI runtime. It changes the thread, which the container inherits from.
+func (c *Container) run(ctx context.Context, program string) error {
+	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, kernelSlack, 0, 0, 0)
+	_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_NORMAL}, 0)
+	if filepath.Base(program) == "crun" {
+		prepareForCrun()
+	}
+	// A runtime that is killed leaves children that nobody knows and waits for, so it may finish first.
+	late, kill := context.WithCancel(context.WithoutCancel(ctx))
+	defer kill()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(finishWithin, kill) })()
+	// Init inherits the standard streams, so they are /dev/null, and errors go to a file.
+	cmd := exec.CommandContext(late, program, "--root", c.state(), "--log", c.path(logFile), "--log-format", "json",
+		"run", "--detach", "--pid-file", c.path(pidFile), "--bundle", c.dir, c.ID())
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
+	// If the agent is killed, no container may appear after its next process has looked for them.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("%s: %w: %s", filepath.Base(program), err, lastMessage(c.path(logFile)))
+	}
+	return nil
+}
+
+// lastMessage returns the last message in the log of an OCI runtime.
+func lastMessage(file string) string {
+	text, _ := os.ReadFile(file) // it may have ended before it made one
+	last := struct{ Msg string }{"no message"}
+	for line := range strings.Lines(string(text)) {
+		_ = json.Unmarshal([]byte(line), &last)
+	}
+	return last.Msg
+}
+
+// Wait waits for the end of the first process, and returns its exit code: 128 and the number for a signal, and
+// Unknown if another process started it. The error is the cause of the end of ctx, or that of a closed file.
+func (c *Container) Wait(ctx context.Context) (code int, err error) {
+	c.mu.Lock()
+	init := c.init
+	c.mu.Unlock()
+	if init == nil {
+		return Unknown, nil
+	}
+	return init.wait(ctx)
+}
+
+// Kill kills all processes of the container and waits until they have ended.
+func (c *Container) Kill(ctx context.Context) error {
+	return cgroup.Kill(ctx, c.Cgroup())
+}
+
+// Remove removes a container in any state, also after a reboot. It is idempotent. The directory goes last,
+// because a later process finds the rest by it.
+func (c *Container) Remove(ctx context.Context) error {
+	// A start that was cut off leaves processes whose parent is this one.
+	var orphans []*process
+	if pids, _ := cgroup.Pids(c.Cgroup()); len(pids) > 0 {
+		orphans = childrenAmong(pids)
+	}
+	err := cgroup.Remove(ctx, c.cgroupPath())
+	if err == nil {
+		_, err = c.Wait(ctx)
+	}
+	for _, p := range orphans {
+		if err == nil {
+			_, err = p.wait(ctx)
+		}
+		p.close()
+	}
+	if c.template != nil {
+		CollectOrphans()
+	}
+	if err == nil {
+		c.Close()
+		err = os.RemoveAll(filepath.Join(c.state(), c.ID()))
+	}
+	if err == nil {
+		err = removeTree(ctx, c.dir)
+	}
+	if err != nil {
+		return fmt.Errorf("remove container %s: %w", c.ID(), err)
+	}
+	return nil
+}
+
+// Close closes this process's files of the container, which continues.
+func (c *Container) Close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.root != nil {
+		c.root.Close()
+	}
+	if c.init != nil {
+		c.init.close()
+	}
+	c.root, c.init = nil, nil
+}

@@ -1,0 +1,179 @@
+package oci
+
+import (
+	"archive/tar"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	securejoin "github.com/cyphar/filepath-securejoin"
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime"
+	"ecs/internal/task"
+)
+
+// CopyOut does what runtime.Container.CopyOut describes. No process of the container may change files any more.
+func (c *Container) CopyOut(ctx context.Context, name string) (io.ReadCloser, error) {
+	// As for the engine, a link into a loop of links counts as missing.
+	if fd, err := c.openDir(name); err == nil {
+		unix.Close(fd)
+	} else if errors.Is(err, unix.ELOOP) {
+		return nil, runtime.ErrNoPath
+	}
+	parent, err := c.openDir(path.Dir(name))
+	if err != nil {
+		return nil, pathError(name, err)
+	}
+	if err := unix.Fstatat(parent, path.Base(name), new(unix.Stat_t), unix.AT_SYMLINK_NOFOLLOW); err != nil {
+		unix.Close(parent)
+		return nil, pathError(name, err)
+	}
+	from, to := io.Pipe()
+	s := &stream{PipeReader: from, ctx: ctx, done: make(chan struct{})}
+	go func() {
+		defer close(s.done)
+		defer unix.Close(parent)
+		defer context.AfterFunc(ctx, func() { to.CloseWithError(context.Cause(ctx)) })()
+		a := archive{out: tar.NewWriter(to), linked: map[[2]uint64]string{}}
+		err := a.add(parent, path.Clean("./"+path.Base(name))) // for "/" that is ".", and not the machine's root
+		if err == nil {
+			err = a.out.Close()
+		}
+		to.CloseWithError(err)
+	}()
+	return s, nil
+}
+
+// stream is a tar that is written while it is read.
+type stream struct {
+	*io.PipeReader
+	ctx  context.Context
+	done chan struct{}
+}
+
+// Read fails once the context has ended.
+func (s *stream) Read(p []byte) (int, error) {
+	if s.ctx.Err() != nil {
+		return 0, context.Cause(s.ctx)
+	}
+	return s.PipeReader.Read(p)
+}
+
+// Close waits for the writer.
+func (s *stream) Close() error {
+	err := s.PipeReader.Close()
+	<-s.done
+	return err
+}
+
+// openDir opens a directory of the container. Links on the way are followed inside its root.
+func (c *Container) openDir(name string) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.root == nil { // an earlier process has started it
+		var l layers
+		text, err := os.ReadFile(c.path(layersFile))
+		if err == nil {
+			err = json.Unmarshal(text, &l)
+		}
+		if err == nil {
+			err = isolated(func() (err error) { c.root, err = l.mount(c.dir, false); return err })
+		}
+		if err != nil {
+			return 0, fmt.Errorf("open the files of container %s: %v", c.ID(), err) // not to be taken for a missing path
+		}
+	}
+	// The kernel can't follow ".." for this in a mount without a namespace: it answers EAGAIN each time.
+	root := fmt.Sprintf("/proc/self/fd/%d", c.root.Fd())
+	resolved, err := securejoin.SecureJoin(root, name)
+	if err != nil {
+		return 0, err
+	}
+	return unix.Openat2(int(c.root.Fd()), "."+strings.TrimPrefix(resolved, root),
+		&unix.OpenHow{Flags: unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS})
+}
+
+func pathError(name string, err error) error {
+	if errno, _ := errors.AsType[unix.Errno](err); slices.Contains([]unix.Errno{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.ENAMETOOLONG}, errno) {
+		return runtime.ErrNoPath
+	}
+	return fmt.Errorf("open %s in the container: %w", name, err)
+}
+
+// archive writes files to a tar. It follows no link, and opens only directories and regular files.
+type archive struct {
+	out    *tar.Writer
+	linked map[[2]uint64]string // the first name of each file with several, by device and inode
+	listed int                  // names that were read from directories
+}
+
+// maxListed limits the names in memory, since a program may leave millions. The reader stops long before.
+const maxListed = 4 * task.MaxOutputsEntries
+
+// add writes the entry of dir that has the last element of name, with all that is below it.
+func (a *archive) add(dir int, name string) error {
+	var st unix.Stat_t
+	if err := unix.Fstatat(dir, path.Base(name), &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+		return fmt.Errorf("read %s: %w", name, err)
+	}
+	h := &tar.Header{Name: name, Mode: int64(st.Mode & 0o7777), Uid: int(st.Uid), Gid: int(st.Gid), ModTime: time.Unix(st.Mtim.Sec, 0)}
+	switch file := [2]uint64{st.Dev, st.Ino}; st.Mode & unix.S_IFMT {
+	case unix.S_IFDIR:
+		h.Typeflag, h.Name = tar.TypeDir, name+"/"
+	case unix.S_IFLNK:
+		target := make([]byte, unix.PathMax)
+		n, err := unix.Readlinkat(dir, path.Base(name), target)
+		if err != nil {
+			return fmt.Errorf("read %s: %w", name, err)
+		}
+		h.Typeflag, h.Linkname = tar.TypeSymlink, string(target[:n])
+	case unix.S_IFREG:
+		if h.Typeflag, h.Linkname = tar.TypeLink, a.linked[file]; h.Linkname == "" {
+			if h.Typeflag, h.Size = tar.TypeReg, st.Size; st.Nlink > 1 {
+				a.linked[file] = name
+			}
+		}
+	default:
+		h.Typeflag = tar.TypeFifo // also for devices and sockets: the reader only counts them
+	}
+	if err := a.out.WriteHeader(h); err != nil || h.Typeflag != tar.TypeDir && h.Typeflag != tar.TypeReg {
+		return err
+	}
+	return a.addContent(dir, name, h)
+}
+
+func (a *archive) addContent(dir int, name string, h *tar.Header) error {
+	if len(name) >= unix.PathMax { // each level has an open file
+		return fmt.Errorf("read %.100s...: %w", name, unix.ENAMETOOLONG)
+	}
+	fd, err := unix.Openat(dir, path.Base(name), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("open %s: %w", name, err)
+	}
+	f := os.NewFile(uintptr(fd), name)
+	defer f.Close()
+	if h.Typeflag == tar.TypeReg {
+		_, err := io.CopyN(a.out, f, h.Size)
+		return err
+	}
+	names, err := f.Readdirnames(max(1, maxListed-a.listed))
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	a.listed += len(names)
+	slices.Sort(names)
+	for _, entry := range names {
+		if err := a.add(fd, name+"/"+entry); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,83 @@
+// Package oci runs containers with an OCI runtime (crun or runc) alone, without the engine and its
+// shim. Each is a copy of a template: a container that the engine runs, and that keeps the image's
+// layers on the machine. So the isolation is that of the installed engine, whatever its
+// version and settings are. Package direct decides which templates exist.
+//
+// A container's root file system is mounted only in its own mount namespace, so the kernel removes the mount
+// however the container or the agent ends. All else that it has is a directory and a cgroup.
+package oci
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// stateDir is the OCI runtime's directory, beside those of the containers. crun also keeps its compiled
+// seccomp filters there.
+const stateDir = ".state"
+
+// Unsupported is the error for a machine or a template with which containers can't be started directly.
+type Unsupported string
+
+// Error returns the reason.
+func (u Unsupported) Error() string { return string(u) }
+
+// Prepare checks that this process can start containers, and returns the paths of the OCI runtimes, the faster
+// one first. From then on this process is the parent of its orphaned descendants, so that it
+// learns how containers end. The error is an Unsupported.
+func Prepare() (programs []string, err error) {
+	if os.Geteuid() != 0 {
+		return nil, Unsupported("the agent does not run as root")
+	}
+	for _, name := range []string{"crun", "runc"} {
+		if path, err := exec.LookPath(name); err == nil {
+			programs = append(programs, path)
+		}
+	}
+	if programs == nil {
+		return nil, Unsupported("there is neither crun nor runc: apt-get install crun")
+	}
+	self, err := unix.PidfdOpen(os.Getpid(), unix.PIDFD_NONBLOCK) // as new as overlay's option volatile
+	if err == nil {
+		err = errors.Join(unix.Close(self), unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
+	}
+	if err != nil {
+		return nil, Unsupported("it needs Linux 5.10 or later: " + err.Error())
+	}
+	return programs, nil
+}
+
+// List returns the ids of the containers in a directory, in any state. Each has a directory of that name there.
+func List(dir string) (ids []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		if e.Name() != stateDir {
+			ids = append(ids, e.Name())
+		}
+	}
+	return ids, err
+}
+
+// RemoveAll removes a directory with all its containers, and returns how many those were.
+func RemoveAll(ctx context.Context, dir string) (int, error) {
+	ids, err := List(dir)
+	if err != nil {
+		return 0, fmt.Errorf("list containers: %w", err)
+	}
+	for i, id := range ids {
+		if err := At(filepath.Join(dir, id)).Remove(ctx); err != nil {
+			return i, err
+		}
+	}
+	return len(ids), os.RemoveAll(dir)
+}

@@ -1,0 +1,193 @@
+package oci
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/mountinfo"
+)
+
+const configFile = "config.json"
+
+// Template is what containers copy from one that the engine runs. It is safe for concurrent use.
+type Template struct {
+	config     atomic.Pointer[config]
+	filterOnce sync.Once
+	layers     layers
+	root       unix.Stat_t // of the root directory
+	volumes    []string    // the image's, which are plain directories in the copies
+}
+
+// object is a JSON object. The OCI configuration is kept in these and not in structs, which would drop the
+// restrictions that a later engine adds.
+type object map[string]json.RawMessage
+
+// with returns a copy in which a member has another value.
+func (o object) with(name string, value any) object {
+	text, err := json.Marshal(value)
+	if err != nil {
+		panic(err) // values are texts, numbers and what was read as JSON
+	}
+	changed := object{}
+	maps.Copy(changed, o)
+	changed[name] = text
+	return changed
+}
+
+// text returns a member that is a string, or "".
+func (o object) text(name string) (s string) {
+	_ = json.Unmarshal(o[name], &s)
+	return s
+}
+
+// config is an OCI configuration, with the parts that differ between containers taken out of it.
+type config struct {
+	all, process, linux, root object
+	mounts                    []object
+	env                       []string
+	rlimits                   []rlimit
+	parent                    string // the cgroup-parent that the operator has chosen, or ""
+}
+
+// Learn reads the template from the first process of a running container. driverDir is the directory of the
+// engine's storage driver. The error is an Unsupported if copies would not be as isolated as the original.
+func Learn(pid int, driverDir string) (*Template, error) {
+	// containerd's shim is the parent, and works in the directory of the configuration.
+	shim := statusNumber(pid, "PPid")
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/cwd/%s", shim, configFile))
+	if err != nil {
+		return nil, fmt.Errorf("read the engine's configuration of a container: %w", err)
+	}
+	if statusNumber(os.Getpid(), "Seccomp_filters") > statusNumber(shim, "Seccomp_filters") {
+		return nil, Unsupported("containers would inherit the restrictions of the agent's unit: run `install -D -m 644 " +
+			"/usr/share/ecs/direct.conf /etc/systemd/system/ecs-agent.service.d/direct.conf && systemctl daemon-reload && systemctl restart ecs-agent`")
+	}
+	t := new(Template)
+	config, err := parseConfig(text)
+	if err != nil {
+		return nil, err
+	}
+	t.config.Store(config)
+	mounts, err := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", pid))
+	if err = errors.Join(err, unix.Stat(fmt.Sprintf("/proc/%d/root", pid), &t.root), config.inheritLimits(pid)); err != nil {
+		return nil, fmt.Errorf("look at process %d of a container: %w", pid, err)
+	}
+	for _, m := range mountinfo.Parse(string(mounts)) {
+		if top, _, _ := strings.Cut(m.Point[1:], "/"); m.Point == "/" {
+			t.layers = layersOf(m, driverDir)
+		} else if m.Writable && top != "proc" && top != "dev" && top != "sys" {
+			t.volumes = append(t.volumes, m.Point)
+		}
+	}
+	if len(t.layers.Lower) == 0 {
+		return nil, Unsupported("the engine's image store does not use overlay mounts")
+	}
+	return t, nil
+}
+
+// statusNumber returns a number of /proc/PID/status, or 0.
+func statusNumber(pid int, name string) int {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, rest, _ := strings.Cut(string(text), "\n"+name+":")
+	line, _, _ := strings.Cut(rest, "\n")
+	n, _ := strconv.Atoi(strings.TrimSpace(line))
+	return n
+}
+
+// parseConfig leaves out the container's volumes, which its copies must not share.
+func parseConfig(text []byte) (*config, error) {
+	var c config
+	var parts struct {
+		Process, Linux, Root object
+		Mounts               []object
+	}
+	var known knownParts
+	if err := errors.Join(json.Unmarshal(text, &c.all), json.Unmarshal(text, &parts), json.Unmarshal(text, &known)); err != nil {
+		return nil, fmt.Errorf("read the engine's configuration of a container: %w", err)
+	}
+	c.process, c.linux, c.root, c.env, c.rlimits = parts.Process, parts.Linux, parts.Root, known.Process.Env, known.Process.Rlimits
+	for _, m := range parts.Mounts {
+		var options []string
+		_ = json.Unmarshal(m["options"], &options) // there need not be any
+		has := func(option string) bool { return slices.Contains(options, option) }
+		switch bind := m.text("type") == "bind" || has("bind") || has("rbind"); {
+		case !bind || has("ro") || has("rro"):
+			c.mounts = append(c.mounts, m)
+		case slices.Contains([]string{"dev", "proc", "sys"}, strings.Split(path.Clean("/"+m.text("destination")), "/")[1]):
+			return nil, Unsupported("the image has a volume at " + m.text("destination"))
+		}
+	}
+	// The limits of an operator's cgroup-parent have to hold for the copies too.
+	switch group := c.linux.text("cgroupsPath"); {
+	case group == "", strings.HasPrefix(group, "system.slice:"), path.Dir(group) == "/docker":
+	case path.IsAbs(group) && path.Dir(group) != "/":
+		c.parent = path.Dir(group)
+	default:
+		return nil, Unsupported("the engine has a cgroup-parent that is a slice of systemd or a relative path")
+	}
+	return &c, known.check()
+}
+
+// knownParts are the members of a configuration whose meaning matters here.
+type knownParts struct {
+	Hooks   map[string][]any
+	Process struct {
+		Env          []string
+		Rlimits      []rlimit
+		SelinuxLabel string
+	}
+	Linux struct{ Namespaces []struct{ Type, Path string } }
+}
+
+// check refuses what belongs to one container alone.
+func (k *knownParts) check() error {
+	for _, hooks := range k.Hooks {
+		if len(hooks) > 0 {
+			return Unsupported("the engine runs hooks for its containers")
+		}
+	}
+	for _, n := range k.Linux.Namespaces {
+		if n.Type == "user" {
+			return Unsupported("the engine has userns-remap")
+		}
+		if n.Path != "" {
+			return Unsupported("the engine makes the " + n.Type + " namespace of its containers itself")
+		}
+	}
+	if k.Process.SelinuxLabel != "" {
+		return Unsupported("the engine gives each container an SELinux label of its own")
+	}
+	return nil
+}
+
+// copyFor returns the configuration of a container.
+func (c *config) copyFor(to *Container, in Init) ([]byte, error) {
+	mounts, env := slices.Clone(c.mounts), slices.Clone(c.env)
+	for i, m := range mounts {
+		if m.text("destination") == initwire.Dir {
+			mounts[i] = m.with("source", in.Dir)
+		}
+	}
+	for i, e := range env {
+		if strings.HasPrefix(e, initwire.NonceEnv+"=") {
+			env[i] = initwire.NonceEnv + "=" + in.Nonce
+		}
+	}
+	return json.Marshal(c.all.with("mounts", mounts).
+		with("root", c.root.with("path", filepath.Join(to.dir, rootDir))).
+		with("linux", c.linux.with("cgroupsPath", to.cgroupPath())).
+		with("process", c.process.with("args", []string{initwire.Path}).with("env", env).with("rlimits", c.rlimits)))
+}

@@ -1,0 +1,78 @@
+package oci
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime/mountinfo"
+)
+
+const sample = `{"later":1,"process":{"env":["ECS_INIT_NONCE=old"],"apparmorProfile":"docker-default"},"linux":{"later":18446744073709551615},
+	"mounts":[{"destination":"/.ecs","type":"bind","source":"/old","options":["rbind","ro"]},{"destination":"/data","source":"/old","options":["rbind"]}]}`
+
+func TestCopiesKeepUnknownMembersAndShareNothing(t *testing.T) {
+	c, err := parseConfig([]byte(sample))
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := c.copyFor(&Container{dir: "/d/id"}, Init{Dir: "/new", Nonce: "new"})
+	for _, want := range []string{`"later":1,`, "18446744073709551615", "docker-default", `"/ecs/id"`, `"/d/id/root"`, `"/new"`, "NONCE=new"} {
+		if err != nil || !strings.Contains(string(text), want) || strings.Contains(string(text), "old") {
+			t.Errorf("got %s, %v; want %s and nothing of the original's own", text, err, want)
+		}
+	}
+}
+
+func TestConfigurationsThatCantBeCopied(t *testing.T) {
+	for _, text := range []string{
+		`{"linux":{"cgroupsPath":"limited.slice:docker:1"}}`,
+		`{"hooks":{"prestart":[{}]}}`, `{"process":{"selinuxLabel":"s0:c1,c2"}}`, `{"mounts":[{"destination":"/dev/shm","type":"bind"}]}`,
+		`{"linux":{"namespaces":[{"type":"user"}]}}`, `{"linux":{"namespaces":[{"type":"network","path":"/run/n"}]}}`,
+	} {
+		if _, err := parseConfig([]byte(text)); !errors.As(err, new(Unsupported)) {
+			t.Errorf("%s: got %v", text, err)
+		}
+	}
+}
+
+func TestLayersOfBothImageStores(t *testing.T) {
+	for options, want := range map[string]layers{
+		"rw,lowerdir=/o/l/A:/o/l/B,upperdir=/o/c/diff,index=off": {"/o", []string{"l/A", "l/B"}, []string{"index=off"}},
+		"rw,lowerdir=l/A:l/B,upperdir=c/diff":                    {"/driver", []string{"l/A", "l/B"}, nil},
+		"rw,lowerdir=2/fs:1/fs,upperdir=/s/3/fs":                 {"/s", []string{"2/fs", "1/fs"}, nil},
+		"lowerdir+=/s/2/fs,lowerdir+=/s/1/fs,upperdir=/s/3/fs":   {"/s", []string{"2/fs", "1/fs"}, nil},
+	} {
+		if got := layersOf(mountinfo.Mount{Options: options}, "/driver"); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %v, want %v", options, got, want)
+		}
+	}
+}
+
+func TestLimitsAreThoseOfTheSystemCall(t *testing.T) {
+	all, err := limitsOf(os.Getpid())
+	for number, got := range all {
+		var want unix.Rlimit
+		if err := errors.Join(err, unix.Getrlimit(number, &want)); err != nil || got.Soft != want.Cur || got.Hard != want.Max {
+			t.Errorf("got %v, %v; want %v", got, err, want)
+		}
+	}
+}
+
+func FuzzParseConfig(f *testing.F) {
+	f.Add(sample)
+	f.Fuzz(func(t *testing.T, text string) {
+		_, _ = parseLimits(text)
+		layersOf(mountinfo.Mount{Options: text}, "/driver")
+		if c, err := parseConfig([]byte(text)); err == nil {
+			if made, err := c.copyFor(&Container{dir: "/d/id"}, Init{}); err != nil || !json.Valid(made) {
+				t.Errorf("got %s, %v", made, err)
+			}
+		}
+	})
+}

@@ -1,0 +1,256 @@
+// Package direct is the runtime that the agent uses. Depending on its Mode, it starts the
+// containers of tasks without network directly, with crun or runc. It uses package docker for
+// their templates, for images and for all other containers.
+//
+// In every mode it adopts and removes containers of both kinds, because an earlier process of the
+// agent may have had another mode.
+package direct
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/armon/go-metrics"
+	"github.com/docker/docker/api/types/system"
+	"github.com/docker/docker/client"
+
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/container"
+	"ecs/agent/runtime/direct/oci"
+	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/egress"
+	"ecs/internal/task"
+)
+
+// DefaultStarts is how many containers start at once. More would not be faster, because they
+// wait for the engine's own locks.
+const DefaultStarts = 4
+
+// Config holds the settings of New.
+type Config struct {
+	Client *client.Client // nil: one is made for Host
+	Host   string         // empty: $DOCKER_HOST, or the local socket
+	// Cluster and Node are the agent's labels. Agents that share an engine must differ in
+	// one of them.
+	Cluster, Node string
+	// Egress offers a network to tasks: one bridge for the whole cluster. iptables rules
+	// block the host's own ports, the metadata server and EgressDeny.
+	Egress bool
+	// EgressDeny are the IPv4 networks (CIDR) that tasks can't reach, except for this
+	// machine's name servers in them. Nil: the private subnets that this machine is
+	// connected to, where the cluster's other nodes are. Set it if the machine's address
+	// does not show its subnet (some clouds assign a /32). Empty: none.
+	EgressDeny []string
+	// Mode says what starts the containers of tasks without network.
+	Mode Mode
+	// InitBinary is the path of ecs-init, which is PID 1 of every container.
+	InitBinary string
+	// StateDir holds the directories and records of attempts, which the agent's next
+	// process reads. It must allow the execution of programs and belongs to this agent
+	// alone.
+	StateDir string
+	// Starts is how many containers start at once. Default DefaultStarts.
+	// Agents that share an engine divide this number among them.
+	Starts int
+	// Fence ends containers from outside when their lease is over. Nil: there is no
+	// fence.
+	Fence   container.Fence
+	Log     *slog.Logger
+	Metrics *metrics.Metrics
+}
+
+// Runtime implements runtime.Runtime, and runtime.ImageStore through the engine's images. It is
+// safe for concurrent use.
+type Runtime struct {
+	*docker.Images
+	ownClient  *client.Client // nil if the caller closes the client
+	life       *container.Lifetime
+	dirs       *container.Dirs
+	containers *container.Manager
+	viaEngine  *docker.Driver
+	driver     *driver
+	templates  *templates
+	choice     *choice
+	prober     *docker.Prober
+
+	probed, reaped atomic.Bool // at least once
+}
+
+// New makes a Runtime without any I/O. If Host is wrong, every method returns an error.
+func New(cfg Config) *Runtime {
+	r := &Runtime{life: container.NewLifetime(nil), dirs: container.NewDirs(cfg.StateDir, cfg.InitBinary)}
+	if cfg.Starts <= 0 {
+		cfg.Starts = DefaultStarts
+	}
+	if cfg.Client == nil {
+		r.ownClient = docker.NewClient(cfg.Host)
+		cfg.Client = r.ownClient
+	}
+	engine := docker.NewEngine(cfg.Client, cfg.Cluster, cfg.Node, cfg.Log, cfg.Metrics)
+	var network *egress.Network
+	if cfg.Egress {
+		network = egress.New(cfg.Client, engine, cfg.Cluster, cfg.EgressDeny, cfg.Log)
+	}
+	starts, name := container.NewStartQueue(cfg.Starts), dirName(cfg.Cluster, cfg.Node)
+	r.Images = docker.NewImages(engine, r.life)
+	r.viaEngine = docker.NewDriver(engine, r.Images, r.dirs, network)
+	r.templates = &templates{engine: engine, driver: r.viaEngine, images: r.Images, dirs: r.dirs, starts: starts,
+		dirName: name, life: r.life, log: cfg.Log, usedBy: map[string]*template{}}
+	r.prober = docker.NewProber(engine, r.life, r.StartWarm, r.templates.dropImage)
+	r.choice = &choice{mode: cfg.Mode, engine: engine, prober: r.prober, templates: r.templates, life: r.life, log: cfg.Log}
+	r.driver = &driver{engine: engine, fallback: r.viaEngine, templates: r.templates, choice: r.choice, dirName: name}
+	r.containers = container.NewManager(container.Config{Driver: r.driver, Image: r.Images.Config, Dirs: r.dirs,
+		Starts: starts, Fence: cfg.Fence, StartFailed: r.choice.startFailed, Life: r.life, Log: cfg.Log})
+	return r
+}
+
+// Close disconnects from every container and closes the client's connections. Nothing is
+// written to any sink after it. Containers keep running, and the agent's next process adopts
+// or removes them. The cluster's network stays too, because other agents may use it;
+// Cleanup removes it.
+func (r *Runtime) Close(ctx context.Context) error {
+	r.life.End(errors.New("the agent is shutting down"))
+	r.templates.drop(ctx, func(*template) bool { return true })
+	r.driver.removeEmptyDir(ctx)
+	if r.ownClient != nil {
+		return r.ownClient.Close()
+	}
+	return nil
+}
+
+// Probe implements runtime.Runtime.
+func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
+	e, facts, err := r.viaEngine.Describe(ctx)
+	if err == nil {
+		err = r.probeStarts(ctx, facts.Info, &e)
+	}
+	if err == nil {
+		err = r.viaEngine.ProbeNetwork(ctx, &e)
+	}
+	if err != nil {
+		return runtime.Engine{}, err
+	}
+	return e, nil
+}
+
+// probeStarts records in e in which ways containers can start. It waits for probes for a quarter
+// of the time that ctx has left, because the other checks need the rest.
+func (r *Runtime) probeStarts(ctx context.Context, engine system.Info, e *runtime.Engine) error {
+	// Probes may take seconds on a busy machine. The first call runs none if there are attempts
+	// to adopt, because their leases are renewed only after it has returned.
+	mayTry := r.probed.Swap(true) || !r.dirs.HasAttempts()
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/4)
+		defer cancel()
+	}
+	if mayTry && r.choice.wanted() {
+		if err := r.choice.describe(ctx, engine, e); err != nil {
+			return err
+		}
+	}
+	if err := r.prober.Verdict(); err != nil {
+		return err
+	}
+	return r.prober.ProbeGVisor(ctx, engine, mayTry, e)
+}
+
+// Create implements runtime.Runtime.
+func (r *Runtime) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
+	return r.containers.Create(ctx, o)
+}
+
+// StartWarm implements runtime.Runtime.
+func (r *Runtime) StartWarm(ctx context.Context, p runtime.WarmSpec) (runtime.WarmContainer, error) {
+	return r.containers.StartWarm(ctx, p)
+}
+
+// Adopt implements runtime.Runtime.
+func (r *Runtime) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Container, error) {
+	return r.containers.Adopt(ctx, a)
+}
+
+// Reap implements runtime.Runtime.
+func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int, error) {
+	r.templates.drop(ctx, nil)
+	containers, templates, err := r.driver.list(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("list containers: %w", err)
+	}
+	// The leases of adopted attempts are renewed only after the first call, so that call
+	// leaves slow work to the next one.
+	quickly := !r.reaped.Swap(true) && r.dirs.HasAttempts()
+	needed := r.templates.needed(keep)
+	if quickly {
+		needed = func(task.AttemptID) bool { return true }
+	}
+	gone, err := r.containers.RemoveUnclaimed(ctx, containers, keep, quickly)
+	err = errors.Join(err, r.templates.reap(ctx, templates, needed))
+	if left := r.dirs.Sweep(func(t task.AttemptID) bool {
+		if docker.IsTemplate(t) {
+			return needed(t)
+		}
+		return r.containers.Claims(t, keep)
+	}); left != nil {
+		err = errors.Join(err, fmt.Errorf("remove directories of attempts: %w", left))
+	}
+	return gone, err
+}
+
+// Remove implements runtime.ImageStore. An unused template must not keep its image on the engine.
+func (r *Runtime) Remove(ctx context.Context, ref string) error {
+	if r.choice.wanted() {
+		if found, err := r.LookUp(ctx, ref); err == nil {
+			r.templates.dropImage(ctx, found.ID)
+		}
+	}
+	return r.Images.Remove(ctx, ref)
+}
+
+// Cleanup removes everything that a cluster has on an engine: the containers of all its
+// agents with their directories, its network and its firewall rules. It returns how many
+// things it removed. Use it once the cluster is gone from this machine; containers of
+// agents that still run end as interrupted.
+func Cleanup(ctx context.Context, c *client.Client, cluster string) (removed int, err error) {
+	if cluster == "" {
+		return 0, errors.New("clean up: no cluster named")
+	}
+	removed, errContainers := removeContainers(ctx, c, cluster, "")
+	networks, errNetworks := egress.Remove(ctx, c, cluster)
+	removed += networks
+	if err := errors.Join(errContainers, errNetworks, docker.RemoveProbeImages(ctx, c, cluster)); err != nil {
+		return removed, fmt.Errorf("clean up cluster %s: %w", cluster, err)
+	}
+	return removed, nil
+}
+
+// CleanupNode removes the containers of one agent of a cluster, with their directories.
+// Use it once that agent is gone from this machine.
+func CleanupNode(ctx context.Context, c *client.Client, cluster, node string) (removed int, err error) {
+	if cluster == "" || node == "" {
+		return 0, errors.New("clean up: no cluster or no node named")
+	}
+	return removeContainers(ctx, c, cluster, node)
+}
+
+// removeContainers removes both kinds of containers of one node, or of all if node is empty.
+func removeContainers(ctx context.Context, c *client.Client, cluster, node string) (int, error) {
+	removed, err := docker.RemoveContainers(ctx, c, cluster, node)
+	engine, failed := c.Info(ctx)
+	if failed != nil {
+		return removed, cmp.Or(err, fmt.Errorf("find the engine's directory: %w", failed))
+	}
+	dirs, failed := filepath.Glob(filepath.Join(docker.DataDir(engine), dirName(cluster, cmp.Or(node, "*"))))
+	err = errors.Join(err, failed)
+	for _, dir := range dirs {
+		n, failed := oci.RemoveAll(ctx, dir)
+		removed, err = removed+n, errors.Join(err, failed)
+	}
+	return removed, err
+}

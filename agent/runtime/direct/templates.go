@@ -1,0 +1,235 @@
+package direct
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"ecs/agent/runtime/container"
+	"ecs/agent/runtime/direct/oci"
+	"ecs/agent/runtime/docker"
+	"ecs/internal/task"
+)
+
+const (
+	// A template that no container uses is removed after templateIdle, or earlier if
+	// maxIdleTemplates other unused ones were used more recently.
+	templateIdle     = 5 * time.Minute
+	maxIdleTemplates = 16
+)
+
+// template is a container of the engine in which no program runs. Containers of its shape that are started
+// directly copy its configuration and use its layers. It keeps running, because `docker system prune` removes
+// stopped containers and then their images.
+type template struct {
+	shape     task.Shape
+	attemptID task.AttemptID
+	ready     chan struct{} // closed when the next fields are set
+
+	*oci.Template
+	original   container.Backend // nil if it could not be made
+	dir        container.Dir
+	watch      *container.Lifetime // of the goroutine that waits for its end
+	stopSignal string              // of the image
+	err        error
+
+	// templates.mu guards these fields.
+	users   int
+	used    time.Time
+	retired bool // new containers don't use it: it has failed or ended
+}
+
+// templates makes templates when they are needed, counts their users, and removes them again.
+type templates struct {
+	engine  *docker.Engine
+	driver  *docker.Driver
+	images  *docker.Images
+	dirs    *container.Dirs
+	starts  *container.StartQueue
+	dirName string // of the directory in which the copies will be
+	life    *container.Lifetime
+	log     *slog.Logger
+
+	mu     sync.Mutex
+	all    []*template          // those of this process
+	usedBy map[string]*template // by the id of a container
+}
+
+// use makes the container with that id a user of the shape's template. The caller has to make a
+// new template. Until it has, the template is its own user, under the task id in its attempt ID.
+func (ts *templates) use(s task.Shape, id string) (t *template, isNew bool) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if i := slices.IndexFunc(ts.all, func(t *template) bool { return t.shape == s && !t.retired }); i >= 0 {
+		t = ts.all[i]
+	} else {
+		t, isNew = &template{shape: s, attemptID: docker.NewTemplateID(), ready: make(chan struct{}), users: 1}, true
+		ts.all, ts.usedBy[string(t.attemptID.Task)] = append(ts.all, t), t
+	}
+	t.users++
+	ts.usedBy[id] = t
+	return t, isNew
+}
+
+// release ends a container's use of its template. It is idempotent.
+func (ts *templates) release(id string) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if t := ts.usedBy[id]; t != nil {
+		delete(ts.usedBy, id)
+		t.users, t.used = t.users-1, time.Now()
+	}
+}
+
+func (ts *templates) retire(t *template) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	t.retired = true
+}
+
+// has reports whether this process has the template with that attempt ID.
+func (ts *templates) has(id task.AttemptID) bool {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	return slices.ContainsFunc(ts.all, func(t *template) bool { return t.attemptID == id })
+}
+
+// takeUnused forgets and returns those unused templates that are retired, have been idle for
+// too long, are too many, or are selected by also, which may be nil.
+func (ts *templates) takeUnused(also func(*template) bool) (taken []*template) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	slices.SortFunc(ts.all, func(a, b *template) int { return b.used.Compare(a.used) })
+	idle := 0
+	ts.all = slices.DeleteFunc(ts.all, func(t *template) bool {
+		if t.users > 0 {
+			return false
+		}
+		if !t.retired && idle < maxIdleTemplates && time.Since(t.used) < templateIdle && (also == nil || !also(t)) {
+			idle++
+			return false
+		}
+		taken = append(taken, t)
+		return true
+	})
+	return taken
+}
+
+// acquire returns the template of a shape, and makes it if necessary. release must follow unless
+// there is an error.
+func (ts *templates) acquire(ctx context.Context, s task.Shape, id string) (*template, error) {
+	t, isNew := ts.use(s, id)
+	if isNew { // others may wait for it too, so it does not end with ctx
+		ts.life.Go(func() {
+			t.err = ts.make(ts.life, t)
+			if errors.As(t.err, new(oci.Unsupported)) {
+				ts.log.Info("containers of this image can't be started directly, so the engine starts them", "image", s.Image, "why", t.err)
+			} else if t.err != nil {
+				ts.retire(t)
+			}
+			ts.release(string(t.attemptID.Task))
+			close(t.ready)
+			ts.drop(ts.life, nil)
+		})
+	}
+	var err error
+	select {
+	case <-t.ready:
+		err = t.err
+	case <-ctx.Done():
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		ts.release(id)
+		return nil, err
+	}
+	return t, nil
+}
+
+// make has the engine start a template, and reads its configuration.
+func (ts *templates) make(ctx context.Context, t *template) error {
+	engine, err := ts.engine.Facts(ctx)
+	if err != nil {
+		return err
+	}
+	plan, err := ts.dirs.Plan(t.attemptID, t.shape)
+	if err != nil {
+		return fmt.Errorf("create a template: %w", err)
+	}
+	if t.original, err = ts.driver.Build(ctx, plan); err != nil {
+		return errors.Join(fmt.Errorf("create a template: %w", err), plan.Dir.Remove())
+	}
+	t.dir, t.watch = plan.Dir, container.NewLifetime(ts.life)
+	if _, err := ts.starts.Launch(ctx, t.original, false); err != nil {
+		return fmt.Errorf("start a template: %w", err)
+	}
+	t.watch.Go(func() { // an engine that starts again may have other settings
+		_, _ = t.original.Wait(t.watch)
+		ts.retire(t)
+	})
+	image, err := ts.images.Config(ctx, t.shape.Image)
+	if err != nil {
+		return err
+	}
+	state, err := t.original.State(ctx)
+	if err != nil {
+		return err
+	}
+	t.stopSignal = image.StopSignal
+	t.Template, err = oci.Learn(state.PID, filepath.Join(engine.DockerRootDir, engine.Driver))
+	if err == nil && !t.Fits(filepath.Join(docker.DataDir(engine.Info), ts.dirName, filepath.Base(t.dir.Path))) {
+		return oci.Unsupported("the image has too many layers")
+	}
+	return err
+}
+
+// drop removes the templates that takeUnused returns. If that fails, reap removes them later.
+func (ts *templates) drop(ctx context.Context, also func(*template) bool) {
+	for _, t := range ts.takeUnused(also) {
+		if t.original == nil {
+			continue
+		}
+		err := t.original.Remove(ctx)
+		t.watch.End(nil)
+		if err == nil {
+			err = t.dir.Remove()
+		}
+		if err != nil && ctx.Err() == nil {
+			ts.log.Warn("could not remove a template", "container", container.ShortID(t.original.Record().Container), "err", err)
+		}
+	}
+}
+
+// dropImage removes the unused templates of an image, so that the image can be removed.
+func (ts *templates) dropImage(ctx context.Context, image string) {
+	ts.drop(ctx, func(t *template) bool { return t.shape.Image == image })
+}
+
+// needed returns a function that reports whether a template is needed: either this process has
+// made it, or a container that is kept may use it.
+func (ts *templates) needed(keep func(task.AttemptID) bool) func(task.AttemptID) bool {
+	recorded := sync.OnceValue(func() map[string]bool { return ts.dirs.Templates(keep) })
+	return func(t task.AttemptID) bool {
+		return ts.has(t) || recorded() == nil || recorded()[string(t.Task)]
+	}
+}
+
+// reap removes templates that are not needed, and starts needed ones again that ended with the engine.
+func (ts *templates) reap(ctx context.Context, found []container.Summary, needed func(task.AttemptID) bool) (err error) {
+	for _, c := range found {
+		switch {
+		case !needed(c.AttemptID):
+			err = errors.Join(err, ts.driver.Remove(ctx, c.ID))
+		case c.Exited:
+			if err := ts.driver.Restart(ctx, c.ID); err != nil {
+				ts.log.Warn("could not start a template again", "container", container.ShortID(c.ID), "err", err)
+			}
+		}
+	}
+	return err
+}

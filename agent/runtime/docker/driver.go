@@ -1,0 +1,250 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	engineapi "github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/client"
+
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/container"
+	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/egress"
+	"ecs/internal/task"
+)
+
+// Driver implements container.Driver for containers that the engine starts. It is safe for concurrent use.
+type Driver struct {
+	engine *Engine
+	images *Images
+	dirs   *container.Dirs
+	egress *egress.Network
+}
+
+// NewDriver makes a Driver without any I/O. network is nil if tasks can't have one.
+func NewDriver(engine *Engine, images *Images, dirs *container.Dirs, network *egress.Network) *Driver {
+	return &Driver{engine: engine, images: images, dirs: dirs, egress: network}
+}
+
+// Describe checks that the engine is on this machine and answers, and describes it.
+func (d *Driver) Describe(ctx context.Context) (runtime.Engine, Facts, error) {
+	host := d.engine.client.DaemonHost()
+	if !strings.HasPrefix(host, "unix://") {
+		return runtime.Engine{}, Facts{}, fmt.Errorf("docker engine at %s: it has to be on this machine, because the agent connects to its containers directly", host)
+	}
+	if _, err := d.dirs.Install(); err != nil {
+		return runtime.Engine{}, Facts{}, fmt.Errorf("prepare for containers: %w", err)
+	}
+	if err := d.engine.alive(ctx); err != nil {
+		d.engine.forgetFacts()
+		if client.IsErrConnectionFailed(err) {
+			return runtime.Engine{}, Facts{}, fmt.Errorf("nothing answers at %s: start Docker Engine (systemctl start docker)", host)
+		}
+		return runtime.Engine{}, Facts{}, fmt.Errorf("docker engine at %s: %w", host, err)
+	}
+	f, err := d.engine.Facts(ctx)
+	if err != nil {
+		return runtime.Engine{}, Facts{}, fmt.Errorf("docker engine at %s: %w", host, err)
+	}
+	e := runtime.Engine{
+		Version:    f.ServerVersion,
+		APIVersion: d.engine.client.ClientVersion(),
+		MilliCPU:   int64(f.NCPU) * 1000,
+		Memory:     f.MemTotal,
+		Dir:        f.DockerRootDir,
+		Layers:     layersDir(f.Info, containerdConfig),
+	}
+	e.Description = fmt.Sprintf("Docker %s, %s, API %s, cgroup v%s", e.Version, imageStore(f.Info), e.APIVersion, f.CgroupVersion)
+	return e, f, nil
+}
+
+// ProbeNetwork records in e whether tasks can have a network. It returns an error if they
+// could before and can't now.
+func (d *Driver) ProbeNetwork(ctx context.Context, e *runtime.Engine) error {
+	if d.egress == nil {
+		e.EgressWhy = "tasks on this node can't have a network: egress is off"
+		return nil
+	}
+	switch _, err := d.egress.Ensure(ctx); {
+	case err == nil:
+		e.Egress = true
+	case d.egress.WasReady():
+		// The leader still sends tasks that need the network. If the node registered without
+		// it now, it would lack it until the agent is restarted, however short the fault.
+		return err
+	default:
+		e.EgressWhy = runtime.Reason(err.Error()) + "; once that is fixed, restart the agent"
+	}
+	return nil
+}
+
+// Build implements container.Driver. It needs one call to the engine, unless the task needs a
+// network or the container's name is in use.
+func (d *Driver) Build(ctx context.Context, p container.Plan) (container.Backend, error) {
+	engine, err := d.engine.Facts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := chownInit(p.Dir, engine.Info); err != nil {
+		return nil, err
+	}
+	gvisor, err := ociRuntime(engine.Info, p.Shape.Isolation)
+	if err != nil {
+		return nil, err
+	}
+	b := &backend{engine: d.engine, record: container.Record{GVisor: gvisor != ""}, ulimits: p.Shape.Ulimits != ""}
+	b.record.Container, err = d.create(ctx, p, engine, gvisor)
+	if p.Shape.Network == task.NetworkEgress {
+		b.recreate = func(ctx context.Context) (string, error) {
+			if err := d.egress.Forget(ctx); err != nil {
+				return "", err
+			}
+			return d.create(ctx, p, engine, gvisor)
+		}
+		if networkGone(err) {
+			b.record.Container, err = b.recreate(ctx)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+// create has the engine make a container, and returns its id. gvisor is the result of ociRuntime.
+func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvisor string) (string, error) {
+	offline, err := d.dirs.OfflineFiles()
+	if err != nil {
+		return "", err
+	}
+	network, err := d.network(ctx, p.Shape.Network)
+	if err != nil {
+		return "", err
+	}
+	config, host := containerConfig(p, d.engine.labels(p.AttemptID)), hostConfig(p, network, offline, engine)
+	if gvisor != "" {
+		if err := d.useGVisor(ctx, gvisor, p.Dir, config, host); err != nil {
+			return "", err
+		}
+	}
+	if IsTemplate(p.AttemptID) {
+		config.Cmd, config.StopSignal = []string{initwire.Hold}, "SIGKILL"
+	}
+	id, err := d.engine.create(ctx, container.Name(p.AttemptID, p.Shape.Network), config, host)
+	if errors.Is(err, runtime.ErrNoImage) {
+		d.images.lookups.forget() // the engine's event about the removal may arrive later
+	}
+	return id, err
+}
+
+// network returns the engine's name of the network that the task asked for.
+func (d *Driver) network(ctx context.Context, want task.Network) (string, error) {
+	if want != task.NetworkEgress {
+		return "none", nil
+	}
+	if d.egress == nil {
+		return "", fmt.Errorf("this node offers no network to tasks")
+	}
+	return d.egress.Ensure(ctx)
+}
+
+// Find implements container.Driver.
+func (d *Driver) Find(ctx context.Context, r container.Record) (container.Backend, task.AttemptID, error) {
+	found, err := d.engine.inspect(ctx, r.Container)
+	if err != nil && !errdefs.IsNotFound(err) {
+		return nil, task.AttemptID{}, err
+	}
+	if err == nil && found.Config != nil && d.engine.owns(found.Config.Labels) {
+		if t, ok := attemptIDOf(found.Config.Labels); ok {
+			r.StopSignal = found.Config.StopSignal
+			return &backend{engine: d.engine, record: r}, t, nil
+		}
+	}
+	return nil, task.AttemptID{}, runtime.ErrGone
+}
+
+// List returns this agent's containers and its templates.
+func (d *Driver) List(ctx context.Context) (containers, templates []container.Summary, err error) {
+	var found []engineapi.Summary
+	err = d.engine.call(ctx, "list", shortCall, func(ctx context.Context) (err error) {
+		found, err = d.engine.client.ContainerList(ctx, engineapi.ListOptions{All: true, Filters: d.engine.ownFilter()})
+		return err
+	})
+	for _, c := range found {
+		t, _ := attemptIDOf(c.Labels)
+		s := container.Summary{ID: c.ID, AttemptID: t, Exited: c.State == engineapi.StateExited}
+		if IsTemplate(t) { // labelTemplate proves nothing, because an image can set it
+			templates = append(templates, s)
+		} else {
+			containers = append(containers, s)
+		}
+	}
+	return containers, templates, err
+}
+
+// Restart starts a template again that has exited.
+func (d *Driver) Restart(ctx context.Context, id string) error {
+	return d.engine.client.ContainerStart(ctx, id, engineapi.StartOptions{})
+}
+
+// Remove implements container.Driver.
+func (d *Driver) Remove(ctx context.Context, id string) error { return d.engine.remove(ctx, id) }
+
+// create makes the container. It replaces a container of the same attempt, which an
+// earlier create left if its answer was lost. After an error no container of that name is
+// left, as far as the engine still answers; Reap removes the rest.
+func (e *Engine) create(ctx context.Context, name string, c *engineapi.Config, h *engineapi.HostConfig) (string, error) {
+	id, err := e.createOnce(ctx, name, c, h)
+	if errdefs.IsConflict(err) {
+		if err := e.discard(ctx, name); err != nil {
+			return "", fmt.Errorf("replace the one that is there: %w", err)
+		}
+		id, err = e.createOnce(ctx, name, c, h)
+	}
+	if err == nil {
+		return id, nil
+	}
+	if h.StorageOpt != nil && strings.Contains(err.Error(), "--storage-opt is supported only") {
+		// The file system has quotas, but the engine may not use them (moby, quota.NewControl).
+		h.StorageOpt = nil
+		return e.create(ctx, name, c, h)
+	}
+	if !isRefusal(err) {
+		// The engine may have made it anyway.
+		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), shortCall)
+		defer cancel()
+		if left := e.discard(undo, name); left != nil {
+			e.log.Warn("container may be left behind", "container", name, "err", left)
+		}
+	}
+	return "", createError(err)
+}
+
+func (e *Engine) createOnce(ctx context.Context, name string, c *engineapi.Config, h *engineapi.HostConfig) (string, error) {
+	var made engineapi.CreateResponse
+	err := e.call(ctx, "create", longCall, func(ctx context.Context) (err error) {
+		made, err = e.client.ContainerCreate(ctx, c, h, nil, nil, name)
+		return err
+	})
+	return made.ID, err
+}
+
+// discard removes the container of that name if it is this agent's. It returns no error
+// if there is none, and one if it belongs to another program.
+func (e *Engine) discard(ctx context.Context, name string) error {
+	found, err := e.inspect(ctx, name)
+	if errdefs.IsNotFound(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if found.Config == nil || !e.owns(found.Config.Labels) {
+		return fmt.Errorf("container %s does not belong to this agent: remove or rename it", name)
+	}
+	return e.remove(ctx, found.ID)
+}

@@ -1,0 +1,129 @@
+package egress
+
+import (
+	"context"
+	"errors"
+	"os/exec"
+	"slices"
+	"strings"
+)
+
+// Reasons why tasks can have no network until an operator acts.
+var (
+	errFlushed = errors.New("the firewall rules of Docker Engine are missing (iptables -F removes them); " +
+		"to restore them, run: systemctl restart docker")
+	errNoUserChain = errors.New("the engine has no firewall chain " + chainUser + " for the rules of tasks; " +
+		`remove "iptables": false from its settings if it is there, and run: systemctl restart docker`)
+	errNoNFT = errors.New("the engine has its firewall rules in nftables, but the program nft, which checks them, is missing; run: " +
+		"apt-get install nftables")
+	errDropped = errors.New("the policy DROP of the iptables chain FORWARD, left by an engine that used iptables, drops the packets of tasks; run: " +
+		"iptables -P FORWARD ACCEPT")
+)
+
+// chains are the firewall rules of this machine as iptables -S lists them.
+type chains []string
+
+func listChains(ctx context.Context) (chains, error) {
+	text, err := tables(ctx, "iptables", "-S")
+	return strings.Split(text, "\n"), err
+}
+
+// inChain returns the rules of a chain.
+func (c chains) inChain(chain string) chains {
+	return slices.DeleteFunc(slices.Clone(c), func(line string) bool { return !strings.HasPrefix(line, "-A "+chain+" ") })
+}
+
+// find returns the index of the first rule that contains these words in this order, or
+// -1.
+func (c chains) find(words string) int {
+	return slices.IndexFunc(c, func(line string) bool { return strings.Contains(line+" ", " "+words+" ") })
+}
+
+// ensureJump makes forwarded packets pass our rules in chainUser. The engine puts the
+// jump first in FORWARD when it starts and when firewalld reloads (libnetwork,
+// setupUserChain), but does not check it later. iptables -F removes it.
+func ensureJump(ctx context.Context) error {
+	all, err := listChains(ctx)
+	if err != nil {
+		return err
+	}
+	if !slices.Contains(all, "-N "+chainUser) {
+		return errNoUserChain
+	}
+	if jumpIsFirst(all.inChain(chainForward)) {
+		return nil
+	}
+	_, err = tables(ctx, "iptables", "-I", chainForward, "1", "-j", chainUser)
+	return err
+}
+
+// jumpIsFirst reports whether a task's packets reach chainUser before any rule of FORWARD
+// accepts them.
+func jumpIsFirst(forward chains) bool {
+	for _, line := range forward {
+		others := strings.Contains(line, " -i ") && !strings.Contains(line, " -i "+bridgePrefix)
+		switch {
+		case line == "-A "+chainForward+" -j "+chainUser:
+			return true
+		case strings.Contains(line, " -j DOCKER"), strings.Contains(line, " -j ACCEPT") && !others:
+			return false
+		}
+	}
+	return false
+}
+
+// checkEngineRules returns an error if the engine's own rules for a bridge are missing.
+// They separate tasks from each other and from other containers, and let them reach the
+// Internet.
+func checkEngineRules(ctx context.Context, bridge string) error {
+	all, err := listChains(ctx)
+	if err != nil {
+		return err
+	}
+	if !hasEngineRules(all, bridge) {
+		return errFlushed
+	}
+	return nil
+}
+
+// checkNFTRules is checkEngineRules for an engine that uses nftables. Its table is
+// docker-bridges, which iptables does not show.
+//
+// A packet that one table drops is lost even if the others accept it. So our rules also
+// work from the iptables chain FORWARD. The same holds for a policy DROP of that chain,
+// which an engine that used iptables leaves there.
+func checkNFTRules(ctx context.Context, bridge string) error {
+	if _, err := exec.LookPath("nft"); err != nil {
+		return errNoNFT
+	}
+	text, err := command(ctx, "nft", "list", "table", "ip", "docker-bridges")
+	if err != nil && !strings.Contains(err.Error(), "No such file or directory") { // nft's message for a missing table
+		return err
+	}
+	if !strings.Contains(text, `"`+bridge+`"`) {
+		return errFlushed
+	}
+	all, err := listChains(ctx)
+	if err != nil {
+		return err
+	}
+	others := slices.DeleteFunc(all.inChain(chainForward), func(line string) bool { return strings.Contains(line, ruleMark) })
+	if slices.Contains(all, "-P "+chainForward+" DROP") && others.find("-j ACCEPT") < 0 {
+		return errDropped
+	}
+	return nil
+}
+
+// hasEngineRules looks for the engine's rules of a bridge. Since Engine 28.0.1 they are
+// in DOCKER-FORWARD and the chains it calls, before that in FORWARD itself.
+func hasEngineRules(all chains, bridge string) bool {
+	names := func(chain string) bool {
+		rules := all.inChain(chain)
+		return rules.find("-i "+bridge) >= 0 || rules.find("-o "+bridge) >= 0
+	}
+	forward := all.inChain(chainForward)
+	if forward.find("-j DOCKER-FORWARD") >= 0 {
+		return all.inChain("DOCKER-FORWARD").find("-j DOCKER-CT") >= 0 && names("DOCKER-CT") && names("DOCKER-FORWARD")
+	}
+	return forward.find("-j DOCKER-ISOLATION-STAGE-1") >= 0 && names(chainForward) && names("DOCKER-ISOLATION-STAGE-1")
+}
