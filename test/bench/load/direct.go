@@ -49,7 +49,7 @@ func (c *cluster) lookDirect() (warm map[string]bool, others int, err error) {
 	dirs, err := direct.Containers(*c.direct, c.Cluster, "*")
 	warm = map[string]bool{}
 	for _, dir := range dirs {
-		if _, err := os.Stat(filepath.Join(dir, "pid")); err == nil && strings.HasPrefix(filepath.Base(dir), "warm-") {
+		if _, err := os.Stat(filepath.Join(dir, "pid")); err == nil && strings.HasPrefix(filepath.Base(dir), "parked-") {
 			warm[dir] = true
 		} else {
 			others++
