@@ -1,5 +1,5 @@
-// Package control implements a control node: its servers, its membership in the cluster,
-// and the work that only the leader does.
+// Package control puts a control node together and runs it. It creates the parts, which are the
+// packages below this one, connects them to the node's ports, and starts and stops them in order.
 package control
 
 import (
@@ -18,6 +18,7 @@ import (
 
 	"ecs/control/api"
 	"ecs/control/auth"
+	"ecs/control/ca"
 	"ecs/control/replica"
 	"ecs/control/tracing"
 	"ecs/internal/access"
@@ -81,13 +82,13 @@ type Config struct {
 	// Now is a monotonic clock for leases. It must also run while the machine is
 	// suspended.
 	Now func() time.Duration
-	// Authority, when set, lets this node sign certificates for others.
-	Authority *Authority
+	// Authority, if set, lets this node sign certificates for others.
+	Authority *ca.Signer
 	// Guard, if set, receives the revoked certificates.
 	Guard *pki.Node
 	// NotAfter is when the node's certificate expires; nil: never.
 	NotAfter func() time.Time
-	// TLS, if set, is used on HTTP. Redirect, if also set, is a port without TLS that
+	// TLS, if set, secures the HTTP listener. Redirect, if also set, is a port without TLS that
 	// redirects clients there. PublicNotAfter is when the certificate of TLS expires.
 	TLS            *tls.Config
 	Redirect       net.Listener
@@ -106,15 +107,18 @@ type Config struct {
 	SnapshotEntries  uint64
 	SnapshotInterval time.Duration
 	// MaxFinished is how many finished tasks the cluster keeps; the leader removes the oldest.
-	// 0: DefaultMaxFinished.
+	// 0: scheduler.DefaultMaxFinished.
 	MaxFinished int
 	// FinalizeAfter is how long all control nodes must have run a new version before the
-	// leader switches to its rules automatically. 0: only on request.
+	// leader switches to its log version automatically. 0: only on request.
 	FinalizeAfter time.Duration
 	// Fatal must end the process at once. It is called if the disk hangs or the log can't
 	// be read; see replica.Config.
 	Fatal func(error)
 }
+
+// FirstKey stores the first admin key of a cluster for its operator.
+type FirstKey = auth.FirstKey
 
 // Validate returns all errors of the configuration at once.
 func (c *Config) Validate() error {

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,40 +9,32 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"ecs/control/await"
+	"ecs/control/scheduler"
 )
+
+// restartPause is the time after which the leader's goroutines start again if one has failed.
+const restartPause = 100 * time.Millisecond
 
 // terms runs the leader's goroutines while this node leads. Those of one term have ended
 // before those of the next begin.
 func (s *Server) terms(ctx context.Context) error {
-	select {
-	case <-s.replica.Ready():
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := await.Signal(ctx, s.replica.Ready()); err != nil {
+		return err
 	}
 	for {
 		term, leading, changed := s.replica.Leadership()
 		if !leading {
-			select {
-			case <-changed:
-				continue
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		}
-		if err := s.term(ctx, term); err != nil && ctx.Err() == nil {
+			_ = await.Signal(ctx, changed) // ctx is checked below
+		} else if err := s.term(ctx, term); err != nil && ctx.Err() == nil {
 			s.cfg.Log.Warn("the leader's work was interrupted", "term", term, "err", err)
-			s.waitAfterFailure(ctx, term)
+			_ = await.Either(ctx, restartPause, changed, nil)
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}
-}
-
-// Leading returns the current term, and whether this node leads in it.
-func (s *Server) Leading() (term uint64, leading bool) {
-	term, leading, _ = s.replica.Leadership()
-	return term, leading
 }
 
 // term runs the leader's goroutines until the term ends or one of them fails.
@@ -53,12 +46,7 @@ func (s *Server) term(ctx context.Context, term uint64) error {
 		defer cancel()
 		for {
 			now, leading, changed := s.replica.Leadership()
-			if !leading || now != term {
-				return nil
-			}
-			select {
-			case <-changed:
-			case <-ctx.Done():
+			if !leading || now != term || await.Signal(ctx, changed) != nil {
 				return nil
 			}
 		}
@@ -73,11 +61,11 @@ func (s *Server) term(ctx context.Context, term uint64) error {
 // lead runs the leader's goroutines, after everything that earlier leaders committed is
 // applied.
 func (s *Server) lead(ctx context.Context, term uint64) error {
-	s.ends.leads(term)
+	s.tasklog.Leads(term)
 	if err := s.replica.Barrier(ctx); err != nil {
 		return fmt.Errorf("apply the entries before term %d: %w", term, err)
 	}
-	if err := s.nameCluster(ctx); err != nil {
+	if err := s.roster.NameCluster(ctx); err != nil {
 		return err
 	}
 	s.cfg.Log.Info("leading", "term", term)
@@ -85,28 +73,12 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	defer s.cfg.Log.Info("no longer leading", "term", term)
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.sessions.Lead(ctx, term) })
-	g.Go(func() error { return s.schedule(ctx) })
-	g.Go(func() error { return s.reap(ctx) })
-	g.Go(func() error { return s.keepVoters(ctx) })
-	g.Go(func() error { return s.forgetGone(ctx) })
-	g.Go(func() error { return s.continueRotation(ctx) })
-	g.Go(func() error { return s.firstKey(ctx) })
-	g.Go(func() error { return s.finalizeUpgrades(ctx) })
+	g.Go(func() error { return s.scheduler.Schedule(ctx) })
+	g.Go(func() error { return s.scheduler.Reap(ctx, cmp.Or(s.cfg.MaxFinished, scheduler.DefaultMaxFinished)) })
+	g.Go(func() error { return s.roster.KeepVoters(ctx) })
+	g.Go(func() error { return s.roster.ForgetGone(ctx) })
+	g.Go(func() error { return s.rotator.Lead(ctx) })
+	g.Go(func() error { return s.keys.CreateFirst(ctx) })
+	g.Go(func() error { return s.upgrader.Lead(ctx) })
 	return g.Wait()
-}
-
-// waitAfterFailure waits a little before the leader's goroutines start again, unless the
-// term changes first.
-func (s *Server) waitAfterFailure(ctx context.Context, term uint64) {
-	now, leading, changed := s.replica.Leadership()
-	if !leading || now != term {
-		return
-	}
-	again := time.NewTimer(100 * time.Millisecond)
-	defer again.Stop()
-	select {
-	case <-again.C:
-	case <-changed:
-	case <-ctx.Done():
-	}
 }

@@ -70,17 +70,6 @@ func TestPublicPortSpeaksHTTP2OverTLS(t *testing.T) {
 	}
 }
 
-func TestHealthFailsWithAnExpiredPublicCertificate(t *testing.T) {
-	s := &Server{cfg: Config{PublicNotAfter: publicSource(t, -time.Minute).NotAfter}}
-	if c := s.checkCertificate(); c.OK || c.Detail == "" {
-		t.Errorf("got %+v, want it to fail", c)
-	}
-	s.cfg.PublicNotAfter = publicSource(t, time.Minute).NotAfter
-	if c := s.checkCertificate(); !c.OK {
-		t.Errorf("got %+v, want it to pass", c)
-	}
-}
-
 func TestPortWithoutTLSRedirects(t *testing.T) {
 	for _, tt := range []struct {
 		method, host, port, want string

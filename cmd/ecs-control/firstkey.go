@@ -41,7 +41,7 @@ type firstKey struct {
 	log  *slog.Logger
 }
 
-// Draw implements control.FirstKey.
+// Draw implements auth.FirstKey.
 func (f *firstKey) Draw() (key, secret string, err error) {
 	if key, secret, err = f.read(); err != nil || key != "" {
 		return key, secret, err
@@ -50,7 +50,7 @@ func (f *firstKey) Draw() (key, secret string, err error) {
 	return drawn.Key, drawn.Secret, clusterfiles.WriteSecret(f.path, drawn.String()+"\n")
 }
 
-// Kept implements control.FirstKey.
+// Kept implements auth.FirstKey.
 func (f *firstKey) Kept() (key string, err error) {
 	key, _, err = f.read()
 	return key, err
@@ -72,12 +72,12 @@ func (f *firstKey) read() (key, secret string, err error) {
 	return key, secret, nil
 }
 
-// Tell implements control.FirstKey.
+// Tell implements auth.FirstKey.
 func (f *firstKey) Tell() {
 	f.log.Warn("first admin key made: this file contains it as key:secret; store it elsewhere and remove the file", "path", f.path)
 }
 
-// Drop implements control.FirstKey.
+// Drop implements auth.FirstKey.
 func (f *firstKey) Drop() error {
 	if err := os.Remove(f.path); !errors.Is(err, fs.ErrNotExist) {
 		return err

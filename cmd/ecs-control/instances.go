@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ecs/control"
+	"ecs/control/ca"
 	"ecs/internal/gce/identity"
 )
 
@@ -36,9 +36,9 @@ func (o *instanceOptions) checkInstances() error {
 }
 
 // instances returns nil if no instance may join without a token.
-func (o *instanceOptions) instances() *control.Instances {
+func (o *instanceOptions) instances() *ca.Instances {
 	if o.project == "" {
 		return nil
 	}
-	return &control.Instances{Project: o.project, ControlAccount: o.controlAccount, AgentAccount: o.agentAccount, Verify: identity.NewVerifier().Verify}
+	return &ca.Instances{Project: o.project, ControlAccount: o.controlAccount, AgentAccount: o.agentAccount, Verify: identity.NewVerifier().Verify}
 }

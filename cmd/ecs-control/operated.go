@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"ecs/control"
+	"ecs/control/membership"
 	"ecs/internal/daemon"
 	"ecs/internal/daemon/admin"
 	"ecs/internal/node"
@@ -53,6 +54,7 @@ func (o *options) await(ctx context.Context, log *slog.Logger, reload func() err
 // operated is the control node behind its admin socket.
 type operated struct {
 	*control.Server
+	*membership.Node
 	o      *options
 	about  admin.About
 	rings  *node.RingWatch

@@ -8,11 +8,13 @@ import (
 	"os"
 	"time"
 
-	"ecs/control"
 	"ecs/control/api"
 	"ecs/control/auth"
+	"ecs/control/ca"
 	"ecs/control/replica"
+	"ecs/control/scheduler"
 	"ecs/control/tracing"
+	"ecs/control/upgrade"
 	"ecs/internal/access"
 	"ecs/internal/daemon"
 	"ecs/internal/node"
@@ -51,7 +53,7 @@ type options struct {
 	firstAdmin string      // KEY:HASH
 	givenKey   *access.Key // of firstAdmin
 	caKey      string
-	authority  *control.Authority // nil: this node does not sign certificates
+	authority  *ca.Signer // nil: this node does not sign certificates
 
 	node      *pki.Node
 	gossipKey []byte
@@ -84,8 +86,8 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.StringVar(&o.firstAdmin, "first-admin-key", "", "`KEY:HASH` of the admin key that a new cluster begins with, with $sha256$ and the SHA-256 of its secret in hexadecimal as the hash; empty: the first leader draws a key and stores it in a file")
 	fs.StringVar(&o.sealKey, "seal-key", "/etc/ecs/seal.key", "`FILE` with the key that encrypts secrets in the replicated log")
 	fs.DurationVar(&o.drain, "drain", 20*time.Second, "`DURATION` to accept requests after the health check fails when the node stops or leaves, so that load balancers notice; the only control node stops without it")
-	fs.IntVar(&o.maxFinished, "max-finished", control.DefaultMaxFinished, "`N` finished tasks that the cluster keeps at most, until their retention ends; docs/performance.md says what they need")
-	fs.DurationVar(&o.finalizeAfter, "upgrade-finalize-after", control.DefaultFinalizeAfter, "`DURATION` that all control nodes must run a new version before its new rules are enabled and none can go back; 0: only with ecsctl cluster upgrade finalize")
+	fs.IntVar(&o.maxFinished, "max-finished", scheduler.DefaultMaxFinished, "`N` finished tasks that the cluster keeps at most, until their retention ends; docs/performance.md says what they need")
+	fs.DurationVar(&o.finalizeAfter, "upgrade-finalize-after", upgrade.DefaultFinalizeAfter, "`DURATION` that all control nodes must run a new version before its new rules are enabled and none can go back; 0: only with ecsctl cluster upgrade finalize")
 	usual := replica.DefaultConfig()
 	fs.IntVar(&o.snapshotEntries, "snapshot-entries", int(usual.SnapshotThreshold), "`N` log entries after which a snapshot is made and the log is truncated")
 	fs.DurationVar(&o.snapshotInterval, "snapshot-interval", usual.SnapshotInterval, "`DURATION` between checks whether a snapshot is due")
@@ -163,7 +165,7 @@ func (o *options) openTrust() error {
 
 // openAuthority reads the authority with which this node admits others, if a key is
 // configured.
-func (o *options) openAuthority() (*control.Authority, error) {
+func (o *options) openAuthority() (*ca.Signer, error) {
 	if o.caKey == "" {
 		return nil, nil
 	}
@@ -175,7 +177,7 @@ func (o *options) openAuthority() (*control.Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the authority's key: %w", err)
 	}
-	ca, err := pki.LoadCA(cert, key)
+	loaded, err := pki.LoadCA(cert, key)
 	if err != nil {
 		return nil, fmt.Errorf("use --ca-key %s: %w", o.caKey, err)
 	}
@@ -183,5 +185,5 @@ func (o *options) openAuthority() (*control.Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the seal key: %w", err)
 	}
-	return &control.Authority{CA: ca, SealKey: sealKey, Settings: o.common(), Instances: o.instances()}, nil
+	return &ca.Signer{CA: loaded, SealKey: sealKey, Settings: o.common(), Instances: o.instances()}, nil
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"ecs/control"
+	"ecs/control/membership"
 	"ecs/control/replica"
 	"ecs/control/tracing"
 	"ecs/internal/access"
@@ -140,7 +141,9 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	var beside errgroup.Group
 	rings := &node.RingWatch{Keys: keys, Controls: lookup.Controls(server.ControlAddrs), Dial: node.Dialer(o.node, pki.RoleControl), Log: log,
 		Known: append(data.Controls(log), node.GuessControls(slices.Concat(o.Addresses(), peers))...)}
-	beside.Go(func() error { return admin.Serve(life, admitted, operated{server, o, about, rings, lookup}) })
+	beside.Go(func() error {
+		return admin.Serve(life, admitted, operated{server, server.Membership(), o, about, rings, lookup})
+	})
 	beside.Go(func() error { data.KeepPeers(life, server.Members(), log); return nil })
 	beside.Go(func() error {
 		node.Notices{Ends: func(time.Duration) { server.Endangered(life, true) }, Pauses: func() { server.StepAside(life) },
@@ -155,7 +158,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	beside.Go(func() error { return o.signalfx.Run(life, measured, log, &o.Place, id) })
 	err = server.Run(ctx)
 	end()
-	if errors.Is(err, control.ErrStale) || errors.Is(err, control.ErrApart) {
+	if errors.Is(err, membership.ErrStale) || errors.Is(err, membership.ErrApart) {
 		err = daemon.Final(err)
 	}
 	err = errors.Join(err, beside.Wait())

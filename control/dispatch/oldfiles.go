@@ -10,14 +10,13 @@ import (
 	"slices"
 	"strings"
 
-	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 )
 
 // maxListedTar is how large a tar may be, without compression, for withListedFiles. An older agent
-// passes the files to ecs-init in one message, which is smaller than those of a session, and which
-// also holds the rest of a request of up to 256 KiB.
-const maxListedTar = initwire.MaxPayload - 256<<10
+// passes the files to ecs-init in one message of at most 1 MiB, which also holds the rest of a
+// request of up to 256 KiB. That limit is fixed in released agents, whatever newer ones accept.
+const maxListedTar = 1<<20 - 256<<10
 
 // withListedFiles returns the spec with the files of its tar in Files, for an agent that can't unpack
 // FilesTar. Their times and the modes of directories are lost, as they were with an ecsctl of

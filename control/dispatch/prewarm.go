@@ -73,35 +73,35 @@ func (sh *prewarmShares) of(node task.NodeID) []*ecsv1.Wish {
 	return mine
 }
 
-// Room compares the prewarm requests with the room on the nodes that accept tasks.
-type Room struct {
+// WarmCapacity compares the prewarm requests with the capacity of the nodes that accept tasks.
+type WarmCapacity struct {
 	Nodes     int // that accept tasks
 	Off       int // of them, those with warm containers disabled
 	Requested int // requested containers
-	Fits      int // how many of them fit at most: containers prewarmed because of recent tasks need room too
+	Fits      int // how many of them fit at most: containers prewarmed because of recent tasks need capacity too
 }
 
-// RoomFor computes the Room. A node that does not report its limit of warm containers
-// counts as having room for its share.
-func RoomFor(sn *state.Snapshot) Room {
+// CapacityFor computes the WarmCapacity. A node that does not report its limit of warm containers
+// counts as having capacity for its share.
+func CapacityFor(sn *state.Snapshot) WarmCapacity {
 	sh := newPrewarmShares(sn, slices.Collect(sn.Wishes()))
-	room := Room{Nodes: len(sh.rank)}
+	c := WarmCapacity{Nodes: len(sh.rank)}
 	for _, w := range sh.requests {
-		room.Requested += w.Count
+		c.Requested += w.Count
 	}
 	for n := range sn.Nodes() {
 		rank, takes := sh.rank[n.ID]
 		if !takes {
 			continue
 		}
-		share := (room.Requested + room.Nodes - 1 - rank) / room.Nodes // of all requests together, round-robin
+		share := (c.Requested + c.Nodes - 1 - rank) / c.Nodes // of all requests together, round-robin
 		if slots, known := n.WarmSlots(); known {
 			share = min(share, slots)
 			if slots == 0 {
-				room.Off++
+				c.Off++
 			}
 		}
-		room.Fits += share
+		c.Fits += share
 	}
-	return room
+	return c
 }

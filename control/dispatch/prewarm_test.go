@@ -39,24 +39,24 @@ func TestPrewarmRequestsAreDistributed(t *testing.T) {
 	}
 }
 
-// TestRoomUsesTheNodesShares: a share that does not fit on its node is not moved to
+// TestWarmCapacityUsesTheNodesShares: a share that does not fit on its node is not moved to
 // another node.
-func TestRoomUsesTheNodesShares(t *testing.T) {
+func TestWarmCapacityUsesTheNodesShares(t *testing.T) {
 	old := "" // an agent that does not report its limit
 	for name, c := range map[string]struct {
 		slots    []string // limits of the nodes that accept tasks, by ID
 		prewarms []int
-		want     Room
+		want     WarmCapacity
 	}{
-		"nobody":                      {nil, []int{4}, Room{Requested: 4}},
-		"nothing":                     {[]string{"4", "4"}, nil, Room{Nodes: 2}},
-		"enough":                      {[]string{"4", "4"}, []int{3, 5}, Room{Nodes: 2, Requested: 8, Fits: 8}},
-		"too little":                  {[]string{"4", "4"}, []int{9}, Room{Nodes: 2, Requested: 9, Fits: 8}},
-		"disabled on all nodes":       {[]string{"0", "0"}, []int{1}, Room{Nodes: 2, Off: 2, Requested: 1}},
-		"room on one node only":       {[]string{"0", "9", "0"}, []int{3, 4}, Room{Nodes: 3, Off: 2, Requested: 7, Fits: 2}},
-		"one more than there is room": {[]string{"1", "2"}, []int{1, 2}, Room{Nodes: 2, Requested: 3, Fits: 2}},
-		"limits unknown":              {[]string{old, old}, []int{7}, Room{Nodes: 2, Requested: 7, Fits: 7}},
-		"limit of one node unknown":   {[]string{old, "0"}, []int{7}, Room{Nodes: 2, Off: 1, Requested: 7, Fits: 4}},
+		"nobody":                    {nil, []int{4}, WarmCapacity{Requested: 4}},
+		"nothing":                   {[]string{"4", "4"}, nil, WarmCapacity{Nodes: 2}},
+		"enough":                    {[]string{"4", "4"}, []int{3, 5}, WarmCapacity{Nodes: 2, Requested: 8, Fits: 8}},
+		"too little":                {[]string{"4", "4"}, []int{9}, WarmCapacity{Nodes: 2, Requested: 9, Fits: 8}},
+		"disabled on all nodes":     {[]string{"0", "0"}, []int{1}, WarmCapacity{Nodes: 2, Off: 2, Requested: 1}},
+		"capacity on one node only": {[]string{"0", "9", "0"}, []int{3, 4}, WarmCapacity{Nodes: 3, Off: 2, Requested: 7, Fits: 2}},
+		"one more than fits":        {[]string{"1", "2"}, []int{1, 2}, WarmCapacity{Nodes: 2, Requested: 3, Fits: 2}},
+		"limits unknown":            {[]string{old, old}, []int{7}, WarmCapacity{Nodes: 2, Requested: 7, Fits: 7}},
+		"limit of one node unknown": {[]string{old, "0"}, []int{7}, WarmCapacity{Nodes: 2, Off: 1, Requested: 7, Fits: 4}},
 	} {
 		var commands []state.Command
 		for i, slots := range c.slots {
@@ -73,14 +73,14 @@ func TestRoomUsesTheNodesShares(t *testing.T) {
 			commands = append(commands, state.Wish{Spec: task.Spec{Image: string(rune('a' + i))}, Count: count})
 		}
 		sn := recorded(t, commands)
-		if got := RoomFor(sn); got != c.want {
+		if got := CapacityFor(sn); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}
 }
 
-// TestRoomAgreesWithTheShares compares RoomFor with the shares that the nodes get.
-func TestRoomAgreesWithTheShares(t *testing.T) {
+// TestWarmCapacityAgreesWithTheShares compares CapacityFor with the shares that the nodes get.
+func TestWarmCapacityAgreesWithTheShares(t *testing.T) {
 	for nodes := 1; nodes <= 5; nodes++ {
 		var commands []state.Command
 		for i := range nodes {
@@ -102,8 +102,8 @@ func TestRoomAgreesWithTheShares(t *testing.T) {
 			}
 			want += min(dealt, 2)
 		}
-		if got := RoomFor(sn).Fits; got != want {
-			t.Errorf("%d nodes: got room for %d, want %d", nodes, got, want)
+		if got := CapacityFor(sn).Fits; got != want {
+			t.Errorf("%d nodes: got capacity for %d, want %d", nodes, got, want)
 		}
 	}
 }

@@ -1,0 +1,36 @@
+package auth
+
+import (
+	"context"
+	"time"
+
+	"ecs/internal/access"
+)
+
+// Operator treats every caller as an admin. It implements api.Authenticator for the admin
+// socket, and must never be used for a network port.
+type Operator struct{}
+
+// operatorName is the caller's key in logs.
+const operatorName = "root"
+
+func (Operator) who() access.Principal {
+	return access.Principal{Key: operatorName, Owner: operatorName, Role: access.Admin}
+}
+
+// Remembered implements api.Authenticator.
+func (o Operator) Remembered(string, string) (access.Principal, bool) { return o.who(), true }
+
+// Authenticate implements api.Authenticator.
+func (o Operator) Authenticate(context.Context, Attempt) (access.Principal, error) {
+	return o.who(), nil
+}
+
+// Holder implements api.Authenticator. Nobody can sign in to the dashboard here.
+func (Operator) Holder(string) (who access.Principal, stamp string, ok bool) { return who, "", false }
+
+// StillValid implements api.Authenticator.
+func (Operator) StillValid(access.Principal) bool { return true }
+
+// Changed implements api.Authenticator.
+func (Operator) Changed() (changed <-chan struct{}, again time.Duration) { return nil, 0 }

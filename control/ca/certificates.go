@@ -1,0 +1,121 @@
+package ca
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"ecs/control/api"
+	"ecs/control/await"
+	"ecs/control/peer"
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/pki"
+	"ecs/internal/task/wire"
+	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/proto/ecs/v1/rpc"
+)
+
+// Revoke makes all nodes refuse a certificate.
+func (a *Authority) Revoke(ctx context.Context, r access.Revoked) error {
+	if r.Serial != "" {
+		// The revocation must outlast the certificate, whose expiry is not known here.
+		r.ExpiresAt = time.Now().Add(maxCertificateLife).UTC()
+	}
+	return a.cfg.State.Change(ctx, state.RevokeCertificate{Certificate: r}, "revoke a certificate")
+}
+
+// maxCertificateLife is the lifetime of an authority's own certificate. None is valid for longer.
+const maxCertificateLife = 10 * 366 * 24 * time.Hour
+
+// revoked reports whether the replicated state lists a certificate as revoked.
+func (a *Authority) revoked(cert *x509.Certificate) bool {
+	sn := a.cfg.State.Snapshot()
+	if sn.RevokedSerial(pki.SerialOf(cert)) != nil {
+		return true
+	}
+	r := sn.RevokedNode(cert.Subject.CommonName)
+	// NotBefore lies a little before the moment of issue, so a certificate that
+	// was issued right after a revocation is refused too: the node asks again.
+	return r != nil && cert.NotBefore.Before(r.RevokedAt)
+}
+
+// KeepOut makes guard refuse revoked certificates, and closes open connections when their
+// certificates are revoked, until ctx ends. With a nil guard it does nothing.
+func (a *Authority) KeepOut(ctx context.Context, guard *pki.Node) error {
+	if guard == nil {
+		return nil
+	}
+	guard.Revoked(a.revoked)
+	for {
+		changed := a.cfg.State.Snapshot().WatchRevoked()
+		if cut := guard.Recheck(); cut > 0 {
+			a.cfg.Log.Warn("connections cut: their certificates are revoked", "connections", cut)
+		}
+		if err := await.Signal(ctx, changed); err != nil {
+			return err
+		}
+	}
+}
+
+// Renew implements rpc.CertificatesServer. The new certificate has the identity of the one that the
+// caller showed in the handshake. That one is checked again, against an up-to-date list of revocations.
+func (a *Authority) Renew(ctx context.Context, req *ecsv1.RenewRequest) (*ecsv1.RenewAnswer, error) {
+	id, err := a.cfg.Peer(ctx)
+	if err != nil {
+		return nil, err
+	}
+	present, err := pki.CertificateFromContext(ctx)
+	if err != nil {
+		return nil, err
+	}
+	signer := a.cfg.Signer
+	if signer == nil {
+		return &ecsv1.RenewAnswer{Refusal: wire.RefusalOf(api.NoAuthority())}, nil
+	}
+	if err := a.cfg.State.Sync(ctx); err != nil {
+		return &ecsv1.RenewAnswer{Refusal: wire.FromError(peer.ErrNoLeader)}, nil
+	}
+	if a.revoked(present) {
+		return nil, status.Errorf(codes.PermissionDenied, "renew the certificate of %s: %v", id, pki.ErrRevoked)
+	}
+	cert, err := signer.CA.Sign(req.GetRequest(), id, time.Now(), pki.NodeLifetime)
+	if err != nil {
+		return nil, fmt.Errorf("renew the certificate of %s: %w", id, err)
+	}
+	a.cfg.Log.Info("certificate renewed", "for", id.String())
+	a.cfg.Audit.Note(ctx, "certificate renewed", slog.String("for", id.String()), slog.String("instead_of", pki.SerialOf(present)))
+	return &ecsv1.RenewAnswer{Certificate: cert}, nil
+}
+
+// Revoked implements rpc.CertificatesServer. It streams the revoked certificates to agents, which
+// have no replicated state. It sends nothing until this node has caught up, because its list may be
+// older than the one that the agent has.
+func (a *Authority) Revoked(_ *ecsv1.WatchRevoked, stream rpc.Certificates_RevokedServer) error {
+	select {
+	case <-a.cfg.State.Synced():
+	case <-time.After(peer.SyncTimeout): // the agent then asks another control node
+		return status.Error(codes.Unavailable, "the replicated state is not up to date yet")
+	case <-stream.Context().Done():
+		return stream.Context().Err()
+	}
+	for {
+		sn := a.cfg.State.Snapshot()
+		changed := sn.WatchRevoked()
+		all := ecsv1.RevokedCertificates{Incarnation: sn.Incarnation(), Index: sn.Index()}
+		for r := range sn.Revoked() {
+			all.Certificates = append(all.Certificates, wire.FromRevoked(r))
+		}
+		if err := stream.Send(&all); err != nil {
+			return err
+		}
+		if err := await.Signal(stream.Context(), changed); err != nil {
+			return err
+		}
+	}
+}

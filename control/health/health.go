@@ -1,0 +1,171 @@
+// Package health reports how a control node and its cluster are doing: the health check for load
+// balancers, the description of the cluster for operators, and the gauges. It changes nothing.
+package health
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"ecs/control/api"
+	"ecs/control/peer"
+	"ecs/control/place"
+	"ecs/control/replica"
+	"ecs/internal/gossip"
+	"ecs/internal/pki"
+	"ecs/internal/task"
+)
+
+// leaderlessLimit is how long a node may have no leader before its health check fails. It
+// is longer than an election.
+const leaderlessLimit = 10 * time.Second
+
+// Config configures a Reporter.
+type Config struct {
+	ID, Name, Cluster, Version string
+	DataDir                    string // empty: the disk is not checked
+
+	Raft      *replica.Node
+	Gossip    *gossip.Members
+	Peers     *peer.Client
+	Directory *peer.Directory
+	Draining  func() bool
+	Rotation  func() api.Rotation
+	// NotAfter and PublicNotAfter return when the certificates of the node and of its HTTP API
+	// expire. Each is nil if there is no such certificate.
+	NotAfter, PublicNotAfter func() time.Time
+}
+
+// Reporter describes this node and the cluster. Its methods may be called concurrently.
+type Reporter struct {
+	cfg      Config
+	started  time.Time
+	backedUp atomic.Int64 // Unix time of the last backup from this node
+}
+
+// New returns a Reporter.
+func New(cfg Config) *Reporter { return &Reporter{cfg: cfg, started: time.Now()} }
+
+// BackedUp records that a backup of this node has just been completed.
+func (r *Reporter) BackedUp() { r.backedUp.Store(time.Now().Unix()) }
+
+// Info describes the cluster as this node sees it.
+func (r *Reporter) Info() api.ClusterInfo {
+	leader, _ := r.cfg.Raft.Leader()
+	info := api.ClusterInfo{Name: r.cfg.Cluster, Node: r.cfg.ID, Version: r.cfg.Version, Leader: leader, Term: r.cfg.Raft.Term(), MoreAgents: place.Demand(r.cfg.Peers.Snapshot())}
+	members := r.cfg.Gossip.Snapshot()
+	known := r.cfg.Directory.Controls()
+	for _, v := range r.cfg.Raft.Voters() {
+		info.Voters = append(info.Voters, api.Voter{ID: v.ID, Addr: v.Addr, Name: known[v.ID].Name, Voter: v.Voter})
+	}
+	for _, m := range members {
+		info.Members = append(info.Members, api.Member{ID: m.ID, Name: m.Name, Role: m.Role, Zone: m.Zone, Version: m.Version,
+			HTTPAddr: m.HTTPAddr, Draining: m.Draining, Problem: m.Problem})
+	}
+	info.Gossip = r.cfg.Rotation()
+	info.Warnings = r.othersEnding(members, time.Now())
+	return info
+}
+
+// Health reports whether this node can accept tasks and return their results.
+func (r *Reporter) Health() api.Health {
+	certificate, warnings := r.checkCertificates()
+	checks := []api.Check{r.checkLeader(), r.checkDrain(), r.checkDisk(), certificate, r.checkAgents(), r.checkGossip()}
+	h := api.Health{Ready: true, Checks: checks, Warnings: warnings}
+	for _, c := range checks {
+		// Without agents, tasks are still accepted and wait. Only the _health check
+		// of API v1 fails then. Gossip is not needed to accept tasks.
+		if !c.OK && c.Name != checkAgents && c.Name != checkGossip {
+			h.Ready = false
+			h.Reasons = append(h.Reasons, c.Detail)
+		}
+	}
+	return h
+}
+
+const (
+	checkAgents = "agents"
+	checkGossip = "gossip"
+)
+
+func (r *Reporter) checkLeader() api.Check {
+	c := api.Check{Name: "raft"}
+	id, _ := r.cfg.Raft.Leader()
+	silent := r.cfg.Raft.LastContact()
+	switch {
+	case id == "" && silent > leaderlessLimit:
+		c.Detail = fmt.Sprintf("no contact with a leader for %s: a majority of the %d voting control nodes must be running", silent.Round(time.Second), r.voters())
+	case id == "" && time.Since(r.started) < leaderlessLimit && r.cfg.Peers.Snapshot().Index() == 0:
+		c.Detail = "not part of a cluster yet"
+	case !r.cfg.Peers.CaughtUp():
+		c.Detail = "not up to date yet: no leader found since the start"
+	case id == "": // load balancers should not react to an election
+		c.OK, c.Detail = true, fmt.Sprintf("no leader for %s: an election is in progress, or a majority of the control nodes is unreachable", silent.Round(time.Second))
+	default:
+		c.OK, c.Detail = true, "leader "+id
+	}
+	return c
+}
+
+func (r *Reporter) voters() (count int) {
+	for _, v := range r.cfg.Raft.Voters() {
+		if v.Voter {
+			count++
+		}
+	}
+	return count
+}
+
+func (r *Reporter) checkDrain() api.Check {
+	if r.cfg.Draining() {
+		return api.Check{Name: "drain", Detail: "the node is draining"}
+	}
+	return api.Check{Name: "drain", OK: true}
+}
+
+// checkDisk writes and removes a small file in the data directory.
+func (r *Reporter) checkDisk() api.Check {
+	c := api.Check{Name: "disk", OK: true}
+	if r.cfg.DataDir == "" {
+		return c
+	}
+	f, err := os.CreateTemp(r.cfg.DataDir, ".health-")
+	if err == nil {
+		_, err = f.WriteString("ok")
+		err = errors.Join(err, f.Close(), os.Remove(f.Name()))
+	}
+	if err != nil {
+		c.OK, c.Detail = false, "can't write to the data directory: "+err.Error()
+	}
+	return c
+}
+
+// checkGossip fails if gossip shows only this node although Raft has others.
+func (r *Reporter) checkGossip() api.Check {
+	controls, agents := 0, 0
+	for _, m := range r.cfg.Gossip.Snapshot() {
+		if m.Role == string(pki.RoleAgent) {
+			agents++
+		} else {
+			controls++
+		}
+	}
+	alone := controls+agents <= 1 && len(r.cfg.Raft.Voters()) > 1
+	return api.Check{Name: checkGossip, OK: !alone, Detail: fmt.Sprintf("%d control nodes and %d agents are members", controls, agents)}
+}
+
+func (r *Reporter) checkAgents() api.Check {
+	total, able := 0, 0
+	for n := range r.cfg.Peers.Snapshot().Nodes() {
+		if n.Status == task.Left {
+			continue
+		}
+		total++
+		if n.AcceptsTasks() {
+			able++
+		}
+	}
+	return api.Check{Name: checkAgents, OK: able > 0, Detail: fmt.Sprintf("%d of %d agents can take tasks", able, total)}
+}

@@ -1,0 +1,72 @@
+package health
+
+import (
+	"time"
+
+	"ecs/control/place"
+	"ecs/control/state"
+	"ecs/internal/task"
+)
+
+// Measure reports the gauges of a control node; see telemetry.Source. Those of the
+// replicated state are the same on every node that is up to date.
+func (r *Reporter) Measure(set func(name string, value float64, labels ...string)) {
+	leader, _ := r.cfg.Raft.Leader()
+	set("ecs_leader_known", number(leader != "" && r.cfg.Raft.LastContact() < leaderlessLimit))
+	set("ecs_leader", number(leader == r.cfg.ID))
+	set("ecs_voters", float64(r.voters()))
+	set("ecs_backup_timestamp_seconds", float64(r.backedUp.Load()))
+	if r.cfg.NotAfter != nil {
+		set("ecs_certificate_expiry_timestamp_seconds", float64(r.cfg.NotAfter().Unix()), "node")
+	}
+	if r.cfg.PublicNotAfter != nil {
+		set("ecs_certificate_expiry_timestamp_seconds", float64(r.cfg.PublicNotAfter().Unix()), "public")
+	}
+	type kind struct{ role, version string }
+	members := make(map[kind]int)
+	for _, m := range r.cfg.Gossip.Snapshot() {
+		members[kind{m.Role, m.Version}]++
+	}
+	for k, n := range members {
+		set("ecs_members", float64(n), k.role, k.version)
+	}
+	measureState(r.cfg.Peers.Snapshot(), time.Now(), set)
+}
+
+func measureState(sn *state.Snapshot, now time.Time, set func(name string, value float64, labels ...string)) {
+	counts := sn.Counts()
+	for state, n := range map[string]int{"waiting": counts.Pending, "backing_off": counts.BackingOff, "on_nodes": counts.Live, "finished": counts.Finished} {
+		set("ecs_tasks", float64(n), state)
+	}
+	age := time.Duration(0)
+	for first := range sn.Pending() {
+		age = max(0, now.Sub(state.QueuedSince(first)))
+		break
+	}
+	set("ecs_queue_age_seconds", age.Seconds())
+	set("ecs_agents_missing", float64(place.Demand(sn)))
+	agents := map[string]int{"ready": 0, "unfit": 0, "draining": 0, "lost": 0}
+	for n := range sn.Nodes() {
+		switch {
+		case n.Status == task.Left:
+		case n.Status == task.Lost:
+			agents["lost"]++
+		case n.Drain || n.Status == task.Draining:
+			agents["draining"]++
+		case n.Unfit != "":
+			agents["unfit"]++
+		default:
+			agents["ready"]++
+		}
+	}
+	for status, n := range agents {
+		set("ecs_agents", float64(n), status)
+	}
+}
+
+func number(yes bool) float64 {
+	if yes {
+		return 1
+	}
+	return 0
+}

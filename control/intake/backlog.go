@@ -1,0 +1,80 @@
+package intake
+
+import (
+	"sync"
+	"time"
+
+	"ecs/control/api/limit"
+	"ecs/internal/task"
+)
+
+// A node that gets more tasks than the cluster can commit has to refuse the rest early. Otherwise
+// the requests delay Raft's and the agents' heartbeats, the cluster loses its leader and its sessions,
+// and hardly any task finishes. A burst or an election is no reason to refuse anything, so the limit
+// is high until it is reached, and low from then on.
+const (
+	// The node is overloaded if it has maxBurst uncommitted tasks, or if it has maxOverloaded
+	// of them and commits lag by more than maxBehind. An election takes less than maxBehind.
+	maxBurst  = 1024
+	maxBehind = 3 * time.Second
+	// maxOverloaded is the limit of uncommitted tasks in an overloaded node. They are enough for
+	// log entries of an efficient size.
+	maxOverloaded = 384
+	// calmAfter is how long after its last refusal the node is no longer overloaded.
+	calmAfter = time.Second
+)
+
+var errBacklog = &task.Error{Code: task.CodeBusy, Message: "more tasks arrive than the cluster can store; try again after the time in Retry-After"}
+
+// backlog counts the tasks that this node is trying to commit. The zero value is ready for use.
+type backlog struct {
+	mu    sync.Mutex
+	tasks int
+	// reached is the arrival time of the newest task that has left the backlog, or of the
+	// task that entered an empty backlog. Its age is how far commits lag.
+	reached time.Time
+	refused time.Time // when full last returned true
+	times   limit.RetryTimes
+}
+
+// enter counts a task. Its result is the argument of leave.
+func (b *backlog) enter(now time.Time) (arrived time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.tasks == 0 {
+		b.reached = now
+	}
+	b.tasks++
+	return now
+}
+
+// leave stops counting a task, which was committed or has failed.
+func (b *backlog) leave(arrived time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.tasks--
+	if arrived.After(b.reached) {
+		b.reached = arrived
+	}
+	b.times.Freed(1, time.Now())
+}
+
+// full reports whether a new task has to be refused.
+func (b *backlog) full(now time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	overloaded := b.tasks >= maxBurst || now.Sub(b.reached) > maxBehind || now.Sub(b.refused) < calmAfter
+	if !overloaded || b.tasks < maxOverloaded {
+		return false
+	}
+	b.refused = now
+	return true
+}
+
+// retryAfter returns when a refused caller should try again.
+func (b *backlog) retryAfter(owner string, now time.Time) time.Duration {
+	b.mu.Lock()
+	tasks := b.tasks
+	b.mu.Unlock()
+	return b.times.Next(owner, tasks, now)
+}

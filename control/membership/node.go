@@ -1,0 +1,294 @@
+// Package membership decides which nodes belong to the cluster. Node forms or joins a cluster,
+// and notices if the cluster was recovered without this node. Departure stops this node or makes
+// it leave. Roster is the leader's side: it admits and removes other nodes.
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"ecs/control/await"
+	"ecs/control/peer"
+	"ecs/control/replica"
+	"ecs/control/state"
+	"ecs/internal/gossip"
+	"ecs/internal/pki"
+	"ecs/internal/task"
+	"ecs/internal/task/wire"
+	"ecs/internal/telemetry"
+	"ecs/internal/version"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+const roleControl = string(pki.RoleControl)
+
+// Config is what a control node needs to take part in a cluster. Only Audit may be nil.
+type Config struct {
+	Self      gossip.Member // this node's ID, zone, version and addresses
+	Raft      *replica.Node
+	Gossip    *gossip.Members
+	Peers     *peer.Client
+	Directory *peer.Directory
+	DrainFor  time.Duration // how long a stopping node accepts requests after its health check fails
+	Log       *slog.Logger
+	Audit     *telemetry.Audit
+}
+
+const (
+	// joinRetry is how often a node that is not in Raft's configuration asks to join.
+	joinRetry = time.Second
+	// checkInterval is how often a member checks whether it still is one.
+	checkInterval = 5 * time.Second
+)
+
+// ErrStale stops a node whose cluster was recovered without it, so that it can't return
+// with its present data.
+var ErrStale = errors.New("the cluster was recovered without this node, so its data is outdated: " +
+	"remove the directory raft in its data directory and start it again (runbook: Lost majority)")
+
+// ErrApart stops a node if two control nodes were recovered separately, each to a cluster
+// of its own.
+var ErrApart = errors.New("the cluster was recovered twice, on this node and on another one, which are now separate clusters: " +
+	"choose one, remove the directory raft in the data directory of the other node and start that again (runbook: Lost majority)")
+
+// errClaim is logged when another control node was recovered although this one belongs to
+// a majority.
+var errClaim = errors.New("another control node was recovered to a separate cluster, although this one belongs to a majority: " +
+	"choose one, remove the directory raft in the data directory of the other node and start that again (runbook: Lost majority)")
+
+// recentStart is how long after its start a node counts as just started.
+const recentStart = 30 * time.Second
+
+// Node brings this control node into a cluster and keeps it there.
+type Node struct {
+	cfg        Config
+	departure  *Departure
+	createsKey bool
+	started    time.Time
+	refused    atomic.Pointer[error] // why this node was last refused admission
+}
+
+// NewNode returns a Node. createsKey says whether this control node creates the first admin
+// key of a new cluster, so that FoundCluster has to wait for that key.
+func NewNode(cfg Config, departure *Departure, createsKey bool) *Node {
+	return &Node{cfg: cfg, departure: departure, createsKey: createsKey, started: time.Now()}
+}
+
+// Run makes this node a member of a cluster and keeps it one. A node without state
+// forms a new cluster together with other new nodes, or asks the leader of an existing
+// one to admit it. A node with state asks again if Raft's configuration does not have it
+// at its present address.
+func (n *Node) Run(ctx context.Context) error {
+	if err := await.Signal(ctx, n.cfg.Raft.Ready()); err != nil {
+		return err
+	}
+	hadState := n.cfg.Raft.HasState()
+	if err := n.joinOrForm(ctx); err != nil {
+		return err
+	}
+	n.cfg.Gossip.Update(func(m *gossip.Member) { m.Bootstrapped = true })
+	return n.stayMember(ctx, hadState)
+}
+
+// joinOrForm returns once this node has state or was admitted to a cluster.
+func (n *Node) joinOrForm(ctx context.Context) error {
+	for !n.cfg.Raft.HasState() {
+		changed := n.cfg.Gossip.Changed()
+		members := n.cfg.Gossip.Snapshot()
+		if servers, ok := founders(members, n.cfg.Gossip.Self().Expect); ok {
+			if err := n.formCluster(servers); err != nil {
+				return err
+			}
+			continue
+		}
+		if established(members) {
+			past, err := n.askToJoin(ctx, true)
+			if err == nil {
+				if err := n.cfg.Raft.Admit(past); err != nil {
+					return err
+				}
+				n.cfg.Log.Info("joined the cluster, without a vote at first")
+				return nil
+			}
+			n.logRefusal(err)
+		}
+		if err := await.Either(ctx, joinRetry, changed, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// established reports whether any of the members belongs to a cluster that is not just
+// being formed.
+func established(members []gossip.Member) bool {
+	for _, m := range members {
+		if m.Role == roleControl && m.Bootstrapped && m.Founders == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// stayMember asks to be admitted again whenever Raft's configuration does not have this
+// node at its address, or this node has no leader although a cluster exists.
+//
+// hadState says that this node started with existing data.
+func (n *Node) stayMember(ctx context.Context, hadState bool) error {
+	logged := make(map[string]bool) // the IDs of foreign recoveries that are in the log already
+	for {
+		changed, elected := n.cfg.Gossip.Changed(), n.cfg.Raft.LeaderChanged()
+		n.announceRecovery()
+		members := n.cfg.Gossip.Snapshot()
+		n.endFounding(members)
+		if hadState {
+			if err := n.compareRecoveries(members, n.hasLeader(), logged); err != nil {
+				return err
+			}
+		}
+		if !n.departure.Draining() && !n.inConfiguration() && established(members) {
+			if _, err := n.askToJoin(ctx, false); err != nil {
+				n.logRefusal(err)
+			}
+			changed, elected = nil, nil // the request itself closes them, and must not repeat at once
+		}
+		if err := await.Either(ctx, checkInterval, changed, elected); err != nil {
+			return err
+		}
+	}
+}
+
+// announceRecovery publishes in gossip which recovery this node's state belongs to.
+func (n *Node) announceRecovery() {
+	sn := n.cfg.Peers.Snapshot()
+	n.cfg.Gossip.Update(func(m *gossip.Member) {
+		if sn.Incarnation() >= m.Incarnation {
+			m.Incarnation, m.Recovery = sn.Incarnation(), sn.Recovery()
+		}
+	})
+}
+
+// hasLeader reports whether this node belongs to a majority, as far as it knows.
+func (n *Node) hasLeader() bool {
+	id, _ := n.cfg.Raft.Leader()
+	return id != "" || n.cfg.Raft.LastContact() <= checkInterval
+}
+
+// compareRecoveries stops this node if the cluster was recovered without it. Gossip alone
+// is no proof of that, so a node that belongs to a majority continues, unless it has just
+// started with old data. If two nodes were recovered separately, the one that started
+// later stops. If both were running before, because of a network partition or a mistake,
+// only an operator can decide, and both log that.
+func (n *Node) compareRecoveries(members []gossip.Member, led bool, logged map[string]bool) error {
+	sn := n.cfg.Peers.Snapshot()
+	for _, m := range members {
+		switch {
+		case m.Role != roleControl || m.ID == n.cfg.Self.ID || m.Incarnation < sn.Incarnation():
+		case m.Incarnation > sn.Incarnation():
+			if !led || time.Since(n.started) < recentStart {
+				return ErrStale
+			}
+			if !logged[m.Recovery] {
+				logged[m.Recovery] = true
+				n.cfg.Log.Error("the cluster has split", "with", m.ID, "err", errClaim)
+			}
+		case m.Recovery == "" || m.Recovery == sn.Recovery() || logged[m.Recovery]:
+		case time.Since(n.started) < recentStart:
+			return ErrApart
+		default:
+			logged[m.Recovery] = true
+			n.cfg.Log.Error("the cluster has split", "with", m.ID, "err", ErrApart)
+		}
+	}
+	return nil
+}
+
+// inConfiguration reports whether Raft's configuration has this node at its address, as
+// far as this node knows: a removed node is not notified.
+func (n *Node) inConfiguration() bool {
+	if id, _ := n.cfg.Raft.Leader(); id == "" && n.cfg.Raft.LastContact() > checkInterval {
+		return false
+	}
+	for _, v := range n.cfg.Raft.Voters() {
+		if v.ID == n.cfg.Self.ID {
+			return v.Addr == n.cfg.Self.RaftAddr
+		}
+	}
+	return false
+}
+
+// logRefusal logs why this node was not admitted: as an error if the leader refused, and
+// for debugging if no leader was reached.
+func (n *Node) logRefusal(err error) {
+	var refusal *task.Error
+	last := n.refused.Load()
+	if last != nil && (*last).Error() == err.Error() {
+		return // already logged
+	}
+	if errors.As(err, &refusal) && refusal.Code != task.CodeNoLeader {
+		n.cfg.Log.Error("the cluster refuses to admit this node", "err", err)
+	} else {
+		n.cfg.Log.Debug("not admitted yet", "err", err)
+	}
+	n.refused.Store(&err)
+}
+
+// askToJoin asks the known control nodes until the leader has admitted this node. It
+// returns the incarnation of the leader's state.
+func (n *Node) askToJoin(ctx context.Context, empty bool) (past state.IncarnationID, err error) {
+	sn := n.cfg.Peers.Snapshot()
+	req := &ecsv1.JoinRequest{RaftAddr: n.cfg.Self.RaftAddr, Empty: empty, Cluster: sn.Cluster(), Incarnation: sn.Incarnation(), Recovery: sn.Recovery(),
+		Rules: version.Log, Version: n.cfg.Self.Version}
+	last := error(peer.ErrNoLeader)
+	asked := make(map[string]bool)
+	var addrs []string
+	if _, addr := n.cfg.Directory.Leader(); addr != "" && !empty {
+		addrs = append(addrs, addr)
+	}
+	for _, m := range n.cfg.Gossip.Snapshot() {
+		if m.Role == roleControl && m.Bootstrapped && m.ID != n.cfg.Self.ID {
+			addrs = append(addrs, m.RPCAddr)
+		}
+	}
+	for len(addrs) > 0 {
+		addr := addrs[0]
+		addrs = addrs[1:]
+		if addr == "" || asked[addr] || addr == n.cfg.Self.RPCAddr {
+			continue
+		}
+		asked[addr] = true
+		answer, err := n.requestJoin(ctx, addr, req)
+		if err != nil {
+			last = err
+			continue
+		}
+		refusal := wire.ToError(answer.GetRefusal())
+		if refusal == nil {
+			return state.IncarnationID{Cluster: answer.GetCluster(), Recovery: answer.GetRecovery()}, nil
+		}
+		last = refusal
+		if refusal.Code != task.CodeNoLeader {
+			return past, refusal
+		}
+		addrs = append([]string{answer.GetLeaderAddr()}, addrs...)
+	}
+	return past, last
+}
+
+func (n *Node) requestJoin(ctx context.Context, addr string, req *ecsv1.JoinRequest) (*ecsv1.JoinAnswer, error) {
+	client, err := n.cfg.Peers.Dial(addr)
+	if err != nil {
+		return nil, fmt.Errorf("dial %s: %w", addr, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, peer.CallTimeout)
+	defer cancel()
+	answer, err := client.Join(ctx, req)
+	if err != nil {
+		return nil, fmt.Errorf("ask %s to admit this node: %w", addr, err)
+	}
+	return answer, nil
+}

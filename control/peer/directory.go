@@ -1,0 +1,130 @@
+package peer
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"ecs/control/await"
+	"ecs/control/replica"
+	"ecs/control/state"
+	"ecs/internal/gossip"
+	"ecs/internal/pki"
+	"ecs/internal/task"
+)
+
+// Directory knows the control nodes and their addresses. It remembers every control node that
+// gossip has shown: gossip drops a node that is silent for some seconds, but Raft may still reach
+// that node. Its methods may be called concurrently.
+type Directory struct {
+	self   string
+	raft   *replica.Node
+	gossip *gossip.Members
+
+	mu   sync.Mutex
+	byID map[string]gossip.Member // replaced and never changed, so that callers may keep it
+}
+
+// NewDirectory returns the Directory of the control node with the ID self.
+func NewDirectory(self string, raft *replica.Node, members *gossip.Members) *Directory {
+	return &Directory{self: self, raft: raft, gossip: members}
+}
+
+// Run records the members of gossip until ctx ends.
+func (d *Directory) Run(ctx context.Context) error {
+	for {
+		changed := d.gossip.Changed()
+		d.forgetRemoved(d.Controls())
+		if err := await.Signal(ctx, changed); err != nil {
+			return err
+		}
+	}
+}
+
+// Controls returns all known control nodes by ID. The caller must not change the map.
+func (d *Directory) Controls() map[string]gossip.Member { return d.note(d.gossip.Snapshot()) }
+
+// Leader returns the leader's ID, which Raft knows, and its gRPC address, which gossip knows.
+func (d *Directory) Leader() (id, addr string) {
+	if id, _ = d.raft.Leader(); id == "" {
+		return "", ""
+	}
+	return id, d.Controls()[id].RPCAddr
+}
+
+// AliveWithin is how recently a control node must have answered the leader to count as alive.
+const AliveWithin = 3 * time.Second
+
+// Alive reports whether a control node has answered recently. Only the leader knows.
+func (d *Directory) Alive(id string) bool {
+	if id == d.self {
+		return true
+	}
+	contact, ok := d.raft.Contact(id)
+	return ok && contact.Heard < AliveWithin
+}
+
+// GossipAddrs returns the gossip addresses of all known control nodes and of the agents in sn.
+// With them the two sides of a network partition find each other again.
+func (d *Directory) GossipAddrs(sn *state.Snapshot) (addrs []string) {
+	for _, m := range d.note(nil) {
+		if m.GossipAddr != "" {
+			addrs = append(addrs, m.GossipAddr)
+		}
+	}
+	for n := range sn.Nodes() {
+		if n.GossipAddr != "" && n.Status != task.Left {
+			addrs = append(addrs, n.GossipAddr)
+		}
+	}
+	return addrs
+}
+
+// note adds the given members and returns all known ones.
+func (d *Directory) note(members []gossip.Member) map[string]gossip.Member {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	cloned := false
+	for _, m := range members {
+		if m.Role != string(pki.RoleControl) || d.byID[m.ID] == m {
+			continue
+		}
+		if !cloned {
+			next := make(map[string]gossip.Member, len(d.byID)+1)
+			maps.Copy(next, d.byID)
+			d.byID, cloned = next, true
+		}
+		d.byID[m.ID] = m
+	}
+	return d.byID
+}
+
+// Forget removes a node that has left for good.
+func (d *Directory) Forget(id string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	next := maps.Clone(d.byID)
+	delete(next, id)
+	d.byID = next
+}
+
+// forgetRemoved removes the nodes that are neither in gossip nor in Raft's configuration.
+func (d *Directory) forgetRemoved(known map[string]gossip.Member) {
+	voters := d.raft.Voters()
+	if len(voters) == 0 {
+		return
+	}
+	present := make(map[string]bool)
+	for _, v := range voters {
+		present[v.ID] = true
+	}
+	for _, m := range d.gossip.Snapshot() {
+		present[m.ID] = true
+	}
+	for id := range known {
+		if !present[id] {
+			d.Forget(id)
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"syscall"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"ecs/control/api"
+	"ecs/internal/task"
+	"ecs/internal/task/wire"
+	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/proto/ecs/v1/rpc"
+)
+
+// Input opens a stream for input to the task's live attempt, on the connection that also
+// transfers its output.
+func (r *Relay) Input(ctx context.Context, t *task.Task, writer string) (api.Input, error) {
+	conn, live, err := r.toLive(t)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	stream, err := rpc.NewAttachClient(conn).Attach(ctx)
+	if err == nil {
+		err = stream.Send(&ecsv1.AttachInput{Token: wire.FromAttemptID(live.AttemptID(t.ID)), Writer: writer})
+	}
+	if err != nil {
+		cancel()
+		return nil, fmt.Errorf("attach to task %s: %w", t.ID, err)
+	}
+	return &input{stream: stream, cancel: cancel}, nil
+}
+
+// toLive returns the connection to the agent of a task's live attempt.
+func (r *Relay) toLive(t *task.Task) (*grpc.ClientConn, *task.Attempt, error) {
+	live := t.Live()
+	if live == nil {
+		return nil, nil, fmt.Errorf("reach task %s: the task is not running", t.ID)
+	}
+	agent := r.peers.Snapshot().Node(live.Node)
+	if agent == nil || agent.OutputAddr == "" {
+		return nil, nil, fmt.Errorf("reach task %s: the address of its node is unknown", t.ID)
+	}
+	conn, err := r.agents.To(agent.OutputAddr)
+	if err != nil {
+		return nil, nil, fmt.Errorf("dial the node of task %s at %s: %w", t.ID, agent.OutputAddr, err)
+	}
+	return conn, live, nil
+}
+
+// input is a stream to an agent.
+type input struct {
+	stream grpc.BidiStreamingClient[ecsv1.AttachInput, ecsv1.AttachAck]
+	cancel context.CancelFunc
+}
+
+// Give sends a piece of standard input.
+func (i *input) Give(offset int64, data []byte, end bool) error {
+	return i.stream.Send(&ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Data{
+		Data: &ecsv1.InputData{Offset: offset, Data: data, End: end}}})
+}
+
+// Resize sends the terminal's size.
+func (i *input) Resize(rows, cols uint16) error {
+	return i.stream.Send(&ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Resize{
+		Resize: &ecsv1.WindowSize{Rows: uint32(rows), Cols: uint32(cols)}}})
+}
+
+// Signal sends a signal.
+func (i *input) Signal(s syscall.Signal) error {
+	return i.stream.Send(&ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Signal{Signal: int32(s)}})
+}
+
+// Taken waits for the agent's next acknowledgement.
+func (i *input) Taken() (int64, bool, error) {
+	ack, err := i.stream.Recv()
+	if status.Code(err) == codes.FailedPrecondition {
+		return 0, false, fmt.Errorf("%w: %s", api.ErrNoInput, status.Convert(err).Message())
+	}
+	return ack.GetTaken(), ack.GetEnded(), err
+}
+
+// Close ends the stream. Taken then returns an error.
+func (i *input) Close() { i.cancel() }
+
+// filesPiece is how much of a tar one message to an agent carries.
+const filesPiece = 64 << 10
+
+// SendFiles sends a tar to the attempt that waits for it; see api.Inputs. It does not read the
+// tar before the attempt is ready, and then no faster than the agent stores it.
+func (r *Relay) SendFiles(ctx context.Context, t *task.Task, tar io.Reader) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // an incomplete tar must not look complete
+	conn, live, err := r.toLive(t)
+	if err != nil {
+		return err
+	}
+	stream, err := rpc.NewAttachClient(conn).SendFiles(ctx)
+	if err == nil {
+		err = stream.Send(&ecsv1.FilesPiece{Token: wire.FromAttemptID(live.AttemptID(t.ID))})
+	}
+	if err != nil {
+		return fmt.Errorf("send the files of task %s: %w", t.ID, err)
+	}
+	ready, err := stream.Header()
+	for buf := make([]byte, filesPiece); err == nil && ready != nil; {
+		n, ended := tar.Read(buf)
+		if ended != nil && !errors.Is(ended, io.EOF) {
+			return ended
+		}
+		if n > 0 {
+			err = stream.Send(&ecsv1.FilesPiece{Data: buf[:n]})
+		}
+		if ended != nil {
+			break
+		}
+	}
+	// After an error, the answer has the reason.
+	_, err = stream.CloseAndRecv()
+	text := status.Convert(err).Message()
+	switch status.Code(err) {
+	case codes.OK:
+		return nil
+	case codes.FailedPrecondition, codes.Aborted:
+		return &task.Error{Code: task.CodeStale, Message: text}
+	case codes.InvalidArgument:
+		return &task.Error{Code: task.CodeBadRequest, Message: text}
+	case codes.ResourceExhausted:
+		return api.ErrNoRoom
+	case codes.NotFound:
+		return api.ErrNotReady
+	}
+	return fmt.Errorf("send the files of task %s: %w", t.ID, err)
+}

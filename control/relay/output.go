@@ -1,0 +1,228 @@
+// Package relay carries data between callers and other nodes, past the replicated log. It fetches
+// the output of tasks from agents, sends them input and files, and searches the logs of all nodes.
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"ecs/control/api"
+	"ecs/control/peer"
+	"ecs/internal/task"
+	"ecs/internal/task/wire"
+	protoapi "ecs/proto/api"
+	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/proto/ecs/v1/rpc"
+)
+
+// Relay connects callers with the agent that runs their task or holds its output. Its methods
+// may be called concurrently.
+type Relay struct {
+	peers  *peer.Client
+	agents *peer.Pool
+}
+
+// New returns a Relay. agents connects to the agents' output ports.
+func New(peers *peer.Client, agents *peer.Pool) *Relay { return &Relay{peers: peers, agents: agents} }
+
+// Output reads a stream of a task, or the tar archive of its output files. If the
+// replicated state contains the requested range, it is read from there, and otherwise
+// from the agent that has it. With follow it returns when the stream of the live attempt
+// ends.
+func (r *Relay) Output(ctx context.Context, t *task.Task, stream string, offset, limit int64, follow bool, send func(api.OutputChunk) error) error {
+	if t.Result != nil {
+		kept := streamOf(t.Result, stream)
+		if inHead(kept, offset, limit) {
+			return send(fromHead(kept, offset, limit))
+		}
+		return r.readFinished(ctx, t, &ecsv1.OutputRequest{Stream: stream, Offset: offset, Limit: limit}, send)
+	}
+	return r.readLive(ctx, t, &ecsv1.OutputRequest{Stream: stream, Offset: offset, Limit: limit, Follow: follow}, send)
+}
+
+// Attached is Output with follow for an attached caller. It also reads output beyond the part
+// that is kept, for as long as the agent still has it.
+func (r *Relay) Attached(ctx context.Context, t *task.Task, stream string, offset int64, send func(api.OutputChunk) error) error {
+	q := &ecsv1.OutputRequest{Stream: stream, Offset: offset, Follow: true, Attached: true}
+	if t.Result == nil {
+		return r.readLive(ctx, t, q, send)
+	}
+	st := streamOf(t.Result, stream)
+	if offset >= st.Bytes || !st.Truncated || t.Result.OutputAddr == "" {
+		return r.Output(ctx, t, stream, offset, 0, false, send)
+	}
+	if offset < st.Kept && inHead(st, offset, 0) { // the state has the kept part; the agent sends what follows
+		c := fromHead(st, offset, 0)
+		c.End = false
+		if err := send(c); err != nil {
+			return err
+		}
+		q.Offset = st.Kept
+	}
+	return r.readFinished(ctx, t, q, send)
+}
+
+// readLive reads from the agent of the live attempt.
+func (r *Relay) readLive(ctx context.Context, t *task.Task, q *ecsv1.OutputRequest, send func(api.OutputChunk) error) error {
+	live := t.Live()
+	if live == nil {
+		return nil // no attempt has started
+	}
+	agent := r.peers.Snapshot().Node(live.Node)
+	if agent == nil || agent.OutputAddr == "" {
+		return outputLost(t, "the address of its node is unknown")
+	}
+	return r.unreachable(t, r.fetch(ctx, t, agent.OutputAddr, live.AttemptID(t.ID), q, send))
+}
+
+// maxMoves is how often one read follows output that moves to another node.
+const maxMoves = 4
+
+// readFinished reads a finished task's output from the node that holds it. If that fails
+// and the output has moved to another node, it continues there.
+func (r *Relay) readFinished(ctx context.Context, t *task.Task, q *ecsv1.OutputRequest, send func(api.OutputChunk) error) error {
+	if now := r.peers.Snapshot().Task(t.ID); now != nil {
+		t = now
+	}
+	offset, limit, sendFailed := q.GetOffset(), q.GetLimit(), false
+	next := offset
+	forward := func(c api.OutputChunk) error {
+		if err := send(c); err != nil {
+			sendFailed = true
+			return err
+		}
+		next = c.Offset + int64(len(c.Data))
+		return nil
+	}
+	for moves := 0; ; moves++ {
+		if t.Result.OutputAddr == "" {
+			return outputLost(t, "the node that ran it is gone")
+		}
+		attempt := task.AttemptID{Task: t.ID, Attempt: t.Result.Attempt}
+		if n := len(t.Attempts); n > 0 {
+			attempt = t.Attempts[n-1].AttemptID(t.ID)
+		}
+		q.Offset = next
+		if limit > 0 {
+			q.Limit = limit - (next - offset)
+		}
+		err := r.fetch(ctx, t, r.holderAddr(t.Result), attempt, q, forward)
+		if err == nil || sendFailed || ctx.Err() != nil || moves == maxMoves || limit > 0 && next-offset >= limit {
+			return r.unreachable(t, err)
+		}
+		moved := r.movedSince(ctx, t)
+		if moved == nil {
+			return r.unreachable(t, err)
+		}
+		t = moved
+	}
+}
+
+// holderAddr returns the current address of the node that holds a finished task's output.
+// It may differ from the address in the result.
+func (r *Relay) holderAddr(result *task.Result) string {
+	if n := r.peers.Snapshot().Node(result.Holder()); n != nil && n.OutputAddr != "" {
+		return n.OutputAddr
+	}
+	return result.OutputAddr
+}
+
+// movedSince returns the current task if its output has moved, or nil. This node's state
+// may be outdated, so it is updated before the function returns nil.
+func (r *Relay) movedSince(ctx context.Context, t *task.Task) *task.Task {
+	for synced := false; ; synced = true {
+		if now := r.peers.Snapshot().Task(t.ID); now != nil && now.Result.OutputAddr != t.Result.OutputAddr {
+			return now
+		}
+		if synced || r.peers.Sync(ctx) != nil {
+			return nil // the caller reports its own error
+		}
+	}
+}
+
+func streamOf(result *task.Result, name string) *task.Stream {
+	switch {
+	case name == "stderr":
+		return &result.Stderr
+	case name == protoapi.OutputsTar:
+		return result.Outputs.Stream()
+	}
+	return &result.Stdout
+}
+
+// inHead reports whether the replicated state contains the whole range.
+func inHead(st *task.Stream, offset, limit int64) bool {
+	head := int64(len(st.Head))
+	return head == st.Kept || offset >= st.Kept || (limit > 0 && offset+limit <= head)
+}
+
+func fromHead(st *task.Stream, offset, limit int64) api.OutputChunk {
+	offset = min(offset, int64(len(st.Head)))
+	data := st.Head[offset:]
+	if limit > 0 && int64(len(data)) > limit {
+		data = data[:limit]
+	}
+	return api.OutputChunk{Offset: offset, Data: data, End: true, Truncated: st.Truncated, Bytes: st.Bytes}
+}
+
+func (r *Relay) fetch(ctx context.Context, t *task.Task, addr string, attempt task.AttemptID, q *ecsv1.OutputRequest, send func(api.OutputChunk) error) error {
+	conn, err := r.agents.To(addr)
+	if err != nil {
+		return fmt.Errorf("dial the output of task %s at %s: %w", t.ID, addr, err)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // ends the stream when send fails
+	q.Token = wire.FromAttemptID(attempt)
+	chunks, err := rpc.NewOutputClient(conn).Read(ctx, q)
+	if err != nil {
+		return &fetchError{err}
+	}
+	for {
+		c, err := chunks.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			return &fetchError{err}
+		}
+		if err := send(api.OutputChunk{Offset: c.GetOffset(), Data: c.GetData(), End: c.GetEnd(),
+			Truncated: c.GetTruncated(), Bytes: c.GetBytes()}); err != nil {
+			return err
+		}
+	}
+}
+
+// fetchError is an error of the node with the output, or of the connection to it.
+type fetchError struct{ error }
+
+func (e *fetchError) Unwrap() error { return e.error }
+
+// unreachable distinguishes output that is lost from output that can't be read at the
+// moment. It returns other errors unchanged.
+func (r *Relay) unreachable(t *task.Task, err error) error {
+	var failed *fetchError
+	if !errors.As(err, &failed) {
+		return err
+	}
+	if status.Code(failed.error) == codes.NotFound {
+		return outputLost(t, "its node no longer has it")
+	}
+	if t.Result != nil {
+		if n := r.peers.Snapshot().Node(t.Result.Holder()); n == nil || n.Status == task.Lost || n.Status == task.Left {
+			return outputLost(t, "its node is gone")
+		}
+	}
+	return fmt.Errorf("read output of task %s from its node: %w", t.ID, failed.error)
+}
+
+func outputLost(t *task.Task, why string) error {
+	return &task.Error{Code: task.CodeOutputLost, Message: fmt.Sprintf("output of task %s: %s", t.ID, why)}
+}

@@ -1,0 +1,90 @@
+package scheduler
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"ecs/control/api"
+	"ecs/control/dispatch"
+	"ecs/control/peer"
+	"ecs/control/state"
+	"ecs/internal/task"
+	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/proto/ecs/v1/rpc"
+)
+
+// maxImages limits the images in one answer. Those with prewarm requests are always
+// included.
+const maxImages = 1000
+
+// Wish commits a request to keep warm containers of an image.
+func (s *Scheduler) Wish(ctx context.Context, w state.Wish) error {
+	d, err := s.peers.Commit(ctx, w, "request warm containers of "+w.Spec.Image)
+	if err != nil {
+		return err
+	}
+	s.log.Info("warm containers requested", "image", w.Spec.Image, "count", w.Count, "owner", w.Owner)
+	return s.peers.Applied(ctx, d)
+}
+
+// Room returns how many of the requested warm containers fit on the nodes.
+func (s *Scheduler) Room() api.Room { return api.Room(dispatch.CapacityFor(s.peers.Snapshot())) }
+
+// Images returns on how many nodes each image is. Only the leader knows that, so other
+// nodes ask it.
+func (s *Scheduler) Images(ctx context.Context, id task.NodeID) (api.Images, error) {
+	var answer *ecsv1.ImagesAnswer
+	var err error
+	if s.peers.Leads() {
+		answer, err = s.ImagesAsLeader(id)
+	} else {
+		answer, err = peer.AskLeader(ctx, s.peers, rpc.PeersClient.Images, &ecsv1.ImagesRequest{Node: string(id)}, "ask the leader for images")
+	}
+	found := api.Images{More: answer.GetMore()}
+	for _, c := range answer.GetImages() {
+		found.Counts = append(found.Counts, api.ImageCount{Image: c.GetImage(), Nodes: int(c.GetNodes()), Parked: int(c.GetParked())})
+	}
+	return found, err
+}
+
+// ImagesAsLeader counts the images of one node, or of all nodes if node is empty. It fails with
+// peer.ErrNoLeader unless this node leads.
+func (s *Scheduler) ImagesAsLeader(node task.NodeID) (*ecsv1.ImagesAnswer, error) {
+	if !s.peers.Leads() {
+		return nil, peer.ErrNoLeader
+	}
+	hints, sn := s.sessions.Hints(), s.peers.Snapshot()
+	counts := map[string]*ecsv1.ImageCount{}
+	count := func(image string) *ecsv1.ImageCount {
+		if counts[image] == nil {
+			counts[image] = &ecsv1.ImageCount{Image: image}
+		}
+		return counts[image]
+	}
+	for id, images := range hints.Images {
+		if node != "" && id != node {
+			continue
+		}
+		for image := range images { // the order does not matter
+			count(image).Nodes++
+		}
+	}
+	for w := range sn.Wishes() {
+		c, shape := count(w.Spec.Image), w.Spec.Shape().Hash()
+		for id, warm := range hints.Warm {
+			if node == "" || id == node {
+				c.Parked += uint32(warm[shape])
+			}
+		}
+	}
+	found := &ecsv1.ImagesAnswer{}
+	for _, image := range slices.Sorted(maps.Keys(counts)) {
+		if _, requested := sn.Wish(image); !requested && len(found.Images) >= maxImages {
+			found.More = true
+			continue
+		}
+		found.Images = append(found.Images, counts[image])
+	}
+	return found, nil
+}

@@ -1,0 +1,213 @@
+package scheduler
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"ecs/control/state"
+	"ecs/internal/task"
+	"ecs/internal/wait"
+)
+
+const (
+	// maxReaped limits the tasks of one command.
+	maxReaped = 500
+	// minReapInterval is the minimum time between two checks while tasks change. A new
+	// deadline that is earlier than all others may be noticed this much late.
+	minReapInterval = 250 * time.Millisecond
+	// maxReapInterval is the maximum time between two checks.
+	maxReapInterval = 10 * time.Second
+
+	// finishedBytes, multiplied by the number of finished tasks that a cluster may keep, limits
+	// their total size. Tasks of the usual size reach the limit on their number first.
+	finishedBytes = (1 << 30) / DefaultMaxFinished
+)
+
+// DefaultMaxFinished is how many finished tasks a cluster keeps by default.
+const DefaultMaxFinished = 100_000
+
+// Reap acts on the deadlines of tasks until ctx ends: it ends tasks at their queue
+// or total limit, puts tasks back into the queue after their backoff, and removes
+// finished tasks that are too old, or beyond the number maxFinished.
+func (s *Scheduler) Reap(ctx context.Context, maxFinished int) error {
+	inherited := backingOff(s.peers.Snapshot(), time.Now())
+	for {
+		sn := s.peers.Snapshot()
+		changed := sn.Watch()
+		next, err := s.due(ctx, sn, time.Now())
+		if err != nil {
+			return err
+		}
+		left, rest, err := s.resumeWaited(ctx, sn, inherited)
+		if err != nil {
+			return err
+		}
+		next, inherited = min(next, left), rest
+		more, err := s.limitFinished(ctx, sn, maxFinished)
+		if err != nil {
+			return err
+		}
+		if more || next == 0 {
+			continue // tasks may finish faster than one command for each interval removes them
+		}
+		select {
+		case <-time.After(next):
+		case <-changed:
+			_ = wait.Sleep(ctx, minReapInterval) // ctx is checked below
+		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+	}
+}
+
+// due acts on every task whose deadline has passed, and returns the time until the next
+// deadline.
+func (s *Scheduler) due(ctx context.Context, sn *state.Snapshot, now time.Time) (time.Duration, error) {
+	next := maxReapInterval
+	var expired, held, late, old, again []task.ID
+	for at, t := range sn.Deadlines() {
+		if left := at.Sub(now); left > 0 {
+			next = min(next, left)
+			break
+		}
+		if len(expired)+len(held)+len(late)+len(old)+len(again) == maxReaped {
+			next = 0 // continue at once in the next round
+			break
+		}
+		total := t.Spec.Timeouts.Total
+		switch {
+		case t.State == task.Finished:
+			old = append(old, t.ID)
+		case total > 0 && !now.Before(t.SubmittedAt.Add(total)):
+			late = append(late, t.ID)
+		case t.BackingOff:
+			if queueHasSpace(sn, len(again)) {
+				again = append(again, t.ID)
+			}
+		case t.State == task.Pending && s.heldBack(sn, t):
+			held = append(held, t.ID)
+		case t.State == task.Pending:
+			expired = append(expired, t.ID)
+		}
+	}
+	if len(held) > 0 {
+		if _, err := s.peers.Propose(ctx, state.Expire{Tasks: held, Held: true}, "expire tasks that are held back after a recovery"); err != nil {
+			return 0, err
+		}
+	}
+	if len(expired) > 0 {
+		if _, err := s.peers.Propose(ctx, state.Expire{Tasks: expired}, "expire waiting tasks"); err != nil {
+			return 0, err
+		}
+	}
+	if len(again) > 0 {
+		if _, err := s.peers.Propose(ctx, state.Resume{Tasks: again}, "retry tasks after their backoff"); err != nil {
+			return 0, err
+		}
+	}
+	if len(old) > 0 {
+		if _, err := s.peers.Propose(ctx, state.Forget{Tasks: old}, "remove finished tasks"); err != nil {
+			return 0, err
+		}
+	}
+	for _, id := range late {
+		if _, err := s.peers.Propose(ctx, state.Stop{Task: id, Outcome: task.DeadlineExceeded}, "end a task at its deadline"); err != nil {
+			return 0, err
+		}
+	}
+	return next, nil
+}
+
+// heldBack reports whether a pending task is held back after a recovery.
+func (s *Scheduler) heldBack(sn *state.Snapshot, t *task.Task) bool {
+	if p := s.placing.Load(); p != nil {
+		return p.heldBack(sn, t)
+	}
+	return sn.Uncertain(t) // the scheduler has not started yet
+}
+
+// backoff is the backoff of a task that began under an earlier leader.
+type backoff struct {
+	state.Waited
+	over time.Time // by the monotonic clock
+}
+
+// backingOff returns the backoffs that are in progress when this node begins to lead,
+// sorted by their end. A task's RetryAt was set by the clock of an earlier leader, which
+// may be far ahead, but the length of the backoff is right. So each task waits at most
+// that long from now on. Later backoffs use this leader's own clock.
+func backingOff(sn *state.Snapshot, now time.Time) (pauses []backoff) {
+	if sn.Counts().BackingOff == 0 {
+		return nil
+	}
+	for t := range sn.Unfinished() {
+		if t.BackingOff {
+			n := len(t.Attempts)
+			last := &t.Attempts[n-1]
+			pauses = append(pauses, backoff{state.Waited{Task: t.ID, Attempt: n}, now.Add(max(0, last.RetryAt.Sub(last.EndedAt)))})
+		}
+	}
+	slices.SortFunc(pauses, func(a, b backoff) int { return a.over.Compare(b.over) })
+	return pauses
+}
+
+// resumeWaited retries the tasks whose backoff has ended. It returns the time until the
+// next one ends, and the remaining backoffs. Most tasks are resumed earlier, at their
+// RetryAt.
+func (s *Scheduler) resumeWaited(ctx context.Context, sn *state.Snapshot, pauses []backoff) (time.Duration, []backoff, error) {
+	over, rest := elapsed(sn, pauses, time.Now())
+	if len(over) > 0 {
+		if _, err := s.peers.Propose(ctx, state.Resume{Waited: over}, "retry tasks after their backoff"); err != nil {
+			return 0, nil, err
+		}
+	}
+	if len(rest) == 0 {
+		return maxReapInterval, nil, nil
+	}
+	return max(minReapInterval, time.Until(rest[0].over)), rest, nil
+}
+
+// elapsed returns the tasks whose backoff has ended, as many as fit into the queue and
+// into one command, and the remaining backoffs.
+func elapsed(sn *state.Snapshot, pauses []backoff, now time.Time) (over []state.Waited, rest []backoff) {
+	for i, p := range pauses {
+		if p.over.After(now) || len(over) == maxReaped || !queueHasSpace(sn, len(over)) {
+			return over, pauses[i:]
+		}
+		t := sn.Task(p.Task)
+		if t != nil && t.BackingOff && len(t.Attempts) == p.Attempt {
+			over = append(over, p.Waited)
+		}
+	}
+	return over, nil
+}
+
+// queueHasSpace reports whether the queue can take another task after more others were
+// added. While it is full, tasks continue to back off.
+func queueHasSpace(sn *state.Snapshot, more int) bool {
+	counts := sn.Counts()
+	return counts.Pending+more < state.DefaultMaxPending && counts.PendingBytes < state.DefaultMaxPendingBytes
+}
+
+// limitFinished removes the oldest finished tasks if there are too many. It reports
+// whether one command was not enough.
+func (s *Scheduler) limitFinished(ctx context.Context, sn *state.Snapshot, most int) (more bool, err error) {
+	counts := sn.Counts()
+	var old []task.ID
+	for t := range sn.Ended() {
+		if counts.Finished <= most && counts.FinishedBytes <= int64(most)*finishedBytes || len(old) == maxReaped {
+			break
+		}
+		old = append(old, t.ID)
+		counts.Finished--
+		counts.FinishedBytes -= state.Size(t)
+	}
+	if len(old) == 0 {
+		return false, nil
+	}
+	_, err = s.peers.Propose(ctx, state.Forget{Tasks: old}, "remove the oldest finished tasks")
+	return len(old) == maxReaped, err
+}

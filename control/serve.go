@@ -1,0 +1,168 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"google.golang.org/grpc"
+
+	"ecs/control/api"
+	"ecs/control/dashboard"
+	"ecs/control/peer"
+	"ecs/control/relay"
+	"ecs/internal/task"
+	"ecs/internal/telemetry"
+	"ecs/proto/ecs/v1/rpc"
+)
+
+func (s *Server) serveRPC(ctx context.Context) error {
+	server := grpc.NewServer(append(rpc.ServerOptions(), grpc.Creds(s.cfg.ServerCreds),
+		grpc.ChainUnaryInterceptor(telemetry.UnaryServerCID()),
+		grpc.ChainStreamInterceptor(telemetry.StreamServerCID()))...)
+	rpc.RegisterSessionsServer(server, s.sessions)
+	peers := peer.NewService(s.peers, s.cfg.Peer, peer.Handlers{Explain: s.scheduler.ExplainAsLeader, Images: s.scheduler.ImagesAsLeader,
+		Join: s.roster.Admit, Leave: s.roster.Leave, Go: s.departure.Go, Upgrade: s.upgrader.FinalizeSoon})
+	rpc.RegisterPeersServer(server, peers)
+	rpc.RegisterLogsServer(server, telemetry.NewLogServer(s.cfg.Recent, peers.Authorize))
+	rpc.RegisterCertificatesServer(server, s.authority)
+	rpc.RegisterGossipKeysServer(server, s.rotator)
+	return serve(ctx, func() error { return server.Serve(s.cfg.RPC) }, server.Stop)
+}
+
+func (s *Server) servePublic(ctx context.Context) error {
+	handler, err := s.handlerFor(s.cfg.Auth)
+	if err != nil {
+		return err
+	}
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watching.Go(func() { _ = handler.EndLapsed(ctx) }) // returns only when ctx ends
+	err = s.serveHTTP(ctx, handler.Paced(s.cfg.HTTP), s.cfg.TLS, handler, func(h *http.Server) { s.endPublic(h, handler) })
+	handler.Close() // needed if the server failed by itself
+	return err
+}
+
+// handlerFor returns a handler of the HTTP API and the dashboard.
+func (s *Server) handlerFor(callers api.Authenticator) (*api.Handler, error) {
+	pages, err := dashboard.New(api.PagesPath, s.cfg.Log)
+	if err != nil {
+		return nil, err
+	}
+	streams := relay.New(s.peers, s.agents)
+	cfg := api.Config{
+		Tasks: s.intake, Queue: s.intake, Reader: s.peers, Explainer: s.scheduler, Images: s.scheduler, Outputs: streams, Inputs: streams,
+		Logs:    relay.NewLogs(s.cfg.ID, s.cfg.Recent, s.store.Snapshot, s.directory, s.controls, s.agents),
+		Cluster: s, Keys: s.keys, Authority: s.authority, Sealer: s.cfg.Seal, Auth: callers,
+		Metrics: s.cfg.MetricsHandler, Log: s.cfg.Log, Version: s.cfg.Version, Stats: s.cfg.Metrics, Audit: s.cfg.Audit, AuditArgv: s.cfg.AuditArgv,
+		Limits: s.cfg.Limits, Proxies: s.cfg.Proxies, Registries: s.cfg.Registries,
+		Pages:    func(w http.ResponseWriter, r *http.Request, v *api.Visit) { pages.Serve(w, r, v) },
+		BackedUp: s.health.BackedUp,
+		NewID:    func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) },
+	}
+	if s.cfg.Traces != nil { // a nil pointer in an interface is not nil
+		cfg.Traces = s.cfg.Traces
+	}
+	return api.New(cfg), nil
+}
+
+func (s *Server) serveHealth(ctx context.Context) error {
+	return s.serveHTTP(ctx, s.cfg.Health, nil, api.NewHealth(s), func(h *http.Server) { shutdown(h, s.grace()) })
+}
+
+// serveRedirect redirects clients without TLS to the HTTPS port.
+func (s *Server) serveRedirect(ctx context.Context) error {
+	if s.cfg.Redirect == nil || s.cfg.TLS == nil {
+		return nil
+	}
+	_, port, err := net.SplitHostPort(s.cfg.HTTPAdvertise)
+	if err != nil {
+		return fmt.Errorf("redirect to %s: %w", s.cfg.HTTPAdvertise, err)
+	}
+	return s.serveHTTP(ctx, s.cfg.Redirect, nil, api.NewRedirect(port), func(h *http.Server) { shutdown(h, s.grace()) })
+}
+
+// serveHTTP serves until ctx ends, with TLS if secure is set. Then it calls end to shut
+// the server down.
+func (s *Server) serveHTTP(ctx context.Context, l net.Listener, secure *tls.Config, handler http.Handler, end func(*http.Server)) error {
+	h := api.NewServer(handler)
+	if len(s.cfg.Proxies) > 0 {
+		h.IdleTimeout = api.ProxiedIdleTimeout
+	}
+	run := func() error { return h.Serve(l) }
+	if secure != nil {
+		h.TLSConfig = secure
+		run = func() error { return h.ServeTLS(l, "", "") } // adds HTTP/2
+	}
+	return serve(ctx, run, func() { end(h) })
+}
+
+const (
+	// shutdownGrace is the default of Config.ShutdownGrace.
+	shutdownGrace = 5 * time.Second
+	// holdV1 is how long requests of API v1 may continue after that. They can only be
+	// answered when their task ends. Together with a DrainFor of 20 s, this fits into the
+	// systemd unit's TimeoutStopSec of 90 s.
+	holdV1 = 45 * time.Second
+	// lastAnswers is how long the server then has to send its last answers.
+	lastAnswers = time.Second
+)
+
+func (s *Server) grace() time.Duration { return cmp.Or(s.cfg.ShutdownGrace, shutdownGrace) }
+
+// endPublic shuts the API server down. Clients that wait for a task or are attached to
+// one are answered at once, and can continue on another node. Requests of API v1 may
+// continue for holdV1.
+func (s *Server) endPublic(h *http.Server, handler *api.Handler) {
+	var leaving sync.WaitGroup
+	leaving.Go(handler.Detach) // http.Server does not know about attached clients
+	defer leaving.Wait()
+	if finish(h, s.grace()) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), holdV1)
+	defer cancel()
+	if handler.AwaitHeld(ctx) && finish(h, lastAnswers) {
+		return
+	}
+	_ = h.Close() // cancel the remaining requests
+}
+
+// finish waits until an HTTP server has answered its requests, and reports whether it did
+// within grace.
+func finish(h *http.Server, grace time.Duration) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), grace)
+	defer cancel()
+	return h.Shutdown(ctx) == nil
+}
+
+// shutdown is finish, but then cancels the remaining requests.
+func shutdown(h *http.Server, grace time.Duration) {
+	if !finish(h, grace) {
+		_ = h.Close()
+	}
+}
+
+// serve runs a blocking server until it fails or ctx ends, and waits until it has
+// returned.
+func serve(ctx context.Context, run func() error, stop func()) error {
+	failed := make(chan error, 1)
+	go func() { failed <- run() }()
+	select {
+	case err := <-failed:
+		return fmt.Errorf("serve: %w", err)
+	case <-ctx.Done():
+		stop()
+		<-failed
+		return ctx.Err()
+	}
+}
