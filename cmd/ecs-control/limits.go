@@ -7,20 +7,19 @@ import (
 
 	"ecs/control/api"
 	"ecs/internal/access"
+	"ecs/internal/daemon"
 )
 
-// limitFlags are the settings that limit callers.
-func (o *options) limitFlags() []struct {
+// limitFlag is a setting that limits callers.
+type limitFlag struct {
 	name  string
 	value *int
 	usage string
-} {
+}
+
+func (o *options) limitFlags() []limitFlag {
 	l := &o.limits
-	return []struct {
-		name  string
-		value *int
-		usage string
-	}{
+	return []limitFlag{
 		{"key-rate", &l.KeyRate, "`N` requests per second with one API key at this node; 0: no limit. Keys created with ecsctl may have their own limits"},
 		{"key-concurrency", &l.KeyConcurrency, "`N` concurrent requests with one key at this node, including long polls; 0: no limit"},
 		{"key-quota", &l.KeyQuota, "`N` tasks of one key that may wait for a node; 0: no limit"},
@@ -44,6 +43,38 @@ func (o *options) checkLimits() error {
 		if *f.value < 0 || *f.value > access.MaxLimit {
 			faults = append(faults, fmt.Errorf("--%s %d: want 0 to %d", f.name, *f.value, access.MaxLimit))
 		}
+	}
+	return errors.Join(faults...)
+}
+
+// registryOptions are the settings for the registries of images.
+type registryOptions struct {
+	given      daemon.List
+	standard   string
+	registries api.Registries // set by checkRegistries
+}
+
+func (o *registryOptions) define(fs *flag.FlagSet) {
+	fs.Var(&o.given, "registries", "`REGISTRIES` from which tasks of all keys may run images, as HOST[:PORT][/PATH], such as 127.0.0.1:5000,registry.example.com/team; docker.io: Docker Hub; default: all")
+	fs.StringVar(&o.standard, "default-registry", "", "`REGISTRY` that --registries and those of a key mean by an image without one in its name: the agents' --default-registry (default docker.io)")
+}
+
+// checkRegistries parses the settings.
+func (o *registryOptions) checkRegistries() error {
+	var faults []error
+	parse := func(name, text string) string {
+		entry, err := api.ParseRegistry(text)
+		if err != nil {
+			faults = append(faults, fmt.Errorf("--%s %s: %w", name, text, err))
+		}
+		return entry
+	}
+	o.registries = api.Registries{}
+	for _, text := range o.given {
+		o.registries.Allowed = append(o.registries.Allowed, parse("registries", text))
+	}
+	if o.standard != "" {
+		o.registries.Default = parse("default-registry", o.standard)
 	}
 	return errors.Join(faults...)
 }

@@ -115,7 +115,7 @@ func startLiveWith(t *testing.T, own bool, more ...string) *live {
 	})
 	var first []byte
 	within(t, 30*time.Second, "the first admin key", func() bool {
-		first, err = os.ReadFile(file("data/" + firstKeyFile))
+		first, err = os.ReadFile(file("data/" + clusterfiles.FirstKey))
 		return err == nil && bytes.HasSuffix(first, []byte("\n")) && strings.Contains(n.log.String(), "first admin key made")
 	})
 	n.id, n.secret, _ = strings.Cut(strings.TrimSpace(string(first)), ":")

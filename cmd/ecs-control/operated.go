@@ -15,7 +15,7 @@ import (
 	"ecs/internal/pki"
 )
 
-// about says what is known of this node without a certificate.
+// about describes this node as far as that is possible before it has a certificate.
 func (o *options) about() (admin.About, error) {
 	files, err := o.Trust.Files(o.sealKey, o.caKey)
 	if err != nil {
@@ -35,7 +35,7 @@ func (o *options) about() (admin.About, error) {
 	return admin.About{Role: string(pki.RoleControl), Name: o.Name, API: scheme + "://" + addr, OwnCertificate: o.signsOwn(), Has: files}, nil
 }
 
-// await holds the node back until it has a certificate.
+// await waits until the node has a certificate.
 func (o *options) await(ctx context.Context, log *slog.Logger, reload func() error) error {
 	if o.node != nil {
 		return nil
@@ -51,7 +51,7 @@ func (o *options) await(ctx context.Context, log *slog.Logger, reload func() err
 	return nil
 }
 
-// operated is the control node behind its admin socket.
+// operated is the control node as its admin socket sees it. It implements admin.Control.
 type operated struct {
 	*control.Server
 	*membership.Node

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"strings"
 	"time"
 
 	"ecs/control/api"
@@ -25,10 +26,10 @@ import (
 )
 
 // leastSnapshotEntries is the minimum of --snapshot-entries. With fewer entries the log
-// could be truncated before a follower has received a snapshot, each time again.
+// could be truncated again and again before a follower has received a snapshot.
 const leastSnapshotEntries = 50
 
-// defaultHtpasswd may be missing.
+// defaultHtpasswd is the default of --htpasswd. It is no error if this file is missing.
 const defaultHtpasswd = "/etc/ecs/htpasswd"
 
 // options are the settings of a control node, and the data that check has read.
@@ -51,7 +52,7 @@ type options struct {
 	instanceOptions
 	registryOptions
 	firstAdmin string      // KEY:HASH
-	givenKey   *access.Key // of firstAdmin
+	givenKey   *access.Key // parsed from firstAdmin
 	caKey      string
 	authority  *ca.Signer // nil: this node does not sign certificates
 
@@ -65,7 +66,7 @@ type options struct {
 }
 
 func (o *options) define(fs *flag.FlagSet) {
-	*o = options{flags: fs} // they may be read again
+	*o = options{flags: fs} // settings may be read a second time, after the node has joined
 	o.Place.Define(fs, "/var/lib/ecs/control")
 	o.Trust.Define(fs)
 	o.metrics.Define(fs)
@@ -186,4 +187,20 @@ func (o *options) openAuthority() (*ca.Signer, error) {
 		return nil, fmt.Errorf("read the seal key: %w", err)
 	}
 	return &ca.Signer{CA: loaded, SealKey: sealKey, Settings: o.common(), Instances: o.instances()}, nil
+}
+
+// checkFirstAdmin reads --first-admin-key.
+func (o *options) checkFirstAdmin() error {
+	if o.firstAdmin == "" {
+		return nil
+	}
+	key, hash, _ := strings.Cut(o.firstAdmin, ":")
+	if key == "" || strings.ContainsFunc(key, func(c rune) bool { return c <= ' ' || c > '~' }) {
+		return errors.New("--first-admin-key: want KEY:HASH")
+	}
+	if err := auth.CheckStoredHash(hash); err != nil {
+		return fmt.Errorf("--first-admin-key: %w", err)
+	}
+	o.givenKey = &access.Key{ID: key, Hash: hash}
+	return nil
 }

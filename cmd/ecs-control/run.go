@@ -7,13 +7,16 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/credentials"
 
 	"ecs/control"
+	"ecs/control/auth"
 	"ecs/control/membership"
 	"ecs/control/replica"
 	"ecs/control/tracing"
@@ -23,6 +26,7 @@ import (
 	"ecs/internal/gossip"
 	"ecs/internal/node"
 	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
 	"ecs/internal/telemetry"
 	"ecs/internal/version"
 )
@@ -57,8 +61,8 @@ func (l *listeners) close() {
 	}
 }
 
-// lastWord is how long a node that must end at once waits for its log.
-const lastWord = time.Second
+// fatalLogTimeout is how long a node that must end at once waits for its log.
+const fatalLogTimeout = time.Second
 
 func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Ring) (err error) {
 	id := o.node.Identity()
@@ -116,23 +120,24 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	}
 	measured.Observe(server.Measure)
 	measured.Observe(telemetry.Node(version.String(), o.DataDir))
-	defer o.renewing(ctx, log, server, data.RenewedCert())()
-	relaxed := make(chan struct{})
-	collecting, stop := context.WithCancel(ctx)
-	go func() { defer close(relaxed); daemon.RelaxCollector(collecting, heapFloor) }()
-	defer func() { stop(); <-relaxed }()
+	// These goroutines return only when their context ends, so their errors say nothing.
+	var upkeep sync.WaitGroup
+	defer upkeep.Wait()
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	renewal := node.Renewal{Node: o.node, Name: o.Name, File: data.RenewedCert(), Controls: server.ControlAddrs,
+		Dial: node.Dialer(o.node, pki.RoleControl), Log: log, Renewed: server.CertificateEnds}
+	upkeep.Go(func() { _ = renewal.Run(running) })
+	upkeep.Go(func() { daemon.RelaxCollector(running, heapFloor) })
 	if o.public != nil {
 		for _, w := range o.warnings {
 			log.Warn(w)
 		}
-		watching, unwatch := context.WithCancel(ctx)
-		watched := make(chan struct{})
-		go func() { defer close(watched); _ = o.public.Run(watching, log) }() // it returns only when its context ends
-		defer func() { unwatch(); <-watched }()
+		upkeep.Go(func() { _ = o.public.Run(running, log) })
 	}
 	log.Info(o.notes()[0])
 	log.Info("serving", "name", o.Name, "cluster", id.Cluster, "zone", o.Zone, "http", ports.http.Addr().String(), "rpc", cfg.RPCAdvertise)
-	admitted, err := admin.Listen(o.DataDir)
+	socket, err := admin.Listen(o.DataDir)
 	if err != nil {
 		return err
 	}
@@ -142,7 +147,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	rings := &node.RingWatch{Keys: keys, Controls: lookup.Controls(server.ControlAddrs), Dial: node.Dialer(o.node, pki.RoleControl), Log: log,
 		Known: append(data.Controls(log), node.GuessControls(slices.Concat(o.Addresses(), peers))...)}
 	beside.Go(func() error {
-		return admin.Serve(life, admitted, operated{server, server.Membership(), o, about, rings, lookup})
+		return admin.Serve(life, socket, operated{server, server.Membership(), o, about, rings, lookup})
 	})
 	beside.Go(func() error { data.KeepPeers(life, server.Members(), log); return nil })
 	beside.Go(func() error {
@@ -193,13 +198,13 @@ func (o *options) config(ctx context.Context, log *slog.Logger, measured *teleme
 			}()
 			select {
 			case <-said:
-			case <-time.After(lastWord): // the log may be on the same disk
+			case <-time.After(fatalLogTimeout): // the log may be on the same disk
 			}
 			os.Exit(daemon.ExitFailed)
 		},
 	}
 	if cfg.GivenKey = o.givenKey; o.givenKey == nil && (o.keys == nil || o.role.Value != string(access.Admin)) {
-		cfg.FirstKey = firstKeyIn(o.DataDir, log) // without a file no operator could get the first key
+		cfg.FirstKey = &auth.FirstKeyFile{Path: filepath.Join(o.DataDir, clusterfiles.FirstKey), Log: log} // without a file no operator could get the first key
 	}
 	if o.public != nil {
 		cfg.TLS, cfg.Redirect, cfg.PublicNotAfter = o.public.TLS(), ports.redirect, o.public.NotAfter
@@ -228,17 +233,4 @@ func closeTraces(ctx context.Context, traces *tracing.Tracer, log *slog.Logger) 
 	if err := traces.Close(ctx); err != nil {
 		log.Warn("traces are lost", "err", err)
 	}
-}
-
-// renewing renews the node's certificate and stores it in file until end is called.
-func (o *options) renewing(ctx context.Context, log *slog.Logger, server *control.Server, file string) (end func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	ended := make(chan struct{})
-	r := node.Renewal{Node: o.node, Name: o.Name, File: file, Controls: server.ControlAddrs, Dial: node.Dialer(o.node, pki.RoleControl), Log: log,
-		Renewed: server.CertificateEnds}
-	go func() {
-		defer close(ended)
-		_ = r.Run(ctx) // it returns only when its context ends
-	}()
-	return func() { cancel(); <-ended }
 }

@@ -30,9 +30,8 @@ type place struct {
 // New returns an empty set for limit connections, at least 1.
 func New(limit int) *Set { return NewWithGrace(limit, limit, 0) }
 
-// NewWithGrace returns an empty set for limit connections, at least 1. While clients that are
-// about to authenticate arrive together, it holds up to most: only connections that have been
-// in the set for longer than grace make room for others before that.
+// NewWithGrace returns an empty set for limit connections, at least 1. The set may grow to most
+// when many clients connect together: until then, it evicts only connections older than grace.
 func NewWithGrace(limit, most int, grace time.Duration) *Set {
 	limit = max(limit, 1)
 	return &Set{limit: limit, most: max(limit, most), grace: grace, conns: make(map[net.Conn]place), froms: make(map[string]*list.List)}

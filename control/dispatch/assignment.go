@@ -1,6 +1,10 @@
 package dispatch
 
 import (
+	"context"
+	"maps"
+	"time"
+
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
@@ -9,14 +13,14 @@ import (
 
 // assignment returns the message that assigns an attempt to the session's agent. If there can be
 // none, it returns the result with which the attempt ends instead.
-func (s *session) assignment(t *task.Task, tok task.AttemptID) (*ecsv1.ControlMessage, *task.Result) {
+func (s *session) assignment(t *task.Task, attempt task.AttemptID) (*ecsv1.ControlMessage, *task.Result) {
 	spec := t.Spec
-	a := &ecsv1.Assignment{Token: wire.FromAttemptID(tok), Cid: t.CID, Owner: t.Owner, Trace: t.Trace}
+	a := &ecsv1.Assignment{Token: wire.FromAttemptID(attempt), Cid: t.CID, Owner: t.Owner, Trace: t.Trace}
 	if len(spec.Secrets) > 0 {
 		secrets, err := s.cfg.OpenSecrets(t.ID, spec.Secrets)
 		if err != nil {
 			s.cfg.Logger.Error("can't decrypt a task's secrets: check that all control nodes have the same seal key",
-				"task", t.ID, "attempt", tok.Attempt, "cid", t.CID, "owner", t.Owner, "err", err)
+				"task", t.ID, "attempt", attempt.Attempt, "cid", t.CID, "owner", t.Owner, "err", err)
 			return nil, &task.Result{Outcome: task.StartFailed, Reason: "its secrets, input or files could not be decrypted: the control nodes need the seal key with which it was submitted"}
 		}
 		spec.ShowInput(&secrets)
@@ -33,22 +37,46 @@ func (s *session) assignment(t *task.Task, tok task.AttemptID) (*ecsv1.ControlMe
 	return &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Assignment{Assignment: a}}, nil
 }
 
-// lacking returns what a task needs and an agent of these rules would ignore, or "". Another one may
-// run it.
-func lacking(s *task.Spec, logVersion uint32) string {
-	switch {
-	case logVersion < state.LogVersionFilesTar && s.Pull != "":
-		return "follow a task's pull policy (pull)"
-	case logVersion < state.LogVersionFilesTar && s.FilesTarSize > 0:
-		return "unpack a tar of files that has links, empty directories, or more than a few small files (files_tar)"
-	case logVersion < state.LogVersionLabels && s.Isolation != "":
-		return "run a task in gVisor (isolation)"
-	case logVersion >= 5:
-		return ""
-	case s.AwaitFiles:
-		return "receive files for a task (await_files)"
-	case s.Resources.Disk > 0:
-		return "limit what a task writes (resources.disk)"
+// sync sends every assignment and stop that the agent does not know yet. stopped has the
+// stops that were sent, with their grace, which can be shortened. It returns the attempts
+// that it can't send, with the results that they must end with.
+func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Duration) (failed map[task.AttemptID]task.Result, err error) {
+	failed, present := make(map[task.AttemptID]task.Result), make(map[task.AttemptID]bool)
+	for t := range sn.On(s.node) {
+		attempt := t.Live().AttemptID(t.ID)
+		present[attempt] = true
+		if !s.sent[attempt] {
+			if attempt.Epoch != s.epoch {
+				continue // it belongs to an older registration, and its loss is being committed
+			}
+			assignment, failure := s.assignment(t, attempt)
+			if failure != nil {
+				s.sent[attempt], failed[attempt] = true, *failure
+				continue
+			}
+			// Log before Send, so that the agent's lines about the attempt have later times.
+			s.cfg.Logger.Info("attempt assigned", "task", t.ID, "attempt", attempt.Attempt, "cid", t.CID, "owner", t.Owner, "agent", s.node)
+			if err := s.stream.Send(s.message(assignment)); err != nil {
+				return nil, err
+			}
+			s.sent[attempt] = true
+			s.assignmentSent(attempt, &t.Spec)
+		}
+		if grace, sent := stopped[attempt]; t.StopAs != "" && (!sent || grace != t.StopGrace) {
+			stopped[attempt] = t.StopGrace
+			if err := s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Stop{Stop: &ecsv1.StopAttempt{
+				Token: wire.FromAttemptID(attempt), Outcome: string(t.StopAs), Reason: t.StopReason, Grace: int64(t.StopGrace)}}})); err != nil {
+				return nil, err
+			}
+		}
 	}
-	return ""
+	maps.DeleteFunc(s.sent, func(attempt task.AttemptID, _ bool) bool { return !present[attempt] })
+	maps.DeleteFunc(stopped, func(attempt task.AttemptID, _ time.Duration) bool { return !present[attempt] })
+	return failed, nil
+}
+
+// fail ends an attempt that was never sent to the agent.
+func (s *session) fail(ctx context.Context, attempt task.AttemptID, result task.Result) error {
+	_, err := s.cfg.Log.Propose(ctx, state.Finish{AttemptID: attempt, Node: s.node, Result: result})
+	return err
 }

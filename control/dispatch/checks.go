@@ -5,6 +5,9 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"ecs/control/await"
+	"ecs/internal/wait"
 )
 
 // checkEvery is the minimum time between the beginnings of two leadership checks.
@@ -55,10 +58,7 @@ func (c *checks) leading(ctx context.Context) (began time.Time, err error) {
 	c.mu.Lock()
 	c.mu.waiting = append(c.mu.waiting, answer)
 	c.mu.Unlock()
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	wakeUp(c.wake)
 	select {
 	case found := <-answer:
 		return found.began, found.err
@@ -69,12 +69,7 @@ func (c *checks) leading(ctx context.Context) (began time.Time, err error) {
 
 // run does the checks until ctx ends.
 func (c *checks) run(ctx context.Context) {
-	for {
-		select {
-		case <-c.wake:
-		case <-ctx.Done():
-			return
-		}
+	for await.Signal(ctx, c.wake) == nil {
 		c.mu.Lock()
 		asked := c.mu.waiting
 		c.mu.waiting = nil
@@ -85,19 +80,18 @@ func (c *checks) run(ctx context.Context) {
 			c.slow(took)
 		}
 		found.answer(ctx, asked)
-		if pause(ctx, checkEvery-time.Since(found.began)); ctx.Err() != nil {
+		if wait.Sleep(ctx, checkEvery-time.Since(found.began)) != nil {
 			return
 		}
 	}
 }
 
-// answer sends the result to the waiting callers. When ctx ends, the remaining ones
-// notice that themselves.
+// answer sends the result to the waiting callers. When ctx ends, it stops pausing.
 func (found check) answer(ctx context.Context, asked []chan check) {
 	groups := slices.Collect(slices.Chunk(asked, answersAtOnce))
 	for i, group := range groups {
 		if i > 0 && found.err == nil {
-			pause(ctx, answerWithin/time.Duration(len(groups)))
+			_ = wait.Sleep(ctx, answerWithin/time.Duration(len(groups)))
 		}
 		for _, answer := range group {
 			answer <- found

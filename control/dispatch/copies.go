@@ -43,63 +43,63 @@ func (h *handover) release(p *outputMove) {
 func (h *handover) unregister() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for tok := range h.open {
-		h.unregisterLocked(tok)
+	for attempt := range h.open {
+		h.unregisterLocked(attempt)
 	}
 }
 
-func (h *handover) unregisterLocked(tok task.AttemptID) {
-	if h.mu.handovers[tok] == h {
-		delete(h.mu.handovers, tok)
+func (h *handover) unregisterLocked(attempt task.AttemptID) {
+	if h.mu.handovers[attempt] == h {
+		delete(h.mu.handovers, attempt)
 	}
 }
 
 // handleTaken passes an agent's answer to the handover that ordered the copy.
 func (s *session) handleTaken(ctx context.Context, g *errgroup.Group, m *ecsv1.Taken) {
-	tok := wire.ToAttemptID(m.GetToken())
-	if m.GetProblem() == "" && !s.ordered(tok, m.GetProof()) {
-		s.dropCopy(s.node, tok)
+	attempt := wire.ToAttemptID(m.GetToken())
+	if m.GetProblem() == "" && !s.ordered(attempt, m.GetProof()) {
+		s.dropCopy(s.node, attempt)
 		return
 	}
 	s.mu.Lock()
-	h := s.mu.handovers[tok]
+	h := s.mu.handovers[attempt]
 	if h != nil {
-		h.answers[orderKey{s.node, tok}] = m
+		h.answers[orderKey{s.node, attempt}] = m
 	}
 	s.mu.Unlock()
 	switch {
 	case h != nil:
 		wakeUp(h.answerReady)
 	case m.GetProblem() == "":
-		g.Go(func() error { return s.settleCopy(ctx, tok) })
+		g.Go(func() error { return s.settleCopy(ctx, attempt) })
 	}
 }
 
 // ordered reports whether the agent was ordered to copy the output that it reports: its
 // proof contains data that only the order has. Without this check an agent could claim
 // any output, and the real copies would be deleted.
-func (s *session) ordered(tok task.AttemptID, proof []byte) bool {
-	t := s.cfg.Snapshot().Task(tok.Task)
-	if !resultOf(t, tok) {
+func (s *session) ordered(attempt task.AttemptID, proof []byte) bool {
+	t := s.cfg.Snapshot().Task(attempt.Task)
+	if !resultOf(t, attempt) {
 		return false // the task was forgotten, so its output is not needed
 	}
 	if bytes.Equal(proof, wire.TakeProof(newOutputMove(t, "").take)) {
 		return true
 	}
-	s.cfg.Logger.Warn("an agent reported a copy of output that it was not ordered to copy", "node", s.node, "task", tok.Task, "attempt", tok.Attempt)
+	s.cfg.Logger.Warn("an agent reported a copy of output that it was not ordered to copy", "node", s.node, "task", attempt.Task, "attempt", attempt.Attempt)
 	return false
 }
 
 // resultOf reports whether a task's result is that attempt's.
-func resultOf(t *task.Task, tok task.AttemptID) bool {
-	return t != nil && t.Result != nil && t.Result.Attempt == tok.Attempt &&
-		tok.Attempt >= 1 && tok.Attempt <= len(t.Attempts) && t.Attempts[tok.Attempt-1].AttemptID(t.ID) == tok
+func resultOf(t *task.Task, attempt task.AttemptID) bool {
+	return t != nil && t.Result != nil && t.Result.Attempt == attempt.Attempt &&
+		attempt.Attempt >= 1 && attempt.Attempt <= len(t.Attempts) && t.Attempts[attempt.Attempt-1].AttemptID(t.ID) == attempt
 }
 
 // settleCopy decides about a copy that no handover waits for.
-func (s *session) settleCopy(ctx context.Context, tok task.AttemptID) error {
+func (s *session) settleCopy(ctx context.Context, attempt task.AttemptID) error {
 	var cmd state.MoveOutputs
-	if m, missing := s.needed(tok); missing {
+	if m, missing := s.needed(attempt); missing {
 		cmd.Moves = append(cmd.Moves, m)
 	}
 	// The command is proposed even without a move: once it is applied, all moves that
@@ -107,33 +107,33 @@ func (s *session) settleCopy(ctx context.Context, tok task.AttemptID) error {
 	if _, err := s.cfg.Log.Propose(ctx, cmd); err != nil {
 		return fmt.Errorf("decide about a copy of output on node %s: %w", s.node, err)
 	}
-	s.cfg.Logger.Info("decided about a copy of output that no handover waited for", "task", tok.Task, "attempt", tok.Attempt, "by", s.node, "needed", len(cmd.Moves) > 0)
-	s.dropCopy(s.node, tok)
+	s.cfg.Logger.Info("decided about a copy of output that no handover waited for", "task", attempt.Task, "attempt", attempt.Attempt, "by", s.node, "needed", len(cmd.Moves) > 0)
+	s.dropCopy(s.node, attempt)
 	return nil
 }
 
 // needed reports whether a copy of an output is needed, because its recorded holder
 // accepts no tasks: that node may be leaving, or has left, with the only recorded copy.
 // It also returns the move to record.
-func (s *session) needed(tok task.AttemptID) (state.MovedOutput, bool) {
+func (s *session) needed(attempt task.AttemptID) (state.MovedOutput, bool) {
 	sn := s.cfg.Snapshot()
-	t := sn.Task(tok.Task)
-	if !resultOf(t, tok) || t.Result.OutputAddr == "" {
+	t := sn.Task(attempt.Task)
+	if !resultOf(t, attempt) || t.Result.OutputAddr == "" {
 		return state.MovedOutput{}, false
 	}
 	if holder := sn.Node(t.Result.Holder()); holder != nil && holder.AcceptsTasks() {
 		return state.MovedOutput{}, false
 	}
-	return state.MovedOutput{Task: t.ID, Attempt: tok.Attempt, From: t.Result.Holder(), FromAddr: t.Result.OutputAddr, To: s.node}, true
+	return state.MovedOutput{Task: t.ID, Attempt: attempt.Attempt, From: t.Result.Holder(), FromAddr: t.Result.OutputAddr, To: s.node}, true
 }
 
 // dropCopy makes a connected agent delete its copy of an output, unless it is the
 // recorded holder.
-func (t *leadership) dropCopy(node task.NodeID, tok task.AttemptID) {
+func (t *leadership) dropCopy(node task.NodeID, attempt task.AttemptID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if s := t.mu.sessions[node]; s != nil {
-		s.copiesToDrop[tok] = true
+		s.copiesToDrop[attempt] = true
 		wakeUp(s.dropReady)
 	}
 }
@@ -147,17 +147,17 @@ func (s *session) sendDrops() error {
 	// was based.
 	sn := s.cfg.Snapshot()
 	var drop []task.AttemptID
-	for tok := range s.copiesToDrop {
-		t := sn.Task(tok.Task)
-		holds := t != nil && t.Result != nil && t.Result.Attempt == tok.Attempt && t.Result.Holder() == s.node
-		if !holds && s.mu.handovers[tok] == nil {
-			drop = append(drop, tok)
+	for attempt := range s.copiesToDrop {
+		t := sn.Task(attempt.Task)
+		holds := t != nil && t.Result != nil && t.Result.Attempt == attempt.Attempt && t.Result.Holder() == s.node
+		if !holds && s.mu.handovers[attempt] == nil {
+			drop = append(drop, attempt)
 		}
 	}
 	clear(s.copiesToDrop)
 	s.mu.Unlock()
-	for _, tok := range drop {
-		if err := s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_CallOff{CallOff: &ecsv1.CallOff{Token: wire.FromAttemptID(tok)}}})); err != nil {
+	for _, attempt := range drop {
+		if err := s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_CallOff{CallOff: &ecsv1.CallOff{Token: wire.FromAttemptID(attempt)}}})); err != nil {
 			return err
 		}
 	}

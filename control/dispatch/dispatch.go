@@ -95,17 +95,15 @@ type leadership struct {
 	active sync.WaitGroup // sessions
 }
 
-func (s *Server) slowCheck(took time.Duration) {
-	s.cfg.Logger.Warn("a leadership check was slow: this machine, or the network to the other control nodes, may be overloaded", "took", took)
-}
-
 // Lead serves agents as the leader of a term until ctx ends. The caller must have applied
 // all committed entries, so that the snapshot contains every registration. Each
 // registered node gets a full lease and margin from now on.
 func (s *Server) Lead(ctx context.Context, term uint64) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	t := &leadership{Server: s, term: term, ctx: ctx, checks: newChecks(s.cfg.Log.VerifyAtNextBeat, s.slowCheck)}
+	t := &leadership{Server: s, term: term, ctx: ctx, checks: newChecks(s.cfg.Log.VerifyAtNextBeat, func(took time.Duration) {
+		s.cfg.Logger.Warn("a leadership check was slow: this machine, or the network to the other control nodes, may be overloaded", "took", took)
+	})}
 	t.mu.leases = make(map[task.NodeID]*lease)
 	t.mu.sessions = make(map[task.NodeID]*session)
 	t.mu.times = make(map[task.AttemptID]*attemptTimes)
@@ -182,13 +180,12 @@ func (s *Server) Session(stream rpc.Sessions_SessionServer) error {
 	return err
 }
 
-// oldestAgents are the oldest rules of agents that work with this version. Rules 3 and 4
-// change nothing that agents see. An agent that is older than rules 5 ignores the options
-// that they added.
+// oldestAgents is the oldest log version of an agent that works with this release. Log versions 3
+// and 4 change nothing that agents see. An agent before version 5 ignores the options that it added.
 const oldestAgents = version.FirstReleasedLog
 
-// outdated returns why an agent's version is too far from this one's, or "". Agents may be one
-// version of the rules newer, and as old as oldestAgents.
+// outdated returns why an agent's release is too far from this one, or "". An agent's log version
+// may be as old as oldestAgents, and at most one newer than that of this node.
 func outdated(hello *ecsv1.Hello) string {
 	known := version.KnownLog(hello.GetRules())
 	if known >= oldestAgents && known <= version.Log+1 {

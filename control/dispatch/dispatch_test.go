@@ -172,8 +172,8 @@ func (b *bench) connectWithRules(id string, logVersion uint32, epoch uint64, run
 	a.cut = func() { cancel(); <-a.done }
 	node := wire.FromNode(&task.Node{ID: task.NodeID(id), Name: id, Zone: "z", OutputAddr: id + ":7451", Capacity: task.Capacity{MilliCPU: 4000, Memory: 4 << 30}})
 	hello := &ecsv1.Hello{Node: node, Epoch: epoch, Rules: logVersion}
-	for _, tok := range running {
-		hello.Running = append(hello.Running, wire.FromAttemptID(tok))
+	for _, attempt := range running {
+		hello.Running = append(hello.Running, wire.FromAttemptID(attempt))
 	}
 	a.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Hello{Hello: hello}}
 	b.done.Go(func() {
@@ -339,9 +339,9 @@ func TestAReportIsAcknowledgedAfterItsCommit(t *testing.T) {
 		a := b.connect("a1", 0)
 		spec := task.Spec{Image: "i:1"}.WithDefaults(task.V2, false)
 		b.propose(state.Submit{Task: &task.Task{ID: "t1", Spec: spec}})
-		tok := task.AttemptID{Task: "t1", Attempt: 1, Epoch: b.epoch("a1")}
-		b.propose(state.Place{Decisions: []state.Decision{{Task: "t1", Attempt: 1, Node: "a1", Epoch: tok.Epoch}}})
-		report := &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: wire.FromAttemptID(tok), StartedAt: 5,
+		attempt := task.AttemptID{Task: "t1", Attempt: 1, Epoch: b.epoch("a1")}
+		b.propose(state.Place{Decisions: []state.Decision{{Task: "t1", Attempt: 1, Node: "a1", Epoch: attempt.Epoch}}})
+		report := &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: wire.FromAttemptID(attempt), StartedAt: 5,
 			Result: wire.FromResult(&task.Result{Outcome: task.Exited, HasExit: true}), Bill: wire.FromTimings(task.Timings{Run: time.Second})}}}
 		a.in <- report
 		synctest.Wait()
@@ -376,9 +376,9 @@ func TestAnAgentCannotFinishAttemptsOfOthers(t *testing.T) {
 		b.connect("a1", 0)
 		other := b.connect("a2", 0)
 		b.propose(state.Submit{Task: &task.Task{ID: "t1", Spec: task.Spec{Image: "i:1"}.WithDefaults(task.V2, false)}})
-		tok := task.AttemptID{Task: "t1", Attempt: 1, Epoch: b.epoch("a1")}
-		b.propose(state.Place{Decisions: []state.Decision{{Task: "t1", Attempt: 1, Node: "a1", Epoch: tok.Epoch}}})
-		other.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: wire.FromAttemptID(tok),
+		attempt := task.AttemptID{Task: "t1", Attempt: 1, Epoch: b.epoch("a1")}
+		b.propose(state.Place{Decisions: []state.Decision{{Task: "t1", Attempt: 1, Node: "a1", Epoch: attempt.Epoch}}})
+		other.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_Status{Status: &ecsv1.AttemptStatus{Token: wire.FromAttemptID(attempt),
 			Result: wire.FromResult(&task.Result{Outcome: task.Exited, HasExit: true})}}}
 		synctest.Wait()
 		if got := b.log.store.Snapshot().Task("t1").State; got != task.Assigned {

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// ordersAtOnce limits the orders of one handover that are in progress and not
-	// overdue, ordersPerAgent all orders to one agent.
+	// An order asks one agent to copy one output. ordersAtOnce limits the orders of one
+	// handover that are in progress and not overdue. ordersPerAgent limits those to one agent.
 	ordersAtOnce   = 8
 	ordersPerAgent = 2
 	// maxTries is how often copying one output may fail. A busy or disconnected agent is
@@ -146,7 +146,7 @@ func (h *handover) run(ctx context.Context) error {
 	}
 	var failed error
 	for {
-		// Before reading the sessions, so that no change is missed.
+		// Get the channel before reading the sessions, so that no change is missed.
 		changed := h.sessionsChanged()
 		h.reviewAt = time.Time{}
 		h.handleAnswers()
@@ -180,9 +180,7 @@ func (h *handover) run(ctx context.Context) error {
 func (h *handover) wait(ctx context.Context, changed <-chan struct{}) error {
 	var due <-chan time.Time
 	if !h.reviewAt.IsZero() {
-		timer := time.NewTimer(time.Until(h.reviewAt))
-		defer timer.Stop()
-		due = timer.C
+		due = time.After(time.Until(h.reviewAt))
 	}
 	select {
 	case act := <-h.commits:
@@ -232,10 +230,10 @@ func (h *handover) findOutputs() (found bool) {
 }
 
 func newOutputMove(t *task.Task, addr string) *outputMove {
-	r, tok := t.Result, t.Attempts[t.Result.Attempt-1].AttemptID(t.ID)
-	p := &outputMove{attemptID: tok, asked: map[task.NodeID]bool{}, failed: map[task.NodeID]int{},
+	r, attempt := t.Result, t.Attempts[t.Result.Attempt-1].AttemptID(t.ID)
+	p := &outputMove{attemptID: attempt, asked: map[task.NodeID]bool{}, failed: map[task.NodeID]int{},
 		move: state.MovedOutput{Task: t.ID, Attempt: r.Attempt, From: r.Holder(), FromAddr: r.OutputAddr},
-		take: &ecsv1.Take{Token: wire.FromAttemptID(tok), Addr: addr, FinishedAt: wire.FromTime(t.FinishedAt),
+		take: &ecsv1.Take{Token: wire.FromAttemptID(attempt), Addr: addr, FinishedAt: wire.FromTime(t.FinishedAt),
 			Stdout: streamInfo(&r.Stdout), Stderr: streamInfo(&r.Stderr)}}
 	p.size = r.Stdout.Kept + r.Stderr.Kept
 	if r.Outputs != nil && r.Outputs.Lost == "" {
@@ -324,11 +322,9 @@ func (h *handover) committed(batch []*outputMove) {
 
 // reportProgress sends the progress to the leaving agent, if it has changed.
 func (h *handover) reportProgress(ctx context.Context) error {
-	now := &ecsv1.HandedOn{Total: h.progress.Total, Moved: h.progress.Moved, Lost: h.progress.Lost,
-		Bytes: h.progress.Bytes, MovedBytes: h.progress.MovedBytes, Over: h.progress.Over}
-	if h.reported != nil && proto.Equal(now, h.reported) {
+	if proto.Equal(h.progress, h.reported) {
 		return nil
 	}
-	h.reported = now
-	return h.send(ctx, &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_HandedOn{HandedOn: now}})
+	h.reported = proto.CloneOf(h.progress)
+	return h.send(ctx, &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_HandedOn{HandedOn: h.reported}})
 }

@@ -41,16 +41,16 @@ func (b *bench) leaving(id string, outputs int) (a *fakeAgent, attemptIDs []task
 	b.t.Helper()
 	a = b.receiving(id, 0)
 	for i := range outputs {
-		tok := task.AttemptID{Task: task.ID(fmt.Sprintf("%s-t%d", id, i)), Attempt: 1, Epoch: b.epoch(id)}
+		attempt := task.AttemptID{Task: task.ID(fmt.Sprintf("%s-t%d", id, i)), Attempt: 1, Epoch: b.epoch(id)}
 		spec := task.Spec{Image: "i:1"}.WithDefaults(task.V2, false)
-		b.propose(state.Submit{Task: &task.Task{ID: tok.Task, Spec: spec}})
-		b.propose(state.Place{Decisions: []state.Decision{{Task: tok.Task, Attempt: 1, Node: task.NodeID(id), Epoch: tok.Epoch}}})
-		b.propose(state.Finish{AttemptID: tok, Node: task.NodeID(id), Result: task.Result{Outcome: task.Exited, HasExit: true, Attempt: 1,
+		b.propose(state.Submit{Task: &task.Task{ID: attempt.Task, Spec: spec}})
+		b.propose(state.Place{Decisions: []state.Decision{{Task: attempt.Task, Attempt: 1, Node: task.NodeID(id), Epoch: attempt.Epoch}}})
+		b.propose(state.Finish{AttemptID: attempt, Node: task.NodeID(id), Result: task.Result{Outcome: task.Exited, HasExit: true, Attempt: 1,
 			Node: task.NodeID(id), OutputAddr: id + ":7451", Stdout: task.Stream{Bytes: 1 << 20, Kept: 1 << 20}}})
-		if got := b.holder(tok); got != id {
-			b.t.Fatalf("the output of %s is at %q", tok.Task, got)
+		if got := b.holder(attempt); got != id {
+			b.t.Fatalf("the output of %s is at %q", attempt.Task, got)
 		}
-		attemptIDs = append(attemptIDs, tok)
+		attemptIDs = append(attemptIDs, attempt)
 	}
 	unfit := "leaving"
 	b.propose(state.SetNode{Node: task.NodeID(id), Unfit: &unfit, Epoch: b.epoch(id)})
@@ -59,8 +59,8 @@ func (b *bench) leaving(id string, outputs int) (a *fakeAgent, attemptIDs []task
 	return a, attemptIDs
 }
 
-func (b *bench) holder(tok task.AttemptID) string {
-	t := b.log.store.Snapshot().Task(tok.Task)
+func (b *bench) holder(attempt task.AttemptID) string {
+	t := b.log.store.Snapshot().Task(attempt.Task)
 	if t == nil || t.Result == nil {
 		return ""
 	}
@@ -70,8 +70,8 @@ func (b *bench) holder(tok task.AttemptID) string {
 // proof is what an agent knows if it was ordered to copy the output in these tests.
 var proof = wire.TakeProof(&ecsv1.Take{Stdout: &ecsv1.Held{Sha256: make([]byte, 32)}, Stderr: &ecsv1.Held{Sha256: make([]byte, 32)}})
 
-func (a *fakeAgent) answer(tok task.AttemptID, taken *ecsv1.Taken) {
-	taken.Token = wire.FromAttemptID(tok)
+func (a *fakeAgent) answer(attempt task.AttemptID, taken *ecsv1.Taken) {
+	taken.Token = wire.FromAttemptID(attempt)
 	if taken.Proof == nil {
 		taken.Proof = proof
 	}
@@ -291,8 +291,8 @@ func TestOnlyAnOrderedCopyIsAccepted(t *testing.T) {
 	leading(t, func(b *bench) {
 		thief := b.receiving("thief", 0)
 		leaver, attemptIDs := b.leaving("a1", 2)
-		for _, tok := range attemptIDs {
-			thief.answer(tok, &ecsv1.Taken{Proof: []byte("a guess")})
+		for _, attempt := range attemptIDs {
+			thief.answer(attempt, &ecsv1.Taken{Proof: []byte("a guess")})
 		}
 		if at := b.holder(attemptIDs[0]); at != "a1" {
 			t.Errorf("the output is at %s, want it unmoved", at)
@@ -338,11 +338,11 @@ func TestOutputThatCannotBeCopiedIsGivenUp(t *testing.T) {
 		for answered := 0; !toldOf(leaver).GetOver() && time.Since(began) < 10*time.Minute; time.Sleep(100 * time.Millisecond) {
 			for _, m := range got(only, (*ecsv1.ControlMessage).GetTake)[answered:] {
 				answered++
-				if tok := wire.ToAttemptID(m.GetToken()); tok == attemptIDs[0] {
+				if attempt := wire.ToAttemptID(m.GetToken()); attempt == attemptIDs[0] {
 					failed++
-					only.answer(tok, &ecsv1.Taken{Problem: "another hash came"})
+					only.answer(attempt, &ecsv1.Taken{Problem: "another hash came"})
 				} else {
-					only.answer(tok, &ecsv1.Taken{Gone: true, Problem: "not here"})
+					only.answer(attempt, &ecsv1.Taken{Gone: true, Problem: "not here"})
 				}
 			}
 		}
@@ -388,9 +388,9 @@ func TestTwoLeavingAgentsShareOneReceiver(t *testing.T) {
 		}
 		b.wantOver(first, 5, 0)
 		b.wantOver(second, 5, 0)
-		for _, tok := range append(one, two...) {
-			if at := b.holder(tok); at != "only" {
-				t.Errorf("the output of %s is at %s", tok.Task, at)
+		for _, attempt := range append(one, two...) {
+			if at := b.holder(attempt); at != "only" {
+				t.Errorf("the output of %s is at %s", attempt.Task, at)
 			}
 		}
 		if n := ordersTo(only); n != 10 {

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"time"
 
@@ -179,22 +180,35 @@ func (s *session) draining() bool {
 	return n != nil && n.Drain
 }
 
-// endSession ends the session of a node that was declared lost.
+// endSession ends the session of a node that was declared lost, and announces that the hints
+// may have changed.
 func (t *leadership) endSession(node task.NodeID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if s := t.mu.sessions[node]; s != nil && t.mu.leases[node] != nil && t.mu.leases[node].expired {
 		s.cancel(errLeaseOver)
 	}
-}
-
-func (t *leadership) notify() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	t.notifyLocked()
 }
 
 func (t *leadership) notifyLocked() {
 	close(t.mu.changed)
 	t.mu.changed = make(chan struct{})
+}
+
+// describe commits what has changed about an agent that has resumed its registration, such as its
+// labels after a restart. If the log version in use does not allow that yet, a later call does it.
+func (s *session) describe(ctx context.Context) error {
+	sn, now := s.cfg.Snapshot(), s.description
+	if now == nil || sn.LogVersion() < state.LogVersionLabels {
+		return nil
+	}
+	s.description = nil
+	if n := sn.Node(s.node); n == nil || maps.Equal(n.Attributes, now.Attributes) && n.Version == now.Version && n.Engine == now.Engine {
+		return nil
+	}
+	if _, err := s.cfg.Log.Propose(ctx, state.SetNode{Node: s.node, Epoch: s.epoch, Description: now}); err != nil {
+		return fmt.Errorf("update the description of node %s: %w", s.node, err)
+	}
+	return nil
 }

@@ -53,14 +53,14 @@ func (s *Server) Hints() Hints {
 }
 
 // attemptTimes are the times of an attempt's steps on the leader. The task's durations
-// (task.Bill) are made from them.
+// (task.Timings) are made from them.
 type attemptTimes struct{ chosen, committed, sent time.Time }
 
 // Chosen records when nodes were chosen for attempts, before the placement is proposed.
 func (s *Server) Chosen(attemptIDs []task.AttemptID, at time.Time) {
 	s.withLeadership(func(t *leadership) {
-		for _, tok := range attemptIDs {
-			t.mu.times[tok] = &attemptTimes{chosen: at}
+		for _, attempt := range attemptIDs {
+			t.mu.times[attempt] = &attemptTimes{chosen: at}
 		}
 	})
 }
@@ -69,8 +69,8 @@ func (s *Server) Chosen(attemptIDs []task.AttemptID, at time.Time) {
 // then.
 func (s *Server) Committed(attemptIDs []task.AttemptID, at time.Time) {
 	s.withLeadership(func(t *leadership) {
-		for _, tok := range attemptIDs {
-			if m := t.mu.times[tok]; m != nil {
+		for _, attempt := range attemptIDs {
+			if m := t.mu.times[attempt]; m != nil {
 				m.committed = at
 			}
 		}
@@ -80,8 +80,8 @@ func (s *Server) Committed(attemptIDs []task.AttemptID, at time.Time) {
 // Dropped removes the times of attempts whose placement was refused.
 func (s *Server) Dropped(attemptIDs []task.AttemptID) {
 	s.withLeadership(func(t *leadership) {
-		for _, tok := range attemptIDs {
-			delete(t.mu.times, tok)
+		for _, attempt := range attemptIDs {
+			delete(t.mu.times, attempt)
 		}
 		t.mu.warmVersion++ // warm containers that were reserved for them are available again
 	})
@@ -101,26 +101,26 @@ func (s *Server) withLeadership(do func(*leadership)) {
 
 // assignmentSent records when an assignment was sent, and counts the warm container that
 // it will use.
-func (s *session) assignmentSent(tok task.AttemptID, spec *task.Spec) {
+func (s *session) assignmentSent(attempt task.AttemptID, spec *task.Spec) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.warm) > 0 {
 		s.takeWarmLocked(spec.Shape().Hash())
 	}
-	if m := s.mu.times[tok]; m != nil {
+	if m := s.mu.times[attempt]; m != nil {
 		m.sent = time.Now()
 	}
 }
 
-// fillTimings adds an attempt's times to its bill.
-func (t *leadership) fillTimings(tok task.AttemptID, b *task.Timings) {
+// fillTimings adds an attempt's times to its timings.
+func (t *leadership) fillTimings(attempt task.AttemptID, b *task.Timings) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	m := t.mu.times[tok]
+	m := t.mu.times[attempt]
 	if m == nil {
 		return
 	}
-	delete(t.mu.times, tok)
+	delete(t.mu.times, attempt)
 	if m.committed.IsZero() || (!m.sent.IsZero() && m.sent.Before(m.committed)) {
 		m.committed = m.sent // the assignment was sent before Committed was called
 	}
@@ -133,7 +133,7 @@ func (t *leadership) pruneTimesLocked(sn *state.Snapshot) {
 	if len(t.mu.times) < 10_000 {
 		return
 	}
-	maps.DeleteFunc(t.mu.times, func(tok task.AttemptID, m *attemptTimes) bool { return !m.committed.IsZero() && !live(sn, tok) })
+	maps.DeleteFunc(t.mu.times, func(attempt task.AttemptID, m *attemptTimes) bool { return !m.committed.IsZero() && !live(sn, attempt) })
 }
 
 func between(from, to time.Time) time.Duration {

@@ -7,6 +7,7 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // lease is the leader's record of its contact with a node. It is not replicated: only the
@@ -16,6 +17,11 @@ type lease struct {
 	answered time.Duration // Config.Now when a heartbeat was last answered
 	expired  bool          // heartbeats are no longer answered
 	since    time.Duration // when the lease expired, or its loss was last proposed
+}
+
+// valid reports whether l, which may be nil, is an unexpired lease of the epoch.
+func (l *lease) valid(epoch uint64, now time.Duration) bool {
+	return l != nil && l.epoch == epoch && !l.expired && now < l.answered+task.DefaultLease+task.LeaseMargin
 }
 
 // loss is the expiry of a node's lease, or of one attempt's.
@@ -38,29 +44,18 @@ func (t *leadership) watchLeases(ctx context.Context) error {
 				return err
 			}
 		}
-		wait := time.NewTimer(next)
 		select {
-		case <-wait.C:
+		case <-time.After(next):
 		case <-rearm:
 		case <-t.cfg.Snapshot().WatchNodes():
 			// After the loss of a node, the longer leases of its tasks must be watched.
 			// Every reservation also changes nodes, hence the pause.
-			pause(ctx, 100*time.Millisecond)
+			_ = wait.Sleep(ctx, 100*time.Millisecond) // ctx is checked below
 		case <-ctx.Done():
 		}
-		wait.Stop()
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
 	}
 }
 
@@ -133,7 +128,6 @@ func (t *leadership) proposeLoss(ctx context.Context, v loss) error {
 		t.cfg.Logger.Warn("lease expired", "node", v.node, "verdict", fmt.Sprintf("%T", v.cmd), "term", t.term)
 	}
 	t.endSession(v.node)
-	t.notify()
 	return nil
 }
 
@@ -144,7 +138,7 @@ func (t *leadership) renewLease(node task.NodeID, epoch uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	l := t.mu.leases[node]
-	if l == nil || l.epoch != epoch || l.expired || now >= l.answered+task.DefaultLease+task.LeaseMargin {
+	if !l.valid(epoch, now) {
 		return false
 	}
 	l.answered = now
@@ -160,8 +154,7 @@ func (t *leadership) leaseValid(node task.NodeID, epoch uint64) bool {
 	now := t.cfg.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	l := t.mu.leases[node]
-	return l != nil && l.epoch == epoch && !l.expired && now < l.answered+task.DefaultLease+task.LeaseMargin
+	return t.mu.leases[node].valid(epoch, now)
 }
 
 // expire marks a node's lease as expired, before that is proposed.

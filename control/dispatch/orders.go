@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ecs/internal/task"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -26,10 +27,10 @@ type order struct {
 // backoff is how long an agent gets no orders.
 type backoff struct {
 	until  time.Time
-	length time.Duration
+	pauses wait.Backoff
 }
 
-// spoolFull describes an agent that had no room for an output.
+// spoolFull describes an agent that had no space for an output.
 type spoolFull struct {
 	least int64 // size of the smallest output that did not fit
 	free  int64 // free bytes that the agent had reported
@@ -44,8 +45,8 @@ func (f spoolFull) excludes(size, free int64) bool {
 func (h *handover) sendOrders(ctx context.Context) error {
 	for i := 0; i < min(len(h.queue), lookAhead) && h.ordersInTime < ordersAtOnce; {
 		p := h.queue[i]
-		to, wait := h.receiver(p)
-		if to == nil && wait {
+		to, later := h.receiver(p)
+		if to == nil && later {
 			i++
 			continue
 		}
@@ -101,8 +102,7 @@ func (h *handover) end(o *order) {
 	h.assignedBytes[o.to.node] -= o.size
 }
 
-// review handles orders whose session has ended, and overdue ones. Other agents are then
-// asked.
+// review queues an output again if its order is overdue or the receiver's session has ended.
 func (h *handover) review() {
 	now := time.Now()
 	for _, o := range h.orders {
@@ -136,10 +136,10 @@ func isGone(s *session) bool {
 // handleAnswers handles the answers that have arrived.
 func (h *handover) handleAnswers() {
 	h.mu.Lock()
-	mail := h.answers
+	answers := h.answers
 	h.answers = map[orderKey]*ecsv1.Taken{}
 	h.mu.Unlock()
-	for key, answer := range mail {
+	for key, answer := range answers {
 		h.answered(key, answer)
 	}
 }
@@ -203,12 +203,12 @@ func (h *handover) backOff(node task.NodeID) {
 	if now.Before(p.until) {
 		return
 	}
-	p.length = min(max(2*p.length, minBackoff), maxBackoff)
-	p.until = now.Add(p.length)
+	p.pauses.First, p.pauses.Longest = minBackoff, maxBackoff
+	p.until = now.Add(p.pauses.Next())
 	h.backoffs[node] = p
 }
 
-// noteFull records that an agent had no room for an order's output.
+// noteFull records that an agent had no space for an order's output.
 func (h *handover) noteFull(o *order) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

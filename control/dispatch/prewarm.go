@@ -75,8 +75,8 @@ func (sh *prewarmShares) of(node task.NodeID) []*ecsv1.Wish {
 
 // WarmCapacity compares the prewarm requests with the capacity of the nodes that accept tasks.
 type WarmCapacity struct {
-	Nodes     int // that accept tasks
-	Off       int // of them, those with warm containers disabled
+	Nodes     int // nodes that accept tasks
+	Off       int // how many of them have warm containers disabled
 	Requested int // requested containers
 	Fits      int // how many of them fit at most: containers prewarmed because of recent tasks need capacity too
 }

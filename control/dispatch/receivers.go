@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"cmp"
-	"slices"
 	"time"
 )
 
@@ -17,8 +16,8 @@ type receiver struct {
 }
 
 // choose returns the index of the best receiver for an output, or -1 if all are busy. It
-// prefers agents without a failed order for it, then agents with enough room, then the
-// zone with the least load, then the most room.
+// prefers agents without a failed order for it, then agents with enough space, then the
+// zone with the least load, then the most space.
 func choose(of []receiver, size int64) int {
 	best := -1
 	for i, r := range of {
@@ -78,7 +77,6 @@ func (h *handover) receiver(p *outputMove) (to *session, wait bool) {
 				zoneLoad: zones[n.Zone], busy: h.ordersOf[n.ID], failed: p.failed[n.ID]})
 		}
 	}
-	slices.SortFunc(able, func(a, b receiver) int { return cmp.Compare(a.node, b.node) })
 	best := choose(able, p.size)
 	if best < 0 {
 		return nil, wait || len(able) > 0
@@ -94,7 +92,7 @@ func (t *leadership) sessionsChanged() <-chan struct{} {
 	return t.mu.changed
 }
 
-// setSpool records how much room an agent has for the output of others.
+// setSpool records how much space an agent has for the output of others.
 func (s *session) setSpool(free int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

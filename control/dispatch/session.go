@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -31,7 +30,7 @@ type session struct {
 	stream      rpc.Sessions_SessionServer
 	node        task.NodeID
 	epoch       uint64
-	logVersion  uint32     // the newest that the agent knows
+	logVersion  uint32     // the newest that the agent supports
 	description *task.Node // from its Hello, until describe has compared it
 	cancel      context.CancelCauseFunc
 	out         chan *ecsv1.ControlMessage
@@ -94,12 +93,10 @@ func (t *leadership) serve(stream rpc.Sessions_SessionServer, hello *ecsv1.Hello
 	// A Send to an agent that does not read returns only when the stream ends, and the
 	// stream ends only when this function returns. The remaining goroutines end right
 	// after that.
-	patience := time.NewTimer(endWithin)
-	defer patience.Stop()
 	select {
 	case err := <-ended:
 		return err
-	case <-patience.C:
+	case <-time.After(endWithin):
 		return context.Cause(ctx)
 	}
 }
@@ -136,11 +133,11 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 		}
 		s.epoch = epoch
 		sn := s.cfg.Snapshot()
-		for _, tok := range running {
-			if live(sn, tok) {
-				s.sent[tok] = true
+		for _, attempt := range running {
+			if live(sn, attempt) {
+				s.sent[attempt] = true
 			} else {
-				welcome.Forget = append(welcome.Forget, wire.FromAttemptID(tok))
+				welcome.Forget = append(welcome.Forget, wire.FromAttemptID(attempt))
 			}
 		}
 		if n := sn.Node(s.node); n != nil {
@@ -161,21 +158,21 @@ func (s *session) open(ctx context.Context, hello *ecsv1.Hello) (*ecsv1.Welcome,
 	}
 	s.epoch = out.Node.Epoch
 	s.startLease(s.node, s.epoch)
-	for _, tok := range running {
-		s.sent[tok] = true
+	for _, attempt := range running {
+		s.sent[attempt] = true
 	}
-	for _, tok := range out.Forget {
-		delete(s.sent, tok)
-		welcome.Forget = append(welcome.Forget, wire.FromAttemptID(tok))
+	for _, attempt := range out.Forget {
+		delete(s.sent, attempt)
+		welcome.Forget = append(welcome.Forget, wire.FromAttemptID(attempt))
 	}
 	s.cfg.Logger.Info("agent registered", "node", s.node, "name", node.Name, "zone", node.Zone, "epoch", s.epoch, "term", s.term)
 	return welcome, nil
 }
 
 // live reports whether this attempt has not ended according to the replicated state.
-func live(sn *state.Snapshot, tok task.AttemptID) bool {
-	t := sn.Task(tok.Task)
-	return t != nil && t.Live() != nil && t.Live().AttemptID(t.ID) == tok
+func live(sn *state.Snapshot, attempt task.AttemptID) bool {
+	t := sn.Task(attempt.Task)
+	return t != nil && t.Live() != nil && t.Live().AttemptID(t.ID) == attempt
 }
 
 func (s *session) message(m *ecsv1.ControlMessage) *ecsv1.ControlMessage {
@@ -204,8 +201,8 @@ func (s *session) write(ctx context.Context, g *errgroup.Group) error {
 		if err != nil {
 			return err
 		}
-		for tok, result := range failed {
-			g.Go(func() error { return s.fail(ctx, tok, result) })
+		for attempt, result := range failed {
+			g.Go(func() error { return s.fail(ctx, attempt, result) })
 		}
 	answers:
 		for {
@@ -228,50 +225,6 @@ func (s *session) write(ctx context.Context, g *errgroup.Group) error {
 			}
 		}
 	}
-}
-
-// sync sends every assignment and stop that the agent does not know yet. stopped has the
-// stops that were sent, with their grace, which can be shortened. It returns the attempts
-// that it can't send, with their results: only these fail.
-func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Duration) (failed map[task.AttemptID]task.Result, err error) {
-	failed, present := make(map[task.AttemptID]task.Result), make(map[task.AttemptID]bool)
-	for t := range sn.On(s.node) {
-		tok := t.Live().AttemptID(t.ID)
-		present[tok] = true
-		if !s.sent[tok] {
-			if tok.Epoch != s.epoch {
-				continue // it belongs to an older registration, and its loss is being committed
-			}
-			assignment, failure := s.assignment(t, tok)
-			if failure != nil {
-				s.sent[tok], failed[tok] = true, *failure
-				continue
-			}
-			// Before Send, so that the agent's lines about the attempt have later times.
-			s.cfg.Logger.Info("attempt assigned", "task", t.ID, "attempt", tok.Attempt, "cid", t.CID, "owner", t.Owner, "agent", s.node)
-			if err := s.stream.Send(s.message(assignment)); err != nil {
-				return nil, err
-			}
-			s.sent[tok] = true
-			s.assignmentSent(tok, &t.Spec)
-		}
-		if grace, sent := stopped[tok]; t.StopAs != "" && (!sent || grace != t.StopGrace) {
-			stopped[tok] = t.StopGrace
-			if err := s.stream.Send(s.message(&ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Stop{Stop: &ecsv1.StopAttempt{
-				Token: wire.FromAttemptID(tok), Outcome: string(t.StopAs), Reason: t.StopReason, Grace: int64(t.StopGrace)}}})); err != nil {
-				return nil, err
-			}
-		}
-	}
-	maps.DeleteFunc(s.sent, func(tok task.AttemptID, _ bool) bool { return !present[tok] })
-	maps.DeleteFunc(stopped, func(tok task.AttemptID, _ time.Duration) bool { return !present[tok] })
-	return failed, nil
-}
-
-// fail ends an attempt that was never sent to the agent.
-func (s *session) fail(ctx context.Context, tok task.AttemptID, result task.Result) error {
-	_, err := s.cfg.Log.Propose(ctx, state.Finish{AttemptID: tok, Node: s.node, Result: result})
-	return err
 }
 
 // read handles the agent's messages until the stream ends.
@@ -322,25 +275,25 @@ func (s *session) read(ctx context.Context, g *errgroup.Group) error {
 
 // report commits a status and acknowledges it.
 func (s *session) report(ctx context.Context, st *ecsv1.AttemptStatus, received time.Time) error {
-	tok := wire.ToAttemptID(st.GetToken())
+	attempt := wire.ToAttemptID(st.GetToken())
 	var cmd state.Command
 	final := st.GetResult() != nil
 	if final {
 		timings := wire.ToTimings(st.GetBill())
-		s.fillTimings(tok, &timings)
+		s.fillTimings(attempt, &timings)
 		result := *wire.ToResult(st.GetResult())
-		result.Attempt, result.Node = tok.Attempt, s.node
-		cmd = state.Finish{AttemptID: tok, Node: s.node, Result: result, Timings: timings, StartedAt: wire.ToTime(st.GetStartedAt())}
+		result.Attempt, result.Node = attempt.Attempt, s.node
+		cmd = state.Finish{AttemptID: attempt, Node: s.node, Result: result, Timings: timings, StartedAt: wire.ToTime(st.GetStartedAt())}
 	} else {
-		cmd = state.Progress{AttemptID: tok, Node: s.node, StartedAt: wire.ToTime(st.GetStartedAt())}
+		cmd = state.Progress{AttemptID: attempt, Node: s.node, StartedAt: wire.ToTime(st.GetStartedAt())}
 	}
 	out, err := s.cfg.Log.Propose(ctx, cmd)
 	if err != nil {
-		return fmt.Errorf("commit the report on task %s: %w", tok.Task, err)
+		return fmt.Errorf("commit the report on task %s: %w", attempt.Task, err)
 	}
 	stale := errors.Is(out.Err, &task.Error{Code: task.CodeStale})
 	if out.Err != nil && !stale {
-		return fmt.Errorf("report on task %s: %w", tok.Task, out.Err)
+		return fmt.Errorf("report on task %s: %w", attempt.Task, out.Err)
 	}
 	s.cfg.Metrics.AddSample([]string{"dispatch", "report_ms"}, float32(time.Since(received).Seconds()*1000))
 	return s.send(ctx, &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Status{Status: &ecsv1.StatusAnswer{

@@ -8,8 +8,8 @@ import (
 	"ecs/internal/task"
 )
 
-// reached returns the name of the ceiling that a task would exceed beside the running ones of its
-// owner and those that were decided on, or "".
+// reached returns the name of the ceiling that a task would exceed together with the running
+// tasks and the unsettled decisions of its owner, or "".
 func (p *Planner) reached(c *access.Ceilings, held state.Waiting, t *task.Task) string {
 	more := p.deciding[t.Owner]
 	return state.Reached(c, held.Running+more.tasks,
@@ -24,8 +24,8 @@ func plus(held state.Waiting, t *task.Task) state.Waiting {
 	return held
 }
 
-// tooLarge reports whether a task exceeds a ceiling alone, which must have been higher when the
-// task was accepted. It must not hold up the others of its owner.
+// tooLarge reports whether a task exceeds a ceiling by itself, because the ceiling was lowered
+// after the task was accepted. Such a task must not block its owner's other tasks.
 func tooLarge(c *access.Ceilings, t *task.Task) bool {
 	return state.Reached(c, 0, task.Capacity{}, t.Spec.Resources) != ""
 }
@@ -75,8 +75,8 @@ func explainCeiling(sn *state.Snapshot, h Hints, t *task.Task) string {
 	return fmt.Sprintf("%s%s (an admin can change this with `ecsctl keys update %s --%s`)", before, reason, t.Owner, flag)
 }
 
-// explainOverdue returns for which overdue task of its owner a waiting task has to leave room below
-// the ceilings, or "".
+// explainOverdue names the overdue task of the same owner for which t has to wait because the
+// ceilings do not allow both, or returns "".
 func explainOverdue(sn *state.Snapshot, f Favours, t *task.Task) string {
 	c, held := sn.CeilingsOf(t.Owner), sn.WaitingOf(t.Owner)
 	if c == nil {
@@ -94,7 +94,7 @@ func explainOverdue(sn *state.Snapshot, f Favours, t *task.Task) string {
 	return ""
 }
 
-// headroom is what the owners with ceilings would have running if all tasks so far had room.
+// headroom is what each owner with ceilings would have running if all tasks counted so far ran.
 type headroom map[string]state.Waiting
 
 // take counts a waiting task. It returns false if the ceilings of its owner keep it waiting, however

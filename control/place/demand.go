@@ -12,20 +12,19 @@ import (
 // different sizes, so that it takes some milliseconds at most.
 const demandTasks, demandSizes = 10_000, 500
 
-// Demand returns how many more agents the cluster needs so that no task waits for room. The
+// Demand returns how many more agents the cluster needs so that no task waits for capacity. The
 // new agents are assumed to be as large as most present ones. Tasks that don't fit on such an
-// agent are ignored, like reserved nodes and tasks that ask for labels or an isolation that not all other
-// agents have. Without any agent it is 1 as soon as a task waits. Of a long queue only the
-// first 10,000 tasks count, and of those the first 500 sizes. More agents may be needed when
-// these tasks run.
+// agent are ignored. So are reserved nodes, and tasks that ask for a label or an isolation that
+// some agents lack. Without any agent, the result is 1 as soon as a task waits. In a long queue,
+// only the first demandTasks tasks and demandSizes sizes count, so the result may be too low.
 //
-// It packs the largest tasks first, into the free room of the present agents and then into
+// It packs the largest tasks first, into the free capacity of the present agents and then into
 // new ones.
 func Demand(sn *state.Snapshot) (agents int) {
 	if sn.Counts().Pending == 0 {
 		return 0
 	}
-	usual, bins := room(sn)
+	usual, bins := capacities(sn)
 	if usual == (task.Capacity{}) {
 		return 1
 	}
@@ -35,15 +34,15 @@ func Demand(sn *state.Snapshot) (agents int) {
 	return agents
 }
 
-// bin is a number of agents with the same free room.
+// bin is a number of agents with the same free capacity.
 type bin struct {
 	free   task.Capacity
 	agents int
 }
 
-// room returns the most frequent capacity of the agents and the free room of those that
+// capacities returns the most frequent capacity of the agents and the free capacity of those that
 // accept tasks.
-func room(sn *state.Snapshot) (usual task.Capacity, bins []bin) {
+func capacities(sn *state.Snapshot) (usual task.Capacity, bins []bin) {
 	sizes, free := make(map[task.Capacity]int), make(map[task.Capacity]int)
 	for n := range sn.Nodes() {
 		if n.Status == task.Left || n.Team() != "" {
@@ -78,13 +77,13 @@ type wanted struct {
 // waiting returns the waiting tasks that fit on an empty agent of the usual size, those that
 // need the largest part of it first.
 func waiting(sn *state.Snapshot, usual task.Capacity) []wanted {
-	counts, seen, room := make(map[task.Capacity]int), 0, make(headroom)
+	counts, seen, ceilings := make(map[task.Capacity]int), 0, make(headroom)
 	common := make(common)
 	for t := range sn.Pending() {
 		if seen++; seen > demandTasks {
 			break
 		}
-		if !common.has(sn, t) || !room.take(sn, t) {
+		if !common.has(sn, t) || !ceilings.take(sn, t) {
 			continue
 		}
 		each := task.Capacity{MilliCPU: t.Spec.Resources.MilliCPU, Memory: t.Spec.Resources.Memory}
@@ -122,7 +121,7 @@ func (c common) has(sn *state.Snapshot, t *task.Task) bool {
 	return true
 }
 
-// pack puts the tasks into the first bins with room, and into new agents when there are none.
+// pack puts the tasks into the first bins with capacity, and into new agents when there are none.
 func (w wanted) pack(bins []bin, usual task.Capacity, agents int) ([]bin, int) {
 	for i := 0; i < len(bins) && w.tasks > 0; i++ {
 		bins = w.fill(bins, i)
@@ -135,7 +134,7 @@ func (w wanted) pack(bins []bin, usual task.Capacity, agents int) ([]bin, int) {
 	return bins, agents
 }
 
-// fitting returns how many of the tasks fit into the room.
+// fitting returns how many of the tasks fit into free.
 func (w wanted) fitting(free task.Capacity) int {
 	n := int64(w.tasks)
 	if w.each.MilliCPU > 0 {

@@ -63,12 +63,11 @@ func Possible(sn *state.Snapshot, t *task.Task) (ok bool, because string) {
 			continue
 		}
 		found.nodes++
-		switch v := permanentObstacle(n, t); v {
-		case "":
+		v := permanentObstacle(n, t)
+		if v == "" {
 			return true, ""
-		default:
-			found.count(v, n.Capacity, n)
 		}
+		found.count(v, n.Capacity, n)
 	}
 	if found.nodes == 0 {
 		return true, ""
@@ -146,10 +145,10 @@ func currentObstacle(n *task.Node, h Hints, t *task.Task) obstacle {
 type tally struct {
 	nodes, able int
 	counts      map[obstacle]int
-	most        map[obstacle]task.Capacity // the most room on a node with that obstacle
+	most        map[obstacle]task.Capacity // the most capacity on a node with that obstacle
 	reason      string                     // why the first unfit node is unfit
 	constraints []task.Constraint          // of the task
-	unmet       []string                   // those that excluded a node
+	unmet       []string                   // the constraints that excluded a node
 	own         bool                       // a node is kept free for the task
 }
 
@@ -174,14 +173,14 @@ func tallyNodes(sn *state.Snapshot, h Hints, t *task.Task) *tally {
 	return found
 }
 
-func (f *tally) count(v obstacle, room task.Capacity, n *task.Node) {
+func (f *tally) count(v obstacle, free task.Capacity, n *task.Node) {
 	if f.counts == nil {
 		f.counts, f.most = make(map[obstacle]int), make(map[obstacle]task.Capacity)
 	}
 	f.counts[v]++
 	most, seen := f.most[v]
-	if !seen || room.MilliCPU > most.MilliCPU || room.MilliCPU == most.MilliCPU && room.Memory > most.Memory {
-		f.most[v] = room
+	if !seen || free.MilliCPU > most.MilliCPU || free.MilliCPU == most.MilliCPU && free.Memory > most.Memory {
+		f.most[v] = free
 	}
 	if v == unmet {
 		if c := n.Unmet(f.constraints).String(); !slices.Contains(f.unmet, c) {

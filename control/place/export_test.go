@@ -19,3 +19,8 @@ func (p *Planner) Again(sn *state.Snapshot, h Hints) *Planner {
 
 // Kept is the number of nodes that are kept free for a task.
 func (p *Planner) Kept() int { return len(p.kept) }
+
+// Place decides on at most max pending tasks with a new planner.
+func Place(sn *state.Snapshot, h Hints, max int) []state.Decision {
+	return NewPlanner(sn, h).Place(max)
+}

@@ -14,23 +14,24 @@ import (
 type queue struct {
 	owner    string
 	held     state.Waiting    // what its running tasks reserve
-	claimed  state.Waiting    // the same and its overdue tasks so far, which count against the ceilings
+	claimed  state.Waiting    // held plus its overdue tasks so far; this is compared with the ceilings
 	ceilings *access.Ceilings // nil: none
 	share    float64          // of the cluster, see Planner.share
 	first    uint64           // Seq of the next task to decide on, which is read only when its turn comes; 0: none
-	// heads has, for each need for which there may be room, the first waiting task, in the order
-	// in which they are placed. It is read only after a task has found no room (split). Before
+	// heads has, for each need for which there may be capacity, the first waiting task, in the order
+	// in which they are placed. It is read only after a task has found no capacity (split). Before
 	// that, the tasks are taken one after the other.
 	heads  []*task.Task
 	split  bool
 	misses misses
 }
 
-// maxMisses is how many kinds of tasks with constraints of one owner may find no node in one call of
-// Place. Each may have been compared with every node, so the owner's further ones wait behind them.
+// maxMisses limits the cost of constraints in one call of Place. A task with constraints may have to
+// be compared with every node. After this many different ones of an owner have found no node, the
+// owner's other tasks with constraints are skipped.
 const maxMisses = 256
 
-// misses counts those tasks.
+// misses counts an owner's tasks with constraints that found no node.
 type misses int
 
 func (m *misses) count(t *task.Task) {
@@ -72,9 +73,9 @@ func (p *Planner) turns() *turns {
 	return &all
 }
 
-// share returns the part of the cluster that an owner's running tasks reserve, of the
-// resource of which they reserve the largest part, divided by the owner's weight. It includes
-// decisions that the snapshot does not contain yet.
+// share returns an owner's share of the cluster: the largest fraction of any resource that its
+// running tasks reserve, divided by the owner's weight. It includes decisions that the snapshot
+// does not contain yet.
 func (p *Planner) share(q *queue) float64 {
 	held, more := q.held.Reserved, p.deciding[q.owner]
 	part := max(share(held.MilliCPU+more.MilliCPU, p.c.total.MilliCPU), share(held.Memory+more.Memory, p.c.total.Memory),
@@ -91,7 +92,7 @@ func (p *Planner) next(q *queue) (*task.Task, state.Decision) {
 	for q.first != 0 {
 		t := p.sn.PendingBySeq(q.first)
 		if _, decided := p.unsettled[t.ID]; decided || p.hold != nil && p.hold(t) {
-			p.roomMatters = true
+			p.capacityMatters = true
 			q.advance(p.sn, t)
 			continue
 		}
@@ -101,15 +102,15 @@ func (p *Planner) next(q *queue) (*task.Task, state.Decision) {
 		}
 		if name := p.reached(q.ceilings, q.claimed, t); name != "" {
 			if name == access.FieldRunning || !tooLarge(q.ceilings, t) && p.c.choose(t, p.c.shapeOf(t)) != nil {
-				if p.passes.of[t.ID] != nil { // it has found no room before
-					p.foundNoRoom(q, turn{task: t, share: q.share, atCeiling: true})
+				if p.passes.of[t.ID] != nil { // it did not fit in an earlier call
+					p.didNotFit(q, turn{task: t, share: q.share, atCeiling: true})
 				}
 				return nil, state.Decision{} // later ones wait too, or a large task would wait for ever
 			}
 			if !tooLarge(q.ceilings, t) {
-				p.foundNoRoom(q, turn{task: t, share: q.share, atCeiling: true})
+				p.didNotFit(q, turn{task: t, share: q.share, atCeiling: true})
 			}
-			p.roomMatters = true
+			p.capacityMatters = true
 			q.skipNeed(p.sn, t)
 			continue
 		}
@@ -120,17 +121,17 @@ func (p *Planner) next(q *queue) (*task.Task, state.Decision) {
 		if p.takeOver(t) {
 			continue
 		}
-		p.foundNoRoom(q, turn{task: t, share: q.share})
-		p.roomMatters = true
+		p.didNotFit(q, turn{task: t, share: q.share})
+		p.capacityMatters = true
 		q.skipNeed(p.sn, t)
 	}
 	return nil, state.Decision{}
 }
 
-// foundNoRoom notes a task that others may pass. If it is overdue, the later tasks of its owner
-// must not use up the ceilings again.
-func (p *Planner) foundNoRoom(q *queue, waiting turn) {
-	p.passes.noRoom = append(p.passes.noRoom, waiting)
+// didNotFit records a task that others may now overtake. If it is overdue, it counts against its
+// owner's ceilings, so that the owner's later tasks can't use them up.
+func (p *Planner) didNotFit(q *queue, waiting turn) {
+	p.passes.unplaced = append(p.passes.unplaced, waiting)
 	if q.ceilings != nil && p.passes.overdue(waiting.task.ID) {
 		q.claimed = plus(q.claimed, waiting.task)
 	}
@@ -151,8 +152,7 @@ func (q *queue) advance(sn *state.Snapshot, first *task.Task) {
 	q.takeHead()
 }
 
-// skipNeed goes on to the next task with another need than the first, for which there is no
-// room.
+// skipNeed skips first, which does not fit, and all tasks with the same need.
 func (q *queue) skipNeed(sn *state.Snapshot, first *task.Task) {
 	q.misses.count(first)
 	if q.split {

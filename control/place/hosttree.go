@@ -22,7 +22,8 @@ type host struct {
 	share    float64         // reserved part of the capacity, of the scarcer resource
 	entries  []treeEntry     // in every tree that contains it
 	keptFor  task.ID         // the only task that may use it; see keptNode
-	// If the reservations have changed since the last call of Place, offered was free then.
+	// changed is true if the reservations have changed since the last call of Place. offered
+	// is then what was free at that call.
 	changed bool
 	offered task.Capacity
 }
@@ -69,21 +70,21 @@ func share(part, whole int64) float64 {
 	return float64(part) / float64(whole)
 }
 
-// fits reports whether the host has room for r now.
+// fits reports whether the host has capacity for r now.
 func (s *host) fits(r task.Resources) bool { return s.free.Fits(r) && r.Pids <= s.free.Pids }
 
-// query is a search for a node with room.
+// query is a search for a node with capacity.
 type query struct {
 	need
 	pack  bool          // prefer the fullest node to the emptiest
 	shape uint64        // hash of the task's shape; 0: there are no warm containers
-	avoid []task.NodeID // few
-	// meet are the constraints. They are checked for one host with room after the other, because
-	// callers could ask for more combinations than there is memory for trees.
+	avoid []task.NodeID // nodes of earlier attempts; a short list
+	// meet are the constraints. They are checked host by host and have no trees of their own,
+	// because callers could ask for more combinations than fit into memory.
 	meet []task.Constraint
 }
 
-// hostTree finds the best host with room in logarithmic time. It is a segment tree whose
+// hostTree finds the best host with capacity in logarithmic time. It is a segment tree whose
 // inner nodes have bounds for the hosts below them.
 type hostTree struct {
 	hosts []*host // the leaves
@@ -95,7 +96,7 @@ type hostTree struct {
 // bound is the best that the hosts below a tree node can offer.
 type bound struct {
 	cpu, memory, pids   int64    // the most that is free
-	emptiest, fullest   score    // the best ones, with or without room
+	emptiest, fullest   score    // the best ones, with or without capacity
 	features            features // that any of them has
 	firstPool, lastPool int32
 }
@@ -117,19 +118,19 @@ func emptyBound() bound {
 
 // newHostTree returns a tree of hosts of one zone. Similar hosts are next to each other,
 // so that a search can skip many that are too small at once.
-func newHostTree(spots []*host, steps *int) *hostTree {
-	spots = slices.Clone(spots)
-	slices.SortFunc(spots, compareHosts)
-	b := &hostTree{hosts: spots, steps: steps, first: 1}
-	for b.first < len(spots) {
+func newHostTree(hosts []*host, steps *int) *hostTree {
+	hosts = slices.Clone(hosts)
+	slices.SortFunc(hosts, compareHosts)
+	b := &hostTree{hosts: hosts, steps: steps, first: 1}
+	for b.first < len(hosts) {
 		b.first *= 2
 	}
 	b.tree = make([]bound, 2*b.first)
 	for i := range b.first {
 		b.tree[b.first+i] = emptyBound()
-		if i < len(spots) {
-			b.tree[b.first+i] = boundOf(spots[i])
-			spots[i].entries = append(spots[i].entries, treeEntry{tree: b, leaf: i})
+		if i < len(hosts) {
+			b.tree[b.first+i] = boundOf(hosts[i])
+			hosts[i].entries = append(hosts[i].entries, treeEntry{tree: b, leaf: i})
 		}
 	}
 	for i := b.first - 1; i > 0; i-- {
@@ -210,7 +211,7 @@ func (b *hostTree) set(leaf int, to bound) {
 	}
 }
 
-// best returns the best host with room, or nil.
+// best returns the best host with capacity, or nil.
 func (b *hostTree) best(q query) *host { return b.search(1, &q, nil) }
 
 // search returns the better of best and the best host below tree[i].

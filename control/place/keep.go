@@ -8,17 +8,17 @@ import (
 )
 
 const (
-	// One of keptPart nodes may be kept free, in a smaller cluster one, and never more than
+	// One node in every keptPart may be kept free, but at least one node and at most
 	// maxKeptNodes.
 	keptPart     = 20
 	maxKeptNodes = 16
-	// maxKept is the longest run limit of the tasks whose end a node is kept free for: until they
-	// have ended, nobody uses the rest of it.
+	// maxKept limits how long a kept node stays partly idle. A node is kept free only if the
+	// tasks that have to end first have a run limit of at most maxKept.
 	maxKept = time.Hour
 )
 
 // keptNode is a node that takes only one task, which would otherwise wait for ever because
-// smaller tasks use the room as soon as there is some.
+// smaller tasks use the capacity as soon as there is some.
 type keptNode struct {
 	node task.NodeID
 	task *task.Task
@@ -33,8 +33,8 @@ func (p *Planner) mayKeepMore() bool {
 	return len(p.kept) < min(max(1, len(p.c.hosts)/keptPart), maxKeptNodes)
 }
 
-// nodeToKeep returns the node that lacks the least room for the task, of those that will have
-// the room soon, or nil. It reads all nodes.
+// nodeToKeep returns the node that is closest to fitting the task, among those on which it
+// will fit soon, or nil. It reads all nodes.
 func (p *Planner) nodeToKeep(t *task.Task) *host {
 	var best *host
 	var least float64
@@ -43,7 +43,7 @@ func (p *Planner) nodeToKeep(t *task.Task) *host {
 		for _, s := range z.nodes.hosts {
 			lack := max(share(r.MilliCPU-s.free.MilliCPU, s.node.Capacity.MilliCPU), share(r.Memory-s.free.Memory, s.node.Capacity.Memory))
 			better := best == nil || lack < least || lack == least && s.node.ID < best.node.ID
-			if better && s.keptFor == "" && permanentObstacle(s.node, t) == "" && p.roomSoon(s, r) {
+			if better && s.keptFor == "" && permanentObstacle(s.node, t) == "" && p.fitsSoon(s, r) {
 				best, least = s, lack
 			}
 		}
@@ -51,8 +51,9 @@ func (p *Planner) nodeToKeep(t *task.Task) *host {
 	return best
 }
 
-// roomSoon reports whether a node has room beside its tasks that may run for longer than maxKept.
-func (p *Planner) roomSoon(s *host, r task.Resources) bool {
+// fitsSoon reports whether r fits on a node once only its tasks are left that may run for
+// longer than maxKept.
+func (p *Planner) fitsSoon(s *host, r task.Resources) bool {
 	later := task.Node{Capacity: s.node.Capacity}
 	stays := func(long task.Resources) {
 		later.Reserved.MilliCPU += long.MilliCPU
@@ -77,7 +78,7 @@ func (p *Planner) startKeeping(s *host, t *task.Task) {
 	p.c.keep(s, t.ID)
 }
 
-// keptFor returns the node that is kept free for a task if it has room for it now, or nil.
+// keptFor returns the node that is kept free for a task if it has capacity for it now, or nil.
 func (p *Planner) keptFor(t *task.Task) *host {
 	at := p.keptAt(t.ID)
 	if at < 0 {
@@ -90,9 +91,9 @@ func (p *Planner) keptFor(t *task.Task) *host {
 	return s
 }
 
-// takeOver gives a task that finds no room the node that is kept free for another one of the
-// same owner with the same need, which is not considered before this one is placed. It returns
-// false if there is none.
+// takeOver gives a task that does not fit the node that is kept free for a later task of the same
+// owner with the same need. That task gets no turn before this one is placed, so the node would stay
+// idle. It returns false if there is no such node.
 func (p *Planner) takeOver(t *task.Task) bool {
 	if p.keptAt(t.ID) >= 0 {
 		return false
@@ -123,8 +124,8 @@ func (p *Planner) stopKeeping(over func(keptNode) bool) bool {
 	return len(p.kept) < had
 }
 
-// reviewKept gives up the nodes of tasks that no longer wait for room, and keeps the others free
-// in a cluster that was read again.
+// reviewKept releases the kept nodes of tasks that no longer wait for capacity. It marks the
+// other kept nodes again, because a rebuild of the cluster loses the marks.
 func (p *Planner) reviewKept() {
 	p.stopKeeping(func(k keptNode) bool {
 		t, s := p.sn.Task(k.task.ID), p.c.hosts[k.node]

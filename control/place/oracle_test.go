@@ -147,7 +147,7 @@ func naive(sn *state.Snapshot, h place.Hints) []state.Decision {
 			if all := c.Running > 0 && line.running[t.Owner] >= c.Running; all || fits && !over(c, 0, task.Capacity{}, t) {
 				delete(line.waiting, t.Owner)
 			} else {
-				line.noRoom(t)
+				line.unplaced(t)
 			}
 			continue
 		}
@@ -164,7 +164,7 @@ func naive(sn *state.Snapshot, h place.Hints) []state.Decision {
 			}
 		}
 		if best == nil {
-			line.noRoom(t)
+			line.unplaced(t)
 			continue
 		}
 		best.Reserved.MilliCPU += t.Spec.Resources.MilliCPU
@@ -251,7 +251,7 @@ func over(c *access.Ceilings, running int, held task.Capacity, t *task.Task) boo
 		c.Memory > 0 && held.Memory+t.Spec.Resources.Memory > c.Memory
 }
 
-func (l *line) noRoom(t *task.Task) {
+func (l *line) unplaced(t *task.Task) {
 	l.waiting[t.Owner] = slices.DeleteFunc(l.waiting[t.Owner], func(other *task.Task) bool { return other.Spec.Need() == t.Spec.Need() })
 }
 

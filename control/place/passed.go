@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// maxPassed is how many tasks may pass one that finds no room. Then it is overdue.
+	// maxPassed is how many tasks may overtake one that does not fit, before that is overdue.
 	maxPassed = 30
 	// maxSearches limits the searches for a node to keep free in one call of Place, because each
 	// reads all nodes.
@@ -23,12 +23,12 @@ type turn struct {
 	atCeiling bool    // it waits for its owner's ceilings too
 }
 
-// passes counts how often the tasks that find no room are passed.
+// passes counts how often each task that does not fit is passed, that is, overtaken by another.
 type passes struct {
 	of     map[task.ID]*passed
 	direct int // how many tasks were placed at their submission
 	// The turns of the current call of Place, in their order.
-	placed, noRoom []turn
+	placed, unplaced []turn
 }
 
 // passed is the count for one task.
@@ -36,8 +36,8 @@ type passed struct {
 	times  int // since the last search for a node to keep free
 	direct int // passes.direct when times was last updated
 	inVain int // searches that found no node
-	// overdue: the task gets a kept node as soon as it can, and counts against the ceilings of its
-	// owner for the tasks behind it.
+	// An overdue task gets a kept node as soon as possible. When later tasks of its owner are
+	// checked against the ceilings, it counts as running.
 	overdue bool
 }
 
@@ -76,9 +76,9 @@ func (c *passes) count(waiting turn) *passed {
 			tied = true
 		}
 	}
-	// Between equal shares the older task comes first. That counts too, or an owner whose tasks
-	// run one at a time would always come first. It counts once, because it is the usual
-	// case with many owners.
+	// An older task of an owner with an equal share counts too. Otherwise an owner whose tasks
+	// run one at a time could overtake for ever. All such tasks together count only once,
+	// because equal shares are common when there are many owners.
 	if tied {
 		n.times++
 	}
@@ -90,10 +90,10 @@ func (n *passed) due(waiting turn) bool {
 	return n.times > maxPassed || n.overdue && !waiting.atCeiling
 }
 
-// restart counts from zero for an owner's tasks other than the overdue ones. Otherwise all its large
-// tasks would be due together, and would keep a node to themselves for as long as they run.
+// restart resets the counts of an owner's tasks that are not overdue. Otherwise all its large tasks
+// would become overdue together, and one after the other would occupy the kept node.
 func (c *passes) restart(owner string) {
-	for _, waiting := range c.noRoom {
+	for _, waiting := range c.unplaced {
 		if n := c.of[waiting.task.ID]; waiting.task.Owner == owner && !n.overdue {
 			n.times = 0
 		}
@@ -101,17 +101,17 @@ func (c *passes) restart(owner string) {
 }
 
 // helpPassed ends a call of Place: it keeps nodes free for the tasks that were passed too often.
-// complete: every waiting task was considered. It reports whether it gave up something that was
-// kept, so that further tasks may be placed.
+// complete says that every waiting task was considered. It reports whether it released a kept node
+// or a claim on a ceiling, so that further tasks may now be placed.
 func (p *Planner) helpPassed(complete bool) (freed bool) {
 	c := &p.passes
 	if complete { // a task whose turn does not come, or that waits for a ceiling, can't use its node
 		freed = p.stopKeeping(func(k keptNode) bool {
-			return !slices.ContainsFunc(c.noRoom, func(waiting turn) bool { return waiting.task.ID == k.task.ID && !waiting.atCeiling })
+			return !slices.ContainsFunc(c.unplaced, func(waiting turn) bool { return waiting.task.ID == k.task.ID && !waiting.atCeiling })
 		})
 	}
 	var due []turn
-	for _, waiting := range c.noRoom {
+	for _, waiting := range c.unplaced {
 		if c.count(waiting).due(waiting) && p.keptAt(waiting.task.ID) < 0 && (waiting.atCeiling || p.mayKeepMore()) {
 			due = append(due, waiting)
 		}
@@ -121,19 +121,19 @@ func (p *Planner) helpPassed(complete bool) (freed bool) {
 	for _, waiting := range due[:min(len(due), maxSearches)] {
 		freed = p.help(waiting) || freed
 	}
-	if len(c.of) > 2*len(c.noRoom) {
+	if len(c.of) > 2*len(c.unplaced) {
 		maps.DeleteFunc(c.of, func(id task.ID, _ *passed) bool { return p.sn.UnfinishedTask(id) == nil })
 	}
-	c.placed, c.noRoom = c.placed[:0], c.noRoom[:0]
+	c.placed, c.unplaced = c.placed[:0], c.unplaced[:0]
 	return freed
 }
 
-// help makes a task overdue if a node will have room for it soon, and keeps that node free unless the
+// help makes a task overdue if a node will have capacity for it soon, and keeps that node free unless the
 // task also waits for its owner's ceilings. It reports whether the task has stopped being overdue.
 func (p *Planner) help(waiting turn) bool {
 	n := p.passes.of[waiting.task.ID]
 	if !n.due(waiting) || !waiting.atCeiling && !p.mayKeepMore() {
-		return false // because of the tasks before it
+		return false // helping the tasks before it has changed this
 	}
 	s, was := p.nodeToKeep(waiting.task), n.overdue
 	n.times, n.overdue = 0, s != nil
@@ -154,7 +154,7 @@ type Favours struct {
 	Overdue []task.ID               // the tasks that count against their owners' ceilings already
 }
 
-// Favours returns a copy of them, for Explain.
+// Favours returns a copy of the kept nodes and overdue tasks, for Explain.
 func (p *Planner) Favours() Favours {
 	f := Favours{Kept: make(map[task.NodeID]task.ID)}
 	for _, k := range p.kept {

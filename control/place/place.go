@@ -5,16 +5,17 @@
 // goroutine and does not use the clock, Raft or gRPC. Its decisions are proposals:
 // state.Place checks each of them again when it is applied.
 //
-// The next task belongs to the owner whose running tasks have the smallest share of the cluster,
-// divided by the owner's weight. Owners whose next task would exceed a ceiling are passed over.
-// Of those that fit on a node it has the highest priority, and is the oldest. A task that was
-// passed too often (see passes.count) gets a node that is kept free for it.
+// Owners take turns. The next one is the owner whose running tasks have the smallest share of the
+// cluster, divided by the owner's weight. An owner whose next task would exceed a ceiling is
+// skipped. Among the owner's tasks that fit on a node, the one with the highest priority is
+// placed, and among equal ones the oldest. If too many other tasks overtake a task that does not
+// fit (see passes.count), a node is kept free for it.
 //
-// The rules for its node, in this order:
+// The task's node is chosen by these rules, in this order:
 //
 //  1. The node must accept tasks, must not be suspected by gossip, must be in one of the
 //     task's zones, must have the network and isolation that the task needs, must meet its
-//     constraints, must not be reserved for another team, and must have room.
+//     constraints, must not be reserved for another team, and must have enough free capacity.
 //  2. Nodes where an attempt of the task was lost or failed are used last. Other nodes in
 //     a zone where a node was lost during an attempt come second to last.
 //  3. Among the remaining nodes, those that are reserved for the task's team come first.
@@ -42,21 +43,11 @@ type Hints struct {
 	Warm map[task.NodeID]map[uint64]int
 	// Avoid are the nodes that gossip suspects of having failed. They get no new tasks.
 	Avoid map[task.NodeID]bool
-	// Favours are only for Explain. A Planner has its own.
+	// Favours are used only by Explain. A Planner has its own.
 	Favours Favours
 }
 
-// Place decides on the pending tasks, at most max of them (0: no limit). Each decision takes
-// the previous ones into account. A task that fits nowhere does not block others.
-// Decision.Queued is left to the caller.
-func Place(sn *state.Snapshot, h Hints, max int) []state.Decision {
-	if sn.Counts().Pending == 0 {
-		return nil // without reading the nodes
-	}
-	return NewPlanner(sn, h).Place(max)
-}
-
-// mostPids counts as the process ids of a node that reports none. It is Linux's PID_MAX_LIMIT.
+// mostPids is the number of process IDs assumed for a node that reports none: Linux's PID_MAX_LIMIT.
 const mostPids = 1 << 22
 
 // cluster is the snapshot's nodes, with reservations that the snapshot does not contain
@@ -67,20 +58,20 @@ type cluster struct {
 	usedWarm usedWarm
 	pools    map[string]int32 // a number from 1 on for each owner that has reserved nodes
 	total    task.Capacity    // of the nodes that are not lost and have not left
-	released bool             // there may be more room than at the last call of Place
-	changed  []*host          // since that call
+	released bool             // there may be more capacity than at the last call of Place
+	changed  []*host          // hosts whose reservations have changed since that call
 	steps    *int             // see Planner.Steps
 }
 
-// moreRoom reports whether any node may have more room than at the last call of Place.
-func (c *cluster) moreRoom() bool {
+// moreCapacity reports whether any node may have more capacity than at the last call of Place.
+func (c *cluster) moreCapacity() bool {
 	for _, s := range c.changed {
 		c.released = c.released || s.free.MilliCPU > s.offered.MilliCPU || s.free.Memory > s.offered.Memory || s.free.Pids > s.offered.Pids
 	}
 	return c.released
 }
 
-// offerAll begins to notice again whether there is more room.
+// offerAll makes the present free capacity the baseline for moreCapacity.
 func (c *cluster) offerAll() {
 	for _, s := range c.changed {
 		s.changed = false
@@ -92,7 +83,7 @@ func (c *cluster) offerAll() {
 type zone struct {
 	name  string
 	live  int       // attempts on all nodes, including those that accept no new ones
-	nodes *hostTree // that accept tasks
+	nodes *hostTree // the nodes that accept tasks
 	// withImage has the nodes that have an image. A tree is created when its image is
 	// first needed.
 	withImage map[string]*hostTree
@@ -100,7 +91,7 @@ type zone struct {
 	// tree is created when its shape is first needed.
 	warmHosts []*host
 	withWarm  map[uint64]*hostTree
-	// full are the needs for which no node had room. They are not tried again until
+	// full are the needs for which no node had capacity. They are not tried again until
 	// something is released.
 	full map[need]bool
 }
@@ -136,7 +127,7 @@ func (c *cluster) poolOf(n *task.Node) int32 {
 func newCluster(sn *state.Snapshot, h Hints, steps *int) *cluster {
 	c := &cluster{hosts: make(map[task.NodeID]*host), pools: make(map[string]int32), released: true, steps: steps}
 	byName := make(map[string]*zone)
-	spots := make(map[*zone][]*host)
+	hosts := make(map[*zone][]*host)
 	for n := range sn.Nodes() {
 		z := byName[n.Zone]
 		if z == nil {
@@ -145,7 +136,7 @@ func newCluster(sn *state.Snapshot, h Hints, steps *int) *cluster {
 			c.zones = append(c.zones, z)
 		}
 		z.live += n.Attempts
-		s := &host{node: n, zone: z, rank: len(spots[z]), pool: c.poolOf(n),
+		s := &host{node: n, zone: z, rank: len(hosts[z]), pool: c.poolOf(n),
 			features: featuresOf(hasEgress(n), n.Offers(task.IsolationGVisor)), images: h.Images[n.ID]}
 		s.update()
 		c.hosts[n.ID] = s
@@ -155,11 +146,11 @@ func newCluster(sn *state.Snapshot, h Hints, steps *int) *cluster {
 			c.total.Pids += cmp.Or(n.Capacity.Pids, mostPids)
 		}
 		if n.AcceptsTasks() && !h.Avoid[n.ID] {
-			spots[z] = append(spots[z], s)
+			hosts[z] = append(hosts[z], s)
 		}
 	}
 	for _, z := range c.zones {
-		z.nodes = newHostTree(spots[z], steps)
+		z.nodes = newHostTree(hosts[z], steps)
 	}
 	slices.SortFunc(c.zones, compareZones)
 	c.setWarm(h.Warm)
@@ -284,13 +275,13 @@ func (z *zone) search(image string, q query, left usedWarm) candidate {
 func (z *zone) hostsWithImage(image string) *hostTree {
 	b, ok := z.withImage[image]
 	if !ok {
-		var spots []*host
+		var hosts []*host
 		for _, s := range z.nodes.hosts {
 			if s.images[image] {
-				spots = append(spots, s)
+				hosts = append(hosts, s)
 			}
 		}
-		b = newHostTree(spots, z.nodes.steps)
+		b = newHostTree(hosts, z.nodes.steps)
 		z.withImage[image] = b
 	}
 	return b

@@ -9,9 +9,9 @@ import (
 	"ecs/internal/task"
 )
 
-// Planner applies the rules of Place repeatedly while the replicated state changes. It
+// Planner applies the rules of this package repeatedly while the replicated state changes. It
 // remembers its decisions until a snapshot contains them or the caller reports their
-// result (Settle), so that two decisions do not use the same room.
+// result (Settle), so that two decisions do not use the same capacity.
 //
 // It keeps the nodes sorted between calls: the cost of a new snapshot depends on the
 // number of changed nodes only. It is deterministic, and must not be used concurrently.
@@ -20,15 +20,15 @@ type Planner struct {
 	hints     Hints
 	c         *cluster
 	unsettled map[task.ID]unsettledDecision
-	deciding  map[string]decided // what they reserve, by owner
+	deciding  map[string]decided // what the unsettled decisions reserve, by owner
 	passes    passes
 	kept      []keptNode
-	// served is the index of the snapshot in which the last call of Place found no more
-	// waiting task that fits on a node; 0: it made its largest number of decisions.
+	// served is the index of the snapshot in which the last call of Place placed every waiting
+	// task that fits. It is 0 if that call stopped at its limit of decisions.
 	served uint64
-	// roomMatters: the last call of Place left a task that may fit when there is more room. Those
-	// that wait only for their owner's ceiling do not count.
-	roomMatters bool
+	// capacityMatters is true if the last call of Place left a task that may fit with more free
+	// capacity. Tasks that wait only for their owner's ceiling do not count.
+	capacityMatters bool
 	// stuck is the snapshot in which no waiting task could be placed, if nothing was decided since.
 	stuck *state.Snapshot
 	hold  func(*task.Task) bool // see HoldBack
@@ -43,7 +43,7 @@ type unsettledDecision struct {
 	shape     uint64 // see cluster.shapeOf
 	attempt   int
 	submitted bool // made for a task that is not accepted yet
-	long      bool // see Planner.roomSoon
+	long      bool // see Planner.fitsSoon
 }
 
 // decided is what decisions for one owner reserve together.
@@ -185,14 +185,16 @@ func (p *Planner) countDeciding(h unsettledDecision, sign int64) {
 	p.deciding[h.owner] = sum
 }
 
-// Place is the function of that name for pending tasks without an unsettled decision.
+// Place decides on at most max pending tasks (0: no limit) that have no unsettled decision. Each
+// decision takes the previous ones into account. A task that fits nowhere does not block others.
+// Decision.Queued is left to the caller.
 func (p *Planner) Place(max int) []state.Decision {
 	if p.stillStuck() {
 		p.served, p.stuck = p.sn.Index(), p.sn
 		return nil
 	}
 	var decisions []state.Decision
-	p.served, p.roomMatters = 0, false
+	p.served, p.capacityMatters = 0, false
 	turns := p.turns()
 	for turns.Len() > 0 && (max == 0 || len(decisions) < max) {
 		q := (*turns)[0]
@@ -203,7 +205,7 @@ func (p *Planner) Place(max int) []state.Decision {
 		}
 		decisions = append(decisions, d)
 		p.passes.placed = append(p.passes.placed, turn{task: t, share: q.share})
-		p.roomMatters = true // it stays in the queue if the decision is refused
+		p.capacityMatters = true // it stays in the queue if the decision is refused
 		if q.first == 0 {
 			heap.Pop(turns)
 			continue
@@ -245,20 +247,20 @@ func (p *Planner) stillStuck() bool {
 				return false
 			}
 			misses.count(t)
-			p.roomMatters = true
+			p.capacityMatters = true
 		}
 	}
 	return true
 }
 
-// Served reports whether no waiting task fits on a node now, so that a submitted task takes
-// nobody's place.
+// Served reports whether no waiting task fits on a node now. A newly submitted task can then be
+// placed at once without overtaking one that could run.
 func (p *Planner) Served() bool {
-	return p.sn.Counts().Pending == 0 || p.served > 0 && p.sn.LastQueued() <= p.served && !(p.roomMatters && p.c.moreRoom())
+	return p.sn.Counts().Pending == 0 || p.served > 0 && p.sn.LastQueued() <= p.served && !(p.capacityMatters && p.c.moreCapacity())
 }
 
 // Submit decides on a task that is about to be accepted. It returns false if no node has
-// room for it now.
+// capacity for it now.
 func (p *Planner) Submit(t *task.Task) (state.Decision, bool) {
 	if _, decided := p.unsettled[t.ID]; decided || p.AtCeiling(t) {
 		return state.Decision{}, false

@@ -68,13 +68,13 @@ func (c *cluster) useWarm(s *host, shape uint64) {
 func (z *zone) hostsWithWarm(shape uint64, st usedWarm) *hostTree {
 	b, ok := z.withWarm[shape]
 	if !ok {
-		var spots []*host
+		var hosts []*host
 		for _, s := range z.warmHosts {
 			if st.available(s, shape) > 0 {
-				spots = append(spots, s)
+				hosts = append(hosts, s)
 			}
 		}
-		b = newHostTree(spots, z.nodes.steps)
+		b = newHostTree(hosts, z.nodes.steps)
 		z.withWarm[shape] = b
 	}
 	return b

@@ -93,32 +93,20 @@ func (s *Scheduler) due(ctx context.Context, sn *state.Snapshot, now time.Time) 
 			expired = append(expired, t.ID)
 		}
 	}
-	if len(held) > 0 {
-		if _, err := s.peers.Propose(ctx, state.Expire{Tasks: held, Held: true}, "expire tasks that are held back after a recovery"); err != nil {
-			return 0, err
+	var err error
+	propose := func(tasks int, cmd state.Command, what string) {
+		if tasks > 0 && err == nil {
+			_, err = s.peers.Propose(ctx, cmd, what)
 		}
 	}
-	if len(expired) > 0 {
-		if _, err := s.peers.Propose(ctx, state.Expire{Tasks: expired}, "expire waiting tasks"); err != nil {
-			return 0, err
-		}
-	}
-	if len(again) > 0 {
-		if _, err := s.peers.Propose(ctx, state.Resume{Tasks: again}, "retry tasks after their backoff"); err != nil {
-			return 0, err
-		}
-	}
-	if len(old) > 0 {
-		if _, err := s.peers.Propose(ctx, state.Forget{Tasks: old}, "remove finished tasks"); err != nil {
-			return 0, err
-		}
-	}
+	propose(len(held), state.Expire{Tasks: held, Held: true}, "expire tasks that are held back after a recovery")
+	propose(len(expired), state.Expire{Tasks: expired}, "expire waiting tasks")
+	propose(len(again), state.Resume{Tasks: again}, "retry tasks after their backoff")
+	propose(len(old), state.Forget{Tasks: old}, "remove finished tasks")
 	for _, id := range late {
-		if _, err := s.peers.Propose(ctx, state.Stop{Task: id, Outcome: task.DeadlineExceeded}, "end a task at its deadline"); err != nil {
-			return 0, err
-		}
+		propose(1, state.Stop{Task: id, Outcome: task.DeadlineExceeded}, "end a task at its deadline")
 	}
-	return next, nil
+	return next, err
 }
 
 // heldBack reports whether a pending task is held back after a recovery.

@@ -1,4 +1,4 @@
-package main
+package auth
 
 import (
 	"log/slog"
@@ -7,12 +7,12 @@ import (
 )
 
 func TestFirstKeyStaysTheSameUntilItIsDropped(t *testing.T) {
-	f := firstKeyIn(t.TempDir(), slog.New(slog.DiscardHandler))
+	f := &FirstKeyFile{Path: t.TempDir() + "/key", Log: slog.New(slog.DiscardHandler)}
 	key, secret, err := f.Draw()
 	if err != nil || len(key) != 32 || len(secret) != 32 {
 		t.Fatalf("got %q, %q, %v", key, secret, err)
 	}
-	if info, err := os.Stat(f.path); err != nil || info.Mode().Perm() != 0o600 {
+	if info, err := os.Stat(f.Path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("got %v, %v, want a file for its owner only", info, err)
 	}
 	if again, s, err := f.Draw(); err != nil || again != key || s != secret {
@@ -32,7 +32,7 @@ func TestFirstKeyStaysTheSameUntilItIsDropped(t *testing.T) {
 	if other, _, err := f.Draw(); err != nil || other == key {
 		t.Errorf("got %q, %v, want another key", other, err)
 	}
-	if err := os.WriteFile(f.path, []byte("rubbish"), 0o600); err != nil {
+	if err := os.WriteFile(f.Path, []byte("rubbish"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := f.Draw(); err == nil {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"ecs/control/state"
 	"ecs/internal/task"
 )
 
@@ -53,7 +54,7 @@ func decompress(data []byte) (plain []byte, ok bool) {
 // listFiles returns the files of a tar that has only regular files and the directories that lead
 // to them.
 func listFiles(plain []byte) (files []task.File, ok bool) {
-	in, room := tar.NewReader(bytes.NewReader(plain)), int64(maxListedTar)
+	in, space := tar.NewReader(bytes.NewReader(plain)), int64(maxListedTar)
 	var directories []string
 	for {
 		h, err := in.Next()
@@ -70,14 +71,14 @@ func listFiles(plain []byte) (files []task.File, ok bool) {
 			return nil, false // an agent relies on the control nodes to check the paths of Files
 		case h.Typeflag == tar.TypeDir:
 			directories = append(directories, strings.TrimSuffix(name, "/")+"/")
-		case h.Typeflag != tar.TypeReg, name == "/", h.Size > room: // a sparse file is longer than its part of the tar
+		case h.Typeflag != tar.TypeReg, name == "/", h.Size > space: // a sparse file is longer than its part of the tar
 			return nil, false
 		default:
 			content, err := io.ReadAll(in)
 			if err != nil {
 				return nil, false
 			}
-			room -= h.Size
+			space -= h.Size
 			files = addFile(files, task.File{Path: name, Mode: uint32(h.Mode & task.MaxFileMode), Content: content, Size: h.Size})
 		}
 	}
@@ -90,4 +91,24 @@ func listFiles(plain []byte) (files []task.File, ok bool) {
 // addFile appends a file. It replaces an earlier one with the same path, as unpacking would.
 func addFile(files []task.File, f task.File) []task.File {
 	return append(slices.DeleteFunc(files, func(other task.File) bool { return other.Path == f.Path }), f)
+}
+
+// lacking returns a feature that the task needs and that an agent with this log version would
+// ignore, or "". A newer agent may still run the task.
+func lacking(s *task.Spec, logVersion uint32) string {
+	switch {
+	case logVersion < state.LogVersionFilesTar && s.Pull != "":
+		return "follow a task's pull policy (pull)"
+	case logVersion < state.LogVersionFilesTar && s.FilesTarSize > 0:
+		return "unpack a tar of files that has links, empty directories, or more than a few small files (files_tar)"
+	case logVersion < state.LogVersionLabels && s.Isolation != "":
+		return "run a task in gVisor (isolation)"
+	case logVersion >= 5:
+		return ""
+	case s.AwaitFiles:
+		return "receive files for a task (await_files)"
+	case s.Resources.Disk > 0:
+		return "limit what a task writes (resources.disk)"
+	}
+	return ""
 }
