@@ -1,11 +1,13 @@
-// Package backup reads and writes backups of a cluster: its replicated state, and the
-// authority and keys without which the state is of no use. A backup is a tar archive,
-// encrypted with age for a key whose private part no machine of the cluster has.
+// Package backup saves a cluster, tests that a backup can be restored, and rebuilds a control
+// node from a snapshot or from its own disk.
+//
+// A backup contains the replicated state, and the authority and keys without which that state is
+// of no use. It is a tar archive, encrypted with age for a key whose private part no machine of
+// the cluster has. Testing and rebuilding need Linux; the rest works on every system.
 package backup
 
 import (
 	"archive/tar"
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -16,11 +18,11 @@ import (
 	"filippo.io/age"
 )
 
-// The files in a backup, beside those of the control node's /etc/ecs.
+// The names in a backup.
 const (
 	// State is a snapshot, as GET /v2/cluster/snapshot sends it.
 	State = "state.snapshot"
-	// Config is the folder of the files of /etc/ecs.
+	// Config is the directory with the files from the control node's /etc/ecs.
 	Config = "etc"
 )
 
@@ -34,7 +36,7 @@ type File struct {
 	Data []byte
 }
 
-// NewKey returns a new key pair. Whoever has private can read the backups for public.
+// NewKey returns a new key pair. Backups are encrypted with public and decrypted with private.
 func NewKey() (public, private string, err error) {
 	id, err := age.GenerateX25519Identity()
 	if err != nil {
@@ -43,7 +45,7 @@ func NewKey() (public, private string, err error) {
 	return id.Recipient().String(), id.String(), nil
 }
 
-// Write writes an encrypted backup that was made at a time.
+// Write writes the files as an encrypted backup, with at as their time of modification.
 func Write(w io.Writer, public string, at time.Time, files []File) error {
 	to, err := age.ParseX25519Recipient(strings.TrimSpace(public))
 	if err != nil {
@@ -104,7 +106,7 @@ func Read(r io.Reader, private string) ([]File, error) {
 	}
 }
 
-// parsePrivate accepts the file that NewKey's private part was saved in, with comments.
+// parsePrivate parses the content of a file with a private key, which may contain comments.
 func parsePrivate(text string) (age.Identity, error) {
 	ids, err := age.ParseIdentities(strings.NewReader(text))
 	if err != nil || len(ids) != 1 {
@@ -113,21 +115,11 @@ func parsePrivate(text string) (age.Identity, error) {
 	return ids[0], nil
 }
 
-// checkName refuses what Write never writes, so that a reader can use the names as paths.
+// checkName refuses entries that Write never creates, so that callers can safely use the names as paths.
 func checkName(head *tar.Header) error {
 	dir, name := path.Split(head.Name)
 	if head.Typeflag != tar.TypeReg || head.Size > maxFile || name == "" || name == ".." || head.Name != State && dir != Config+"/" {
 		return fmt.Errorf("the backup contains %q, which a backup of ECS never has", head.Name)
-	}
-	return nil
-}
-
-// Get returns the content of a file, or nil.
-func Get(files []File, name string) []byte {
-	for _, f := range files {
-		if f.Name == name {
-			return bytes.Clone(f.Data)
-		}
 	}
 	return nil
 }

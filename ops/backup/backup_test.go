@@ -67,16 +67,16 @@ func TestOldBackupsOfTheSameClusterAreRemoved(t *testing.T) {
 		}
 	}
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	save := func(text string, failure error) (string, error) {
+	take := func(text string, failure error) (string, error) {
 		at = at.Add(time.Hour)
-		return Save(dir, "a", at, 2, func(w io.Writer) error { _, _ = io.WriteString(w, text); return failure })
+		return save(dir, "a", at, 2, func(w io.Writer) error { _, _ = io.WriteString(w, text); return failure })
 	}
 	for _, text := range []string{"1", "2", "3"} {
-		if _, err := save(text, nil); err != nil {
+		if _, err := take(text, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := save("4", errors.New("no space")); err == nil {
+	if _, err := take("4", errors.New("no space")); err == nil {
 		t.Error("a failed backup is reported as saved")
 	}
 	entries, _ := os.ReadDir(dir)
@@ -87,9 +87,9 @@ func TestOldBackupsOfTheSameClusterAreRemoved(t *testing.T) {
 	if want := "ecs-a-20260102T050405Z.backup ecs-a-20260102T060405Z.backup ecs-a-b-20200101T000000Z.backup ecs-b-20200101T000000Z.backup notes.txt"; strings.Join(names, " ") != want {
 		t.Errorf("got %s, want %s", names, want)
 	}
-	latest, err := Latest(dir)
-	if text, _ := os.ReadFile(latest); err != nil || string(text) != "3" {
-		t.Errorf("the latest is %s, %v", latest, err)
+	newest, err := latest(dir)
+	if text, _ := os.ReadFile(newest); err != nil || string(text) != "3" {
+		t.Errorf("the latest is %s, %v", newest, err)
 	}
 }
 

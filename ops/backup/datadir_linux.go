@@ -1,0 +1,88 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"syscall"
+
+	"ecs/control/replica"
+	"ecs/ops/usage"
+)
+
+func restoreLog(dir, id, raftAddr string, record io.Reader, term uint64, log *slog.Logger) ([]string, error) {
+	return describe(replica.Restore(dir, id, raftAddr, record, term, log))
+}
+
+func recoverLog(dir, id string, log *slog.Logger) ([]string, error) {
+	return describe(replica.Recover(dir, id, log))
+}
+
+// describe tells the operator what a recovery has done, and what remains to be done.
+func describe(made *replica.Recovery, err error) (report []string, _ error) {
+	if err != nil {
+		return nil, err
+	}
+	report = append(report, fmt.Sprintf("created incarnation %d of cluster %s (recovery %s) with %d tasks, %d of which were running, and %d agents", made.Incarnation, made.Cluster, made.ID, made.Tasks, made.Live, made.Nodes))
+	for _, other := range made.Others {
+		report = append(report, fmt.Sprintf("control node %s is no longer a member: remove the directory raft in its data directory before you start it again", other))
+	}
+	return report, nil
+}
+
+// daemonUser is the system user of the control node, which the packages create.
+const daemonUser = "ecs"
+
+// becomeOwner creates the data directory if it is missing, and permanently switches this
+// process to the directory's owner. That way the daemon can read the new files, and root never
+// follows a link that another user has planted there.
+func becomeOwner(dir string) error {
+	info, err := os.Stat(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err := makeDataDir(dir); err != nil {
+			return fmt.Errorf("create the data directory: %w", err)
+		}
+		info, err = os.Stat(dir)
+	}
+	if err != nil {
+		return err
+	}
+	owner, ok := info.Sys().(*syscall.Stat_t)
+	if !ok || int(owner.Uid) == os.Geteuid() {
+		return nil
+	}
+	if os.Geteuid() != 0 {
+		return usage.Errorf("%s belongs to another user: run this command as root", dir)
+	}
+	uid, gid := int(owner.Uid), int(owner.Gid)
+	if err := errors.Join(syscall.Setgroups([]int{gid}), syscall.Setgid(gid), syscall.Setuid(uid)); err != nil {
+		return fmt.Errorf("switch to user %d, the owner of %s: %w", uid, dir, err)
+	}
+	return nil
+}
+
+// makeDataDir creates the daemon's data directory. It belongs to the packages' user, if
+// there is one, else to the current user.
+func makeDataDir(dir string) error {
+	// If root has a umask of 077, the daemon's user could not enter the parent directories.
+	defer syscall.Umask(syscall.Umask(0o022))
+	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	found, err := user.Lookup(daemonUser)
+	if err != nil || os.Geteuid() != 0 {
+		return nil
+	}
+	uid, err := strconv.Atoi(found.Uid)
+	gid, err2 := strconv.Atoi(found.Gid)
+	return errors.Join(err, err2, os.Chown(dir, uid, gid))
+}

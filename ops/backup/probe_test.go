@@ -1,0 +1,75 @@
+package backup
+
+import (
+	"bytes"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"ecs/control/state"
+	"ecs/internal/task"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+// A probe that met the cluster's agents would disturb the cluster.
+func TestAProbeFindsNoAgents(t *testing.T) {
+	store := state.NewStore(state.Limits{})
+	for i, id := range []task.NodeID{"a1", "a2"} {
+		node := state.Register{Node: task.Node{ID: id, Name: string(id), GossipAddr: "10.0.0.7:7947", Capacity: task.Capacity{MilliCPU: 1000, Memory: 1 << 30}}}
+		entry, err := proto.Marshal(&ecsv1.Entry{Commands: []*ecsv1.Command{state.ToWire(node, time.Now())}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if out, err := store.Apply(uint64(i)+1, entry); err != nil || out[0].Err != nil {
+			t.Fatal(out, err)
+		}
+	}
+	var saved bytes.Buffer
+	if err := store.Snapshot().Archive(&saved, 7); err != nil {
+		t.Fatal(err)
+	}
+	store, term, err := load(&saved)
+	if err != nil || term != 7 {
+		t.Fatalf("got term %d, %v", term, err)
+	}
+	record, err := withoutAgents(store)
+	if err != nil {
+		t.Fatal(err)
+	}
+	restored := state.NewStore(state.Limits{})
+	if err := restored.Restore(record); err != nil {
+		t.Fatal(err)
+	}
+	agents := 0
+	for n := range restored.Snapshot().Nodes() {
+		agents++
+		if n.Status != task.Left { // A control node gossips with every agent that has not left.
+			t.Errorf("the probe would contact agent %s, which is %s", n.ID, n.Status)
+		}
+	}
+	if agents != 2 {
+		t.Errorf("got %d agents, want 2", agents)
+	}
+}
+
+// After a restore, root copies the files to /etc/ecs, and the control node's user reads them.
+func TestOnlyKeysOfABackupAreSecretFiles(t *testing.T) {
+	dir := t.TempDir()
+	want := map[string]fs.FileMode{"state.snapshot": 0o600, "etc/ca.key": 0o600, "etc/seal.key": 0o600, "etc/ca.crt": 0o644, "etc/control.cluster.yaml": 0o644}
+	var files []File
+	for name := range want {
+		files = append(files, File{Name: name})
+	}
+	if err := Unpack(files, dir); err != nil {
+		t.Fatal(err)
+	}
+	for name, mode := range want {
+		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode() != mode {
+			t.Errorf("%s: got %v, %v, want %v", name, info.Mode(), err, mode)
+		}
+	}
+}

@@ -1,0 +1,121 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"ecs/control/state"
+	"ecs/internal/node"
+	"ecs/internal/pki"
+	"ecs/internal/pki/clusterfiles"
+	"ecs/ops/usage"
+)
+
+// Identity is the control node for which a snapshot is restored.
+type Identity struct {
+	id      string
+	renewed []byte // a new certificate, if the node's own has expired
+}
+
+// ControlCerts are the default paths of a control node's certificate.
+var ControlCerts = []string{"/etc/ecs/control.crt", "/etc/ecs/node.crt"}
+
+// ReadIdentity reads a control node's certificate from a file, or from one of ControlCerts if
+// cert is empty.
+func ReadIdentity(cert string) (Identity, error) {
+	for _, usual := range ControlCerts {
+		if _, err := os.Stat(usual); cert == "" && err == nil {
+			cert = usual
+		}
+	}
+	if cert == "" {
+		return Identity{}, usage.Errorf("this machine has no certificate of a control node (%s): restore the files in /etc/ecs from a backup, or use --cert",
+			strings.Join(ControlCerts, ", "))
+	}
+	id, err := pki.IdentityInFile(cert)
+	if err != nil {
+		return Identity{}, err
+	}
+	if id.Role != pki.RoleControl {
+		return Identity{}, fmt.Errorf("%s is the certificate of an %s, not of a control node", cert, id.Role)
+	}
+	renewed, err := renew(cert)
+	return Identity{id.ID, renewed}, err
+}
+
+// renew returns a new certificate if the one in the file has expired, as it may have in an old
+// backup, and nil otherwise. It needs the node's key, the authority's certificate and the
+// authority's key in the same directory. Without the first two it leaves the certificate alone.
+func renew(cert string) ([]byte, error) {
+	dir := filepath.Dir(cert)
+	node, err := pki.LoadNode(filepath.Join(dir, clusterfiles.CACert), cert, strings.TrimSuffix(cert, ".crt")+".key")
+	if err != nil || time.Now().Before(node.Expires()) {
+		return nil, nil // If the files are broken, the daemon reports that when it starts.
+	}
+	ca, err := clusterfiles.OpenCA(dir)
+	if err != nil {
+		return nil, fmt.Errorf("the certificate %s expired at %s and can't be renewed: %w", cert, node.Expires().Local().Format(time.DateTime), err)
+	}
+	request, err := node.Request()
+	if err != nil {
+		return nil, err
+	}
+	return ca.Sign(request, node.Identity(), time.Now(), pki.NodeLifetime)
+}
+
+// Restore turns the data directory of a stopped control node into the only member of a new
+// incarnation of the cluster, with the state in snapshot. It returns a report for the operator,
+// one line per item. This process permanently becomes the user who owns the directory.
+func Restore(dataDir string, self Identity, raftAddr string, snapshot *os.File, log *slog.Logger) ([]string, error) {
+	record, term, err := state.OpenArchive(snapshot)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", snapshot.Name(), err)
+	}
+	data, err := lockAsOwner(dataDir, self.id)
+	if err != nil {
+		return nil, err
+	}
+	if self.renewed != nil {
+		if err := os.WriteFile(data.RenewedCert(), self.renewed, 0o600); err != nil {
+			return nil, errors.Join(err, data.Close())
+		}
+	}
+	report, err := restoreLog(data.Path("raft"), self.id, raftAddr, record, term, log)
+	return report, errors.Join(err, data.Close())
+}
+
+// NodeIn returns the id of the node to which a data directory belongs.
+func NodeIn(dataDir string) (string, error) {
+	id, err := os.ReadFile(filepath.Join(dataDir, "node-id"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", fmt.Errorf("%s is not the data directory of a node", dataDir)
+	}
+	return strings.TrimSpace(string(id)), err
+}
+
+// Recover is like Restore, but takes the state that the control node has on its own disk.
+func Recover(dataDir, id string, log *slog.Logger) ([]string, error) {
+	data, err := lockAsOwner(dataDir, id)
+	if err != nil {
+		return nil, err
+	}
+	report, err := recoverLog(data.Path("raft"), id, log)
+	return report, errors.Join(err, data.Close())
+}
+
+func lockAsOwner(dataDir, id string) (*node.DataDir, error) {
+	if err := becomeOwner(dataDir); err != nil {
+		return nil, err
+	}
+	data, err := node.OpenDataDir(dataDir, id)
+	if err != nil {
+		return nil, fmt.Errorf("can't lock the data directory; stop the daemon first: %w", err)
+	}
+	return data, nil
+}
