@@ -9,15 +9,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/cluster"
+	"ecs/cmd/ecsctl/local"
 	"ecs/internal/daemon/admin"
 	"ecs/ops/check/doctor"
+	"ecs/ops/enroll"
 	"ecs/proto/api"
 )
 
 // errFaults is the result of doctor when something does not work.
 var errFaults = errors.New("there are faults")
 
+// Doctor is `ecsctl doctor`. On systems other than Linux it checks only the cluster.
 func Doctor(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "doctor", Args: cli.NoArgs, Short: "Look for faults on this machine and in the cluster, and say what to do",
 		Long: "Check this machine (Docker Engine, cgroups, clock, disk, limits) and the cluster (control nodes,\n" +
@@ -29,6 +31,12 @@ func Doctor(e *cli.Env) *cobra.Command {
 	cluster := c.Flags().Bool("cluster", false, "check only the cluster")
 	json := cli.JSONFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
+		if err := local.NeedsLinux(c, "without --machine it checks the cluster on any system"); err != nil {
+			if *machine {
+				return err
+			}
+			*cluster = true
+		}
 		var checks []doctor.Check
 		if !*cluster {
 			checks = doctor.Machine{Disks: []string{"/var/lib/docker", "/var/lib/ecs", "/"}}.Checks()
@@ -66,7 +74,7 @@ func Doctor(e *cli.Env) *cobra.Command {
 // clusterToCheck returns a client for the cluster of this machine's control node, or else
 // for the one in the settings.
 func clusterToCheck(ctx context.Context, e *cli.Env) (*api.Client, error) {
-	daemon := admin.NewClient(cluster.DataDirs[0])
+	daemon := admin.NewClient(enroll.ControlDir)
 	if about, err := daemon.About(ctx); err == nil && about.Member {
 		return daemon.API()
 	}

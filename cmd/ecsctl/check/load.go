@@ -14,6 +14,7 @@ import (
 	"ecs/ops/check/loadtest"
 )
 
+// Load is `ecsctl load`.
 func Load(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "load", Short: "Send a mix of requests at a constant rate, and print how long each kind took",
 		Long: "Send a mix of requests at a constant rate, and print percentiles of each kind as tab-separated\n" +

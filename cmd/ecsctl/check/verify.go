@@ -13,6 +13,7 @@ import (
 	"ecs/ops/check/verify"
 )
 
+// Verify is `ecsctl verify`.
 func Verify(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "verify", Short: "Call every operation of the API once and check the answers",
 		Long: "Call every v1 and v2 operation of each endpoint once, and print one line for each. The exit status\n" +

@@ -1,27 +1,25 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/local"
 	"ecs/control/state"
 	"ecs/internal/daemon/admin"
 	"ecs/ops/backup"
-	"ecs/proto/api"
+	"ecs/ops/enroll"
 )
 
-// backupPublicKey is where the units expect the public key for backups.
+// backupPublicKey is where ecs-backup.service expects the public key for backups.
 const backupPublicKey = "/etc/ecs/backup.pub"
 
 func clusterBackup(e *cli.Env) *cobra.Command {
@@ -38,8 +36,9 @@ func clusterBackup(e *cli.Env) *cobra.Command {
 	c.Flags().StringVar(&dir, "dir", "/var/backups/ecs", "`DIRECTORY` for the backups")
 	c.Flags().IntVar(&keep, "keep", 14, "keep the newest `N` backups of the cluster and remove older ones")
 	c.Flags().StringVar(&public, "public-key", backupPublicKey, "`FILE` with the public key for backups")
-	c.Flags().StringVar(&dataDir, "data-dir", DataDirs[0], "data `DIRECTORY` of the control node")
-	c.RunE = func(c *cobra.Command, _ []string) error {
+	c.Flags().StringVar(&dataDir, "data-dir", enroll.ControlDir, "data `DIRECTORY` of the control node")
+	c.AddCommand(backupKey(e), backupOpen(e), backupTest(e))
+	return local.Command(c, "`ecsctl cluster snapshot FILE` saves the state, without the keys, on any system", func(ctx context.Context, _ []string) error {
 		if keep < 1 {
 			return cli.Usagef("--keep %d: want at least 1", keep)
 		}
@@ -50,71 +49,12 @@ func clusterBackup(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		path, about, err := saveBackup(c.Context(), admin.NewClient(dataDir), string(key), dir, keep)
+		path, saved, err := backup.Take(ctx, admin.NewClient(dataDir), string(key), dir, keep)
 		if err != nil {
 			return err
 		}
-		return e.Done("saved " + path + ": " + about)
-	}
-	c.AddCommand(backupKey(e), backupOpen(e), backupTest(e))
-	return c
-}
-
-// saveBackup writes a backup of the control node's cluster into dir.
-func saveBackup(ctx context.Context, daemon *admin.Client, public, dir string, keep int) (path, about string, err error) {
-	node, err := daemon.About(ctx)
-	if err != nil {
-		return "", "", err
-	}
-	if node.Role != api.NodeControl || node.Has == nil {
-		return "", "", cli.Usagef("a backup needs the control node of a cluster on this machine")
-	}
-	client, err := daemon.API()
-	if err != nil {
-		return "", "", err
-	}
-	defer client.Close()
-	var snapshot bytes.Buffer
-	if err := client.Save(ctx, &snapshot); err != nil {
-		return "", "", fmt.Errorf("get the state of the cluster: %w", err)
-	}
-	sn, err := openSnapshot(snapshot.Bytes())
-	if err != nil {
-		return "", "", fmt.Errorf("check the state of the cluster: %w", err)
-	}
-	files := []backup.File{{Name: backup.State, Data: snapshot.Bytes()}}
-	has := node.Has.Files
-	for _, path := range []string{has.CA, has.CAKey, has.GossipKey, has.SealKey, has.Settings} {
-		data, err := os.ReadFile(path)
-		if path == "" || path == has.Settings && errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return "", "", fmt.Errorf("save the cluster's keys: %w", err)
-		}
-		files = append(files, backup.File{Name: backup.Config + "/" + filepath.Base(path), Data: data})
-	}
-	if has.CAKey == "" {
-		return "", "", cli.Usagef("this control node does not have the key of the cluster's authority (setting ca_key), which a backup needs: run the command on one that has it")
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", "", err
-	}
-	now := time.Now()
-	path, err = backup.Save(dir, node.Cluster, now, keep, func(w io.Writer) error { return backup.Write(w, public, now, files) })
-	return path, describe(sn), err
-}
-
-func openSnapshot(archive []byte) (*state.Snapshot, error) {
-	record, _, err := state.OpenArchive(bytes.NewReader(archive))
-	if err != nil {
-		return nil, err
-	}
-	store := state.NewStore(state.Limits{})
-	if err := store.Restore(record); err != nil {
-		return nil, err
-	}
-	return store.Snapshot(), nil
+		return e.Done("saved " + path + ": " + describe(saved))
+	})
 }
 
 func describe(sn *state.Snapshot) string {
@@ -150,78 +90,65 @@ func backupKey(e *cli.Env) *cobra.Command {
 		}}
 }
 
-// privateKeyFlag adds the flag for the private key.
-func privateKeyFlag(c *cobra.Command) (read func() (string, error)) {
+// privateKeyFlag adds the flag --key. It returns a function that decrypts a backup with that key.
+func privateKeyFlag(c *cobra.Command) func(path string) (string, []backup.File, error) {
 	file := c.Flags().String("key", "", "`FILE` with the private key for backups")
-	return func() (string, error) {
+	return func(path string) (string, []backup.File, error) {
 		if *file == "" {
-			return "", cli.Usagef("--key is required: the file that `ecsctl cluster backup key` has made")
+			return "", nil, cli.Usagef("--key is required: the file that `ecsctl cluster backup key` has made")
 		}
-		text, err := os.ReadFile(*file)
-		return string(text), err
-	}
-}
-
-// openBackup returns the files of a backup, or of the latest one in a directory.
-func openBackup(path, private string) (used string, files []backup.File, err error) {
-	if info, err := os.Stat(path); err == nil && info.IsDir() {
-		if path, err = backup.Latest(path); err != nil {
+		private, err := os.ReadFile(*file)
+		if err != nil {
 			return "", nil, err
 		}
+		return backup.Open(path, string(private))
 	}
-	f, err := os.Open(path)
-	if err != nil {
-		return "", nil, err
-	}
-	defer f.Close()
-	if files, err = backup.Read(f, private); err != nil {
-		return "", nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return path, files, nil
 }
 
 func backupOpen(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "open FILE|DIRECTORY", Short: "Decrypt a backup, or the latest one in a directory", Args: cli.ExactlyOne("a backup"),
 		Example: "  ecsctl cluster backup open /var/backups/ecs"}
 	to := c.Flags().String("to", "ecs-backup", "new `DIRECTORY` for the files")
-	key := privateKeyFlag(c)
+	open := privateKeyFlag(c)
 	c.RunE = func(_ *cobra.Command, args []string) error {
-		private, err := key()
-		if err != nil {
-			return err
-		}
-		from, files, err := openBackup(args[0], private)
+		from, files, err := open(args[0])
 		if err != nil {
 			return err
 		}
 		if err := os.Mkdir(*to, 0o700); err != nil {
 			return err
 		}
-		if err := unpack(files, *to); err != nil {
+		if err := backup.Unpack(files, *to); err != nil {
 			return err
 		}
-		return e.Done(fmt.Sprintf("%s is in %s: %s is for `ecsctl cluster restore`, and the files in %s belong into /etc/ecs", from, *to,
+		return e.Done(fmt.Sprintf("%s is in %s: %s is for `ecsctl cluster restore`, and the files in %s belong in /etc/ecs", from, *to,
 			filepath.Join(*to, backup.State), filepath.Join(*to, backup.Config)))
 	}
 	return c
 }
 
-// unpack writes the files with the modes that they have in /etc/ecs: the control node reads
-// the authority's certificate and the settings as its own user, and they belong to root.
-func unpack(files []backup.File, to string) error {
-	for _, f := range files {
-		mode := fs.FileMode(0o600)
-		if ext := path.Ext(f.Name); ext == ".crt" || ext == ".yaml" {
-			mode = 0o644
-		}
-		if dir := path.Dir(f.Name); dir != "." {
-			if err := os.MkdirAll(filepath.Join(to, dir), 0o700); err != nil {
-				return err
-			}
-		}
-		if err := os.WriteFile(filepath.Join(to, f.Name), f.Data, mode); err != nil {
+func backupTest(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "test FILE|DIRECTORY", Short: "Restore a backup, or the latest one in a directory, into a temporary cluster", Args: cli.ExactlyOne("a backup"),
+		Long: "Start a control node with the content of a backup, on loopback ports and with its data in a\n" +
+			"temporary directory, and report whether it becomes ready. It contacts no other node and is removed\n" +
+			"afterwards. The machine needs the package ecs-control, but need not belong to the cluster.",
+		Example: "  ecsctl cluster backup test /var/backups/ecs"}
+	program := c.Flags().String("program", "", "ecs-control `PROGRAM` (default: the one beside ecsctl, or in PATH)")
+	open := privateKeyFlag(c)
+	return local.Command(c, "`ecsctl cluster backup open` decrypts a backup on any system", func(ctx context.Context, args []string) error {
+		from, files, err := open(args[0])
+		if err != nil {
 			return err
 		}
-	}
-	return nil
+		binary, err := backup.FindControl(*program)
+		if err != nil {
+			return err
+		}
+		began := time.Now()
+		saved, err := backup.Probe(ctx, binary, files)
+		if err != nil {
+			return fmt.Errorf("the backup %s can't be restored: %w", from, err)
+		}
+		return e.Done(fmt.Sprintf("%s is good: a control node was ready %.1f s after it was restored, with %s", from, time.Since(began).Seconds(), describe(saved)))
+	})
 }

@@ -3,6 +3,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -15,25 +16,13 @@ import (
 	"ecs/proto/api"
 )
 
+// Command is `ecsctl cluster`.
 func Command(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "status", Short: "Show the leader, the control nodes and the health of the cluster", Args: cli.NoArgs, Example: "  ecsctl cluster status"}
-	json := cli.JSONFlag(c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := e.Target.Client()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		info, err := client.Cluster(c.Context())
-		if err != nil {
-			return err
-		}
-		if *json {
-			return cli.PrintJSON(e.Stdout, info)
-		}
-		return showCluster(e.Stdout, info)
-	}
-	return cli.Group("cluster", "Make a cluster, look at it as a whole, save and recover it", c,
+	cli.Show(e, c, func(ctx context.Context, client *api.Client, _ []string) (*api.Cluster, error) {
+		return client.Cluster(ctx)
+	}, func(info *api.Cluster) error { return showCluster(e.Stdout, info) })
+	return cli.Group("cluster", "Create a cluster, show its state, and save, recover or upgrade it", c,
 		clusterInit(e), clusterBackup(e), clusterSnapshot(e), clusterRestore(e), clusterRecover(e), rotateGossipKey(e), clusterUpgrade(e))
 }
 
@@ -42,11 +31,7 @@ func showCluster(w io.Writer, c *api.Cluster) error {
 	s.Line("Cluster", c.Name)
 	s.Line("Answered by", c.Node)
 	s.Line("Version", c.Version)
-	leader := c.Leader
-	if leader == "" {
-		leader = "none at the moment"
-	}
-	s.Line("Leader", leader)
+	s.Line("Leader", cmp.Or(c.Leader, "none at the moment"))
 	s.Line("Term", strconv.FormatUint(c.Term, 10))
 	s.Line("Applied", strconv.FormatUint(c.Applied, 10))
 	s.Line("Tasks", fmt.Sprintf("%d pending, %d backing off, %d running, %d finished", c.Tasks.Pending, c.Tasks.BackingOff, c.Tasks.Live, c.Tasks.Finished))
@@ -55,7 +40,7 @@ func showCluster(w io.Writer, c *api.Cluster) error {
 	switch {
 	case !c.Health.Ready:
 		health = "not ready"
-	case c.Leader == "": // the node remains ready during an election
+	case c.Leader == "": // A control node remains ready during an election.
 		health = "no leader at the moment, so tasks can't be accepted yet"
 	}
 	s.Line("Health", health)

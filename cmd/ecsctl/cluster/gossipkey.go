@@ -1,11 +1,11 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,11 +13,8 @@ import (
 	"ecs/proto/api"
 )
 
-// lookAtRotation is the interval for checking the progress of a rotation.
-const lookAtRotation = 500 * time.Millisecond
-
 func rotateGossipKey(e *cli.Env) *cobra.Command {
-	var follow bool
+	var onlyFollow bool
 	c := &cobra.Command{Use: "rotate-gossip-key", Args: cli.NoArgs,
 		Short: "Replace the key that encrypts gossip, on every node",
 		Long: "Replace the gossip key with a new random one in three steps: every node gets it,\n" +
@@ -27,53 +24,33 @@ func rotateGossipKey(e *cli.Env) *cobra.Command {
 			"reached are skipped and get the key when they return. The rotation continues if\n" +
 			"this command is interrupted or the leader changes; --follow shows its progress.",
 		Example: "  ecsctl cluster rotate-gossip-key"}
-	c.Flags().BoolVar(&follow, "follow", false, "show the progress of the current rotation instead of starting one")
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := e.Target.Client()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		if !follow {
-			k, err := client.RotateGossipKey(c.Context())
+	c.Flags().BoolVar(&onlyFollow, "follow", false, "show the progress of the current rotation instead of starting one")
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, _ []string) error {
+		if !onlyFollow {
+			k, err := client.RotateGossipKey(ctx)
 			if err != nil {
 				return fmt.Errorf("rotate the gossip key: %w", err)
 			}
 			e.Progress(fmt.Sprintf("key %s will replace key %s", cli.Cell(k.Next), cli.Cell(k.ID)))
 		}
-		return followRotation(c.Context(), e, client)
-	}
-	return c
+		return followRotation(ctx, e, client)
+	})
 }
 
 // followRotation prints each change of the rotation's state until it is complete.
 func followRotation(ctx context.Context, e *cli.Env, client *api.Client) error {
-	tick := time.NewTicker(lookAtRotation)
-	defer tick.Stop()
-	last := ""
-	for {
-		text := ""
-		switch c, err := client.Cluster(ctx); {
-		case err != nil && ctx.Err() == nil:
-			text = "can't get the progress: " + err.Error()
-		case err == nil && c.GossipKey.Step == "":
-			return rotated(e, c.GossipKey)
-		case err == nil:
-			text = rotationStep(c.GossipKey)
+	var k api.GossipKey
+	err := follow(ctx, e, "can't get the progress: ", func() (bool, string, error) {
+		c, err := client.Cluster(ctx)
+		if err != nil {
+			return false, "", err
 		}
-		if text != last {
-			e.Progress(text)
-			last = text
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+		k = c.GossipKey
+		return k.Step == "", rotationStep(k), nil
+	})
+	if err != nil {
+		return err
 	}
-}
-
-func rotated(e *cli.Env, k api.GossipKey) error {
 	if k.Version == 0 {
 		return cli.Usagef("the gossip key has never been rotated")
 	}
@@ -103,16 +80,12 @@ func rotationStep(k api.GossipKey) string {
 	return text + "; waiting for " + holders(k.Waiting)
 }
 
-// holders returns the names of the first ones.
+// holders names the first few of some nodes, and counts the rest.
 func holders(all []api.KeyHolder) string {
 	const most = 5
 	var names []string
 	for _, h := range all[:min(len(all), most)] {
-		name := h.Name
-		if name == "" {
-			name = h.ID
-		}
-		name = h.Role + " " + name
+		name := h.Role + " " + cmp.Or(h.Name, h.ID)
 		if h.Gone {
 			name += " (not reachable)"
 		}
@@ -129,7 +102,7 @@ func showGossipKey(s cli.Sheet, c *api.Cluster) {
 	k := c.GossipKey
 	switch {
 	case k.ID == "":
-		return // the control node has an older version
+		return // Control nodes of older versions do not report the key.
 	case k.Step != "":
 		s.Line("Gossip key", k.ID+", being rotated to "+k.Next)
 		s.Line("  rotation", rotationStep(k))

@@ -1,20 +1,21 @@
 package cluster
 
 import (
+	"context"
 	"net"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/local"
+	"ecs/ops/enroll"
 )
 
 // gossipPort is the default gossip port of control nodes.
 const gossipPort = "7946"
 
-// DataDirs are the default data directories of the daemons.
-var DataDirs = []string{"/var/lib/ecs/control", "/var/lib/ecs/agent"}
-
+// Join is `ecsctl join`.
 func Join(e *cli.Env) *cobra.Command {
 	var dataDir, role, token string
 	c := &cobra.Command{Use: "join [ADDR...]",
@@ -33,9 +34,9 @@ func Join(e *cli.Env) *cobra.Command {
 		Example: "  ecsctl join 10.0.0.1"}
 	c.Flags().StringVar(&token, "token", "", "join `TOKEN` of a new node (ECS_JOIN_TOKEN)")
 	c.Flags().StringVar(&role, "role", "", "`ROLE` of the daemon, control or agent, if the machine has both (default: the one that waits for a certificate)")
-	c.Flags().StringVar(&dataDir, "data-dir", "", "data `DIRECTORY` of the daemon (default: the existing one of "+strings.Join(DataDirs, ", ")+")")
-	c.RunE = func(c *cobra.Command, args []string) error {
-		daemon, err := toJoin(c.Context(), dataDir, role)
+	c.Flags().StringVar(&dataDir, "data-dir", "", "data `DIRECTORY` of the daemon (default: the existing one of "+enroll.ControlDir+", "+enroll.AgentDir+")")
+	return local.Command(c, "`ecsctl ca token` creates the join token for that machine on any system", func(ctx context.Context, args []string) error {
+		daemon, err := enroll.FindJoining(ctx, dataDir, role)
 		if err != nil {
 			return err
 		}
@@ -44,7 +45,6 @@ func Join(e *cli.Env) *cobra.Command {
 				args[i] = net.JoinHostPort(strings.Trim(addr, "[]"), gossipPort)
 			}
 		}
-		return join(c.Context(), e, daemon, token, args)
-	}
-	return c
+		return daemon.JoinWithToken(ctx, local.Access(e), e.Vars.Pick(token, "ECS_JOIN_TOKEN", ""), args, e.Progress)
+	})
 }

@@ -4,23 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"maps"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/local"
 	"ecs/cmd/ecsctl/nodes"
-	"ecs/internal/daemon/admin"
-	"ecs/internal/task"
+	"ecs/internal/wait"
+	"ecs/ops/enroll"
 	"ecs/proto/api"
 )
 
+// Leave is `ecsctl leave`.
 func Leave(e *cli.Env) *cobra.Command {
 	var dataDir, node, role string
 	var force bool
@@ -37,20 +34,20 @@ func Leave(e *cli.Env) *cobra.Command {
 			"its vote.\n\n" +
 			"The command is refused if the control nodes would lose their majority.",
 		Example: "  ecsctl leave"}
-	c.Flags().StringVar(&dataDir, "data-dir", "", "data `DIRECTORY` of the daemon (default: the existing one of "+strings.Join(DataDirs, ", ")+")")
+	c.Flags().StringVar(&dataDir, "data-dir", "", "data `DIRECTORY` of the daemon (default: the existing one of "+enroll.ControlDir+", "+enroll.AgentDir+")")
 	c.Flags().StringVar(&node, "node", "", "have `NODE` leave, by name or id")
 	c.Flags().StringVar(&role, "role", "", "`ROLE` of the node, control or agent, if the machine has both")
 	c.Flags().BoolVar(&force, "force", false, "leave even if it is refused; with --node, remove a node that can't be reached")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if node != "" {
-			return sendAway(c.Context(), e, node, role, force)
+			return leaveRemote(c.Context(), e, node, role, force)
 		}
-		if err := checkRole(role); err != nil {
+		if err := local.NeedsLinux(c, "with --node NAME it works on any system"); err != nil {
 			return err
 		}
-		daemon, err := localDaemon(dataDir, role)
+		daemon, err := enroll.FindLeaving(dataDir, role)
 		if err != nil {
-			return err
+			return local.ExitStatus(err)
 		}
 		if err := daemon.Leave(c.Context(), force, e.Progress); err != nil {
 			return fmt.Errorf("leave: %w", err)
@@ -60,46 +57,14 @@ func Leave(e *cli.Env) *cobra.Command {
 	return c
 }
 
-// checkRole returns an error for a --role that is neither empty nor a node's.
-func checkRole(role string) error {
-	if role != "" && role != api.NodeControl && role != api.NodeAgent {
-		return cli.Usagef("--role %q: want %s or %s", role, api.NodeControl, api.NodeAgent)
-	}
-	return nil
-}
-
-// localDaemon returns the daemon on this machine, by its data directory or its role.
-func localDaemon(dataDir, role string) (*admin.Client, error) {
-	dirs := DataDirs
-	switch {
-	case dataDir != "":
-		return admin.NewClient(dataDir), nil
-	case role == api.NodeControl:
-		dirs = DataDirs[:1]
-	case role == api.NodeAgent:
-		dirs = DataDirs[1:]
-	}
-	found := slices.DeleteFunc(slices.Clone(dirs), func(dir string) bool {
-		_, err := os.Stat(filepath.Join(dir, admin.Socket))
-		return errors.Is(err, fs.ErrNotExist)
-	})
-	switch len(found) {
-	case 1:
-		return admin.NewClient(found[0]), nil
-	case 0:
-		return nil, cli.Usagef("no daemon with its data in %s is running on this machine: start it, or use --data-dir", strings.Join(dirs, " or "))
-	}
-	return nil, cli.Usagef("a control node and an agent are running on this machine: choose one with --role %s or --role %s", api.NodeControl, api.NodeAgent)
-}
-
-// sendAway asks another node to leave and waits until it is no longer a member.
-func sendAway(ctx context.Context, e *cli.Env, node, role string, force bool) error {
+// leaveRemote asks another node to leave and waits until it is no longer a member.
+func leaveRemote(ctx context.Context, e *cli.Env, node, role string, force bool) error {
 	client, err := e.Target.Client()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	id, err := NodeID(ctx, client, node, role)
+	id, err := nodes.ID(ctx, client, node, role)
 	if err != nil {
 		return fmt.Errorf("have node %s leave: %w", node, cli.WithListHint(err, cli.ListsMembers))
 	}
@@ -108,77 +73,38 @@ func sendAway(ctx context.Context, e *cli.Env, node, role string, force bool) er
 		return fmt.Errorf("have node %s leave: %w", node, cli.WithListHint(err, cli.ListsMembers))
 	}
 	e.Progress(going.Detail)
-	tick := time.NewTicker(500 * time.Millisecond)
-	defer tick.Stop()
-	last := ""
-	for {
-		gone, state, err := whether(ctx, client, going)
-		if err == nil && gone {
-			return e.Done("left")
-		}
-		if err != nil && ctx.Err() == nil {
-			state = "can't get the state: " + err.Error()
+	err = follow(ctx, e, "can't get the state: ", func() (bool, string, error) { return leaveProgress(ctx, client, going) })
+	if err != nil {
+		return err
+	}
+	return e.Done("left")
+}
+
+// follow calls look twice a second until it reports that an operation is done, and prints each
+// change of the state. An error of look is printed as a state, after the text failed.
+func follow(ctx context.Context, e *cli.Env, failed string, look func() (done bool, state string, err error)) error {
+	for last := ""; ; {
+		done, state, err := look()
+		switch {
+		case err == nil && done:
+			return nil
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil:
+			state = failed + err.Error()
 		}
 		if state != last {
 			e.Progress(state)
 			last = state
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.Sleep(ctx, 500*time.Millisecond); err != nil {
+			return err
 		}
 	}
 }
 
-// NodeID returns the id of the node with a name and a role. Without a role it returns the name,
-// and the control node decides which node that is.
-func NodeID(ctx context.Context, client *api.Client, name, role string) (string, error) {
-	if err := checkRole(role); err != nil {
-		return "", err
-	}
-	ids := make(map[string]bool) // gossip and the voters have the same control nodes
-	switch role {
-	case "":
-		return name, nil
-	case api.NodeAgent:
-		nodes, err := client.Nodes(ctx)
-		if err != nil {
-			return "", err
-		}
-		for _, n := range nodes {
-			if (n.Name == name || n.ID == name) && n.Status != string(task.Left) {
-				ids[n.ID] = true
-			}
-		}
-	default:
-		c, err := client.Cluster(ctx)
-		if err != nil {
-			return "", err
-		}
-		for _, v := range c.Voters {
-			if v.Name == name || v.ID == name {
-				ids[v.ID] = true
-			}
-		}
-		for _, m := range c.Members {
-			if m.Role == role && (m.Name == name || m.ID == name) {
-				ids[m.ID] = true
-			}
-		}
-	}
-	all := slices.Sorted(maps.Keys(ids))
-	switch len(all) {
-	case 0:
-		return "", &api.Problem{Code: api.CodeNotFound, Title: "There is no such " + role}
-	case 1:
-		return all[0], nil
-	}
-	return "", cli.Usagef("several nodes have this name; use the id: %s", strings.Join(all, " or "))
-}
-
-// whether reports whether a node has left, and otherwise its state.
-func whether(ctx context.Context, client *api.Client, going *api.Leaving) (gone bool, state string, err error) {
+// leaveProgress reports whether a node has left. If it has not, state says how far it has got.
+func leaveProgress(ctx context.Context, client *api.Client, going *api.Leaving) (gone bool, state string, err error) {
 	if going.Role == "agent" {
 		n, err := client.Node(ctx, going.Node)
 		if errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {

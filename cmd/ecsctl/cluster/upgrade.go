@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strconv"
@@ -18,58 +19,42 @@ func clusterUpgrade(e *cli.Env) *cobra.Command {
 
 func upgradeStatus(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "status", Args: cli.NoArgs,
-		Short: "Show each node's version, the rules in use, and the next step (requires a key with the role operate)", Example: "  ecsctl cluster upgrade status"}
-	json := cli.JSONFlag(c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := e.Target.Client()
+		Short: "Show each node's version, the log version in use, and the next step (requires a key with the role operate)", Example: "  ecsctl cluster upgrade status"}
+	return cli.Show(e, c, func(ctx context.Context, client *api.Client, _ []string) (*api.Upgrade, error) {
+		u, err := client.Upgrade(ctx)
 		if err != nil {
-			return err
+			return nil, fmt.Errorf("get the progress of the upgrade: %w", err)
 		}
-		defer client.Close()
-		u, err := client.Upgrade(c.Context())
-		if err != nil {
-			return fmt.Errorf("get the progress of the upgrade: %w", err)
-		}
-		if *json {
-			return cli.PrintJSON(e.Stdout, u)
-		}
-		return showUpgrade(e.Stdout, u)
-	}
-	return c
+		return u, nil
+	}, func(u *api.Upgrade) error { return showUpgrade(e.Stdout, u) })
 }
 
 func upgradeFinalize(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "finalize", Args: cli.NoArgs,
 		Short: "Enable the features of the new version; after that no control node can go back (requires an admin key)",
-		Long: "Switch the cluster to the newest rules that every control node knows. The leader does\n" +
-			"this automatically once all control nodes have run the new version for an hour\n" +
+		Long: "Switch the cluster to the newest log version that every control node knows. The leader\n" +
+			"does this automatically once all control nodes have run the new version for an hour\n" +
 			"(upgrade_finalize_after in their settings).\n\n" +
 			"After that no control node can go back to the previous version.",
 		Example: "  ecsctl cluster upgrade finalize"}
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := e.Target.Client()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		u, err := client.FinalizeUpgrade(c.Context())
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, _ []string) error {
+		u, err := client.FinalizeUpgrade(ctx)
 		if err != nil {
 			return fmt.Errorf("finalize the upgrade: %w", err)
 		}
 		return e.Done(fmt.Sprintf("the cluster uses rules %d", u.Rules))
-	}
-	return c
+	})
 }
 
 func showUpgrade(w io.Writer, u *api.Upgrade) error {
 	s := cli.NewSheet(w)
-	rules := strconv.FormatUint(uint64(u.Rules), 10)
+	inUse := strconv.FormatUint(uint64(u.Rules), 10)
 	if u.RulesVersion != "" {
-		rules += ", since version " + u.RulesVersion
+		inUse += ", since version " + u.RulesVersion
 	}
-	s.Line("Rules in use", rules)
+	s.Line("Rules in use", inUse)
 	s.Line("Known to all control nodes", strconv.FormatUint(uint64(u.Known), 10))
-	undo := "no: the newest rules are in use"
+	undo := "no: the newest log version is in use"
 	if u.Reversible {
 		undo = "yes: install the previous version on any control node"
 	}
@@ -82,7 +67,7 @@ func showUpgrade(w io.Writer, u *api.Upgrade) error {
 		return err
 	}
 	fmt.Fprintln(w)
-	t := cli.NewTable("NAME", "ROLE", "VERSION", "KNOWS RULES", "STATE", "ID")
+	t := cli.NewTable("NAME", "ROLE", "VERSION", "NEWEST LOG VERSION", "STATE", "ID")
 	for _, n := range u.Nodes {
 		state := "there"
 		if !n.Seen {

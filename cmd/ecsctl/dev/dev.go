@@ -2,6 +2,7 @@
 package dev
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,10 +16,15 @@ import (
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/contexts"
+	"ecs/cmd/ecsctl/local"
 	"ecs/ops/devcluster"
 	"ecs/proto/api"
 )
 
+// elsewhere is the hint on systems other than Linux.
+const elsewhere = "a virtual machine with Docker Engine will do; for an existing cluster, see `ecsctl context --help`"
+
+// Command is `ecsctl dev`.
 func Command(e *cli.Env) *cobra.Command {
 	return cli.Group("dev", "Run a complete cluster on this machine", devUp(e), devDown(e), devStatus(e), devAdd(e), devRemove(e))
 }
@@ -42,12 +48,12 @@ func devUp(e *cli.Env) *cobra.Command {
 	flags.StringArrayVar(&o.InsecureRegistries, "insecure-registry", nil, "`REGISTRY` to use without TLS")
 	flags.StringVar(&o.DockerHost, "docker-host", "", "`ADDRESS` of the engine (DOCKER_HOST; default: the local one)")
 	flags.DurationVar(&o.Within, "within", time.Minute, "`DURATION` to wait at most")
-	c.RunE = func(c *cobra.Command, _ []string) error {
+	return local.Command(c, elsewhere, func(ctx context.Context, _ []string) error {
 		if err := devOptions(&o, zones, cpus, memory, c.Flags().Changed("agents")); err != nil {
 			return err
 		}
 		o.Progress = e.Stderr
-		status, err := devcluster.Up(c.Context(), o)
+		status, err := devcluster.Up(ctx, o)
 		if err != nil {
 			return err
 		}
@@ -59,8 +65,7 @@ func devUp(e *cli.Env) *cobra.Command {
 			contexts.SayOverridden(e)
 		}
 		return printDev(e, status, *json)
-	}
-	return c
+	})
 }
 
 func devOptions(o *devcluster.Options, zones, cpus, memory string, agentsGiven bool) error {
@@ -94,8 +99,8 @@ func devStatus(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "status", Short: "Show a cluster that dev up started; fails if one of its processes is not running", Args: cli.NoArgs, Example: "  ecsctl dev status"}
 	json := cli.JSONFlag(c)
 	c.Flags().StringVar(&dir, "dir", devcluster.DefaultDir, "`DIRECTORY` of the cluster's files")
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		status, err := devcluster.ReadStatus(c.Context(), dir)
+	return local.Command(c, elsewhere, func(ctx context.Context, _ []string) error {
+		status, err := devcluster.ReadStatus(ctx, dir)
 		if errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("no cluster in %s: `ecsctl dev up --dir %s` starts one", dir, shellescape.Quote(dir))
 		}
@@ -109,28 +114,26 @@ func devStatus(e *cli.Env) *cobra.Command {
 			return fmt.Errorf("these are not running: %s", strings.Join(missing, ", "))
 		}
 		return nil
-	}
-	return c
+	})
 }
 
 func devDown(e *cli.Env) *cobra.Command {
 	var dir string
 	c := &cobra.Command{Use: "down", Short: "Stop a cluster that dev up started, and remove everything that belongs to it", Args: cli.NoArgs, Example: "  ecsctl dev down"}
 	c.Flags().StringVar(&dir, "dir", devcluster.DefaultDir, "`DIRECTORY` of the cluster's files")
-	c.RunE = func(c *cobra.Command, _ []string) error {
+	return local.Command(c, elsewhere, func(ctx context.Context, _ []string) error {
 		real, err := filepath.Abs(dir)
 		if err != nil {
 			return err
 		}
-		if status, err := devcluster.ReadStatus(c.Context(), dir); err == nil {
-			real = status.Dir // links are resolved
+		if status, err := devcluster.ReadStatus(ctx, dir); err == nil {
+			real = status.Dir // The context has the path with links resolved.
 		}
-		if err := devcluster.Down(c.Context(), dir); err != nil {
+		if err := devcluster.Down(ctx, dir); err != nil {
 			return err
 		}
 		return contexts.ForgetDev(e, real)
-	}
-	return c
+	})
 }
 
 func printDev(e *cli.Env, s *devcluster.Status, json bool) error {
@@ -154,4 +157,42 @@ func printDev(e *cli.Env, s *devcluster.Status, json bool) error {
 	fmt.Fprintf(e.Stdout, "\nFiles are in %s. For other programs, such as curl:\n\n  export ECS_ENDPOINT=%s\n  export ECS_KEY=%s\n  export ECS_SECRET=%s\n",
 		s.Dir, strings.Join(s.Endpoints, ","), s.Key, s.Secret)
 	return nil
+}
+
+func devAdd(e *cli.Env) *cobra.Command {
+	o := devcluster.AddOptions{}
+	c := &cobra.Command{Use: "add", Short: "Add nodes to the cluster, one after the other", Args: cli.NoArgs, Example: "  ecsctl dev add --agents 1"}
+	json := cli.JSONFlag(c)
+	flags := c.Flags()
+	flags.IntVar(&o.Agents, "agents", 0, "add `N` agents")
+	flags.IntVar(&o.Controls, "controls", 0, "add `N` control nodes; at most 5 are voters")
+	flags.StringVar(&o.Zone, "zone", "", "`ZONE` of all new nodes (default: the zones with the fewest nodes)")
+	flags.StringVar(&o.Dir, "dir", devcluster.DefaultDir, "`DIRECTORY` of the cluster's files")
+	flags.DurationVar(&o.Within, "within", 2*time.Minute, "`DURATION` to wait at most")
+	return local.Command(c, elsewhere, func(ctx context.Context, _ []string) error {
+		o.Progress = e.Stderr
+		status, err := devcluster.Add(ctx, o)
+		if err != nil {
+			return err
+		}
+		return printDev(e, status, *json)
+	})
+}
+
+func devRemove(e *cli.Env) *cobra.Command {
+	o := devcluster.RemoveOptions{}
+	c := &cobra.Command{Use: "remove NAME...", Short: "Remove nodes from the cluster, one after the other", Args: cli.AtLeastOne("a node's name"), Example: "  ecsctl dev remove a3"}
+	json := cli.JSONFlag(c)
+	flags := c.Flags()
+	flags.StringVar(&o.Dir, "dir", devcluster.DefaultDir, "`DIRECTORY` of the cluster's files")
+	flags.BoolVar(&o.Force, "force", false, "also remove nodes that can't leave in an orderly way")
+	flags.DurationVar(&o.Within, "within", time.Minute, "`DURATION` to wait for each node at most")
+	return local.Command(c, elsewhere, func(ctx context.Context, names []string) error {
+		o.Names, o.Progress = names, e.Stderr
+		status, err := devcluster.Remove(ctx, o)
+		if err != nil {
+			return err
+		}
+		return printDev(e, status, *json)
+	})
 }

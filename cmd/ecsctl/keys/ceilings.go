@@ -22,7 +22,7 @@ const (
 	wordDefault = "default" // the setting of the control nodes
 )
 
-// keyFlag is a flag that sets one member of a key. It stores the value in a change of the key.
+// keyFlag is a flag that sets one JSON member in the change of a key.
 type keyFlag struct {
 	change api.KeyChange
 	member string
@@ -45,7 +45,7 @@ func (f *keyFlag) Set(text string) error {
 	return err
 }
 
-// keyChange is what the flags of a command change of a key.
+// keyChange collects the changes that the flags of a command make to a key.
 type keyChange api.KeyChange
 
 func (k keyChange) flag(flags *pflag.FlagSet, name, member, usage string, parse func(string) (any, error)) {
@@ -84,7 +84,7 @@ func (k keyChange) limitFlags(flags *pflag.FlagSet) {
 	k.flag(flags, "quota", "quota", "`N` tasks that may wait for a node; none: no limit; default: as set by the control nodes", limit)
 }
 
-// addTo sets what the flags say in the request for a new key.
+// addTo copies the flags' values into the request for a new key.
 func (k keyChange) addTo(r *api.KeyRequest) error {
 	body, err := json.Marshal(k)
 	if err == nil {

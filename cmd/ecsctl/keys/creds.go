@@ -10,6 +10,7 @@ import (
 	"ecs/internal/pki/clusterfiles"
 )
 
+// Creds is `ecsctl creds`.
 func Creds(e *cli.Env) *cobra.Command {
 	const most = 1000
 	return &cobra.Command{

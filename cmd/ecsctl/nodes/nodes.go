@@ -2,6 +2,7 @@
 package nodes
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,9 +16,11 @@ import (
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/internal/task"
+	"ecs/ops/enroll"
 	"ecs/proto/api"
 )
 
+// Command is `ecsctl nodes`.
 func Command(e *cli.Env) *cobra.Command {
 	return cli.Group("nodes", "List the nodes that run tasks, and drain them",
 		nodesList(e), nodesShow(e), nodesDrain(e, "drain", "Stop placing new tasks on nodes; running tasks continue", true),
@@ -27,41 +30,35 @@ func Command(e *cli.Env) *cobra.Command {
 func nodesList(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "ls", Short: "List nodes with their free resources", Args: cli.NoArgs, Example: "  ecsctl nodes ls --json"}
 	json := cli.JSONFlag(c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := e.Target.Client()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		nodes, err := client.Nodes(c.Context())
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, _ []string) error {
+		nodes, err := client.Nodes(ctx)
 		if err != nil {
 			return err
 		}
 		if *json {
 			return cli.PrintJSON(e.Stdout, api.NodeList{Nodes: nodes})
 		}
-		err = errors.Join(nodeTable(nodes).Print(e.Stdout), printLacks(e.Stdout, nodes))
-		if info, unknown := client.Cluster(c.Context()); unknown == nil {
+		err = errors.Join(nodeTable(nodes).Print(e.Stdout), printLimitations(e.Stdout, nodes))
+		if info, unknown := client.Cluster(ctx); unknown == nil {
 			err = errors.Join(err, printUnregistered(e.Stdout, info.Members))
 		}
 		return err
-	}
-	return c
+	})
 }
 
-// printLacks prints, below the table, what nodes can't do and why. Nodes with the same
+// printLimitations prints, below the table, what nodes can't do and why. Nodes with the same
 // reason share a paragraph.
-func printLacks(w io.Writer, nodes []api.Node) error {
-	type lack struct{ what, why string }
-	var lacks []lack
-	names := map[lack][]string{}
+func printLimitations(w io.Writer, nodes []api.Node) error {
+	type limitation struct{ what, why string }
+	var all []limitation
+	names := map[limitation][]string{}
 	add := func(n api.Node, what, why string) {
 		if why == "" || n.Status == string(task.Lost) || n.Status == string(task.Left) {
 			return
 		}
-		l := lack{what, why}
+		l := limitation{what, why}
 		if names[l] == nil {
-			lacks = append(lacks, l)
+			all = append(all, l)
 		}
 		names[l] = append(names[l], cli.Cell(n.Name))
 	}
@@ -71,7 +68,7 @@ func printLacks(w io.Writer, nodes []api.Node) error {
 		add(n, "No gVisor on", n.Attributes[task.AttributeGVisorWhy])
 		add(n, "No direct starts on", n.Attributes[task.AttributeDirectWhy])
 	}
-	for _, l := range lacks {
+	for _, l := range all {
 		if _, err := fmt.Fprintf(w, "\n%s %s: %s\n", l.what, strings.Join(names[l], ", "), cli.Cell(l.why)); err != nil {
 			return err
 		}
@@ -102,7 +99,7 @@ func nodeTable(nodes []api.Node) *cli.Table {
 			cli.BytesText(int64(n.Free.Memory))+" of "+cli.BytesText(int64(n.Capacity.Memory)),
 			nodeNetwork(n), nodeRuntime(n), engineName(n.Engine), n.Version, n.ID)
 	}
-	// Most clusters have nothing to show in these.
+	// These columns appear only if a node has a value for them, which is rare.
 	for _, column := range []struct {
 		name string
 		of   func(api.Node) string
@@ -117,7 +114,7 @@ func nodeTable(nodes []api.Node) *cli.Table {
 	return t
 }
 
-// nodeRuntime returns what starts a node's tasks without network.
+// nodeRuntime returns the runtime with which a node starts tasks that have no network.
 func nodeRuntime(n api.Node) string {
 	if program := n.Attributes[task.AttributeDirect]; program != "" {
 		return "direct/" + program
@@ -155,7 +152,7 @@ func nodeNetwork(n api.Node) string {
 	return string(task.NetworkNone)
 }
 
-// Status returns a node's status with the reason if it accepts no tasks.
+// Status returns a node's status, and says if the node is draining or unfit.
 func Status(n api.Node) string {
 	status := n.Status
 	if n.Drain && status == "ready" {
@@ -169,23 +166,13 @@ func Status(n api.Node) string {
 
 func nodesShow(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "show NODE", Short: "Show a node, by name or id", Args: cli.ExactlyOne("a node's name or id"), Example: "  ecsctl nodes show agent-1"}
-	json := cli.JSONFlag(c)
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, err := e.Target.Client()
+	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Node, error) {
+		n, err := client.Node(ctx, args[0])
 		if err != nil {
-			return err
+			return nil, fmt.Errorf("show node %s: %w", args[0], cli.WithListHint(err, cli.ListsNodes))
 		}
-		defer client.Close()
-		n, err := client.Node(c.Context(), args[0])
-		if err != nil {
-			return fmt.Errorf("show node %s: %w", args[0], cli.WithListHint(err, cli.ListsNodes))
-		}
-		if *json {
-			return cli.PrintJSON(e.Stdout, n)
-		}
-		return showNode(e.Stdout, n, time.Now())
-	}
-	return c
+		return n, nil
+	}, func(n *api.Node) error { return showNode(e.Stdout, n, time.Now()) })
 }
 
 func showNode(w io.Writer, n *api.Node, now time.Time) error {
@@ -214,16 +201,11 @@ func showNode(w io.Writer, n *api.Node, now time.Time) error {
 func nodesDrain(e *cli.Env, verb, short string, drain bool) *cobra.Command {
 	c := &cobra.Command{Use: verb + " NODE...", Short: short, Example: "  ecsctl nodes " + verb + " agent-1 agent-2", Args: cli.AtLeastOne("a node's name or id")}
 	json := cli.JSONFlag(c)
-	c.RunE = func(c *cobra.Command, names []string) error {
-		client, err := e.Target.Client()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, names []string) error {
 		nodes := []api.Node{}
 		var faults []error
 		for _, name := range names {
-			n, err := client.Drain(c.Context(), name, drain)
+			n, err := client.Drain(ctx, name, drain)
 			if err != nil {
 				faults = append(faults, fmt.Errorf("%s node %s: %w", verb, name, cli.WithListHint(err, cli.ListsNodes)))
 				continue
@@ -237,6 +219,51 @@ func nodesDrain(e *cli.Env, verb, short string, drain bool) *cobra.Command {
 			fmt.Fprintf(e.Stdout, "%s %s, %d tasks\n", cli.Cell(n.Name), cli.Cell(Status(n)), n.Attempts)
 		}
 		return errors.Join(faults...)
+	})
+}
+
+// ID returns the id of the node with a name and a role. Without a role it returns the name,
+// and the control node decides which node that is.
+func ID(ctx context.Context, client *api.Client, name, role string) (string, error) {
+	if err := enroll.CheckRole(role); err != nil {
+		return "", cli.Exit(cli.ExitUsage, err)
 	}
-	return c
+	ids := make(map[string]bool) // A set, because a control node can be both a voter and a member.
+	switch role {
+	case "":
+		return name, nil
+	case api.NodeAgent:
+		nodes, err := client.Nodes(ctx)
+		if err != nil {
+			return "", err
+		}
+		for _, n := range nodes {
+			if (n.Name == name || n.ID == name) && n.Status != string(task.Left) {
+				ids[n.ID] = true
+			}
+		}
+	default:
+		c, err := client.Cluster(ctx)
+		if err != nil {
+			return "", err
+		}
+		for _, v := range c.Voters {
+			if v.Name == name || v.ID == name {
+				ids[v.ID] = true
+			}
+		}
+		for _, m := range c.Members {
+			if m.Role == role && (m.Name == name || m.ID == name) {
+				ids[m.ID] = true
+			}
+		}
+	}
+	all := slices.Sorted(maps.Keys(ids))
+	switch len(all) {
+	case 0:
+		return "", &api.Problem{Code: api.CodeNotFound, Title: "There is no such " + role}
+	case 1:
+		return all[0], nil
+	}
+	return "", cli.Usagef("several nodes have this name; use the id: %s", strings.Join(all, " or "))
 }

@@ -7,19 +7,22 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"runtime"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/cluster"
+	"ecs/cmd/ecsctl/local"
 	"ecs/internal/daemon/admin"
+	"ecs/ops/enroll"
 	"ecs/ops/statuspage"
 )
 
 // defaultStatusPage is where the package's service expects its settings.
 const defaultStatusPage = "/etc/ecs/statuspage.yaml"
 
+// Command is `ecsctl statuspage`.
 func Command(e *cli.Env) *cobra.Command {
 	return cli.Group("statuspage", "Show the cluster's state on a status page, with Pingdom and Cachet",
 		statusPageStep(e, "setup", "Make Pingdom's checks, and the components and metrics of the status page", statuspage.Setup),
@@ -36,7 +39,7 @@ func statusPageStep(e *cli.Env, verb, short string, do step) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return do(c.Context(), s, nil, func(text string) { fmt.Fprintln(e.Stdout, cli.Printable(text)) })
+			return do(c.Context(), s, nil, e.Progress)
 		}}
 }
 
@@ -44,24 +47,23 @@ func statusPageRun(e *cli.Env) *cobra.Command {
 	var dataDir string
 	c := &cobra.Command{Use: "run SETTINGS", Short: "Keep the status page up to date while the control node on this machine leads",
 		Args: cli.ExactlyOne("the file with the settings"), Example: "  ecsctl statuspage run statuspage.yaml"}
-	c.Flags().StringVar(&dataDir, "data-dir", cluster.DataDirs[0], "data `DIRECTORY` of the control node")
-	c.RunE = func(c *cobra.Command, args []string) error {
+	c.Flags().StringVar(&dataDir, "data-dir", enroll.ControlDir, "data `DIRECTORY` of the control node")
+	return local.Command(c, "the service ecs-statuspage runs it beside each control node", func(ctx context.Context, args []string) error {
 		s, err := statusPageSettings(e, args[0])
 		if err != nil {
 			return err
 		}
-		local, err := admin.NewClient(dataDir).API()
+		control, err := admin.NewClient(dataDir).API()
 		if err != nil {
 			return err
 		}
-		defer local.Close()
-		r, err := statuspage.NewRunner(s, local, nil, func(text string) { e.Say("%s", cli.Printable(text)) })
+		defer control.Close()
+		r, err := statuspage.NewRunner(s, control, nil, func(text string) { e.Say("%s", cli.Printable(text)) })
 		if err != nil {
 			return cli.Usagef("%s: %w", args[0], err)
 		}
-		return r.Run(c.Context())
-	}
-	return c
+		return r.Run(ctx)
+	})
 }
 
 // statusPageSettings reads the settings, and warns if others can read their secrets.
@@ -70,12 +72,14 @@ func statusPageSettings(e *cli.Env, path string) (*statuspage.Settings, error) {
 	if err != nil {
 		return nil, cli.Usagef("%w", err)
 	}
-	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o004 != 0 {
+	// Windows reports every file as readable by all.
+	if info, err := os.Stat(path); err == nil && runtime.GOOS != "windows" && info.Mode().Perm()&0o004 != 0 {
 		e.Say("every user of this machine can read the secrets in %s: run chmod o-r on it", path)
 	}
 	return s, nil
 }
 
+// SLA is `ecsctl sla`.
 func SLA(e *cli.Env) *cobra.Command {
 	var from, to, settings string
 	c := &cobra.Command{Use: "sla --from TIME", Short: "Show how much of the time the cluster was available, by Pingdom's results", Args: cli.NoArgs,

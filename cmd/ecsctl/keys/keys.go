@@ -3,6 +3,7 @@ package keys
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strconv"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"ecs/proto/api"
 )
 
+// Command is `ecsctl keys`.
 func Command(e *cli.Env) *cobra.Command {
 	return cli.Group("keys", "Create, change, list and revoke API keys of the cluster (requires an admin key)", keysCreate(e), keysUpdate(e), keysList(e), keysShow(e), keysRevoke(e))
 }
@@ -31,8 +33,7 @@ func keysCreate(e *cli.Env) *cobra.Command {
 	flags.IntVar(&concurrency, "concurrency", 0, "`N` concurrent requests at each control node; 0: no limit (default: set by the control nodes)")
 	flags.IntVar(&quota, "quota", 0, "`N` tasks that may wait for a node; 0: no limit (default: set by the control nodes)")
 	ceilings := ceilingFlags(flags)
-	json := cli.JSONFlag(c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
+	c.PreRunE = func(c *cobra.Command, _ []string) error {
 		if c.Flags().Changed("team") && r.Team == "" {
 			return cli.Usagef("--team needs the name of a team")
 		}
@@ -47,44 +48,30 @@ func keysCreate(e *cli.Env) *cobra.Command {
 				*limit.field = &limit.given
 			}
 		}
-		client, err := e.Target.Client()
+		return nil
+	}
+	return cli.Show(e, c, func(ctx context.Context, client *api.Client, _ []string) (*api.Key, error) {
+		k, err := client.MakeKey(ctx, r)
 		if err != nil {
-			return err
+			return nil, fmt.Errorf("create a key: %w", byKeyFlags(err))
 		}
-		defer client.Close()
-		k, err := client.MakeKey(c.Context(), r)
-		if err != nil {
-			return fmt.Errorf("create a key: %w", byKeyFlags(err))
-		}
-		if *json {
-			return cli.PrintJSON(e.Stdout, k)
-		}
+		return k, nil
+	}, func(k *api.Key) error {
 		fmt.Fprintf(e.Stdout, "%s:%s\n", k.ID, k.Secret)
 		e.Say("the secret is not shown again: the cluster stores only its hash")
 		return nil
-	}
-	return c
+	})
 }
 
 func keysList(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "ls", Short: "List the API keys, including revoked ones, but not those of htpasswd files", Args: cli.NoArgs, Example: "  ecsctl keys ls"}
-	json := cli.JSONFlag(c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := e.Target.Client()
+	return cli.Show(e, c, func(ctx context.Context, client *api.Client, _ []string) (*api.KeyList, error) {
+		keys, err := client.Keys(ctx)
 		if err != nil {
-			return err
+			return nil, fmt.Errorf("list keys: %w", err)
 		}
-		defer client.Close()
-		keys, err := client.Keys(c.Context())
-		if err != nil {
-			return fmt.Errorf("list keys: %w", err)
-		}
-		if *json {
-			return cli.PrintJSON(e.Stdout, api.KeyList{Keys: keys})
-		}
-		return keyTable(keys, time.Now()).Print(e.Stdout)
-	}
-	return c
+		return &api.KeyList{Keys: keys}, nil
+	}, func(list *api.KeyList) error { return keyTable(list.Keys, time.Now()).Print(e.Stdout) })
 }
 
 func keyTable(keys []api.Key, now time.Time) *cli.Table {
@@ -107,26 +94,18 @@ func limitText(n *int) string {
 
 func keysRevoke(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "revoke KEY", Short: "Revoke a key, at once and permanently", Args: cli.ExactlyOne("a key"), Example: "  ecsctl keys revoke 8c29be1cc67ddcb952afbba1146f68e3"}
-	json := cli.JSONFlag(c)
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, err := e.Target.Client()
+	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Key, error) {
+		k, err := client.RevokeKey(ctx, args[0])
 		if err != nil {
-			return err
+			return nil, fmt.Errorf("revoke key %s: %w", args[0], cli.WithListHint(err, cli.ListsKeys))
 		}
-		defer client.Close()
-		k, err := client.RevokeKey(c.Context(), args[0])
-		if err != nil {
-			return fmt.Errorf("revoke key %s: %w", args[0], cli.WithListHint(err, cli.ListsKeys))
-		}
-		if *json {
-			return cli.PrintJSON(e.Stdout, k)
-		}
+		return k, nil
+	}, func(k *api.Key) error {
 		owner := k.ID
 		if k.Team != "" {
 			owner = access.TeamOwner(k.Team)
 		}
 		fmt.Fprintf(e.Stdout, "%s revoked; its tasks continue (ecsctl tasks ls --owner %s)\n", cli.Cell(k.ID), cli.Cell(owner))
 		return nil
-	}
-	return c
+	})
 }

@@ -1,4 +1,4 @@
-package cluster
+package enroll
 
 import (
 	"os"
@@ -37,7 +37,7 @@ func TestOnlyTheTokensAuthorityIsTrusted(t *testing.T) {
 	if token.Pin, err = pki.Pin(ca.CertPEM()); err != nil {
 		t.Fatal(err)
 	}
-	files, err := admitted(token, answer(ca), key)
+	files, err := checkAnswer(token, answer(ca), key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,19 +51,19 @@ func TestOnlyTheTokensAuthorityIsTrusted(t *testing.T) {
 	if err := clusterfiles.WriteAdmission(clusterfiles.In(dir), files); err != nil {
 		t.Errorf("the same again: %v", err)
 	}
-	if _, err := admitted(token, answer(other), key); err == nil || !strings.Contains(err.Error(), "another authority") {
+	if _, err := checkAnswer(token, answer(other), key); err == nil || !strings.Contains(err.Error(), "another authority") {
 		t.Errorf("got %v for an answer of another authority", err)
 	}
 	mixed := answer(other)
 	mixed.Authority = string(ca.CertPEM())
-	if _, err := admitted(token, mixed, key); err == nil {
+	if _, err := checkAnswer(token, mixed, key); err == nil {
 		t.Error("a certificate of another authority is accepted")
 	}
 	_, otherKey, err := pki.NewRequest()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := admitted(token, answer(ca), otherKey); err == nil {
+	if _, err := checkAnswer(token, answer(ca), otherKey); err == nil {
 		t.Error("a certificate for another key is accepted")
 	}
 	files.Key = otherKey

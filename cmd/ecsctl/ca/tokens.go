@@ -2,6 +2,7 @@ package ca
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -9,8 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/cluster"
+	"ecs/cmd/ecsctl/local"
+	"ecs/cmd/ecsctl/nodes"
 	"ecs/internal/pki/clusterfiles"
+	"ecs/ops/enroll"
 	"ecs/proto/api"
 )
 
@@ -23,81 +26,59 @@ func caToken(e *cli.Env) *cobra.Command {
 	c.Flags().StringVar(&role, "role", "", "`ROLE` of the nodes that may use it: control or agent")
 	c.Flags().DurationVar(&ttl, "ttl", api.DefaultTokenTTL, "`DURATION` for which it is valid, at most a year")
 	c.Flags().IntVar(&uses, "uses", 1, "`N` nodes may use it, at most 1000")
-	json := cli.JSONFlag(c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := e.Target.Client()
+	return cli.Show(e, c, func(ctx context.Context, client *api.Client, _ []string) (*api.IssuedToken, error) {
+		t, err := client.MakeToken(ctx, api.TokenRequest{Role: role, TTL: api.Duration(ttl), Uses: uses})
 		if err != nil {
-			return err
+			return nil, fmt.Errorf("create a join token: %w", err)
 		}
-		defer client.Close()
-		t, err := client.MakeToken(c.Context(), api.TokenRequest{Role: role, TTL: api.Duration(ttl), Uses: uses})
-		if err != nil {
-			return fmt.Errorf("create a join token: %w", err)
-		}
-		if *json {
-			return cli.PrintJSON(e.Stdout, t)
-		}
+		return t, nil
+	}, func(t *api.IssuedToken) error {
 		fmt.Fprintln(e.Stdout, t.Token)
-		nodes := "one " + t.Role
+		who := "one " + t.Role
 		if t.Uses > 1 {
-			nodes = fmt.Sprintf("%d nodes with the role %s", t.Uses, t.Role)
+			who = fmt.Sprintf("%d nodes with the role %s", t.Uses, t.Role)
 		}
-		e.Say("valid for %s, until %s", nodes, t.ExpiresAt.Local().Format(time.DateTime))
+		e.Say("valid for %s, until %s", who, t.ExpiresAt.Local().Format(time.DateTime))
 		return nil
-	}
-	return c
+	})
 }
 
 func caTokens(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "tokens", Short: "List join tokens, including used and expired ones, without their secrets (requires an admin key)", Args: cli.NoArgs, Example: "  ecsctl ca tokens"}
-	json := cli.JSONFlag(c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := e.Target.Client()
+	return cli.Show(e, c, func(ctx context.Context, client *api.Client, _ []string) (*api.TokenList, error) {
+		list, err := client.Tokens(ctx)
 		if err != nil {
-			return err
+			return nil, fmt.Errorf("list join tokens: %w", err)
 		}
-		defer client.Close()
-		list, err := client.Tokens(c.Context())
-		if err != nil {
-			return fmt.Errorf("list join tokens: %w", err)
-		}
-		if *json {
-			return cli.PrintJSON(e.Stdout, api.TokenList{Tokens: list})
-		}
+		return &api.TokenList{Tokens: list}, nil
+	}, func(list *api.TokenList) error {
 		t := cli.NewTable("ID", "ROLE", "STATE", "AGE", "BY", "USES", "NODE")
-		for _, v := range list {
-			uses, nodes := "", v.Node
+		for _, v := range list.Tokens {
+			uses, users := "", v.Node
 			if v.Uses > 1 {
 				var used []string
 				if v.Nodes != nil {
 					used = *v.Nodes
 				}
-				uses, nodes = fmt.Sprintf("%d of %d", len(used), v.Uses), strings.Join(used, ",")
+				uses, users = fmt.Sprintf("%d of %d", len(used), v.Uses), strings.Join(used, ",")
 			}
-			t.Add(v.ID[:min(len(v.ID), 12)], v.Role, v.State, cli.Age(v.CreatedAt, time.Now()), v.CreatedBy, uses, nodes)
+			t.Add(v.ID[:min(len(v.ID), 12)], v.Role, v.State, cli.Age(v.CreatedAt, time.Now()), v.CreatedBy, uses, users)
 		}
 		return t.Print(e.Stdout)
-	}
-	return c
+	})
 }
 
 func caWithdraw(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "withdraw ID", Short: "Make a join token invalid; ID is printed by `ecsctl ca tokens` (requires an admin key)", Args: cli.ExactlyOne("the id of a token"),
 		Example: "  ecsctl ca withdraw f675b1a2c0d3"}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, err := e.Target.Client()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		t, err := client.WithdrawToken(c.Context(), args[0])
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
+		t, err := client.WithdrawToken(ctx, args[0])
 		if err != nil {
 			return fmt.Errorf("withdraw join token %s: %w", args[0], cli.WithListHint(err, cli.ListsTokens))
 		}
 		fmt.Fprintf(e.Stdout, "%s %s\n", cli.Cell(t.ID), cli.Cell(t.State))
 		return nil
-	}
-	return c
+	})
 }
 
 func caRequest(e *cli.Env) *cobra.Command {
@@ -106,18 +87,18 @@ func caRequest(e *cli.Env) *cobra.Command {
 		Example: "  ecsctl ca request node-1 --role agent"}
 	c.Flags().StringVar(&token, "token", "", "join `TOKEN` (ECS_JOIN_TOKEN)")
 	c.Flags().StringVar(&role, "role", api.NodeAgent, "`ROLE` of the node: control or agent, the same as the token's")
-	c.RunE = func(c *cobra.Command, args []string) error {
+	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		if role != api.NodeAgent && role != api.NodeControl {
 			return cli.Usagef("--role %q: want %s or %s", role, api.NodeControl, api.NodeAgent)
 		}
-		parsed, err := cluster.JoinToken(e, token)
-		if err != nil {
-			return err
+		access := local.Access(e)
+		if access.Token, err = enroll.ParseToken(e.Vars.Pick(token, "ECS_JOIN_TOKEN", "")); err != nil {
+			return local.ExitStatus(err)
 		}
 		places := clusterfiles.In(args[0])
-		got, err := cluster.Admit(c.Context(), e, cluster.NewNode{Role: role, Files: places}, cluster.Credential{Token: parsed})
+		got, err := access.Admit(c.Context(), enroll.Node{Role: role, Files: places})
 		if err != nil {
-			return err
+			return local.ExitStatus(err)
 		}
 		fmt.Fprintf(e.Stdout, "%s  for %s %s of cluster %s\njoin through %s\n", places.Cert,
 			cli.Cell(role), cli.Cell(got.Node), cli.Cell(got.Cluster), cli.Cell(strings.Join(got.Join, ",")))
@@ -134,46 +115,32 @@ func caRevoke(e *cli.Env) *cobra.Command {
 	c.Flags().StringVar(&role, "role", "", "`ROLE` of the node, control or agent, if a machine has both")
 	c.Flags().StringVar(&r.Serial, "serial", "", "revoke the certificate with this `SERIAL` number, hexadecimal, as printed by openssl x509 -serial")
 	c.Flags().BoolVar(&r.Force, "force", false, "also accept a node that the cluster does not know; --node is then the id in its certificate")
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := e.Target.Client()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		if r.Node, err = cluster.NodeID(c.Context(), client, r.Node, role); err != nil {
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, _ []string) (err error) {
+		if r.Node, err = nodes.ID(ctx, client, r.Node, role); err != nil {
 			return fmt.Errorf("revoke a certificate: %w", cli.WithListHint(err, cli.ListsMembers))
 		}
-		v, err := client.RevokeCertificate(c.Context(), r)
+		v, err := client.RevokeCertificate(ctx, r)
 		if err != nil {
 			return fmt.Errorf("revoke a certificate: %w", cli.WithListHint(err, cli.ListsMembers))
 		}
 		fmt.Fprintln(e.Stdout, "revoked "+cli.Cell(cmp.Or(v.Node, v.Serial)))
 		return nil
-	}
-	return c
+	})
 }
 
 func caRevoked(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "revoked", Short: "List the revoked certificates", Args: cli.NoArgs, Example: "  ecsctl ca revoked"}
-	json := cli.JSONFlag(c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		client, err := e.Target.Client()
+	return cli.Show(e, c, func(ctx context.Context, client *api.Client, _ []string) (*api.RevocationList, error) {
+		list, err := client.Revocations(ctx)
 		if err != nil {
-			return err
+			return nil, fmt.Errorf("list revoked certificates: %w", err)
 		}
-		defer client.Close()
-		list, err := client.Revocations(c.Context())
-		if err != nil {
-			return fmt.Errorf("list revoked certificates: %w", err)
-		}
-		if *json {
-			return cli.PrintJSON(e.Stdout, api.RevocationList{Revocations: list})
-		}
+		return &api.RevocationList{Revocations: list}, nil
+	}, func(list *api.RevocationList) error {
 		t := cli.NewTable("NODE", "SERIAL", "AGE", "BY")
-		for _, v := range list {
+		for _, v := range list.Revocations {
 			t.Add(v.Node, v.Serial, cli.Age(v.RevokedAt, time.Now()), v.RevokedBy)
 		}
 		return t.Print(e.Stdout)
-	}
-	return c
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"ecs/internal/pki/clusterfiles"
 )
 
+// Command is `ecsctl ca`.
 func Command(e *cli.Env) *cobra.Command {
 	return cli.Group("ca", "Manage a cluster's certificate authority, node certificates and join tokens", caInit(e), caIssue(e), caToken(e), caTokens(e), caWithdraw(e), caRequest(e), caRevoke(e), caRevoked(e))
 }

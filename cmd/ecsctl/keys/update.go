@@ -20,61 +20,40 @@ func keysUpdate(e *cli.Env) *cobra.Command {
 			"  ecsctl keys update crawler --max-running none --registries any --rate default"}
 	change := ceilingFlags(c.Flags())
 	change.limitFlags(c.Flags())
-	json := cli.JSONFlag(c)
-	c.RunE = func(c *cobra.Command, args []string) error {
+	c.PreRunE = func(_ *cobra.Command, _ []string) error {
 		if len(change) == 0 {
 			return cli.Usagef("nothing to change: name at least one limit, such as --max-running 20")
 		}
-		client, err := e.Target.Client()
+		return nil
+	}
+	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Key, error) {
+		k, err := findKey(ctx, client, args[0])
 		if err != nil {
-			return err
-		}
-		defer client.Close()
-		k, err := findKey(c.Context(), client, args[0])
-		if err != nil {
-			return err
+			return nil, err
 		}
 		if _, team := access.TeamOf(args[0]); team {
 			for _, name := range []string{access.FieldRate, access.FieldConcurrency, access.FieldQuota} {
 				if _, given := change[name]; given {
-					return cli.Usagef("--%s is a limit of one key, not of a team: name the key", name)
+					return nil, cli.Usagef("--%s is a limit of one key, not of a team: name the key", name)
 				}
 			}
 		}
-		if k, err = client.UpdateKey(c.Context(), k.ID, api.KeyChange(change)); err != nil {
-			return fmt.Errorf("change key %s: %w", args[0], byKeyFlags(err))
+		if k, err = client.UpdateKey(ctx, k.ID, api.KeyChange(change)); err != nil {
+			return nil, fmt.Errorf("change key %s: %w", args[0], byKeyFlags(err))
 		}
-		if *json {
-			return cli.PrintJSON(e.Stdout, k)
-		}
-		return showKey(e, k)
-	}
-	return c
+		return k, nil
+	}, func(k *api.Key) error { return showKey(e, k) })
 }
 
 func keysShow(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "show KEY", Aliases: []string{"inspect"}, Short: "Show a key with its limits and ceilings", Args: cli.ExactlyOne("a key"),
 		Example: "  ecsctl keys show crawler\n  ecsctl keys show team:ci"}
-	json := cli.JSONFlag(c)
-	c.RunE = func(c *cobra.Command, args []string) error {
-		client, err := e.Target.Client()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		k, err := findKey(c.Context(), client, args[0])
-		if err != nil {
-			return err
-		}
-		if *json {
-			return cli.PrintJSON(e.Stdout, k)
-		}
-		return showKey(e, k)
-	}
-	return c
+	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Key, error) {
+		return findKey(ctx, client, args[0])
+	}, func(k *api.Key) error { return showKey(e, k) })
 }
 
-// findKey finds a key by its id, by the name of a valid one, or by its team.
+// findKey finds a key by its id, by its name if it is not revoked, or by its team.
 func findKey(ctx context.Context, client *api.Client, ref string) (*api.Key, error) {
 	keys, err := client.Keys(ctx)
 	if err != nil {
@@ -97,7 +76,7 @@ func findKey(ctx context.Context, client *api.Client, ref string) (*api.Key, err
 	case len(found) > 1:
 		return nil, cli.UnknownName(fmt.Errorf("%d keys are called %q: use the id of one", len(found), ref), cli.ListsKeys)
 	case byTeam:
-		return nil, cli.UnknownName(fmt.Errorf("no key is of the team %q", team), cli.ListsKeys)
+		return nil, cli.UnknownName(fmt.Errorf("no key belongs to the team %q", team), cli.ListsKeys)
 	}
 	return nil, cli.UnknownName(fmt.Errorf("there is no key %q; keys of an htpasswd file have no ceilings", ref), cli.ListsKeys)
 }

@@ -1,0 +1,100 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/local"
+	"ecs/internal/daemon/admin"
+	"ecs/internal/pki/clusterfiles"
+	"ecs/ops/enroll"
+	"ecs/proto/api"
+)
+
+func clusterInit(e *cli.Env) *cobra.Command {
+	var dataDir string
+	c := &cobra.Command{Use: "init [NAME]", Short: "Create a cluster on this machine and print the join commands for other machines",
+		Long: "Create a cluster with the control node on this machine as its first member. Run this command\n" +
+			"as root while ecs-control is running and has no certificate yet. NAME is the cluster's name,\n" +
+			"by default " + enroll.DefaultName + ". If this machine also has an agent, the agent joins the cluster.\n\n" +
+			"The command prints the settings for clients and the commands with which other machines join.\n" +
+			"Run it again after a failure, and it continues. On a control node that already has a cluster\n" +
+			"it changes nothing and prints new join commands.\n\n" +
+			"Use --endpoint if other machines reach the HTTP API at another URL than the control node's\n" +
+			"own, such as that of a load balancer.",
+		Example: "  ecsctl cluster init production"}
+	c.Flags().StringVar(&dataDir, "data-dir", "", "data `DIRECTORY` of the control node (default "+enroll.ControlDir+"); if it is set, no agent joins")
+	return local.Command(c, "", func(ctx context.Context, args []string) error {
+		if len(args) > 1 {
+			return cli.Usagef("give only one name for the cluster")
+		}
+		access := local.Access(e)
+		founder := enroll.Founder{Dir: dataDir, Roots: access.Roots, Say: e.Progress}
+		if dataDir == "" {
+			founder.Dir, founder.AgentDir = enroll.ControlDir, enroll.AgentDir
+		}
+		if e.Target.Endpoint != "" { // Only the flag counts here, not ECS_ENDPOINT.
+			founder.Endpoints = access.Endpoints
+		}
+		if err := founder.Create(ctx, strings.Join(args, "")); err != nil {
+			return err
+		}
+		invitation, err := founder.Invite(ctx)
+		if err == nil {
+			printInvitation(e.Stdout, invitation, cmp.Or(e.Target.Endpoint, invitation.About.API), founder.Dir)
+		}
+		return err
+	})
+}
+
+// printInvitation prints the settings for clients and the join commands for other machines.
+func printInvitation(w io.Writer, i enroll.Invitation, endpoint, dataDir string) {
+	join := func(role, token string) string {
+		return fmt.Sprintf("    ECS_JOIN_TOKEN=%s ecsctl join --endpoint %s --role %s\n", token, quoted(endpoint), role)
+	}
+	advice := ""
+	if missing := 3 - i.About.Controls; missing > 0 {
+		advice = fmt.Sprintf(" (add %d more, and the cluster survives the loss of one)", missing)
+	}
+	fmt.Fprintf(w, "\nThe cluster %s is ready. To use it from this machine:\n\n%s", cli.Cell(i.About.Cluster), exports(i.About, endpoint, dataDir))
+	fmt.Fprintf(w, "\nTo add a machine, install the packages there and run one or both of these commands as root.\n"+
+		"They are valid until %s; `ecsctl cluster init` prints new ones. Keep the first one\n"+
+		"secret, because control nodes get all keys of the cluster.\n", time.Now().Add(enroll.InvitationTTL).Format("2006-01-02 15:04"))
+	fmt.Fprintf(w, "\nA control node%s:\n\n%s\nAn agent, which runs tasks:\n\n%s", advice, join(api.NodeControl, i.ControlToken), join(api.NodeAgent, i.AgentToken))
+}
+
+// exports returns the shell commands that set the variables of ecsctl and other clients.
+func exports(about admin.About, endpoint, dataDir string) string {
+	urls := []string{endpoint}
+	if endpoint == about.API {
+		urls = append(urls, about.Others...)
+	}
+	text := "    export ECS_ENDPOINT=" + quoted(strings.Join(urls, ","))
+	if about.OwnCertificate {
+		text += " ECS_CA_CERT=" + about.Has.Files.CA
+	}
+	file := filepath.Join(dataDir, clusterfiles.FirstKey)
+	kept, err := os.ReadFile(file)
+	key, secret, ok := strings.Cut(strings.TrimSpace(string(kept)), ":")
+	if err != nil || !ok {
+		return text + "\n    export ECS_KEY=... ECS_SECRET=...    # your API key\n"
+	}
+	return fmt.Sprintf("%s\n    export ECS_KEY=%s ECS_SECRET=%s\n\nThis key has the role admin. It is also in %s:\nstore it in a safe place and remove that file.\n", text, cli.Cell(key), cli.Cell(secret), file)
+}
+
+// quoted adds quotes if a shell could take the brackets of an IPv6 address for a pattern.
+func quoted(urls string) string {
+	if strings.Contains(urls, "[") {
+		return "'" + urls + "'"
+	}
+	return urls
+}

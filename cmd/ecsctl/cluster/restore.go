@@ -1,0 +1,152 @@
+package cluster
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/local"
+	"ecs/internal/daemon"
+	"ecs/ops/backup"
+	"ecs/ops/enroll"
+	"ecs/proto/api"
+)
+
+func clusterSnapshot(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "snapshot FILE", Short: "Save a snapshot of the cluster's replicated state to a file", Args: cli.ExactlyOne("a file"),
+		Example: "  ecsctl cluster snapshot state.snapshot"}
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
+		sn, err := backup.Snapshot(ctx, client, args[0])
+		if err != nil {
+			return fmt.Errorf("save the cluster: %w", err)
+		}
+		counts := sn.Counts()
+		return e.Done(fmt.Sprintf("saved %s: cluster %s, incarnation %d, index %d, %d tasks", args[0], sn.Cluster(), sn.Incarnation(), sn.Index(),
+			counts.Pending+counts.Live+counts.Finished))
+	})
+}
+
+const restoreWarning = `This creates a new cluster from the snapshot, with only this control node. All changes
+after the snapshot are lost, and tasks that were running then may run again.
+ - API keys and certificates that were revoked after the snapshot are valid again:
+   revoke them again. Keys that were created after it are lost. There are no join tokens.
+ - At-most-once tasks that are waiting in the snapshot may have run: they end as node_lost.
+All nodes of the old cluster must be stopped.
+`
+
+const recoverWarning = `This creates a cluster with only this control node, from the data on its disk.
+ - Changes that had not reached this control node are lost.
+ - The other control nodes must never start again with their existing data: remove the
+   directory raft in their data directories first, and nothing else. Otherwise there
+   would be two clusters that both accept tasks.
+ - Agents register again and end their running tasks: at-most-once tasks end as
+   node_lost, at-least-once tasks run again.
+ - Tasks that are waiting here may already be running. They are held back for their
+   lease (12 s unless they requested more), so that they do not run twice at the same
+   time, but they may run a second time. At-most-once tasks that are waiting do not run:
+   they end as node_lost after 5 min.
+ - API keys and certificates may be valid again if their revocation had not reached this
+   control node: check "ecsctl keys ls" and revoke them again. There are no join tokens.
+Do this only if a majority of the control nodes is permanently lost.
+`
+
+func clusterRestore(e *cli.Env) *cobra.Command {
+	var dataDir, cert, raftAddr string
+	var yes bool
+	c := &cobra.Command{Use: "restore FILE", Args: cli.ExactlyOne("the file of a snapshot"),
+		Short:   "Create a new cluster from a snapshot",
+		Long:    "Run this command as root on the machine of the control node while the control node is\nstopped. Start it afterwards. Then further control nodes can join.\n\n" + restoreWarning,
+		Example: "  ecsctl cluster restore state.snapshot"}
+	c.Flags().StringVar(&dataDir, "data-dir", enroll.ControlDir, "data `DIRECTORY` of the control node")
+	c.Flags().StringVar(&cert, "cert", "", "`FILE` with the control node's certificate, PEM (default: the existing one of "+strings.Join(backup.ControlCerts, ", ")+")")
+	c.Flags().StringVar(&raftAddr, "raft-addr", "", "`HOST:PORT` of its Raft for other control nodes (default: this machine's private address, port "+raftPort+")")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	return local.Command(c, "", func(_ context.Context, args []string) error {
+		addr, err := raftAddress(raftAddr)
+		if err != nil {
+			return err
+		}
+		self, err := backup.ReadIdentity(cert)
+		if err != nil {
+			return err
+		}
+		f, err := os.Open(args[0])
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		return rebuild(e, restoreWarning, yes, func(log *slog.Logger) ([]string, error) { return backup.Restore(dataDir, self, addr, f, log) })
+	})
+}
+
+// raftPort is the default port of Raft.
+const raftPort = "7449"
+
+// raftAddress returns the given address, or else the daemon's default.
+func raftAddress(given string) (string, error) {
+	if given == "" {
+		return daemon.Advertise(":"+raftPort, "")
+	}
+	if err := daemon.CheckAddr("raft-addr", given); err != nil {
+		return "", cli.Usagef("%w", err)
+	}
+	return given, nil
+}
+
+func clusterRecover(e *cli.Env) *cobra.Command {
+	var dataDir string
+	var yes bool
+	c := &cobra.Command{Use: "recover", Args: cli.NoArgs,
+		Short:   "Recover the cluster from one surviving control node after the majority was permanently lost",
+		Long:    "Run this command as root on the machine of the surviving control node while that is\nstopped. Start it afterwards. Then further control nodes can join.\n\n" + recoverWarning,
+		Example: "  ecsctl cluster recover"}
+	c.Flags().StringVar(&dataDir, "data-dir", enroll.ControlDir, "data `DIRECTORY` of the surviving control node")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	return local.Command(c, "", func(_ context.Context, _ []string) error {
+		id, err := backup.NodeIn(dataDir)
+		if err != nil {
+			return err
+		}
+		return rebuild(e, recoverWarning, yes, func(log *slog.Logger) ([]string, error) { return backup.Recover(dataDir, id, log) })
+	})
+}
+
+// rebuild asks for confirmation, calls do, and prints its report.
+func rebuild(e *cli.Env, warning string, yes bool, do func(*slog.Logger) (report []string, err error)) error {
+	if err := confirm(e, warning, yes); err != nil {
+		return err
+	}
+	report, err := do(slog.New(slog.NewTextHandler(e.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})))
+	if err != nil {
+		return err
+	}
+	for _, line := range report {
+		e.Progress(line)
+	}
+	return e.Done("start the control node now; then others can join")
+}
+
+// confirm prints a warning, and asks whether to continue unless yes is set.
+func confirm(e *cli.Env, warning string, yes bool) error {
+	fmt.Fprint(e.Stderr, warning)
+	if yes {
+		return nil
+	}
+	fmt.Fprint(e.Stderr, "Type yes to continue (or use --yes): ")
+	answer, err := bufio.NewReader(e.Stdin).ReadString('\n')
+	if strings.TrimSpace(answer) == "yes" {
+		return nil
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	return cli.Usagef("nothing was changed")
+}
