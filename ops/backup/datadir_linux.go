@@ -13,20 +13,48 @@ import (
 	"syscall"
 
 	"ecs/control/replica"
+	"ecs/internal/daemon"
+	"ecs/internal/node"
 	"ecs/ops/usage"
 )
 
-func restoreLog(dir, id, raftAddr string, record io.Reader, term uint64, log *slog.Logger) ([]string, error) {
-	return describe(replica.Restore(dir, id, raftAddr, record, term, log))
+// RaftAddress checks the given address, or returns the daemon's default if it is empty.
+func RaftAddress(given string) (string, error) {
+	if given == "" {
+		return daemon.Advertise(":"+RaftPort, "")
+	}
+	if err := daemon.CheckAddr("raft-addr", given); err != nil {
+		return "", usage.Errorf("%w", err)
+	}
+	return given, nil
 }
 
-func recoverLog(dir, id string, log *slog.Logger) ([]string, error) {
-	return describe(replica.Recover(dir, id, log))
+func restoreLog(dataDir string, self Identity, raftAddr string, record io.Reader, term uint64, log *slog.Logger) ([]string, error) {
+	return rebuild(dataDir, self.id, func(data *node.DataDir) (*replica.Recovery, error) {
+		if self.renewed != nil {
+			if err := os.WriteFile(data.RenewedCert(), self.renewed, 0o600); err != nil {
+				return nil, err
+			}
+		}
+		return replica.Restore(data.Path("raft"), self.id, raftAddr, record, term, log)
+	})
 }
 
-// describe tells the operator what a recovery has done, and what remains to be done.
-func describe(made *replica.Recovery, err error) (report []string, _ error) {
+func recoverLog(dataDir, id string, log *slog.Logger) ([]string, error) {
+	return rebuild(dataDir, id, func(data *node.DataDir) (*replica.Recovery, error) {
+		return replica.Recover(data.Path("raft"), id, log)
+	})
+}
+
+// rebuild calls do while it holds the lock of the data directory. Its report tells the operator
+// what was done, and what remains to be done.
+func rebuild(dataDir, id string, do func(*node.DataDir) (*replica.Recovery, error)) (report []string, _ error) {
+	data, err := node.OpenDataDir(dataDir, id)
 	if err != nil {
+		return nil, fmt.Errorf("can't lock the data directory; stop the daemon first: %w", err)
+	}
+	made, err := do(data)
+	if err := errors.Join(err, data.Close()); err != nil {
 		return nil, err
 	}
 	report = append(report, fmt.Sprintf("created incarnation %d of cluster %s (recovery %s) with %d tasks, %d of which were running, and %d agents", made.Incarnation, made.Cluster, made.ID, made.Tasks, made.Live, made.Nodes))

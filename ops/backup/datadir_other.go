@@ -10,10 +10,13 @@ import (
 
 // The data directory of a control node exists only on Linux.
 
+// RaftAddress is not supported on this system.
+func RaftAddress(string) (string, error) { return "", errors.ErrUnsupported }
+
 func becomeOwner(string) error { return errors.ErrUnsupported }
 
 func recoverLog(_, _ string, _ *slog.Logger) ([]string, error) { return nil, errors.ErrUnsupported }
 
-func restoreLog(_, _, _ string, _ io.Reader, _ uint64, _ *slog.Logger) ([]string, error) {
+func restoreLog(string, Identity, string, io.Reader, uint64, *slog.Logger) ([]string, error) {
 	return nil, errors.ErrUnsupported
 }

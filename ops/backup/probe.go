@@ -20,7 +20,6 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/daemon/admin"
-	"ecs/internal/node"
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/ops/usage"
@@ -148,12 +147,8 @@ func restoreAlone(data, id, raftAddr, snapshot string) (*state.Snapshot, error) 
 	if err != nil {
 		return nil, err
 	}
-	dir, err := node.OpenDataDir(data, id)
-	if err != nil {
-		return nil, err
-	}
-	_, err = restoreLog(dir.Path("raft"), id, raftAddr, record, term, slog.New(slog.DiscardHandler))
-	return saved, errors.Join(err, dir.Close())
+	_, err = restoreLog(data, Identity{id: id}, raftAddr, record, term, slog.New(slog.DiscardHandler))
+	return saved, err
 }
 
 // withoutAgents marks all agents in a store as having left, and returns the encoded state.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"ecs/control/state"
-	"ecs/internal/node"
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/ops/usage"
@@ -22,6 +21,9 @@ type Identity struct {
 	id      string
 	renewed []byte // a new certificate, if the node's own has expired
 }
+
+// RaftPort is the default port of Raft.
+const RaftPort = "7449"
 
 // ControlCerts are the default paths of a control node's certificate.
 var ControlCerts = []string{"/etc/ecs/control.crt", "/etc/ecs/node.crt"}
@@ -77,17 +79,10 @@ func Restore(dataDir string, self Identity, raftAddr string, snapshot *os.File, 
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", snapshot.Name(), err)
 	}
-	data, err := lockAsOwner(dataDir, self.id)
-	if err != nil {
+	if err := becomeOwner(dataDir); err != nil {
 		return nil, err
 	}
-	if self.renewed != nil {
-		if err := os.WriteFile(data.RenewedCert(), self.renewed, 0o600); err != nil {
-			return nil, errors.Join(err, data.Close())
-		}
-	}
-	report, err := restoreLog(data.Path("raft"), self.id, raftAddr, record, term, log)
-	return report, errors.Join(err, data.Close())
+	return restoreLog(dataDir, self, raftAddr, record, term, log)
 }
 
 // NodeIn returns the id of the node to which a data directory belongs.
@@ -101,21 +96,8 @@ func NodeIn(dataDir string) (string, error) {
 
 // Recover is like Restore, but takes the state that the control node has on its own disk.
 func Recover(dataDir, id string, log *slog.Logger) ([]string, error) {
-	data, err := lockAsOwner(dataDir, id)
-	if err != nil {
-		return nil, err
-	}
-	report, err := recoverLog(data.Path("raft"), id, log)
-	return report, errors.Join(err, data.Close())
-}
-
-func lockAsOwner(dataDir, id string) (*node.DataDir, error) {
 	if err := becomeOwner(dataDir); err != nil {
 		return nil, err
 	}
-	data, err := node.OpenDataDir(dataDir, id)
-	if err != nil {
-		return nil, fmt.Errorf("can't lock the data directory; stop the daemon first: %w", err)
-	}
-	return data, nil
+	return recoverLog(dataDir, id, log)
 }

@@ -14,7 +14,6 @@ import (
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/local"
-	"ecs/internal/daemon"
 	"ecs/ops/backup"
 	"ecs/ops/enroll"
 	"ecs/proto/api"
@@ -67,10 +66,10 @@ func clusterRestore(e *cli.Env) *cobra.Command {
 		Example: "  ecsctl cluster restore state.snapshot"}
 	c.Flags().StringVar(&dataDir, "data-dir", enroll.ControlDir, "data `DIRECTORY` of the control node")
 	c.Flags().StringVar(&cert, "cert", "", "`FILE` with the control node's certificate, PEM (default: the existing one of "+strings.Join(backup.ControlCerts, ", ")+")")
-	c.Flags().StringVar(&raftAddr, "raft-addr", "", "`HOST:PORT` of its Raft for other control nodes (default: this machine's private address, port "+raftPort+")")
+	c.Flags().StringVar(&raftAddr, "raft-addr", "", "`HOST:PORT` of its Raft for other control nodes (default: this machine's private address, port "+backup.RaftPort+")")
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return local.Command(c, "", func(_ context.Context, args []string) error {
-		addr, err := raftAddress(raftAddr)
+		addr, err := backup.RaftAddress(raftAddr)
 		if err != nil {
 			return err
 		}
@@ -85,20 +84,6 @@ func clusterRestore(e *cli.Env) *cobra.Command {
 		defer f.Close()
 		return rebuild(e, restoreWarning, yes, func(log *slog.Logger) ([]string, error) { return backup.Restore(dataDir, self, addr, f, log) })
 	})
-}
-
-// raftPort is the default port of Raft.
-const raftPort = "7449"
-
-// raftAddress returns the given address, or else the daemon's default.
-func raftAddress(given string) (string, error) {
-	if given == "" {
-		return daemon.Advertise(":"+raftPort, "")
-	}
-	if err := daemon.CheckAddr("raft-addr", given); err != nil {
-		return "", cli.Usagef("%w", err)
-	}
-	return given, nil
 }
 
 func clusterRecover(e *cli.Env) *cobra.Command {
