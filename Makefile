@@ -19,7 +19,7 @@ build: ## build the programs into bin/
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-X ecs/internal/version.linked=$(VERSION)' -o bin/ ./cmd/...
 
 .PHONY: dist
-dist: ## make packages for Debian and Ubuntu, tar archives and container images in dist/
+dist: ## make packages for Debian and Ubuntu, tar archives, container images, and ecsctl for macOS and Windows in dist/
 	@test/scripts/setup/go.sh
 	@VERSION=$(if $(filter file,$(origin VERSION)),,$(VERSION)) ops/package/dist dist
 
@@ -152,6 +152,10 @@ reference: ## regenerate docs/commands.md and docs/settings.md from the help of 
 cross: ## compile ecsctl for macOS and Windows
 	@test/scripts/setup/go.sh
 	for target in darwin/arm64 darwin/amd64 windows/amd64; do GOGC=400 GOOS=$${target%/*} GOARCH=$${target#*/} $(GO) build -o /dev/null ./cmd/ecsctl || exit; done
+
+.PHONY: test-wine
+test-wine: ## run ecsctl for Windows under Wine against a cluster on this machine
+	@test/scripts/wine
 
 .PHONY: generate
 generate: ## regenerate Go from proto/

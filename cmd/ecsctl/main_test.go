@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,6 +14,25 @@ import (
 )
 
 var invoke = clitest.Whole(ecsctl)
+
+func TestHelpGroupsTheCommands(t *testing.T) {
+	help, _, _ := invoke.Run(nil, "--help")
+	listed := map[string][]string{}
+	for section := range strings.SplitSeq(help, "\n\n") {
+		title, lines, _ := strings.Cut(section, ":\n")
+		for line := range strings.Lines(lines) {
+			listed[title] = append(listed[title], strings.Fields(line)[0])
+		}
+	}
+	for title, want := range map[string]string{"Running tasks": "run", "Operating a cluster": "nodes", "Setting up a cluster": "dev"} {
+		if !slices.Contains(listed[title], want) {
+			t.Errorf("got %v under %q, want %s among them", listed[title], title, want)
+		}
+	}
+	if got, want := listed["Additional Commands"], []string{"completion", "help", "version"}; !slices.Equal(got, want) {
+		t.Errorf("got %v outside the groups, want only %v", got, want)
+	}
+}
 
 func TestUsageFaultsExitWithTwo(t *testing.T) {
 	for _, args := range [][]string{

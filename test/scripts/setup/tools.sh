@@ -13,6 +13,8 @@ for program; do
 	chromium) command -v google-chrome >/dev/null || packages+=(chromium fonts-dejavu-core) ;;
 	ip) packages+=(iproute2) ;;
 	mkfs.ext4) packages+=(e2fsprogs) ;;
+	wine) packages+=(wine wine64) ;;
+	x86_64-w64-mingw32-ld) packages+=(binutils-mingw-w64-x86-64) ;;
 	*) packages+=("$program") ;;
 	esac
 done
