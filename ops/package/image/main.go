@@ -22,8 +22,7 @@ import (
 )
 
 const (
-	// user is the number of the control node's user, which is the owner of volumes that
-	// are made for it.
+	// user is the uid of the control node, which also owns its new volumes.
 	user = 65532
 	// authorities is where Debian and Ubuntu keep the public certificate authorities.
 	authorities = "/etc/ssl/certs/ca-certificates.crt"
@@ -62,7 +61,7 @@ func run(version, arch, root, to string) error {
 	}
 	for called, img := range images {
 		file := filepath.Join(to, fmt.Sprintf("%s-image_%s_%s.tar", called, version, arch))
-		// A tag may not have the + of a version.
+		// A version may contain a +, which a tag must not.
 		if err := img.write(file, called+":"+strings.ReplaceAll(version, "+", "-"), arch); err != nil {
 			return fmt.Errorf("%s: %w", called, err)
 		}

@@ -1,5 +1,5 @@
-// Package rootfs packs the root file systems of container images that are made here,
-// without any registry.
+// Package rootfs packs the root file systems of container images that this repository builds
+// without a registry.
 package rootfs
 
 import (
@@ -14,7 +14,7 @@ type Entry struct {
 	body   []byte
 }
 
-// File is a regular file of root's. Names have no leading slash.
+// File is a regular file that root owns. Names have no leading slash.
 func File(name string, mode int64, body []byte) Entry {
 	return Entry{tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: mode, Size: int64(len(body))}, body}
 }
@@ -24,7 +24,7 @@ func Link(name, target string) Entry {
 	return Entry{tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: target, Mode: 0o777}, nil}
 }
 
-// Dir is a directory of root's.
+// Dir is a directory that root owns.
 func Dir(name string, mode int64) Entry {
 	return Entry{tar.Header{Typeflag: tar.TypeDir, Name: name + "/", Mode: mode}, nil}
 }
