@@ -34,6 +34,18 @@ func TestHelpGroupsTheCommands(t *testing.T) {
 	}
 }
 
+func TestHelpSaysWhichCommandsNeedLinux(t *testing.T) {
+	for command, want := range map[string]bool{
+		"dev up": true, "cluster init": true, "join": true, "cluster backup": true,
+		"run": false, "cluster status": false, "cluster backup key": false, "dep create": false,
+	} {
+		help, _, _ := invoke.Run(nil, append(strings.Fields(command), "--help")...)
+		if got := strings.Contains(help, "needs Linux"); got != want {
+			t.Errorf("%s: got %v, want %v for this help:\n%s", command, got, want, help)
+		}
+	}
+}
+
 func TestUsageFaultsExitWithTwo(t *testing.T) {
 	for _, args := range [][]string{
 		{"frobnicate"}, {"tasks"}, {"tasks", "ls", "--nope"}, {"tasks", "show"}, {"tasks", "logs", "a", "b"}, {"nodes", "ls", "x"},

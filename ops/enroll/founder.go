@@ -24,7 +24,7 @@ const (
 	DefaultName = "ecs"
 	// InvitationTTL is how long the tokens of an Invitation are valid.
 	InvitationTTL = 24 * time.Hour
-	// These many nodes can join with the tokens of an Invitation. The number of control nodes is
+	// This many nodes can join with the tokens of an Invitation. The number of control nodes is
 	// small, because at most 5 of them vote and each one gets the authority's key.
 	invitedControls, invitedAgents = 4, 1000
 	// foundTimeout limits the first election and the join of this machine's agent together.

@@ -47,8 +47,8 @@ func caIssue(e *cli.Env) *cobra.Command {
 	flags.StringVar(&dir, "dir", "ecs-ca", "`DIRECTORY` that ca init created")
 	flags.StringVar(&role, "role", "", "`ROLE` of the node: control or agent")
 	flags.StringVar(&id, "id", "", "permanent `ID` of the node (default: a new one)")
-	flags.StringArrayVar(&hosts, "host", nil, "add host `NAME` or address, for tools that check it")
-	flags.IntVar(&days, "days", 365, "`N` days for which it is valid")
+	flags.StringArrayVar(&hosts, "host", nil, "add a host `NAME` or an address to the certificate, for tools that check it")
+	flags.IntVar(&days, "days", 365, "the certificate is valid for `N` days")
 	c.RunE = func(_ *cobra.Command, args []string) error {
 		if r := pki.Role(role); r != pki.RoleControl && r != pki.RoleAgent {
 			return cli.Usagef("--role %q: want %s or %s", role, pki.RoleControl, pki.RoleAgent)

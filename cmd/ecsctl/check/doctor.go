@@ -23,9 +23,10 @@ var errFaults = errors.New("there are faults")
 func Doctor(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "doctor", Args: cli.NoArgs, Short: "Look for faults on this machine and in the cluster, and say what to do",
 		Long: "Check this machine (Docker Engine, cgroups, clock, disk, limits) and the cluster (control nodes,\n" +
-			"versions, certificates, agents). Run it as root on a machine with a control node, and the cluster is\n" +
-			"asked without an API key; elsewhere set ECS_ENDPOINT, ECS_KEY and ECS_SECRET of a key with the role\n" +
-			"operate. Nothing is changed. The exit status is 1 if there is a fault, not if there are only warnings.",
+			"versions, certificates, agents). Nothing is changed. Checking the machine needs Linux.\n\n" +
+			"Root needs no API key on the machine of a control node. Everywhere else, the check of the cluster\n" +
+			"needs a key with the role operate, from a context or from ECS_ENDPOINT, ECS_KEY and ECS_SECRET.\n\n" +
+			"The exit status is 1 if there is a fault, and 0 if there are only warnings.",
 		Example: "  ecsctl doctor"}
 	machine := c.Flags().Bool("machine", false, "check only this machine")
 	cluster := c.Flags().Bool("cluster", false, "check only the cluster")

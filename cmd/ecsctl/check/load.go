@@ -18,10 +18,10 @@ import (
 func Load(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "load", Short: "Send a mix of requests at a constant rate, and print how long each kind took",
 		Long: "Send a mix of requests at a constant rate, and print percentiles of each kind as tab-separated\n" +
-			"values, in milliseconds. The time of a request starts when it was scheduled, so the result shows\n" +
+			"values, in milliseconds. Each request is timed from when it was due, so the result shows\n" +
 			"if the service is too slow for the rate. Endpoints are used in turn. If one can't be reached or\n" +
 			"answers 503, another one gets the request. The exit status is 1 if a request failed.\n\n" +
-			"Kinds: " + strings.Join(loadtest.Kinds(), ", ") + ". run, submit and v1 start containers.",
+			"Kinds: " + strings.Join(loadtest.Kinds(), ", ") + ".\nThe kinds run, submit and v1 start containers.",
 		Args: cli.NoArgs, Example: "  ecsctl load"}
 	t := loadtest.Target{}
 	f := c.Flags()

@@ -8,14 +8,13 @@ package cli
 import (
 	"cmp"
 	"context"
-	"runtime"
 
 	"github.com/spf13/cobra"
 
 	"ecs/proto/api"
 )
 
-// Env is the surroundings of one invocation of ecsctl. Tests replace its parts.
+// Env holds the streams, variables and cluster of one invocation of ecsctl. Tests replace its parts.
 type Env struct {
 	*Console
 	Vars       Vars
@@ -23,7 +22,7 @@ type Env struct {
 	Interrupts *Interrupts
 }
 
-// NewEnv returns the surroundings of an invocation whose flags are not parsed yet.
+// NewEnv returns the Env of an invocation whose flags are not parsed yet.
 func NewEnv(console *Console, vars Vars, interrupts *Interrupts) *Env {
 	return &Env{Console: console, Vars: vars, Target: &Target{vars: vars}, Interrupts: interrupts}
 }
@@ -74,12 +73,3 @@ func Show[T any](e *Env, c *cobra.Command, ask func(ctx context.Context, client 
 
 // JSONFlag adds the flag --json to a command.
 func JSONFlag(c *cobra.Command) *bool { return c.Flags().Bool("json", false, "print JSON") }
-
-// NeedsLinux returns a usage error unless ecsctl runs on Linux. A command that works with the
-// daemons of its own machine uses it as its PreRunE, or calls it if only some flags need them.
-func NeedsLinux(c *cobra.Command, _ []string) error {
-	if runtime.GOOS == "linux" {
-		return nil
-	}
-	return Usagef("`%s` needs Linux, because it works with the daemons of ECS on this machine: run it on a Linux machine", c.CommandPath())
-}

@@ -83,7 +83,7 @@ func Cell(s string) string {
 	return escape(s, func(rune) bool { return false })
 }
 
-// Printable is like cell, for text with several lines.
+// Printable is like Cell, for text with several lines.
 func Printable(s string) string {
 	return escape(s, func(r rune) bool { return r == '\n' || r == '\t' })
 }

@@ -29,7 +29,7 @@ func clusterBackup(e *cli.Env) *cobra.Command {
 		Long: "Save the cluster's state, its authority and its keys into one encrypted file. Run this command\n" +
 			"as root on the machine of a control node; it needs no API key. The file can only be read with the\n" +
 			"private key that `ecsctl cluster backup key` has made, which no machine of the cluster needs.\n\n" +
-			"`systemctl enable --now ecs-backup.timer` does it each day.",
+			"`systemctl enable --now ecs-backup.timer` makes a backup every day.",
 		Example: "  ecsctl cluster backup key backup.key      # once, on your own computer\n" +
 			"  ecsctl cluster backup --dir /var/backups/ecs --keep 14\n" +
 			"  ecsctl cluster backup test /var/backups/ecs --key backup.key"}

@@ -23,7 +23,7 @@ func Leave(e *cli.Env) *cobra.Command {
 	var force bool
 	c := &cobra.Command{Use: "leave", Args: cli.NoArgs,
 		Short: "Have this machine's daemon or another node leave the cluster",
-		Long: "Have the daemon on this machine leave its cluster and stop. Run this command as root,\n" +
+		Long: "Have the daemon on this machine leave its cluster and stop. This needs Linux and root,\n" +
 			"because it uses the daemon's admin socket. With --node another node leaves; this needs\n" +
 			"an API key and works from any machine. If a machine has a control node and an agent,\n" +
 			"choose one with --role.\n\n" +
@@ -81,8 +81,8 @@ func leaveRemote(ctx context.Context, e *cli.Env, node, role string, force bool)
 }
 
 // follow calls look twice a second until it reports that an operation is done, and prints each
-// change of the state. An error of look is printed as a state, after the text failed.
-func follow(ctx context.Context, e *cli.Env, failed string, look func() (done bool, state string, err error)) error {
+// change of the state. If look fails, follow prints errorPrefix and the error, and continues.
+func follow(ctx context.Context, e *cli.Env, errorPrefix string, look func() (done bool, state string, err error)) error {
 	for last := ""; ; {
 		done, state, err := look()
 		switch {
@@ -91,7 +91,7 @@ func follow(ctx context.Context, e *cli.Env, failed string, look func() (done bo
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case err != nil:
-			state = failed + err.Error()
+			state = errorPrefix + err.Error()
 		}
 		if state != last {
 			e.Progress(state)

@@ -42,7 +42,7 @@ func upgradeFinalize(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("finalize the upgrade: %w", err)
 		}
-		return e.Done(fmt.Sprintf("the cluster uses rules %d", u.Rules))
+		return e.Done(fmt.Sprintf("the cluster uses log version %d", u.Rules))
 	})
 }
 
@@ -52,7 +52,7 @@ func showUpgrade(w io.Writer, u *api.Upgrade) error {
 	if u.RulesVersion != "" {
 		inUse += ", since version " + u.RulesVersion
 	}
-	s.Line("Rules in use", inUse)
+	s.Line("Log version in use", inUse)
 	s.Line("Known to all control nodes", strconv.FormatUint(uint64(u.Known), 10))
 	undo := "no: the newest log version is in use"
 	if u.Reversible {

@@ -21,7 +21,7 @@ func depCreate(e *cli.Env) *cobra.Command {
 		Long: "Create a cluster on Google Compute Engine: a network with firewall rules, machines in several zones,\n" +
 			"and a load balancer with a static address in front of the control nodes. Run the command again\n" +
 			"to create whatever is missing, such as a control node whose machine was lost.\n\n" +
-			"In the end the command calls every operation of the API once, as `ecsctl verify` does.",
+			"Finally, the command calls every operation of the API once, as `ecsctl verify` does.",
 		Example: "  ecsctl dep create cluster.yaml"}
 	packages, dryRun := packagesFlag(c), dryRunFlag(c)
 	image := c.Flags().String("image", "busybox", "`IMAGE` for the tasks of the final check; it needs sh, echo, sleep and cat")
@@ -80,7 +80,7 @@ func checkDeployment(ctx context.Context, e *cli.Env, d *gce.Deployment, m *gce.
 
 // explainDeployment prints how to use the cluster.
 func explainDeployment(e *cli.Env, d *gce.Deployment, address string) error {
-	var files []string // for a shell in any folder
+	var files []string // absolute paths, so that the commands work in any directory
 	for _, path := range []string{d.KeyFile(), d.AuthorityFile()} {
 		whole, err := filepath.Abs(path)
 		if err != nil {

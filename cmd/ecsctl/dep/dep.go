@@ -21,10 +21,10 @@ func Command(e *cli.Env) *cobra.Command {
 		depCreate(e), depInspect(e), depScale(e), depUpgrade(e), depRemove(e), depScaler(e), depJoin(e))
 	c.Long = "Create and manage a cluster on Google Compute Engine. A file describes the cluster; this is enough:\n\n" +
 		"    {\"project\": \"my-project-123456\", \"region\": \"europe-west1\"}\n\n" +
-		"The commands use the credentials of `gcloud auth application-default login`. Each can be repeated,\n" +
-		"and goes on where an interrupted one ended.\n\n" +
-		"create keeps the cluster's first admin key in a file beside the description. The other commands\n" +
-		"use it, unless ECS_KEY and ECS_SECRET are set."
+		"The commands use the credentials of `gcloud auth application-default login`. If a command is\n" +
+		"interrupted, run it again, and it continues where it stopped.\n\n" +
+		"`ecsctl dep create` saves the cluster's first admin key in a file beside the description. The other\n" +
+		"commands use that key, unless ECS_KEY and ECS_SECRET are set."
 	return c
 }
 
@@ -60,8 +60,8 @@ func fleet(ctx context.Context, e *cli.Env, d *gce.Deployment, m *gce.Manager) (
 	return api.New([]string{endpoint.URL()}, key, secret, api.WithTransport(endpoint.Transport()), api.WithPatience(time.Minute))
 }
 
-// depKey returns an admin key of the cluster: the one in flags or environment, else the
-// first one.
+// depKey returns an admin key of the cluster: the one in the flags or the environment, or else
+// the one that `ecsctl dep create` has saved.
 func depKey(e *cli.Env, d *gce.Deployment) (key, secret string, err error) {
 	key, secret = e.Vars.Pick(e.Target.Key, "ECS_KEY", ""), e.Vars.Pick(e.Target.Secret, "ECS_SECRET", "")
 	if key != "" && secret != "" {
@@ -123,12 +123,12 @@ func printInstances(ctx context.Context, e *cli.Env, m *gce.Manager) error {
 }
 
 func depScale(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "scale FILE --agents N|MIN..MAX", Short: "Set how many machines only run tasks", Args: cli.ExactlyOne(deploymentFile),
-		Long: "Set how many machines run tasks beside those with a control node. With a range the number\n" +
-			"follows the queue: the cluster creates as many as would empty it, and removes some when fewer\n" +
-			"have been enough for 5 minutes. A machine is deleted only when its tasks have ended.\n\n" +
-			"The leading control node does the work, and this command shows the progress. If it is interrupted,\n" +
-			"the work goes on.",
+	c := &cobra.Command{Use: "scale FILE --agents N|MIN..MAX", Short: "Set the number of machines that run only an agent", Args: cli.ExactlyOne(deploymentFile),
+		Long: "Set the number of machines that run an agent but no control node. With a range, the number\n" +
+			"follows the queue: the cluster creates enough machines for all waiting tasks, and removes machines\n" +
+			"that it has not needed for 5 minutes. A machine is deleted only when its tasks have ended.\n\n" +
+			"The leading control node does the work, and this command shows the progress. The work continues\n" +
+			"if you interrupt the command.",
 		Example: "  ecsctl dep scale cluster.yaml --agents 2..10"}
 	agents := c.Flags().String("agents", "", "`NUMBER` of machines, such as 5, or a range such as 2..20")
 	wait := c.Flags().Duration("wait", 30*time.Minute, "`DURATION` to wait at most until the number is reached; 0: don't wait")
@@ -176,11 +176,11 @@ func depScale(e *cli.Env) *cobra.Command {
 }
 
 func depUpgrade(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "upgrade FILE", Short: "Replace all machines by new ones with other packages or settings, one after the other", Args: cli.ExactlyOne(deploymentFile),
-		Long: "Replace all machines of a cluster, while it works, by new ones with the packages in --packages and\n" +
-			"the present settings and certificates of FILE. The control nodes are replaced one after the other,\n" +
-			"the leader last, and then the machines that only run tasks. A machine is deleted only when its\n" +
-			"tasks have ended.",
+	c := &cobra.Command{Use: "upgrade FILE", Short: "Replace the machines one at a time, to change their packages or settings", Args: cli.ExactlyOne(deploymentFile),
+		Long: "Replace all machines of a cluster while it keeps running tasks. The new machines get the packages\n" +
+			"in --packages, and the settings and certificates that FILE now names. The control nodes are replaced\n" +
+			"one at a time, the leader last, and then the machines that run only an agent. A machine is deleted\n" +
+			"only when its tasks have ended.",
 		Example: "  ecsctl dep upgrade cluster.yaml"}
 	packages, dryRun := packagesFlag(c), dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -206,7 +206,7 @@ func depUpgrade(e *cli.Env) *cobra.Command {
 }
 
 func packagesFlag(c *cobra.Command) *string {
-	return c.Flags().String("packages", "dist", "`DIRECTORY` with the packages of ECS, as `make dist` makes them")
+	return c.Flags().String("packages", "dist", "`DIRECTORY` with the packages of ECS that make dist has built")
 }
 
 func dryRunFlag(c *cobra.Command) *bool {

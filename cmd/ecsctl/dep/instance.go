@@ -31,7 +31,7 @@ func depScaler(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "scaler", Short: "Create and remove machines of this cluster as needed (runs on control instances)", Args: cli.NoArgs,
 		Long: "Keep the number of machines that `ecsctl dep scale` has set, and replace lost ones. The unit\n" +
 			"ecs-scaler.service runs this command on each control instance on Google Compute Engine, as root.\n" +
-			"Only the one beside the leading control node acts.",
+			"It acts only on the instance whose control node is the leader.",
 		Example: "  ecsctl dep scaler"}
 	return local.Command(c, onInstances, func(ctx context.Context, _ []string) error {
 		d, err := gce.Here(ctx)

@@ -29,7 +29,7 @@ func TestFlagsChangeAKey(t *testing.T) {
 	}
 	for args, says := range map[string]string{
 		"key": "nothing to change", "key --max-running x": "want a whole number, or none", "key --registries a,,b": "names separated by commas", "key --max-memory 1X": "1X",
-		"nobody --weight 2": "there is no key", "team:ci --weight 2": "no key is of the team", "": "want one argument, a key",
+		"nobody --weight 2": "there is no key", "team:ci --weight 2": "no key belongs to the team", "": "want one argument, a key",
 	} {
 		if _, errOut, status := invoke.Run(s, append([]string{"keys", "update"}, strings.Fields(args)...)...); status == 0 || !strings.Contains(errOut, says) {
 			t.Errorf("%q: got %q %d, want %q", args, errOut, status, says)

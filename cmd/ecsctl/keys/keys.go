@@ -27,7 +27,7 @@ func keysCreate(e *cli.Env) *cobra.Command {
 		Example: "  ecsctl keys create --name ci --quota 1000\n  ecsctl keys create --team crawlers --max-running 20 --networks none"}
 	flags := c.Flags()
 	flags.StringVar(&r.Role, "role", api.RoleRun, "`ROLE` of the key: run (its own tasks), operate (also all tasks and nodes), admin (also keys and the cluster), backup (only to save the state of the cluster)")
-	flags.StringVar(&r.Name, "name", "", "`NAME` for people")
+	flags.StringVar(&r.Name, "name", "", "`NAME` that describes the key in lists")
 	flags.StringVar(&r.Team, "team", "", "`NAME` of a team, whose keys see, cancel and read the same tasks (default: the key has tasks of its own)")
 	flags.IntVar(&rate, "rate", 0, "`N` requests per second at each control node; 0: no limit (default: set by the control nodes)")
 	flags.IntVar(&concurrency, "concurrency", 0, "`N` concurrent requests at each control node; 0: no limit (default: set by the control nodes)")

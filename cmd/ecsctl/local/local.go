@@ -3,9 +3,11 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
+	"runtime"
 
 	"github.com/spf13/cobra"
 
@@ -14,9 +16,10 @@ import (
 	"ecs/ops/usage"
 )
 
-// Command completes a command that needs Linux. On other systems it has the same help and flags,
-// but fails with a message that ends in hint, which may be empty.
+// Command completes a command that needs Linux, and says so in its help. On other systems it has
+// the same flags, but fails with a message that ends in hint, which may be empty.
 func Command(c *cobra.Command, hint string, run func(ctx context.Context, args []string) error) *cobra.Command {
+	c.Long = cmp.Or(c.Long, c.Short+".") + "\n\nThis command needs Linux."
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := NeedsLinux(c, hint); err != nil {
 			return err
@@ -26,16 +29,19 @@ func Command(c *cobra.Command, hint string, run func(ctx context.Context, args [
 	return c
 }
 
-// NeedsLinux is cli.NeedsLinux with a hint at what else the user can do.
+// NeedsLinux returns a usage error unless ecsctl runs on Linux. The hint says what else the user
+// can do. A command calls it directly if only some of its flags need the local daemons.
 func NeedsLinux(c *cobra.Command, hint string) error {
-	err := cli.NeedsLinux(c, nil)
-	if err != nil && hint != "" {
-		return cli.Usagef("%w\n(%s)", err, hint)
+	if runtime.GOOS == "linux" {
+		return nil
 	}
-	return err
+	if hint != "" {
+		hint = "\n(" + hint + ")"
+	}
+	return cli.Usagef("`%s` needs Linux, because it works with the daemons of ECS on this machine: run it on a Linux machine%s", c.CommandPath(), hint)
 }
 
-// ExitStatus gives a usage error of ops the exit status for usage errors.
+// ExitStatus makes ecsctl exit with status 2 if a package in ops has reported a usage error.
 func ExitStatus(err error) error {
 	if wrong, ok := errors.AsType[*usage.Error](err); ok {
 		return cli.Exit(cli.ExitUsage, wrong)

@@ -35,7 +35,7 @@ func TestReasonsStandBelowTheNodes(t *testing.T) {
 	nodes := []api.Node{{Name: "a1", Status: "ready", Unfit: "it hangs"}, {Name: "a2", Status: "ready", Attributes: why},
 		{Name: "a3", Status: "ready", Unfit: "it hangs", Attributes: why}, {Name: "a4", Status: "lost", Unfit: "it hangs"}, {Name: "a5", Status: "ready"}}
 	var out bytes.Buffer
-	if err := printLacks(&out, nodes); err != nil {
+	if err := printLimitations(&out, nodes); err != nil {
 		t.Fatal(err)
 	}
 	want := "\nNo tasks for a1, a3: it hangs\n\nNo network on a2, a3: no nft\\x1b[2J\n"

@@ -85,11 +85,11 @@ func SLA(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "sla --from TIME", Short: "Show how much of the time the cluster was available, by Pingdom's results", Args: cli.NoArgs,
 		Long: `Show how much of the time the cluster was available, by Pingdom's results.
 
-It was available when a test task was answered with 201, a request that does nothing with
-200, and the task took less than service.threshold longer than that request.
-"ecsctl statuspage setup" makes the checks for this.
+"ecsctl statuspage setup" creates two checks: one runs a test task, and one sends a request
+that does nothing. The cluster counts as available while the first gets status 201, the second
+gets status 200, and the difference between their durations is below service.threshold.
 
-A TIME without a zone is one of this machine's time zone.`,
+A TIME without a zone is in this machine's time zone.`,
 		Example: "  ecsctl sla --from 2026-01-01"}
 	c.Flags().StringVar(&from, "from", "", "beginning `TIME`, such as 2026-04-30 or 2026-04-30T09:00:00-05:00")
 	c.Flags().StringVar(&to, "to", "", "end `TIME`, not included (default: now)")

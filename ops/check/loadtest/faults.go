@@ -65,6 +65,12 @@ func refusal(resp *http.Response, want int, body []byte) error {
 
 var errFull = errors.New("the maximum number of requests is in progress")
 
+// Sockets on Windows report these errors instead of ECONNREFUSED and ECONNRESET.
+const (
+	refusedOnWindows = syscall.Errno(10061)
+	resetOnWindows   = syscall.Errno(10054)
+)
+
 // whatOf returns a short description of an error. It contains nothing specific to one
 // request, so that there are few different ones.
 func whatOf(err error) string {
@@ -82,7 +88,7 @@ func whatOf(err error) string {
 		return "too many in progress"
 	case errors.Is(err, context.Canceled):
 		return "cancelled"
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, refusedOnWindows):
 		return "connection refused"
 	case errors.As(err, &host):
 		return "host not found"
@@ -90,7 +96,7 @@ func whatOf(err error) string {
 		return "certificate not trusted"
 	case errors.As(err, &late) && late.Timeout():
 		return "no answer in time"
-	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, resetOnWindows), errors.Is(err, syscall.EPIPE), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return "connection broken"
 	}
 	return "other"

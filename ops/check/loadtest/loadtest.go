@@ -1,7 +1,7 @@
 // Package loadtest sends a mix of requests to a running service at a constant rate and
 // reports how long each kind took.
 //
-// The load is open: each request is sent at its scheduled time, whether or not earlier
+// This is an open-loop test: each request is sent at its scheduled time, whether or not earlier
 // ones have been answered, and its duration is measured from that time. So a slow service
 // shows in the percentiles instead of slowing down the load.
 package loadtest

@@ -46,8 +46,8 @@ func (s *caller) ask(ctx context.Context, method, path, body string, header ...s
 	}
 }
 
-// guessed reports whether the limit is the one for wrong secrets. Waiting does not help
-// then.
+// guessed reports whether a request was refused because too many wrong secrets were sent. In that
+// case waiting does not help.
 func guessed(a answer) bool {
 	var p api.Problem
 	return json.Unmarshal(a.body, &p) == nil && p.Limit == "guesses"
