@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ecs/internal/cgroup"
+	"ecs/internal/wait"
 )
 
 const (
@@ -49,10 +50,10 @@ func (s *Server) kill(ctx context.Context, id string) error {
 // until the cgroup is removed or the entry is.
 func (s *Server) endEntry(ctx context.Context, e *entry) {
 	var last string
-	for wait := retryPause; ; {
+	for pause := retryPause; ; {
 		switch err := cgroup.Kill(ctx, e.Cgroup); {
 		case err == nil:
-			wait, last = checkInterval, ""
+			pause, last = checkInterval, ""
 			if s.ended(e) {
 				return
 			}
@@ -62,7 +63,7 @@ func (s *Server) endEntry(ctx context.Context, e *entry) {
 			last = err.Error()
 			s.log.Error("can't end the processes of an entry, retrying", "id", e.ID, "err", err)
 		}
-		if !pause(ctx, wait) {
+		if wait.Sleep(ctx, pause) != nil {
 			return
 		}
 	}
@@ -99,16 +100,4 @@ func (s *Server) ended(e *entry) bool {
 		return true
 	}
 	return removed
-}
-
-// pause waits for d. It returns false if ctx ended before.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

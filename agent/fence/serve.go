@@ -15,6 +15,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
+
+	"ecs/internal/wait"
 )
 
 const (
@@ -64,7 +66,7 @@ func (s *Server) serve(ctx context.Context, l *net.UnixListener) error {
 			return os.Remove(s.cfg.Socket)
 		case err != nil:
 			s.log.Error("could not accept a client, retrying", "err", err)
-			pause(ctx, retryPause) // another client may have to disconnect first
+			_ = wait.Sleep(ctx, retryPause) // another client may have to disconnect first
 			continue
 		}
 		if !g.TryGo(func() error { s.client(ctx, conn); return nil }) {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"ecs/internal/wait"
 )
 
 const (
@@ -36,7 +38,7 @@ func (c *Client) Run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	wait := redialFirst
+	pauses := wait.Backoff{First: redialFirst, Longest: redialMost}
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := c.session(ctx)
@@ -47,10 +49,9 @@ func (c *Client) Run(ctx context.Context) error {
 			c.log.Warn("no connection to the fence", "socket", c.path, "err", err)
 		}
 		if time.Since(began) > redialMost {
-			wait = redialFirst
+			pauses.Reset()
 		}
-		pause(ctx, wait)
-		wait = min(2*wait, redialMost)
+		_ = pauses.Wait(ctx) // the loop checks ctx
 	}
 	c.failCalls()
 	return nil

@@ -15,13 +15,14 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"ecs/internal/atomicfile"
 )
 
 const (
 	bootFile  = "/proc/sys/kernel/random/boot_id"
 	lockFile  = "lock"
 	entryFile = ".entry" // suffix of an entry's file
-	newFile   = ".new"   // suffix while it is being written
 	// deadlineDigits is the width of a deadline in a file, so that it can be overwritten
 	// in place.
 	deadlineDigits = 20
@@ -66,11 +67,7 @@ func (s *store) file(id string) string {
 // save writes the file of an entry, completely or not at all.
 func (s *store) save(e Entry) error {
 	text := fmt.Appendf(nil, "%0*d\n%s\n%q\n%q\n", deadlineDigits, e.Deadline, s.boot, e.ID, e.Cgroup)
-	name := s.file(e.ID)
-	if err := os.WriteFile(name+newFile, text, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(name+newFile, name)
+	return atomicfile.Write(s.file(e.ID), text, 0o600)
 }
 
 // move overwrites the deadline. It has few bytes in one page, so if this process ends,
@@ -103,7 +100,7 @@ func (s *store) load(log *slog.Logger) ([]Entry, error) {
 	for _, f := range files {
 		name := filepath.Join(s.dir, f.Name())
 		switch {
-		case strings.HasSuffix(name, newFile):
+		case strings.HasSuffix(name, atomicfile.Suffix):
 			err = os.Remove(name)
 		case strings.HasSuffix(name, entryFile):
 			var text []byte

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ecs/internal/atomicfile"
 )
 
 func TestStoreGivesBackWhatIsOfThisBoot(t *testing.T) {
@@ -35,7 +37,7 @@ func TestStoreGivesBackWhatIsOfThisBoot(t *testing.T) {
 	if err == nil {
 		err = os.WriteFile(s.file("old"), bytes.Replace(text, []byte(s.boot), []byte("another-boot"), 1), 0o600)
 	}
-	for name, text := range map[string]string{"broken" + entryFile: "half a li", "x" + entryFile + newFile: "half", "mine": "not ours"} {
+	for name, text := range map[string]string{"broken" + entryFile: "half a li", "x" + entryFile + atomicfile.Suffix: "half", "mine": "not ours"} {
 		if err == nil {
 			err = os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ecs/agent/runtime"
+	"ecs/internal/atomicfile"
 )
 
 const (
@@ -174,10 +175,7 @@ func (c *cache) save() {
 	text, err := json.Marshal(c.pulled)
 	c.mu.Unlock()
 	if err == nil {
-		part := c.path + ".part"
-		if err = os.WriteFile(part, text, 0o600); err == nil {
-			err = os.Rename(part, c.path)
-		}
+		err = atomicfile.Write(c.path, text, 0o600)
 	}
 	if err != nil {
 		c.log.Warn("can't save the list of pulled images", "err", fmt.Errorf("write %s: %w", c.path, err))

@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 const (
@@ -178,19 +179,15 @@ func samePlatform(a, b string) bool {
 
 // retry repeats try with growing pauses, as long as that may help.
 func retry(ctx context.Context, try func() (again bool, err error)) error {
-	wait := firstWait
+	pause := firstWait
 	for n := 1; ; n++ {
 		again, err := try()
 		if err == nil || !again || n == maxTries || ctx.Err() != nil {
 			return err
 		}
-		pause := time.NewTimer(wait/2 + rand.N(wait))
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			pause.Stop()
+		if wait.Sleep(ctx, pause/2+rand.N(pause)) != nil {
 			return err
 		}
-		wait *= waitGrows
+		pause *= waitGrows
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ecs/internal/atomicfile"
 	"ecs/internal/task"
 )
 
@@ -32,9 +33,8 @@ const (
 	maxRecord  = 8 << 20
 
 	suffixRecord = ".attempt"
-	suffixTemp   = ".tmp"
 	leaseName    = "lease"
-	probeName    = "probe" + suffixTemp
+	probeName    = "probe" + atomicfile.Suffix
 )
 
 // Record describes one attempt that may have started.
@@ -121,7 +121,7 @@ func (j *Journal) Load() (left Left, err error) {
 		switch {
 		case name == leaseName:
 			_, err = j.read(name, func(data []byte) (err error) { left.Lease, err = decodeLease(data); return err })
-		case strings.HasSuffix(name, suffixTemp):
+		case strings.HasSuffix(name, atomicfile.Suffix):
 			err = j.drop(name)
 		case strings.HasSuffix(name, suffixRecord):
 			var taken bool
@@ -234,11 +234,7 @@ func (j *Journal) put(r Record) error {
 
 // write writes a file that exists either with its whole content or not at all.
 func (j *Journal) write(name string, data []byte) error {
-	path := filepath.Join(j.dir, name)
-	if err := os.WriteFile(path+suffixTemp, data, 0o600); err != nil {
-		return errors.Join(err, j.drop(name+suffixTemp))
-	}
-	return os.Rename(path+suffixTemp, path)
+	return atomicfile.Write(filepath.Join(j.dir, name), data, 0o600)
 }
 
 // Remove deletes an attempt's record.

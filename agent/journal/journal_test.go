@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/internal/atomicfile"
 	"ecs/internal/task"
 )
 
@@ -109,7 +110,7 @@ func TestDamagedFilesAreRefusedAndRemoved(t *testing.T) {
 	path := func(n int) string { return filepath.Join(dir, fileName(attemptID(n))) }
 	for _, err := range []error{
 		os.Truncate(path(1), 100), os.WriteFile(path(2), nil, 0o600), os.Rename(path(3), path(5)),
-		os.WriteFile(path(4)+suffixTemp, []byte("half"), 0o600), os.Truncate(filepath.Join(dir, leaseName), 20),
+		os.WriteFile(path(4)+atomicfile.Suffix, []byte("half"), 0o600), os.Truncate(filepath.Join(dir, leaseName), 20),
 		os.WriteFile(filepath.Join(dir, "stranger"), nil, 0o600),
 	} {
 		if err != nil {

@@ -94,7 +94,7 @@ func (s *AttachServer) Attach(stream grpc.BidiStreamingServer[ecsv1.AttachInput,
 	defer giving.Wait()
 	defer cancel()
 	messages, over := make(chan *ecsv1.AttachInput), make(chan error, 2)
-	go receive(ctx, stream, messages, over)
+	go receive(ctx, stream.Recv, messages, over)
 	var first *ecsv1.AttachInput
 	select {
 	case first = <-messages:
@@ -122,9 +122,9 @@ func (s *AttachServer) Attach(stream grpc.BidiStreamingServer[ecsv1.AttachInput,
 // receive forwards the received messages. Recv only ends with the stream's own context,
 // which gRPC cancels when the handler returns. So the handler does not wait for this
 // goroutine, which ends right after it.
-func receive(ctx context.Context, stream grpc.BidiStreamingServer[ecsv1.AttachInput, ecsv1.AttachAck], to chan<- *ecsv1.AttachInput, over chan<- error) {
+func receive[M any](ctx context.Context, recv func() (M, error), to chan<- M, over chan<- error) {
 	for {
-		m, err := stream.Recv()
+		m, err := recv()
 		if err != nil {
 			over <- err
 			return

@@ -44,28 +44,14 @@ func (s *AttachServer) SendFiles(stream grpc.ClientStreamingServer[ecsv1.FilesPi
 	return answer(err)
 }
 
-// pieces returns a function that returns the next piece of a tar. Recv only ends with the
-// stream's own context, so another goroutine calls it, which ends after the handler.
+// pieces returns a function that returns the next piece of a tar.
 func pieces(life context.Context, stream grpc.ClientStreamingServer[ecsv1.FilesPiece, ecsv1.FilesStored]) func(context.Context) ([]byte, error) {
-	received, over := make(chan []byte), make(chan error, 1)
-	go func() {
-		for {
-			m, err := stream.Recv()
-			if err != nil {
-				over <- err
-				return
-			}
-			select {
-			case received <- m.GetData():
-			case <-life.Done():
-				return
-			}
-		}
-	}()
+	received, over := make(chan *ecsv1.FilesPiece), make(chan error, 1)
+	go receive(life, stream.Recv, received, over)
 	return func(ctx context.Context) ([]byte, error) {
 		select {
-		case p := <-received:
-			return p, nil
+		case m := <-received:
+			return m.GetData(), nil
 		case err := <-over:
 			over <- err
 			return nil, err

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"ecs/internal/atomicfile"
 	"ecs/internal/task"
 )
 
@@ -28,7 +29,6 @@ const (
 	suffixOutputs = ".outputs"
 	suffixMeta    = ".meta"
 	suffixCounts  = ".counts"
-	suffixTemp    = ".tmp"
 	// suffixWindow follows that of a stream, see live.
 	suffixWindow = "-window"
 )
@@ -88,10 +88,7 @@ func (m meta) write(path string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(path+suffixTemp, data, 0o600); err != nil {
-		return errors.Join(err, os.Remove(path+suffixTemp))
-	}
-	return os.Rename(path+suffixTemp, path)
+	return atomicfile.Write(path, data, 0o600)
 }
 
 func decodeMeta(data []byte) (meta, error) {
@@ -232,7 +229,7 @@ func (s *Spool) noteOrphans(files []string, owned map[string]bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, f := range files {
-		if strings.HasSuffix(f, suffixMeta+suffixTemp) {
+		if strings.HasSuffix(f, atomicfile.Suffix) {
 			if err := os.Remove(filepath.Join(s.dir, f)); err != nil && !errors.Is(err, os.ErrNotExist) {
 				return err
 			}

@@ -151,9 +151,9 @@ func (p *Pool) startFailedLocked(ctx context.Context, shape task.Shape, s *shape
 // used or has survived.
 func (p *Pool) pauseLocked(s *shapePool, now time.Time, err error) {
 	p.cfg.Metrics.IncrCounter([]string{"warm", metricFailures}, 1)
-	s.pause = min(max(2*s.pause, firstPause), mostPause)
-	s.idle = now.Add(s.pause)
-	p.cfg.Log.Warn("could not start a warm container", "image", s.ref, "err", err, "pause", s.pause)
+	pause := s.pauses.Next()
+	s.idle = now.Add(pause)
+	p.cfg.Log.Warn("could not start a warm container", "image", s.ref, "err", err, "pause", pause)
 }
 
 // removeAll removes the containers in parallel.

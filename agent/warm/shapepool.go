@@ -8,6 +8,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 const (
@@ -32,8 +33,8 @@ type shapePool struct {
 	key       uint64           // the shape's hash
 	ref       string           // the image's reference in the last request
 	hint      uint64           // the hash of the shape in the last request
-	pause     time.Duration
-	idle      time.Time // after a failure: when to try again
+	pauses    wait.Backoff     // after failed starts
+	idle      time.Time        // after a failure: when to try again
 }
 
 // warmContainer is one warm container of a shape.
@@ -161,7 +162,8 @@ func (p *Pool) inspectLocked(s *shapePool, now time.Time) {
 			p.mu.unwanted = append(p.mu.unwanted, b.WarmContainer)
 			p.mu.version++
 		case !young && !b.survived:
-			b.survived, s.pause = true, 0
+			b.survived = true
+			s.pauses.Reset()
 		}
 		return gone
 	})

@@ -20,6 +20,7 @@ import (
 	"ecs/agent/chans"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 const (
@@ -143,7 +144,7 @@ func (p *Pool) take(spec *task.Spec, image string) (runtime.WarmContainer, strin
 	p.mu.version++
 	s, why := p.mu.shapes[shape], Empty
 	if s == nil {
-		s, why = &shapePool{key: shape.Hash()}, First
+		s, why = &shapePool{pauses: wait.Backoff{First: firstPause, Longest: mostPause}, key: shape.Hash()}, First
 		p.makeRoomLocked()
 		p.mu.shapes[shape] = s
 	} else if !s.repeated && s.requested == 0 {
@@ -163,7 +164,7 @@ func (p *Pool) take(spec *task.Spec, image string) (runtime.WarmContainer, strin
 	for len(s.ready) > 0 {
 		c := s.pop()
 		if !isGone(c) {
-			s.pause = 0
+			s.pauses.Reset()
 			return c.WarmContainer, Hit
 		}
 		p.mu.unwanted = append(p.mu.unwanted, c.WarmContainer) // it has just ended
@@ -226,7 +227,7 @@ func (p *Pool) Prewarm(prewarms []PrewarmRequest) {
 		shape.Image = w.Image
 		s := p.mu.shapes[shape]
 		if s == nil {
-			s = &shapePool{key: shape.Hash(), asked: time.Now()}
+			s = &shapePool{pauses: wait.Backoff{First: firstPause, Longest: mostPause}, key: shape.Hash(), asked: time.Now()}
 			p.makeRoomLocked()
 			p.mu.shapes[shape] = s
 		}

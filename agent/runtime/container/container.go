@@ -161,13 +161,3 @@ func (c *container) sentByUs(signal int) bool {
 	defer c.mu.Unlock()
 	return signal > 0 && signal <= 64 && c.mu.signals&(1<<(signal-1)) != 0
 }
-
-// isClosed reports, without waiting, whether a channel is closed.
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}

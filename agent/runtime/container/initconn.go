@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ecs/agent/chans"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 )
@@ -122,7 +123,7 @@ func (l *initConn) acknowledge() {
 	l.mu.Lock()
 	l.mu.ack, l.mu.ackPending = l.acked, true
 	l.mu.Unlock()
-	notify(l.wake)
+	chans.Notify(l.wake)
 }
 
 // renew sends the end of the lease. Only the latest one is sent.
@@ -130,7 +131,7 @@ func (l *initConn) renew(end time.Duration) {
 	l.mu.Lock()
 	l.mu.lease = max(l.mu.lease, end)
 	l.mu.Unlock()
-	notify(l.wake)
+	chans.Notify(l.wake)
 }
 
 // send queues a message.
@@ -151,7 +152,7 @@ func (l *initConn) queue(o outgoing) error {
 		return errors.New("the container does not accept messages at the moment: try again")
 	}
 	l.mu.pending = append(l.mu.pending, o)
-	notify(l.wake)
+	chans.Notify(l.wake)
 	return nil
 }
 
@@ -198,16 +199,8 @@ func (l *initConn) close() {
 	l.mu.Lock()
 	l.mu.closed = true
 	l.mu.Unlock()
-	notify(l.wake)
+	chans.Notify(l.wake)
 	<-l.done
-}
-
-// notify fills a channel of one slot.
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // awaitData blocks until there is something to read, without reading it. It returns nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"ecs/agent/chans"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/cgroup"
 )
@@ -50,7 +51,7 @@ func (c *container) Kill(ctx context.Context) error {
 func (c *container) markKilled() phase {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !isClosed(c.stopped) {
+	if !chans.IsClosed(c.stopped) {
 		close(c.stopped)
 	}
 	if c.mu.phase == created {
@@ -65,7 +66,7 @@ func (c *container) killProgram(ctx context.Context) error {
 	if l := c.link.conn.Load(); l != nil && l.send(initwire.Kill{}) == nil {
 		awaitClosed(ctx, c.link.done, killTimeout)
 	}
-	if isClosed(c.link.done) && c.link.report.lost == nil {
+	if chans.IsClosed(c.link.done) && c.link.report.lost == nil {
 		return nil // init reports the exit only when no other process is left
 	}
 	return c.killContainer(ctx)
@@ -106,7 +107,7 @@ func (c *container) Remove(ctx context.Context) error {
 	if removed {
 		return nil
 	}
-	if l := c.link.conn.Load(); l != nil && isClosed(c.link.done) && l.send(initwire.Done{}) == nil {
+	if l := c.link.conn.Load(); l != nil && chans.IsClosed(c.link.done) && l.send(initwire.Done{}) == nil {
 		// Init now exits by itself. If the engine still believed that the container runs, the
 		// removal would cost one more call of the OCI runtime.
 		awaitClosed(ctx, c.ended, exitNoticeTimeout)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ecs/agent/chans"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/cgroup"
@@ -82,14 +83,14 @@ func (k *link) disconnect(l *initConn) {
 
 // send sends a message to init. If the program has ended, it does nothing.
 func (k *link) send(m initwire.Message) error {
-	if isClosed(k.done) {
+	if chans.IsClosed(k.done) {
 		return nil
 	}
 	l := k.conn.Load()
 	if l == nil {
 		return fmt.Errorf("container %s: %w", k.procs, errDisconnected)
 	}
-	if err := l.send(m); err != nil && !isClosed(k.done) {
+	if err := l.send(m); err != nil && !chans.IsClosed(k.done) {
 		return fmt.Errorf("container %s: %w", k.procs, err)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"ecs/agent/chans"
 	"ecs/agent/fence"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
@@ -182,7 +183,7 @@ func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
 			c.log.Warn("could not remove the files that were sent", "container", c.procs.String(), "err", err)
 		}
 	}
-	if isClosed(c.link.done) && c.link.report.failed != nil {
+	if chans.IsClosed(c.link.done) && c.link.report.failed != nil {
 		return failedError(*c.link.report.failed, c.argv0, c.user, c.procs.hadOOMKill())
 	}
 	return nil

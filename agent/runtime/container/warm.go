@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"ecs/agent/chans"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
@@ -127,7 +128,7 @@ func (b *warmState) disown() {
 func (b *warmState) markGone() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !isClosed(b.gone) {
+	if !chans.IsClosed(b.gone) {
 		close(b.gone)
 	}
 }
@@ -225,7 +226,7 @@ func (b *warmState) isBound() bool {
 func (b *warmState) claim() (usable, first bool) {
 	b.mu.Lock()
 	first = !b.used
-	usable = first && !isClosed(b.gone)
+	usable = first && !chans.IsClosed(b.gone)
 	b.used = true
 	b.mu.Unlock()
 	b.markGone()

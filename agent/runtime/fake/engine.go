@@ -304,21 +304,6 @@ func (e *Engine) drawLinger() time.Duration {
 	return time.Duration(e.mu.rand.Int64N(int64(e.mu.kill) + 1))
 }
 
-// sleep waits for d, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 func startFailed(reason string) *runtime.Failure {
 	return &runtime.Failure{Outcome: task.StartFailed, Reason: reason}
 }

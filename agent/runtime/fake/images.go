@@ -15,6 +15,7 @@ import (
 	"ecs/agent/images"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // slowPull is how long the first pull of the image "slow" takes.
@@ -70,7 +71,7 @@ func (i *Images) Ensure(ctx context.Context, q images.Request) (runtime.Image, e
 		<-ctx.Done()
 		return runtime.Image{}, i.late(ctx, q.Ref)
 	case "slow":
-		if !i.has(q.Ref) && sleep(ctx, slowPull) != nil {
+		if !i.has(q.Ref) && wait.Sleep(ctx, slowPull) != nil {
 			return runtime.Image{}, i.late(ctx, q.Ref)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // blockLines and spewPeriod determine how much is written at once.
@@ -186,7 +187,7 @@ func sleepFor(ctx context.Context, _ stdio, args []string) (*runtime.Exit, error
 	if err != nil {
 		return nil, err
 	}
-	_ = sleep(ctx, d) // run checks ctx
+	_ = wait.Sleep(ctx, d) // run checks ctx
 	return nil, nil
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // view is the engine as seen by one process of an agent.
@@ -21,7 +22,7 @@ type view struct {
 // call simulates one call to the engine, which takes time and may fail. After the end of
 // the agent's process it blocks until ctx ends.
 func (v view) call(ctx context.Context, takes time.Duration) error {
-	err := sleep(ctx, takes)
+	err := wait.Sleep(ctx, takes)
 	if v.dead() {
 		<-ctx.Done()
 	}
