@@ -172,7 +172,7 @@ func New(cfg Config) *Agent {
 	return a
 }
 
-// Run takes part in the cluster until ctx ends, and then leaves in order: it accepts no
+// Run takes part in the cluster until ctx ends, and then leaves cleanly: it accepts no
 // new attempts, lets running ones continue for Grace, ends the rest without a report (the
 // leader places them elsewhere; if only the files of an ended program are missing, its
 // result is reported without them), sends its results, gives up the lease and removes its

@@ -39,7 +39,7 @@ func (n *control) Session(stream rpc.Sessions_SessionServer) error {
 	h := first.GetHello()
 	said := hello{at: time.Now(), control: n.name, epoch: h.GetEpoch(),
 		running: wire.ToAttemptIDs(h.GetRunning()), node: wire.ToNode(h.GetNode())}
-	c.hellos, c.parked = append(c.hellos, said), nil
+	c.hellos, c.warm = append(c.hellos, said), nil
 	if c.onHello != nil {
 		c.onHello(said)
 	}
@@ -100,9 +100,9 @@ func (c *cluster) hear(stream rpc.Sessions_SessionServer, m *ecsv1.AgentMessage)
 	case m.GetHeartbeat() != nil:
 		c.beats = append(c.beats, m.GetHeartbeat())
 		if m.GetHeartbeat().GetHasParked() {
-			c.parked = map[uint64]int{}
+			c.warm = map[uint64]int{}
 			for _, p := range m.GetHeartbeat().GetParked() {
-				c.parked[p.GetShape()] = int(p.GetCount())
+				c.warm[p.GetShape()] = int(p.GetCount())
 			}
 		}
 		if c.judgeLease(); c.expired {

@@ -146,7 +146,7 @@ func (e *engine) Create(ctx context.Context, o runtime.StartRequest) (runtime.Co
 
 // StartWarm always fails: the pool is tested with the fake runtime.
 func (e *engine) StartWarm(ctx context.Context, _ runtime.WarmSpec) (runtime.WarmContainer, error) {
-	if err := e.enter(ctx, "park"); err != nil {
+	if err := e.enter(ctx, "warm"); err != nil {
 		return nil, err
 	}
 	return nil, errors.New("this engine has no warm containers")

@@ -149,7 +149,7 @@ func TestTheTarOfARequest(t *testing.T) {
 }
 
 // A full disk is the node's fault, so the task may run elsewhere, whether or not its caller keeps trying.
-func TestAnAttemptWithoutRoomIsGivenUp(t *testing.T) {
+func TestAnAttemptWithoutDiskSpaceIsGivenUp(t *testing.T) {
 	inRestarts(t, func(c *cluster, _ *fake.Engine) {
 		once, often := c.assign("t1", awaiting("exit 0")), c.assign("t2", awaiting("exit 0"))
 		time.Sleep(time.Second)

@@ -59,7 +59,7 @@ type cluster struct {
 	hellos    []hello
 	visits    []string // control nodes to which a stream was opened
 	beats     []*ecsv1.Heartbeat
-	parked    map[uint64]int // as reported by the agent
+	warm      map[uint64]int // as reported by the agent
 	drain     bool
 	prewarms  []*ecsv1.Wish
 	statuses  []status

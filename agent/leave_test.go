@@ -87,7 +87,7 @@ func TestNoGoodbyeWhileAProgramMayRun(t *testing.T) {
 	})
 }
 
-// A busy engine may need a long time to end a container. The node still leaves in order.
+// A busy engine may need a long time to end a container. The node still leaves cleanly.
 func TestLeavingWaitsForASlowEngine(t *testing.T) {
 	inBubble(t, func(c *cluster) {
 		tok := c.assign("t1", command("trap;sleep 1h;sleep 1h"))

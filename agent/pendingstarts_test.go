@@ -12,13 +12,13 @@ import (
 	"ecs/internal/task"
 )
 
-// slowOrders is an engine on which a program starts some time after it was permitted to.
-type slowOrders struct {
+// slowStarts is an engine on which a program starts some time after it was permitted to.
+type slowStarts struct {
 	runtime.Runtime
 	takes time.Duration
 }
 
-func (s slowOrders) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
+func (s slowStarts) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
 	allowed := o.CheckStart
 	o.CheckStart = func() error {
 		err := allowed()
@@ -34,13 +34,13 @@ func (s slowOrders) Create(ctx context.Context, o runtime.StartRequest) (runtime
 func TestRestartsInterruptNothing(t *testing.T) {
 	const (
 		tasks, restarts = 40, 12
-		orderFor        = 200 * time.Millisecond
+		startTakes      = 200 * time.Millisecond
 	)
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			upTo := func(d time.Duration) time.Duration { return time.Duration(random.Int64N(int64(d))) }
-			slow := func(e *fake.Engine) runtime.Runtime { return slowOrders{e.For("n1"), orderFor} }
+			slow := func(e *fake.Engine) runtime.Runtime { return slowStarts{e.For("n1"), startTakes} }
 			inRestarts(t, func(c *cluster, engine *fake.Engine) {
 				c.connected(5 * time.Second)
 				time.Sleep(2 * time.Second) // because time 0 means no contact, and so no lease to resume
@@ -53,13 +53,13 @@ func TestRestartsInterruptNothing(t *testing.T) {
 					for i := range tasks / restarts {
 						spec := command(fmt.Sprintf("echo one;sleep %s;echo two;exit 3", upTo(5*time.Second)))
 						specs[c.assign(fmt.Sprintf("t%d-%d", round, i), spec)] = spec
-						time.Sleep(upTo(orderFor))
+						time.Sleep(upTo(startTakes))
 					}
 					time.Sleep(upTo(time.Second))
 					asked := time.Now()
 					c.agent.PrepareRestart(context.Background())
-					if took := time.Since(asked); took > orderFor {
-						t.Errorf("the agent was ready for its restart after %s, want at most %s", took, orderFor)
+					if took := time.Since(asked); took > startTakes {
+						t.Errorf("the agent was ready for its restart after %s, want at most %s", took, startTakes)
 					}
 					c.killAgent(engine)
 					time.Sleep(upTo(time.Second))

@@ -20,7 +20,7 @@ func TestWishesOfTheLeaderAreKept(t *testing.T) {
 				c.prewarms = []*ecsv1.Wish{{Spec: wire.FromSpec(command("exit 0").WithDefaults(task.V2, false)), Count: n, Owner: "ann"}}
 			})
 		}
-		parked := func(after time.Duration, want int) {
+		wantWarm := func(after time.Duration, want int) {
 			t.Helper()
 			time.Sleep(after)
 			if got := engine.WarmCount("n1"); got != want {
@@ -28,18 +28,18 @@ func TestWishesOfTheLeaderAreKept(t *testing.T) {
 			}
 		}
 		prewarm(3)
-		parked(10*time.Second, 3)
+		wantWarm(10*time.Second, 3)
 		if r := c.result(c.assign("t1", command("exit 3")), 5*time.Second); r.timings.Warm != warm.Hit || r.result.ExitCode != 3 {
 			t.Errorf("got %+v, %s; want a hit", r.result, r.timings.Warm)
 		}
-		parked(10*time.Second, 3)
+		wantWarm(10*time.Second, 3)
 		c.settings(func() { c.drain = true })
-		parked(10*time.Second, 0)
+		wantWarm(10*time.Second, 0)
 		c.settings(func() { c.drain = false })
-		parked(20*time.Second, 3)
+		wantWarm(20*time.Second, 3)
 		prewarm(1)
-		parked(10*time.Second, 1)
+		wantWarm(10*time.Second, 1)
 		c.settings(func() { c.prewarms = nil })
-		parked(10*time.Second, 0)
+		wantWarm(10*time.Second, 0)
 	}, warmed)
 }

@@ -171,7 +171,7 @@ func TestLowerTermIsRefused(t *testing.T) {
 			Token: &ecsv1.Token{Task: "late", Attempt: 1, Epoch: c.epoch}, Spec: &ecsv1.Spec{Image: "program", Command: []string{"exit 0"}}}}})
 		time.Sleep(3 * time.Second)
 		if n := c.engine.count("create"); n != 0 {
-			t.Errorf("got %d containers for an order of an older term, want none", n)
+			t.Errorf("got %d containers for an assignment of an older term, want none", n)
 		}
 		c.seen(func() {
 			if n := len(c.visits); n > 50 {

@@ -74,7 +74,7 @@ func (s struck) Bind(ctx context.Context, o runtime.StartRequest) (runtime.Conta
 	return c, err
 }
 
-func TestParkedThatEndsCostsNoAttempt(t *testing.T) {
+func TestWarmContainerThatEndsCostsNoAttempt(t *testing.T) {
 	s := &striker{}
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		s.engine = engine
@@ -91,9 +91,9 @@ func TestParkedThatEndsCostsNoAttempt(t *testing.T) {
 	}, warmed, func(cfg *Config) { s.Runtime, cfg.Runtime = cfg.Runtime, s })
 }
 
-// TestBadOrdersCostNoContainer: a task that can't run leaves the warm container for
+// TestBadRequestsCostNoContainer: a task that can't run leaves the warm container for
 // others.
-func TestBadOrdersCostNoContainer(t *testing.T) {
+func TestBadRequestsCostNoContainer(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		learn(c)
 		time.Sleep(2 * time.Second)
@@ -125,7 +125,7 @@ func (f *forgetful) Create(ctx context.Context, o runtime.StartRequest) (runtime
 	return f.striker.Create(ctx, o)
 }
 
-func TestColdStartAfterAParkedOneGetsTheImageAgain(t *testing.T) {
+func TestColdStartAfterAWarmOneGetsTheImageAgain(t *testing.T) {
 	f := &forgetful{}
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		f.engine = engine
@@ -138,7 +138,7 @@ func TestColdStartAfterAParkedOneGetsTheImageAgain(t *testing.T) {
 	}, warmed, func(cfg *Config) { f.Runtime, cfg.Runtime = cfg.Runtime, f })
 }
 
-func TestParkedIsGoneAfterARestart(t *testing.T) {
+func TestWarmContainerIsGoneAfterARestart(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		learn(c)
 		time.Sleep(2 * time.Second)
@@ -157,7 +157,7 @@ func TestParkedIsGoneAfterARestart(t *testing.T) {
 	}, warmed)
 }
 
-func TestParkedEndsWithTheLease(t *testing.T) {
+func TestWarmContainerEndsWithTheLease(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		learn(c)
 		time.Sleep(30 * time.Second)
@@ -174,7 +174,7 @@ func TestParkedEndsWithTheLease(t *testing.T) {
 	}, warmed)
 }
 
-func TestDrainedNodeParksNothing(t *testing.T) {
+func TestDrainedNodeStartsNoWarmContainer(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		learn(c)
 		time.Sleep(2 * time.Second)
@@ -193,7 +193,7 @@ func TestDrainedNodeParksNothing(t *testing.T) {
 	}, warmed)
 }
 
-func TestHeartbeatsTellWhatIsParked(t *testing.T) {
+func TestHeartbeatsReportWarmContainers(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		spec := command("exit 0").WithDefaults(task.V2, false)
 		learn(c)
@@ -201,8 +201,8 @@ func TestHeartbeatsTellWhatIsParked(t *testing.T) {
 		told := func(want int) {
 			t.Helper()
 			c.seen(func() {
-				if shape := spec.Shape().Hash(); c.parked[shape] != want {
-					t.Errorf("got %v reported, want %d of %d", c.parked, want, shape)
+				if shape := spec.Shape().Hash(); c.warm[shape] != want {
+					t.Errorf("got %v reported, want %d of %d", c.warm, want, shape)
 				}
 			})
 		}
@@ -210,12 +210,12 @@ func TestHeartbeatsTellWhatIsParked(t *testing.T) {
 		// The leader counts one less with each assignment. So the number is sent again
 		// even if it has not changed, because another container was started or none was
 		// used.
-		c.settings(func() { c.parked = nil })
+		c.settings(func() { c.warm = nil })
 		tok := c.assign("t1", spec)
 		c.result(tok, 5*time.Second)
 		time.Sleep(3 * time.Second)
 		told(3)
-		c.settings(func() { c.parked = nil })
+		c.settings(func() { c.warm = nil })
 		time.Sleep(3 * time.Second)
 		told(0) // nothing has happened
 		c.assignAs(tok, spec)
@@ -227,8 +227,8 @@ func TestHeartbeatsTellWhatIsParked(t *testing.T) {
 		c.connected(10 * time.Second)
 		time.Sleep(2 * time.Second)
 		c.seen(func() {
-			if len(c.parked) != 0 {
-				t.Errorf("got %v reported after the lease, want none", c.parked)
+			if len(c.warm) != 0 {
+				t.Errorf("got %v reported after the lease, want none", c.warm)
 			}
 		})
 	}, warmed)
@@ -263,9 +263,9 @@ func (l lingering) Remove(ctx context.Context) error {
 	return l.WarmContainer.Remove(ctx)
 }
 
-// TestLeavingRemovesWhatIsParked: warm containers are removed several at a time, within
+// TestLeavingRemovesWarmContainers: warm containers are removed several at a time, within
 // one time limit, and the sweeper removes the rest.
-func TestLeavingRemovesWhatIsParked(t *testing.T) {
+func TestLeavingRemovesWarmContainers(t *testing.T) {
 	for _, tt := range []struct {
 		removals int
 		takes    time.Duration

@@ -68,7 +68,7 @@ type renewal struct {
 	Deadline time.Duration `json:"deadline"`
 }
 
-// answer is the answer to a request. Answers can have another order than their requests.
+// answer is the answer to a request. Answers may arrive in any order.
 type answer struct {
 	Seq   uint64 `json:"seq"`
 	Error string `json:"error,omitempty"`

@@ -19,7 +19,7 @@ const (
 	passes = 100
 )
 
-// Prioritise prevents that a saturated machine delays this process: it gets priority over
+// Prioritise keeps a saturated machine from delaying this process: it gets priority over
 // all ordinary processes, is not swapped out, and is the last one that is killed if the
 // machine is out of memory. The error lists the steps that were not permitted; the others
 // are in effect.

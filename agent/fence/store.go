@@ -30,7 +30,7 @@ const (
 
 // store keeps entries in a directory, in one file each with four lines: deadline, boot
 // id, id and cgroup. It is meant for a tmpfs: the entries have to survive this process,
-// but not the machine, after whose end there are no processes to kill.
+// but not a reboot, which leaves no processes to kill.
 type store struct {
 	dir  string
 	boot string

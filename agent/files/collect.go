@@ -53,21 +53,21 @@ func OutputLimits() Limits {
 	return Limits{Bytes: task.MaxOutputsBytes, Entries: task.MaxOutputsEntries}
 }
 
-// maxSkip is the size from which a file that is left out is not read to its end to reach the
-// files after it: the engine sends all of it, also the holes of a sparse file.
+// maxSkip is the size from which a file that is left out ends the collection of its path. To reach
+// the files after it, all of it would have to be read, including the holes of a sparse file.
 const maxSkip = 16 << 30
 
 // ErrCollectTimeout, as the cause of the end of Collect's context, means that the time for collecting is
 // over. If a file that is left out is being read then, what was collected before it is kept.
 var ErrCollectTimeout = errors.New("the engine did not provide them in time")
 
-// ErrSpoolFull means that the sink has no room, although the limits allow more.
+// ErrSpoolFull means that the sink has no space, although the limits allow more.
 var ErrSpoolFull = errors.New("the node has no room for the outputs: its spool is full, and all output in it belongs to running tasks")
 
 // Collect writes everything at the paths to one tar: files, directories and links, each under
 // its path without the leading slash. Devices and pipes are left out, and so are hard
 // links to anything that is not in the tar. A path that is itself a symbolic link is followed,
-// and what it leads to is written under the path's name. A file for which the limits leave no room is
+// and what it leads to is written under the path's name. A file for which the limits leave no space is
 // left out, and the result names it; the ones after it may still fit. Too many entries end
 // the tar. The result also lists the paths that don't exist.
 //
@@ -231,7 +231,7 @@ func (c *collector) leaveOut(name string, size int64) {
 	}
 	name = strings.ToValidUTF8("/"+name, "\uFFFD")
 	if cut := len(name) - task.MaxLeftOutPath; cut > 0 {
-		name = "..." + strings.ToValidUTF8(name[cut+len("..."):], "") // the end says more
+		name = "..." + strings.ToValidUTF8(name[cut+len("..."):], "") // the end of a path identifies it best
 	}
 	c.done.LeftOut = append(c.done.LeftOut, task.LeftOut{Path: name, Bytes: size})
 }

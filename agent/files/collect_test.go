@@ -50,18 +50,18 @@ func of(headers ...tar.Header) func() (io.Reader, error) {
 	}
 }
 
-// sink has limited room, and may fail.
+// sink has limited space, and may fail.
 type sink struct {
 	bytes.Buffer
-	room int64
-	err  error
+	space int64
+	err   error
 }
 
 func (s *sink) Reserve(n int64) bool {
-	if n > s.room {
+	if n > s.space {
 		return false
 	}
-	s.room -= n
+	s.space -= n
 	return true
 }
 
@@ -112,7 +112,7 @@ func TestOnlyWhatIsWantedIsKept(t *testing.T) {
 		tar.Header{Typeflag: tar.TypeReg, Name: "/etc/passwd"},
 		tar.Header{Typeflag: tar.TypeReg, Name: "out/a//./b"},
 	)}
-	to := &sink{room: 1 << 20}
+	to := &sink{space: 1 << 20}
 	done, err := files.Collect(t.Context(), e, []string{"/a/out"}, to, files.OutputLimits())
 	if err != nil {
 		t.Fatal(err)
@@ -151,18 +151,18 @@ func TestTarIsCutBeforeWhatDoesNotFit(t *testing.T) {
 		name    string
 		give    func() (io.Reader, error)
 		limits  files.Limits
-		room    int64
+		space   int64
 		entries int
 		cut     bool
 	}{
 		{"all of it", both, files.Limits{Bytes: one + 512 + 1024, Entries: 2}, 1 << 20, 2, false},
 		{"a byte short", both, files.Limits{Bytes: one + 512 + 1024 - 1, Entries: 2}, 1 << 20, 1, true},
-		{"no room for the header", both, files.Limits{Bytes: one + 511, Entries: 2}, 1 << 20, 1, true},
+		{"no space for the header", both, files.Limits{Bytes: one + 511, Entries: 2}, 1 << 20, 1, true},
 		{"too many", both, files.Limits{Bytes: 1 << 20, Entries: 1}, 1 << 20, 1, true},
 		{"endless", endless, files.OutputLimits(), 1 << 40, 0, true},
 		{"nothing fits", both, files.Limits{Bytes: 1024, Entries: 9}, 1 << 20, 0, true},
 	} {
-		to := &sink{room: tc.room}
+		to := &sink{space: tc.space}
 		done, err := files.Collect(t.Context(), engine{"/o": tc.give}, []string{"/o", "/none"}, to, tc.limits)
 		if err != nil {
 			t.Errorf("%s: %v", tc.name, err)
@@ -186,7 +186,7 @@ func TestWhatDoesNotFitIsLeftOut(t *testing.T) {
 		tar.Header{Typeflag: tar.TypeReg, Name: "o/" + long, Size: 80_000},
 		tar.Header{Typeflag: tar.TypeReg, Name: "o/report.xml", Size: 3}),
 		"/p": of(tar.Header{Typeflag: tar.TypeReg, Name: "p", Size: 60_000})}
-	to := &sink{room: 1 << 20}
+	to := &sink{space: 1 << 20}
 	done, err := files.Collect(t.Context(), e, []string{"/o", "/p"}, to, files.Limits{Bytes: 60_000, Entries: 9})
 	if err != nil {
 		t.Fatal(err)
@@ -212,7 +212,7 @@ func TestNamesOfWhatIsLeftOutAreLimited(t *testing.T) {
 	for i := range 100 {
 		many = append(many, tar.Header{Typeflag: tar.TypeReg, Name: fmt.Sprint("o/", i), Size: 5000})
 	}
-	done, err := files.Collect(t.Context(), engine{"/o": of(many...)}, []string{"/o"}, &sink{room: 1 << 20}, files.Limits{Bytes: 5000, Entries: 1000})
+	done, err := files.Collect(t.Context(), engine{"/o": of(many...)}, []string{"/o"}, &sink{space: 1 << 20}, files.Limits{Bytes: 5000, Entries: 1000})
 	if err != nil || len(done.LeftOut) != task.MaxLeftOut || done.LeftOutCount != len(many) {
 		t.Errorf("got %+v, %v, want %d names and the number of all", done, err, task.MaxLeftOut)
 	}
@@ -226,7 +226,7 @@ func TestTimeSpentOnWhatIsLeftOut(t *testing.T) {
 			r, err := of(tar.Header{Typeflag: tar.TypeReg, Name: "o/a", Size: 5}, tar.Header{Typeflag: tar.TypeReg, Name: "o/b", Size: 90_000})()
 			return io.MultiReader(io.LimitReader(r, 50_000), ending(func() error { cancel(cause); return ctx.Err() })), err
 		}
-		done, err := files.Collect(ctx, engine{"/o": slow, "/p": slow}, []string{"/o", "/p"}, &sink{room: 1 << 20}, files.Limits{Bytes: 60_000, Entries: 9})
+		done, err := files.Collect(ctx, engine{"/o": slow, "/p": slow}, []string{"/o", "/p"}, &sink{space: 1 << 20}, files.Limits{Bytes: 60_000, Entries: 9})
 		if cause != files.ErrCollectTimeout {
 			if !errors.Is(err, cause) {
 				t.Errorf("%s: got %v, want the cause", name, err)
@@ -252,7 +252,7 @@ func TestDevicesCountToo(t *testing.T) {
 	for i := range 1000 {
 		many = append(many, tar.Header{Typeflag: tar.TypeFifo, Name: fmt.Sprint("o/", i)})
 	}
-	to := &sink{room: 1 << 20}
+	to := &sink{space: 1 << 20}
 	done, err := files.Collect(t.Context(), engine{"/o": of(many...)}, []string{"/o"}, to, files.Limits{Bytes: 1 << 20, Entries: 999})
 	if err != nil || !done.Truncated || done.Entries != 0 {
 		t.Errorf("got %+v, %v, want it cut with nothing in it", done, err)
@@ -271,12 +271,12 @@ func TestWhatBreaksIsLost(t *testing.T) {
 		to   *sink
 		want error
 	}{
-		"the engine fails":  {func() (io.Reader, error) { return nil, broken }, &sink{room: 1 << 20}, broken},
-		"the engine ends":   {half, &sink{room: 1 << 20}, io.ErrUnexpectedEOF},
-		"no tar":            {func() (io.Reader, error) { return strings.NewReader(strings.Repeat("no tar ", 200)), nil }, &sink{room: 1 << 20}, tar.ErrHeader},
-		"the disk is full":  {good, &sink{room: 1 << 20, err: broken}, broken},
-		"the spool is full": {good, &sink{room: 1023}, files.ErrSpoolFull},
-		"it fills up":       {good, &sink{room: 1024 + 512 + 511}, files.ErrSpoolFull},
+		"the engine fails":  {func() (io.Reader, error) { return nil, broken }, &sink{space: 1 << 20}, broken},
+		"the engine ends":   {half, &sink{space: 1 << 20}, io.ErrUnexpectedEOF},
+		"no tar":            {func() (io.Reader, error) { return strings.NewReader(strings.Repeat("no tar ", 200)), nil }, &sink{space: 1 << 20}, tar.ErrHeader},
+		"the disk is full":  {good, &sink{space: 1 << 20, err: broken}, broken},
+		"the spool is full": {good, &sink{space: 1023}, files.ErrSpoolFull},
+		"it fills up":       {good, &sink{space: 1024 + 512 + 511}, files.ErrSpoolFull},
 	} {
 		if _, err := files.Collect(t.Context(), engine{"/o": tc.give}, []string{"/o"}, tc.to, files.OutputLimits()); !errors.Is(err, tc.want) {
 			t.Errorf("%s: got %v, want %v", name, err, tc.want)
@@ -288,7 +288,7 @@ func TestTheReasonIsWhyItsTimeEnded(t *testing.T) {
 	late := errors.New("late")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	e := engine{"/o": func() (io.Reader, error) { cancel(late); return nil, ctx.Err() }}
-	if _, err := files.Collect(ctx, e, []string{"/o"}, &sink{room: 1 << 20}, files.OutputLimits()); !errors.Is(err, late) {
+	if _, err := files.Collect(ctx, e, []string{"/o"}, &sink{space: 1 << 20}, files.OutputLimits()); !errors.Is(err, late) {
 		t.Errorf("got %v, want the cause", err)
 	}
 }
@@ -307,7 +307,7 @@ func FuzzCollect(f *testing.F) {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		to := &sink{room: 1 << 20}
+		to := &sink{space: 1 << 20}
 		l := files.Limits{Bytes: 100_000, Entries: 50}
 		done, err := files.Collect(t.Context(), engine{"/o": func() (io.Reader, error) { return bytes.NewReader(b), nil }}, []string{"/o"}, to, l)
 		if int64(to.Len()) > l.Bytes {

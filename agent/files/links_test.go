@@ -26,7 +26,7 @@ func TestAPathThatIsALinkIsFollowed(t *testing.T) {
 		"/dangling": "nowhere", "/loop": "loop", "/root": "build/../..", "/init": "/.ecs"} {
 		e[name] = of(link(path.Base(name), target))
 	}
-	to := &sink{room: 1 << 20}
+	to := &sink{space: 1 << 20}
 	done, err := files.Collect(t.Context(), e, []string{"/dangling", "/loop", "/root", "/init", "/again"}, to, files.OutputLimits())
 	if err != nil {
 		t.Fatal(err)

@@ -20,17 +20,17 @@ import (
 )
 
 const (
-	// spare is what has to stay free on the disk, besides the room for the unpacked files.
+	// spare is what has to stay free on the disk, besides the space for the unpacked files.
 	spare = 1 << 30
-	// lookEvery is after how many bytes the free space is checked.
+	// lookEvery is the number of bytes between two checks of the free space.
 	lookEvery = 64 << 20
-	// small is the size up to which a tar needs no spare room: a node that takes tasks has that much.
+	// small is the size up to which a tar needs no spare space: a node that takes tasks has that much.
 	small   = 4 << 20
 	buffer  = 256 << 10
 	maxPath = 4095
 )
 
-// Refused is a fault of the tar, for the caller.
+// Refused is the error for a tar that is not acceptable. Its text is shown to the caller.
 type Refused struct{ Reason string }
 
 // Error implements error.
@@ -46,7 +46,8 @@ func InputLimits() Limits { return Limits{Bytes: task.MaxSentBytes, Entries: tas
 
 // Receive stores a tar in a new file in dir and returns its path. The tar may be compressed with
 // gzip; the file is not. Receive reads from until its end.
-// An error is from's, a *Refused, ErrDiskFull or one of the disk; then there is no file.
+// After an error there is no file. The error is a *Refused or ErrDiskFull, or comes from the
+// reader or the disk.
 func Receive(dir string, from io.Reader, l Limits) (name string, err error) {
 	f, err := os.CreateTemp(dir, "files-")
 	if err != nil {
@@ -119,7 +120,7 @@ func (s *source) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// file writes to the disk as long as there is room.
+// file writes to the disk as long as there is space.
 type file struct {
 	*os.File
 	written  int64

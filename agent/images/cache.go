@@ -24,8 +24,8 @@ const (
 	inUse = time.Minute
 )
 
-// cache knows the images that this agent has pulled, and removes those that were not used
-// for longest when they take too much room. Images that anybody else brought to the engine
+// cache knows the images that this agent has pulled, and removes the least recently used
+// ones when they take too much space. Images that anybody else brought to the engine
 // are not in it. Its methods are safe for concurrent use. A nil cache does nothing.
 type cache struct {
 	store runtime.ImageStore
@@ -56,7 +56,7 @@ func newCache(cfg Config) *cache {
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		// Images that are not in the list are never removed, so this is safe.
-		c.log.Warn("the list of pulled images can't be read; those of before are kept", "path", c.path, "err", err)
+		c.log.Warn("the list of pulled images can't be read, so images that were pulled earlier will not be removed", "path", c.path, "err", err)
 		c.pulled = make(map[string]use)
 	}
 	return c
@@ -112,7 +112,7 @@ func (i *Images) Tidy(ctx context.Context) {
 	}
 }
 
-// trim removes images, the one first that was not used for longest, until the others fit.
+// trim removes the least recently used images until the others fit.
 func (c *cache) trim(ctx context.Context, now time.Time) {
 	names, total := c.oldest()
 	for _, name := range names {

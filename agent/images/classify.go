@@ -69,8 +69,8 @@ func distrust(err *tls.CertificateVerificationError, dir string) string {
 	return "its certificate is not trusted on this node; the operator can put that of its authority into " + filepath.Join(dir, "ca.crt")
 }
 
-// noRegistry is the reason for everything that happens on a loopback or private address but
-// an answer in a registry's format. Otherwise a task could find out which ports are open there,
+// noRegistry is the only reason given for a failure at a loopback or private address, unless
+// the answer has a registry's format. Otherwise a task could find out which ports are open there,
 // because it may name any address as its registry.
 const noRegistry = "no registry answers there; check its name, that it runs, that it speaks TLS or is one of the engine's insecure-registries, " +
 	"and that the node has a client certificate if it requires one"

@@ -61,7 +61,7 @@ func (e engine) images(change func(*images.Config)) *images.Images {
 	return images.New(cfg)
 }
 
-func standIn(t *testing.T) (*registry.Registry, string) {
+func fakeRegistry(t *testing.T) (*registry.Registry, string) {
 	t.Helper()
 	reg, server := listening(t)
 	return reg, server.Host()
@@ -106,7 +106,7 @@ func unique(text string) registry.Image {
 
 func TestTheEnginePullsWhatTheRegistryAllows(t *testing.T) {
 	e := newEngine(t)
-	reg, host := standIn(t)
+	reg, host := fakeRegistry(t)
 	reg.RequireTokens(401)
 	reg.AddUser("alice", "pw")
 	reg.AddUser("bob", "pw")
@@ -147,7 +147,7 @@ func TestTheEnginePullsWhatTheRegistryAllows(t *testing.T) {
 
 func TestTheEngineRunsNothingByItsID(t *testing.T) {
 	e := newEngine(t)
-	_, host := standIn(t)
+	_, host := fakeRegistry(t)
 	i := e.images(func(c *images.Config) { c.DefaultRegistry = host })
 	local := fmt.Sprintf("ecs-images-test:%d", time.Now().UnixNano())
 	e.importAs(t, local)
@@ -166,7 +166,7 @@ func TestTheEngineRunsNothingByItsID(t *testing.T) {
 
 func TestTheEnginesPullsThatGoWrong(t *testing.T) {
 	e := newEngine(t)
-	reg, host := standIn(t)
+	reg, host := fakeRegistry(t)
 	for _, c := range []struct {
 		repo  string
 		fault registry.Fault

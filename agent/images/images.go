@@ -94,8 +94,8 @@ type Config struct {
 	MaxBytes int64
 	// StallAfter is how long a pull may go without receiving data. Default 60 s.
 	StallAfter time.Duration
-	// CacheBytes limits the size of the images that the agent has pulled: those that were
-	// not used for longest are removed. 0: no limit. CacheFile stores which ones these are.
+	// CacheBytes limits the size of the images that the agent has pulled: the least
+	// recently used ones are removed. 0: no limit. CacheFile stores which ones these are.
 	CacheBytes int64
 	CacheFile  string
 	// AnswerWithin is how long a registry may take to answer. Default 10 s.

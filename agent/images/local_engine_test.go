@@ -213,7 +213,7 @@ func TestLocalImages(t *testing.T) {
 // nothing else from the registry.
 func TestTheDigestOfAnImageOpensNothing(t *testing.T) {
 	e := newEngine(t)
-	reg, host := standIn(t)
+	reg, host := fakeRegistry(t)
 	digest, err := reg.Push("team/private", "1", unique("private"))
 	if err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 // tagged it.
 func TestTheEngineRemovesUnusedImages(t *testing.T) {
 	e := newEngine(t)
-	reg, host := standIn(t)
+	reg, host := fakeRegistry(t)
 	digest, err := reg.Push("cache/app", "1", unique("cached"))
 	if err != nil {
 		t.Fatal(err)

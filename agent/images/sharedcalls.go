@@ -14,7 +14,7 @@ type sharedCalls[K comparable, V any] struct {
 
 // sharedCall is one call. It is cancelled when no caller waits for it any more.
 type sharedCall[V any] struct {
-	waiters int // under flights.mu
+	waiters int // guarded by sharedCalls.mu
 	cancel  context.CancelFunc
 	done    chan struct{}
 	value   V // value and err are valid once done is closed

@@ -17,8 +17,8 @@ import (
 	"ecs/proto/api"
 )
 
-// source is a server that is asked about one repository: its registry, or a mirror of that. Its
-// connections are its own and end with close.
+// source is a server that is asked about one repository: the registry, or one of its mirrors.
+// A source shares no connections, and close ends them.
 type source struct {
 	repo      name.Repository
 	who       authn.Authenticator

@@ -14,7 +14,7 @@ import (
 func TestTheEnginePullsWithAnIdentityToken(t *testing.T) {
 	e := newEngine(t)
 	i := e.images(nil)
-	reg, host := standIn(t)
+	reg, host := fakeRegistry(t)
 	reg.RequireTokens(401)
 	reg.AddUser("alice", "pw")
 	reg.Private("team/app", "alice")
@@ -42,7 +42,7 @@ func TestLayersWithZstd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reg, host := standIn(t)
+	reg, host := fakeRegistry(t)
 	zstd := func() registry.Image {
 		img := unique("zstd")
 		img.Zstd = true

@@ -5,11 +5,11 @@ import (
 	"sync"
 )
 
-// manyOwners is how many owners can have all the pulls at once that one may have.
+// manyOwners is how many owners can run their maximum number of pulls at the same time.
 const manyOwners = 4
 
-// turns limits the pulls that run at once: those of each owner, so that a slow registry of
-// one does not delay the others, and all together.
+// turns limits how many pulls run at once, in total and for each owner. The limit for each owner
+// keeps one owner's slow registry from delaying the others.
 type turns struct {
 	each int
 	all  chan struct{}

@@ -203,7 +203,7 @@ func (a attached) acked(taken int64, end bool) {
 
 func TestInputIsTakenInOrderAndAcknowledged(t *testing.T) {
 	p := new(program)
-	a := attach(t.Context(), t, attachable(t, p), tokenMessage(), "w")
+	a := attach(t.Context(), t, attachable(t, p), attemptMessage(), "w")
 	a.send(0, "one ", false)
 	a.send(4, "two", false)
 	a.acked(4, false)
@@ -227,22 +227,22 @@ func TestWriterThatComesBackDoublesNothing(t *testing.T) {
 	p := &program{full: make(chan struct{}), waiting: make(chan struct{}, 9)}
 	c := attachable(t, p)
 	ctx, drop := context.WithCancel(t.Context())
-	first := attach(ctx, t, c, tokenMessage(), "w")
+	first := attach(ctx, t, c, attemptMessage(), "w")
 	first.send(0, "not taken", false)
 	<-p.waiting
 	drop()
 	p.mu.Lock()
 	p.full = nil
 	p.mu.Unlock()
-	second := attach(t.Context(), t, c, tokenMessage(), "w")
+	second := attach(t.Context(), t, c, attemptMessage(), "w")
 	second.send(0, "not taken", false)
 	second.acked(9, false)
 	second.send(0, "not taken, and more", false) // as if the acknowledgement had been lost
 	second.acked(19, false)
-	other := attach(t.Context(), t, c, tokenMessage(), "another")
+	other := attach(t.Context(), t, c, attemptMessage(), "another")
 	other.send(0, "!", false)
 	other.acked(1, false)
-	afterRestart := attach(t.Context(), t, c, tokenMessage(), "of an earlier process")
+	afterRestart := attach(t.Context(), t, c, attemptMessage(), "of an earlier process")
 	afterRestart.send(1000, "?", false)
 	afterRestart.acked(1001, false)
 	if read, _, _ := p.state(); read != "not taken, and more!?" {
@@ -252,7 +252,7 @@ func TestWriterThatComesBackDoublesNothing(t *testing.T) {
 
 func TestSignalsPassByInputThatIsNotRead(t *testing.T) {
 	p := &program{full: make(chan struct{}), waiting: make(chan struct{}, 9)}
-	a := attach(t.Context(), t, attachable(t, p), tokenMessage(), "w")
+	a := attach(t.Context(), t, attachable(t, p), attemptMessage(), "w")
 	a.send(0, "x", false)
 	<-p.waiting
 	for _, m := range []*ecsv1.AttachInput{
@@ -289,11 +289,11 @@ func TestAttachSaysWhyItFails(t *testing.T) {
 	}{
 		{"another attempt", &ecsv1.Token{Task: "01t", Attempt: 1}, piece("x"), nil, codes.NotFound},
 		{"a signal to another attempt", &ecsv1.Token{}, &ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Signal{Signal: 2}}, nil, codes.NotFound},
-		{"closed", tokenMessage(), piece("x"), fmt.Errorf("write: %w", runtime.ErrNoInput), codes.FailedPrecondition},
-		{"broken", tokenMessage(), piece("x"), errors.New("engine gone"), codes.Unknown},
-		{"too much at once", tokenMessage(), piece(strings.Repeat("x", 32<<10+1)), nil, codes.InvalidArgument},
-		{"too large a terminal", tokenMessage(), &ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Resize{Resize: &ecsv1.WindowSize{Rows: 1 << 16}}}, nil, codes.InvalidArgument},
-		{"before the beginning", tokenMessage(), &ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Data{Data: &ecsv1.InputData{Offset: -1}}}, nil, codes.InvalidArgument},
+		{"closed", attemptMessage(), piece("x"), fmt.Errorf("write: %w", runtime.ErrNoInput), codes.FailedPrecondition},
+		{"broken", attemptMessage(), piece("x"), errors.New("engine gone"), codes.Unknown},
+		{"too much at once", attemptMessage(), piece(strings.Repeat("x", 32<<10+1)), nil, codes.InvalidArgument},
+		{"too large a terminal", attemptMessage(), &ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Resize{Resize: &ecsv1.WindowSize{Rows: 1 << 16}}}, nil, codes.InvalidArgument},
+		{"before the beginning", attemptMessage(), &ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Data{Data: &ecsv1.InputData{Offset: -1}}}, nil, codes.InvalidArgument},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			p.mu.Lock()
@@ -312,7 +312,7 @@ func TestAttachSaysWhyItFails(t *testing.T) {
 
 func TestWriterMayNotRunAhead(t *testing.T) {
 	p := &program{full: make(chan struct{}), waiting: make(chan struct{}, 1)}
-	a := attach(t.Context(), t, attachable(t, p), tokenMessage(), "w")
+	a := attach(t.Context(), t, attachable(t, p), attemptMessage(), "w")
 	for range 12 {
 		_ = a.Send(&ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Data{Data: &ecsv1.InputData{Data: []byte("x")}}}) // the stream may have ended already
 	}

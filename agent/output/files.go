@@ -18,7 +18,7 @@ import (
 //
 //	FailedPrecondition  the attempt does not wait for files
 //	InvalidArgument     the tar is refused
-//	ResourceExhausted   the disk has no room for the files
+//	ResourceExhausted   the disk has no space for the files
 //	Aborted             another request sends them now
 func (s *AttachServer) SendFiles(stream grpc.ClientStreamingServer[ecsv1.FilesPiece, ecsv1.FilesStored]) error {
 	first, err := stream.Recv()

@@ -58,7 +58,7 @@ func TestAgentsReadOnlyWhatIsHandedOnToThem(t *testing.T) {
 	} {
 		g := &output.Guard{Peer: func(context.Context) (pki.Identity, error) { return tc.who, tc.err }, Grants: granted("a2")}
 		server := output.New(s, g)
-		for asked, want := range map[*ecsv1.Token]codes.Code{tokenMessage(): tc.read, other: tc.readOther} {
+		for asked, want := range map[*ecsv1.Token]codes.Code{attemptMessage(): tc.read, other: tc.readOther} {
 			err := server.Read(&ecsv1.OutputRequest{Token: asked, Stream: "stdout"}, onlyContextRead{ctx: t.Context()})
 			if status.Code(err) != want {
 				t.Errorf("%+v reads %v: got %v, want %v", tc.who, asked, err, want)

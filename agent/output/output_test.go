@@ -24,7 +24,7 @@ import (
 
 var tok = task.AttemptID{Task: "01t", Attempt: 2, Epoch: 9}
 
-func tokenMessage() *ecsv1.Token { return &ecsv1.Token{Task: "01t", Attempt: 2, Epoch: 9} }
+func attemptMessage() *ecsv1.Token { return &ecsv1.Token{Task: "01t", Attempt: 2, Epoch: 9} }
 
 // serve returns a spool and a client of its server.
 func serve(t *testing.T) (*spool.Spool, rpc.OutputClient) {
@@ -83,14 +83,14 @@ func TestFinishedOutputIsServedWhole(t *testing.T) {
 	want := bytes.Repeat([]byte("0123456789abcdef"), 20_000)
 	_, _ = e.Stdout().Write(want)
 	e.Finish()
-	got, last, err := fetch(t, c, &ecsv1.OutputRequest{Token: tokenMessage(), Stream: "stdout"})
+	got, last, err := fetch(t, c, &ecsv1.OutputRequest{Token: attemptMessage(), Stream: "stdout"})
 	if err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("got %d bytes, %v, want %d", len(got), err, len(want))
 	}
 	if !last.End || last.Bytes != int64(len(want)) || last.Truncated {
 		t.Errorf("got last chunk end %v, bytes %d, truncated %v", last.End, last.Bytes, last.Truncated)
 	}
-	got, last, err = fetch(t, c, &ecsv1.OutputRequest{Token: tokenMessage(), Stream: "stdout", Offset: 100, Limit: 50_000})
+	got, last, err = fetch(t, c, &ecsv1.OutputRequest{Token: attemptMessage(), Stream: "stdout", Offset: 100, Limit: 50_000})
 	if err != nil || !bytes.Equal(got, want[100:50_100]) || last.End {
 		t.Errorf("got %d bytes, end %v, %v for a range, want 50000", len(got), last.End, err)
 	}
@@ -100,7 +100,7 @@ func TestALiveAttemptIsFollowedToItsEnd(t *testing.T) {
 	s, c := serve(t)
 	e := s.Create(tok, 1<<20)
 	_, _ = e.Stderr().Write([]byte("first "))
-	stream, err := c.Read(t.Context(), &ecsv1.OutputRequest{Token: tokenMessage(), Stream: "stderr", Follow: true})
+	stream, err := c.Read(t.Context(), &ecsv1.OutputRequest{Token: attemptMessage(), Stream: "stderr", Follow: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,8 +134,8 @@ func TestRefusalsSayWhatIsWrong(t *testing.T) {
 		{"unknown attempt", &ecsv1.OutputRequest{Token: &ecsv1.Token{Task: "01t", Attempt: 1, Epoch: 9}, Stream: "stdout"}, codes.NotFound, "task 01t"},
 		{"older epoch", &ecsv1.OutputRequest{Token: &ecsv1.Token{Task: "01t", Attempt: 2, Epoch: 8}, Stream: "stdout"}, codes.NotFound, "does not have the output"},
 		{"no token", &ecsv1.OutputRequest{Stream: "stdout"}, codes.NotFound, "does not have the output"},
-		{"no such stream", &ecsv1.OutputRequest{Token: tokenMessage(), Stream: "stdin"}, codes.InvalidArgument, "stdin"},
-		{"negative offset", &ecsv1.OutputRequest{Token: tokenMessage(), Stream: "stdout", Offset: -1}, codes.InvalidArgument, "-1"},
+		{"no such stream", &ecsv1.OutputRequest{Token: attemptMessage(), Stream: "stdin"}, codes.InvalidArgument, "stdin"},
+		{"negative offset", &ecsv1.OutputRequest{Token: attemptMessage(), Stream: "stdout", Offset: -1}, codes.InvalidArgument, "-1"},
 	} {
 		t.Run(q.name, func(t *testing.T) {
 			_, _, err := fetch(t, c, q.req)
@@ -150,7 +150,7 @@ func TestACallerThatLeavesEndsItsRead(t *testing.T) {
 	s, c := serve(t)
 	s.Create(tok, 1<<20)
 	ctx, cancel := context.WithCancel(t.Context())
-	stream, err := c.Read(ctx, &ecsv1.OutputRequest{Token: tokenMessage(), Stream: "stdout", Follow: true})
+	stream, err := c.Read(ctx, &ecsv1.OutputRequest{Token: attemptMessage(), Stream: "stdout", Follow: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,5 +1,5 @@
-// Package runtime defines how the agent runs containers. Package docker implements it on
-// Docker Engine and package fake in memory; both pass the tests of runtimetest.
+// Package runtime defines how the agent runs containers. Package direct implements it with
+// Docker Engine and crun or runc, and package fake in memory. Both pass the tests of runtimetest.
 //
 // How output and the exit status leave the container is up to the implementation: the
 // runner only sees a Sink and an Exit.
@@ -25,13 +25,14 @@ type Runtime interface {
 	// tasks now; its text is shown to people.
 	Probe(ctx context.Context) (Engine, error)
 	// Create makes the container of one attempt without starting it. It can be repeated:
-	// a container that an earlier Create made for the same token is replaced. Errors are
+	// a container that an earlier Create made for the same attempt is replaced. Errors are
 	// *Failure where the outcome is known: StartFailed, or ImageNotFound with ErrNoImage
 	// when the image was removed meanwhile (pulling it again may help). Any other error
 	// is the engine's and counts as Interrupted.
 	Create(ctx context.Context, o StartRequest) (Container, error)
 	// StartWarm makes and starts a warm container: it has no attempt yet, and its init
-	// waits for an order. Every Start of an attempt goes first. Errors are as for Create.
+	// waits for a start request. Starts of attempts take precedence over it. Its errors are
+	// those of Create.
 	StartWarm(ctx context.Context, p WarmSpec) (WarmContainer, error)
 	// Adopt takes over the container of an attempt that an earlier process of this agent
 	// started, whether its program still runs or has ended. Wait, Kill and Remove can
@@ -87,7 +88,7 @@ type StartRequest struct {
 type Adoption struct {
 	AttemptID task.AttemptID
 	Spec      task.Spec
-	Deadline  func() time.Duration // as in Order
+	Deadline  func() time.Duration // as in StartRequest
 	// Output receives the rest of the streams, beginning at the offsets Stdout and
 	// Stderr: the number of bytes that an earlier process has stored or dropped. If the
 	// container no longer holds the first of these bytes (a disk was full), they are
@@ -107,9 +108,8 @@ type Image struct {
 }
 
 // Sink receives the program's output. Its writers block only while an attached reader is behind,
-// and not for ever. They never fail because they are full: they drop bytes, count them and note it
-// in the Stream. Each
-// writer is used by one goroutine.
+// and only for a limited time. When they are full they don't fail, but drop and count the bytes.
+// Each writer is used by one goroutine.
 //
 // Once more than task.HeadBytes of a stream have been written, everything for which Write
 // has returned is on disk (if the disk accepts it), so the runtime need not keep it.
@@ -124,7 +124,7 @@ type Skipper interface{ Skip(bytes int64) }
 // Container is the container of one attempt. Its methods may be called from different
 // goroutines.
 type Container interface {
-	// Start calls the order's CheckStart, starts the program and returns when it runs or
+	// Start calls the start request's CheckStart, starts the program and returns when it runs or
 	// has already ended. A *Failure (StartFailed) means that the program could not be
 	// started because of the task (no such command, unknown user, ...).
 	Start(ctx context.Context) error
@@ -149,7 +149,7 @@ type Container interface {
 	// one. It may be called during Start.
 	Renew(end time.Duration)
 	// Input writes p to the program's standard input and closes it if eof is set. It
-	// blocks while the program does not read. It returns ErrNoInput if the order did not
+	// blocks while the program does not read. It returns ErrNoInput if the start request did not
 	// ask for an open standard input.
 	Input(ctx context.Context, p []byte, eof bool) error
 	// Resize sets the terminal's size. It does nothing without a terminal.
@@ -183,15 +183,16 @@ type Exit struct {
 	// Interrupted is not empty when the container was killed or removed by something
 	// other than the agent, or when the engine went away. It says which.
 	Interrupted string
-	// RunLimit: the program was ended at its run limit. It got its stop signal then, and
+	// RunLimit means that the program was ended at its run limit. It got its stop signal then, and
 	// Timeouts.AfterStop later it was killed if it was still there.
 	RunLimit bool
-	// Lapsed: the program was ended because its lease was over.
+	// Lapsed means that the program was ended because its lease was over.
 	Lapsed bool
-	// Repeatable: until its removal, the container reports the same exit to every process
-	// that adopts it. Only the usage may differ.
+	// Repeatable means that the container reports the same exit to every process that adopts it,
+	// until it is removed. Only the usage may differ.
 	Repeatable bool
-	// User is the user of the program as its task or image names it, if one does and it is known.
+	// User is the program's user as its task or image names it. It is empty if neither names
+	// one, or if it is not known.
 	User      string
 	Usage     task.Usage // of the program and its children; zero if unknown
 	StartedAt time.Time
@@ -228,7 +229,7 @@ func Reason(text string) string {
 // Unwrap returns the cause.
 func (f *Failure) Unwrap() error { return f.Err }
 
-// ErrNoInput: the program's standard input is not open.
+// ErrNoInput means that the program's standard input is not open.
 var ErrNoInput = errors.New("the program's standard input is closed or was not asked for")
 
 // ErrNoPath is returned by CopyOut if there is nothing at the path.

@@ -13,7 +13,7 @@ type WarmSpec struct {
 	// Shape holds the settings that can't change once the container exists. Its image is
 	// an Image's ID.
 	Shape task.Shape
-	// Deadline returns the end of the lease of the warm container, as Order.Deadline
+	// Deadline returns the end of the lease of the warm container, as StartRequest.Deadline
 	// does.
 	Deadline func() time.Duration
 }
@@ -24,9 +24,9 @@ type WarmContainer interface {
 	// Bind assigns the container to an attempt. That works once: after a failed Bind,
 	// too, the container is never used for another attempt. Start, Kill and Remove then
 	// work as after Create, except that Start returns ErrWarmGone if the container ended
-	// before its program was started. The order's spec must have the Shape.
+	// before its program was started. The start request's spec must have the Shape.
 	//
-	// A *Failure, as from Create, means that the order is wrong; the container can still
+	// A *Failure, as from Create, means that the start request is wrong; the container can still
 	// be used. After any other error the caller removes it. That error is ErrWarmGone if
 	// the container has ended or was bound before.
 	Bind(ctx context.Context, o StartRequest) (Container, error)

@@ -9,16 +9,16 @@ import (
 // it nobody can ask for the output.
 const MaxAge = 7 * 24 * time.Hour
 
-// reportedWithin is how much later a task may end for its record: when the leader has the
-// result.
+// reportedWithin is how long a result may take to reach the leader. The task's record counts
+// its age from then, so the output is kept that much longer.
 const reportedWithin = 15 * time.Minute
 
 // KeepFor sets for how long the record of the task is kept, and with it the output. Call
 // it before Finish. The default is MaxAge.
 func (e *Entry) KeepFor(retention time.Duration) { e.record.keep = retention + reportedWithin }
 
-// Expire removes the output that was kept long enough, or finished more than oldest ago, and
-// the windows of attached readers that have not returned.
+// Expire removes output whose time to be kept is over, or that finished more than oldest ago. It
+// also removes the windows of attached readers that have not reconnected.
 func (s *Spool) Expire(now time.Time, oldest time.Duration) {
 	var victims, rest []*record
 	s.mu.Lock()

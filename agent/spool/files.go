@@ -38,7 +38,7 @@ func suffixes() []string {
 }
 
 // fileName returns a name that no other entry has, now or after a restart. The serial
-// number makes it unique among entries of the same token.
+// number makes it unique among entries of the same attempt.
 func fileName(tok task.AttemptID, serial uint64) string {
 	return fmt.Sprintf("%s-%d-%d-%d", safe(string(tok.Task)), tok.Attempt, tok.Epoch, serial)
 }
@@ -201,7 +201,7 @@ func (s *Spool) loadOne(name string) (loaded, error) {
 			return loaded{}, err
 		}
 		st.closeWindow()
-		disk += st.writing.windowRoom
+		disk += st.writing.windowSpace
 	}
 	return loaded{record: r, disk: disk, at: info.ModTime()}, nil
 }

@@ -25,7 +25,7 @@ func smallDisk(t *testing.T, size string) string {
 }
 
 // Output that could not be stored must not be reported as received: the runtime still has
-// it, and a later process may have room.
+// it, and a later process may have space.
 func TestAFullDiskDoesNotMakeTheWriterForget(t *testing.T) {
 	for _, secured := range []bool{false, true} {
 		dir := smallDisk(t, "4k")

@@ -16,7 +16,7 @@ const (
 	// half of it behind. The other half is for those that connect again, because what was
 	// sent over a connection that breaks may not have arrived.
 	windowBytes = 32 << 20
-	// windowStep is how much room a window takes at once.
+	// windowStep is how much space a window takes at once.
 	windowStep = 1 << 20
 	// windowHeader is the size of a window's header: the offset of the first byte that was
 	// written to it.
@@ -32,11 +32,12 @@ const (
 // while there is such a reader or one is awaited.
 type live struct {
 	readers map[*reader]bool
-	// awaited is where a reader will continue that is awaited until then.
+	// awaited is the offset at which an expected reader will continue, and until is when the
+	// wait for it ends.
 	awaited int64
 	until   time.Time
 	open    bool          // the window exists
-	base    int64         // it has the bytes from here on, and none of the kept ones
+	base    int64         // the offset of its oldest byte; it has none of the kept bytes
 	flows   bool          // the writer no longer waits
 	moved   chan struct{} // closed when the writer may continue; nil: it does not wait
 }
@@ -127,7 +128,7 @@ func (s *stream) advance(r *reader) {
 	}
 }
 
-// unreadLocked returns how much of the window is behind an offset.
+// unreadLocked returns how many bytes of the window come after an offset.
 func (s *stream) unreadLocked(offset int64) int64 {
 	if !s.mu.live.open {
 		return 0
@@ -142,16 +143,16 @@ func (s *stream) awaitReaders() {
 		if moved == nil {
 			return
 		}
-		patience := time.NewTimer(time.Until(until))
+		timeout := time.NewTimer(time.Until(until))
 		select {
 		case <-moved:
-		case <-patience.C:
+		case <-timeout.C:
 		}
-		patience.Stop()
+		timeout.Stop()
 	}
 }
 
-// behind returns a channel to wait on if a reader is too far behind, and until when.
+// behind returns a channel to wait on if a reader is too far behind, and the deadline of that wait.
 func (s *stream) behind(now time.Time) (moved <-chan struct{}, until time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -223,7 +224,7 @@ func (s *stream) pass(p []byte, at int64) {
 	}
 }
 
-// canHold reports whether there is room for n more bytes once all finished records are evicted.
+// canHold reports whether there is space for n more bytes once all finished records are evicted.
 // Otherwise a window would evict them for nothing.
 func (s *Spool) canHold(n int64) bool {
 	s.mu.Lock()
@@ -251,16 +252,16 @@ func (s *stream) openWindow(from int64) error {
 	return err
 }
 
-// growWindow reserves room for the window up to an offset, in steps, so that it takes no more from
+// growWindow reserves space for the window up to an offset, in steps, so that it takes no more from
 // finished output than it needs.
 func (s *stream) growWindow(end int64) error {
 	sp := s.record.spool
-	for s.writing.windowRoom < min(end-s.writing.windowFrom, sp.window) {
-		step := min(windowStep, sp.window-s.writing.windowRoom)
+	for s.writing.windowSpace < min(end-s.writing.windowFrom, sp.window) {
+		step := min(windowStep, sp.window-s.writing.windowSpace)
 		if !sp.canHold(step) || !sp.reserve(s.record, step) {
-			return errNoRoom
+			return errNoSpace
 		}
-		s.writing.windowRoom += step
+		s.writing.windowSpace += step
 	}
 	return nil
 }
@@ -270,7 +271,7 @@ func (s *stream) writeWindowHeader(from int64) error {
 	return err
 }
 
-// skipWindow moves the beginning of the window behind lost bytes.
+// skipWindow moves the beginning of the window past lost bytes.
 func (s *stream) skipWindow(to int64) {
 	if s.writing.window == nil {
 		return
@@ -308,8 +309,8 @@ func (s *stream) dropWindow() {
 	if err := s.record.remove(s.suffix + suffixWindow); err != nil {
 		s.record.warn("could not remove an output file", err)
 	}
-	s.record.spool.unreserve(s.record, s.writing.windowRoom)
-	s.writing.windowRoom = 0
+	s.record.spool.unreserve(s.record, s.writing.windowSpace)
+	s.writing.windowSpace = 0
 }
 
 // dropUnwanted removes the window of an ended stream if no reader needs it any more.
@@ -348,7 +349,7 @@ func (s *stream) resumeWindow() error {
 	}
 	size := s.record.spool.window
 	s.record.spool.addUsage(s.record, size)
-	s.writing.window, s.writing.windowFrom, s.writing.windowRoom = f, from, size
+	s.writing.window, s.writing.windowFrom, s.writing.windowSpace = f, from, size
 	l := &s.mu.live
 	// The earlier process may have overwritten some more bytes than it has counted.
 	l.open, l.base = true, max(from, s.mu.bytes-size/4*3)

@@ -211,8 +211,8 @@ func TestGapOfAReaderThatStalled(t *testing.T) {
 	})
 }
 
-// A window that has no room must not cost other tasks their output.
-func TestWindowWithoutRoomEvictsNothing(t *testing.T) {
+// A window that has no space must not cost other tasks their output.
+func TestWindowWithoutSpaceEvictsNothing(t *testing.T) {
 	s := openAt(t, t.TempDir(), 4*fewKept)
 	s.window = smallWindow
 	other := task.AttemptID{Task: "01other", Attempt: 1, Epoch: 1}

@@ -12,12 +12,12 @@ import (
 	"ecs/internal/task"
 )
 
-// ErrFull means that the spool has no room: its entries are live, or finished after the
+// ErrFull means that the spool has no space: its entries are live, or finished after the
 // output that is to be received.
 var ErrFull = errors.New("the spool is full")
 
-// ErrBusy means that the spool could evict entries, but is receiving another output for
-// which it has to do that first.
+// ErrBusy means that the output would fit only after an eviction, and that another output which
+// needs an eviction is being received already.
 var ErrBusy = errors.New("the spool has no room until another output has been received")
 
 // errAltered means that the received data is not what was announced.
@@ -36,7 +36,7 @@ type Transfer struct {
 	parts     [3]incomingPart // in the order of record.parts
 	at        time.Time
 	size      int64
-	overLimit bool // Keep has to make room for it; guarded by spool.mu
+	overLimit bool // Keep has to make space for it; guarded by spool.mu
 }
 
 // incomingPart is a stream or the tar of a Transfer.
@@ -54,7 +54,7 @@ func (r *record) parts() [3]*stream { return [3]*stream{r.streams[0], r.streams[
 func partNames() [3]string { return [3]string{Stdout, Stderr, Outputs} }
 
 // Receive begins to receive the output that another node has of an attempt, whose task
-// finished at the given time. If there is no room, Keep evicts entries that finished
+// finished at the given time. If there is no space, Keep evicts entries that finished
 // earlier, once everything was received. If that would not be enough, Receive returns
 // ErrFull. Until Keep, the output exceeds the spool's limit. Only one output at a time
 // may do so; others get ErrBusy. If Receive returns neither a Transfer nor an error, the
@@ -90,7 +90,7 @@ func (s *Spool) Receive(tok task.AttemptID, finished time.Time, stdout, stderr, 
 	return t, nil
 }
 
-// admitLocked reserves n bytes, or checks that Keep can make room for them.
+// admitLocked reserves n bytes, or checks that Keep can make space for them.
 func (s *Spool) admitLocked(r *record, n int64, then time.Time) (beyond bool, err error) {
 	victims, ok := s.olderLocked(n, then)
 	switch {
@@ -160,9 +160,9 @@ func (p *incomingPart) write(data []byte) (err error) {
 	return err
 }
 
-// Keep checks that everything was received correctly, syncs it to disk, makes room for it
+// Keep checks that everything was received correctly, syncs it to disk, makes space for it
 // and publishes it to readers. It then survives a crash of the machine. After an error
-// the Transfer has to be dropped; ErrFull means that there is no room after all.
+// the Transfer has to be dropped; ErrFull means that there is no space after all.
 //
 // The entries that it replaces stay on disk until the new one is there. After a crash in
 // between, Open drops the oldest.

@@ -151,7 +151,7 @@ func TestOutputThatWasOnItsWayIsSweptAfterACrash(t *testing.T) {
 	}
 }
 
-func TestOnlyOlderOutputMakesRoomForWhatIsTaken(t *testing.T) {
+func TestOnlyOlderOutputIsEvictedForReceivedOutput(t *testing.T) {
 	dir := t.TempDir()
 	s := openAt(t, dir, 30_000)
 	now := time.Now()
@@ -230,7 +230,7 @@ func wantHeld(t *testing.T, s *Spool, attemptIDs ...task.AttemptID) {
 	}
 }
 
-func TestRoomIsMadeOnlyWhenAllHasCome(t *testing.T) {
+func TestNothingIsEvictedUntilAllHasArrived(t *testing.T) {
 	dir, s, attemptIDs := crowded(t)
 	out := filler(10_000, 9)
 	for _, spoilt := range []bool{true, false} {
@@ -243,7 +243,7 @@ func TestRoomIsMadeOnlyWhenAllHasCome(t *testing.T) {
 		}
 		wantHeld(t, s, attemptIDs...)
 		if _, err := s.Receive(task.AttemptID{Task: "other", Attempt: 1, Epoch: 1}, time.Now(), heldOf(out), Held{}, Held{}); !errors.Is(err, ErrBusy) {
-			t.Errorf("a second one without room: got %v, want ErrBusy", err)
+			t.Errorf("a second one without space: got %v, want ErrBusy", err)
 		}
 		if spoilt {
 			if err := taking.Keep(); err == nil {
@@ -270,7 +270,7 @@ func TestRoomIsMadeOnlyWhenAllHasCome(t *testing.T) {
 
 // A spool with the maximum number of entries accepts none that is older than all of them,
 // as it would be the first to be evicted.
-func TestTheNumberOfEntriesIsARoom(t *testing.T) {
+func TestTheNumberOfEntriesIsLimitedToo(t *testing.T) {
 	_, s, attemptIDs := crowded(t)
 	s.entries, s.limit = len(attemptIDs), 100_000
 	out := filler(10_000, 9)
@@ -292,7 +292,7 @@ func TestTheNumberOfEntriesIsARoom(t *testing.T) {
 }
 
 // Meanwhile, other output has replaced the entries that are older than the received one.
-func TestWhatHasNoRoomAfterAllIsDropped(t *testing.T) {
+func TestOutputThatNoLongerFitsIsDropped(t *testing.T) {
 	dir, s, attemptIDs := crowded(t)
 	out := filler(10_000, 9)
 	taking, err := s.Receive(comes, time.Now().Add(-150*time.Minute), heldOf(out), Held{}, Held{})
@@ -316,7 +316,7 @@ func TestWhatHasNoRoomAfterAllIsDropped(t *testing.T) {
 
 // A crash at any step of Keep leaves either the old output, or the new output and what
 // fits beside it.
-func TestACrashWhileRoomIsMadeLosesNothingNew(t *testing.T) {
+func TestACrashDuringEvictionLosesNothingNew(t *testing.T) {
 	dir, s, attemptIDs := crowded(t)
 	out := filler(10_000, 9)
 	taking, err := s.Receive(comes, time.Now(), heldOf(out), Held{}, Held{})

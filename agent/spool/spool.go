@@ -75,7 +75,7 @@ type Spool struct {
 		disk              int64 // bytes in files, including those of live records
 		memory            int64 // bytes of finished records' heads
 		serial            uint64
-		overLimit         bool // a Transfer without room is being received
+		overLimit         bool // a Transfer without space is being received
 		// orphans are the names of an earlier process's unfinished entries, until they
 		// are reopened, kept or swept.
 		orphans map[string]bool
@@ -85,8 +85,8 @@ type Spool struct {
 // Open opens the spool in dir and creates it if necessary. It contains the finished
 // entries of an earlier process; unfinished ones wait for Reopen or Sweep. An entry that
 // is to be reopened after the Sweep needs a Keep before it. limit is the maximum size on
-// disk in bytes. At the limit, the entry that finished first is evicted; live entries
-// never are. In addition, there may be one output that is received from another node, see
+// disk in bytes. When the spool is full, the oldest finished entry is evicted. Live
+// entries never are. In addition, there may be one output that is received from another node, see
 // Receive.
 func Open(dir string, limit int64, log *slog.Logger) (*Spool, error) {
 	s := &Spool{dir: dir, limit: limit, entries: heldEntries, window: windowBytes, log: log}
@@ -101,7 +101,7 @@ func Open(dir string, limit int64, log *slog.Logger) (*Spool, error) {
 }
 
 // Create makes the entry of an attempt, which keeps the first maxOutput bytes of each
-// stream. An existing entry of the token is dropped.
+// stream. An existing entry of the attempt is dropped.
 func (s *Spool) Create(tok task.AttemptID, maxOutput int64) *Entry {
 	s.Release(tok)
 	s.mu.Lock()
@@ -241,7 +241,7 @@ func (s *Spool) unreserve(r *record, n int64) {
 	}
 }
 
-// evictLocked removes finished records, oldest first, until there is room for n more
+// evictLocked removes finished records, oldest first, until there is space for n more
 // bytes on disk and the other limits hold.
 func (s *Spool) evictLocked(n int64) (victims []*record) {
 	take := func(l *list.List) {

@@ -12,7 +12,7 @@ import (
 	"ecs/internal/task"
 )
 
-var errNoRoom = errors.New("the spool is full, and all output in it belongs to running tasks")
+var errNoSpace = errors.New("the spool is full, and all output in it belongs to running tasks")
 
 // stream is one output stream. The writer works, also on disk, while it holds only
 // writing. Readers use only what is published under mu. So neither waits for the other's
@@ -29,16 +29,16 @@ type stream struct {
 		// file contains everything that is kept, from the first byte on. It is nil before
 		// the stream is secured, or if it could not be created; then the head is only in
 		// memory.
-		file                   *os.File
-		failed                 bool // the file could not be written
-		reserved               bool // the file's size is reserved, as it is larger than a head
-		sum                    hash.Hash
-		full                   bool     // further output is dropped
-		tail                   []byte   // the last of the dropped bytes, at most task.TailBytes
-		window                 *os.File // see live; nil: there is none
-		windowFrom, windowRoom int64    // its first offset, and the room that is reserved for it
-		noWindow               bool     // it could not be made or written
-		ended                  bool
+		file                    *os.File
+		failed                  bool // the file could not be written
+		reserved                bool // the file's size is reserved, as it is larger than a head
+		sum                     hash.Hash
+		full                    bool     // further output is dropped
+		tail                    []byte   // the last of the dropped bytes, at most task.TailBytes
+		window                  *os.File // see live; nil: there is none
+		windowFrom, windowSpace int64    // its first offset, and the space that is reserved for it
+		noWindow                bool     // it could not be made or written
+		ended                   bool
 	}
 
 	mu struct {
@@ -206,7 +206,7 @@ func (s *stream) prepareFile(more []byte) error {
 	s.mu.Unlock()
 	if !s.record.spool.reserve(s.record, int64(len(whole))) {
 		s.writeHead(more)
-		return errNoRoom
+		return errNoSpace
 	}
 	missing := whole
 	if s.writing.file != nil {
@@ -253,7 +253,7 @@ func (s *stream) deleteFile() {
 func (s *stream) append(p []byte) (int, error) {
 	r := s.record
 	if !r.spool.reserve(r, int64(len(p))) {
-		return 0, errNoRoom
+		return 0, errNoSpace
 	}
 	n, err := s.writing.file.Write(p)
 	if err != nil {
@@ -306,7 +306,7 @@ func (s *stream) spill() error {
 	}
 	if s.writing.file != nil { // which was closed at the end
 		if !s.record.spool.reserve(s.record, kept) {
-			return errNoRoom
+			return errNoSpace
 		}
 		s.writing.reserved = true
 	} else {

@@ -30,7 +30,7 @@ func (e *Entry) Tar() (*Tar, error) {
 	return &Tar{stream: s}, nil
 }
 
-// Reserve reserves room for n more bytes within the spool's limit. Keep releases what was
+// Reserve reserves space for n more bytes within the spool's limit. Keep releases what was
 // reserved but not written.
 func (t *Tar) Reserve(n int64) bool {
 	if !t.stream.record.spool.reserve(t.stream.record, n) {
@@ -40,7 +40,7 @@ func (t *Tar) Reserve(n int64) bool {
 	return true
 }
 
-// Write writes data for which room was reserved. After an error the tar can only be
+// Write writes data for which space was reserved. After an error the tar can only be
 // dropped.
 func (t *Tar) Write(p []byte) (int, error) {
 	if t.written+int64(len(p)) > t.reserved {

@@ -18,7 +18,7 @@ func collected(t *testing.T, e *spool.Entry, data []byte) {
 		t.Fatal(err)
 	}
 	if !tar.Reserve(int64(len(data)) + 1000) {
-		t.Fatal("got no room")
+		t.Fatal("got no space")
 	}
 	write(t, tar, data, 999)
 	if err := tar.Keep(); err != nil {
@@ -71,7 +71,7 @@ func TestTarIsChargedToTheSpool(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !tar.Reserve(8000) || tar.Reserve(2001) {
-		t.Error("want room for 8000 bytes, the oldest finished entry's, and no more")
+		t.Error("want space for 8000 bytes, the oldest finished entry's, and no more")
 	}
 	if _, _, err := read(s, attemptID(2), spool.Stdout, 0, 0, false); !errors.Is(err, spool.ErrLost) {
 		t.Errorf("got %v, want the finished entry evicted", err)
@@ -101,7 +101,7 @@ func TestReleasedEntryTakesNoTar(t *testing.T) {
 		t.Errorf("got %v, want ErrLost", err)
 	}
 	if err := tar.Keep(); !errors.Is(err, spool.ErrLost) || tar.Reserve(1) {
-		t.Errorf("got %v, want ErrLost and no room", err)
+		t.Errorf("got %v, want ErrLost and no space", err)
 	}
 	tar.Drop()
 	if _, err := e.Tar(); !errors.Is(err, spool.ErrLost) {

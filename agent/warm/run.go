@@ -16,9 +16,9 @@ import (
 
 // The metrics of this package, all under "warm".
 const (
-	metricParked   = "parked"        // gauge: warm containers
+	metricWarm     = "parked"        // gauge: warm containers
 	metricTaken    = "taken"         // counter, by result: hit, or the reason why there was none
-	metricPark     = "park_ms"       // sample: how long the start of a warm container took
+	metricStart    = "park_ms"       // sample: how long the start of a warm container took
 	metricFailures = "park_failures" // counter: failed starts
 )
 
@@ -35,7 +35,7 @@ func (p *Pool) Run(ctx context.Context) {
 		case len(j.remove) > 0:
 			p.removeAll(ctx, j.remove)
 			continue
-		case j.park:
+		case j.start:
 			p.startOne(ctx, j.shape)
 			continue
 		case j.empty:
@@ -57,7 +57,7 @@ func (p *Pool) Run(ctx context.Context) {
 // job is the next step of Run's loop; the zero value means nothing to do.
 type job struct {
 	remove []runtime.WarmContainer
-	park   bool
+	start  bool
 	shape  task.Shape
 	empty  bool
 	again  time.Duration // when to check again; 0: after the next change
@@ -96,12 +96,12 @@ func (p *Pool) next(now time.Time) job {
 		return j
 	}
 	p.mu.wanted = time.Time{}
-	return job{park: true, shape: shape}
+	return job{start: true, shape: shape}
 }
 
 // startOne starts one more container of a shape.
 func (p *Pool) startOne(life context.Context, shape task.Shape) {
-	ctx, cancel := context.WithTimeout(life, parkTimeout)
+	ctx, cancel := context.WithTimeout(life, startTimeout)
 	defer cancel()
 	p.mu.Lock()
 	p.mu.abort = cancel
@@ -116,7 +116,7 @@ func (p *Pool) startOne(life context.Context, shape task.Shape) {
 		p.startFailedLocked(ctx, shape, s, err)
 		return
 	}
-	p.cfg.Metrics.MeasureSince([]string{"warm", metricPark}, began)
+	p.cfg.Metrics.MeasureSince([]string{"warm", metricStart}, began)
 	if s == nil || p.mu.lease == 0 {
 		p.mu.unwanted = append(p.mu.unwanted, c) // the shape is not wanted any more
 		return
@@ -186,7 +186,7 @@ func (p *Pool) measureLocked() {
 	for _, s := range p.mu.shapes {
 		n += len(s.ready)
 	}
-	p.cfg.Metrics.SetGauge([]string{"warm", metricParked}, float32(n))
+	p.cfg.Metrics.SetGauge([]string{"warm", metricWarm}, float32(n))
 }
 
 func (p *Pool) measureTake(result string) {

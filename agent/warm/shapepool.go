@@ -172,8 +172,8 @@ func (p *Pool) inspectLocked(s *shapePool, now time.Time) {
 	}
 }
 
-// makeRoomLocked forgets the shape with the least demand if there are too many.
-func (p *Pool) makeRoomLocked() {
+// limitShapesLocked forgets the shape with the least demand if there are too many.
+func (p *Pool) limitShapesLocked() {
 	if len(p.mu.shapes) < maxShapes {
 		return
 	}

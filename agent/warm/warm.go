@@ -40,7 +40,7 @@ const (
 	// checkInterval is how often the decaying demand is checked.
 	checkInterval = 5 * time.Second
 
-	parkTimeout   = 2 * time.Minute
+	startTimeout  = 2 * time.Minute
 	removeTimeout = time.Minute
 	// minWarmTime is how long a container has to be warm before its end does not count as
 	// a failure.
@@ -59,7 +59,7 @@ const (
 	Off      = ""         // the node has no warm containers
 	First    = "first"    // at most one task requested this shape recently
 	Empty    = "empty"    // all of them are in use
-	Budget   = "budget"   // the budget has no room for this shape
+	Budget   = "budget"   // the budget allows no container of this shape
 	Draining = "draining" // the node accepts no more tasks
 	Ended    = "ended"    // the container ended before its task started
 )
@@ -145,7 +145,7 @@ func (p *Pool) take(spec *task.Spec, image string) (runtime.WarmContainer, strin
 	s, why := p.mu.shapes[shape], Empty
 	if s == nil {
 		s, why = &shapePool{pauses: wait.Backoff{First: firstPause, Longest: mostPause}, key: shape.Hash()}, First
-		p.makeRoomLocked()
+		p.limitShapesLocked()
 		p.mu.shapes[shape] = s
 	} else if !s.repeated && s.requested == 0 {
 		s.repeated, s.target, why = true, 1, First
@@ -228,7 +228,7 @@ func (p *Pool) Prewarm(prewarms []PrewarmRequest) {
 		s := p.mu.shapes[shape]
 		if s == nil {
 			s = &shapePool{pauses: wait.Backoff{First: firstPause, Longest: mostPause}, key: shape.Hash(), asked: time.Now()}
-			p.makeRoomLocked()
+			p.limitShapesLocked()
 			p.mu.shapes[shape] = s
 		}
 		s.requested, s.ref = w.Count, asked.Image

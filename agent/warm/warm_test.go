@@ -99,7 +99,7 @@ func (b *bench) run(s *task.Spec) string {
 	return why
 }
 
-func (b *bench) parked(want int) {
+func (b *bench) wantWarm(want int) {
 	b.Helper()
 	if got := b.engine.WarmCount(node); got != want {
 		b.Errorf("warm containers: got %d, want %d", got, want)
@@ -134,71 +134,71 @@ func TestWishesAreKept(t *testing.T) {
 		}
 		time.Sleep(time.Second) // there is a lease
 		prewarm(3)
-		b.parked(3)
+		b.wantWarm(3)
 		b.expect(spec(64<<20), warm.Hit)
 		time.Sleep(time.Hour)
-		b.parked(3)
+		b.wantWarm(3)
 		prewarm(2, 1)
-		b.parked(3)
+		b.wantWarm(3)
 		b.expect(spec(65<<20), warm.Hit)
 		prewarm(100, 1)
-		b.parked(8)
+		b.wantWarm(8)
 		b.Lapse()
 		time.Sleep(5 * time.Second)
-		b.parked(0)
+		b.wantWarm(0)
 		prewarm(1)
-		b.parked(1)
+		b.wantWarm(1)
 		b.Drain(true)
 		prewarm(1)
-		b.parked(0)
+		b.wantWarm(0)
 		b.Drain(false)
 		prewarm(4)
-		b.parked(4)
+		b.wantWarm(4)
 		prewarm()
 		time.Sleep(time.Second)
-		b.parked(0)
+		b.wantWarm(0)
 	})
 }
 
 func TestDemandDecides(t *testing.T) {
 	inBubble(t, 8, func(b *bench) {
-		b.parked(0)
+		b.wantWarm(0)
 		b.learn(spec(64 << 20))
 		time.Sleep(time.Second)
-		b.parked(2)
+		b.wantWarm(2)
 		b.expect(spec(64<<20), warm.Hit)
 		b.expect(spec(64<<20), warm.Hit)
 		b.expect(spec(64<<20), warm.Empty)
 		time.Sleep(2 * time.Second)
-		b.parked(5)
+		b.wantWarm(5)
 		for range 20 {
 			b.run(spec(64 << 20))
 		}
 		time.Sleep(5 * time.Second)
-		b.parked(8) // the budget
+		b.wantWarm(8) // the budget
 		time.Sleep(2 * time.Minute)
-		b.parked(4)
+		b.wantWarm(4)
 		time.Sleep(6 * time.Minute)
-		b.parked(0)
+		b.wantWarm(0)
 		b.expect(spec(64<<20), warm.First)
 	})
 }
 
 // Shapes that are requested once cost nothing, however many there are.
-func TestNothingIsParkedForOne(t *testing.T) {
+func TestOneRequestStartsNoWarmContainer(t *testing.T) {
 	inBubble(t, 8, func(b *bench) {
 		b.learn(spec(64 << 20))
 		time.Sleep(time.Second)
 		for i := range int64(300) {
 			b.expect(spec(65<<20+i), warm.First)
 			time.Sleep(10 * time.Millisecond)
-			b.parked(2)
+			b.wantWarm(2)
 		}
 		b.expect(spec(64<<20), warm.Hit)
 		time.Sleep(5 * time.Minute)
 		b.expect(spec(65<<20), warm.First) // long after the first
 		time.Sleep(time.Second)
-		b.parked(0)
+		b.wantWarm(0)
 	})
 }
 
@@ -222,14 +222,14 @@ func TestBudgetGoesToWhereDemandIs(t *testing.T) {
 		}
 		b.learn(spec(65 << 20))
 		time.Sleep(time.Second)
-		b.parked(2)
+		b.wantWarm(2)
 		b.expect(spec(65<<20), warm.Budget)
 		b.expect(spec(64<<20), warm.Hit)
 		for range 30 {
 			b.run(spec(65 << 20))
 		}
 		time.Sleep(5 * time.Second)
-		b.parked(2)
+		b.wantWarm(2)
 		b.expect(spec(65<<20), warm.Hit)
 	})
 }
@@ -240,18 +240,18 @@ func TestPreemptionHoldsTheRefill(t *testing.T) {
 		calm := b.Preempt() // before there is any demand
 		b.learn(spec(64 << 20))
 		time.Sleep(time.Second)
-		b.parked(0)
+		b.wantWarm(0)
 		calm()
 		calm()
 		time.Sleep(time.Second)
-		b.parked(2)
+		b.wantWarm(2)
 		calm = b.Preempt()
 		defer calm()
 		b.run(spec(64 << 20))
 		time.Sleep(1900 * time.Millisecond)
-		b.parked(1)
+		b.wantWarm(1)
 		time.Sleep(time.Second)
-		b.parked(2)
+		b.wantWarm(2)
 	})
 }
 
@@ -259,7 +259,7 @@ func TestNothingOutlivesTheLease(t *testing.T) {
 	inBubble(t, 8, func(b *bench) {
 		b.learn(spec(64 << 20))
 		time.Sleep(30 * time.Second) // renewed all the time
-		b.parked(2)
+		b.wantWarm(2)
 		b.expect(spec(64<<20), warm.Hit)
 		time.Sleep(time.Second)
 		b.stop()
@@ -269,7 +269,7 @@ func TestNothingOutlivesTheLease(t *testing.T) {
 		}
 		b.Lapse()
 		time.Sleep(time.Minute)
-		b.parked(0)
+		b.wantWarm(0)
 		b.expect(spec(64<<20), warm.First)
 	})
 }
@@ -280,7 +280,7 @@ func TestKilledFromOutsideIsReplaced(t *testing.T) {
 		time.Sleep(proven + time.Second)
 		b.engine.KillWarm(node)
 		time.Sleep(time.Second)
-		b.parked(2)
+		b.wantWarm(2)
 		b.expect(spec(64<<20), warm.Hit)
 	})
 }
@@ -305,12 +305,12 @@ func TestWhatDiesAtOncePauses(t *testing.T) {
 			t.Errorf("started %d containers that ended at once in 3 minutes, want a few", n)
 		}
 		time.Sleep(80 * time.Second)
-		b.parked(1)
+		b.wantWarm(1)
 		b.engine.KillWarm(node) // this does not count as a failure
 		time.Sleep(time.Second)
-		b.parked(1)
+		b.wantWarm(1)
 		if n := strike(10 * time.Second); n < 2 {
-			t.Errorf("parked %d that died at once in 10 seconds, want the pauses to start again", n)
+			t.Errorf("started %d that died at once in 10 seconds, want the pauses to start again", n)
 		}
 	})
 }
@@ -327,10 +327,10 @@ func TestWhatEmptiesThePool(t *testing.T) {
 				b.run(spec(64 << 20))
 				b.run(spec(64 << 20))
 				time.Sleep(time.Second)
-				b.parked(2)
+				b.wantWarm(2)
 				empty(b)
 				time.Sleep(10 * time.Millisecond)
-				b.parked(0)
+				b.wantWarm(0)
 				time.Sleep(2 * time.Second) // the lease is renewed
 				b.learn(spec(64 << 20))
 				time.Sleep(time.Second)
@@ -346,15 +346,15 @@ func TestFailuresPause(t *testing.T) {
 		b.engine.SetDown(errors.New("down"))
 		b.learn(spec(64 << 20))
 		time.Sleep(10 * time.Second)
-		b.parked(0)
+		b.wantWarm(0)
 		b.engine.SetDown(nil)
 		time.Sleep(20 * time.Second)
-		b.parked(2)
+		b.wantWarm(2)
 		b.expect(spec(64<<20), warm.Hit)
 	})
 }
 
-func TestShutWhileParking(t *testing.T) {
+func TestShutWhileAContainerStarts(t *testing.T) {
 	inBubble(t, 8, func(b *bench) {
 		b.learn(spec(64 << 20))
 		time.Sleep(50 * time.Millisecond) // during the start
@@ -366,7 +366,7 @@ func TestOff(t *testing.T) {
 		b.expect(spec(64<<20), warm.Off)
 		time.Sleep(time.Second)
 		b.expect(spec(64<<20), warm.Off)
-		b.parked(0)
+		b.wantWarm(0)
 	})
 	if n := warm.Slots(50, 100<<20); n != 8 {
 		t.Errorf("100 MiB are enough for %d, want 8", n)
@@ -380,7 +380,7 @@ func TestNoneIsTakenTwice(t *testing.T) {
 			b.run(spec(64 << 20))
 		}
 		time.Sleep(5 * time.Second)
-		b.parked(8)
+		b.wantWarm(8)
 		var mu sync.Mutex
 		seen := map[runtime.WarmContainer]bool{}
 		var all sync.WaitGroup
@@ -414,7 +414,7 @@ func TestReturned(t *testing.T) {
 	inBubble(t, 8, func(b *bench) {
 		b.learn(spec(64 << 20))
 		time.Sleep(time.Second)
-		b.parked(2)
+		b.wantWarm(2)
 		take := func() runtime.WarmContainer {
 			c, why := b.Take(spec(64<<20), "sha256:00")
 			if c == nil {

@@ -19,7 +19,7 @@ func (o *options) clean(ctx context.Context, log *slog.Logger) (err error) {
 		return nil // it was never part of a cluster
 	}
 	id := o.node.Identity()
-	data, err := node.OpenDataDir(o.DataDir, id.ID) // an agent that runs has it
+	data, err := node.OpenDataDir(o.DataDir, id.ID) // fails if an agent is running
 	if err != nil {
 		return err
 	}

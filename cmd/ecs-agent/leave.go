@@ -15,7 +15,7 @@ import (
 	"ecs/internal/pki"
 )
 
-// leaving is the process of leaving the cluster for good.
+// leaving tracks the agent's permanent departure from the cluster.
 type leaving struct {
 	cancel context.CancelCauseFunc
 	once   sync.Once
@@ -32,7 +32,7 @@ func withLeaving(ctx context.Context) (context.Context, *leaving) {
 }
 
 // begin returns false if the agent is leaving already. The reason is agent.ErrForGood or an
-// *agent.Hurry.
+// *agent.Preempt.
 func (l *leaving) begin(reason error) (began bool) {
 	l.once.Do(func() {
 		began = true
@@ -43,8 +43,8 @@ func (l *leaving) begin(reason error) (began bool) {
 	return began
 }
 
-// notices has the agent leave at once when its machine is about to be switched off. A live
-// migration is no reason: task.FenceAhead says which pause the tasks survive.
+// notices makes the agent leave at once when its machine is about to be switched off. It ignores
+// live migrations, because tasks survive a short pause (see task.FenceAhead).
 func (l *leaving) notices() node.Notices {
 	nothing := func() {}
 	return node.Notices{Ends: func(within time.Duration) { l.begin(&agent.Preempt{Within: within}) }, Pauses: nothing, Over: nothing}
@@ -56,7 +56,7 @@ func (l *leaving) ended(err error) {
 	close(l.done)
 }
 
-// left reports, after ended, whether the agent has left for good.
+// left reports whether the agent has left for good. Call it after ended.
 func (l *leaving) left() bool {
 	select {
 	case <-l.begun:
@@ -66,8 +66,9 @@ func (l *leaving) left() bool {
 	}
 }
 
-// hurried reports, after ended, whether the agent has left because its machine ends.
-func (l *leaving) hurried() bool { return l.left() && errors.As(l.reason, new(*agent.Preempt)) }
+// preempted reports whether the agent has left because its machine is being switched off.
+// Call it after ended.
+func (l *leaving) preempted() bool { return l.left() && errors.As(l.reason, new(*agent.Preempt)) }
 
 // adminNode implements the operator's commands for an agent.
 type adminNode struct {

@@ -21,7 +21,7 @@ import (
 	"ecs/proto/api"
 )
 
-// options are an agent's settings, and the agent that runs.
+// options holds an agent's settings and, once it has started, the agent itself.
 type options struct {
 	given
 	running atomic.Pointer[runningAgent]

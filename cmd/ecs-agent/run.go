@@ -144,7 +144,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	if leaving.left() {
 		err = errors.Join(err, data.Forget())
 	}
-	if err == nil && leaving.hurried() {
+	if err == nil && leaving.preempted() {
 		log.Info("waiting for the machine to be switched off")
 		err = node.AwaitEnd(process) // after an error systemd starts the agent again
 	}
@@ -190,7 +190,7 @@ type service func(context.Context) error
 // runUntilLeft runs the agent until it has left, and its services as long as it needs
 // them.
 func runUntilLeft(ctx context.Context, a *agent.Agent, services []service) error {
-	// If a service fails, the agent leaves in order too. The services stop after it.
+	// If a service fails, the agent shuts down cleanly too. The services stop after it.
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -210,7 +210,7 @@ func runUntilLeft(ctx context.Context, a *agent.Agent, services []service) error
 	return errors.Join(g.Wait(), err)
 }
 
-// notReady publishes through gossip why this node can't register yet. Until it registers,
+// notReady publishes through gossip the reason why this node can't register yet. Until it registers,
 // the replicated state does not even contain its name.
 func (o *options) notReady(members *gossip.Members) func(why string) {
 	return func(why string) {

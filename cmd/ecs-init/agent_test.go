@@ -51,7 +51,7 @@ func capsOf(names ...string) uint64 {
 	return set
 }
 
-// start makes a container whose init waits for an order.
+// start makes a container whose init waits for a start request.
 func start(t testing.TB, options ...option) *container {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -280,13 +280,13 @@ func (c *container) ends(code int) {
 	}
 }
 
-func order(argv ...string) initwire.StartRequest {
+func startRequest(argv ...string) initwire.StartRequest {
 	return initwire.StartRequest{Argv: argv, Lease: boottime() + time.Minute, Umask: 0o022}
 }
 
-func shell(script string) initwire.StartRequest { return order("sh", "-c", script) }
+func shell(script string) initwire.StartRequest { return startRequest("sh", "-c", script) }
 
-// run gives a new container an order and reads until the program has ended.
+// run gives a new container a start request and reads until the program has ended.
 func run(t testing.TB, o initwire.StartRequest, options ...option) *session {
 	t.Helper()
 	c := start(t, options...)

@@ -14,7 +14,7 @@ import (
 // stageFD is the second stage's end of the stage socket.
 const stageFD = 3
 
-// stage is PID 1's end of the socket to the second stage. PID 1 sends the Order frame.
+// stage is PID 1's end of the socket to the second stage. PID 1 sends the StartRequest frame.
 // The second stage sends the terminal, if there is one, with Started right before it
 // executes the program, and Failed if that was not possible.
 type stage struct {
@@ -105,8 +105,8 @@ func openPipe(input bool) (ours, theirs int, err error) {
 	return ours, theirs, nil
 }
 
-// sendOrder sends the order to the second stage.
-func (s *stage) sendOrder(f initwire.Frame) error { return initwire.NewWriter(s).Pass(f) }
+// sendRequest sends the start request to the second stage.
+func (s *stage) sendRequest(f initwire.Frame) error { return initwire.NewWriter(s).Pass(f) }
 
 // Write writes all of p. The second stage does nothing else than read it.
 func (s *stage) Write(p []byte) (int, error) {

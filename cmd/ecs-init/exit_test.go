@@ -86,7 +86,7 @@ func TestForkBombEnds(t *testing.T) {
 	c := start(t, inPidsCgroup(t, 64))
 	s := c.accept(initwire.Position{})
 	s.ack = true
-	o := order("prog", "bomb")
+	o := startRequest("prog", "bomb")
 	o.RunLimit = time.Second
 	s.send(o)
 	s.finish()
@@ -138,7 +138,7 @@ func TestKill(t *testing.T) {
 	c.done(s)
 }
 
-func TestKillBeforeTheOrder(t *testing.T) {
+func TestKillBeforeTheRequest(t *testing.T) {
 	c := start(t)
 	s := c.accept(initwire.Position{})
 	s.send(initwire.Kill{})
@@ -225,10 +225,10 @@ func TestSignalsFromOutsideDoNotEndInit(t *testing.T) {
 	c.done(s)
 }
 
-// TestSecondStageDiesBeforeTheOrder: an agent that is about to send the order gets a
+// TestSecondStageDiesBeforeTheRequest: an agent that is about to send the start request gets a
 // failure. In a warm container, which has a lease but no answer to its Hello, init ends
 // instead.
-func TestSecondStageDiesBeforeTheOrder(t *testing.T) {
+func TestSecondStageDiesBeforeTheRequest(t *testing.T) {
 	killStage := func(t *testing.T, c *container) {
 		var stage int
 		waitFor(t, "the second stage runs", func() bool {
@@ -258,14 +258,14 @@ func TestSecondStageDiesBeforeTheOrder(t *testing.T) {
 		}
 		c.done(s)
 	})
-	t.Run("parked", func(t *testing.T) {
+	t.Run("warm", func(t *testing.T) {
 		c := start(t)
 		s := c.greet()
 		s.send(initwire.Lease{Deadline: boottime() + time.Minute})
 		killStage(t, c)
 		c.ends(exitFault)
 	})
-	t.Run("warm, then given an order", func(t *testing.T) {
+	t.Run("warm, then given a start request", func(t *testing.T) {
 		c := start(t)
 		s := c.greet()
 		s.send(initwire.Lease{Deadline: boottime() + time.Minute})

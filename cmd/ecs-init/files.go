@@ -46,7 +46,7 @@ func makeWorkdir(dir string) (entered bool, err error) {
 // initwire.OwnCaps, so it can create them in anybody's directory.
 type maker struct{ uid, gid int }
 
-// writeFiles writes the order's files.
+// writeFiles writes the start request's files.
 func (m maker) writeFiles(files []initwire.File) error {
 	for _, f := range files {
 		mode := f.Mode & 0o777
@@ -157,8 +157,8 @@ func replace(path string, create func() error) error {
 	return create()
 }
 
-// file creates or replaces a file, has write write its content, and sets its mode and, unless
-// it is zero, its time.
+// file creates or replaces a file, and calls write for its content. It sets the file's mode, and
+// its time unless that is zero.
 func (m maker) file(path string, mode uint32, changed time.Time, write func(fd int) error) error {
 	fd := -1
 	err := replace(path, func() (err error) {

@@ -61,7 +61,7 @@ func (p *pid1) handleMessage(m initwire.Message) error {
 	switch m := m.(type) {
 	case initwire.Lease:
 		p.lease.extend(m.Deadline)
-		if !p.warm && !p.link.resumed { // an agent with an order answers the Hello first, so this container is warm
+		if !p.warm && !p.link.resumed { // an agent with a start request answers the Hello first, so this container is warm
 			p.warm = true
 			runtime.GC() // now, and not while the program starts
 		}
@@ -84,13 +84,13 @@ func (p *pid1) handleMessage(m initwire.Message) error {
 	return nil
 }
 
-// begin passes the order to the second stage before it parses it, so that the program
+// begin passes the start request to the second stage before it parses it, so that the program
 // starts as soon as possible.
 func (p *pid1) begin(f initwire.Frame) {
 	if p.request != nil || p.cause != "" || p.ended {
 		return
 	}
-	_ = p.stage.sendOrder(f) // if the second stage has ended, the reaper reports it
+	_ = p.stage.sendRequest(f) // if the second stage has ended, the reaper reports it
 	o, err := initwire.ParseStartRequest(f.Payload)
 	if err != nil {
 		o = initwire.StartRequest{Lease: p.lease.end} // the second stage reports the error
@@ -114,7 +114,7 @@ func (p *pid1) begin(f initwire.Frame) {
 	if o.StopSignal > 0 { // the engine sends it too when it stops the container
 		signal.Notify(p.forwarded, syscall.Signal(o.StopSignal))
 	}
-	p.large = len(o.Input) > largeOrder || len(o.Files) > 0
+	p.large = len(o.Input) > largeRequest || len(o.Files) > 0
 	p.in.write()
 }
 

@@ -23,9 +23,9 @@ func ownClock() time.Duration {
 	return 0
 }
 
-// hideEnvironment overwrites the environment that the kernel has put behind the only argument. gVisor lets
-// every user read it in /proc/1/environ, and the nonce in it is all that tells the agent which process
-// connects. Go has a copy of the variables, but not of the arguments (runtime.goargs).
+// hideEnvironment overwrites the environment that the kernel has placed after the only argument. gVisor lets
+// every user read it in /proc/1/environ, and the agent recognises init only by the nonce
+// in it. Go has a copy of the variables, but not of the arguments (runtime.goargs).
 func hideEnvironment() error {
 	text, err := os.ReadFile("/proc/self/environ")
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 type input struct {
 	fd         int    // -1: none, or none yet
 	open       bool   // the program has not closed its input
-	first      []byte // the input in the order
+	first      []byte // the input in the start request
 	ring              // further input; base is the offset up to which the program has read
 	eof        bool   // there is no further input
 	tty        bool
@@ -22,7 +22,7 @@ type input struct {
 
 var errInput = errors.New("input out of order or beyond the window")
 
-// begin starts the input as the order specifies.
+// begin starts the input as the start request specifies.
 func (in *input) begin(o initwire.StartRequest) {
 	in.open, in.first, in.tty, in.last = true, o.Input, o.TTY != nil, '\n'
 	switch o.Stdin {

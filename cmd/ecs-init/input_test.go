@@ -11,7 +11,7 @@ import (
 )
 
 func TestInlineInput(t *testing.T) {
-	o := order("cat")
+	o := startRequest("cat")
 	o.Stdin, o.Input = initwire.StdinInline, bytes.Repeat([]byte("0123456789"), 30_000) // more than fits into a pipe
 	if s := run(t, o); !bytes.Equal(s.stdout.Bytes(), o.Input) || s.exit.Code != 0 {
 		t.Errorf("got %d bytes, want %d equal ones", s.stdout.Len(), len(o.Input))
@@ -21,7 +21,7 @@ func TestInlineInput(t *testing.T) {
 // An agent that sends no more input is not woken for acknowledgements.
 func TestInputWithoutAStreamIsNotSpokenOf(t *testing.T) {
 	for _, mode := range []initwire.StdinMode{initwire.StdinNone, initwire.StdinInline} {
-		o := order("cat")
+		o := startRequest("cat")
 		o.Stdin, o.Input = mode, []byte("x")
 		if s := run(t, o); s.taken != (initwire.StdinTaken{}) || s.exit.Code != 0 {
 			t.Errorf("mode %d: got %+v, exit %+v", mode, s.taken, s.exit)
@@ -34,7 +34,7 @@ func TestInputWithoutAStreamIsNotSpokenOf(t *testing.T) {
 func TestStreamedInput(t *testing.T) {
 	c := start(t)
 	s := c.accept(initwire.Position{})
-	o := order("cat")
+	o := startRequest("cat")
 	o.Stdin, o.Input = initwire.StdinStream, []byte("first ")
 	s.send(o)
 	content := append([]byte("first "), bytes.Repeat([]byte("abcdefg\n"), 100_000)...)
@@ -78,7 +78,7 @@ func TestStreamedInput(t *testing.T) {
 func TestClosedInputIsDropped(t *testing.T) {
 	c := start(t)
 	s := c.accept(initwire.Position{})
-	o := order("prog", "swallow")
+	o := startRequest("prog", "swallow")
 	o.Stdin = initwire.StdinStream
 	s.send(o)
 	if err := s.w.Data(initwire.KindStdin, 0, []byte("0123456789"), nil); err != nil {
@@ -99,7 +99,7 @@ func TestClosedInputIsDropped(t *testing.T) {
 func TestUnreadInputDoesNotHoldUpOthers(t *testing.T) {
 	c := start(t)
 	s := c.accept(initwire.Position{})
-	o := order("sleep", "1000")
+	o := startRequest("sleep", "1000")
 	o.Stdin, o.Input = initwire.StdinStream, make([]byte, 100_000)
 	s.send(o)
 	if err := s.w.Data(initwire.KindStdin, 100_000, make([]byte, initwire.Window), nil); err != nil {

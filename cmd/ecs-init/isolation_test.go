@@ -20,7 +20,7 @@ import (
 func TestProgramCannotReachInit(t *testing.T) {
 	for _, user := range []string{"", "app"} {
 		t.Run("user "+user, func(t *testing.T) {
-			o := order("prog", "attack")
+			o := startRequest("prog", "attack")
 			o.User = user
 			s := run(t, o)
 			if s.failed != nil || s.exit.Code != 0 {
@@ -76,7 +76,7 @@ func TestNobodyElseRunsInit(t *testing.T) {
 // TestTracedProgramHasNotEnded stops a program that asked to be traced. It stays stopped
 // until something ends it.
 func TestTracedProgramHasNotEnded(t *testing.T) {
-	o := order("prog", "traced")
+	o := startRequest("prog", "traced")
 	o.RunLimit = 3 * time.Second
 	s := run(t, o)
 	if s.exit.Cause != initwire.CauseRunLimit || s.exit.Code != 137 || s.stdout.String() != "stopping\n" {

@@ -78,7 +78,7 @@ func TestHeldExitOutlivesTheLease(t *testing.T) {
 	c.done(s)
 }
 
-func TestLeaseEndsBeforeTheOrder(t *testing.T) {
+func TestLeaseEndsBeforeTheRequest(t *testing.T) {
 	c := start(t)
 	s := c.accept(initwire.Position{})
 	s.send(initwire.Lease{Deadline: boottime() + 100*time.Millisecond})

@@ -3,7 +3,7 @@
 //
 // PID 1 changes to a user that no task may have, so that the program can't signal, trace
 // or slow it. It starts the same binary again as the second stage, which waits for the
-// order. The second stage then drops all privileges, changes to the task's user and
+// start request. The second stage then drops all privileges, changes to the task's user and
 // executes the program in its own process. PID 1 transfers input and output in a loop
 // around poll, and one goroutine waits for ended processes. Nothing here may need a new
 // thread once the program runs, because the program may have used up the container's

@@ -11,7 +11,7 @@ import (
 )
 
 // BenchmarkOverhead measures the time that a warm container's init adds to a program:
-// from the Order until the program is executed, and from its end until the agent has the
+// from the StartRequest until the program is executed, and from its end until the agent has the
 // Exit.
 func BenchmarkOverhead(b *testing.B) {
 	if err := buildOnce(); err != nil { // not part of the measured time
@@ -24,7 +24,7 @@ func BenchmarkOverhead(b *testing.B) {
 		s.send(initwire.Lease{Deadline: boottime() + time.Minute})
 		time.Sleep(50 * time.Millisecond) // init prepares itself
 		sent := boottime()
-		s.send(initwire.Resume{}, order("true"))
+		s.send(initwire.Resume{}, startRequest("true"))
 		s.until(func() bool { return s.started != nil })
 		heard = append(heard, boottime()-sent)
 		s.finish()
@@ -32,7 +32,7 @@ func BenchmarkOverhead(b *testing.B) {
 		end = append(end, s.exitAt-s.exit.Ended)
 		c.done(s)
 	}
-	for unit, all := range map[string][]time.Duration{"order-to-exec-ms": begin, "order-to-Started-ms": heard, "end-to-Exit-ms": end} {
+	for unit, all := range map[string][]time.Duration{"request-to-exec-ms": begin, "request-to-Started-ms": heard, "end-to-Exit-ms": end} {
 		slices.Sort(all)
 		b.ReportMetric(float64(all[len(all)/2].Microseconds())/1000, unit)
 	}

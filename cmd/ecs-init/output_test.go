@@ -13,7 +13,9 @@ import (
 
 const manyLines = 470_000 // over 5 MB
 
-func numbersOrder() initwire.StartRequest { return order("prog", "numbers", strconv.Itoa(manyLines)) }
+func numbersRequest() initwire.StartRequest {
+	return startRequest("prog", "numbers", strconv.Itoa(manyLines))
+}
 
 func checkNumbers(t *testing.T, stdout, stderr []byte) {
 	t.Helper()
@@ -34,7 +36,7 @@ func TestSlowAcks(t *testing.T) {
 	c := start(t)
 	s := c.accept(initwire.Position{})
 	s.ack = false
-	s.send(numbersOrder())
+	s.send(numbersRequest())
 	var acked initwire.Position
 	for s.exit == nil {
 		s.step()
@@ -57,7 +59,7 @@ func TestNoAckHoldsTheProgram(t *testing.T) {
 	c := start(t)
 	s := c.accept(initwire.Position{})
 	s.ack = false
-	o := order("prog", "bytes", strconv.Itoa(100<<20))
+	o := startRequest("prog", "bytes", strconv.Itoa(100<<20))
 	o.RunLimit = 3 * time.Second
 	s.send(o)
 	s.until(func() bool { return s.have.Stdout == initwire.Ring })
@@ -80,8 +82,8 @@ func TestReconnecting(t *testing.T) {
 	for cuts := 0; ; cuts++ {
 		s := c.accept(at)
 		if cuts == 0 {
-			s.send(numbersOrder())
-		} else if !s.hello.Ordered || s.hello.Stdout > at.Stdout || s.hello.Stderr > at.Stderr {
+			s.send(numbersRequest())
+		} else if !s.hello.Requested || s.hello.Stdout > at.Stdout || s.hello.Stderr > at.Stderr {
 			t.Fatalf("got hello %+v for an agent at %+v", s.hello, at)
 		}
 		goal := s.have.Stdout + int64(cuts*70_000) + 1

@@ -20,8 +20,8 @@ const (
 	// resultTimeout is how long after the end of the lease init waits for the agent to
 	// take the result. The program has ended by then.
 	resultTimeout = 5 * time.Second
-	// largeOrder is the size from which an order's memory is returned to the system.
-	largeOrder = 64 << 10
+	// largeRequest is the size from which a start request's memory is returned to the system.
+	largeRequest = 64 << 10
 )
 
 // pid1 is the state of PID 1. Only the loop uses it.
@@ -39,13 +39,13 @@ type pid1 struct {
 	out [2]stream
 
 	request     *initwire.StartRequest // only the fields that PID 1 needs
-	large       bool                   // the order took much memory
+	large       bool                   // the start request took much memory
 	started     *initwire.Started
 	startedSent bool           // Started was sent on this connection
 	stopped     bool           // the program got its stop signal at its run limit
 	cause       initwire.Cause // why the program was killed, or ""
 	ended       bool           // no other process is left
-	warm        bool           // this is a warm container, which may never get an order
+	warm        bool           // this is a warm container, which may never get a start request
 	result      initwire.Message
 	resultSent  bool // the result was sent on this connection
 	done        bool // the agent has received the result
@@ -257,7 +257,7 @@ func (p *pid1) connect(now time.Duration) {
 	}
 	p.startedSent, p.resultSent = false, false
 	p.link.dial(initwire.Hello{Version: initwire.Version, Nonce: p.nonce,
-		Ordered: p.request != nil, Started: p.started != nil, Ended: p.ended,
+		Requested: p.request != nil, Started: p.started != nil, Ended: p.ended,
 		Stdout: p.out[0].base, Stderr: p.out[1].base, Stdin: p.in.end, Clock: ownClock()})
 }
 

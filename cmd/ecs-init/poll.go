@@ -85,7 +85,7 @@ func (p *pid1) pollFDs() (fds [pollCount]unix.PollFd) {
 	want(onStage, p.stage.fd, events, p.stage.fd >= 0)
 	for i := range p.out {
 		s := &p.out[i]
-		want(onStdout+i, s.fd, unix.POLLIN, s.fd >= 0 && len(s.room()) > 0)
+		want(onStdout+i, s.fd, unix.POLLIN, s.fd >= 0 && len(s.space()) > 0)
 	}
 	want(onStdin, p.in.fd, unix.POLLOUT, p.in.hasData())
 	return fds

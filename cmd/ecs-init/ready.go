@@ -10,16 +10,16 @@ import (
 	"ecs/agent/runtime/container/initwire"
 )
 
-// preparation is what the second stage prepares before it gets an order.
+// preparation is what the second stage prepares before it gets a start request.
 type preparation struct {
-	err               error // reported when the order comes
+	err               error // reported when the start request comes
 	ignored           []uintptr
-	accounts          accounts // read before the order's files are written
+	accounts          accounts // read before the start request's files are written
 	oomScoreAdj, null int      // open files
 }
 
 // open changes to user 0, which reads the container's own files, and opens what every
-// order needs.
+// start request needs.
 func (b *preparation) open() error {
 	reserved := cmp.Or(syscall.Getuid(), initwire.ReservedID) // that of PID 1, which in gVisor starts this process as root
 	if err := becomeRoot(); err != nil {

@@ -22,9 +22,9 @@ func newRing() []byte {
 	return buf
 }
 
-// room returns the free space for the next bytes, which is empty if the ring is full. If
+// space returns the free space for the next bytes, which is empty if the ring is full. If
 // it ends at the buffer's end, there may be more at its beginning.
-func (r *ring) room() []byte {
+func (r *ring) space() []byte {
 	size := int64(len(r.buf))
 	if size == 0 {
 		return nil
@@ -51,7 +51,7 @@ func (r *ring) slice(from int64, most int) (data, more []byte) {
 func (r *ring) put(p []byte) int {
 	total := 0
 	for len(p) > 0 {
-		n := copy(r.room(), p)
+		n := copy(r.space(), p)
 		if n == 0 {
 			break
 		}
@@ -76,15 +76,15 @@ type stream struct {
 // more.
 func (s *stream) read(dead bool) {
 	for s.fd >= 0 {
-		room := s.room()
-		if len(room) == 0 {
+		space := s.space()
+		if len(space) == 0 {
 			return
 		}
-		n, err := unix.Read(s.fd, room)
+		n, err := unix.Read(s.fd, space)
 		switch {
 		case n > 0:
 			s.end += int64(n)
-			if n < len(room) && !dead {
+			if n < len(space) && !dead {
 				return
 			}
 		case err == unix.EINTR:

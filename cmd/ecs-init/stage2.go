@@ -57,7 +57,7 @@ func (u *stageConn) Write(p []byte) (int, error) {
 	return len(p), unix.Sendmsg(stageFD, p, rights, nil, 0)
 }
 
-// becomeProgram is the second stage. It waits for the order, and then executes the
+// becomeProgram is the second stage. It waits for the start request, and then executes the
 // program or sends Failed. It changes only this thread; executing the program ends the
 // others.
 func becomeProgram() {

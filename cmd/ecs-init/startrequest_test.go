@@ -12,7 +12,7 @@ import (
 	"ecs/agent/runtime/container/initwire"
 )
 
-func TestRefusedOrders(t *testing.T) {
+func TestRefusedStartRequests(t *testing.T) {
 	with := func(o initwire.StartRequest, change func(*initwire.StartRequest)) initwire.StartRequest {
 		change(&o)
 		return o
@@ -23,31 +23,31 @@ func TestRefusedOrders(t *testing.T) {
 		want    initwire.FailKind
 		errno   int
 	}{
-		"nothing":             {order(), initwire.NoCommand, 0},
-		"empty":               {order(""), initwire.NoCommand, 0},
-		"not in PATH":         {order("nosuch"), initwire.NoCommand, int(unix.ENOENT)},
-		"no such path":        {order("/no/such"), initwire.NoCommand, int(unix.ENOENT)},
-		"no interpreter":      {order("orphan"), initwire.NoCommand, int(unix.ENOENT)},
-		"a directory":         {order("/tmp"), initwire.NotExecutable, int(unix.EISDIR)},
-		"no program":          {order("text"), initwire.NotExecutable, int(unix.ENOEXEC)},
-		"mode":                {order("/bin/secret"), initwire.NotExecutable, int(unix.EACCES)},
-		"mode in PATH":        {with(order("secret"), asApp), initwire.NotExecutable, int(unix.EACCES)},
-		"long command":        {order(strings.Repeat("\x7f", 60_000)), initwire.NoCommand, int(unix.ENOENT)},
-		"long argument":       {order("echo", strings.Repeat("x", 200_000)), initwire.BadArg, int(unix.E2BIG)},
-		"user":                {with(order("true"), func(o *initwire.StartRequest) { o.User = "nobody" }), initwire.BadUser, 0},
-		"group":               {with(order("true"), func(o *initwire.StartRequest) { o.User = "app:none" }), initwire.BadUser, 0},
-		"reserved uid":        {with(order("true"), func(o *initwire.StartRequest) { o.User = "2147483000" }), initwire.BadUser, 0},
-		"reserved gid":        {with(order("true"), func(o *initwire.StartRequest) { o.User = "0:2147483000" }), initwire.BadUser, 0},
-		"reserved by name":    {with(order("true"), func(o *initwire.StartRequest) { o.User = "hide" }), initwire.BadUser, 0},
-		"reserved further":    {with(order("true"), func(o *initwire.StartRequest) { o.Groups = []string{"2147483000"} }), initwire.BadUser, 0},
-		"uid too large":       {with(order("true"), func(o *initwire.StartRequest) { o.User = "2147483648" }), initwire.BadUser, 0},
-		"uid below 0":         {with(order("true"), func(o *initwire.StartRequest) { o.User = "-1" }), initwire.BadUser, 0},
-		"relative workdir":    {with(order("true"), func(o *initwire.StartRequest) { o.Workdir = "tmp" }), initwire.BadWorkdir, 0},
-		"workdir is a file":   {with(order("true"), func(o *initwire.StartRequest) { o.Workdir = "/etc/passwd" }), initwire.BadWorkdir, int(unix.ENOTDIR)},
-		"workdir in a file":   {with(order("true"), func(o *initwire.StartRequest) { o.Workdir = "/etc/passwd/x" }), initwire.BadWorkdir, int(unix.ENOTDIR)},
-		"file over directory": {with(order("true"), func(o *initwire.StartRequest) { o.Files = []initwire.File{{Path: "/etc"}} }), initwire.BadFile, int(unix.EISDIR)},
-		"file in /.ecs":       {with(order("true"), func(o *initwire.StartRequest) { o.Files = []initwire.File{{Path: "/.ecs/x"}} }), initwire.BadFile, int(unix.EROFS)},
-		"rlimit":              {with(order("true"), func(o *initwire.StartRequest) { o.Rlimits = []initwire.Rlimit{{Resource: 99}} }), initwire.BadLimit, int(unix.EINVAL)},
+		"nothing":             {startRequest(), initwire.NoCommand, 0},
+		"empty":               {startRequest(""), initwire.NoCommand, 0},
+		"not in PATH":         {startRequest("nosuch"), initwire.NoCommand, int(unix.ENOENT)},
+		"no such path":        {startRequest("/no/such"), initwire.NoCommand, int(unix.ENOENT)},
+		"no interpreter":      {startRequest("orphan"), initwire.NoCommand, int(unix.ENOENT)},
+		"a directory":         {startRequest("/tmp"), initwire.NotExecutable, int(unix.EISDIR)},
+		"no program":          {startRequest("text"), initwire.NotExecutable, int(unix.ENOEXEC)},
+		"mode":                {startRequest("/bin/secret"), initwire.NotExecutable, int(unix.EACCES)},
+		"mode in PATH":        {with(startRequest("secret"), asApp), initwire.NotExecutable, int(unix.EACCES)},
+		"long command":        {startRequest(strings.Repeat("\x7f", 60_000)), initwire.NoCommand, int(unix.ENOENT)},
+		"long argument":       {startRequest("echo", strings.Repeat("x", 200_000)), initwire.BadArg, int(unix.E2BIG)},
+		"user":                {with(startRequest("true"), func(o *initwire.StartRequest) { o.User = "nobody" }), initwire.BadUser, 0},
+		"group":               {with(startRequest("true"), func(o *initwire.StartRequest) { o.User = "app:none" }), initwire.BadUser, 0},
+		"reserved uid":        {with(startRequest("true"), func(o *initwire.StartRequest) { o.User = "2147483000" }), initwire.BadUser, 0},
+		"reserved gid":        {with(startRequest("true"), func(o *initwire.StartRequest) { o.User = "0:2147483000" }), initwire.BadUser, 0},
+		"reserved by name":    {with(startRequest("true"), func(o *initwire.StartRequest) { o.User = "hide" }), initwire.BadUser, 0},
+		"reserved further":    {with(startRequest("true"), func(o *initwire.StartRequest) { o.Groups = []string{"2147483000"} }), initwire.BadUser, 0},
+		"uid too large":       {with(startRequest("true"), func(o *initwire.StartRequest) { o.User = "2147483648" }), initwire.BadUser, 0},
+		"uid below 0":         {with(startRequest("true"), func(o *initwire.StartRequest) { o.User = "-1" }), initwire.BadUser, 0},
+		"relative workdir":    {with(startRequest("true"), func(o *initwire.StartRequest) { o.Workdir = "tmp" }), initwire.BadWorkdir, 0},
+		"workdir is a file":   {with(startRequest("true"), func(o *initwire.StartRequest) { o.Workdir = "/etc/passwd" }), initwire.BadWorkdir, int(unix.ENOTDIR)},
+		"workdir in a file":   {with(startRequest("true"), func(o *initwire.StartRequest) { o.Workdir = "/etc/passwd/x" }), initwire.BadWorkdir, int(unix.ENOTDIR)},
+		"file over directory": {with(startRequest("true"), func(o *initwire.StartRequest) { o.Files = []initwire.File{{Path: "/etc"}} }), initwire.BadFile, int(unix.EISDIR)},
+		"file in /.ecs":       {with(startRequest("true"), func(o *initwire.StartRequest) { o.Files = []initwire.File{{Path: "/.ecs/x"}} }), initwire.BadFile, int(unix.EROFS)},
+		"rlimit":              {with(startRequest("true"), func(o *initwire.StartRequest) { o.Rlimits = []initwire.Rlimit{{Resource: 99}} }), initwire.BadLimit, int(unix.EINVAL)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -63,8 +63,8 @@ func TestRefusedOrders(t *testing.T) {
 	}
 }
 
-// PID 1 forwards an order before it parses it.
-func TestDamagedOrderIsRefused(t *testing.T) {
+// PID 1 forwards a start request before it parses it.
+func TestDamagedRequestIsRefused(t *testing.T) {
 	c := start(t)
 	s := c.accept(initwire.Position{})
 	if err := s.w.Pass(initwire.Frame{Kind: initwire.KindStartRequest, Payload: []byte{9}}); err != nil {
@@ -76,8 +76,8 @@ func TestDamagedOrderIsRefused(t *testing.T) {
 	c.done(s)
 }
 
-// TestOrders checks how programs see their orders.
-func TestOrders(t *testing.T) {
+// TestStartRequests checks how programs see their start requests.
+func TestStartRequests(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*initwire.StartRequest)
 		script string

@@ -30,7 +30,7 @@ func TestTerminal(t *testing.T) {
 func TestResize(t *testing.T) {
 	c := start(t)
 	s := c.accept(initwire.Position{})
-	s.send(terminal(order("prog", "winsize")))
+	s.send(terminal(startRequest("prog", "winsize")))
 	s.until(func() bool { return strings.Contains(s.stdout.String(), "24x80") })
 	s.send(initwire.Resize{Rows: 30, Cols: 100})
 	s.until(func() bool { return strings.Contains(s.stdout.String(), "30x100") })
@@ -44,7 +44,7 @@ func TestResize(t *testing.T) {
 func TestControlC(t *testing.T) {
 	c := start(t)
 	s := c.accept(initwire.Position{})
-	s.send(terminal(order("cat")))
+	s.send(terminal(startRequest("cat")))
 	typed(t, s, 0, "hello\n")
 	s.until(func() bool { return strings.Count(s.stdout.String(), "hello") == 2 }) // echo and cat
 	typed(t, s, 6, "\x03")
@@ -64,7 +64,7 @@ func typed(t *testing.T, s *session, at int64, text string) {
 // TestTerminalInputEnds: the program sees the end of its input as end-of-file.
 func TestTerminalInputEnds(t *testing.T) {
 	for _, input := range []string{"", "line\n", "no end"} {
-		o := terminal(order("cat"))
+		o := terminal(startRequest("cat"))
 		o.Stdin, o.Input = initwire.StdinInline, []byte(input)
 		s := run(t, o)
 		if s.exit == nil || s.exit.Code != 0 || input != "" && strings.Count(s.stdout.String(), strings.TrimSpace(input)) < 2 {

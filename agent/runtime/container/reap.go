@@ -14,7 +14,7 @@ import (
 const (
 	// maxRemovals is how many containers RemoveAll removes at once.
 	maxRemovals = 4
-	// manyRemovals take the engine about a second.
+	// manyRemovals is how many containers the engine removes in about a second.
 	manyRemovals = 16
 )
 

@@ -204,7 +204,7 @@ func (c *container) resumeAdopted(ctx context.Context, from initwire.Position) e
 	if l == nil {
 		return err
 	}
-	if !l.hello.Ordered {
+	if !l.hello.Requested {
 		l.conn.Close()
 		if err := c.killContainer(ctx); err != nil {
 			return fmt.Errorf("end a container whose program was never started: %w", err)

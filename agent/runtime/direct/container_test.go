@@ -31,7 +31,7 @@ type result struct {
 	stdout, stderr string
 }
 
-// runRequest runs one order and removes its container.
+// runRequest runs one start request and removes its container.
 func runRequest(t testing.TB, r *direct.Runtime, o runtime.StartRequest) result {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -22,8 +22,8 @@ import (
 	"ecs/test/images"
 )
 
-// standIn serves a registry that only this machine can reach.
-func standIn(t *testing.T) (reg *registry.Registry, host string) {
+// fakeRegistry serves a registry that only this machine can reach.
+func fakeRegistry(t *testing.T) (reg *registry.Registry, host string) {
 	t.Helper()
 	reg = registry.New()
 	server, err := reg.Listen("127.0.0.1:0")
@@ -53,7 +53,7 @@ func push(t *testing.T, c *client.Client, reg *registry.Registry, host, repo str
 func TestPullBringsTheImageAndTellsItsProgress(t *testing.T) {
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
-	reg, host := standIn(t)
+	reg, host := fakeRegistry(t)
 	ref := push(t, c, reg, host, "team/app", registry.Image{})
 	if _, err := r.Inspect(t.Context(), ref); !errors.Is(err, runtime.ErrNoImage) {
 		t.Errorf("before: got %v, want ErrNoImage", err)
@@ -101,7 +101,7 @@ func TestListNamesWhatIsTagged(t *testing.T) {
 func TestPullsThatFailSayWhy(t *testing.T) {
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
-	reg, host := standIn(t)
+	reg, host := fakeRegistry(t)
 	reg.RequireTokens(401)
 	reg.AddUser("alice", "pw")
 	reg.AddUser("bob", "pw")
@@ -171,7 +171,7 @@ func TestPullsThatFailSayWhy(t *testing.T) {
 func TestPullEndsWithItsContext(t *testing.T) {
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
-	reg, host := standIn(t)
+	reg, host := fakeRegistry(t)
 	ref := push(t, c, reg, host, "team/stalled", registry.Image{})
 	reg.Fail("team/stalled", registry.StallBlob, 1000)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -12,7 +12,7 @@ import (
 func TestHoldsFindsTheRepositoryOfAPulledImage(t *testing.T) {
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
-	reg, host := standIn(t)
+	reg, host := fakeRegistry(t)
 	ref := push(t, c, reg, host, "team/app", registry.Image{})
 	if err := r.Pull(t.Context(), ref, nil, func() {}); err != nil {
 		t.Fatal(err)

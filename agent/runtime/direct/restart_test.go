@@ -136,10 +136,10 @@ func TestEngineThatEnds(t *testing.T) {
 		// When everything ends: with the engine, with the next one, or by itself.
 		atOnce, atNext bool
 	}{
-		{"in good order", syscall.SIGTERM, nil, true, true},
+		{"shut down cleanly", syscall.SIGTERM, nil, true, true},
 		{"killed", syscall.SIGKILL, nil, false, true},
 		{"killed, and its containers live on", syscall.SIGKILL, []string{"--live-restore"}, false, false},
-		{"in good order, and its containers live on", syscall.SIGTERM, []string{"--live-restore"}, false, false},
+		{"shut down cleanly, and its containers live on", syscall.SIGTERM, []string{"--live-restore"}, false, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			d := newDaemon(t, tt.args...)

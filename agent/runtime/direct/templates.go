@@ -60,8 +60,8 @@ type templates struct {
 	usedBy map[string]*template // by the id of a container
 }
 
-// use makes the container with that id a user of the shape's template. The caller has to make a
-// new template. Until it has, the template is its own user, under the task id in its attempt ID.
+// use makes the container with that id a user of the shape's template. If the template is new,
+// the caller has to make it. Meanwhile the template counts as a user of itself, so that it is not removed.
 func (ts *templates) use(s task.Shape, id string) (t *template, isNew bool) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()

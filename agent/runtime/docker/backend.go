@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// killCall is longer than the engine waits for a killed process.
+	// killCall is the time limit of a call that kills. It is longer than the engine's own wait for the process.
 	killCall = 20 * time.Second
 	// eventsTimeout is how long the engine may take to report who sent a signal.
 	eventsTimeout = 2 * time.Second

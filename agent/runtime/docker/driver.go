@@ -201,7 +201,7 @@ func (e *Engine) create(ctx context.Context, name string, c *engineapi.Config, h
 	id, err := e.createOnce(ctx, name, c, h)
 	if errdefs.IsConflict(err) {
 		if err := e.discard(ctx, name); err != nil {
-			return "", fmt.Errorf("replace the one that is there: %w", err)
+			return "", fmt.Errorf("replace an earlier container: %w", err)
 		}
 		id, err = e.createOnce(ctx, name, c, h)
 	}

@@ -102,7 +102,7 @@ func canLimitDisk(driver, dir, mounts string) bool {
 	for _, m := range mountinfo.Parse(mounts) {
 		below, err := filepath.Rel(m.Point, dir)
 		if err == nil && filepath.IsLocal(below) && len(m.Point) >= len(holds.Point) {
-			holds = m // the last one covers earlier ones
+			holds = m // a later mount hides earlier ones
 		}
 	}
 	return driver == "overlay2" && holds.Kind == "xfs" && slices.Contains(strings.Split(holds.Options, ","), "prjquota")

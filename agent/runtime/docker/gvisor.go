@@ -52,8 +52,8 @@ func suitsTasks(engine system.Info, name string) bool {
 	return isGVisor(engine, name) && is("host-uds", "open", "all") && is("overlay2", "none") && !is("network", "none")
 }
 
-// gvisorRuntime returns the engine's name of a gVisor that can run tasks, or "". It is an error if the
-// engine has only others.
+// gvisorRuntime returns the engine's name of a gVisor that can run tasks, or "". It returns an error
+// if the engine has gVisor, but only without the necessary flags.
 func gvisorRuntime(engine system.Info) (name string, err error) {
 	for _, name := range append([]string{engine.DefaultRuntime}, slices.Sorted(maps.Keys(engine.Runtimes))...) {
 		if suitsTasks(engine, name) {

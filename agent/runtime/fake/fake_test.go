@@ -63,7 +63,7 @@ func leave(sleep string, files []runtimetest.File) []string {
 	return append(script, "print", "left", ";", "sleep", sleep)
 }
 
-func order(id string, attempt int, script ...string) runtime.StartRequest {
+func startRequest(id string, attempt int, script ...string) runtime.StartRequest {
 	return runtime.StartRequest{AttemptID: task.AttemptID{Task: task.ID(id), Attempt: attempt, Epoch: 1},
 		Spec: task.Spec{Command: script}, Output: runtime.Sink{Stdout: io.Discard, Stderr: io.Discard}}
 }
@@ -84,8 +84,8 @@ func TestCrashEndsEverythingAndTellsNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := fake.NewEngine()
 		began := time.Now()
-		c := start(t, e, order("t1", 1, "sleep", "1h"))
-		over := start(t, e, order("t2", 1, "exit", "0"))
+		c := start(t, e, startRequest("t1", 1, "sleep", "1h"))
+		over := start(t, e, startRequest("t2", 1, "exit", "0"))
 		if _, err := over.Wait(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -110,7 +110,7 @@ func TestCrashEndsEverythingAndTellsNobody(t *testing.T) {
 		if err := c.Remove(t.Context()); err != nil {
 			t.Errorf("remove: %v", err)
 		}
-		again := start(t, e, order("t1", 1, "exit", "3"))
+		again := start(t, e, startRequest("t1", 1, "exit", "3"))
 		if exit, err := again.Wait(t.Context()); err != nil || exit.Code != 3 {
 			t.Errorf("after the crash: got %+v, %v; want code 3", exit, err)
 		}
@@ -120,7 +120,7 @@ func TestCrashEndsEverythingAndTellsNobody(t *testing.T) {
 func TestHistoryTellsWhatRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := fake.NewEngine()
-		c := start(t, e, order("t1", 1, "sleep", "1m"))
+		c := start(t, e, startRequest("t1", 1, "sleep", "1m"))
 		if runs := e.History(); len(runs) != 1 || !runs[0].EndedAt.IsZero() || runs[0].AttemptID.Task != "t1" {
 			t.Errorf("while it runs: got %+v, want one without an end", runs)
 		}
@@ -139,7 +139,7 @@ func TestSlowKillLetsTheProgramGoOn(t *testing.T) {
 		e.SlowKill(10*time.Second, 1)
 		longest := time.Duration(0)
 		for range 20 {
-			c := start(t, e, order("t1", 1, "sleep", "1h"))
+			c := start(t, e, startRequest("t1", 1, "sleep", "1h"))
 			began := time.Now()
 			if err := c.Kill(t.Context()); err != nil {
 				t.Fatal(err)
@@ -162,11 +162,11 @@ func TestSlowKillLetsTheProgramGoOn(t *testing.T) {
 func TestDownEngineFailsEveryCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := fake.NewEngine()
-		c := start(t, e, order("t1", 1, "sleep", "1m"))
+		c := start(t, e, startRequest("t1", 1, "sleep", "1m"))
 		down := errors.New("down")
 		e.SetDown(down)
 		_, probe := e.Probe(t.Context())
-		_, create := e.Create(t.Context(), order("t2", 1, "exit", "0"))
+		_, create := e.Create(t.Context(), startRequest("t2", 1, "exit", "0"))
 		_, reap := e.Reap(t.Context(), func(task.AttemptID) bool { return false })
 		for call, err := range map[string]error{"probe": probe, "create": create, "reap": reap,
 			"kill": c.Kill(t.Context()), "remove": c.Remove(t.Context())} {
@@ -187,7 +187,7 @@ func TestSlowCallsEndWithTheirContext(t *testing.T) {
 		e.Slow(time.Minute, time.Minute)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := e.Create(ctx, order("t1", 1, "exit", "0")); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := e.Create(ctx, startRequest("t1", 1, "exit", "0")); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("create: got %v, want the context's error", err)
 		}
 		if left := e.Containers(""); len(left) != 0 {
@@ -237,7 +237,7 @@ func TestAProgramThatEndsAtOnceRanUnderItsLease(t *testing.T) {
 	e := fake.NewEngine()
 	one := e.For("one")
 	for i := range 2000 {
-		o := order("t", i+1, "exit", "0")
+		o := startRequest("t", i+1, "exit", "0")
 		o.Deadline = func() time.Duration { return e.Now() + time.Minute }
 		start(t, one, o)
 	}

@@ -17,9 +17,9 @@ const sigkilled = 128 + int(syscall.SIGKILL)
 type handle struct {
 	view
 	*container
-	checkStart func() error // Order.CheckStart
+	checkStart func() error // StartRequest.CheckStart
 	deadline   func() time.Duration
-	tar        string // Order.Tar
+	tar        string // StartRequest.Tar
 }
 
 // Start implements runtime.Container.

@@ -20,37 +20,37 @@ const (
 
 // stream is one output stream of a program.
 type stream struct {
-	mu   sync.Mutex
-	to   io.Writer     // nil: no agent is connected
-	base int64         // the offset of held
-	held []byte        // the newest bytes; an agent may have received some of them
-	room chan struct{} // closed when an agent attaches
+	mu    sync.Mutex
+	to    io.Writer     // nil: no agent is connected
+	base  int64         // the offset of held
+	held  []byte        // the newest bytes; an agent may have received some of them
+	space chan struct{} // closed when an agent attaches
 }
 
-func newStream(to io.Writer) *stream { return &stream{to: to, room: make(chan struct{})} }
+func newStream(to io.Writer) *stream { return &stream{to: to, space: make(chan struct{})} }
 
 // write passes p on. Without an agent it keeps p, and blocks when heldBytes are kept.
 func (s *stream) write(ctx context.Context, p []byte) (int, error) {
 	for rest := p; ; {
-		n, room, err := s.store(rest)
+		n, space, err := s.store(rest)
 		if rest = rest[n:]; err != nil || len(rest) == 0 {
 			return len(p) - len(rest), err
 		}
 		select {
-		case <-room:
+		case <-space:
 		case <-ctx.Done():
 			return len(p) - len(rest), ctx.Err()
 		}
 	}
 }
 
-func (s *stream) store(p []byte) (n int, room <-chan struct{}, err error) {
+func (s *stream) store(p []byte) (n int, space <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.to == nil {
 		n = min(len(p), heldBytes-len(s.held))
 		s.held = append(s.held, p[:n]...)
-		return n, s.room, nil
+		return n, s.space, nil
 	}
 	if n, err = s.to.Write(p); err != nil {
 		return n, nil, err
@@ -91,8 +91,8 @@ func (s *stream) attach(to io.Writer, from int64) error {
 	s.held = append(s.held[:0], s.held[from-s.base:]...) // drops what the agent has stored
 	s.base = from
 	s.to = to
-	close(s.room)
-	s.room = make(chan struct{})
+	close(s.space)
+	s.space = make(chan struct{})
 	return nil
 }
 

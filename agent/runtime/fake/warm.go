@@ -36,7 +36,7 @@ func (v view) StartWarm(ctx context.Context, p runtime.WarmSpec) (runtime.WarmCo
 		return nil, fmt.Errorf("start a warm container: %w", err)
 	}
 	c := newContainer(ctx, v, runtime.StartRequest{})
-	c.tok = task.AttemptID{Task: task.ID(fmt.Sprintf("parked-%d", c.number))}
+	c.tok = task.AttemptID{Task: task.ID(fmt.Sprintf("warm-%d", c.number))}
 	c.warm = &warmState{gone: make(chan struct{}), by: v.process}
 	v.e.mu.Lock()
 	v.e.mu.containers[name{task: c.tok.Task}] = c

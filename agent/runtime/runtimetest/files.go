@@ -34,10 +34,10 @@ func leaving(t *testing.T, h Harness, sleep string, files ...File) *attempt {
 // archive is a sink like the agent's.
 type archive struct {
 	bytes.Buffer
-	room int64
+	space int64
 }
 
-func (a *archive) Reserve(n int64) bool { a.room -= n; return a.room >= 0 }
+func (a *archive) Reserve(n int64) bool { a.space -= n; return a.space >= 0 }
 
 // collected returns the collected files, and the entries as text: "path content", "path/"
 // or "path -> target".
@@ -45,7 +45,7 @@ func (a *attempt) collected(l files.Limits, paths ...string) (task.Outputs, stri
 	a.t.Helper()
 	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
-	to := &archive{room: 1 << 30}
+	to := &archive{space: 1 << 30}
 	done, err := files.Collect(ctx, a.c, paths, to, l)
 	if err != nil {
 		a.t.Fatalf("collect: %v", err)

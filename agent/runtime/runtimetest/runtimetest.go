@@ -119,7 +119,7 @@ func Run(t *testing.T, fresh func(*testing.T) Harness) {
 		{"CopyEndsWithItsContext", copyEndsWithItsContext},
 		{"WarmRunsOneAttempt", warmRunsOne},
 		{"WarmIsBoundOnce", warmIsBoundOnce},
-		{"WarmOutlivesABadOrder", warmOutlivesABadOrder},
+		{"WarmOutlivesABadRequest", warmOutlivesABadRequest},
 		{"WarmThatEnded", warmThatEnded},
 		{"WarmEndsWithItsLease", warmEndsWithItsLease},
 		{"WarmIsReapedAfterARestart", warmAfterRestart},
@@ -153,8 +153,8 @@ type attempt struct {
 	stdout     *capture
 	stderr     *capture
 	checkStart func() error
-	tar        string // the order's
-	// deadline is the order's; nil: no lease.
+	tar        string // the start request's
+	// deadline is the start request's; nil: no lease.
 	deadline func() time.Duration
 	spec     task.Spec
 }
@@ -281,8 +281,8 @@ func (c *capture) Write(b []byte) (int, error) {
 	defer c.mu.Unlock()
 	c.bytes += int64(len(b))
 	c.hash.Write(b)
-	if room := c.cap - c.kept.Len(); room > 0 {
-		c.kept.Write(b[:min(room, len(b))])
+	if space := c.cap - c.kept.Len(); space > 0 {
+		c.kept.Write(b[:min(space, len(b))])
 	}
 	if c.onByte != nil {
 		c.onByte()

@@ -96,8 +96,8 @@ func warmRunsOne(t *testing.T, h Harness) {
 	a.remove()
 }
 
-// warmOutlivesABadOrder checks that an invalid order does not use up the container.
-func warmOutlivesABadOrder(t *testing.T, h Harness) {
+// warmOutlivesABadRequest checks that an invalid start request does not use up the container.
+func warmOutlivesABadRequest(t *testing.T, h Harness) {
 	s := spec(h, "print", "x")
 	p := startWarm(t, h, s, time.Hour)
 	bad := s
@@ -177,7 +177,7 @@ func warmThatEnded(t *testing.T, h Harness) {
 		t.Error("it ran")
 	}
 
-	// Between the call of CheckStart and the order.
+	// Between the call of CheckStart and the start request.
 	a = prepare(t, h)
 	a.checkStart = func() error { h.KillWarm(t); return nil }
 	if err := a.bind(startWarm(t, h, s, time.Hour), s); err != nil {

@@ -17,7 +17,7 @@ var capabilities = [...]string{"CHOWN", "DAC_OVERRIDE", "DAC_READ_SEARCH", "FOWN
 // program. The last three create files in anybody's directory and give them to the program's user.
 var OwnCaps = []string{"SETUID", "SETGID", "SETPCAP", "KILL", "CHOWN", "DAC_OVERRIDE", "FOWNER"}
 
-// CapSet converts names, with or without "CAP_", to Order.Caps.
+// CapSet converts names, with or without "CAP_", to StartRequest.Caps.
 func CapSet(names []string) (uint64, error) {
 	var set uint64
 next:

@@ -10,7 +10,7 @@
 //
 //	init  -> agent  Hello    the first frame of every connection, with the nonce
 //	agent -> init   Resume   the output that the agent has stored; init sends the rest
-//	agent -> init   Order    once, if Hello reports that init has none;
+//	agent -> init   StartRequest   once, if Hello reports that init has none;
 //	                         a second one is ignored
 //	init  -> agent  Started  the program was executed; or
 //	                Failed   it was not executed and will not be
@@ -61,7 +61,7 @@ const (
 	// mode 0666, while the agent waits for a connection.
 	Binary = "init"
 	Socket = "s"
-	// Tar has the files that were sent for the program, see Order.Unpack. It exists until the
+	// Tar has the files that were sent for the program, see StartRequest.Unpack. It exists until the
 	// program runs.
 	Tar = "files.tar"
 	// NameRecord is a PAX record of a file in Tar. If the file's path is a directory in the

@@ -124,7 +124,7 @@ func (d *decoder) bools(v ...*bool) {
 func (h Hello) append(b []byte) []byte {
 	b = putInt(b, int64(h.Version))
 	b = putBytes(b, h.Nonce)
-	b = putBools(b, h.Ordered, h.Started, h.Ended)
+	b = putBools(b, h.Requested, h.Started, h.Ended)
 	b = putInt(putInt(putInt(b, h.Stdout), h.Stderr), h.Stdin)
 	if h.Clock != 0 {
 		b = putInt(b, int64(h.Clock))
@@ -134,7 +134,7 @@ func (h Hello) append(b []byte) []byte {
 
 func (d *decoder) hello() (h Hello) {
 	h.Version, h.Nonce = int(d.int()), d.string()
-	d.bools(&h.Ordered, &h.Started, &h.Ended)
+	d.bools(&h.Requested, &h.Started, &h.Ended)
 	h.Stdout, h.Stderr, h.Stdin = d.offset(), d.offset(), d.offset()
 	if len(d.rest) > 0 {
 		h.Clock = time.Duration(d.int())
@@ -227,7 +227,7 @@ func parse(k Kind, payload []byte) (Message, error) {
 	case KindAck:
 		m = Ack(d.position())
 	case KindStartRequest:
-		m = d.order()
+		m = d.startRequest()
 	case KindLease:
 		m = Lease{d.duration()}
 	case KindStdinClose:

@@ -87,11 +87,11 @@ func (r *Reader) fill(n int) error {
 	if r.start == r.end {
 		r.start, r.end = 0, 0
 		if len(r.buf) > usualBuffer {
-			r.buf = nil // a long frame was the order, and there is only one
+			r.buf = nil // a long frame was the start request, and there is only one
 		}
 	}
 	for r.end-r.start < n {
-		r.makeRoom(n)
+		r.grow(n)
 		got, err := r.from.Read(r.buf[r.end:])
 		r.end += got
 		if err != nil && r.end-r.start < n {
@@ -104,8 +104,8 @@ func (r *Reader) fill(n int) error {
 	return nil
 }
 
-// makeRoom makes room for at least one more byte of a frame with n bytes.
-func (r *Reader) makeRoom(n int) {
+// grow enlarges the buffer to hold at least one more byte of a frame with n bytes.
+func (r *Reader) grow(n int) {
 	if r.buf == nil {
 		r.buf = make([]byte, smallBuffer)
 	}

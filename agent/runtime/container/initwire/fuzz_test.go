@@ -44,8 +44,8 @@ func FuzzMessage(f *testing.F) {
 	f.Fuzz(func(t *testing.T, kind byte, payload []byte) { again(t, Frame{Kind(kind), payload}) })
 }
 
-// FuzzOrder decodes any order, as the second stage does.
-func FuzzOrder(f *testing.F) {
+// FuzzStartRequest decodes any start request, as the second stage does.
+func FuzzStartRequest(f *testing.F) {
 	for _, m := range everyMessage() {
 		if o, ok := m.(StartRequest); ok {
 			f.Add(AppendStartRequest(nil, o))

@@ -10,11 +10,11 @@ type Message interface {
 
 // Hello is the first frame of every connection.
 type Hello struct {
-	Version int
-	Nonce   string
-	Ordered bool // init has an Order
-	Started bool // the program was executed
-	Ended   bool // Failed or Exit follows after the output
+	Version   int
+	Nonce     string
+	Requested bool // init has a StartRequest
+	Started   bool // the program was executed
+	Ended     bool // Failed or Exit follows after the output
 	// Stdout and Stderr are the lowest offsets that init still has.
 	Stdout, Stderr int64
 	// Stdin is the offset up to which init has its input.
@@ -41,8 +41,8 @@ const (
 	BadUser       FailKind = "bad_user"
 	BadWorkdir    FailKind = "bad_workdir"
 	BadArg        FailKind = "bad_arg" // arguments and environment are too long
-	BadFile       FailKind = "file"    // a file of the order could not be written
-	BadLimit      FailKind = "rlimit"  // a resource limit of the order was refused
+	BadFile       FailKind = "file"    // a file of the start request could not be written
+	BadLimit      FailKind = "rlimit"  // a resource limit of the start request was refused
 	BadOther      FailKind = "other"
 )
 
@@ -92,7 +92,7 @@ type Position struct{ Stdout, Stderr int64 }
 // Resume is the answer to every Hello.
 type Resume Position
 
-// Ack is the same during the connection.
+// Ack tells init how much output the agent has stored since its Resume.
 type Ack Position
 
 // Lease sets the time at which init ends everything. An earlier time than the current one
@@ -123,8 +123,8 @@ type StdinMode byte
 // The modes. With a terminal, all of them use it.
 const (
 	StdinNone   StdinMode = iota // /dev/null
-	StdinInline                  // the order's Input, then its end
-	StdinStream                  // the order's Input, then Stdin frames
+	StdinInline                  // the start request's Input, then its end
+	StdinStream                  // the start request's Input, then Stdin frames
 )
 
 // StartRequest describes the program to run.
@@ -158,7 +158,7 @@ type StartRequest struct {
 	// none.
 	Caps  uint64
 	Umask uint32
-	// Unpack: the tar at Dir/Tar has files for the program. They are created before Files.
+	// Unpack means that the tar at Dir/Tar has files for the program. They are created before Files.
 	Unpack bool
 }
 
@@ -175,44 +175,44 @@ type Rlimit struct {
 	Soft, Hard uint64
 }
 
-// Kind of the message.
+// Kind implements Message.
 func (Hello) Kind() Kind { return KindHello }
 
-// Kind of the message.
+// Kind implements Message.
 func (Started) Kind() Kind { return KindStarted }
 
-// Kind of the message.
+// Kind implements Message.
 func (Failed) Kind() Kind { return KindFailed }
 
-// Kind of the message.
+// Kind implements Message.
 func (Exit) Kind() Kind { return KindExit }
 
-// Kind of the message.
+// Kind implements Message.
 func (StdinTaken) Kind() Kind { return KindStdinTaken }
 
-// Kind of the message.
+// Kind implements Message.
 func (Resume) Kind() Kind { return KindResume }
 
-// Kind of the message.
+// Kind implements Message.
 func (StartRequest) Kind() Kind { return KindStartRequest }
 
-// Kind of the message.
+// Kind implements Message.
 func (Lease) Kind() Kind { return KindLease }
 
-// Kind of the message.
+// Kind implements Message.
 func (Ack) Kind() Kind { return KindAck }
 
-// Kind of the message.
+// Kind implements Message.
 func (StdinClose) Kind() Kind { return KindStdinClose }
 
-// Kind of the message.
+// Kind implements Message.
 func (Resize) Kind() Kind { return KindResize }
 
-// Kind of the message.
+// Kind implements Message.
 func (Signal) Kind() Kind { return KindSignal }
 
-// Kind of the message.
+// Kind implements Message.
 func (Kill) Kind() Kind { return KindKill }
 
-// Kind of the message.
+// Kind implements Message.
 func (Done) Kind() Kind { return KindDone }

@@ -26,7 +26,7 @@ func (o StartRequest) append(b []byte) []byte {
 	return putBools(putInt(putInt(b, int64(o.StopSignal)), int64(o.Grace)), o.Unpack)
 }
 
-func (d *decoder) order() StartRequest {
+func (d *decoder) startRequest() StartRequest {
 	o := StartRequest{Argv: d.strings(), Env: d.strings(), Workdir: d.string(), User: d.string(), Groups: d.strings()}
 	var tty bool
 	if d.bools(&tty); tty {
@@ -61,15 +61,15 @@ func (d *decoder) uint32() uint32 {
 	return uint32(v)
 }
 
-// AppendStartRequest appends an encoded order, as the second stage of init gets it.
+// AppendStartRequest appends an encoded start request, as the second stage of init gets it.
 func AppendStartRequest(to []byte, o StartRequest) []byte { return o.append(to) }
 
-// ParseStartRequest decodes an order encoded by AppendStartRequest.
+// ParseStartRequest decodes a start request encoded by AppendStartRequest.
 func ParseStartRequest(p []byte) (StartRequest, error) {
 	d := decoder{rest: p}
-	o := d.order()
+	o := d.startRequest()
 	if d.failed || len(d.rest) != 0 {
-		return StartRequest{}, fmt.Errorf("order of %d bytes: %w", len(p), errMalformed)
+		return StartRequest{}, fmt.Errorf("start request of %d bytes: %w", len(p), errMalformed)
 	}
 	return o, nil
 }

@@ -16,7 +16,7 @@ import (
 // everyMessage returns one message of each kind, with every field set.
 func everyMessage() []Message {
 	return []Message{
-		Hello{Version: 1, Nonce: "n", Ordered: true, Ended: true, Stdout: 3, Stderr: 1 << 40, Stdin: 7},
+		Hello{Version: 1, Nonce: "n", Requested: true, Ended: true, Stdout: 3, Stderr: 1 << 40, Stdin: 7},
 		Started{Boottime: time.Hour, Unix: 1 << 60, PID: 7},
 		Failed{Reason: NoCommand, Errno: 2, Text: "no such command: x"},
 		Exit{Code: 137, Signal: 9, Cause: CauseLease, Started: 1, Ended: 2, StartedAt: 3, Stdout: 4, Stderr: 5, Passed: true},
@@ -71,9 +71,9 @@ func TestPassedIsSentOnlyWhereItIsTrue(t *testing.T) {
 	}
 }
 
-// During an upgrade, an earlier agent starts containers with the new init. Its orders end before
+// During an upgrade, an earlier agent starts containers with the new init. Its start requests end before
 // the stop signal.
-func TestAnOrderOfAnEarlierAgentIsUnderstood(t *testing.T) {
+func TestARequestOfAnEarlierAgentIsUnderstood(t *testing.T) {
 	want := StartRequest{Argv: []string{"sh"}, RunLimit: 5, Lease: 6, OOMScoreAdj: 500, Caps: 7, Umask: 0o22}
 	payload := AppendStartRequest(nil, want)
 	earlier := payload[:len(payload)-8-8-1]
@@ -81,7 +81,7 @@ func TestAnOrderOfAnEarlierAgentIsUnderstood(t *testing.T) {
 		t.Errorf("got %+v, %v, want %+v", got, err, want)
 	}
 	if _, err := ParseStartRequest(payload[:len(payload)-1]); err == nil {
-		t.Error("an incomplete order was accepted")
+		t.Error("an incomplete start request was accepted")
 	}
 }
 

@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// cgroupParent holds the cgroups of all containers, unless the engine has a cgroup-parent. Then
-	// parentFile has that.
+	// cgroupParent holds the cgroups of all containers, unless the engine has the setting
+	// cgroup-parent. In that case parentFile stores the parent of each container.
 	cgroupParent = "/ecs"
 	parentFile   = "cgroup-parent"
 	pidFile      = "pid"
@@ -46,7 +46,7 @@ type Container struct {
 	init *process // nil: not started, or not known to this process
 }
 
-// Init is what a container's ecs-init has of its own.
+// Init holds the settings of ecs-init that differ from one container to the next.
 type Init struct {
 	Dir   string // mounted at initwire.Dir
 	Nonce string
@@ -108,8 +108,8 @@ func (c *Container) path(name string) string { return filepath.Join(c.dir, name)
 func (c *Container) cgroupPath() string      { return filepath.Join(cmp.Or(c.parent, cgroupParent), c.ID()) }
 func (c *Container) state() string           { return filepath.Join(filepath.Dir(c.dir), stateDir) }
 
-// Start starts the first process with one execution of the OCI runtime. After an error there may be processes
-// until Remove. The error is a container.Refused unless ctx has ended.
+// Start starts the first process with one execution of the OCI runtime. After an error, processes may remain
+// until Remove is called. The error is a container.Refused unless ctx has ended.
 func (c *Container) Start(ctx context.Context, program string) error {
 	err := isolated(func() error {
 		unix.Umask(0o022) // of this thread alone
@@ -139,7 +139,7 @@ func (c *Container) Start(ctx context.Context, program string) error {
 	return err
 }
 
-// run executes the OCI runtime. It changes the thread, which the container inherits from.
+// run executes the OCI runtime. It changes settings of the calling thread, which the container inherits.
 func (c *Container) run(ctx context.Context, program string) error {
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, kernelSlack, 0, 0, 0)
 	_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_NORMAL}, 0)
@@ -172,8 +172,8 @@ func lastMessage(file string) string {
 	return last.Msg
 }
 
-// Wait waits for the end of the first process, and returns its exit code: 128 and the number for a signal, and
-// Unknown if another process started it. The error is the cause of the end of ctx, or that of a closed file.
+// Wait waits for the end of the first process, and returns its exit code. That is 128 plus the signal's number
+// after a signal, and Unknown if another process started it. Wait fails if ctx ends or the container is closed.
 func (c *Container) Wait(ctx context.Context) (code int, err error) {
 	c.mu.Lock()
 	init := c.init
@@ -189,8 +189,8 @@ func (c *Container) Kill(ctx context.Context) error {
 	return cgroup.Kill(ctx, c.Cgroup())
 }
 
-// Remove removes a container in any state, also after a reboot. It is idempotent. The directory goes last,
-// because a later process finds the rest by it.
+// Remove removes a container in any state, also after a reboot. It is idempotent. The directory is removed
+// last, because a later process needs it to find everything else.
 func (c *Container) Remove(ctx context.Context) error {
 	// A start that was cut off leaves processes whose parent is this one.
 	var orphans []*process
@@ -223,7 +223,7 @@ func (c *Container) Remove(ctx context.Context) error {
 	return nil
 }
 
-// Close closes this process's files of the container, which continues.
+// Close closes the files that this process holds for the container. The container keeps running.
 func (c *Container) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

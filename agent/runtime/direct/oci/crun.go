@@ -17,12 +17,12 @@ const hybridRoot = cgroup.Root + "/unified"
 // prepareForCrun changes the thread, which has its own mount namespace, so that crun works on this machine. If that
 // fails, so does the probe, and the agent uses runc.
 func prepareForCrun() {
-	// crun refuses a machine with controllers there ("cgroups in hybrid mode not supported"). All limits are in v1.
+	// crun refuses a machine with controllers in hybridRoot ("cgroups in hybrid mode not supported"). All limits are in v1.
 	// It still writes files for that hierarchy, so it gets a file system for them that ends with the namespace.
 	if text, _ := os.ReadFile(hybridRoot + "/cgroup.controllers"); strings.TrimSpace(string(text)) != "" {
 		_ = unix.Mount("tmpfs", hybridRoot, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "mode=755")
 	}
-	// Under a profile of its own, crun adds the container's to it. The engine's profile then forbids signals within
+	// If crun has an AppArmor profile of its own, it adds the container's to it. The engine's profile then forbids signals within
 	// the container, whose label is no longer just its name (containers/crun, issue 1385).
 	if crunHasEmptyProfile() {
 		_ = os.WriteFile("/proc/thread-self/attr/apparmor/exec", []byte("exec unconfined"), 0)

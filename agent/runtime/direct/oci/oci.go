@@ -4,7 +4,7 @@
 // version and settings are. Package direct decides which templates exist.
 //
 // A container's root file system is mounted only in its own mount namespace, so the kernel removes the mount
-// however the container or the agent ends. All else that it has is a directory and a cgroup.
+// however the container or the agent ends. Apart from that, a container has only a directory and a cgroup.
 package oci
 
 import (

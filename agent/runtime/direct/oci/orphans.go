@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unclaimedAfter is how long a child may have been a zombie before it counts as nobody's.
+// unclaimedAfter is how long a child may have been a zombie before this package assumes that nobody waits for it.
 const unclaimedAfter = 30 * time.Second
 
 // spared is the child that CollectOrphans has left to its owner, and since when.

@@ -14,7 +14,7 @@ import (
 	"ecs/agent/runtime/mountinfo"
 )
 
-// What a container's directory has for its root file system.
+// These entries of a container's directory make up its root file system.
 const (
 	rootDir    = "root"
 	upperDir   = "upper"
@@ -50,7 +50,7 @@ func layersOf(m mountinfo.Mount, driverDir string) layers {
 	return l
 }
 
-// isolated calls do on a thread with a mount namespace of its own, which ends with the call.
+// isolated calls the function do on a thread with a mount namespace of its own, which ends with the call.
 func isolated(do func() error) error {
 	done := make(chan error, 1)
 	go func() {

@@ -22,7 +22,8 @@ import (
 
 const configFile = "config.json"
 
-// Template is what containers copy from one that the engine runs. It is safe for concurrent use.
+// Template is the configuration and the layers that containers copy from one that the engine runs.
+// It is safe for concurrent use.
 type Template struct {
 	config     atomic.Pointer[config]
 	filterOnce sync.Once
@@ -152,7 +153,7 @@ type knownParts struct {
 	Linux struct{ Namespaces []struct{ Type, Path string } }
 }
 
-// check refuses what belongs to one container alone.
+// check refuses a configuration with parts that copies of the container could not share.
 func (k *knownParts) check() error {
 	for _, hooks := range k.Hooks {
 		if len(hooks) > 0 {

@@ -11,8 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// removeTree removes a directory that no process changes any more. Unlike os.RemoveAll it keeps no file open for
-// each level, of which a program can make more than the agent may open, and it stops when ctx ends.
+// removeTree removes a directory that no process changes any more. It stops when ctx ends. Unlike
+// os.RemoveAll it does not keep a file open for each level, because a program can nest more directories than the
+// agent may open files.
 func removeTree(ctx context.Context, top string) error {
 	dir, err := os.Open(top)
 	if errors.Is(err, fs.ErrNotExist) {
