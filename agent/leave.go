@@ -37,14 +37,14 @@ func (h *Preempt) Error() string {
 // Is reports whether target is ErrForGood.
 func (h *Preempt) Is(target error) bool { return target == ErrForGood }
 
-// pace is how an agent shares its time when it leaves.
+// pace says how an agent divides its time between the steps of leaving.
 type pace struct {
 	grace    time.Duration // for running attempts
 	handOver time.Duration // for its output; 0: other agents don't fetch it
 	until    time.Time     // when the hand-over must have ended; zero: handOver alone counts
 }
 
-// preempted shares the time until the machine is switched off. Of a notice of 30 s,
+// preempted divides the time until the machine is switched off. With a notice of 30 s,
 // attempts get 10 s to end by themselves. Ending the others and reporting all results takes
 // about a second. Other agents fetch output until 25 s have passed, the newest first. That
 // leaves 5 s for the goodbye, after which the unfinished tasks run elsewhere at once. Without it
@@ -55,7 +55,7 @@ func (p pace) preempted(within time.Duration, now time.Time) pace {
 	return p
 }
 
-// left returns how long the hand-over may take that begins now.
+// left returns how long a hand-over may take if it begins now.
 func (p pace) left(now time.Time) time.Duration {
 	if p.until.IsZero() {
 		return p.handOver

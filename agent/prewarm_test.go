@@ -11,9 +11,9 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// TestWishesOfTheLeaderAreKept: prewarm requests of the leader create warm containers
+// TestLeadersPrewarmRequests: prewarm requests of the leader create warm containers
 // before any task, also after the node was drained, until they are withdrawn.
-func TestWishesOfTheLeaderAreKept(t *testing.T) {
+func TestLeadersPrewarmRequests(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		prewarm := func(n uint32) {
 			c.settings(func() {

@@ -9,7 +9,6 @@ import (
 	"github.com/armon/go-metrics"
 
 	"ecs/agent/handover"
-	"ecs/agent/health"
 	"ecs/agent/warm"
 	"ecs/internal/task"
 )
@@ -102,11 +101,3 @@ func (a *Agent) describe() *task.Node {
 		Capacity: a.cfg.Capacity, Attributes: attributes, OutputAddr: a.cfg.OutputAddr,
 		Engine: engine.Description, Unfit: now.Unfit}
 }
-
-// MeasureCapacity is health.MeasureCapacity.
-func MeasureCapacity(reserve task.Capacity) (task.Capacity, error) {
-	return health.MeasureCapacity(reserve)
-}
-
-// MeasurePids is health.MeasurePids.
-func MeasurePids() int64 { return health.MeasurePids() }

@@ -74,8 +74,8 @@ func newSupervisor(f *runner.Factory, l *lease.Lease, r *session.Reporter, j *jo
 		attempts: map[task.AttemptID]*attempt{}, recent: newRecent()}
 }
 
-// run handles calls until ctx has ended and then all runners have. Runners use ctx: what
-// they have not ended or removed by then remains.
+// run handles calls until ctx has ended and then all runners have. The runners stop with
+// ctx too, and leave behind what they have not ended or removed by then.
 func (s *supervisor) run(ctx context.Context) {
 	defer close(s.stopped)
 	s.base = ctx

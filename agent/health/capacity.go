@@ -33,7 +33,7 @@ func MeasureCapacity(reserve task.Capacity) (task.Capacity, error) {
 // kernelLimits limit the processes and threads of the whole machine.
 var kernelLimits = []string{"/proc/sys/kernel/pid_max", "/proc/sys/kernel/threads-max"}
 
-// One in systemPart of those processes and threads is kept for everything but tasks.
+// The share 1/systemPart of those processes and threads is reserved for everything but tasks.
 const systemPart = 10
 
 // MeasurePids returns how many processes and threads all tasks together may have, or 0 if

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// The free space is examined every diskEvery, and more often if a program that writes
-	// diskSpeed bytes a second could fill the disk or reach its limit before that: down to every
-	// diskSoonest for the disk, and diskSoon for a limit.
+	// The free space is checked every diskEvery. It is checked sooner if a program that writes
+	// diskSpeed bytes a second could fill the disk or reach its limit before then. The shortest
+	// interval is diskSoonest for the disk, and diskSoon for a limit.
 	diskEvery    = time.Second
 	diskSoon     = 100 * time.Millisecond
 	diskSoonest  = 20 * time.Millisecond
@@ -26,8 +26,8 @@ const (
 	// A program is not ended for lack of space on the node if it has written less than
 	// endsBelow divided by worthwhile.
 	worthwhile = 4
-	// A program's files are counted for firstCount at first, and for longer if that was not
-	// enough, up to longestCount.
+	// Counting a program's files may take firstCount. If that was not enough, the time limit
+	// grows up to longestCount.
 	firstCount   = time.Second
 	longestCount = time.Minute
 	// countEvery is how often the files of a program with a limit are counted although the free

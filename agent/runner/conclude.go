@@ -13,8 +13,8 @@ const (
 	// answerTimeout is how long the removal of a container waits for the result to be
 	// committed, because the removal would slow down the machine and so the result.
 	answerTimeout = 2 * time.Second
-	// quickAnswer is how long a result that its container can repeat waits for the leader
-	// before it is written to the journal.
+	// quickAnswer is how long the runner waits for the leader before it writes a result to the
+	// journal. It waits only if the container could report the same result again.
 	quickAnswer = 50 * time.Millisecond
 )
 

@@ -41,7 +41,7 @@ type container struct {
 
 	state        containerState
 	handle       runtime.Container // nil while the container is absent or unadopted
-	confirmUntil time.Time         // when the result stops waiting for the state ended
+	confirmUntil time.Time         // how long the result waits for the engine to confirm the end
 	// leftover means that the engine may have a container which only the sweeper can remove. It is
 	// independent of state, because it may be about a warm container that was replaced.
 	leftover bool

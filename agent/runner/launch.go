@@ -18,7 +18,7 @@ const (
 	// lease limits how long a start waits in the runtime's queue.
 	createTimeout = time.Minute
 	startTimeout  = time.Minute
-	// unpackRate is how many bytes a second init unpacks at least, on a busy disk.
+	// unpackRate is the lowest rate, in bytes per second, at which init unpacks files on a busy disk.
 	unpackRate = 8 << 20
 )
 

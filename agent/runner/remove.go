@@ -12,8 +12,8 @@ import (
 // until the burst is over, within these limits.
 const (
 	maxPutOff = 128             // containers
-	putOffFor = 5 * time.Second // for each; shorter than a lease, or the fence would have to end it
-	// Together, these containers may have used the node's memory divided by putOffPart. Their reservations
+	putOffFor = 5 * time.Second // for each container; shorter than a lease, so that the fence need not end it
+	// The memory that these containers used may add up to 1/putOffPart of the node's. Their reservations
 	// have ended, but files in /dev/shm and on the disk stay until the removal.
 	putOffPart = 16
 	// burstGap is how long the next tasks may take to arrive. The leader sends them once it has the last results.

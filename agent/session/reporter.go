@@ -101,8 +101,8 @@ func (rep *report) wire() *ecsv1.AttemptStatus {
 	return m
 }
 
-// resend queues all statuses that were sent at least that long ago and are not
-// acknowledged; with 0, at the start of a session, all of them.
+// resend queues the unacknowledged statuses that were sent at least that long ago. A new
+// session passes 0 to queue all of them.
 func (r *Reporter) resend(age time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -117,8 +117,8 @@ func (r *Reporter) resend(age time.Duration) {
 	}
 }
 
-// Acknowledge removes a status that the leader has acknowledged: an attempt's end only if
-// final is set.
+// Acknowledge removes a status that the leader has acknowledged. It removes an attempt's end
+// only if final is set.
 func (r *Reporter) Acknowledge(id task.AttemptID, final bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

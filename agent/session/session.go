@@ -207,7 +207,7 @@ type connection struct {
 }
 
 // connectTimeout is how long a connection attempt may take before a new one is started:
-// if the other side was not reachable, packets are only repeated after growing pauses.
+// after the other side was unreachable, TCP repeats its packets only after long pauses.
 const connectTimeout = 5 * time.Second
 
 // connectTo starts connections to these control nodes and closes all others.

@@ -233,7 +233,7 @@ func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error
 		a := kind.Status
 		return false, l.cfg.Attempts.Answered(wire.ToAttemptID(a.GetToken()), a.GetFinal(), a.GetStale())
 	}
-	return false, nil // a newer leader does not rely on messages that this agent does not know
+	return false, nil // an unknown message is safe to ignore, because a newer leader does not rely on it
 }
 
 func (l *leaderStream) assign(a *ecsv1.Assignment) error {

@@ -120,9 +120,9 @@ func (b *bench) learn(s *task.Spec) {
 	b.expect(s, warm.First)
 }
 
-// TestWishesAreKept: prewarm requests create containers without demand, within the
+// TestPrewarmRequestsAreKept: prewarm requests create containers without demand, within the
 // budget, until they are withdrawn.
-func TestWishesAreKept(t *testing.T) {
+func TestPrewarmRequestsAreKept(t *testing.T) {
 	inBubble(t, 8, func(b *bench) {
 		prewarm := func(counts ...int) {
 			var all []warm.PrewarmRequest
@@ -433,7 +433,7 @@ func TestReturned(t *testing.T) {
 		if b.Return(first, spec(64<<20), "sha256:00") {
 			t.Error("accepted after the end of the lease")
 		}
-		if err := first.Remove(t.Context()); err != nil {
+		if err := first.Remove(b.Context()); err != nil {
 			t.Error(err)
 		}
 	})

@@ -10,9 +10,9 @@ import (
 	"ecs/agent"
 )
 
-// health serves health checks of the process and of the agent, and its metrics. ending
+// healthHandler serves health checks of the process and of the agent, and its metrics. ending
 // returns a warning if the certificate has expired or will soon.
-func health(a *agent.Agent, ending func() string, scrape http.Handler) http.Handler {
+func healthHandler(a *agent.Agent, ending func() string, scrape http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "alive") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ecs/agent"
+	"ecs/agent/health"
 	"ecs/agent/runtime/direct"
 	"ecs/agent/spool"
 	"ecs/internal/access"
@@ -193,11 +194,11 @@ func findInit(path string) (string, error) {
 
 // measure returns the capacity in the settings, and the machine's where they have none.
 func (o *options) measure() (task.Capacity, error) {
-	given := task.Capacity{MilliCPU: int64(o.cpus), Memory: int64(o.memory), Pids: agent.MeasurePids()}
+	given := task.Capacity{MilliCPU: int64(o.cpus), Memory: int64(o.memory), Pids: health.MeasurePids()}
 	if given.MilliCPU != 0 && given.Memory != 0 {
 		return given, nil
 	}
-	has, err := agent.MeasureCapacity(task.Capacity{MilliCPU: int64(o.reserve.CPUs), Memory: int64(o.reserve.Memory)})
+	has, err := health.MeasureCapacity(task.Capacity{MilliCPU: int64(o.reserve.CPUs), Memory: int64(o.reserve.Memory)})
 	if given.MilliCPU != 0 {
 		has.MilliCPU = given.MilliCPU
 	}
