@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// boottime reads the clock of deadlines.
-func boottime() time.Duration {
+// Boottime reads CLOCK_BOOTTIME, the clock of deadlines and leases.
+func Boottime() time.Duration {
 	var now unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &now); err != nil {
 		panic(err) // every Linux since 2.6.39 has this clock, and another one would make deadlines wrong

@@ -118,7 +118,7 @@ func (c *Client) Renew(id string, deadline time.Duration) {
 	defer c.mu.Unlock()
 	if h := c.mu.held[id]; h != nil && deadline > h.Deadline {
 		h.Deadline, h.moved = deadline, true
-		if h.confirmed < boottime()+renewAhead {
+		if h.confirmed < Boottime()+renewAhead {
 			chans.Notify(c.wake)
 		}
 	}

@@ -29,7 +29,7 @@ func (s *Server) kill(ctx context.Context, id string) error {
 		return fmt.Errorf("the fence has no entry %s", id)
 	}
 	if !e.ending {
-		e.Deadline = boottime()
+		e.Deadline = Boottime()
 		s.armLocked(e.Deadline)
 	}
 	s.mu.Unlock()
@@ -91,7 +91,7 @@ func (s *Server) ended(e *entry) bool {
 	if !e.emptied {
 		e.emptied = true
 		close(e.done)
-		s.log.Info("ended the processes of an entry", "id", e.ID, "took", boottime()-e.since)
+		s.log.Info("ended the processes of an entry", "id", e.ID, "took", Boottime()-e.since)
 	}
 	removed := e.removed
 	s.mu.Unlock()

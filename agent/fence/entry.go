@@ -26,7 +26,7 @@ type entry struct {
 }
 
 func newEntry(e Entry) *entry {
-	return &entry{Entry: e, done: make(chan struct{}), written: boottime()}
+	return &entry{Entry: e, done: make(chan struct{}), written: Boottime()}
 }
 
 // add adds an entry.
@@ -55,7 +55,7 @@ func (s *Server) add(e Entry, peer int) error {
 	defer s.mu.Unlock()
 	s.mu.entries[e.ID] = newEntry(e)
 	s.armLocked(e.Deadline)
-	if e.Deadline <= boottime() {
+	if e.Deadline <= Boottime() {
 		return ErrEnded
 	}
 	return nil
@@ -94,7 +94,7 @@ func (s *Server) mayKill(dir string, peer int) error {
 
 // moveLocked gives an entry a new deadline, unless the current one has passed.
 func (s *Server) moveLocked(e *entry, deadline time.Duration) bool {
-	if e.ending || e.Deadline <= boottime() {
+	if e.ending || e.Deadline <= Boottime() {
 		return false
 	}
 	e.Deadline, e.stale = deadline, true
@@ -134,8 +134,8 @@ func (s *Server) writeFiles(all bool) error {
 	for _, e := range s.mu.entries {
 		switch {
 		case !e.stale || e.ending:
-		case all || boottime()-e.written >= writeEvery:
-			e.stale, e.written = false, boottime()
+		case all || Boottime()-e.written >= writeEvery:
+			e.stale, e.written = false, Boottime()
 			due = append(due, e.Entry)
 		default:
 			chans.Notify(s.stale)
@@ -231,7 +231,7 @@ func (s *Server) trouble() string {
 		return s.mu.trouble.Error()
 	}
 	for _, e := range s.mu.entries {
-		if took := boottime() - e.since; e.ending && !e.emptied && took > stuckAfter {
+		if took := Boottime() - e.since; e.ending && !e.emptied && took > stuckAfter {
 			return fmt.Sprintf("the processes of %s have not ended for %s", e.ID, took.Round(time.Second))
 		}
 	}

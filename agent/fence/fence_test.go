@@ -109,12 +109,12 @@ func TestConnectionWithoutRequestsLasts(t *testing.T) {
 	here(t, dir)
 	c, _ := connect(t, dir)
 	await(t, "the fence", func() bool { return c.Healthy() == nil })
-	until := boottime() + silenceTimeout + 2*pingEvery
+	until := Boottime() + silenceTimeout + 2*pingEvery
 	await(t, "the time to be over", func() bool {
 		if err := c.Healthy(); err != nil {
 			t.Fatal(err)
 		}
-		return boottime() > until
+		return Boottime() > until
 	})
 }
 
@@ -176,9 +176,9 @@ func TestNearDeadlineIsMovedAtOnce(t *testing.T) {
 	t.Parallel()
 	c := New("none", slog.New(slog.DiscardHandler))
 	for id, near := range map[string]bool{"near": true, "far": false} {
-		knows := boottime() + renewAhead + time.Minute
+		knows := Boottime() + renewAhead + time.Minute
 		if near {
-			knows = boottime() + renewAhead
+			knows = Boottime() + renewAhead
 		}
 		c.mu.held[id] = &heldEntry{Entry: Entry{ID: id, Deadline: knows}, added: true, confirmed: knows}
 		c.Renew(id, knows+time.Second)
@@ -205,8 +205,8 @@ func TestLivingAgentKeepsWhatAStartingFenceWouldEnd(t *testing.T) {
 	g.Await(t, 1)
 	e := mustAdd(t, c, "x", g, 2*time.Second)
 	crash(first)
-	await(t, "the deadline", func() bool { return boottime() > e.Deadline })
-	e.Deadline = boottime() + 4*time.Second
+	await(t, "the deadline", func() bool { return Boottime() > e.Deadline })
+	e.Deadline = Boottime() + 4*time.Second
 	c.Renew(e.ID, e.Deadline)
 	process(t, dir)
 	wantAlive(t, g, e.Deadline-time.Second)
@@ -274,7 +274,7 @@ func TestRenewMovesAndRemovePrevents(t *testing.T) {
 	wantAlive(t, moved, first+time.Second)
 	wantKilled(t, moved, e)
 	wantAlive(t, removed, 0)
-	if err := c.Add(soon(t), Entry{ID: e.ID, Cgroup: e.Cgroup, Deadline: boottime() + time.Minute}); !errors.Is(err, ErrEnded) {
+	if err := c.Add(soon(t), Entry{ID: e.ID, Cgroup: e.Cgroup, Deadline: Boottime() + time.Minute}); !errors.Is(err, ErrEnded) {
 		t.Errorf("add what has ended: got %v, want %v", err, ErrEnded)
 	}
 }
@@ -316,13 +316,13 @@ func TestDangerousCgroupsAreRefused(t *testing.T) {
 	c, _ := connect(t, dir)
 	own := cgrouptest.Make(t)
 	for _, path := range []string{"", "/", "/tmp/x", cgroup.Root, cgroup.Root + "/pids", cgroup.Root + "/pids/", cgroup.Root + "/pids/..", cgroup.Root + "/pids/x/../..", "pids/x"} {
-		if err := c.Add(soon(t), Entry{ID: "x", Cgroup: path, Deadline: boottime() + time.Minute}); err == nil {
+		if err := c.Add(soon(t), Entry{ID: "x", Cgroup: path, Deadline: Boottime() + time.Minute}); err == nil {
 			t.Errorf("%q: got no error, want a refusal", path)
 		}
 	}
 	for name, bad := range map[string]Entry{
-		"does not exist": {ID: "x", Cgroup: own.Dir + "-gone", Deadline: boottime() + time.Minute},
-		"the id has":     {ID: "", Cgroup: own.Dir, Deadline: boottime() + time.Minute},
+		"does not exist": {ID: "x", Cgroup: own.Dir + "-gone", Deadline: Boottime() + time.Minute},
+		"the id has":     {ID: "", Cgroup: own.Dir, Deadline: Boottime() + time.Minute},
 		"deadline":       {ID: "x", Cgroup: own.Dir},
 	} {
 		if err := c.Add(soon(t), bad); err == nil || !strings.Contains(err.Error(), name) {
@@ -398,7 +398,7 @@ func TestEntriesAreBounded(t *testing.T) {
 	for i := range maxEntries - 1 {
 		mustAdd(t, c, fmt.Sprint(i), g, time.Hour)
 	}
-	one := Entry{ID: "one too many", Cgroup: g.Dir, Deadline: boottime() + time.Hour}
+	one := Entry{ID: "one too many", Cgroup: g.Dir, Deadline: Boottime() + time.Hour}
 	if err := c.Add(soon(t), one); err == nil || !strings.Contains(err.Error(), "which is its limit") {
 		t.Errorf("got %v, want a refusal", err)
 	}

@@ -123,7 +123,7 @@ func soon(t *testing.T) context.Context {
 
 func mustAdd(t *testing.T, c *Client, id string, g *cgrouptest.Group, in time.Duration) Entry {
 	t.Helper()
-	e := Entry{ID: id, Cgroup: g.Dir, Deadline: boottime() + in}
+	e := Entry{ID: id, Cgroup: g.Dir, Deadline: Boottime() + in}
 	if err := c.Add(soon(t), e); err != nil {
 		t.Fatal(err)
 	}
@@ -135,8 +135,8 @@ func mustAdd(t *testing.T, c *Client, id string, g *cgrouptest.Group, in time.Du
 func wantKilled(t *testing.T, g *cgrouptest.Group, e Entry) {
 	t.Helper()
 	const late = 2 * time.Second
-	g.Until(t, max(0, e.Deadline-boottime())+late, "none", func(pids []int) bool { return len(pids) == 0 })
-	if now := boottime(); now < e.Deadline {
+	g.Until(t, max(0, e.Deadline-Boottime())+late, "none", func(pids []int) bool { return len(pids) == 0 })
+	if now := Boottime(); now < e.Deadline {
 		t.Errorf("killed %s early", e.Deadline-now)
 	} else {
 		t.Logf("killed %s after the deadline", now-e.Deadline)
@@ -148,9 +148,9 @@ func wantAlive(t *testing.T, g *cgrouptest.Group, until time.Duration) {
 	t.Helper()
 	g.Until(t, time.Minute, "some", func(pids []int) bool {
 		if len(pids) == 0 {
-			t.Fatalf("killed %s too early", until-boottime())
+			t.Fatalf("killed %s too early", until-Boottime())
 		}
-		return boottime() > until
+		return Boottime() > until
 	})
 }
 

@@ -102,7 +102,7 @@ func (s *Server) load() error {
 	defer s.mu.Unlock()
 	for _, e := range entries {
 		if e.Deadline != endedDeadline {
-			e.Deadline = max(e.Deadline, boottime()+startGrace)
+			e.Deadline = max(e.Deadline, Boottime()+startGrace)
 		}
 		s.mu.entries[e.ID] = newEntry(e)
 		s.armLocked(e.Deadline)
@@ -137,7 +137,7 @@ func (s *Server) watch(ctx context.Context) error {
 			return fmt.Errorf("wait for the next deadline: %w", err)
 		}
 		for _, e := range s.due() {
-			s.log.Warn("ending an attempt at its deadline", "id", e.ID, "cgroup", e.Cgroup, "late", boottime()-e.Deadline)
+			s.log.Warn("ending an attempt at its deadline", "id", e.ID, "cgroup", e.Cgroup, "late", Boottime()-e.Deadline)
 			s.kills.Go(func() { s.endEntry(ctx, e) })
 			s.kills.Go(func() { s.storeEnded(e) }) // in parallel, so that a slow disk does not delay the kill
 		}
@@ -150,7 +150,7 @@ func (s *Server) due() (now []*entry) {
 	defer s.mu.Unlock()
 	s.mu.armed = 0
 	var next time.Duration
-	clock := boottime()
+	clock := Boottime()
 	for _, e := range s.mu.entries {
 		switch {
 		case e.ending:

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ecs/agent/fence"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/wait"
 )
@@ -144,7 +145,7 @@ func verifyPeer(conn *net.UnixConn, procs *processes) (*initConn, int, error) {
 	}
 	l.hello = hello
 	if procs.inGVisor() {
-		l.behind = boottime() - hello.Clock
+		l.behind = fence.Boottime() - hello.Clock
 	}
 	return l, pid, conn.SetReadDeadline(time.Time{})
 }

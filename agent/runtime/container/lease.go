@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"ecs/agent/fence"
 	"ecs/agent/runtime"
 	"ecs/internal/cgroup"
@@ -51,7 +49,7 @@ type lease struct {
 // begin reads the current end of the lease. After that, extend moves it.
 func (l *lease) begin() {
 	if l.current == nil {
-		l.extend(boottime() + noLease)
+		l.extend(fence.Boottime() + noLease)
 	} else {
 		l.extend(l.current())
 	}
@@ -96,7 +94,7 @@ func (l *lease) updateFence(ctx context.Context) error {
 		return nil
 	}
 	end := l.end()
-	if holds := l.fence.Holds(l.procs.id()); end-task.OuterFenceAhead-holds <= fenceLag && holds-boottime() >= fencedFor {
+	if holds := l.fence.Holds(l.procs.id()); end-task.OuterFenceAhead-holds <= fenceLag && holds-fence.Boottime() >= fencedFor {
 		l.renewFence(end)
 		return nil
 	}
@@ -125,13 +123,4 @@ func (l *lease) removeFromFence(ctx context.Context, log *slog.Logger) {
 	if err := l.fence.Remove(ctx, l.procs.id()); err != nil {
 		log.Warn("could not remove an ended container from the fence", "container", l.procs.String(), "err", err)
 	}
-}
-
-// boottime reads the clock of leases.
-func boottime() time.Duration {
-	var now unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &now); err != nil {
-		panic(err) // every Linux has this clock, and another one would make leases wrong
-	}
-	return time.Duration(now.Nano())
 }

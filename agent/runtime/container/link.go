@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ecs/agent/chans"
+	"ecs/agent/fence"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/cgroup"
@@ -104,7 +105,7 @@ func (k *link) follow(l *initConn) {
 		if err == nil {
 			break
 		}
-		k.report.at = boottime()
+		k.report.at = fence.Boottime()
 		k.report.used = k.procs.usage() // the engine removes the cgroup soon
 		k.disconnect(l)
 		if l, err = k.awaitReconnect(l.have, l.acked, err); err != nil {
@@ -165,11 +166,11 @@ func (k *link) handleFrame(l *initConn, f initwire.Frame) (over bool, err error)
 	case initwire.StdinTaken:
 		k.input.taken(m)
 	case initwire.Failed:
-		k.report.failed, k.report.at = &m, boottime()
+		k.report.failed, k.report.at = &m, fence.Boottime()
 		return true, nil
 	case initwire.Exit:
 		m.Started, m.Ended = m.Started+l.behind, m.Ended+l.behind
-		k.report.exit, k.report.at = &m, boottime()
+		k.report.exit, k.report.at = &m, fence.Boottime()
 		return true, nil
 	default:
 		return false, fmt.Errorf("unexpected message of kind %d from init", f.Kind)
@@ -261,7 +262,7 @@ func (k *link) awaitAdoptedInit(ctx context.Context) (*initConn, error) {
 	if !errors.Is(err, errEnded) {
 		return l, err
 	}
-	k.report.lost, k.report.at = err, boottime()
+	k.report.lost, k.report.at = err, fence.Boottime()
 	k.input.close()
 	close(k.done)
 	close(k.started)
@@ -300,7 +301,7 @@ func (k *link) lostCause(until time.Duration) error {
 			return errEnded
 		}
 	}
-	if boottime() >= until {
+	if fence.Boottime() >= until {
 		return errLapsed
 	}
 	return nil

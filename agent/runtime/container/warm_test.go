@@ -161,7 +161,7 @@ func TestFenceConfirmsWhatItDoesNotNearlyKnow(t *testing.T) {
 		"refused":          {lasts: time.Hour, lag: time.Hour, answer: bad, asked: true, want: bad},
 		"ended":            {lasts: time.Hour, lag: time.Hour, answer: fence.ErrEnded, asked: true, want: runtime.ErrWarmGone},
 	} {
-		end := boottime() + tt.lasts
+		end := fence.Boottime() + tt.lasts
 		f := &outerFence{holds: end - tt.lag, answer: tt.answer}
 		c := fakeContainer(t, fakeBackend{}, f)
 		c.lease.extend(end + task.OuterFenceAhead)
@@ -179,7 +179,7 @@ func (f *outerFence) Renew(string, time.Duration) { f.renewals++ }
 // A bound container starts in a moment, with the lease as it is then. Until that,
 // renewals wake neither init nor the fence.
 func TestBoundContainerHearsOfItsLeaseWithItsStartRequest(t *testing.T) {
-	end := boottime() + time.Hour
+	end := fence.Boottime() + time.Hour
 	for name, tt := range map[string]struct {
 		bound bool
 		phase phase

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/client"
 
+	"ecs/agent/fence"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/direct"
 	"ecs/agent/runtime/runtimetest"
@@ -58,7 +59,7 @@ func harness(t *testing.T, c *client.Client, cluster string, start func(testing.
 			one = start(t, cfg)
 			return one
 		},
-		Now:     boottime,
+		Now:     fence.Boottime,
 		Other:   start(t, direct.Config{Client: c, Cluster: cluster, Node: "n2", StateDir: stateDir(t)}),
 		Image:   imageOf(t, c, images.Prog),
 		Program: func(script ...string) []string { return append([]string{"prog"}, script...) },

@@ -18,7 +18,6 @@ import (
 
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/client"
-	"golang.org/x/sys/unix"
 
 	"ecs/agent/fence"
 	"ecs/agent/runtime"
@@ -170,14 +169,6 @@ func of(cluster, node string) filters.Args {
 
 func clusterLabel(cluster string) filters.Args {
 	return filters.NewArgs(filters.Arg("label", "ecs.cluster="+cluster))
-}
-
-func boottime() time.Duration {
-	var now unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &now); err != nil {
-		panic(err)
-	}
-	return time.Duration(now.Nano())
 }
 
 func nameOf(tok task.AttemptID) string { return fmt.Sprintf("ecs-%s-%d", tok.Task, tok.Attempt) }

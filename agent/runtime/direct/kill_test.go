@@ -19,6 +19,7 @@ import (
 
 	"github.com/docker/docker/api/types/events"
 
+	"ecs/agent/fence"
 	"ecs/internal/cgroup"
 	"ecs/internal/task"
 	"ecs/test/images"
@@ -123,7 +124,7 @@ func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	o := sleeper(t, c)
 	// The lease begins when the runtime first reads it, so that a slow start does not use it up.
-	o.Deadline = sync.OnceValue(func() time.Duration { return boottime() + 5*time.Second })
+	o.Deadline = sync.OnceValue(func() time.Duration { return fence.Boottime() + 5*time.Second })
 	made := started(t, r, o)
 	pid := inspect(t, c, o.AttemptID).State.Pid
 	programs := programsOf(t, pid)
@@ -132,7 +133,7 @@ func TestStoppedInitDoesNotOutliveItsLease(t *testing.T) {
 	if err != nil || !exit.Lapsed || exit.Interrupted != "" {
 		t.Errorf("got %+v, %v; want lapsed", exit, err)
 	}
-	if early := o.Deadline() - boottime(); early < 0 {
+	if early := o.Deadline() - fence.Boottime(); early < 0 {
 		t.Errorf("known %s after the lease's end", -early)
 	}
 	for _, pid := range append(programs, pid) {
