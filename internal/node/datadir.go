@@ -48,6 +48,11 @@ func takeDataDir(path string) (*DataDir, error) {
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return nil, errors.Join(fmt.Errorf("lock the data directory %s: another process uses it: %w", path, err), d.Close())
 	}
+	// A process that was killed while it wrote has left a temporary file, which can contain keys.
+	leftovers, _ := fs.Glob(os.DirFS(path), ".*"+atomicfile.Suffix)
+	for _, name := range leftovers {
+		_ = os.Remove(d.Path(name)) // The node works even if the file stays.
+	}
 	return d, nil
 }
 

@@ -1,9 +1,32 @@
 package node
 
 import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"ecs/internal/atomicfile"
 )
+
+func TestOpeningADataDirRemovesAnUnfinishedFile(t *testing.T) {
+	dir := t.TempDir()
+	unfinished, err := atomicfile.Create(filepath.Join(dir, "keys"), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unfinished.Discard()
+	d, err := OpenDataDir(dir, "n1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	if _, err := os.Stat(unfinished.Name()); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("got %v, want the temporary file to be gone", err)
+	}
+}
 
 func TestDataDirBelongsToOneNodeAndOneProcess(t *testing.T) {
 	dir := t.TempDir()
