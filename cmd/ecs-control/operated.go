@@ -51,7 +51,10 @@ func (o *options) await(ctx context.Context, log *slog.Logger, reload func() err
 	return nil
 }
 
-// operated is the control node as its admin socket sees it. It implements admin.Control.
+// The admin socket finds this interface by a type assertion, which would fail silently.
+var _ admin.Control = operated{}
+
+// operated is the control node as its admin socket sees it.
 type operated struct {
 	*control.Server
 	*membership.Node
