@@ -63,7 +63,7 @@ type Config struct {
 	// KeysRole is the role of the file's keys.
 	KeysRole access.Role
 	// FirstKey, if set, stores the admin key that is created in a cluster without keys.
-	FirstKey FirstKey
+	FirstKey auth.FirstKey
 	// GivenKey, if set, is created instead. It has an id and the hash of a secret that only
 	// its operator knows.
 	GivenKey *access.Key
@@ -84,7 +84,7 @@ type Config struct {
 	Now func() time.Duration
 	// Authority, if set, lets this node sign certificates for others.
 	Authority *ca.Signer
-	// Guard, if set, receives the revoked certificates.
+	// Guard, if set, is told which certificates are revoked, so that it refuses them.
 	Guard *pki.Node
 	// NotAfter is when the node's certificate expires; nil: never.
 	NotAfter func() time.Time
@@ -116,9 +116,6 @@ type Config struct {
 	// be read; see replica.Config.
 	Fatal func(error)
 }
-
-// FirstKey stores the first admin key of a cluster for its operator.
-type FirstKey = auth.FirstKey
 
 // Validate returns all errors of the configuration at once.
 func (c *Config) Validate() error {

@@ -182,7 +182,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(func() error { return s.terms(life) })
 	g.Go(func() error { return s.peers.Run(life) })
 	g.Go(func() error { return s.tasklog.Run(life) })
-	g.Go(func() error { return s.authority.KeepOut(life, s.cfg.Guard) })
+	g.Go(func() error { return s.authority.EnforceRevocations(life, s.cfg.Guard) })
 	open, closePublic := context.WithCancel(life)
 	defer closePublic()
 	answered := make(chan struct{})

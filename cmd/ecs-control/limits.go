@@ -5,7 +5,8 @@ import (
 	"flag"
 	"fmt"
 
-	"ecs/control/api"
+	"ecs/control/api/codec"
+	"ecs/control/api/limit"
 	"ecs/internal/access"
 	"ecs/internal/daemon"
 )
@@ -31,7 +32,7 @@ func (o *options) limitFlags() []limitFlag {
 }
 
 func (o *options) defineLimits(fs *flag.FlagSet) {
-	o.limits = api.DefaultLimits()
+	o.limits = limit.DefaultLimits()
 	for _, f := range o.limitFlags() {
 		fs.IntVar(f.value, f.name, *f.value, f.usage)
 	}
@@ -51,7 +52,7 @@ func (o *options) checkLimits() error {
 type registryOptions struct {
 	given      daemon.List
 	standard   string
-	registries api.Registries // set by checkRegistries
+	registries codec.Registries // set by checkRegistries
 }
 
 func (o *registryOptions) define(fs *flag.FlagSet) {
@@ -63,13 +64,13 @@ func (o *registryOptions) define(fs *flag.FlagSet) {
 func (o *registryOptions) checkRegistries() error {
 	var faults []error
 	parse := func(name, text string) string {
-		entry, err := api.ParseRegistry(text)
+		entry, err := codec.ParseRegistry(text)
 		if err != nil {
 			faults = append(faults, fmt.Errorf("--%s %s: %w", name, text, err))
 		}
 		return entry
 	}
-	o.registries = api.Registries{}
+	o.registries = codec.Registries{}
 	for _, text := range o.given {
 		o.registries.Allowed = append(o.registries.Allowed, parse("registries", text))
 	}

@@ -62,7 +62,7 @@ type options struct {
 	keys      *auth.Htpasswd
 	role      daemon.Choice
 	limits    api.Limits
-	flags     *flag.FlagSet // the flags from which they were read
+	flags     *flag.FlagSet // the flags from which the settings were read
 }
 
 func (o *options) define(fs *flag.FlagSet) {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"ecs/control/api"
+	"ecs/control/api/limit"
 	"ecs/control/api/publictls"
 	"ecs/internal/daemon"
 	"ecs/internal/pki"
@@ -46,7 +46,7 @@ func (o *publicOptions) define(fs *flag.FlagSet) {
 // TLS.
 func (o *options) checkPublic() error {
 	var bad error
-	if o.trusted, bad = api.ParseProxies(o.proxies); bad != nil {
+	if o.trusted, bad = limit.ParseProxies(o.proxies); bad != nil {
 		return fmt.Errorf("--trusted-proxies: want addresses, or prefixes such as 10.0.0.0/8: %w", bad)
 	}
 	own := o.signsOwn()

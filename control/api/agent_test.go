@@ -117,26 +117,26 @@ func (w *world) start(id task.ID) task.AttemptID {
 	if len(out.Placed) != 1 {
 		w.t.Fatalf("task %s was not placed", id)
 	}
-	tok := w.Snapshot().Task(id).Live().AttemptID(id)
-	if out := w.apply(state.Progress{AttemptID: tok, StartedAt: time.Now()}); out.Err != nil {
+	attemptID := w.Snapshot().Task(id).Live().AttemptID(id)
+	if out := w.apply(state.Progress{AttemptID: attemptID, StartedAt: time.Now()}); out.Err != nil {
 		w.t.Fatal(out.Err)
 	}
-	return tok
+	return attemptID
 }
 
 // finish ends a running task with a result. Its streams are what was printed, truncated
 // at max_output.
-func (w *world) finish(tok task.AttemptID, r task.Result) {
+func (w *world) finish(attemptID task.AttemptID, r task.Result) {
 	w.t.Helper()
-	t := w.Snapshot().Task(tok.Task)
-	r.Attempt, r.Node, r.OutputAddr = tok.Attempt, "a1", "a1:1"
-	r.Stdout, r.Stderr = w.kept(tok.Task, api.Stdout, t.Spec.MaxOutput), w.kept(tok.Task, api.Stderr, t.Spec.MaxOutput)
-	out := w.apply(state.Finish{AttemptID: tok, Result: r, Timings: task.Timings{Run: 30 * time.Millisecond, Start: time.Millisecond}})
+	t := w.Snapshot().Task(attemptID.Task)
+	r.Attempt, r.Node, r.OutputAddr = attemptID.Attempt, "a1", "a1:1"
+	r.Stdout, r.Stderr = w.kept(attemptID.Task, api.Stdout, t.Spec.MaxOutput), w.kept(attemptID.Task, api.Stderr, t.Spec.MaxOutput)
+	out := w.apply(state.Finish{AttemptID: attemptID, Result: r, Timings: task.Timings{Run: 30 * time.Millisecond, Start: time.Millisecond}})
 	if out.Err != nil {
 		w.t.Fatal(out.Err)
 	}
 	if out.Task.BackingOff && r.Outcome.Infrastructure() {
-		w.resume(tok.Task) // there is no leader that would do it after the backoff
+		w.resume(attemptID.Task) // there is no leader that would do it after the backoff
 	}
 }
 
@@ -165,8 +165,8 @@ func (w *world) runs(play func(id task.ID) task.Result) {
 		for {
 			changed := w.Snapshot().WatchPending()
 			for t := range w.Snapshot().Pending() {
-				tok := w.start(t.ID)
-				w.finish(tok, play(t.ID))
+				attemptID := w.start(t.ID)
+				w.finish(attemptID, play(t.ID))
 			}
 			select {
 			case <-changed:

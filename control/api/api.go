@@ -177,11 +177,3 @@ type (
 	OutputChunk = stream.Chunk
 	Input       = stream.Input
 )
-
-// These belong to the types above; see their declarations.
-var (
-	DefaultLimits = limit.DefaultLimits
-	ParseProxies  = limit.ParseProxies
-	ParseRegistry = codec.ParseRegistry
-	ErrNoInput    = stream.ErrNoInput
-)

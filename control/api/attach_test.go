@@ -146,7 +146,7 @@ func TestAttachedCallerTypesAndReads(t *testing.T) {
 	c.readUntil("the reason why the task is pending", func() bool {
 		return c.last(func(m *api.AttachMessage) bool { return m.State != nil && m.State.WaitingBecause != "" }) != nil
 	})
-	tok := w.start(id)
+	attemptID := w.start(id)
 	c.readUntil("the input to be read", func() bool { return c.stdin().Taken == 3 })
 	w.print(id, api.Stdout, "file", false)
 	w.print(id, api.Stderr, "oops", false)
@@ -160,7 +160,7 @@ func TestAttachedCallerTypesAndReads(t *testing.T) {
 		return strings.Join(w.keys.happens, " ") == "50x132 interrupt"
 	})
 	w.print(id, api.Stdout, "s\n", true)
-	w.finish(tok, exited(7))
+	w.finish(attemptID, exited(7))
 	if code := c.closed(); code != api.CloseEnded {
 		t.Errorf("got closed with %d, want %d", code, api.CloseEnded)
 	}
@@ -256,14 +256,14 @@ func TestSignalsOvertakeUnreadInput(t *testing.T) {
 func TestNextAttemptIsAnnouncedAndReadFromItsBeginning(t *testing.T) {
 	w := newWorld(t)
 	id := w.submitted(`{"image":"busybox:1","open_stdin":true,"delivery":"at_least_once"}`)
-	tok := w.start(id)
+	attemptID := w.start(id)
 	c := w.attach(id, "")
 	w.print(id, api.Stdout, "first", false)
 	c.readUntil("the first attempt", func() bool { return c.text[1] == "first" })
-	w.apply(state.LoseAttempt{AttemptID: tok, Reason: "its node is gone"})
-	tok = w.start(id)
+	w.apply(state.LoseAttempt{AttemptID: attemptID, Reason: "its node is gone"})
+	attemptID = w.start(id)
 	w.print(id, api.Stdout, "second", true)
-	w.finish(tok, exited(0))
+	w.finish(attemptID, exited(0))
 	c.closed()
 	if m := c.last(func(m *api.AttachMessage) bool { return m.Attempt != 0 }); m == nil || m.Attempt != 2 || c.text[1] != "firstsecond" {
 		t.Errorf("got %q, messages %+v, want one that announces attempt 2", c.text[1], c.messages)

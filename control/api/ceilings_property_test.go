@@ -29,11 +29,11 @@ var ceilingSeeds = flag.Uint64("ceiling-seeds", 10, "how many seeds the property
 
 // TestNoOrderOfEventsPassesACeiling sends new and repeated requests to a follower that lags. Records
 // expire and ceilings change at every point at which the follower reads its state or proposes a
-// task. Before rules 7 only the follower checks the ceilings, so there they change between requests,
+// task. Before log version 7 only the follower checks the ceilings, so there they change between requests,
 // and the follower learns of that at once.
 func TestNoOrderOfEventsPassesACeiling(t *testing.T) {
 	for _, logVersion := range []uint32{version.FirstReleasedLog, 6, version.Log} {
-		t.Run(fmt.Sprint("rules ", logVersion), func(t *testing.T) {
+		t.Run(fmt.Sprint("log version ", logVersion), func(t *testing.T) {
 			seen := make(map[string]int)
 			for seed := range *ceilingSeeds {
 				f := newLaggingNode(t, seed, logVersion)
@@ -64,12 +64,12 @@ type laggingNode struct {
 	leader, own *state.Store
 	log         [][]byte
 	events      []string
-	sent        map[task.ID]trial // the request that made each task
-	current     *trial            // nil between requests
+	sent        map[task.ID]submission // the request that made each task
+	current     *submission            // nil between requests
 }
 
-// trial is a request, and what has happened since it was sent.
-type trial struct {
+// submission is a request, and what has happened since it was sent.
+type submission struct {
 	key, idempotency, path, body string
 	plain                        bool // it asks for nothing that any ceiling forbids
 	changes                      int  // of ceilings
@@ -81,7 +81,7 @@ var clusterRegistries = []string{"a.example", "b.example"}
 var ownersOfKeys = map[string]string{"ann": "ann", "ben": "team:ci", "cem": "team:ci"}
 
 func newLaggingNode(t *testing.T, seed uint64, logVersion uint32) *laggingNode {
-	f := &laggingNode{t: t, rng: rand.New(rand.NewPCG(seed, 0)), logVersion: logVersion, sent: make(map[task.ID]trial),
+	f := &laggingNode{t: t, rng: rand.New(rand.NewPCG(seed, 0)), logVersion: logVersion, sent: make(map[task.ID]submission),
 		leader: state.NewStore(state.Limits{}), own: state.NewStore(state.Limits{})}
 	f.commit(state.UseLogVersion{LogVersion: logVersion})
 	for _, k := range []access.Key{{ID: "ann"}, {ID: "ben"}, {ID: "cem"}} {
@@ -244,13 +244,13 @@ func brokenCeiling(c *access.Ceilings, s *task.Spec) string {
 }
 
 // draw returns a new request, or one whose task still exists.
-func (f *laggingNode) draw() trial {
+func (f *laggingNode) draw() submission {
 	if all := slices.Collect(f.leader.Snapshot().Newest(0)); len(all) > 0 && f.rng.IntN(4) == 0 {
 		again := f.sent[oneOf(f, all...).ID]
 		again.changes = 0
 		return again
 	}
-	r := trial{key: oneOf(f, "ann", "ben", "cem"), idempotency: oneOf(f, "", "k1", "k2", "k3"), path: "/v2/tasks"}
+	r := submission{key: oneOf(f, "ann", "ben", "cem"), idempotency: oneOf(f, "", "k1", "k2", "k3"), path: "/v2/tasks"}
 	image := oneOf(f, "app:1", "app:1", "app:1", "app:1", "a.example/other:1", "b.example/team/app:1", "c.example/app:1")
 	more := oneOf(f, "", "", "", `,"network":"egress"`, `,"cap_add":["CHOWN"]`, `,"capabilities":"docker"`, `,"resources":{"cpu":2}`,
 		`,"resources":{"memory":"1GiB"}`, `,"timeouts":{"run":"1m"}`, `,"timeouts":{"run":"2s","grace":"1h"}`, `,"timeouts":{"grace":"30s"}`)

@@ -129,9 +129,9 @@ func TestEventsTellALostAttemptAndTheNext(t *testing.T) {
 		case e.Type == api.EventOutput && step.CompareAndSwap(1, 2):
 			w.apply(state.LoseAttempt{AttemptID: w.Snapshot().Task(id).Live().AttemptID(id), Reason: "gone"})
 		case e.Type == api.EventState && e.Task.State == api.StatePending && step.CompareAndSwap(2, 3):
-			tok := w.start(id)
+			attemptID := w.start(id)
 			w.print(id, api.Stdout, "second", true)
-			w.finish(tok, exited(0))
+			w.finish(attemptID, exited(0))
 		}
 	})
 	if got.text["1/stdout"] != "first" || got.text["2/stdout"] != "second" {

@@ -72,7 +72,7 @@ func TestRefusedFiles(t *testing.T) {
 	w.problem(put("none"), http.StatusNotFound, api.CodeNotFound)
 	w.problem(put(awaiting, "Authorization", basic(bob, "b-secret")), http.StatusNotFound, api.CodeNotFound)
 	w.problem(put(awaiting, "Content-Encoding", "gzip"), http.StatusUnsupportedMediaType, api.CodeMediaType)
-	tok := w.start(awaiting)
+	attemptID := w.start(awaiting)
 	for code, status := range map[task.Code]int{task.CodeBadRequest: 400, task.CodeStale: 409} {
 		w.keys.files = func(string, io.Reader) error { return &task.Error{Code: code, Message: "because"} }
 		if p := w.problem(put(awaiting), status, api.Code(code)); p.Detail != "because" {
@@ -82,11 +82,11 @@ func TestRefusedFiles(t *testing.T) {
 			t.Errorf("client: got %v, want %s at once", err, code)
 		}
 	}
-	w.keys.files = func(string, io.Reader) error { return ErrNoRoom }
-	if a := put(awaiting); w.problem(a, http.StatusServiceUnavailable, api.CodeBusy).Detail != ErrNoRoom.Error() {
+	w.keys.files = func(string, io.Reader) error { return ErrDiskFull }
+	if a := put(awaiting); w.problem(a, http.StatusServiceUnavailable, api.CodeBusy).Detail != ErrDiskFull.Error() {
 		t.Errorf("got %+v, want the reason", a)
 	}
-	w.finish(tok, exited(0))
+	w.finish(attemptID, exited(0))
 	w.problem(put(awaiting), http.StatusConflict, api.CodeStale)
 }
 

@@ -50,9 +50,9 @@ func (r *following) has(attempt int, want string) {
 }
 
 // fail ends a running attempt with an exit code for which the task is retried.
-func (w *world) fail(tok task.AttemptID) {
+func (w *world) fail(attemptID task.AttemptID) {
 	w.t.Helper()
-	if out := w.apply(state.Finish{AttemptID: tok, Result: exited(1)}); out.Err != nil || !out.Task.BackingOff {
+	if out := w.apply(state.Finish{AttemptID: attemptID, Result: exited(1)}); out.Err != nil || !out.Task.BackingOff {
 		w.t.Fatalf("got %+v, want it to back off", out)
 	}
 }
@@ -78,18 +78,18 @@ func (w *world) add(b *buffer, text string, end bool) {
 func TestTheTailOfAFailedAttemptIsFollowed(t *testing.T) {
 	w := newWorld(t)
 	id := w.submitted(retried)
-	tok := w.start(id)
+	attemptID := w.start(id)
 	first := w.stream(id, api.Stdout)
 	r := w.following(id, w)
 	w.add(first, "begin", false)
 	r.has(1, "begin")
-	w.fail(tok)
+	w.fail(attemptID)
 	w.add(first, " and end", true)
 	r.has(1, "begin and end")
 	w.resume(id)
-	tok = w.start(id)
+	attemptID = w.start(id)
 	w.print(id, api.Stdout, "again", true)
-	w.finish(tok, exited(0))
+	w.finish(attemptID, exited(0))
 	r.has(2, "again")
 	if err := <-r.done; err != nil {
 		t.Errorf("got %v, want no error", err)
@@ -99,19 +99,19 @@ func TestTheTailOfAFailedAttemptIsFollowed(t *testing.T) {
 func TestAttemptsThatFailedBeforeFollowingBeganAreSkipped(t *testing.T) {
 	w := newWorld(t)
 	id := w.submitted(retried)
-	tok := w.start(id)
+	attemptID := w.start(id)
 	w.print(id, api.Stdout, "of the first", true)
-	w.fail(tok)
+	w.fail(attemptID)
 	w.resume(id)
 	early := w.following(id, w) // the first attempt ended before this follower started, so it is skipped
-	tok = w.start(id)
+	attemptID = w.start(id)
 	w.print(id, api.Stdout, "of the second", true)
 	early.has(2, "of the second")
-	w.fail(tok)
+	w.fail(attemptID)
 	w.resume(id)
-	tok = w.start(id)
+	attemptID = w.start(id)
 	w.print(id, api.Stdout, "of the third", true)
-	w.finish(tok, exited(0))
+	w.finish(attemptID, exited(0))
 	early.has(3, "of the third")
 	early.has(1, "")
 	if err := <-early.done; err != nil {
@@ -141,10 +141,10 @@ func (o restarting) Output(ctx context.Context, t *task.Task, name string, offse
 func TestFollowerPausesInSpiteOfOtherTasks(t *testing.T) {
 	w := newWorld(t)
 	id := w.submitted(`{"image":"busybox:1"}`)
-	tok := w.start(id)
+	attemptID := w.start(id)
 	text := strings.Repeat("x", 100_000) // more than the replicated state has
 	w.print(id, api.Stdout, text, true)
-	w.finish(tok, exited(0))
+	w.finish(attemptID, exited(0))
 	r := w.following(id, restarting{Outputs: w, w: w, back: time.Now().Add(150 * time.Millisecond)}) // three times the first pause
 	if err := <-r.done; err != nil || r.got[1] != text {
 		t.Errorf("got %d bytes and %v, want %d", len(r.got[1]), err, len(text))

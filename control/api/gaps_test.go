@@ -30,10 +30,10 @@ func (p passing) Attached(_ context.Context, _ *task.Task, stream string, offset
 func TestAttachedClientsLearnOfGaps(t *testing.T) {
 	w := newWorld(t, func(c *Config) { c.Outputs = passing{c.Reader.(*world)} })
 	id := w.submitted(`{"image":"busybox:1"}`)
-	tok := w.start(id)
+	attemptID := w.start(id)
 	w.print(id, api.Stdout, "kept", true)
 	w.print(id, api.Stderr, "", true)
-	w.finish(tok, exited(0))
+	w.finish(attemptID, exited(0))
 
 	var got strings.Builder
 	next := int64(0)

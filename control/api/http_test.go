@@ -215,9 +215,9 @@ func TestAnswersLastUnderHTTP2(t *testing.T) {
 	quiet := time.NewTimer(500 * time.Millisecond)
 	defer quiet.Stop()
 	<-quiet.C // longer than the read timeout
-	tok := w.start(id)
+	attemptID := w.start(id)
 	w.print(id, api.Stdout, "late", true)
-	w.finish(tok, exited(0))
+	w.finish(attemptID, exited(0))
 	got, err := io.ReadAll(resp.Body)
 	if err != nil || string(got) != "late" || resp.ProtoMajor != 2 || resp.Trailer.Get(api.HeaderBytes) != "4" {
 		t.Errorf("got %q, %v over HTTP/%d with trailers %v, want the complete output", got, err, resp.ProtoMajor, resp.Trailer)

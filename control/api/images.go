@@ -18,14 +18,14 @@ import (
 type ImageStore interface {
 	// Images counts the nodes that have each image. With a node, it counts only that one.
 	Images(ctx context.Context, node task.NodeID) (Images, error)
-	// Wish stores a request for warm containers. Refusals are *task.Error.
-	Wish(ctx context.Context, w state.Wish) error
-	// Room reports how many of the requested warm containers the nodes can hold.
-	Room() Room
+	// Prewarm stores a request for warm containers. Refusals are *task.Error.
+	Prewarm(ctx context.Context, w state.Wish) error
+	// WarmCapacity reports how many of the requested warm containers the nodes can hold.
+	WarmCapacity() WarmCapacity
 }
 
-// Room describes how many of the requested warm containers the available nodes can hold.
-type Room struct {
+// WarmCapacity describes how many of the requested warm containers the available nodes can hold.
+type WarmCapacity struct {
 	Nodes     int
 	Off       int // of these nodes, how many keep no warm containers
 	Requested int // requested warm containers
@@ -40,8 +40,8 @@ type Images struct {
 
 // ImageCount counts the nodes that have an image, and its warm containers there.
 type ImageCount struct {
-	Image         string
-	Nodes, Parked int
+	Image                 string
+	Nodes, WarmContainers int
 }
 
 // imageHandler serves /v2/images.
@@ -73,7 +73,7 @@ func (h *imageHandler) list(w http.ResponseWriter, r *http.Request) error {
 	list := api.ImageList{Images: []api.Image{}, More: found.More}
 	sn := h.state.Snapshot()
 	for _, c := range found.Counts {
-		v := api.Image{Image: c.Image, Nodes: c.Nodes, Parked: c.Parked}
+		v := api.Image{Image: c.Image, Nodes: c.Nodes, Parked: c.WarmContainers}
 		if requested, ok := sn.Wish(c.Image); ok {
 			v.Warm = requested.Count
 		}
@@ -104,7 +104,7 @@ func (h *imageHandler) warm(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
-	if err := h.images.Wish(r.Context(), prewarm); err != nil {
+	if err := h.images.Prewarm(r.Context(), prewarm); err != nil {
 		return err
 	}
 	answer := api.WarmAnswer{Image: prewarm.Spec.Image, Count: prewarm.Count}
@@ -133,7 +133,7 @@ func (h *imageHandler) notesFor(ctx context.Context, made api.WarmAnswer) []stri
 	}
 	for _, c := range found.Counts {
 		if c.Image == made.Image {
-			requested = append(requested, api.Image{Image: c.Image, Nodes: c.Nodes, Parked: c.Parked, Warm: made.Count})
+			requested = append(requested, api.Image{Image: c.Image, Nodes: c.Nodes, Parked: c.WarmContainers, Warm: made.Count})
 		}
 	}
 	return h.prewarmNotes(requested)
@@ -142,7 +142,7 @@ func (h *imageHandler) notesFor(ctx context.Context, made api.WarmAnswer) []stri
 // prewarmNotes explains what prevents warm containers at the moment, and what to do.
 // These notes are not errors, because nodes and images may be added later.
 func (h *imageHandler) prewarmNotes(images []api.Image) []string {
-	capacity := h.images.Room()
+	capacity := h.images.WarmCapacity()
 	if capacity.Requested == 0 {
 		return nil
 	}
@@ -164,10 +164,10 @@ func (h *imageHandler) prewarmNotes(images []api.Image) []string {
 	return notes
 }
 
-// capacityAdvice suggests how to make room for more containers. Nodes on which warm
+// capacityAdvice suggests how to fit more containers. Nodes on which warm
 // containers are disabled are counted in the distribution, too, because that makes them
 // pull the image.
-func capacityAdvice(capacity Room) string {
+func capacityAdvice(capacity WarmCapacity) string {
 	if capacity.Off == 0 {
 		return "raise --warm-count and --warm-memory of the agents, or request fewer"
 	}

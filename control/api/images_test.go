@@ -42,20 +42,20 @@ func TestImagesAndPrewarmRequests(t *testing.T) {
 // containers.
 func TestPrewarmNotes(t *testing.T) {
 	for name, c := range map[string]struct {
-		image string
-		room  Room
-		want  []string // text that each note must contain
+		image    string
+		capacity WarmCapacity
+		want     []string // text that each note must contain
 	}{
-		"enough room":                {"busybox:1", Room{Nodes: 2, Off: 1, Requested: 3, Fits: 3}, nil},
-		"warm containers disabled":   {"busybox:1", Room{Nodes: 2, Off: 2, Requested: 3}, []string{"--warm-count above 0"}},
-		"too little room":            {"busybox:1", Room{Nodes: 2, Requested: 9, Fits: 4}, []string{"room for only 4: raise"}},
-		"disabled on some nodes":     {"busybox:1", Room{Nodes: 3, Off: 2, Requested: 9, Fits: 3}, []string{"disabled on 2 of 3 nodes"}},
-		"no node accepts tasks":      {"nosuch:1", Room{Requested: 3}, []string{"no node accepts tasks"}},
-		"unknown image":              {"nosuch:1", Room{Nodes: 2, Requested: 3, Fits: 3}, []string{"has nosuch:1"}},
-		"disabled and unknown image": {"nosuch:1", Room{Nodes: 2, Off: 2, Requested: 3}, []string{"--warm-count above 0", "has nosuch:1"}},
+		"enough room":                {"busybox:1", WarmCapacity{Nodes: 2, Off: 1, Requested: 3, Fits: 3}, nil},
+		"warm containers disabled":   {"busybox:1", WarmCapacity{Nodes: 2, Off: 2, Requested: 3}, []string{"--warm-count above 0"}},
+		"too little room":            {"busybox:1", WarmCapacity{Nodes: 2, Requested: 9, Fits: 4}, []string{"room for only 4: raise"}},
+		"disabled on some nodes":     {"busybox:1", WarmCapacity{Nodes: 3, Off: 2, Requested: 9, Fits: 3}, []string{"disabled on 2 of 3 nodes"}},
+		"no node accepts tasks":      {"nosuch:1", WarmCapacity{Requested: 3}, []string{"no node accepts tasks"}},
+		"unknown image":              {"nosuch:1", WarmCapacity{Nodes: 2, Requested: 3, Fits: 3}, []string{"has nosuch:1"}},
+		"disabled and unknown image": {"nosuch:1", WarmCapacity{Nodes: 2, Off: 2, Requested: 3}, []string{"--warm-count above 0", "has nosuch:1"}},
 	} {
 		w := newWorld(t)
-		w.room = c.room
+		w.capacity = c.capacity
 		made := decodeAs[api.WarmAnswer](t, w.do(http.MethodPost, "/v2/images/warm", fmt.Sprintf(`{"image":%q,"count":3}`, c.image)))
 		list := decodeAs[api.ImageList](t, w.do(http.MethodGet, "/v2/images", ""))
 		for who, notes := range map[string][]string{"the request": made.Notes, "the list": list.Notes} {
@@ -77,7 +77,7 @@ func TestPrewarmNotes(t *testing.T) {
 
 func TestCancelledPrewarmRequestsHaveNoNotes(t *testing.T) {
 	w := newWorld(t)
-	w.room = Room{Nodes: 1, Off: 1, Requested: 4} // for other images
+	w.capacity = WarmCapacity{Nodes: 1, Off: 1, Requested: 4} // for other images
 	if got := decodeAs[api.WarmAnswer](t, w.do(http.MethodPost, "/v2/images/warm", `{"image":"nosuch:1","count":0}`)); len(got.Notes) != 0 {
 		t.Errorf("got %q", got.Notes)
 	}

@@ -36,11 +36,11 @@ type fileSender interface {
 // not any more.
 var ErrNotReady = errors.New("the attempt is not on its node now")
 
-// ErrNoRoom is returned by Inputs.SendFiles if the disk of the attempt's node is too full now.
-var ErrNoRoom = errors.New("the disk of the task's node has no room for the files now")
+// ErrDiskFull is returned by Inputs.SendFiles if the disk of the attempt's node is too full now.
+var ErrDiskFull = errors.New("the disk of the task's node has no room for the files now")
 
 const (
-	// diskFullRetry is the Retry-After if a node has no room. Other tasks have to end first, and each
+	// diskFullRetry is the Retry-After if a node's disk is full. Other tasks have to end first, and each
 	// try sends the files again.
 	diskFullRetry = 10 * time.Second
 	// readyWithin is how long a request with files waits until the task is ready for them. It
@@ -141,7 +141,7 @@ func (h *inputHandler) sendFiles(w http.ResponseWriter, r *http.Request) error {
 		}
 		var refused *task.Error
 		switch {
-		case errors.Is(err, ErrNoRoom):
+		case errors.Is(err, ErrDiskFull):
 			return &api.Problem{Code: api.CodeBusy, Detail: err.Error(), RetryAfter: diskFullRetry}
 		case errors.As(err, &refused):
 			return err

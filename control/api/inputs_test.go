@@ -8,6 +8,7 @@ import (
 	"sync"
 	"syscall"
 
+	"ecs/control/api/stream"
 	"ecs/internal/task"
 )
 
@@ -106,7 +107,7 @@ func (i *fakeInput) Taken() (int64, bool, error) {
 	held, noInput := i.held, i.noInput
 	i.mu.Unlock()
 	if noInput {
-		return 0, false, fmt.Errorf("write: %w", ErrNoInput)
+		return 0, false, fmt.Errorf("write: %w", stream.ErrNoInput)
 	}
 	if held != nil {
 		select {

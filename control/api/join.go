@@ -13,6 +13,7 @@ import (
 	"ecs/control/api/codec/strictjson"
 	"ecs/control/api/limit"
 	"ecs/control/auth"
+	"ecs/control/ca"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -27,27 +28,7 @@ type Authority interface {
 
 type admitter interface {
 	// Admit checks the token or the identity and answers one certificate request.
-	Admit(ctx context.Context, r Admission) (Admitted, error)
-}
-
-// Admission is a new node's request to join.
-type Admission struct {
-	Token        api.JoinToken
-	Identity     string // of a cloud instance, instead of a token
-	Role         string
-	RequestPEM   []byte // a certificate request
-	AuthorityKey bool   // requests the authority's key, which only control nodes get
-}
-
-// Admitted is what a new node gets.
-type Admitted struct {
-	Cluster, Node         string
-	Instance              string // that Identity was about, for people
-	CertPEM, AuthorityPEM []byte
-	GossipKey, SealKey    []byte // SealKey: only for control nodes
-	AuthorityKeyPEM       []byte // nil unless it was requested
-	Join                  []string
-	Settings              map[string]string // shared by all control nodes, by name
+	Admit(ctx context.Context, r ca.Admission) (ca.Admitted, error)
 }
 
 // joinHandler admits new nodes.
@@ -99,16 +80,16 @@ func (h *joinHandler) admit(w http.ResponseWriter, r *http.Request) error {
 
 // certify passes an admission on. Wrong identities are limited like invented tokens, because
 // each check costs time and may request new keys from their issuer.
-func (h *joinHandler) certify(r *http.Request, admission Admission) (Admitted, error) {
+func (h *joinHandler) certify(r *http.Request, admission ca.Admission) (ca.Admitted, error) {
 	if admission.Identity == "" {
 		if err := h.knownToken(r, admission.Token); err != nil {
-			return Admitted{}, err
+			return ca.Admitted{}, err
 		}
 		return h.authority.Admit(r.Context(), admission)
 	}
 	refund, err := h.countGuess(r)
 	if err != nil {
-		return Admitted{}, err
+		return ca.Admitted{}, err
 	}
 	got, err := h.authority.Admit(r.Context(), admission)
 	if !errors.Is(err, &task.Error{Code: task.CodeToken}) {
@@ -133,7 +114,7 @@ func (h *joinHandler) knownToken(r *http.Request, token api.JoinToken) error {
 		return err
 	}
 	if !known() {
-		return TokenRefused()
+		return ca.ErrTokenRefused
 	}
 	refund()
 	return nil
@@ -148,22 +129,6 @@ func (h *joinHandler) countGuess(r *http.Request) (refund func(), err error) {
 	}
 	h.guesses.Spend(from, auth.Guesses(), now)
 	return func() { h.guesses.Refund(from, auth.Guesses(), time.Now()) }, nil
-}
-
-// TokenRefused is the error for all invalid tokens, whatever is wrong with them.
-func TokenRefused() error {
-	return &task.Error{Code: task.CodeToken, Message: "the join token is unknown, used, too old, or for another role"}
-}
-
-// IdentityRefused is the error for all identities that are not accepted. The reason is for
-// the operator, in the log.
-func IdentityRefused() error {
-	return &task.Error{Code: task.CodeToken, Message: "this instance's identity is not accepted for this role; the log of the control node has the reason"}
-}
-
-// NoAuthority is the error of a control node that has no key to sign certificates.
-func NoAuthority() error {
-	return &task.Error{Code: task.Code(api.CodeNoAuthority), Message: "this control node has no --ca-key and can't sign certificates; use another control node"}
 }
 
 // maxAdmission is the maximum size of a body with a certificate request, in bytes.
@@ -187,7 +152,7 @@ func nodeRole(o *strictjson.Fields) string {
 	return role
 }
 
-func parseAdmission(body []byte) (a Admission, err error) {
+func parseAdmission(body []byte) (a ca.Admission, err error) {
 	err = strictjson.Parse(body, func(o *strictjson.Fields) {
 		token := o.Text("token")
 		if a.Identity = o.Text("identity"); a.Identity != "" && token != "" {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ecs/control/auth"
+	"ecs/control/ca"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/pki"
@@ -21,7 +22,7 @@ import (
 	"ecs/proto/api"
 )
 
-// MakeToken and the methods below play package control.
+// MakeToken and the methods below fake package ca.
 func (w *world) MakeToken(_ context.Context, r api.TokenRequest, by string) (api.JoinToken, time.Time, error) {
 	if w.unmade != nil {
 		return api.JoinToken{}, time.Time{}, w.unmade
@@ -31,17 +32,17 @@ func (w *world) MakeToken(_ context.Context, r api.TokenRequest, by string) (api
 	return t, ends, w.apply(state.PutToken{Token: access.Token{Hash: t.Hash(), Role: r.Role, CreatedBy: by, ExpiresAt: ends, Uses: r.Uses}}).Err
 }
 
-func (w *world) Admit(_ context.Context, r Admission) (Admitted, error) {
+func (w *world) Admit(_ context.Context, r ca.Admission) (ca.Admitted, error) {
 	switch r.Identity {
 	case "":
 	case "good":
-		return Admitted{Cluster: "test", Node: "i", Instance: "p/z/i (7)", Join: []string{"c1:7946"}}, nil
+		return ca.Admitted{Cluster: "test", Node: "i", Instance: "p/z/i (7)", Join: []string{"c1:7946"}}, nil
 	default:
-		return Admitted{}, IdentityRefused()
+		return ca.Admitted{}, ca.ErrIdentityRefused
 	}
 	sum := sha256.Sum256(r.RequestPEM)
 	out := w.apply(state.SpendToken{Hash: r.Token.Hash(), Role: r.Role, Node: fmt.Sprintf("%x", sum[:4]), Request: sum})
-	a := Admitted{Cluster: "test", Node: fmt.Sprintf("%x", sum[:4]), CertPEM: []byte("cert"), AuthorityPEM: []byte("ca"), GossipKey: []byte("g"), Join: []string{"c1:7946"}}
+	a := ca.Admitted{Cluster: "test", Node: fmt.Sprintf("%x", sum[:4]), CertPEM: []byte("cert"), AuthorityPEM: []byte("ca"), GossipKey: []byte("g"), Join: []string{"c1:7946"}}
 	return a, out.Err
 }
 

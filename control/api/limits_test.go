@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"ecs/control/api/limit"
 	"ecs/control/auth"
 	"ecs/control/state"
 	"ecs/internal/access"
@@ -117,7 +118,7 @@ func TestAnAddressIsLimitedOnlyWithoutAValidKey(t *testing.T) {
 
 // A program that waits for many tasks at the same time is normal use.
 func TestDefaultLimitsAllowHundredsOfWaits(t *testing.T) {
-	w := newWorld(t, limited(DefaultLimits()))
+	w := newWorld(t, limited(limit.DefaultLimits()))
 	id := w.submitted(hello)
 	const callers = 150
 	waits := make(chan answer, callers)
@@ -202,7 +203,7 @@ func TestAKeysOwnLimitsComeFirst(t *testing.T) {
 // wrong secrets.
 func BenchmarkRefusedGuess(b *testing.B) {
 	h := New(Config{Auth: auth.NewKeyring(nil, access.Run, (&keysOnly{access.Key{ID: "good", Role: access.Run, Hash: auth.HashSecret("right")}}).record(b)),
-		Sealer: benchSealer{}, Log: telemetry.NewLogger(io.Discard, slog.LevelInfo), Limits: DefaultLimits()})
+		Sealer: benchSealer{}, Log: telemetry.NewLogger(io.Discard, slog.LevelInfo), Limits: limit.DefaultLimits()})
 	b.ReportAllocs()
 	for b.Loop() {
 		r := httptest.NewRequest(http.MethodPost, "/v2/tasks", strings.NewReader("{}"))

@@ -25,9 +25,9 @@ var big = strings.Repeat("äöü", 20_000)
 func (w *world) ran(text string) string {
 	w.t.Helper()
 	id := w.submitted(`{"image":"busybox:1","max_output":"4MiB"}`)
-	tok := w.start(id)
+	attemptID := w.start(id)
 	w.print(id, api.Stdout, text, true)
-	w.finish(tok, exited(0))
+	w.finish(attemptID, exited(0))
 	return string(id)
 }
 
@@ -214,7 +214,7 @@ func TestFollowShowsOutputAsItComes(t *testing.T) {
 	w := newWorld(t)
 	id := w.submitted(hello)
 	resp := w.follow(string(id)) // the task is still pending, so the answer has no output yet
-	tok := w.start(id)
+	attemptID := w.start(id)
 	w.print(id, api.Stdout, "first\n", false)
 	line := make([]byte, 6)
 	if _, err := io.ReadFull(resp.Body, line); err != nil || string(line) != "first\n" {
@@ -224,7 +224,7 @@ func TestFollowShowsOutputAsItComes(t *testing.T) {
 		t.Errorf("without follow: got %q, want the output so far", a.body)
 	}
 	w.print(id, api.Stdout, "second\n", true)
-	w.finish(tok, exited(0))
+	w.finish(attemptID, exited(0))
 	rest, err := io.ReadAll(resp.Body)
 	if err != nil || string(rest) != "second\n" {
 		t.Errorf("got %q, %v, want the second line and no error", rest, err)
@@ -238,14 +238,14 @@ func TestFollowingALostAttemptEndsWithAnError(t *testing.T) {
 	w := newWorld(t)
 	id := w.submitted(hello)
 	silent := w.submitted(hello)
-	tok, other := w.start(id), w.start(silent)
+	attemptID, other := w.start(id), w.start(silent)
 	resp, quiet := w.follow(string(id)), w.follow(string(silent))
 	w.print(id, api.Stdout, "of the first attempt", false)
 	got := make([]byte, 5)
 	if _, err := io.ReadFull(resp.Body, got); err != nil {
 		t.Fatal(err)
 	}
-	for _, lost := range []task.AttemptID{tok, other} {
+	for _, lost := range []task.AttemptID{attemptID, other} {
 		w.apply(state.LoseAttempt{AttemptID: lost, Reason: "its node is gone"})
 		again := w.start(lost.Task)
 		w.print(lost.Task, api.Stdout, "of the second attempt", true)
@@ -298,12 +298,12 @@ func TestDisconnectingClientEndsItsStream(t *testing.T) {
 func TestFailedTaskHasAHint(t *testing.T) {
 	w := newWorld(t)
 	id := w.submitted(`{"image":"busybox:1"}`)
-	tok := w.start(id)
+	attemptID := w.start(id)
 	w.print(id, api.Stderr, strings.Repeat("no hint here\n", task.HeadBytes)+"chown: x: Operation not permitted\n", true)
 	result := exited(1)
 	result.ImageUser = "root"
 	result.Usage = task.Usage{CPU: 1234567890, MemoryPeak: 5 << 20}
-	w.finish(tok, result)
+	w.finish(attemptID, result)
 	const want = `the program lacks the capability CHOWN: try "cap_add":["CHOWN"], or "capabilities":"docker" for those that Docker gives`
 	if got := w.task(w.do(http.MethodGet, "/v2/tasks/"+string(id)+"?wait=1s", "")); got.Hint != want || got.ImageUser != "root" ||
 		got.Usage == nil || *got.Usage != (api.Usage{CPU: api.Duration(1234600 * time.Microsecond), MemoryPeak: 5 << 20}) {
@@ -314,9 +314,9 @@ func TestFailedTaskHasAHint(t *testing.T) {
 	}
 
 	id = w.submitted(`{"image":"busybox:1"}`)
-	tok = w.start(id)
+	attemptID = w.start(id)
 	w.print(id, api.Stderr, "ping: bad address 'example.com'\n", true)
-	w.finish(tok, exited(1))
+	w.finish(attemptID, exited(1))
 	for _, query := range []string{"", "?wait=1s", "?max_inline=0"} {
 		if got := w.task(w.do(http.MethodGet, "/v2/tasks/"+string(id)+query, "")); !strings.HasSuffix(got.Hint, `try "network":"egress"`) {
 			t.Errorf("%s: got %q", query, got.Hint)

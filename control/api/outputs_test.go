@@ -23,10 +23,10 @@ const asksForOutputs = `{"image":"busybox:1","outputs":["/out","/none","/var/log
 func (w *world) left(content string, r task.Result) string {
 	w.t.Helper()
 	id := w.submitted(asksForOutputs)
-	tok := w.start(id)
+	attemptID := w.start(id)
 	w.print(id, api.OutputsTar, content, true)
 	r.Outputs = &task.Outputs{Bytes: int64(len(content)), SHA256: sha256.Sum256([]byte(content)), Entries: 7, Missing: []int{1}}
-	w.finish(tok, r)
+	w.finish(attemptID, r)
 	return string(id)
 }
 
@@ -68,11 +68,11 @@ func TestOutputsThatAreNotThereSayWhy(t *testing.T) {
 
 	id := w.submitted(asksForOutputs)
 	w.problem(get(id), http.StatusConflict, api.CodeNotFinished)
-	tok := w.start(id)
+	attemptID := w.start(id)
 	w.problem(get(id), http.StatusConflict, api.CodeNotFinished)
 	r := exited(0)
 	r.Outputs = &task.Outputs{Lost: "the engine hung"}
-	w.finish(tok, r)
+	w.finish(attemptID, r)
 	if p := w.problem(get(id), http.StatusGone, api.CodeOutputLost); !strings.Contains(p.Detail, "the engine hung") || p.Lost != nil {
 		t.Errorf("got %+v, want the reason", p)
 	}
@@ -96,7 +96,7 @@ func TestOutputsThatAreNotThereSayWhy(t *testing.T) {
 func TestOutputsOfWhatFinishedElsewhere(t *testing.T) {
 	w := newWorld(t)
 	id := w.submitted(asksForOutputs)
-	tok := w.start(id)
+	attemptID := w.start(id)
 	w.print(id, api.OutputsTar, "some", true)
 	get := func() answer { return w.do(http.MethodGet, "/v2/tasks/"+string(id)+"/outputs", "") }
 	w.behind = true
@@ -105,7 +105,7 @@ func TestOutputsOfWhatFinishedElsewhere(t *testing.T) {
 	w.catchUp = func() {
 		r := exited(0)
 		r.Outputs = &task.Outputs{Bytes: 4, SHA256: sha256.Sum256([]byte("some"))}
-		w.finish(tok, r)
+		w.finish(attemptID, r)
 	}
 	if a := get(); a.status != http.StatusOK || string(a.body) != "some" {
 		t.Errorf("got %d %s, want the archive", a.status, a.body)
@@ -134,11 +134,11 @@ func TestOutputsOutOfReach(t *testing.T) {
 func TestCutOutputsAreMarked(t *testing.T) {
 	w := newWorld(t)
 	id := w.submitted(asksForOutputs)
-	tok := w.start(id)
+	attemptID := w.start(id)
 	w.print(id, api.OutputsTar, "some", true)
 	r := exited(0)
 	r.Outputs = &task.Outputs{Bytes: 4, SHA256: sha256.Sum256([]byte("some")), Truncated: true}
-	w.finish(tok, r)
+	w.finish(attemptID, r)
 	if a := w.do(http.MethodGet, "/v2/tasks/"+string(id)+"/outputs", ""); a.header.Get(api.HeaderTruncated) != "outputs=4" {
 		t.Errorf("got %v, want the header for truncated files", a.header)
 	}

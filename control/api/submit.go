@@ -35,9 +35,9 @@ type Tasks interface {
 	Stop(ctx context.Context, id task.ID, owner string, outcome task.Outcome, reason string, grace time.Duration) (*task.Task, error)
 }
 
-// Queue tells whether there is room for another task.
+// Queue tells whether the cluster can accept another task.
 type Queue interface {
-	// Refuse returns an error if there is no room for a new task of the owner. key is the
+	// Refuse returns an error if a new task of the owner can't be accepted. key is the
 	// idempotency key of the request, or "". Without an error the task may still be refused
 	// later.
 	Refuse(owner, key string, quota int) error
@@ -66,7 +66,7 @@ type submitter struct {
 	now        func() time.Time
 }
 
-// refuseEarly refuses a new task if there is no room for it. It comes before everything else
+// refuseEarly refuses a new task if the cluster can't accept it. It comes before everything else
 // that costs time, so that the service can refuse many more tasks than it can run.
 func (s *submitter) refuseEarly(w http.ResponseWriter, r *http.Request) error {
 	if s.queue == nil {

@@ -101,8 +101,8 @@ func TestWaiterWakesWhenTheTaskEnds(t *testing.T) {
 		}
 		done <- a
 	}()
-	tok := w.start(id)
-	w.finish(tok, exited(0))
+	attemptID := w.start(id)
+	w.finish(attemptID, exited(0))
 	select {
 	case a := <-done:
 		if a.status != http.StatusOK || w.task(a).State != api.StateFinished {
@@ -280,14 +280,14 @@ func TestCancelIsIdempotent(t *testing.T) {
 		t.Errorf("pending: got %d %s, want the task cancelled immediately", a.status, a.body)
 	}
 	running := w.submitted(hello)
-	tok := w.start(running)
+	attemptID := w.start(running)
 	for range 2 {
 		a = w.do(http.MethodPost, "/v2/tasks/"+string(running)+"/cancel", "{}")
 		if got := w.task(a); a.status != http.StatusAccepted || got.State != api.StateRunning || got.Stopping != api.OutcomeCancelled {
 			t.Errorf("running: got %d %s, want 202 and that the task is stopping", a.status, a.body)
 		}
 	}
-	w.finish(tok, task.Result{Outcome: task.Cancelled})
+	w.finish(attemptID, task.Result{Outcome: task.Cancelled})
 	for _, path := range []string{"/cancel", "/cancel?wait=5s"} {
 		a = w.do(http.MethodPost, "/v2/tasks/"+string(running)+path, "")
 		if got := w.task(a); a.status != http.StatusOK || got.Outcome != api.OutcomeCancelled {
@@ -308,7 +308,7 @@ func TestCancelWithAnotherGrace(t *testing.T) {
 	if grace := spec.Timeouts.Grace; grace == nil || time.Duration(*grace) != 30*time.Second || spec.StopSignal != "SIGINT" {
 		t.Errorf("got %+v, want a grace of 30s after SIGINT", spec)
 	}
-	tok := w.start(id)
+	attemptID := w.start(id)
 	for _, step := range []struct {
 		query string
 		want  time.Duration
@@ -320,7 +320,7 @@ func TestCancelWithAnotherGrace(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", step.query, got, step.want)
 		}
 	}
-	w.finish(tok, task.Result{Outcome: task.Cancelled, StopExitCode: new(0)})
+	w.finish(attemptID, task.Result{Outcome: task.Cancelled, StopExitCode: new(0)})
 	if got := w.task(w.do(http.MethodGet, "/v2/tasks/"+string(id), "")); got.ExitCode != nil || got.StopExitCode == nil || *got.StopExitCode != 0 {
 		t.Errorf("got exit codes %v and %v, want only that after the stop signal", got.ExitCode, got.StopExitCode)
 	}

@@ -52,7 +52,7 @@ type world struct {
 	drained  map[task.NodeID]bool
 	keys     fakeInputs
 	logs     LogsFound
-	room     Room
+	capacity WarmCapacity
 	search   LogSearch // the last search
 }
 
@@ -143,7 +143,7 @@ func (w *world) Images(_ context.Context, node task.NodeID) (Images, error) {
 	if node != "" && node != "a1" {
 		return Images{}, nil
 	}
-	found := Images{Counts: []ImageCount{{Image: "busybox:1", Nodes: 1, Parked: 2}}}
+	found := Images{Counts: []ImageCount{{Image: "busybox:1", Nodes: 1, WarmContainers: 2}}}
 	for prewarm := range w.Snapshot().Wishes() {
 		if image := prewarm.Spec.Image; image != "busybox:1" {
 			found.Counts = append(found.Counts, ImageCount{Image: image})
@@ -152,8 +152,8 @@ func (w *world) Images(_ context.Context, node task.NodeID) (Images, error) {
 	return found, nil
 }
 
-func (w *world) Wish(_ context.Context, prewarm state.Wish) error { return w.apply(prewarm).Err }
-func (w *world) Room() Room                                       { return w.room }
+func (w *world) Prewarm(_ context.Context, prewarm state.Wish) error { return w.apply(prewarm).Err }
+func (w *world) WarmCapacity() WarmCapacity                          { return w.capacity }
 
 func (w *world) newID() task.ID {
 	w.mu.Lock()

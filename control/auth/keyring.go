@@ -1,5 +1,5 @@
-// Package auth authenticates callers: it checks API keys and secrets against the
-// replicated state and an htpasswd file.
+// Package auth manages API keys. Keyring checks the keys and secrets of callers against the
+// replicated state and an htpasswd file. Keys creates, changes and revokes keys.
 package auth
 
 import (
@@ -135,8 +135,8 @@ func (k *Keyring) Holder(key string) (who access.Principal, stamp string, ok boo
 	return e.Principal, e.stored, ok
 }
 
-// Remembered checks a pair if that takes only microseconds: the secret has a fast hash,
-// or was verified before.
+// Remembered accepts a key and its secret if checking them takes only microseconds, because the
+// secret has a fast hash or was verified before. Otherwise the caller must use Authenticate.
 func (k *Keyring) Remembered(key, secret string) (access.Principal, bool) {
 	if len(key) > maxSecret || len(secret) > maxSecret {
 		return access.Principal{}, false
@@ -182,8 +182,8 @@ func (k *Keyring) Changed() (changed <-chan struct{}, again time.Duration) {
 	return changed, again
 }
 
-// Authenticate checks a key and its secret. The error is ErrWrongSecret, ErrBehind, an
-// *limit.Excess after too many wrong secrets from the same address, or that of ctx.
+// Authenticate checks a key and its secret. The error is ErrWrongSecret, ErrBehind, a
+// *limit.Excess after too many wrong secrets from the same address, or the context's error.
 func (k *Keyring) Authenticate(ctx context.Context, a Attempt) (access.Principal, error) {
 	if p, ok := k.Remembered(a.Key, a.Secret); ok {
 		return p, nil

@@ -61,7 +61,7 @@ func newAuthority(t *testing.T) *authority {
 	ctx, cancel := context.WithCancel(t.Context())
 	served, watched := make(chan error, 1), make(chan error, 1)
 	go func() { served <- server.Serve(l) }()
-	go func() { watched <- a.s.KeepOut(ctx, a.node) }()
+	go func() { watched <- a.s.EnforceRevocations(ctx, a.node) }()
 	t.Cleanup(func() { server.Stop(); cancel(); <-served; <-watched })
 	return a
 }

@@ -10,9 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"ecs/control/api"
 	"ecs/control/await"
-	"ecs/control/peer"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/pki"
@@ -30,7 +28,7 @@ func (a *Authority) Revoke(ctx context.Context, r access.Revoked) error {
 	return a.cfg.State.Change(ctx, state.RevokeCertificate{Certificate: r}, "revoke a certificate")
 }
 
-// maxCertificateLife is the lifetime of an authority's own certificate. None is valid for longer.
+// maxCertificateLife is the lifetime of the authority's own certificate, which no other outlasts.
 const maxCertificateLife = 10 * 366 * 24 * time.Hour
 
 // revoked reports whether the replicated state lists a certificate as revoked.
@@ -45,9 +43,9 @@ func (a *Authority) revoked(cert *x509.Certificate) bool {
 	return r != nil && cert.NotBefore.Before(r.RevokedAt)
 }
 
-// KeepOut makes guard refuse revoked certificates, and closes open connections when their
+// EnforceRevocations makes guard refuse revoked certificates, and closes open connections when their
 // certificates are revoked, until ctx ends. With a nil guard it does nothing.
-func (a *Authority) KeepOut(ctx context.Context, guard *pki.Node) error {
+func (a *Authority) EnforceRevocations(ctx context.Context, guard *pki.Node) error {
 	if guard == nil {
 		return nil
 	}
@@ -76,10 +74,10 @@ func (a *Authority) Renew(ctx context.Context, req *ecsv1.RenewRequest) (*ecsv1.
 	}
 	signer := a.cfg.Signer
 	if signer == nil {
-		return &ecsv1.RenewAnswer{Refusal: wire.RefusalOf(api.NoAuthority())}, nil
+		return &ecsv1.RenewAnswer{Refusal: wire.RefusalOf(errNoAuthority)}, nil
 	}
 	if err := a.cfg.State.Sync(ctx); err != nil {
-		return &ecsv1.RenewAnswer{Refusal: wire.FromError(peer.ErrNoLeader)}, nil
+		return &ecsv1.RenewAnswer{Refusal: wire.FromError(errNoLeader)}, nil
 	}
 	if a.revoked(present) {
 		return nil, status.Errorf(codes.PermissionDenied, "renew the certificate of %s: %v", id, pki.ErrRevoked)
@@ -93,13 +91,16 @@ func (a *Authority) Renew(ctx context.Context, req *ecsv1.RenewRequest) (*ecsv1.
 	return &ecsv1.RenewAnswer{Certificate: cert}, nil
 }
 
+// catchUpTimeout is how long Revoked waits for this node to catch up.
+const catchUpTimeout = 5 * time.Second
+
 // Revoked implements rpc.CertificatesServer. It streams the revoked certificates to agents, which
 // have no replicated state. It sends nothing until this node has caught up, because its list may be
 // older than the one that the agent has.
 func (a *Authority) Revoked(_ *ecsv1.WatchRevoked, stream rpc.Certificates_RevokedServer) error {
 	select {
 	case <-a.cfg.State.Synced():
-	case <-time.After(peer.SyncTimeout): // the agent then asks another control node
+	case <-time.After(catchUpTimeout): // the agent then asks another control node
 		return status.Error(codes.Unavailable, "the replicated state is not up to date yet")
 	case <-stream.Context().Done():
 		return stream.Context().Err()

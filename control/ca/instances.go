@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"ecs/control/api"
-	"ecs/control/peer"
 	"ecs/internal/gce/identity"
 	"ecs/internal/pki"
 	"ecs/internal/task"
@@ -45,32 +43,32 @@ func (c *Instances) admissible(i identity.Instance, role pki.Role) error {
 
 // admitInstance answers the certificate request of a cloud instance. The signed identity is valid
 // only for this request's key. The reason for a refusal goes to the log, and not to the caller.
-func (a *Authority) admitInstance(ctx context.Context, r api.Admission, id pki.Identity) (api.Admitted, error) {
+func (a *Authority) admitInstance(ctx context.Context, r Admission, id pki.Identity) (Admitted, error) {
 	signer := a.cfg.Signer
 	instance, err := a.identify(ctx, r, id)
 	if err != nil {
 		a.cfg.Log.WarnContext(ctx, "an instance was refused: its identity is not accepted", "role", r.Role, "project", instance.Project, "zone", instance.Zone,
 			"instance", instance.Name, "instance_id", instance.ID, "account", instance.Account, "err", err)
-		return api.Admitted{}, api.IdentityRefused()
+		return Admitted{}, ErrIdentityRefused
 	}
 	// The state must include every revocation that was committed before this request.
 	if err := a.cfg.State.Sync(ctx); err != nil {
-		return api.Admitted{}, fmt.Errorf("look whether the node's key was revoked: %w", errors.Join(peer.ErrNoLeader, err))
+		return Admitted{}, fmt.Errorf("check whether the node's key was revoked: %w", errors.Join(errNoLeader, err))
 	}
 	if a.cfg.State.Snapshot().RevokedNode(id.ID) != nil {
-		return api.Admitted{}, errRevokedKey
+		return Admitted{}, errRevokedKey
 	}
 	cert, err := signer.CA.Sign(r.RequestPEM, id, time.Now(), pki.NodeLifetime)
 	if err != nil {
-		return api.Admitted{}, &task.Error{Code: task.CodeBadRequest, Message: err.Error()}
+		return Admitted{}, &task.Error{Code: task.CodeBadRequest, Message: err.Error()}
 	}
 	got := a.admitted(r, id, cert)
 	got.Instance = fmt.Sprintf("%s/%s/%s (%s)", instance.Project, instance.Zone, instance.Name, instance.ID)
 	return got, nil
 }
 
-// identify returns the instance that asks, if it may get what it asks for.
-func (a *Authority) identify(ctx context.Context, r api.Admission, id pki.Identity) (identity.Instance, error) {
+// identify verifies the identity in a request, and checks that the instance may have the requested role.
+func (a *Authority) identify(ctx context.Context, r Admission, id pki.Identity) (identity.Instance, error) {
 	allowed := a.cfg.Signer.Instances
 	if allowed == nil {
 		return identity.Instance{}, errors.New("this control node admits nodes with join tokens only, because --gce-project is not set")

@@ -78,7 +78,7 @@ func TestTheWaterfallHasEveryPartInOrder(t *testing.T) {
 		t.Errorf("got parts %s, total %g", got, w.Total)
 	}
 	if w := waterfallOf(&api.Times{}); len(w.Parts) != 0 || w.Total != 0 {
-		t.Errorf("got %+v for an empty bill", w)
+		t.Errorf("got %+v for empty timings", w)
 	}
 }
 

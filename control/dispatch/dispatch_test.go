@@ -162,11 +162,11 @@ func (a *fakeAgent) Recv() (*ecsv1.AgentMessage, error) {
 var _ rpc.Sessions_SessionServer = (*fakeAgent)(nil)
 
 func (b *bench) connect(id string, epoch uint64, running ...task.AttemptID) *fakeAgent {
-	return b.connectWithRules(id, 0, epoch, running...)
+	return b.connectWithLogVersion(id, 0, epoch, running...)
 }
 
-// connectWithRules connects an agent that announces these rules.
-func (b *bench) connectWithRules(id string, logVersion uint32, epoch uint64, running ...task.AttemptID) *fakeAgent {
+// connectWithLogVersion connects an agent that announces this log version.
+func (b *bench) connectWithLogVersion(id string, logVersion uint32, epoch uint64, running ...task.AttemptID) *fakeAgent {
 	ctx, cancel := context.WithCancel(context.WithValue(b.ctx, peerKey{}, id))
 	a := &fakeAgent{ctx: ctx, in: make(chan *ecsv1.AgentMessage, 10), done: make(chan struct{})}
 	a.cut = func() { cancel(); <-a.done }
@@ -352,7 +352,7 @@ func TestAReportIsAcknowledgedAfterItsCommit(t *testing.T) {
 			t.Errorf("got %v, want the first final and the second stale", answers)
 		}
 		if got := b.log.store.Snapshot().Task("t1"); got.State != task.Finished || got.Timings.Run != time.Second || got.Attempts[0].StartedAt.UnixNano() != 5 {
-			t.Errorf("got %s %+v, want finished with its bill", got.State, got.Timings)
+			t.Errorf("got %s %+v, want finished with its timings", got.State, got.Timings)
 		}
 	})
 }

@@ -37,8 +37,8 @@ const (
 	// lookAhead is how many outputs of the queue are considered when the first ones have
 	// no receiver yet.
 	lookAhead = 32
-	// maxMoves is how many moved outputs one log entry records, and maxOutputs how many
-	// outputs of one leaving agent are moved. Its spool holds no more.
+	// maxMoves is how many moved outputs one log entry records. maxOutputs is how many
+	// outputs of one leaving agent are moved, which is as many as its spool can hold.
 	maxMoves   = 500
 	maxOutputs = 16 << 10
 )
@@ -65,7 +65,7 @@ type handover struct {
 	open          map[task.AttemptID]*outputMove
 	seen          map[task.AttemptID]bool
 	orders        map[orderKey]*order
-	ordersInTime  int // that are not overdue
+	ordersInTime  int // orders in progress that are not overdue
 	assignedBytes map[task.NodeID]int64
 	ordersOf      map[task.NodeID]int     // in progress
 	backoffs      map[task.NodeID]backoff // before the next order

@@ -91,7 +91,7 @@ func (s *session) answerHeartbeats(ctx context.Context) error {
 	}
 }
 
-// commitFitness commits a change of the agent's report on its engine.
+// commitFitness commits whether the agent can take tasks, if its report on that has changed.
 func (s *session) commitFitness(ctx context.Context, unfit string) error {
 	if unfit == s.unfit {
 		return nil

@@ -124,7 +124,7 @@ func TestAgentsGetOnlyWhatTheirRulesHave(t *testing.T) {
 			spec.HideInput(&secrets)
 			spec.Secrets = []byte("sealed")
 			b.srv.cfg.OpenSecrets = func(task.ID, []byte) (task.Secrets, error) { return secrets, nil }
-			a := b.connectWithRules("a1", tt.logVersion, 0)
+			a := b.connectWithLogVersion("a1", tt.logVersion, 0)
 			b.propose(state.Submit{Task: &task.Task{ID: "t1", Spec: spec}, Node: "a1", Epoch: b.epoch("a1")})
 
 			sent, result := got(a, (*ecsv1.ControlMessage).GetAssignment), b.log.store.Snapshot().Task("t1").Result

@@ -19,7 +19,7 @@ func TestAgentsOfOtherVersionsAreAcceptedWithinBounds(t *testing.T) {
 	} {
 		why := outdated(&ecsv1.Hello{Node: &ecsv1.Node{Version: "v-agent"}, Rules: announced})
 		if older == "" && why != "" || !strings.Contains(why, older) || why != "" && !strings.Contains(why, "v-agent") {
-			t.Errorf("rules %d: got %q, want a refusal with %q", announced, why, older)
+			t.Errorf("log version %d: got %q, want a refusal with %q", announced, why, older)
 		}
 	}
 }

@@ -78,7 +78,7 @@ type WarmCapacity struct {
 	Nodes     int // nodes that accept tasks
 	Off       int // how many of them have warm containers disabled
 	Requested int // requested containers
-	Fits      int // how many of them fit at most: containers prewarmed because of recent tasks need capacity too
+	Fits      int // how many of them fit; fewer do if agents also keep containers for recent tasks
 }
 
 // CapacityFor computes the WarmCapacity. A node that does not report its limit of warm containers

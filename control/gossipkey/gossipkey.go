@@ -138,7 +138,7 @@ func (r *Rotator) unconfirmed(sn *state.Snapshot, g *state.GossipKeys) []api.Hol
 		if sn.GossipVersion(v.ID) < g.Version {
 			m, present := shown[v.ID] // gossip always shows this node itself
 			if r.cfg.Peers.Leads() {
-				present = r.cfg.Directory.Alive(v.ID) // the leader knows better
+				present = r.cfg.Directory.Alive(v.ID) // Raft's contact is more reliable than gossip
 			}
 			all = append(all, api.Holder{ID: v.ID, Name: m.Name, Role: string(pki.RoleControl), Gone: !present})
 		}

@@ -10,15 +10,15 @@ import (
 
 // A node that gets more tasks than the cluster can commit has to refuse the rest early. Otherwise
 // the requests delay Raft's and the agents' heartbeats, the cluster loses its leader and its sessions,
-// and hardly any task finishes. A burst or an election is no reason to refuse anything, so the limit
-// is high until it is reached, and low from then on.
+// and hardly any task finishes. A short burst or an election should not cause refusals. So the node
+// first allows a large backlog, and switches to a small one once it is overloaded.
 const (
 	// The node is overloaded if it has maxBurst uncommitted tasks, or if it has maxOverloaded
 	// of them and commits lag by more than maxBehind. An election takes less than maxBehind.
 	maxBurst  = 1024
 	maxBehind = 3 * time.Second
-	// maxOverloaded is the limit of uncommitted tasks in an overloaded node. They are enough for
-	// log entries of an efficient size.
+	// maxOverloaded is how many uncommitted tasks an overloaded node allows. That many still
+	// fill log entries of an efficient size.
 	maxOverloaded = 384
 	// calmAfter is how long after its last refusal the node is no longer overloaded.
 	calmAfter = time.Second

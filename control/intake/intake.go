@@ -1,5 +1,5 @@
-// Package intake is where tasks enter the cluster, on every control node. It commits them, refuses
-// early those that can't run or don't fit into the queue, and tells their callers when to try again.
+// Package intake is where tasks enter the cluster, on every control node. It commits them. If a task
+// can't run or the queue is full, it refuses the task early and tells the caller when to try again.
 package intake
 
 import (

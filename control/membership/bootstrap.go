@@ -48,9 +48,9 @@ func (n *Node) endFounding(members []gossip.Member) {
 	}
 }
 
-// founders returns the control nodes (addresses by ID) that may form a cluster: they must
-// be exactly as many as each of them expects, and none may belong to a cluster, except to
-// the one that the same nodes are forming.
+// founders returns the control nodes (addresses by ID) that may form a cluster. Their number must
+// be exactly what each of them expects. None may belong to a cluster already, unless that is the
+// cluster that these same nodes are forming.
 func founders(members []gossip.Member, expect int) (map[string]string, bool) {
 	servers := make(map[string]string, expect)
 	var forming []uint64

@@ -84,8 +84,8 @@ func (d *Departure) Await(ctx, life context.Context) (orderly bool) {
 	}
 }
 
-// End records that everything on this node has stopped with err, and answers a waiting Leave.
-// It returns the error that remains: none if the node was told to stop or has left.
+// End records that all parts of this node have stopped with err, and answers a waiting Leave. It
+// returns the error with which the node ends, which is nil after an orderly stop or leave.
 func (d *Departure) End(err error, toldToStop bool) error {
 	defer close(d.done)
 	switch {
@@ -208,7 +208,7 @@ func (d *Departure) begin(force bool, say func(string)) (*leaveRequest, bool) {
 	return req, true
 }
 
-// cancel ends a request after which the node stays a member. Another request may follow.
+// cancel gives up a request to leave. The node stays a member, and another request may follow.
 func (d *Departure) cancel(req *leaveRequest, why error) {
 	req.err = why
 	d.busy.Store(false)

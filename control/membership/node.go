@@ -45,7 +45,7 @@ const (
 	checkInterval = 5 * time.Second
 )
 
-// ErrStale stops a node whose cluster was recovered without it, so that it can't return
+// ErrStale stops a node whose cluster was recovered without it. Such a node must not return
 // with its present data.
 var ErrStale = errors.New("the cluster was recovered without this node, so its data is outdated: " +
 	"remove the directory raft in its data directory and start it again (runbook: Lost majority)")
@@ -55,9 +55,9 @@ var ErrStale = errors.New("the cluster was recovered without this node, so its d
 var ErrApart = errors.New("the cluster was recovered twice, on this node and on another one, which are now separate clusters: " +
 	"choose one, remove the directory raft in the data directory of the other node and start that again (runbook: Lost majority)")
 
-// errClaim is logged when another control node was recovered although this one belongs to
+// errSplit is logged when another control node was recovered although this one belongs to
 // a majority.
-var errClaim = errors.New("another control node was recovered to a separate cluster, although this one belongs to a majority: " +
+var errSplit = errors.New("another control node was recovered to a separate cluster, although this one belongs to a majority: " +
 	"choose one, remove the directory raft in the data directory of the other node and start that again (runbook: Lost majority)")
 
 // recentStart is how long after its start a node counts as just started.
@@ -106,9 +106,9 @@ func (n *Node) joinOrForm(ctx context.Context) error {
 			continue
 		}
 		if established(members) {
-			past, err := n.askToJoin(ctx, true)
+			incarnation, err := n.askToJoin(ctx, true)
 			if err == nil {
-				if err := n.cfg.Raft.Admit(past); err != nil {
+				if err := n.cfg.Raft.Admit(incarnation); err != nil {
 					return err
 				}
 				n.cfg.Log.Info("joined the cluster, without a vote at first")
@@ -154,7 +154,7 @@ func (n *Node) stayMember(ctx context.Context, hadState bool) error {
 			if _, err := n.askToJoin(ctx, false); err != nil {
 				n.logRefusal(err)
 			}
-			changed, elected = nil, nil // the request itself closes them, and must not repeat at once
+			changed, elected = nil, nil // the request itself closes these channels, which would repeat it at once
 		}
 		if err := await.Either(ctx, checkInterval, changed, elected); err != nil {
 			return err
@@ -194,7 +194,7 @@ func (n *Node) compareRecoveries(members []gossip.Member, led bool, logged map[s
 			}
 			if !logged[m.Recovery] {
 				logged[m.Recovery] = true
-				n.cfg.Log.Error("the cluster has split", "with", m.ID, "err", errClaim)
+				n.cfg.Log.Error("the cluster has split", "with", m.ID, "err", errSplit)
 			}
 		case m.Recovery == "" || m.Recovery == sn.Recovery() || logged[m.Recovery]:
 		case time.Since(n.started) < recentStart:
@@ -239,7 +239,7 @@ func (n *Node) logRefusal(err error) {
 
 // askToJoin asks the known control nodes until the leader has admitted this node. It
 // returns the incarnation of the leader's state.
-func (n *Node) askToJoin(ctx context.Context, empty bool) (past state.IncarnationID, err error) {
+func (n *Node) askToJoin(ctx context.Context, empty bool) (incarnation state.IncarnationID, err error) {
 	sn := n.cfg.Peers.Snapshot()
 	req := &ecsv1.JoinRequest{RaftAddr: n.cfg.Self.RaftAddr, Empty: empty, Cluster: sn.Cluster(), Incarnation: sn.Incarnation(), Recovery: sn.Recovery(),
 		Rules: version.Log, Version: n.cfg.Self.Version}
@@ -272,11 +272,11 @@ func (n *Node) askToJoin(ctx context.Context, empty bool) (past state.Incarnatio
 		}
 		last = refusal
 		if refusal.Code != task.CodeNoLeader {
-			return past, refusal
+			return incarnation, refusal
 		}
 		addrs = append([]string{answer.GetLeaderAddr()}, addrs...)
 	}
-	return past, last
+	return incarnation, last
 }
 
 func (n *Node) requestJoin(ctx context.Context, addr string, req *ecsv1.JoinRequest) (*ecsv1.JoinAnswer, error) {

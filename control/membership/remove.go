@@ -17,7 +17,7 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// Drain sets whether an agent accepts new tasks.
+// Drain stops the assignment of new tasks to an agent, or resumes it if drain is false.
 func (r *Roster) Drain(ctx context.Context, id task.NodeID, drain bool) (*task.Node, error) {
 	d, err := r.cfg.Peers.Commit(ctx, state.SetNode{Node: id, Drain: &drain}, "set drain of node "+string(id))
 	if err != nil {
@@ -201,7 +201,7 @@ const (
 	forgetLost = 24 * time.Hour
 	// maxGone limits the number of such agents, regardless of their age.
 	maxGone = 500
-	// goneInterval is how often they are checked.
+	// goneInterval is how often the leader looks for such agents.
 	goneInterval = 30 * time.Second
 	// maxForgotten limits the nodes in one command.
 	maxForgotten = 100

@@ -82,7 +82,7 @@ func (c *Client) Propose(ctx context.Context, cmd state.Command, what string) (s
 	return out, nil
 }
 
-// Change is Commit, and also waits until this node has applied the command.
+// Change commits a command like Commit, and then waits until this node has applied it.
 func (c *Client) Change(ctx context.Context, cmd state.Command, what string) error {
 	d, err := c.Commit(ctx, cmd, what)
 	if err != nil {

@@ -17,8 +17,7 @@ import (
 )
 
 const (
-	// forwardTimeout limits one call to the leader, so that a leader that hangs is given
-	// up.
+	// forwardTimeout limits one call, so that a hanging leader can't block the forwarder.
 	forwardTimeout = 5 * time.Second
 	// answerEarly is how long before the end of a call the leader returns the results
 	// that it has.

@@ -80,8 +80,8 @@ func (s *Service) checkIncarnation(ctx context.Context) error {
 	return nil
 }
 
-// Refusal separates the errors that belong into an answer from those that fail the call. At
-// most one of its results is not nil.
+// Refusal converts an error that the caller can act on to a refusal for the answer. It returns
+// any other error unchanged, so that the call fails.
 func Refusal(err error) (*ecsv1.Refusal, error) {
 	switch {
 	case errors.Is(err, replica.ErrNotLeader):

@@ -79,7 +79,7 @@ func Possible(sn *state.Snapshot, t *task.Task) (ok bool, because string) {
 type obstacle string
 
 // The obstacles, permanent ones last. If several apply to a node, currentObstacle returns
-// one.
+// only one of them.
 const (
 	lost      obstacle = "lost"
 	draining  obstacle = "draining"

@@ -84,8 +84,8 @@ func TestExplainSaysWhenAFailedProgramIsRetried(t *testing.T) {
 	w := newWorld(t)
 	w.node("n1", "a")
 	w.put("t", "n1", func(s *task.Spec) { s.ProgramRetries, s.RetryBackoff = 1, time.Minute })
-	tok := w.sn().Task("t").Live().AttemptID("t")
-	w.all(state.Finish{AttemptID: tok, Result: task.Result{Outcome: task.Exited, ExitCode: 3, HasExit: true}})
+	attemptID := w.sn().Task("t").Live().AttemptID("t")
+	w.all(state.Finish{AttemptID: attemptID, Result: task.Result{Outcome: task.Exited, ExitCode: 3, HasExit: true}})
 	at := w.sn().Task("t").RetryAt().UTC().Format("2006-01-02T15:04:05.999Z")
 	want := "attempt 1 exited with code 3, the next may begin at " + at + " (1 of at most 1 retry of the program)"
 	if got, position := place.Explain(w.sn(), place.Hints{}, "t"); got != want || position != 0 {

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// maxPassed is how many tasks may overtake one that does not fit, before that is overdue.
+	// maxPassed is how many tasks may overtake a task that does not fit before it becomes overdue.
 	maxPassed = 30
 	// maxSearches limits the searches for a node to keep free in one call of Place, because each
 	// reads all nodes.

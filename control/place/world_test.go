@@ -119,12 +119,12 @@ func (w *world) putAgain(id task.ID, node task.NodeID) {
 // fail ends a task's live attempt so that the task is pending again.
 func (w *world) fail(id task.ID, o task.Outcome) {
 	w.t.Helper()
-	tok := w.sn().Task(id).Live().AttemptID(id)
+	attemptID := w.sn().Task(id).Live().AttemptID(id)
 	if o == task.NodeLost {
-		w.all(state.LoseAttempt{AttemptID: tok})
+		w.all(state.LoseAttempt{AttemptID: attemptID})
 		return
 	}
-	w.all(state.Finish{AttemptID: tok, Result: task.Result{Outcome: o}})
+	w.all(state.Finish{AttemptID: attemptID, Result: task.Result{Outcome: o}})
 }
 
 // chosen returns where each task would be placed.

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"ecs/control/api"
+	"ecs/control/api/stream"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
@@ -26,15 +27,15 @@ func (r *Relay) Input(ctx context.Context, t *task.Task, writer string) (api.Inp
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	stream, err := rpc.NewAttachClient(conn).Attach(ctx)
+	call, err := rpc.NewAttachClient(conn).Attach(ctx)
 	if err == nil {
-		err = stream.Send(&ecsv1.AttachInput{Token: wire.FromAttemptID(live.AttemptID(t.ID)), Writer: writer})
+		err = call.Send(&ecsv1.AttachInput{Token: wire.FromAttemptID(live.AttemptID(t.ID)), Writer: writer})
 	}
 	if err != nil {
 		cancel()
 		return nil, fmt.Errorf("attach to task %s: %w", t.ID, err)
 	}
-	return &input{stream: stream, cancel: cancel}, nil
+	return &input{call: call, cancel: cancel}, nil
 }
 
 // toLive returns the connection to the agent of a task's live attempt.
@@ -56,32 +57,32 @@ func (r *Relay) toLive(t *task.Task) (*grpc.ClientConn, *task.Attempt, error) {
 
 // input is a stream to an agent.
 type input struct {
-	stream grpc.BidiStreamingClient[ecsv1.AttachInput, ecsv1.AttachAck]
+	call   grpc.BidiStreamingClient[ecsv1.AttachInput, ecsv1.AttachAck]
 	cancel context.CancelFunc
 }
 
 // Give sends a piece of standard input.
 func (i *input) Give(offset int64, data []byte, end bool) error {
-	return i.stream.Send(&ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Data{
+	return i.call.Send(&ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Data{
 		Data: &ecsv1.InputData{Offset: offset, Data: data, End: end}}})
 }
 
 // Resize sends the terminal's size.
 func (i *input) Resize(rows, cols uint16) error {
-	return i.stream.Send(&ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Resize{
+	return i.call.Send(&ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Resize{
 		Resize: &ecsv1.WindowSize{Rows: uint32(rows), Cols: uint32(cols)}}})
 }
 
 // Signal sends a signal.
 func (i *input) Signal(s syscall.Signal) error {
-	return i.stream.Send(&ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Signal{Signal: int32(s)}})
+	return i.call.Send(&ecsv1.AttachInput{Kind: &ecsv1.AttachInput_Signal{Signal: int32(s)}})
 }
 
 // Taken waits for the agent's next acknowledgement.
 func (i *input) Taken() (int64, bool, error) {
-	ack, err := i.stream.Recv()
+	ack, err := i.call.Recv()
 	if status.Code(err) == codes.FailedPrecondition {
-		return 0, false, fmt.Errorf("%w: %s", api.ErrNoInput, status.Convert(err).Message())
+		return 0, false, fmt.Errorf("%w: %s", stream.ErrNoInput, status.Convert(err).Message())
 	}
 	return ack.GetTaken(), ack.GetEnded(), err
 }
@@ -101,28 +102,28 @@ func (r *Relay) SendFiles(ctx context.Context, t *task.Task, tar io.Reader) erro
 	if err != nil {
 		return err
 	}
-	stream, err := rpc.NewAttachClient(conn).SendFiles(ctx)
+	call, err := rpc.NewAttachClient(conn).SendFiles(ctx)
 	if err == nil {
-		err = stream.Send(&ecsv1.FilesPiece{Token: wire.FromAttemptID(live.AttemptID(t.ID))})
+		err = call.Send(&ecsv1.FilesPiece{Token: wire.FromAttemptID(live.AttemptID(t.ID))})
 	}
 	if err != nil {
 		return fmt.Errorf("send the files of task %s: %w", t.ID, err)
 	}
-	ready, err := stream.Header()
+	ready, err := call.Header()
 	for buf := make([]byte, filesPiece); err == nil && ready != nil; {
 		n, ended := tar.Read(buf)
 		if ended != nil && !errors.Is(ended, io.EOF) {
 			return ended
 		}
 		if n > 0 {
-			err = stream.Send(&ecsv1.FilesPiece{Data: buf[:n]})
+			err = call.Send(&ecsv1.FilesPiece{Data: buf[:n]})
 		}
 		if ended != nil {
 			break
 		}
 	}
 	// After an error, the answer has the reason.
-	_, err = stream.CloseAndRecv()
+	_, err = call.CloseAndRecv()
 	text := status.Convert(err).Message()
 	switch status.Code(err) {
 	case codes.OK:
@@ -132,7 +133,7 @@ func (r *Relay) SendFiles(ctx context.Context, t *task.Task, tar io.Reader) erro
 	case codes.InvalidArgument:
 		return &task.Error{Code: task.CodeBadRequest, Message: text}
 	case codes.ResourceExhausted:
-		return api.ErrNoRoom
+		return api.ErrDiskFull
 	case codes.NotFound:
 		return api.ErrNotReady
 	}

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
-	"ecs/control/api"
+	"ecs/control/api/stream"
 	"ecs/control/peer"
 	"ecs/control/state"
 	"ecs/internal/task"
@@ -124,7 +124,7 @@ func TestClosedInputIsDistinguishedFromABrokenConnection(t *testing.T) {
 		if err := in.Give(0, []byte("x"), false); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := in.Taken(); err == nil || errors.Is(err, api.ErrNoInput) != closed {
+		if _, _, err := in.Taken(); err == nil || errors.Is(err, stream.ErrNoInput) != closed {
 			t.Errorf("%v: got %v, want it closed: %v", code, err, closed)
 		}
 		in.Close()

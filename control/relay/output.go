@@ -1,5 +1,6 @@
-// Package relay carries data between callers and other nodes, past the replicated log. It fetches
-// the output of tasks from agents, sends them input and files, and searches the logs of all nodes.
+// Package relay carries data between callers and other nodes, without storing it in Raft's log.
+// It fetches the output of tasks from agents, sends them input and files, and searches the log
+// lines of all nodes.
 package relay
 
 import (

@@ -18,8 +18,8 @@ import (
 // included.
 const maxImages = 1000
 
-// Wish commits a request to keep warm containers of an image.
-func (s *Scheduler) Wish(ctx context.Context, w state.Wish) error {
+// Prewarm commits a request to keep warm containers of an image.
+func (s *Scheduler) Prewarm(ctx context.Context, w state.Wish) error {
 	d, err := s.peers.Commit(ctx, w, "request warm containers of "+w.Spec.Image)
 	if err != nil {
 		return err
@@ -28,8 +28,10 @@ func (s *Scheduler) Wish(ctx context.Context, w state.Wish) error {
 	return s.peers.Applied(ctx, d)
 }
 
-// Room returns how many of the requested warm containers fit on the nodes.
-func (s *Scheduler) Room() api.Room { return api.Room(dispatch.CapacityFor(s.peers.Snapshot())) }
+// WarmCapacity returns how many of the requested warm containers fit on the nodes.
+func (s *Scheduler) WarmCapacity() api.WarmCapacity {
+	return api.WarmCapacity(dispatch.CapacityFor(s.peers.Snapshot()))
+}
 
 // Images returns on how many nodes each image is. Only the leader knows that, so other
 // nodes ask it.
@@ -43,7 +45,7 @@ func (s *Scheduler) Images(ctx context.Context, id task.NodeID) (api.Images, err
 	}
 	found := api.Images{More: answer.GetMore()}
 	for _, c := range answer.GetImages() {
-		found.Counts = append(found.Counts, api.ImageCount{Image: c.GetImage(), Nodes: int(c.GetNodes()), Parked: int(c.GetParked())})
+		found.Counts = append(found.Counts, api.ImageCount{Image: c.GetImage(), Nodes: int(c.GetNodes()), WarmContainers: int(c.GetParked())})
 	}
 	return found, err
 }

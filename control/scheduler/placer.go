@@ -127,7 +127,8 @@ func (p *placer) explainHold(sn *state.Snapshot, id task.ID) string {
 	return because
 }
 
-// settle reports that decisions were committed or have failed.
+// settle records that decisions were committed or have failed. waiting is the number that
+// submissions returned with them.
 func (p *placer) settle(decisions []state.Decision, waiting int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -198,7 +199,7 @@ type recoveryHold struct {
 	lost     []task.ID // at-most-once tasks whose lease has passed; they must not run
 }
 
-// heldUntil returns until when a task is held back; zero if it is not.
+// heldUntil returns the time until which a task is held back, or zero if it is not held back.
 func (u *recoveryHold) heldUntil(sn *state.Snapshot, t *task.Task) time.Time {
 	if !sn.Uncertain(t) {
 		return time.Time{}

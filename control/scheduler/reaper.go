@@ -19,8 +19,8 @@ const (
 	// maxReapInterval is the maximum time between two checks.
 	maxReapInterval = 10 * time.Second
 
-	// finishedBytes, multiplied by the number of finished tasks that a cluster may keep, limits
-	// their total size. Tasks of the usual size reach the limit on their number first.
+	// finishedBytes is the average size that finished tasks may have. If they are larger, the
+	// cluster keeps fewer of them. Usual tasks are smaller.
 	finishedBytes = (1 << 30) / DefaultMaxFinished
 )
 
@@ -49,7 +49,7 @@ func (s *Scheduler) Reap(ctx context.Context, maxFinished int) error {
 			return err
 		}
 		if more || next == 0 {
-			continue // tasks may finish faster than one command for each interval removes them
+			continue // one command in each interval might not keep up with the tasks that finish
 		}
 		select {
 		case <-time.After(next):
@@ -173,11 +173,11 @@ func elapsed(sn *state.Snapshot, pauses []backoff, now time.Time) (over []state.
 	return over, nil
 }
 
-// queueHasSpace reports whether the queue can take another task after more others were
-// added. While it is full, tasks continue to back off.
-func queueHasSpace(sn *state.Snapshot, more int) bool {
+// queueHasSpace reports whether the queue can take another task. added counts the tasks that are
+// about to enter it. While it is full, tasks continue to back off.
+func queueHasSpace(sn *state.Snapshot, added int) bool {
 	counts := sn.Counts()
-	return counts.Pending+more < state.DefaultMaxPending && counts.PendingBytes < state.DefaultMaxPendingBytes
+	return counts.Pending+added < state.DefaultMaxPending && counts.PendingBytes < state.DefaultMaxPendingBytes
 }
 
 // limitFinished removes the oldest finished tasks if there are too many. It reports

@@ -26,9 +26,9 @@ import (
 // maxPlaced limits the tasks of one Place command; the state machine allows 1,000.
 const maxPlaced = 500
 
-// searchPause limits how much time the scheduler spends on searches that place nothing. After such
-// a search, newly submitted tasks cause another one only when searchPause times its duration has
-// passed. With 100,000 waiting tasks of a thousand keys, one search takes milliseconds.
+// searchPause limits the time that the scheduler spends on searches that place nothing. After such
+// a search, it ignores newly submitted tasks for searchPause times as long as the search took. With
+// 100,000 waiting tasks of a thousand keys, one search takes milliseconds.
 const searchPause = 9
 
 // Sessions are the leader's sessions with agents; see dispatch.Server.

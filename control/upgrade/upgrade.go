@@ -88,8 +88,8 @@ func (up *Upgrader) Watch(ctx context.Context) error {
 	}
 }
 
-// note records what gossip shows. An absent node keeps its entry: it returns with the
-// same version, or gets a new entry.
+// note records the versions that gossip shows. The entry of an absent node is kept, and is
+// replaced only if the node returns with another version.
 func (up *Upgrader) note(members []gossip.Member, now time.Time) {
 	up.mu.Lock()
 	defer up.mu.Unlock()
@@ -240,8 +240,8 @@ func (up *Upgrader) CheckJoin(id string, req *ecsv1.JoinRequest) error {
 		id, theirs, known, sn.LogVersion(), sn.LogVersionRelease(), up.cfg.Version)}
 }
 
-// OneVersion reports whether gossip shows all control nodes, and with this node's version.
-// One that is missing may come back with an older version.
+// OneVersion reports whether gossip shows every control node and all run this node's version.
+// A missing node may come back with an older version.
 func (up *Upgrader) OneVersion() bool {
 	there := make(map[string]bool)
 	for _, m := range up.cfg.Gossip.Snapshot() {

@@ -112,6 +112,12 @@ func TestImportsPointInward(t *testing.T) {
 			}
 		}
 	}
+	// The API reaches the other parts through interfaces. Package ca declares types that the
+	// API uses, so it must not know Raft either.
+	for _, from := range []string{"ecs/control/api", "ecs/control/auth", "ecs/control/ca"} {
+		never(from, "ecs/control/peer", "ecs/control/replica")
+	}
+	never("ecs/control/peer", "ecs/control/api", "ecs/control/dispatch", "ecs/control/place")
 	// The dashboard shows only answers of the API. It must not access the replicated
 	// state in another way.
 	never("ecs/control/dashboard", "ecs/control", "ecs/internal/task", "ecs/internal/telemetry", "google.golang.org/grpc")

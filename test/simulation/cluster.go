@@ -20,7 +20,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ecs/control"
+	"ecs/control/auth"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	"ecs/test/simulation/memnet"
@@ -45,7 +45,7 @@ type Options struct {
 	// Audit receives the audit logs of all control nodes, one line per write.
 	Audit io.Writer
 	// FirstKey stores a control node's first admin key. Nil: none is created.
-	FirstKey func(node string) control.FirstKey
+	FirstKey func(node string) auth.FirstKey
 	// Released reports whether a control node announces only the log version of the first
 	// release. It is called at each start. Nil: none does.
 	Released func(node string) bool

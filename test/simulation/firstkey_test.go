@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control"
+	"ecs/control/auth"
 	"ecs/test/simulation"
 )
 
@@ -17,7 +17,7 @@ type keyStores struct {
 	drawn int
 }
 
-func (d *keyStores) of(node string) control.FirstKey { return keyStore{d, node} }
+func (d *keyStores) of(node string) auth.FirstKey { return keyStore{d, node} }
 
 type keyStore struct {
 	*keyStores

@@ -162,7 +162,7 @@ func (n *Control) Start() {
 		audit = telemetry.NewAudit(c.opts.Audit, slog.String("node", h.Name()))
 	}
 	keys := n.disk.keyring(c)
-	var firstKey control.FirstKey
+	var firstKey auth.FirstKey
 	if c.opts.FirstKey != nil {
 		firstKey = c.opts.FirstKey(h.Name())
 	}

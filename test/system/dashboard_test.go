@@ -183,7 +183,7 @@ func TestDashboardFollowsATaskWithoutAMouse(t *testing.T) {
 		t.Errorf("got output %q with terminal control sequences", text)
 	}
 	c.Call(0, http.MethodPost, "/v2/tasks/"+task.ID+"/cancel", nil)
-	b.until("the durations are shown", "document.querySelectorAll('.bill .part').length > 5")
+	b.until("the durations are shown", "document.querySelectorAll('.timings .part').length > 5")
 	b.holds("facts", "cancelled")
 	if n := evaluate[int](b, "document.querySelectorAll('#output img').length"); n != 0 {
 		t.Errorf("output became %d images", n)

@@ -51,7 +51,7 @@ func (b *Budget) Release(n int64) {
 	b.times.Freed(1, time.Now())
 }
 
-// Refusal returns the problem for a request whose output has no room.
+// Refusal returns the problem for a request whose output exceeds the budget.
 func (b *Budget) Refusal(owner, instead string) *api.Problem {
 	b.mu.Lock()
 	defer b.mu.Unlock()

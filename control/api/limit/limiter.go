@@ -55,7 +55,7 @@ func (l *Limiter) of(who string) *usage {
 		l.order.MoveToFront(e)
 		return e.Value.(*usage)
 	}
-	l.makeRoom()
+	l.evict()
 	u := &usage{who: who}
 	l.known[who] = l.order.PushFront(u)
 	return u
@@ -64,9 +64,9 @@ func (l *Limiter) of(who string) *usage {
 // maxExamined limits how many callers are examined to find one that can be forgotten.
 const maxExamined = 16
 
-// makeRoom forgets the least recently seen caller. Callers with requests in progress are
+// evict forgets the least recently seen caller. Callers with requests in progress are
 // moved to the front, so that they are not examined each time.
-func (l *Limiter) makeRoom() {
+func (l *Limiter) evict() {
 	for range maxExamined {
 		last := l.order.Back()
 		if last == nil || len(l.known) < l.most {
