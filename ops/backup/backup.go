@@ -123,3 +123,13 @@ func checkName(head *tar.Header) error {
 	}
 	return nil
 }
+
+// Get returns the content of the named file, or nil.
+func Get(files []File, name string) []byte {
+	for _, f := range files {
+		if f.Name == name {
+			return f.Data
+		}
+	}
+	return nil
+}
