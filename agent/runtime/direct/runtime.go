@@ -240,14 +240,20 @@ func CleanupNode(ctx context.Context, c *client.Client, cluster, node string) (r
 }
 
 // removeContainers removes both kinds of containers of one node, or of all if node is empty.
+// Those that were started directly go first, because they use the files of templates, which
+// are containers of the engine.
 func removeContainers(ctx context.Context, c *client.Client, cluster, node string) (int, error) {
-	removed, err := docker.RemoveContainers(ctx, c, cluster, node)
-	engine, failed := c.Info(ctx)
-	if failed != nil {
-		return removed, cmp.Or(err, fmt.Errorf("find the engine's directory: %w", failed))
+	direct, errDirect := removeDirect(ctx, c, cluster, node)
+	others, err := docker.RemoveContainers(ctx, c, cluster, node)
+	return direct + others, errors.Join(errDirect, err)
+}
+
+func removeDirect(ctx context.Context, c *client.Client, cluster, node string) (removed int, err error) {
+	engine, err := c.Info(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("find the engine's directory: %w", err)
 	}
-	dirs, failed := filepath.Glob(filepath.Join(docker.DataDir(engine), dirName(cluster, cmp.Or(node, "*"))))
-	err = errors.Join(err, failed)
+	dirs, err := filepath.Glob(filepath.Join(docker.DataDir(engine), dirName(cluster, cmp.Or(node, "*"))))
 	for _, dir := range dirs {
 		n, failed := oci.RemoveAll(ctx, dir)
 		removed, err = removed+n, errors.Join(err, failed)
