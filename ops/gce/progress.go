@@ -23,15 +23,15 @@ func (m *Manager) SetAgents(ctx context.Context, wanted Scale) error {
 	return m.store.setScale(ctx, *now)
 }
 
-// AwaitAgents waits until the number of agents is within the Scale, all of them work and
-// are of the newest version.
-func (m *Manager) AwaitAgents(ctx context.Context, fleet Fleet) error {
+// await calls check until it reports that it is done, and prints each new state that it
+// returns.
+func (m *Manager) await(ctx context.Context, check func() (state string, done bool, err error)) error {
 	for told := ""; ; {
-		state, done, err := m.agentsState(ctx, fleet)
+		state, done, err := check()
 		if err != nil {
 			return err
 		}
-		if state != told {
+		if state != told && state != "" {
 			m.project.say("%s", state)
 			told = state
 		}
@@ -42,6 +42,12 @@ func (m *Manager) AwaitAgents(ctx context.Context, fleet Fleet) error {
 			return err
 		}
 	}
+}
+
+// AwaitAgents waits until the number of agents is within the Scale, and all of them work
+// and have the newest version.
+func (m *Manager) AwaitAgents(ctx context.Context, fleet Fleet) error {
+	return m.await(ctx, func() (string, bool, error) { return m.agentsState(ctx, fleet) })
 }
 
 func (m *Manager) agentsState(ctx context.Context, fleet Fleet) (state string, done bool, err error) {
@@ -81,14 +87,15 @@ func (m *Manager) agentsState(ctx context.Context, fleet Fleet) (state string, d
 
 // AwaitNodes waits until all control nodes vote and every machine runs tasks.
 func (m *Manager) AwaitNodes(ctx context.Context, fleet Fleet) error {
-	for told := ""; ; {
+	state := ""
+	err := m.await(ctx, func() (string, bool, error) {
 		all, err := m.Instances(ctx)
 		if err != nil {
-			return err
+			return "", false, err
 		}
 		view, err := lookAt(ctx, fleet)
 		if err != nil {
-			return err
+			return "", false, err
 		}
 		ready, votes := 0, view.votes()
 		for _, i := range all {
@@ -97,16 +104,15 @@ func (m *Manager) AwaitNodes(ctx context.Context, fleet Fleet) error {
 			}
 		}
 		if ready == len(all) && votes >= m.d.ControlNodes {
-			return nil
+			return "", true, nil
 		}
-		if state := fmt.Sprintf("%d of %d control nodes vote, and %d of %d machines run tasks", votes, m.d.ControlNodes, ready, len(all)); state != told {
-			m.project.say("%s", state)
-			told = state
-		}
-		if err := wait.Sleep(ctx, m.lookEvery); err != nil {
-			return fmt.Errorf("the cluster is not complete: %s; `journalctl` on the others has the reason: %w", told, err)
-		}
+		state = fmt.Sprintf("%d of %d control nodes vote, and %d of %d machines run tasks", votes, m.d.ControlNodes, ready, len(all))
+		return state, false, nil
+	})
+	if err != nil && ctx.Err() != nil && state != "" {
+		return fmt.Errorf("the cluster is not complete: %s; `journalctl` on the others has the reason: %w", state, err)
 	}
+	return err
 }
 
 // nodesByName returns the agents that the cluster knows, by name. A machine whose agent got a

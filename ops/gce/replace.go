@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"google.golang.org/api/compute/v1"
 
-	"ecs/internal/wait"
 	"ecs/proto/api"
 )
 
@@ -21,23 +19,6 @@ type replacement struct {
 	machines *machines
 	fleet    Fleet
 	template *compute.InstanceTemplate
-}
-
-// run repeats step with the given pause, and reports each new thing that it waits for.
-func (r *replacement) run(ctx context.Context, pause time.Duration, say func(format string, args ...any)) error {
-	for told := ""; ; {
-		next, err := r.step(ctx)
-		if err != nil || next == "" {
-			return err
-		}
-		if next != told {
-			say("%s", next)
-			told = next
-		}
-		if err := wait.Sleep(ctx, pause); err != nil {
-			return err
-		}
-	}
 }
 
 // fleetView is the cluster at one time.

@@ -43,7 +43,11 @@ func (m *Manager) Upgrade(ctx context.Context, p *Packages, fleet Fleet, dryRun 
 		return m.wouldReplace(ctx, control, agent)
 	}
 	r := &replacement{d: m.d, machines: m.machines, fleet: fleet, template: control}
-	if err := r.run(ctx, m.lookEvery, m.project.say); err != nil {
+	err = m.await(ctx, func() (string, bool, error) {
+		waits, err := r.step(ctx)
+		return waits, waits == "", err
+	})
+	if err != nil {
 		return err
 	}
 	scale, err := m.store.presentScale(ctx) // `ecsctl dep scale` may have run meanwhile
