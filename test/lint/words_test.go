@@ -19,6 +19,10 @@ func TestTextsUseOrdinaryTerms(t *testing.T) {
 		`heir|heirs`:         "successor",
 		`tenure`:             "term, or leadership",
 		`rudder`:             "what it does",
+		`lineage|lineages`:   "incarnation",
+		`stand-in|stand-ins`: "fake",
+		`hurry|hurried`:      "preempt",
+		`door|doors`:         "endpoint",
 		`strangers`:          "unauthenticated clients",
 		`less than nothing`:  "must not be negative",
 		`who sent no key`:    "requests without credentials",
@@ -38,7 +42,7 @@ func TestTextsUseOrdinaryTerms(t *testing.T) {
 		rules = append(rules, rule{regexp.MustCompile(`(?i)` + words), term})
 	}
 	// Names of the protocol, of stored labels and of released metrics stay.
-	protocol := regexp.MustCompile(`(?:ecsv1|rpc)\.\w+|\b(?:Get|Set)?(?:Wish|Wishes|Parked)\b|"[a-z.-]*(?:parked|wish)[a-z.-]*"`)
+	protocol := regexp.MustCompile(`(?:ecsv1|rpc)\.\w+|\b(?:Get|Set)?(?:Wish|Wishes|Parked)\b|"[a-z.-]*(?:parked|wish)[a-z.-]*"|"Lineage"`)
 	texts := []string{".go", ".md", ".sh", ".yaml", ".html", ".service"}
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
