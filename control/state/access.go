@@ -37,12 +37,6 @@ func (sn *Snapshot) Keys() iter.Seq[*access.Key] { return values(sn.keysByID, ni
 // KeyCount is the number of API keys, including revoked ones.
 func (sn *Snapshot) KeyCount() int { return sn.keysByID.Len() }
 
-// AccessKnown reports whether there is a key, a token or a revocation. If so, every
-// control node runs a version that supports them.
-func (sn *Snapshot) AccessKnown() bool {
-	return sn.keysByID.Len() > 0 || sn.tokens.Len() > 0 || sn.revoked.Len() > 0
-}
-
 // WatchKeys returns a channel that closes when a key is created or revoked.
 func (sn *Snapshot) WatchKeys() <-chan struct{} { return watchPrefix(sn.keysByID, nil) }
 

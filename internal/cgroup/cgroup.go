@@ -31,27 +31,6 @@ const (
 	controllersFile = "cgroup.controllers" // only v2 has it
 )
 
-// enginePlaces are the paths of containers' cgroups with the engine's drivers, under v1
-// and v2.
-var enginePlaces = []string{
-	Root + "/pids/docker/%s",
-	Root + "/pids/system.slice/docker-%s.scope",
-	Root + "/docker/%s",
-	Root + "/system.slice/docker-%s.scope",
-}
-
-// OfContainer returns the directory of a started container's cgroup, by its full id, or
-// "" if it is somewhere else, not visible, or removed.
-func OfContainer(id string) string {
-	for _, place := range enginePlaces {
-		dir := fmt.Sprintf(place, id)
-		if Exists(dir) {
-			return dir
-		}
-	}
-	return ""
-}
-
 // Of returns the directory of a process's cgroup. The error is fs.ErrNotExist if there is
 // no such process, and ErrUnknown if its cgroup is not visible from here.
 func Of(pid int) (string, error) {
@@ -200,9 +179,6 @@ func OOMKills(dir string) (int64, error) {
 	}
 	return oomKill(filepath.Join(memory, "memory.oom_control"))
 }
-
-// MachineOOMKills returns the same number for the whole machine since its start.
-func MachineOOMKills() (int64, error) { return oomKill("/proc/vmstat") }
 
 // oomKill returns the number after "oom_kill" in a file of names and numbers.
 func oomKill(file string) (int64, error) {

@@ -148,15 +148,9 @@ func TestWhatIsGoneIsEmpty(t *testing.T) {
 	if _, err := cgroup.Of(1 << 30); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("got %v, want %v", err, fs.ErrNotExist)
 	}
-	if dir := cgroup.OfContainer("no such container"); dir != "" {
-		t.Errorf("got %s, want none", dir)
-	}
 }
 
 func TestKillsForMemoryAreCounted(t *testing.T) {
-	if n, err := cgroup.MachineOOMKills(); err != nil || n < 0 {
-		t.Errorf("got %d, %v, want a number", n, err)
-	}
 	dir := t.TempDir()
 	for name, text := range map[string]string{"cgroup.controllers": "", "memory.events": "low 1\noom 3\noom_kill 2\noom_group_kill 0\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {

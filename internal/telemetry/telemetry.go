@@ -13,13 +13,12 @@ import (
 )
 
 // CIDKey is the log attribute of the correlation id, CIDMetadata its key in gRPC
-// metadata. OwnerKey and TaskKey are the attributes for the owner and the task of a line.
-// Lines with neither are visible to operators only.
+// metadata. OwnerKey is the attribute for the owner of a line. Lines that have neither an
+// owner nor the attribute "task" are visible to operators only.
 const (
 	CIDKey      = "cid"
 	CIDMetadata = "ecs-cid"
 	OwnerKey    = "owner"
-	TaskKey     = "task"
 )
 
 // NewLogger returns a logger that writes JSON lines from level upwards to w, each with
