@@ -85,7 +85,9 @@ func (k *Keys) makeFirstKey(ctx context.Context) error {
 		return err
 	}
 	if out.Err == nil {
-		k.cfg.Audit.Note(ctx, "first admin key made", slog.String("key", made.ID))
+		if k.cfg.Audit != nil {
+			k.cfg.Audit.Note(ctx, "first admin key made", slog.String("key", made.ID))
+		}
 	} else if !errors.Is(out.Err, &task.Error{Code: task.CodeStale}) && !errors.Is(out.Err, &task.Error{Code: task.CodeKeyConflict}) {
 		return out.Err
 	}

@@ -7,7 +7,6 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/access"
-	"ecs/internal/telemetry"
 )
 
 // Writer changes the replicated state; see peer.Client.
@@ -15,6 +14,12 @@ type Writer interface {
 	Snapshot() *state.Snapshot
 	Change(ctx context.Context, c state.Command, what string) error
 	Propose(ctx context.Context, c state.Command, what string) (state.Outcome, error)
+}
+
+// Auditor writes to the audit log. This package does not import package telemetry, which builds
+// only for Unix, because ecsctl uses its hashes on every system.
+type Auditor interface {
+	Note(ctx context.Context, what string, attrs ...slog.Attr)
 }
 
 // KeysConfig configures Keys.
@@ -27,7 +32,7 @@ type KeysConfig struct {
 	Given *access.Key
 	First FirstKey
 	Log   *slog.Logger
-	Audit *telemetry.Audit // may be nil
+	Audit Auditor // may be nil
 }
 
 // Keys creates, changes and revokes the API keys in the replicated state.
