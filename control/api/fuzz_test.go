@@ -70,7 +70,7 @@ func FuzzSmallBodies(f *testing.F) {
 		if r, _, err := parseRevocation(body); err == nil && (r.Node == "") == (r.Serial == "") {
 			t.Errorf("%+v is accepted", r)
 		}
-		if w, err := codec.ParsePrewarm(body); err == nil && (w.Count < 0 || w.Count > state.MaxWishCount || w.Spec.Image == "") {
+		if w, err := codec.ParsePrewarm(body); err == nil && (w.Count < 0 || w.Count > state.MaxPrewarmCount || w.Spec.Image == "") {
 			t.Errorf("%+v is accepted", w)
 		}
 	})

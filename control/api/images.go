@@ -19,7 +19,7 @@ type ImageStore interface {
 	// Images counts the nodes that have each image. With a node, it counts only that one.
 	Images(ctx context.Context, node task.NodeID) (Images, error)
 	// Prewarm stores a request for warm containers. Refusals are *task.Error.
-	Prewarm(ctx context.Context, w state.Wish) error
+	Prewarm(ctx context.Context, w state.Prewarm) error
 	// WarmCapacity reports how many of the requested warm containers the nodes can hold.
 	WarmCapacity() WarmCapacity
 }
@@ -74,7 +74,7 @@ func (h *imageHandler) list(w http.ResponseWriter, r *http.Request) error {
 	sn := h.state.Snapshot()
 	for _, c := range found.Counts {
 		v := api.Image{Image: c.Image, Nodes: c.Nodes, Parked: c.WarmContainers}
-		if requested, ok := sn.Wish(c.Image); ok {
+		if requested, ok := sn.Prewarm(c.Image); ok {
 			v.Warm = requested.Count
 		}
 		list.Images = append(list.Images, v)

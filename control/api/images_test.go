@@ -16,7 +16,7 @@ func TestImagesAndPrewarmRequests(t *testing.T) {
 	if got := warm(`{"image":"busybox:1","count":3}`); got.status != http.StatusOK {
 		t.Fatalf("got %d %s, want 200", got.status, got.body)
 	}
-	requested, ok := w.Snapshot().Wish("busybox:1")
+	requested, ok := w.Snapshot().Prewarm("busybox:1")
 	plain := task.Spec{Image: "busybox:1"}.WithDefaults(task.V2, true)
 	if !ok || requested.Count != 3 || requested.Owner != olga || requested.Spec.Shape() != plain.Shape() {
 		t.Errorf("got %+v, want 3 containers with default settings for %s", requested, olga)
@@ -33,7 +33,7 @@ func TestImagesAndPrewarmRequests(t *testing.T) {
 	if got := warm(`{"image":"busybox:1","count":0}`); got.status != http.StatusOK {
 		t.Errorf("cancel the request: got %d %s", got.status, got.body)
 	}
-	if _, ok := w.Snapshot().Wish("busybox:1"); ok {
+	if _, ok := w.Snapshot().Prewarm("busybox:1"); ok {
 		t.Error("the prewarm request still exists")
 	}
 }

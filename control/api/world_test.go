@@ -144,7 +144,7 @@ func (w *world) Images(_ context.Context, node task.NodeID) (Images, error) {
 		return Images{}, nil
 	}
 	found := Images{Counts: []ImageCount{{Image: "busybox:1", Nodes: 1, WarmContainers: 2}}}
-	for prewarm := range w.Snapshot().Wishes() {
+	for prewarm := range w.Snapshot().Prewarms() {
 		if image := prewarm.Spec.Image; image != "busybox:1" {
 			found.Counts = append(found.Counts, ImageCount{Image: image})
 		}
@@ -152,8 +152,8 @@ func (w *world) Images(_ context.Context, node task.NodeID) (Images, error) {
 	return found, nil
 }
 
-func (w *world) Prewarm(_ context.Context, prewarm state.Wish) error { return w.apply(prewarm).Err }
-func (w *world) WarmCapacity() WarmCapacity                          { return w.capacity }
+func (w *world) Prewarm(_ context.Context, prewarm state.Prewarm) error { return w.apply(prewarm).Err }
+func (w *world) WarmCapacity() WarmCapacity                             { return w.capacity }
 
 func (w *world) newID() task.ID {
 	w.mu.Lock()

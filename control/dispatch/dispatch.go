@@ -195,7 +195,7 @@ func outdated(hello *ecsv1.Hello) string {
 	if known > version.Log {
 		older = "the control nodes"
 	}
-	return fmt.Sprintf("the agent runs version %s (rules %d) and this control node %s (rules %d), which works with agents of rules %d to %d: install a newer version on %s",
+	return fmt.Sprintf("the agent runs version %s (log version %d) and this control node %s (log version %d), which works with agents of log versions %d to %d: install a newer version on %s",
 		hello.GetNode().GetVersion(), known, version.String(), version.Log, oldestAgents, version.Log+1, older)
 }
 

@@ -19,13 +19,13 @@ type prewarmShares struct {
 	at       time.Time
 	rank     map[task.NodeID]int // position of each node that accepts tasks
 	start    []int               // for each request: the number of containers in those before it
-	requests []state.Wish
+	requests []state.Prewarm
 }
 
 // prewarmRequests returns this node's share of all prewarm requests.
 func (s *session) prewarmRequests() []*ecsv1.Wish {
 	sn := s.cfg.Snapshot()
-	of := slices.Collect(sn.Wishes())
+	of := slices.Collect(sn.Prewarms())
 	if len(of) == 0 {
 		return nil
 	}
@@ -38,7 +38,7 @@ func (s *session) prewarmRequests() []*ecsv1.Wish {
 	return s.mu.shares.of(s.node)
 }
 
-func newPrewarmShares(sn *state.Snapshot, of []state.Wish) prewarmShares {
+func newPrewarmShares(sn *state.Snapshot, of []state.Prewarm) prewarmShares {
 	sh := prewarmShares{rank: map[task.NodeID]int{}, requests: of}
 	for n := range sn.Nodes() {
 		if n.AcceptsTasks() {
@@ -67,7 +67,7 @@ func (sh *prewarmShares) of(node task.NodeID) []*ecsv1.Wish {
 			share.Count++
 		}
 		if share.Count > 0 {
-			mine = append(mine, state.FromWish(share))
+			mine = append(mine, state.FromPrewarm(share))
 		}
 	}
 	return mine
@@ -84,7 +84,7 @@ type WarmCapacity struct {
 // CapacityFor computes the WarmCapacity. A node that does not report its limit of warm containers
 // counts as having capacity for its share.
 func CapacityFor(sn *state.Snapshot) WarmCapacity {
-	sh := newPrewarmShares(sn, slices.Collect(sn.Wishes()))
+	sh := newPrewarmShares(sn, slices.Collect(sn.Prewarms()))
 	c := WarmCapacity{Nodes: len(sh.rank)}
 	for _, w := range sh.requests {
 		c.Requested += w.Count

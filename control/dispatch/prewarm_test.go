@@ -15,7 +15,7 @@ import (
 // shares differ by at most one, and nodes that accept no tasks get none.
 func TestPrewarmRequestsAreDistributed(t *testing.T) {
 	for nodes := 1; nodes <= 5; nodes++ {
-		sh := prewarmShares{rank: map[task.NodeID]int{}, requests: []state.Wish{
+		sh := prewarmShares{rank: map[task.NodeID]int{}, requests: []state.Prewarm{
 			{Spec: task.Spec{Image: "a"}, Count: 1}, {Spec: task.Spec{Image: "b"}, Count: 2}, {Spec: task.Spec{Image: "c"}, Count: 7}}, start: []int{0, 1, 3}}
 		ids := []task.NodeID{"n1", "n2", "n3", "n4", "n5"}[:nodes]
 		for i, id := range ids {
@@ -70,7 +70,7 @@ func TestWarmCapacityUsesTheNodesShares(t *testing.T) {
 		commands = append(commands, state.Register{Node: task.Node{ID: "z", Attributes: map[string]string{task.AttributeWarmSlots: "99"}}},
 			state.SetNode{Node: "z", Drain: &drained})
 		for i, count := range c.prewarms {
-			commands = append(commands, state.Wish{Spec: task.Spec{Image: string(rune('a' + i))}, Count: count})
+			commands = append(commands, state.Prewarm{Spec: task.Spec{Image: string(rune('a' + i))}, Count: count})
 		}
 		sn := recorded(t, commands)
 		if got := CapacityFor(sn); got != c.want {
@@ -87,11 +87,11 @@ func TestWarmCapacityAgreesWithTheShares(t *testing.T) {
 			commands = append(commands, state.Register{Node: task.Node{ID: task.NodeID(rune('a' + i)), Attributes: map[string]string{task.AttributeWarmSlots: "2"}}})
 		}
 		for i, count := range []int{3, 1, 5} {
-			commands = append(commands, state.Wish{Spec: task.Spec{Image: string(rune('a' + i))}, Count: count})
+			commands = append(commands, state.Prewarm{Spec: task.Spec{Image: string(rune('a' + i))}, Count: count})
 		}
 		sn := recorded(t, commands)
-		var of []state.Wish
-		for w := range sn.Wishes() {
+		var of []state.Prewarm
+		for w := range sn.Prewarms() {
 			of = append(of, w)
 		}
 		sh, want := newPrewarmShares(sn, of), 0

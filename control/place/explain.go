@@ -133,7 +133,7 @@ func currentObstacle(n *task.Node, h Hints, t *task.Task) obstacle {
 		return suspected
 	case !n.Free().Fits(s.Resources):
 		return full
-	case !n.HasRoom(s.Resources):
+	case !n.HasCapacity(s.Resources):
 		return crowded
 	case h.Favours.Kept[n.ID] != "" && h.Favours.Kept[n.ID] != t.ID:
 		return keptFree

@@ -70,7 +70,7 @@ func (p *Planner) fitsSoon(s *host, r task.Resources) bool {
 			stays(d.resources)
 		}
 	}
-	return later.HasRoom(r)
+	return later.HasCapacity(r)
 }
 
 func (p *Planner) startKeeping(s *host, t *task.Task) {

@@ -265,7 +265,7 @@ func (l *line) placed(t *task.Task) {
 
 func takes(n *task.Node, h place.Hints, t *task.Task) bool {
 	zones := t.Spec.Placement.Zones
-	return n.AcceptsTasks() && !h.Avoid[n.ID] && n.HasRoom(t.Spec.Resources) &&
+	return n.AcceptsTasks() && !h.Avoid[n.ID] && n.HasCapacity(t.Spec.Resources) &&
 		(n.Team() == "" || "team:"+n.Team() == t.Owner) && n.Offers(t.Spec.Isolation) && n.Unmet(t.Spec.Placement.Constraints) == nil &&
 		(len(zones) == 0 || slices.Contains(zones, n.Zone)) &&
 		(t.Spec.Network != task.NetworkEgress || n.Attributes[task.AttributeEgress] == "true")

@@ -19,7 +19,7 @@ import (
 const maxImages = 1000
 
 // Prewarm commits a request to keep warm containers of an image.
-func (s *Scheduler) Prewarm(ctx context.Context, w state.Wish) error {
+func (s *Scheduler) Prewarm(ctx context.Context, w state.Prewarm) error {
 	d, err := s.peers.Commit(ctx, w, "request warm containers of "+w.Spec.Image)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func (s *Scheduler) ImagesAsLeader(node task.NodeID) (*ecsv1.ImagesAnswer, error
 			count(image).Nodes++
 		}
 	}
-	for w := range sn.Wishes() {
+	for w := range sn.Prewarms() {
 		c, shape := count(w.Spec.Image), w.Spec.Shape().Hash()
 		for id, warm := range hints.Warm {
 			if node == "" || id == node {
@@ -82,7 +82,7 @@ func (s *Scheduler) ImagesAsLeader(node task.NodeID) (*ecsv1.ImagesAnswer, error
 	}
 	found := &ecsv1.ImagesAnswer{}
 	for _, image := range slices.Sorted(maps.Keys(counts)) {
-		if _, requested := sn.Wish(image); !requested && len(found.Images) >= maxImages {
+		if _, requested := sn.Prewarm(image); !requested && len(found.Images) >= maxImages {
 			found.More = true
 			continue
 		}

@@ -11,23 +11,23 @@ import (
 
 // Limits on prewarm requests: every agent receives its share with every heartbeat.
 const (
-	MaxWishes    = 64   // images
-	MaxWishCount = 4096 // containers of one image
+	MaxPrewarms     = 64   // images
+	MaxPrewarmCount = 4096 // containers of one image
 )
 
-func (cmd Wish) apply(c *change) Outcome {
+func (cmd Prewarm) apply(c *change) Outcome {
 	switch {
 	case cmd.Spec.Image == "":
 		return refuse(task.CodeBadRequest, "a prewarm request needs an image")
-	case cmd.Count < 0 || cmd.Count > MaxWishCount:
-		return refuse(task.CodeBadRequest, fmt.Sprintf("%d containers of an image: want 0 to %d", cmd.Count, MaxWishCount))
+	case cmd.Count < 0 || cmd.Count > MaxPrewarmCount:
+		return refuse(task.CodeBadRequest, fmt.Sprintf("%d containers of an image: want 0 to %d", cmd.Count, MaxPrewarmCount))
 	}
 	at, found := slices.BinarySearchFunc(c.prewarms, cmd.Spec.Image, byImage)
 	switch {
 	case cmd.Count == 0 && !found:
 		return Outcome{}
-	case !found && len(c.prewarms) >= MaxWishes:
-		return refuse(task.CodeTooLarge, fmt.Sprintf("there are prewarm requests for %d images already, which is the limit; cancel one first", MaxWishes))
+	case !found && len(c.prewarms) >= MaxPrewarms:
+		return refuse(task.CodeTooLarge, fmt.Sprintf("there are prewarm requests for %d images already, which is the limit; cancel one first", MaxPrewarms))
 	}
 	prewarms := slices.Clone(c.prewarms) // snapshots share the old slice
 	switch {
@@ -42,16 +42,16 @@ func (cmd Wish) apply(c *change) Outcome {
 	return Outcome{}
 }
 
-func byImage(w Wish, image string) int { return cmp.Compare(w.Spec.Image, image) }
+func byImage(w Prewarm, image string) int { return cmp.Compare(w.Spec.Image, image) }
 
-// Wishes iterates over the prewarm requests, by image.
-func (sn *Snapshot) Wishes() iter.Seq[Wish] { return slices.Values(sn.prewarms) }
+// Prewarms iterates over the prewarm requests, by image.
+func (sn *Snapshot) Prewarms() iter.Seq[Prewarm] { return slices.Values(sn.prewarms) }
 
-// Wish returns the prewarm request for an image.
-func (sn *Snapshot) Wish(image string) (Wish, bool) {
+// Prewarm returns the prewarm request for an image.
+func (sn *Snapshot) Prewarm(image string) (Prewarm, bool) {
 	at, found := slices.BinarySearchFunc(sn.prewarms, image, byImage)
 	if !found {
-		return Wish{}, false
+		return Prewarm{}, false
 	}
 	return sn.prewarms[at], true
 }

@@ -11,21 +11,21 @@ import (
 	"ecs/internal/task"
 )
 
-func prewarm(image string, count int) state.Wish {
-	return state.Wish{Spec: task.Spec{Image: image}, Count: count, Owner: "ann"}
+func prewarm(image string, count int) state.Prewarm {
+	return state.Prewarm{Spec: task.Spec{Image: image}, Count: count, Owner: "ann"}
 }
 
 func TestPrewarmRequestsReplaceEachOther(t *testing.T) {
 	w := newWorld(t)
 	counts := func() string {
 		var all []string
-		for prewarm := range w.sn().Wishes() {
+		for prewarm := range w.sn().Prewarms() {
 			all = append(all, fmt.Sprint(prewarm.Spec.Image, prewarm.Count))
 		}
 		return fmt.Sprint(all)
 	}
 	for _, step := range []struct {
-		prewarm state.Wish
+		prewarm state.Prewarm
 		want    string
 	}{
 		{prewarm("b", 0), "[]"},
@@ -36,16 +36,16 @@ func TestPrewarmRequestsReplaceEachOther(t *testing.T) {
 		{prewarm("a", 0), "[b3]"},
 	} {
 		before := w.sn()
-		kept := slices.Collect(before.Wishes())
+		kept := slices.Collect(before.Prewarms())
 		w.do(step.prewarm)
 		if got := counts(); got != step.want {
 			t.Errorf("after %s %d: got %s, want %s", step.prewarm.Spec.Image, step.prewarm.Count, got, step.want)
 		}
-		if now := slices.Collect(before.Wishes()); fmt.Sprint(now) != fmt.Sprint(kept) {
+		if now := slices.Collect(before.Prewarms()); fmt.Sprint(now) != fmt.Sprint(kept) {
 			t.Errorf("an earlier snapshot has changed: got %v, want %v", now, kept)
 		}
 	}
-	if got, ok := w.sn().Wish("b"); !ok || got.Count != 3 || got.Owner != "ann" {
+	if got, ok := w.sn().Prewarm("b"); !ok || got.Count != 3 || got.Owner != "ann" {
 		t.Errorf("got %+v, %v; want 3 of b", got, ok)
 	}
 	var text bytes.Buffer
@@ -54,7 +54,7 @@ func TestPrewarmRequestsReplaceEachOther(t *testing.T) {
 	}
 	restored := state.NewStore(state.Limits{})
 	if err := restored.Restore(&text); err != nil || restored.Snapshot().Hash() != w.sn().Hash() {
-		t.Errorf("restored: %v, with %v", err, slices.Collect(restored.Snapshot().Wishes()))
+		t.Errorf("restored: %v, with %v", err, slices.Collect(restored.Snapshot().Prewarms()))
 	}
 }
 
@@ -65,15 +65,15 @@ func TestPrewarmRequestsAreLimited(t *testing.T) {
 		errors.As(out.Err, &refusal)
 		return refusal.Code
 	}
-	for i := range state.MaxWishes {
+	for i := range state.MaxPrewarms {
 		w.do(prewarm(fmt.Sprintf("i%03d", i), 1))
 	}
 	for _, tt := range []struct {
-		prewarm state.Wish
+		prewarm state.Prewarm
 		want    task.Code
 	}{
 		{prewarm("one-more", 1), task.CodeTooLarge},
-		{prewarm("i000", state.MaxWishCount+1), task.CodeBadRequest},
+		{prewarm("i000", state.MaxPrewarmCount+1), task.CodeBadRequest},
 		{prewarm("", 1), task.CodeBadRequest},
 		{prewarm("i000", 2), ""},
 	} {

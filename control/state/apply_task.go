@@ -113,7 +113,7 @@ func (c *change) assign(t *task.Task, n *task.Node) {
 func (c *change) decisionValid(d Decision, t *task.Task, n *task.Node) bool {
 	fits := n.Free().Fits(t.Spec.Resources)
 	if c.logVersion >= logVersionPids {
-		fits = n.HasRoom(t.Spec.Resources)
+		fits = n.HasCapacity(t.Spec.Resources)
 	}
 	if c.logVersion >= LogVersionLabels && (!OpenTo(n, t.Owner) || !n.Offers(t.Spec.Isolation) || n.Unmet(t.Spec.Placement.Constraints) != nil) {
 		return false

@@ -41,7 +41,7 @@ type change struct {
 
 	tasks    *iradix.Txn[*task.Task]
 	on       *iradix.Txn[*task.Task]
-	prewarms []Wish
+	prewarms []Prewarm
 	access   accessChange
 	gossip   gossipChange
 	*indexes

@@ -126,10 +126,10 @@ type Forget struct {
 	Tasks []task.ID
 }
 
-// Wish is a prewarm request: it asks for Count warm containers over the whole cluster,
+// Prewarm is a prewarm request: it asks for Count warm containers over the whole cluster,
 // and replaces the earlier request for the same image. Count 0 removes it. Spec is that
 // of a task that sets nothing but the image.
-type Wish struct {
+type Prewarm struct {
 	Spec  task.Spec
 	Count int
 	Owner string // the API key whose permission to use the image is checked

@@ -34,7 +34,7 @@ func (m *model) command() state.Command {
 	case n < 95:
 		return state.Expire{Tasks: m.some(2)}
 	case n < 96:
-		return state.Wish{Spec: task.Spec{Image: fmt.Sprint("i", m.rng.IntN(6))}, Count: m.rng.IntN(4), Owner: "ann"}
+		return state.Prewarm{Spec: task.Spec{Image: fmt.Sprint("i", m.rng.IntN(6))}, Count: m.rng.IntN(4), Owner: "ann"}
 	case n < 98:
 		return state.Resume{Tasks: m.resting(), Waited: m.waited()}
 	default:

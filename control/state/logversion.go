@@ -96,12 +96,12 @@ func errTooOld(logVersion uint32, by string) error {
 	if by == "" {
 		by = "the version that the other control nodes run"
 	}
-	return fmt.Errorf("the cluster uses rules %d, but this version (%s) supports only rules up to %d: install %s or a later version on this node; "+
+	return fmt.Errorf("the cluster uses one of the newer log versions (%d), and this version (%s) knows those up to %d: install %s or a later version on this node; "+
 		"its data stays as it is", logVersion, version.String(), version.Log, by)
 }
 
 // ErrLogVersionPending refuses a feature that needs a newer log version than the one in use.
 func ErrLogVersionPending(what string) error {
-	return &task.Error{Code: task.CodeUpgrade, Message: what + " takes rules that are not in use yet: finish the upgrade of all control nodes, " +
+	return &task.Error{Code: task.CodeUpgrade, Message: what + " needs a log version that is not in use yet: finish the upgrade of all control nodes, " +
 		"then run `ecsctl cluster upgrade finalize` or wait until that happens by itself"}
 }

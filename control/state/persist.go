@@ -95,7 +95,7 @@ func (sn *Snapshot) firstRecords(header *ecsv1.SnapshotHeader) iter.Seq[*ecsv1.S
 			}
 		}
 		for _, w := range sn.prewarms {
-			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Wish{Wish: FromWish(w)}}) {
+			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Wish{Wish: FromPrewarm(w)}}) {
 				return
 			}
 		}
@@ -167,8 +167,8 @@ func (c *change) read(r *bufio.Reader) error {
 	c.index = header.GetIndex()
 	c.cluster, c.incarnation, c.recovery = header.GetCluster(), header.GetIncarnation(), header.GetRecovery()
 	c.recoveredAt = header.GetRecoveredAt()
-	if n := header.GetWishes(); n > MaxWishes {
-		return fmt.Errorf("%d prewarm requests, at most %d are allowed", n, MaxWishes)
+	if n := header.GetWishes(); n > MaxPrewarms {
+		return fmt.Errorf("%d prewarm requests, at most %d are allowed", n, MaxPrewarms)
 	}
 	for _, part := range []struct {
 		count uint64
@@ -214,11 +214,11 @@ func readRecords(r *bufio.Reader, count uint64, what string, take func(*ecsv1.Sn
 }
 
 func (c *change) readPrewarm(m *ecsv1.SnapshotRecord) error {
-	w := toWish(m.GetWish())
+	w := toPrewarm(m.GetWish())
 	switch last := len(c.prewarms) - 1; {
 	case m.GetWish() == nil:
 		return fmt.Errorf("unexpected record %T", m.GetKind())
-	case w.Spec.Image == "" || w.Count == 0 || w.Count > MaxWishCount:
+	case w.Spec.Image == "" || w.Count == 0 || w.Count > MaxPrewarmCount:
 		return fmt.Errorf("%d containers of image %q", w.Count, w.Spec.Image)
 	case last >= 0 && w.Spec.Image <= c.prewarms[last].Spec.Image:
 		return fmt.Errorf("image %q follows %q", w.Spec.Image, c.prewarms[last].Spec.Image)

@@ -28,7 +28,7 @@ type Snapshot struct {
 
 	tasks    *iradix.Tree[*task.Task] // unfinished tasks by ID
 	on       *iradix.Tree[*task.Task] // live tasks by node, zero byte, task ID; nil at every node's prefix
-	prewarms []Wish                   // prewarm requests by image; immutable
+	prewarms []Prewarm                // prewarm requests by image; immutable
 
 	packed   *btree.BTreeG[packedTask]
 	accepted *btree.BTreeG[seqEntry]

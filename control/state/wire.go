@@ -69,8 +69,8 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 		m.Kind = &ecsv1.Command_Expire{Expire: &ecsv1.Expire{Tasks: toStrings(c.Tasks), Held: c.Held}}
 	case Forget:
 		m.Kind = &ecsv1.Command_Forget{Forget: &ecsv1.Forget{Tasks: toStrings(c.Tasks)}}
-	case Wish:
-		m.Kind = &ecsv1.Command_Wish{Wish: FromWish(c)}
+	case Prewarm:
+		m.Kind = &ecsv1.Command_Wish{Wish: FromPrewarm(c)}
 	case Resume:
 		m.Kind = &ecsv1.Command_Resume{Resume: fromResume(c)}
 	case Found:
@@ -88,13 +88,13 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 	return m
 }
 
-// FromWish converts a prewarm request.
-func FromWish(w Wish) *ecsv1.Wish {
+// FromPrewarm converts a prewarm request.
+func FromPrewarm(w Prewarm) *ecsv1.Wish {
 	return &ecsv1.Wish{Spec: wire.FromSpec(w.Spec), Count: uint32(max(0, w.Count)), Owner: w.Owner}
 }
 
-func toWish(m *ecsv1.Wish) Wish {
-	return Wish{Spec: wire.ToSpec(m.GetSpec()), Count: int(m.GetCount()), Owner: m.GetOwner()}
+func toPrewarm(m *ecsv1.Wish) Prewarm {
+	return Prewarm{Spec: wire.ToSpec(m.GetSpec()), Count: int(m.GetCount()), Owner: m.GetOwner()}
 }
 
 // FromWire is the inverse of ToWire. An unknown kind of command is an error: a replica
@@ -161,7 +161,7 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 	case *ecsv1.Command_Forget:
 		return Forget{Tasks: toIDs(k.Forget.GetTasks())}, now, nil
 	case *ecsv1.Command_Wish:
-		return toWish(k.Wish), now, nil
+		return toPrewarm(k.Wish), now, nil
 	case *ecsv1.Command_Resume:
 		return toResume(k.Resume), now, nil
 	case *ecsv1.Command_Found:

@@ -14,7 +14,7 @@ func TestOptionsWaitForTheirLogVersion(t *testing.T) {
 		"priority":       {Priority: 1},
 		"ulimits":        {Ulimits: []task.Ulimit{{Name: "core"}}},
 	} {
-		if err := CheckOptions(&s, 4); err == nil || !strings.HasPrefix(err.Error(), option+" takes rules") {
+		if err := CheckOptions(&s, 4); err == nil || !strings.HasPrefix(err.Error(), option+" needs a log version") {
 			t.Errorf("%s with log version 4: got %v, want it refused by name", option, err)
 		}
 		if err := CheckOptions(&s, 5); err != nil {
@@ -28,7 +28,7 @@ func TestOptionsWaitForTheirLogVersion(t *testing.T) {
 		}
 	}
 	for option, s := range map[string]task.Spec{"pull": {Pull: task.PullNever}, "files_tar": {FilesTarSize: 1}} {
-		if err := CheckOptions(&s, 6); err == nil || !strings.HasPrefix(err.Error(), option+" takes rules") {
+		if err := CheckOptions(&s, 6); err == nil || !strings.HasPrefix(err.Error(), option+" needs a log version") {
 			t.Errorf("%s with log version 6: got %v, want it refused by name", option, err)
 		}
 		if err := CheckOptions(&s, 7); err != nil {

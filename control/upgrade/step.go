@@ -35,7 +35,7 @@ func upgradeObstacle(u protoapi.Upgrade) string {
 	latest := newestControl(u)
 	for _, n := range u.Nodes {
 		if n.Role == roleControl && n.Rules < latest.Rules {
-			return fmt.Sprintf("control node %s runs version %s, which supports rules up to %d: install version %s on it", nameOf(n), n.Version, n.Rules, latest.Version)
+			return fmt.Sprintf("control node %s runs version %s, which supports rules up to log version %d: install version %s on it", nameOf(n), n.Version, n.Rules, latest.Version)
 		}
 	}
 	return ""
@@ -51,7 +51,7 @@ func nextStep(u protoapi.Upgrade) string {
 		if !u.FinalizeAt.IsZero() {
 			at = fmt.Sprintf("the cluster switches to them automatically at %s, or now with `ecsctl cluster upgrade finalize`", u.FinalizeAt.Format(time.RFC3339))
 		}
-		return fmt.Sprintf("check that the cluster works well: every control node supports rules %d; %s", u.Known, at)
+		return fmt.Sprintf("check that the cluster works well: every control node supports log version %d; %s", u.Known, at)
 	}
 	if versions := versionsOf(u, roleControl); len(versions) > 1 {
 		return "install the same version on every control node: they run " + strings.Join(versions, " and ")
@@ -71,7 +71,7 @@ func nextStep(u protoapi.Upgrade) string {
 		}
 		return fmt.Sprintf("install version %s on the agents %s%s", latest.Version, strings.Join(behind, ", "), rest)
 	}
-	return "none: every node runs the same version, and its rules are in use"
+	return "none: every node runs the same version, and the cluster uses its log version"
 }
 
 func versionsOf(u protoapi.Upgrade, role string) (all []string) {

@@ -236,7 +236,7 @@ func (up *Upgrader) CheckJoin(id string, req *ecsv1.JoinRequest) error {
 	}
 	// The first release publishes its version only in gossip.
 	theirs := cmp.Or(req.GetVersion(), up.of(id).version, "an early one")
-	return &task.Error{Code: task.CodeMembership, Message: fmt.Sprintf("node %s runs version %s, which supports rules up to %d, but the cluster uses rules %d since version %s: install version %s on the node",
+	return &task.Error{Code: task.CodeMembership, Message: fmt.Sprintf("node %s runs version %s, which supports rules up to log version %d, but the cluster uses log version %d since version %s: install version %s on the node",
 		id, theirs, known, sn.LogVersion(), sn.LogVersionRelease(), up.cfg.Version)}
 }
 

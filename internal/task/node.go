@@ -62,8 +62,8 @@ func (n *Node) Free() Capacity {
 	}
 }
 
-// HasRoom reports whether r can be reserved on the node now.
-func (n *Node) HasRoom(r Resources) bool {
+// HasCapacity reports whether r can be reserved on the node now.
+func (n *Node) HasCapacity(r Resources) bool {
 	return n.Free().Fits(r) && (n.Capacity.Pids == 0 || n.Reserved.Pids+r.Pids <= n.Capacity.Pids)
 }
 

@@ -610,7 +610,7 @@ paths:
       operationId: upgradeStatus
       summary: Get the progress of an upgrade of the cluster
       description: |
-        Requires the role `operate`. Returns each node's version, the rules that the cluster
+        Requires the role `operate`. Returns each node's version, the log version that the cluster
         uses, whether control nodes can still go back to the previous version, and the next
         step.
       responses:
@@ -628,13 +628,13 @@ paths:
       operationId: finalizeUpgrade
       summary: Enable the features of the new version
       description: |
-        Requires the role `admin`. The cluster switches to the newest rules that every
+        Requires the role `admin`. The cluster switches to the newest log version that every
         control node knows. After that no control node can go back to the previous version.
         The answer 409 `upgrade_pending` names a control node that is unreachable or too
         old.
       responses:
         '200':
-          description: The rules are in use
+          description: The cluster uses that log version
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Upgrade'}
@@ -1768,11 +1768,11 @@ components:
       additionalProperties: false
       required: [rules, known, reversible, next, nodes]
       properties:
-        rules: {type: integer, description: The version of the rules that the cluster uses}
-        rules_version: {type: string, description: 'The version of ECS that introduced them; absent: the first release'}
-        known: {type: integer, description: The newest rules that every control node knows}
+        rules: {type: integer, description: The log version that the cluster uses}
+        rules_version: {type: string, description: 'The version of ECS that introduced that log version; absent: the first release'}
+        known: {type: integer, description: The newest log version that every control node knows}
         reversible: {type: boolean, description: Control nodes can still go back to the previous version}
-        finalize_at: {type: string, format: date-time, description: 'When the leader enables the newer rules automatically, if it does'}
+        finalize_at: {type: string, format: date-time, description: 'When the leader switches to the newer log version automatically, if it does'}
         next: {type: string, description: 'The next step, for people'}
         nodes:
           type: array
@@ -1785,7 +1785,7 @@ components:
               name: {type: string}
               role: {enum: [control, agent]}
               version: {type: string}
-              rules: {type: integer, description: The newest rules that it knows}
+              rules: {type: integer, description: The newest log version that it knows}
               seen: {type: boolean, description: It is reachable now}
     GossipKey:
       type: object

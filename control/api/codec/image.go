@@ -104,14 +104,14 @@ func isHex(s string) bool {
 }
 
 // ParsePrewarm parses the body of POST /v2/images/warm.
-func ParsePrewarm(body []byte) (prewarm state.Wish, err error) {
+func ParsePrewarm(body []byte) (prewarm state.Prewarm, err error) {
 	err = strictjson.Parse(body, func(o *strictjson.Fields) {
 		spec := task.Spec{Image: image(o, "image", parseImage)}
 		if o.Member("count") == nil {
 			o.Faults.Add(o.At("count"), "", "is missing; it is the number of warm containers in the whole cluster, and 0 cancels the request")
 		}
-		count, _ := o.Count("count", 0, state.MaxWishCount)
-		prewarm = state.Wish{Spec: spec.WithDefaults(task.V2, false), Count: int(count)}
+		count, _ := o.Count("count", 0, state.MaxPrewarmCount)
+		prewarm = state.Prewarm{Spec: spec.WithDefaults(task.V2, false), Count: int(count)}
 	})
 	return prewarm, err
 }
