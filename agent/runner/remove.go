@@ -8,14 +8,14 @@ import (
 	"ecs/internal/wait"
 )
 
-// The removal of a container takes processor time from the tasks of a burst that still wait. So it is put off
+// The removal of a container takes processor time from the tasks of a burst that still wait. So it is postponed
 // until the burst is over, within these limits.
 const (
-	maxPutOff = 128             // containers
-	putOffFor = 5 * time.Second // for each container; shorter than a lease, so that the fence need not end it
-	// The memory that these containers used may add up to 1/putOffPart of the node's. Their reservations
+	maxPostponed = 128             // containers
+	postponeFor  = 5 * time.Second // for each container; shorter than a lease, so that the fence need not end it
+	// The memory that these containers used may add up to 1/postponedPart of the node's. Their reservations
 	// have ended, but files in /dev/shm and on the disk stay until the removal.
-	putOffPart = 16
+	postponedPart = 16
 	// burstGap is how long the next tasks may take to arrive. The leader sends them once it has the last results.
 	burstGap = 100 * time.Millisecond
 )
@@ -60,11 +60,11 @@ func (m *remover) removeInTurn(ctx context.Context, c *container) error {
 
 // burst knows whether attempts are being started. Its methods are safe for concurrent use.
 type burst struct {
-	mu       sync.Mutex
-	starting int
-	calm     chan struct{} // closed when starting becomes 0
-	putOff   int
-	memory   int64 // how much more the containers that are put off may have used
+	mu        sync.Mutex
+	starting  int
+	calm      chan struct{} // closed when starting becomes 0
+	postponed int
+	memory    int64 // how much more the containers that are postponed may have used
 }
 
 // enter counts an attempt until its program has ended or has run for a while. leave can be called several times.
@@ -99,7 +99,7 @@ func (b *burst) await(ctx context.Context, memory int64) {
 		return
 	}
 	defer b.count(-1, -memory)
-	ctx, cancel := context.WithTimeout(ctx, putOffFor)
+	ctx, cancel := context.WithTimeout(ctx, postponeFor)
 	defer cancel()
 	for calm := b.current(); calm != nil && ctx.Err() == nil; calm = b.current() {
 		select {
@@ -110,13 +110,13 @@ func (b *burst) await(ctx context.Context, memory int64) {
 	}
 }
 
-// count adds to what is put off, unless that would exceed a limit.
+// count adds to what is postponed, unless that would exceed a limit.
 func (b *burst) count(containers int, memory int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.putOff+containers > maxPutOff || memory > b.memory {
+	if b.postponed+containers > maxPostponed || memory > b.memory {
 		return false
 	}
-	b.putOff, b.memory = b.putOff+containers, b.memory-memory
+	b.postponed, b.memory = b.postponed+containers, b.memory-memory
 	return true
 }

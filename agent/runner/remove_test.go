@@ -16,9 +16,9 @@ func TestRemovalsWaitForABurstWithinLimits(t *testing.T) {
 		removedAll time.Duration
 	}{
 		"no burst":         {0, 1, 0, 0},
-		"many containers":  {time.Second, 1, maxPutOff, time.Second + burstGap},
+		"many containers":  {time.Second, 1, maxPostponed, time.Second + burstGap},
 		"large containers": {time.Second, 300, 3, time.Second + burstGap},
-		"constant load":    {time.Hour, 1, maxPutOff, putOffFor},
+		"constant load":    {time.Hour, 1, maxPostponed, postponeFor},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			b, began := &burst{memory: 1000}, time.Now()
@@ -26,7 +26,7 @@ func TestRemovalsWaitForABurstWithinLimits(t *testing.T) {
 			synctest.Wait()
 			var waiting atomic.Int64
 			var all sync.WaitGroup
-			for range 2 * maxPutOff {
+			for range 2 * maxPostponed {
 				waiting.Add(1)
 				all.Go(func() { b.await(t.Context(), c.each); waiting.Add(-1) })
 			}

@@ -85,7 +85,7 @@ type Factory struct {
 // NewFactory returns a Factory.
 func NewFactory(cfg Config) *Factory {
 	return &Factory{cfg: cfg, collector: make(collector, collectSlots),
-		remover: &remover{slots: make(chan struct{}, cfg.Removals), burst: burst{memory: cfg.Memory / putOffPart}}}
+		remover: &remover{slots: make(chan struct{}, cfg.Removals), burst: burst{memory: cfg.Memory / postponedPart}}}
 }
 
 // StopStarting keeps all runners from starting further programs. It returns when no start is
