@@ -20,9 +20,9 @@ func (c *cluster) limitedKey(t *testing.T, ceilings string) *cluster {
 	if status != http.StatusCreated {
 		t.Fatalf("got %d %s", status, body)
 	}
-	k, limited := harness.DecodeJSON[api.Key](t, body), *c
+	k, limited := harness.DecodeJSON[api.Key](t, body), *c.Cluster
 	limited.Key, limited.Secret = k.ID, k.Secret
-	return &limited
+	return &cluster{&limited}
 }
 
 func TestAnExpiringIdempotencyKeyPassesNoCeiling(t *testing.T) {

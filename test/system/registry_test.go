@@ -23,9 +23,9 @@ func (c *cluster) secondKey(t *testing.T) *cluster {
 	if err := json.Unmarshal(body, &key); err != nil || status != http.StatusCreated {
 		t.Fatalf("make a key: got %d %s", status, body)
 	}
-	other := *c
+	other := *c.Cluster
 	other.Key, other.Secret = key.ID, key.Secret
-	return &other
+	return &cluster{&other}
 }
 
 // TestRegistryWithPasswords runs private images of a registry with an htpasswd file for two
