@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -118,7 +119,9 @@ func parsePrivate(text string) (age.Identity, error) {
 // checkName refuses entries that Write never creates, so that callers can safely use the names as paths.
 func checkName(head *tar.Header) error {
 	dir, name := path.Split(head.Name)
-	if head.Typeflag != tar.TypeReg || head.Size > maxFile || name == "" || name == ".." || head.Name != State && dir != Config+"/" {
+	// On Windows a backslash separates directories too, and IsLocal refuses drives and devices.
+	plain := filepath.IsLocal(name) && !strings.Contains(name, `\`)
+	if head.Typeflag != tar.TypeReg || head.Size > maxFile || !plain || head.Name != State && dir != Config+"/" {
 		return fmt.Errorf("the backup contains %q, which a backup of ECS never has", head.Name)
 	}
 	return nil

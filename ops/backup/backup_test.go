@@ -48,7 +48,7 @@ func TestBackupIsReadWithItsKeyOnly(t *testing.T) {
 
 func TestForeignNamesAreRefused(t *testing.T) {
 	public, private := pair(t)
-	for _, bad := range []string{"../x", "etc/../../x", "/etc/passwd", "etc/a/b", "other", "etc/.."} {
+	for _, bad := range []string{"../x", "etc/../../x", "/etc/passwd", "etc/a/b", "other", "etc/..", "etc/", `etc/..\..\x`} {
 		var out bytes.Buffer
 		if err := Write(&out, public, time.Now(), []File{{bad, nil}}); err != nil {
 			t.Fatal(err)
