@@ -26,10 +26,17 @@ func possibleOnWindows(p string) bool {
 	})
 }
 
+// mayIgnoreCase says whether claim checks anything. On Linux it would mistake two hard links
+// whose names differ in case for one file. It is a variable for tests.
+var mayIgnoreCase = runtime.GOOS != "linux"
+
 // claim returns an error if an entry would replace an earlier one with another name. The usual file
 // systems of macOS and Windows take Makefile and makefile for one file, and macOS also ignores how
 // an accent is encoded. Only the file system can tell whether it does so.
 func (t *tree) claim(to string, e entry) error {
+	if !mayIgnoreCase {
+		return nil
+	}
 	folded := strings.ToLower(strings.ToUpper(norm.NFD.String(to)))
 	first, taken := t.claimed[folded]
 	if !taken {
@@ -39,7 +46,10 @@ func (t *tree) claim(to string, e entry) error {
 		return nil
 	}
 	earlier, err := t.root.Lstat(first)
-	if there, missing := t.root.Lstat(to); err == nil && missing == nil && os.SameFile(earlier, there) {
+	if err != nil || earlier.IsDir() && e.Typeflag == tar.TypeDir { // two directories are merged
+		return nil
+	}
+	if there, err := t.root.Lstat(to); err == nil && os.SameFile(earlier, there) {
 		return fmt.Errorf("this file system takes it for the same file as %q", first)
 	}
 	return nil

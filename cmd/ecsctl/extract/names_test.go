@@ -52,8 +52,25 @@ func copyNames(t *testing.T, dest string, names ...string) error {
 	return out.CopyTo(t.Context(), dest, true)
 }
 
+func ignoreCase(t *testing.T, may bool) {
+	before := mayIgnoreCase
+	mayIgnoreCase = may
+	t.Cleanup(func() { mayIgnoreCase = before })
+}
+
+func TestHardLinksThatDifferInCaseAreReplacedOnLinux(t *testing.T) {
+	dest := t.TempDir()
+	if err := errors.Join(copyNames(t, dest, "a"), os.Link(filepath.Join(dest, "a"), filepath.Join(dest, "A")), copyNames(t, dest, "a", "A")); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := os.ReadFile(filepath.Join(dest, "A")); string(got) != "A" {
+		t.Errorf("got %q, %v, want the content of A", got, err)
+	}
+}
+
 // A hard link gives one file two names, as a file system that ignores case does.
 func TestAFileDoesNotReplaceOneWhoseNameDiffersOnlyInCase(t *testing.T) {
+	ignoreCase(t, true)
 	for first, second := range map[string]string{"Makefile": "makefile", "\u00e9": "e\u0301"} {
 		dest := t.TempDir()
 		if err := errors.Join(copyNames(t, dest, first), os.Link(filepath.Join(dest, first), filepath.Join(dest, second))); err != nil {
@@ -67,6 +84,7 @@ func TestAFileDoesNotReplaceOneWhoseNameDiffersOnlyInCase(t *testing.T) {
 }
 
 func TestNamesThatDifferInCaseAreCopiedWhereTheyAreTwoFiles(t *testing.T) {
+	ignoreCase(t, true)
 	dest := t.TempDir()
 	for range 2 { // the second copy finds both files there
 		if err := copyNames(t, dest, "Makefile", "makefile"); err != nil {

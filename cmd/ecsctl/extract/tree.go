@@ -84,13 +84,12 @@ func (t *tree) entry(e entry) error {
 	if err := t.parent(path.Dir(to)); err != nil {
 		return err
 	}
-	if e.Typeflag == tar.TypeDir {
-		return t.directory(to, e)
-	}
 	if err := t.claim(to, e); err != nil {
 		return err
 	}
 	switch e.Typeflag {
+	case tar.TypeDir:
+		return t.directory(to, e)
 	case tar.TypeReg, tar.TypeLink:
 		return t.file(to, e)
 	case tar.TypeSymlink:
