@@ -14,12 +14,15 @@ import (
 )
 
 // Terminal is the terminal on standard input.
-type Terminal struct{ fd int }
+type Terminal struct {
+	fd  int
+	raw bool // MakeRaw was called
+}
 
 // Of returns the terminal that stdin is, or nil if it is something else.
 func Of(stdin io.Reader) *Terminal {
 	if file, ok := stdin.(*os.File); ok && term.IsTerminal(int(file.Fd())) {
-		return &Terminal{int(file.Fd())}
+		return &Terminal{fd: int(file.Fd())}
 	}
 	return nil
 }
@@ -36,6 +39,7 @@ func (t *Terminal) Size() *api.TerminalSize {
 // MakeRaw makes the terminal deliver each key as it is typed, also Ctrl-C, until restore is called.
 func (t *Terminal) MakeRaw() (restore func() error, err error) {
 	before, err := term.MakeRaw(t.fd)
+	t.raw = err == nil
 	return func() error { return term.Restore(t.fd, before) }, err
 }
 

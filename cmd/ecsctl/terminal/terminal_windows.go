@@ -21,7 +21,11 @@ func (t *Terminal) Watch(ctx context.Context, group *sync.WaitGroup, resized, _ 
 	// These calls fail if stdout is a file or a pipe, which needs no mode.
 	screen, mode := windows.Handle(t.screen()), uint32(0)
 	_ = windows.GetConsoleMode(screen, &mode)
-	_ = windows.SetConsoleMode(screen, mode|windows.ENABLE_VIRTUAL_TERMINAL_PROCESSING|windows.DISABLE_NEWLINE_AUTO_RETURN)
+	wanted := mode | windows.ENABLE_VIRTUAL_TERMINAL_PROCESSING
+	if t.raw { // as on Unix, where raw mode also stops adding a carriage return to each line
+		wanted |= windows.DISABLE_NEWLINE_AUTO_RETURN
+	}
+	_ = windows.SetConsoleMode(screen, wanted)
 	last := t.Size()
 	group.Go(func() {
 		for wait.Sleep(ctx, 250*time.Millisecond) == nil {
