@@ -79,7 +79,7 @@ could not run it, or the program succeeded but its output or files did not all a
 			o.files.warn(e.Console)
 			client, err := e.Target.Client()
 			if err != nil {
-				return cli.Exit(cli.ExitService, errors.Unwrap(err))
+				return cli.Exit(cli.ExitService, err)
 			}
 			defer client.Close()
 			o.results.TakeStdout(e.Console)

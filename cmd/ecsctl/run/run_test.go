@@ -29,6 +29,14 @@ func TestRunShowsBothStreamsAndExitsAsTheProgram(t *testing.T) {
 	}
 }
 
+func TestRunSaysWhatIsWrongWithTheCertificateFile(t *testing.T) {
+	i := invoke(clitest.NewService(t))
+	status := i.Run([]string{"run", "--ca-cert", clitest.FileWith(t, "not a certificate"), "busybox"})
+	if status != 125 || !strings.Contains(i.Err.String(), "no PEM certificate") {
+		t.Errorf("got status %d and %q, want 125 and the reason", status, i.Err)
+	}
+}
+
 func TestOutputSeenTwiceIsShownOnce(t *testing.T) {
 	s := clitest.NewService(t)
 	s.Events = []api.Event{clitest.OutputEvent(1, api.Stdout, 0, "abc"), clitest.OutputEvent(1, api.Stdout, 0, "abcdef"), clitest.OutputEvent(1, api.Stdout, 2, "cd")}
