@@ -20,9 +20,8 @@ func (c *cluster) limitedKey(t *testing.T, ceilings string) *cluster {
 	if status != http.StatusCreated {
 		t.Fatalf("got %d %s", status, body)
 	}
-	k, limited := harness.DecodeJSON[api.Key](t, body), *c.Cluster
-	limited.Key, limited.Secret = k.ID, k.Secret
-	return &cluster{&limited}
+	k := harness.DecodeJSON[api.Key](t, body)
+	return &cluster{c.WithKey(k.ID, k.Secret)}
 }
 
 func TestAnExpiringIdempotencyKeyPassesNoCeiling(t *testing.T) {

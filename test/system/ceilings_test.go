@@ -22,9 +22,8 @@ func TestATeamKeepsItsCeilingWhenTheLeaderIsLost(t *testing.T) {
 		if status != http.StatusCreated {
 			t.Fatalf("got %d %s", status, body)
 		}
-		k, mine := harness.DecodeJSON[api.Key](t, body), *c
-		mine.Key, mine.Secret = k.ID, k.Secret
-		return &mine
+		k := harness.DecodeJSON[api.Key](t, body)
+		return &cluster{c.WithKey(k.ID, k.Secret)}
 	}
 	const most = 2
 	ann := as(`{"role":"run","team":"ci","max_running":2,"max_run":"1m","networks":["none"]}`)

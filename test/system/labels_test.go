@@ -37,13 +37,13 @@ func TestLabelsAndReservedNodes(t *testing.T) {
 		return strings.Contains(out, "disk=ssd") && strings.Contains(out, " ci ")
 	})
 	_, _, body := c.Call(0, http.MethodPost, "/v2/keys", `{"role":"run","team":"ci"}`)
-	key, team := harness.DecodeJSON[api.Key](t, body), *c
-	team.Key, team.Secret = key.ID, key.Secret
+	key := harness.DecodeJSON[api.Key](t, body)
+	team := &cluster{c.WithKey(key.ID, key.Secret)}
 	for _, tt := range []struct {
 		as         *cluster
 		constraint string
 		want       harness.Node
-	}{{c, "node.zone==a", agents[0]}, {&team, "node.team", agents[1]}, {&team, "disk in (ssd,nvme)", agents[0]}} {
+	}{{c, "node.zone==a", agents[0]}, {team, "node.team", agents[1]}, {team, "disk in (ssd,nvme)", agents[0]}} {
 		made := tt.as.Start(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("true"), Placement: api.Placement{Constraints: []string{tt.constraint}}})
 		if got := tt.as.Await(t, made.ID, time.Minute); harness.CodeOf(got) != "0" || got.NodeName != tt.want.Name {
 			t.Errorf("%s: got %s on %s, want it to run on %s", tt.constraint, got.Outcome, got.NodeName, tt.want.Name)

@@ -23,9 +23,7 @@ func (c *cluster) secondKey(t *testing.T) *cluster {
 	if err := json.Unmarshal(body, &key); err != nil || status != http.StatusCreated {
 		t.Fatalf("make a key: got %d %s", status, body)
 	}
-	other := *c.Cluster
-	other.Key, other.Secret = key.ID, key.Secret
-	return &cluster{&other}
+	return &cluster{c.WithKey(key.ID, key.Secret)}
 }
 
 // TestRegistryWithPasswords runs private images of a registry with an htpasswd file for two

@@ -120,6 +120,12 @@ type Cluster struct {
 	Nodes     []Node   `json:"nodes"`
 }
 
+// WithKey returns a copy of the cluster that uses another API key.
+func (c Cluster) WithKey(id, secret string) *Cluster {
+	c.Key, c.Secret = id, secret
+	return &c
+}
+
 type Node struct {
 	Name   string `json:"name"`
 	Role   string `json:"role"`
