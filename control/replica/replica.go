@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -80,15 +81,23 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	started := time.Now()
 	defer close(n.stopped)
-	stores, closeStores, err := openStores(&n.cfg, n.fail)
+	stores, closeStores, err := openStores(&n.cfg)
 	if err != nil {
 		_ = n.cfg.Stream.Close() // the error of the stores is more important
 		return fmt.Errorf("open the log of %s: %w", n.cfg.ID, err)
 	}
-	up, err := n.start(stores, started)
+	log := newParallelLog(&guardedLog{LogStore: stores.Log, metrics: n.cfg.Metrics, fail: n.fail}, n.leadsVoters, n.fail)
+	if stores.Log = log; n.cfg.Stores == nil {
+		stores.Log, _ = raft.NewLogCache(cachedEntries, log) // It fails only without a capacity.
+	}
+	up, err := n.start(stores, log, started)
 	if err != nil {
 		return errors.Join(err, closeStores())
 	}
+	var writer sync.WaitGroup
+	writing, stopWriting := context.WithCancel(context.WithoutCancel(ctx)) // The writer outlives Raft.
+	defer stopWriting()
+	writer.Go(func() { log.run(writing) })
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var loops sync.WaitGroup
@@ -106,17 +115,27 @@ func (n *Node) Run(ctx context.Context) error {
 	if errors.Is(err, errHung) {
 		return err // closing the stores would hang too
 	}
+	stopWriting()
+	writer.Wait()
 	return errors.Join(err, closeStores())
 }
 
-// start starts Raft on the stores.
-func (n *Node) start(stores *Stores, started time.Time) (*running, error) {
+// leadsVoters reports whether this node is the leader and other nodes have a vote.
+func (n *Node) leadsVoters() bool {
+	up := n.up.Load()
+	return up != nil && up.raft.State() == raft.Leader &&
+		slices.ContainsFunc(up.servers(), func(s raft.Server) bool { return s.Suffrage == raft.Voter && s.ID != up.self })
+}
+
+// start starts Raft on the stores, which write their entries through log.
+func (n *Node) start(stores *Stores, log *parallelLog, started time.Time) (*running, error) {
 	logger := newHCLogger(n.cfg.Logger)
 	up := &running{self: raft.ServerID(n.cfg.ID), started: started, turn: make(chan struct{}, 1)}
 	up.transport = newTransport(n.gate, n.cfg.Timing, logger, func(term uint64) bool {
 		up := n.up.Load()
 		return up != nil && up.leads(term)
 	})
+	up.transport.awaitDisk = log.awaitDisk
 	machine := &fsm{store: n.cfg.Store, gate: n.gate, transport: up.transport, changed: &n.applied, applied: n.cfg.Applied, fail: n.fail}
 	err := errors.Join(stores.dropOutdatedLog(n.cfg.Logger), n.gate.loadIncarnation(stores.Stable))
 	if err == nil {

@@ -44,12 +44,10 @@ const (
 )
 
 // openStores returns the stores of a node that is about to run: those in cfg.Dir, or
-// cfg.Stores. The log calls fail after a permanent error. closeStores closes what was opened here.
-func openStores(cfg *Config, fail func(error)) (s *Stores, closeStores func() error, err error) {
+// cfg.Stores. closeStores closes what was opened here.
+func openStores(cfg *Config) (s *Stores, closeStores func() error, err error) {
 	if cfg.Stores != nil {
-		s = new(*cfg.Stores)
-		s.Log = &guardedLog{LogStore: s.Log, metrics: cfg.Metrics, fail: fail}
-		return s, func() error { return nil }, nil
+		return new(*cfg.Stores), func() error { return nil }, nil
 	}
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, nil, fmt.Errorf("create the log's directory: %w", err)
@@ -57,13 +55,7 @@ func openStores(cfg *Config, fail func(error)) (s *Stores, closeStores func() er
 	if err := checkFreeSpace(cfg.Dir); err != nil {
 		return nil, nil, err
 	}
-	if s, closeStores, err = openDir(cfg.Dir, cfg.Logger); err != nil {
-		return nil, nil, err
-	}
-	if s.Log, err = raft.NewLogCache(cachedEntries, &guardedLog{LogStore: s.Log, metrics: cfg.Metrics, fail: fail}); err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("cache the log: %w", err), closeStores())
-	}
-	return s, closeStores, nil
+	return openDir(cfg.Dir, cfg.Logger)
 }
 
 // openDir locks dir and opens the stores in it, which it creates if they are missing.

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 )
 
@@ -18,6 +19,8 @@ const maxPool = 3
 
 // transport extends Raft's network transport:
 //   - It sends fewer heartbeats, see beatsPerTimeout.
+//   - It holds back a follower's answer until this node's own disk has the entries, see
+//     parallelLog.
 //   - It records when each follower last confirmed this node's leadership, see
 //     Node.Verify.
 //   - It sends the commit index to followers at once. Raft alone sends it with the next
@@ -26,6 +29,8 @@ const maxPool = 3
 type transport struct {
 	*raft.NetworkTransport
 	leads func(term uint64) bool // whether this node currently leads in that term
+	// awaitDisk waits for this node's own disk; see parallelLog.
+	awaitDisk func(index uint64, closing <-chan struct{}) error
 
 	beat  time.Duration // interval between heartbeats to a follower
 	start time.Time     // heartbeats are sent at multiples of beat after it
@@ -59,7 +64,7 @@ type peer struct {
 	wake        chan struct{}             // for notifyCommits
 }
 
-func newTransport(stream StreamLayer, timing Timing, logger *hcLogger, leads func(term uint64) bool) *transport {
+func newTransport(stream StreamLayer, timing Timing, logger hclog.Logger, leads func(term uint64) bool) *transport {
 	t := &transport{leads: leads, closing: make(chan struct{}), beat: timing.HeartbeatTimeout / beatsPerTimeout, start: time.Now()}
 	t.mu.peers = make(map[raft.ServerID]*peer)
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -84,6 +89,9 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, q *
 	}
 	if a.Term == q.Term {
 		t.answered(id, addr, q, a.Success, number, sent)
+	}
+	if k := len(q.Entries); k > 0 && a.Success {
+		return t.awaitDisk(q.Entries[k-1].Index, t.closing)
 	}
 	return nil
 }
