@@ -120,3 +120,7 @@ func (t *Task) RetryAt() time.Time {
 	}
 	return t.Attempts[len(t.Attempts)-1].RetryAt
 }
+
+// LeaseMargin is how long the leader waits after a lease has ended before it may place
+// the next attempt. It covers the time that an engine needs to end a program.
+const LeaseMargin = 2 * time.Second

@@ -90,3 +90,9 @@ func (s Shape) Hash() uint64 {
 	_, _ = h.Write(b) // Write of a hash never fails
 	return h.Sum64()
 }
+
+// DockerCaps returns the capabilities that Docker gives every container, sorted.
+func DockerCaps() []string {
+	return []string{"AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD",
+		"NET_BIND_SERVICE", "NET_RAW", "SETFCAP", "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT"}
+}

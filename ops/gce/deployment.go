@@ -1,6 +1,7 @@
 package gce
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -8,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"ecs/internal/gce"
 )
 
 // Deployment describes a cluster on Google Compute Engine: the content of a
@@ -240,4 +243,20 @@ func (d *Deployment) checkSpread(zones []string) error {
 	}
 	return fmt.Errorf("%d control nodes need three zones, and there are %d (%s): without the zone that has most of them the cluster would stop. "+
 		"Name three zones of the region %s, none at all (then ecsctl chooses), or set control_nodes to 1", d.ControlNodes, len(zones), strings.Join(zones, ", "), d.Region)
+}
+
+// Here returns the deployment to which this instance belongs, as far as a Scaler needs it.
+func Here(ctx context.Context) (*Deployment, error) {
+	self, err := gce.ReadSelf(ctx)
+	if err != nil {
+		return nil, err
+	}
+	name, err := gce.Attribute(ctx, labelCluster)
+	if err == nil && name == "" {
+		err = fmt.Errorf("this instance has no attribute %s: it was not made by `ecsctl dep create`", labelCluster)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &Deployment{Name: name, Project: self.Project, Region: regionOf(self.Zone)}, nil
 }

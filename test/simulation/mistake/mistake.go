@@ -18,7 +18,7 @@ type edit struct{ path, correct, wrong string }
 
 var mistakes = map[string][]edit{
 	// The leader places the next attempt as soon as the lease of the previous one has ended.
-	"margin": {{"internal/task/margin.go", "LeaseMargin = 2 * time.Second", "LeaseMargin = 0 * time.Second"}},
+	"margin": {{"internal/task/retry.go", "LeaseMargin = 2 * time.Second", "LeaseMargin = 0 * time.Second"}},
 	// An at-most-once task is retried although its attempt may have started.
 	"once": {{"control/state/ending.go", `t.StopAs != "" || t.Spec.Delivery == task.AtMostOnce {`, `t.StopAs != "" {`}},
 	// The log does not check idempotency keys, so two control nodes can both accept a new key.

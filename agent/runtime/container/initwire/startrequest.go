@@ -3,6 +3,8 @@ package initwire
 import (
 	"encoding/binary"
 	"fmt"
+	"strconv"
+	"strings"
 )
 
 func (o StartRequest) append(b []byte) []byte {
@@ -72,4 +74,55 @@ func ParseStartRequest(p []byte) (StartRequest, error) {
 		return StartRequest{}, fmt.Errorf("start request of %d bytes: %w", len(p), errMalformed)
 	}
 	return o, nil
+}
+
+// capabilities are the names of capabilities by number.
+var capabilities = [...]string{"CHOWN", "DAC_OVERRIDE", "DAC_READ_SEARCH", "FOWNER", "FSETID", "KILL",
+	"SETGID", "SETUID", "SETPCAP", "LINUX_IMMUTABLE", "NET_BIND_SERVICE", "NET_BROADCAST", "NET_ADMIN",
+	"NET_RAW", "IPC_LOCK", "IPC_OWNER", "SYS_MODULE", "SYS_RAWIO", "SYS_CHROOT", "SYS_PTRACE", "SYS_PACCT",
+	"SYS_ADMIN", "SYS_BOOT", "SYS_NICE", "SYS_RESOURCE", "SYS_TIME", "SYS_TTY_CONFIG", "MKNOD", "LEASE",
+	"AUDIT_WRITE", "AUDIT_CONTROL", "SETFCAP", "MAC_OVERRIDE", "MAC_ADMIN", "SYSLOG", "WAKE_ALARM",
+	"BLOCK_SUSPEND", "AUDIT_READ", "PERFMON", "BPF", "CHECKPOINT_RESTORE"}
+
+// OwnCaps are the capabilities that init's container needs in addition to those of its
+// program. The last three create files in anybody's directory and give them to the program's user.
+var OwnCaps = []string{"SETUID", "SETGID", "SETPCAP", "KILL", "CHOWN", "DAC_OVERRIDE", "FOWNER"}
+
+// CapSet converts names, with or without "CAP_", to StartRequest.Caps.
+func CapSet(names []string) (uint64, error) {
+	var set uint64
+next:
+	for _, name := range names {
+		for number, known := range capabilities {
+			if strings.TrimPrefix(strings.ToUpper(name), "CAP_") == known {
+				set |= 1 << number
+				continue next
+			}
+		}
+		return 0, fmt.Errorf("no such capability: %q", name)
+	}
+	return set, nil
+}
+
+// rlimits are the names of resource limits, as Docker uses them, by number (the kernel's
+// include/uapi/asm-generic/resource.h, which amd64 and arm64 use).
+var rlimits = [...]string{"cpu", "fsize", "data", "stack", "core", "rss", "nproc", "nofile", "memlock", "as", "locks",
+	"sigpending", "msgqueue", "nice", "rtprio", "rttime"}
+
+// RlimitNumber returns the number of a resource limit, or -1 for an unknown name.
+func RlimitNumber(name string) int {
+	for number, known := range rlimits {
+		if name == known {
+			return number
+		}
+	}
+	return -1
+}
+
+// RlimitName returns the name of a resource limit.
+func RlimitName(number int) string {
+	if number < 0 || number >= len(rlimits) {
+		return strconv.Itoa(number)
+	}
+	return rlimits[number]
 }
