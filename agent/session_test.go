@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -131,7 +131,7 @@ func TestWaitsUntilControlNodesAreKnown(t *testing.T) {
 	}, func(cfg *Config) {
 		known = make(chan struct{}) // has to be made within synctest
 		cfg.Controls = func() ([]string, <-chan struct{}) {
-			if chans.IsClosed(known) && appear {
+			if wait.IsClosed(known) && appear {
 				return []string{"c1:7448"}, nil
 			}
 			return nil, known

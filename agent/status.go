@@ -11,6 +11,7 @@ import (
 	"ecs/agent/handover"
 	"ecs/agent/warm"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // measureEvery is the interval at which gauges are set.
@@ -64,9 +65,7 @@ func (a *Agent) measure(ctx context.Context) {
 		gauge(a.cfg.Metrics, "unfit", unfit)
 		gauge(a.cfg.Metrics, "results_unreported", s.Unreported)
 		gauge(a.cfg.Metrics, "contact_age_ms", s.Contact.Milliseconds())
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if wait.Signal(ctx, tick.C) != nil {
 			return
 		}
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/armon/go-metrics"
 
-	"ecs/agent/chans"
 	"ecs/agent/health"
 	"ecs/agent/journal"
 	"ecs/agent/lease"
@@ -17,6 +16,7 @@ import (
 	"ecs/agent/session"
 	"ecs/agent/spool"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // errStopped means that the supervisor's run has returned.
@@ -200,7 +200,7 @@ func (s *supervisor) done(m *attempt, leftover bool) {
 	s.live--
 	s.claimed.Delete(m.id)
 	if leftover {
-		chans.Notify(s.leftovers)
+		wait.Notify(s.leftovers)
 	}
 	s.forgetIfDone(m)
 }

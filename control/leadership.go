@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ecs/control/await"
 	"ecs/control/scheduler"
+	"ecs/internal/wait"
 )
 
 // restartPause is the time after which the leader's goroutines start again if one has failed.
@@ -20,16 +20,16 @@ const restartPause = 100 * time.Millisecond
 // terms runs the leader's goroutines while this node leads. Those of one term have ended
 // before those of the next begin.
 func (s *Server) terms(ctx context.Context) error {
-	if err := await.Signal(ctx, s.replica.Ready()); err != nil {
+	if err := wait.Signal(ctx, s.replica.Ready()); err != nil {
 		return err
 	}
 	for {
 		term, leading, changed := s.replica.Leadership()
 		if !leading {
-			_ = await.Signal(ctx, changed) // ctx is checked below
+			_ = wait.Signal(ctx, changed) // ctx is checked below
 		} else if err := s.term(ctx, term); err != nil && ctx.Err() == nil {
 			s.cfg.Log.Warn("the leader's work was interrupted", "term", term, "err", err)
-			_ = await.Either(ctx, restartPause, changed, nil)
+			_ = wait.Either(ctx, restartPause, changed, nil)
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -46,7 +46,7 @@ func (s *Server) term(ctx context.Context, term uint64) error {
 		defer cancel()
 		for {
 			now, leading, changed := s.replica.Leadership()
-			if !leading || now != term || await.Signal(ctx, changed) != nil {
+			if !leading || now != term || wait.Signal(ctx, changed) != nil {
 				return nil
 			}
 		}

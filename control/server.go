@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/control/auth"
-	"ecs/control/await"
 	"ecs/control/ca"
 	"ecs/control/dispatch"
 	"ecs/control/gossipkey"
@@ -26,6 +25,7 @@ import (
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -212,7 +212,7 @@ func (s *Server) Run(ctx context.Context) error {
 // gossip starts once the data on disk shows whether this node belongs to a cluster. A
 // node that returns must never appear to be one that could form a new cluster.
 func (s *Server) gossip(ctx context.Context) error {
-	_ = await.Signal(ctx, s.replica.Ready()) // even if ctx has ended, members.Run must close its listeners
+	_ = wait.Signal(ctx, s.replica.Ready()) // even if ctx has ended, members.Run must close its listeners
 	if s.replica.HasState() {
 		s.members.Update(func(m *gossip.Member) { m.Bootstrapped = true })
 	}

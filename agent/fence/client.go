@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"ecs/agent/chans"
+	"ecs/internal/wait"
 )
 
 // Client manages the entries of one agent at a fence. It is safe for concurrent use. A
@@ -87,7 +87,7 @@ func (c *Client) Add(ctx context.Context, e Entry) error {
 	// If it was renewed meanwhile, the new deadline has to be sent too.
 	h.added, h.confirmed = true, e.Deadline
 	if h.moved = h.Deadline != e.Deadline; h.moved {
-		chans.Notify(c.wake)
+		wait.Notify(c.wake)
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func (c *Client) Renew(id string, deadline time.Duration) {
 	if h := c.mu.held[id]; h != nil && deadline > h.Deadline {
 		h.Deadline, h.moved = deadline, true
 		if h.confirmed < Boottime()+renewAhead {
-			chans.Notify(c.wake)
+			wait.Notify(c.wake)
 		}
 	}
 }
@@ -206,7 +206,7 @@ func (c *Client) queueLocked(r request, waiting chan answer) uint64 {
 	c.mu.seq++
 	r.Seq = c.mu.seq
 	c.mu.calls[r.Seq] = &call{request: r, answer: waiting}
-	chans.Notify(c.wake)
+	wait.Notify(c.wake)
 	return r.Seq
 }
 
@@ -231,7 +231,7 @@ func (c *Client) resume() {
 			c.addAgainLocked(h)
 		}
 	}
-	chans.Notify(c.wake)
+	wait.Notify(c.wake)
 }
 
 func (c *Client) addAgainLocked(h *heldEntry) {

@@ -33,9 +33,7 @@ func (s *Server) kill(ctx context.Context, id string) error {
 		s.armLocked(e.Deadline)
 	}
 	s.mu.Unlock()
-	select {
-	case <-e.done:
-	case <-ctx.Done():
+	if wait.Signal(ctx, e.done) != nil {
 		return errors.New("the fence is stopping; it continues when it starts again")
 	}
 	s.mu.Lock()

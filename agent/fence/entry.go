@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/internal/cgroup"
+	"ecs/internal/wait"
 )
 
 // endedDeadline in an entry's file means that it has to be ended in any case.
@@ -138,7 +138,7 @@ func (s *Server) writeFiles(all bool) error {
 			e.stale, e.written = false, Boottime()
 			due = append(due, e.Entry)
 		default:
-			chans.Notify(s.stale)
+			wait.Notify(s.stale)
 		}
 	}
 	s.mu.Unlock()

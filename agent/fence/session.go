@@ -86,10 +86,7 @@ func (c *Client) receive(conn net.Conn, heard chan<- struct{}) error {
 			return errors.New(a.Error) // an error of the connection itself
 		}
 		c.handleAnswer(a)
-		select {
-		case heard <- struct{}{}:
-		default:
-		}
+		wait.Notify(heard)
 	}
 	if err := in.Err(); err != nil {
 		return fmt.Errorf("read its answer: %w", err)

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 const (
@@ -55,7 +55,7 @@ func NewArrival() *Arrival {
 func (a *Arrival) Close() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !chans.IsClosed(a.over) {
+	if !wait.IsClosed(a.over) {
 		close(a.over)
 	}
 	return a.path
@@ -90,7 +90,7 @@ func (a *Arrival) Receive(ctx context.Context, dir string, begin func() error, n
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	if chans.IsClosed(a.over) {
+	if wait.IsClosed(a.over) {
 		return ErrNotAwaited
 	}
 	a.note()
@@ -135,7 +135,7 @@ func problemOf(err error) string {
 func (a *Arrival) take(path string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if chans.IsClosed(a.over) {
+	if wait.IsClosed(a.over) {
 		return false
 	}
 	a.path = path

@@ -13,10 +13,10 @@ import (
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 
-	"ecs/agent/chans"
 	"ecs/agent/spool"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -148,7 +148,7 @@ func (t *Receiver) Cancel(id task.AttemptID) {
 func (t *Receiver) answerLocked(m *ecsv1.Take, a *ecsv1.Taken) {
 	a.Token, a.Proof = m.GetToken(), wire.TakeProof(m)
 	t.mu.answers = append(t.mu.answers, a)
-	chans.Notify(t.ready)
+	wait.Notify(t.ready)
 }
 
 // ResultsReady receives a signal when SendResults has something to send.
@@ -167,7 +167,7 @@ func (t *Receiver) SendResults(send func(*ecsv1.Taken) error) error {
 		a := t.mu.answers[0]
 		t.mu.Unlock()
 		if err := send(a); err != nil {
-			chans.Notify(t.ready)
+			wait.Notify(t.ready)
 			return err
 		}
 		t.mu.Lock()

@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/agent/spool"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -125,10 +125,10 @@ func (h *Sender) Update(m *ecsv1.HandedOn) {
 	defer h.mu.Unlock()
 	h.mu.now = Progress{Within: h.mu.now.Within, Total: int(m.GetTotal()), Moved: int(m.GetMoved()), Lost: int(m.GetLost()),
 		Bytes: m.GetBytes(), ByBytes: m.GetMovedBytes(), Over: m.GetOver()}
-	if !chans.IsClosed(h.heard) {
+	if !wait.IsClosed(h.heard) {
 		close(h.heard)
 	}
-	if m.GetOver() && !chans.IsClosed(h.over) {
+	if m.GetOver() && !wait.IsClosed(h.over) {
 		close(h.over)
 	}
 }
@@ -144,7 +144,7 @@ func (h *Sender) Grant(m *ecsv1.Grant) {
 
 // MayRead implements output.Grants. It waits a short time for the leader's grant.
 func (h *Sender) MayRead(ctx context.Context, node string, id task.AttemptID) error {
-	if chans.IsClosed(h.asked) && h.awaitGrant(ctx, node, id) {
+	if wait.IsClosed(h.asked) && h.awaitGrant(ctx, node, id) {
 		return nil
 	}
 	return fmt.Errorf("agent %s reads attempt %d of task %s: %w", node, id.Attempt, id.Task, errNotGranted)
@@ -160,9 +160,7 @@ func (h *Sender) awaitGrant(ctx context.Context, node string, id task.AttemptID)
 		if may {
 			return true
 		}
-		select {
-		case <-more:
-		case <-ctx.Done():
+		if wait.Signal(ctx, more) != nil {
 			return false
 		}
 	}

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -38,13 +38,13 @@ func TestHandoverLastsUntilTheLeaderSaysSo(t *testing.T) {
 		time.Sleep(silenceTimeout - time.Second)
 		a.Update(&ecsv1.HandedOn{Total: 2, Bytes: 200})
 		time.Sleep(silenceTimeout) // longer than the wait for the first message
-		if chans.IsClosed(ended) {
+		if wait.IsClosed(ended) {
 			t.Fatal("the handover ended before the leader had finished")
 		}
 		a.Update(&ecsv1.HandedOn{Total: 2, Moved: 1, Lost: 1, Bytes: 200, MovedBytes: 100, Over: true})
 		synctest.Wait()
-		if now := a.Progress(); !chans.IsClosed(ended) || !now.Over || now.Moved != 1 || now.Lost != 1 {
-			t.Errorf("got ended %t, %+v; want it finished", chans.IsClosed(ended), now)
+		if now := a.Progress(); !wait.IsClosed(ended) || !now.Over || now.Moved != 1 || now.Lost != 1 {
+			t.Errorf("got ended %t, %+v; want it finished", wait.IsClosed(ended), now)
 		}
 	})
 }
@@ -60,7 +60,7 @@ func TestHandoverGoesOnWithAnotherLeader(t *testing.T) {
 		a.Update(&ecsv1.HandedOn{Total: 2, Moved: 2, Over: true})
 		a.Update(&ecsv1.HandedOn{Total: 2, Moved: 2, Over: true}) // sends it twice
 		synctest.Wait()
-		if !chans.IsClosed(ended) {
+		if !wait.IsClosed(ended) {
 			t.Error("the handover did not end with the leader's message")
 		}
 	})
@@ -137,7 +137,7 @@ func TestAnAgentThatStaysGrantsNothing(t *testing.T) {
 func TestAnEmptySpoolIsNotHandedOn(t *testing.T) {
 	a := NewSender(spoolIn(t, t.TempDir()), slog.New(slog.DiscardHandler))
 	a.Run(t.Context(), timeLimit)
-	if chans.IsClosed(a.asked) {
+	if wait.IsClosed(a.asked) {
 		t.Error("the leader was asked although there is nothing to move")
 	}
 }

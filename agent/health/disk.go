@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ecs/agent/chans"
+	"ecs/internal/wait"
 	"ecs/proto/api"
 )
 
@@ -67,7 +67,7 @@ func (h *Monitor) checkDisks() {
 	h.mu.disk = why
 	h.mu.Unlock()
 	h.cfg.Log.Warn("free disk space", "unfit", cmp.Or(why, "no longer"))
-	chans.Notify(h.changed)
+	wait.Notify(h.changed)
 }
 
 // containerDisk returns the file system with the engine's files, or false if it is unknown.

@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/agent/images"
 	"ecs/agent/runtime"
+	"ecs/internal/wait"
 )
 
 const (
@@ -143,7 +143,7 @@ func (h *Monitor) SetEngine(engine runtime.Engine) {
 	h.mu.engine = engine
 	if before.Description != "" && (before.GVisor != engine.GVisor || before.Direct != engine.Direct ||
 		before.DirectWhy != engine.DirectWhy || (before.GVisorWhy == "") != (engine.GVisorWhy == "")) {
-		chans.Notify(h.features)
+		wait.Notify(h.features)
 	}
 	h.mu.Unlock()
 	h.setUnfit("")
@@ -165,7 +165,7 @@ func (h *Monitor) setUnfit(why string) {
 	} else {
 		h.cfg.Log.Warn("the container engine does not work", "why", why)
 	}
-	chans.Notify(h.changed)
+	wait.Notify(h.changed)
 }
 
 // checkJournal checks whether attempts can be started.
@@ -182,7 +182,7 @@ func (h *Monitor) checkJournal() {
 	h.mu.Unlock()
 	if changed {
 		h.cfg.Log.Warn("the agent's journal", "unfit", why)
-		chans.Notify(h.changed)
+		wait.Notify(h.changed)
 	}
 }
 
@@ -191,7 +191,7 @@ func (h *Monitor) Leave() {
 	h.mu.Lock()
 	h.mu.leaving = true
 	h.mu.Unlock()
-	chans.Notify(h.changed)
+	wait.Notify(h.changed)
 }
 
 // listImages updates the list of images.
@@ -220,7 +220,7 @@ func (h *Monitor) listImages(ctx context.Context) {
 	}
 	h.mu.Unlock()
 	if !same {
-		chans.Notify(h.changed)
+		wait.Notify(h.changed)
 	}
 	if len(gone) > 0 {
 		h.cfg.Removed(gone)
@@ -235,13 +235,13 @@ func (h *Monitor) ImageUsed(ref string) {
 	full := len(h.mu.images) == maxImages
 	h.mu.Unlock()
 	if !known && !full {
-		chans.Notify(h.missing)
+		wait.Notify(h.missing)
 	}
 }
 
 // AttemptInterrupted is called after an interrupted attempt, and triggers a probe. A node whose
 // engine is down would otherwise use up the retries of tasks until its next regular probe.
-func (h *Monitor) AttemptInterrupted() { chans.Notify(h.failed) }
+func (h *Monitor) AttemptInterrupted() { wait.Notify(h.failed) }
 
 // State is the part of a heartbeat that describes the node.
 type State struct {

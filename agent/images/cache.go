@@ -14,6 +14,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/atomicfile"
+	"ecs/internal/wait"
 )
 
 const (
@@ -71,10 +72,7 @@ func (c *cache) add(name string, image runtime.StoredImage) {
 	c.pulled[name] = use{image.Bytes, time.Now()}
 	c.mu.Unlock()
 	c.save()
-	select {
-	case c.more <- struct{}{}:
-	default:
-	}
+	wait.Notify(c.more)
 }
 
 // touch records that a task uses an image.

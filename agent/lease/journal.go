@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/agent/journal"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // Resume continues the lease that an earlier process saved during the same boot of the machine,
@@ -32,7 +32,7 @@ func (l *Lease) Adopt(id task.AttemptID, length time.Duration, lapse context.Can
 		return false
 	}
 	l.mu.held[id] = hold{length: length, lapse: lapse}
-	chans.Notify(l.wake)
+	wait.Notify(l.wake)
 	return true
 }
 
@@ -53,7 +53,7 @@ func (l *Lease) Save() {
 	l.mu.Lock()
 	l.expireLocked()
 	left := journal.Lease{Boot: l.mu.boot, Epoch: l.mu.epoch, Contact: l.mu.contact, Length: l.mu.length}
-	if chans.IsClosed(l.mu.void) || l.mu.surrendered {
+	if wait.IsClosed(l.mu.void) || l.mu.surrendered {
 		left.Epoch = 0
 	}
 	l.mu.Unlock()

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/agent/journal"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // The lease abandons an attempt for these reasons. An abandoned attempt is ended and not reported.
@@ -94,7 +94,7 @@ func (l *Lease) Begin() (epoch uint64, void <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.expireLocked()
-	if chans.IsClosed(l.mu.void) {
+	if wait.IsClosed(l.mu.void) {
 		l.mu.epoch = 0
 		l.mu.void = make(chan struct{})
 	}
@@ -113,7 +113,7 @@ func (l *Lease) Welcome(void <-chan struct{}, epoch uint64, sent, length time.Du
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.expireLocked()
-	if chans.IsClosed(void) || epoch == 0 || l.mu.epoch != 0 && l.mu.epoch != epoch {
+	if wait.IsClosed(void) || epoch == 0 || l.mu.epoch != 0 && l.mu.epoch != epoch {
 		return false
 	}
 	for _, id := range forget {
@@ -130,7 +130,7 @@ func (l *Lease) Welcome(void <-chan struct{}, epoch uint64, sent, length time.Du
 		length = task.DefaultLease
 	}
 	l.mu.length = length
-	chans.Notify(l.wake)
+	wait.Notify(l.wake)
 	return true
 }
 
@@ -141,11 +141,11 @@ func (l *Lease) Renew(epoch uint64, sent time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.expireLocked()
-	if chans.IsClosed(l.mu.void) || l.mu.epoch != epoch {
+	if wait.IsClosed(l.mu.void) || l.mu.epoch != epoch {
 		return false
 	}
 	l.mu.contact = max(l.mu.contact, sent)
-	chans.Notify(l.unsaved)
+	wait.Notify(l.unsaved)
 	return true
 }
 
@@ -169,11 +169,11 @@ func (l *Lease) Hold(id task.AttemptID, length time.Duration, lapse context.Canc
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.expireLocked()
-	if l.mu.epoch == 0 || id.Epoch != l.mu.epoch || chans.IsClosed(l.mu.void) {
+	if l.mu.epoch == 0 || id.Epoch != l.mu.epoch || wait.IsClosed(l.mu.void) {
 		return false
 	}
 	l.mu.held[id] = hold{length: max(length, l.mu.length), lapse: lapse}
-	chans.Notify(l.wake)
+	wait.Notify(l.wake)
 	return true
 }
 
@@ -267,10 +267,10 @@ func (l *Lease) lapseLocked(id task.AttemptID, h hold) {
 }
 
 func (l *Lease) voidLocked() {
-	if !chans.IsClosed(l.mu.void) {
+	if !wait.IsClosed(l.mu.void) {
 		close(l.mu.void)
 		l.pool.Lapse()
-		chans.Notify(l.unsaved)
+		wait.Notify(l.unsaved)
 	}
 }
 
@@ -316,7 +316,7 @@ func (l *Lease) extendAll() {
 			moves = append(moves, move{h.extend, l.mu.contact + h.length})
 		}
 	}
-	if l.mu.epoch != 0 && !chans.IsClosed(l.mu.void) && !l.mu.surrendered {
+	if l.mu.epoch != 0 && !wait.IsClosed(l.mu.void) && !l.mu.surrendered {
 		moves = append(moves, move{l.pool.Extend, l.mu.contact + l.mu.length})
 	}
 	l.mu.Unlock()

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // fenced is the time after the last contact by which an attempt with the default lease
@@ -88,7 +88,7 @@ func TestLeaseTakesOnlyWhatIsOfItsEpoch(t *testing.T) {
 		t.Error("got a renewal of another epoch, want none")
 	}
 	l.Revoke()
-	if epoch, fresh := l.Begin(); epoch != 0 || chans.IsClosed(fresh) || !chans.IsClosed(void) {
+	if epoch, fresh := l.Begin(); epoch != 0 || wait.IsClosed(fresh) || !wait.IsClosed(void) {
 		t.Errorf("got epoch %d after it was revoked, want a new registration", epoch)
 	}
 }
@@ -144,11 +144,11 @@ func TestLapseVoidsTheHelloThatNamedIt(t *testing.T) {
 	l.Hold(task.AttemptID{Task: "t", Attempt: 1, Epoch: 7}, time.Minute, func(error) {})
 	now = 20 * time.Second
 	epoch, void := l.Begin()
-	if epoch != 0 || chans.IsClosed(void) {
-		t.Fatalf("got epoch %d, void %t, want a new registration to begin", epoch, chans.IsClosed(void))
+	if epoch != 0 || wait.IsClosed(void) {
+		t.Fatalf("got epoch %d, void %t, want a new registration to begin", epoch, wait.IsClosed(void))
 	}
 	now = time.Minute
-	if l.Welcome(void, 8, 19*time.Second, task.DefaultLease) || !chans.IsClosed(void) {
+	if l.Welcome(void, 8, 19*time.Second, task.DefaultLease) || !wait.IsClosed(void) {
 		t.Error("accepted a welcome for a Hello that names an attempt which has lapsed since")
 	}
 }
@@ -164,7 +164,7 @@ func TestAnswerThatComesAfterTheDeadlineSavesNothing(t *testing.T) {
 		t.Fatal("got no hold, want one")
 	}
 	now = fenced + time.Millisecond
-	if l.Renew(7, fenced-time.Second) || !errors.Is(lapsed, ErrLapsed) || !chans.IsClosed(void) || l.Holds(tok) || l.Release(tok) {
+	if l.Renew(7, fenced-time.Second) || !errors.Is(lapsed, ErrLapsed) || !wait.IsClosed(void) || l.Holds(tok) || l.Release(tok) {
 		t.Errorf("got a lease that continues, want it lapsed: %v", lapsed)
 	}
 }

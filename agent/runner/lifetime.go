@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/agent/lease"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // lifetime says how far an attempt may still go. Its methods are safe for concurrent use, but
@@ -51,7 +51,7 @@ func (l *lifetime) askToEnd(why error, grace time.Duration) {
 	by := time.Now().Add(grace)
 	if before := l.killAt.Load(); before == nil || by.Before(*before) {
 		l.killAt.Store(&by)
-		chans.Notify(l.hastened)
+		wait.Notify(l.hastened)
 	}
 	l.stop(why)
 }

@@ -4,9 +4,9 @@ import (
 	"sync"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -68,7 +68,7 @@ func (r *Reporter) put(rep *report) {
 	}
 	r.mu.reports[rep.attemptID] = rep
 	r.mu.queue = append(r.mu.queue, rep)
-	chans.Notify(r.ready)
+	wait.Notify(r.ready)
 }
 
 // take returns the oldest status that was not sent on the current session and marks it as
@@ -113,7 +113,7 @@ func (r *Reporter) resend(age time.Duration) {
 		}
 	}
 	if len(r.mu.queue) > 0 {
-		chans.Notify(r.ready)
+		wait.Notify(r.ready)
 	}
 }
 

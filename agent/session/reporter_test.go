@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 func TestReporterKeepsTheNewestAndRepeatsUntilAnswered(t *testing.T) {
@@ -38,13 +38,13 @@ func TestReporterKeepsTheNewestAndRepeatsUntilAnswered(t *testing.T) {
 	if first, second := r.take(), r.take(); first == nil || second == nil {
 		t.Error("want both again on a new session")
 	}
-	if chans.IsClosed(answered) || r.Unacknowledged() != 1 {
+	if wait.IsClosed(answered) || r.Unacknowledged() != 1 {
 		t.Error("got the end acknowledged, want it open")
 	}
 	r.Acknowledge(a, true)
 	r.Acknowledge(b, false)
 	r.resend(0)
-	if again := r.take(); again != nil || !chans.IsClosed(answered) || r.Unacknowledged() != 0 {
+	if again := r.take(); again != nil || !wait.IsClosed(answered) || r.Unacknowledged() != 0 {
 		t.Errorf("got %+v, want nothing left", again)
 	}
 }

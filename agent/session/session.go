@@ -17,7 +17,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
-	"ecs/agent/chans"
 	"ecs/agent/handover"
 	"ecs/agent/health"
 	"ecs/agent/lease"
@@ -258,7 +257,7 @@ func (s *Session) visit(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	if chans.IsClosed(void) {
+	if wait.IsClosed(void) {
 		return errVoid // meanwhile the list of attempts has changed
 	}
 	conn, err := s.conn(ctx, addr)

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/agent/images"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -63,7 +63,7 @@ func (w *Prewarmer) Update(list []*ecsv1.Wish) {
 	w.all = all
 	w.mu.Unlock()
 	if !same {
-		chans.Notify(w.changed)
+		wait.Notify(w.changed)
 	}
 }
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/armon/go-metrics"
 
-	"ecs/agent/chans"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // The metrics of this package, all under "warm".
@@ -128,7 +128,7 @@ func (p *Pool) startOne(life context.Context, shape task.Shape) {
 	p.watchers.Go(func() {
 		select {
 		case <-c.Gone():
-			chans.Notify(p.wake)
+			wait.Notify(p.wake)
 		case <-life.Done():
 		}
 	})

@@ -17,7 +17,6 @@ import (
 
 	"github.com/armon/go-metrics"
 
-	"ecs/agent/chans"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -140,7 +139,7 @@ func (p *Pool) take(spec *task.Spec, image string) (runtime.WarmContainer, strin
 	if p.mu.drained || p.mu.shut {
 		return nil, Draining
 	}
-	defer chans.Notify(p.wake)
+	defer wait.Notify(p.wake)
 	p.mu.version++
 	s, why := p.mu.shapes[shape], Empty
 	if s == nil {
@@ -177,7 +176,7 @@ func (p *Pool) Drop(c runtime.WarmContainer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.unwanted = append(p.mu.unwanted, c)
-	chans.Notify(p.wake)
+	wait.Notify(p.wake)
 }
 
 // Return returns an unused container that was taken for the spec, for another task. If it
@@ -195,7 +194,7 @@ func (p *Pool) Return(c runtime.WarmContainer, spec *task.Spec, image string) bo
 	b.renew(p.mu.lease)
 	s.ready = append(s.ready, b)
 	p.mu.version++
-	chans.Notify(p.wake)
+	wait.Notify(p.wake)
 	return true
 }
 
@@ -237,7 +236,7 @@ func (p *Pool) Prewarm(prewarms []PrewarmRequest) {
 			p.mu.version++
 		}
 	}
-	chans.Notify(p.wake)
+	wait.Notify(p.wake)
 }
 
 // Preempt marks the start of an urgent attempt: starting a warm container now would take
@@ -250,7 +249,7 @@ func (p *Pool) Preempt() (calm func()) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.mu.urgent--; p.mu.urgent == 0 {
-			chans.Notify(p.wake)
+			wait.Notify(p.wake)
 		}
 	})
 }
@@ -260,7 +259,7 @@ func (p *Pool) Extend(end time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mu.lease == 0 {
-		chans.Notify(p.wake)
+		wait.Notify(p.wake)
 	}
 	p.mu.lease = max(p.mu.lease, end)
 	for _, s := range p.mu.shapes {
@@ -317,7 +316,7 @@ func (p *Pool) Emptied(ctx context.Context) error {
 	case <-p.stopped:
 	case <-ctx.Done():
 	}
-	if chans.IsClosed(p.empty) {
+	if wait.IsClosed(p.empty) {
 		return nil
 	}
 	return cmp.Or(ctx.Err(), errStopped)
@@ -358,7 +357,7 @@ func (p *Pool) clearLocked() {
 	if p.mu.abort != nil {
 		p.mu.abort()
 	}
-	chans.Notify(p.wake)
+	wait.Notify(p.wake)
 }
 
 func (p *Pool) emptyLocked(shape task.Shape, s *shapePool) {
@@ -367,7 +366,7 @@ func (p *Pool) emptyLocked(shape task.Shape, s *shapePool) {
 	}
 	delete(p.mu.shapes, shape)
 	p.mu.version++
-	chans.Notify(p.wake)
+	wait.Notify(p.wake)
 }
 
-func isGone(c runtime.WarmContainer) bool { return chans.IsClosed(c.Gone()) }
+func isGone(c runtime.WarmContainer) bool { return wait.IsClosed(c.Gone()) }

@@ -18,6 +18,7 @@ import (
 	"ecs/control/api/limit"
 	"ecs/control/api/stream"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 	"ecs/proto/api"
 )
 
@@ -217,9 +218,7 @@ func (h *v1Waiting) await(ctx context.Context) (waited bool) {
 			return waited
 		}
 		waited = true
-		select {
-		case <-none:
-		case <-ctx.Done():
+		if wait.Signal(ctx, none) != nil {
 			return true
 		}
 	}

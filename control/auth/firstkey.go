@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"ecs/control/await"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // FirstKey stores the first admin key of a cluster for its operator.
@@ -48,7 +48,7 @@ func (k *Keys) CreateFirst(ctx context.Context) error {
 		if ctx.Err() == nil {
 			k.cfg.Log.Error("can't create the first admin key yet; retrying", "err", err)
 		}
-		if err := await.Either(ctx, firstKeyAgain, keys, nil); err != nil {
+		if err := wait.Either(ctx, firstKeyAgain, keys, nil); err != nil {
 			return err
 		}
 	}

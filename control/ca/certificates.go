@@ -10,11 +10,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"ecs/control/await"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/pki"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -55,7 +55,7 @@ func (a *Authority) EnforceRevocations(ctx context.Context, guard *pki.Node) err
 		if cut := guard.Recheck(); cut > 0 {
 			a.cfg.Log.Warn("connections cut: their certificates are revoked", "connections", cut)
 		}
-		if err := await.Signal(ctx, changed); err != nil {
+		if err := wait.Signal(ctx, changed); err != nil {
 			return err
 		}
 	}
@@ -115,7 +115,7 @@ func (a *Authority) Revoked(_ *ecsv1.WatchRevoked, stream rpc.Certificates_Revok
 		if err := stream.Send(&all); err != nil {
 			return err
 		}
-		if err := await.Signal(stream.Context(), changed); err != nil {
+		if err := wait.Signal(stream.Context(), changed); err != nil {
 			return err
 		}
 	}

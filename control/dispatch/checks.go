@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"ecs/control/await"
 	"ecs/internal/wait"
 )
 
@@ -58,7 +57,7 @@ func (c *checks) leading(ctx context.Context) (began time.Time, err error) {
 	c.mu.Lock()
 	c.mu.waiting = append(c.mu.waiting, answer)
 	c.mu.Unlock()
-	wakeUp(c.wake)
+	wait.Notify(c.wake)
 	select {
 	case found := <-answer:
 		return found.began, found.err
@@ -69,7 +68,7 @@ func (c *checks) leading(ctx context.Context) (began time.Time, err error) {
 
 // run does the checks until ctx ends.
 func (c *checks) run(ctx context.Context) {
-	for await.Signal(ctx, c.wake) == nil {
+	for wait.Signal(ctx, c.wake) == nil {
 		c.mu.Lock()
 		asked := c.mu.waiting
 		c.mu.waiting = nil

@@ -10,6 +10,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -69,7 +70,7 @@ func (s *session) handleTaken(ctx context.Context, g *errgroup.Group, m *ecsv1.T
 	s.mu.Unlock()
 	switch {
 	case h != nil:
-		wakeUp(h.answerReady)
+		wait.Notify(h.answerReady)
 	case m.GetProblem() == "":
 		g.Go(func() error { return s.settleCopy(ctx, attempt) })
 	}
@@ -134,7 +135,7 @@ func (t *leadership) dropCopy(node task.NodeID, attempt task.AttemptID) {
 	defer t.mu.Unlock()
 	if s := t.mu.sessions[node]; s != nil {
 		s.copiesToDrop[attempt] = true
-		wakeUp(s.dropReady)
+		wait.Notify(s.dropReady)
 	}
 }
 
@@ -172,13 +173,5 @@ func (s *session) trySend(m *ecsv1.ControlMessage) bool {
 		return true
 	default:
 		return false
-	}
-}
-
-// wakeUp fills the slot of a channel, if it is empty.
-func wakeUp(slot chan<- struct{}) {
-	select {
-	case slot <- struct{}{}:
-	default:
 	}
 }

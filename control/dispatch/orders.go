@@ -125,12 +125,7 @@ func (h *handover) review() {
 }
 
 func isGone(s *session) bool {
-	select {
-	case <-s.done:
-		return true
-	default:
-		return false
-	}
+	return wait.IsClosed(s.done)
 }
 
 // handleAnswers handles the answers that have arrived.

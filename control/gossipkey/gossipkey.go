@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"ecs/control/api"
-	"ecs/control/await"
 	"ecs/control/peer"
 	"ecs/control/replica"
 	"ecs/control/state"
@@ -24,6 +23,7 @@ import (
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	"ecs/internal/telemetry"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -107,7 +107,7 @@ func (r *Rotator) Lead(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := await.Either(ctx, holdersInterval, stepped, confirmed); err != nil {
+		if err := wait.Either(ctx, holdersInterval, stepped, confirmed); err != nil {
 			return err
 		}
 	}
@@ -249,9 +249,7 @@ func (r *Rotator) Ring(ctx context.Context, held *ecsv1.GossipHeld) (*ecsv1.Goss
 			}
 			return &ecsv1.GossipRing{Version: g.Version, Keys: keys}, nil
 		}
-		select {
-		case <-sn.WatchGossipKeys():
-		case <-ctx.Done():
+		if wait.Signal(ctx, sn.WatchGossipKeys()) != nil {
 			return &ecsv1.GossipRing{Version: held.GetVersion()}, nil
 		}
 	}

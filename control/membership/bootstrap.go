@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"ecs/control/await"
 	"ecs/internal/gossip"
+	"ecs/internal/wait"
 )
 
 // formCluster forms a new cluster of the given servers (addresses by ID). Each of them
@@ -86,7 +86,7 @@ func hashOf(servers map[string]string) uint64 {
 // founders it expected. It returns once the node is the leader and there is an admin key.
 // If the node already belongs to a cluster, it only waits for a leader.
 func (n *Node) FoundCluster(ctx context.Context, say func(string)) error {
-	if err := await.Signal(ctx, n.cfg.Raft.Ready()); err != nil {
+	if err := wait.Signal(ctx, n.cfg.Raft.Ready()); err != nil {
 		return err
 	}
 	if !n.cfg.Raft.HasState() {
@@ -100,7 +100,7 @@ func (n *Node) FoundCluster(ctx context.Context, say func(string)) error {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for !n.Joined() || n.createsKey && n.cfg.Peers.Snapshot().KeyCount() == 0 {
-		if await.Signal(ctx, tick.C) != nil {
+		if wait.Signal(ctx, tick.C) != nil {
 			return fmt.Errorf("the cluster has no leader yet; the log of the control node has the reason: %w", ctx.Err())
 		}
 	}

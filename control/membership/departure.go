@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ecs/control/await"
 	"ecs/control/peer"
 	"ecs/control/replica"
 	"ecs/internal/gossip"
@@ -281,7 +280,7 @@ func (d *Departure) leaveConfiguration(ctx context.Context, req *leaveRequest) e
 		if errors.As(err, &refusal) || !errors.As(last, &refusal) {
 			last = err
 		}
-		if err := await.Either(ctx, removeRetry, d.cfg.Raft.LeaderChanged(), nil); err != nil {
+		if err := wait.Either(ctx, removeRetry, d.cfg.Raft.LeaderChanged(), nil); err != nil {
 			return fmt.Errorf("the node could not be removed from raft's configuration: %w", last)
 		}
 	}

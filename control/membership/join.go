@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"ecs/control/await"
+	"ecs/internal/wait"
 )
 
 // JoinCluster makes this node a control node of the cluster of the nodes at the given
@@ -32,7 +32,7 @@ func (n *Node) JoinCluster(ctx context.Context, addrs []string, say func(string)
 			last = (*err).Error()
 			say(last)
 		}
-		if err := await.Signal(ctx, tick.C); err != nil {
+		if err := wait.Signal(ctx, tick.C); err != nil {
 			return err
 		}
 	}

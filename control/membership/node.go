@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ecs/control/await"
 	"ecs/control/peer"
 	"ecs/control/replica"
 	"ecs/control/state"
@@ -21,6 +20,7 @@ import (
 	"ecs/internal/task/wire"
 	"ecs/internal/telemetry"
 	"ecs/internal/version"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -83,7 +83,7 @@ func NewNode(cfg Config, departure *Departure, createsKey bool) *Node {
 // one to admit it. A node with state asks again if Raft's configuration does not have it
 // at its present address.
 func (n *Node) Run(ctx context.Context) error {
-	if err := await.Signal(ctx, n.cfg.Raft.Ready()); err != nil {
+	if err := wait.Signal(ctx, n.cfg.Raft.Ready()); err != nil {
 		return err
 	}
 	hadState := n.cfg.Raft.HasState()
@@ -116,7 +116,7 @@ func (n *Node) joinOrForm(ctx context.Context) error {
 			}
 			n.logRefusal(err)
 		}
-		if err := await.Either(ctx, joinRetry, changed, nil); err != nil {
+		if err := wait.Either(ctx, joinRetry, changed, nil); err != nil {
 			return err
 		}
 	}
@@ -156,7 +156,7 @@ func (n *Node) stayMember(ctx context.Context, hadState bool) error {
 			}
 			changed, elected = nil, nil // the request itself closes these channels, which would repeat it at once
 		}
-		if err := await.Either(ctx, checkInterval, changed, elected); err != nil {
+		if err := wait.Either(ctx, checkInterval, changed, elected); err != nil {
 			return err
 		}
 	}

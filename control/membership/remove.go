@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"ecs/control/await"
 	"ecs/control/peer"
 	"ecs/control/replica"
 	"ecs/control/state"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -218,7 +218,7 @@ func (r *Roster) ForgetGone(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := await.Signal(ctx, tick.C); err != nil {
+		if err := wait.Signal(ctx, tick.C); err != nil {
 			return err
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
-	"ecs/control/await"
 	"ecs/control/replica"
 	"ecs/internal/task/wire"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -81,7 +81,7 @@ func (c *Client) withLeader(ctx context.Context, leader string) (under context.C
 		defer cancel()
 		for {
 			changed := c.raft.LeaderChanged()
-			if now, _ := c.raft.Leader(); now != leader || await.Signal(under, changed) != nil {
+			if now, _ := c.raft.Leader(); now != leader || wait.Signal(under, changed) != nil {
 				return
 			}
 		}

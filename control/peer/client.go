@@ -11,10 +11,10 @@ import (
 	"log/slog"
 	"time"
 
-	"ecs/control/await"
 	"ecs/control/replica"
 	"ecs/control/state"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -122,7 +122,7 @@ func (c *Client) retry(ctx context.Context, cmd state.Command) (Decision, error)
 			last = errUnknown
 			c.log.Debug("retrying a write with an unknown result", "err", err)
 		}
-		if await.Either(ctx, leaderRetry, elected, seen) != nil {
+		if wait.Either(ctx, leaderRetry, elected, seen) != nil {
 			return Decision{}, last
 		}
 	}
@@ -203,7 +203,7 @@ func (c *Client) Sync(ctx context.Context) error {
 			}
 			return nil
 		}
-		if await.Either(ctx, leaderRetry, elected, nil) != nil {
+		if wait.Either(ctx, leaderRetry, elected, nil) != nil {
 			return err
 		}
 	}
@@ -222,7 +222,7 @@ func (c *Client) readIndex(ctx context.Context) (uint64, error) {
 
 // FirstSync returns when this node is up to date for the first time. Call it once.
 func (c *Client) FirstSync(ctx context.Context) error {
-	if err := await.Signal(ctx, c.raft.Ready()); err != nil {
+	if err := wait.Signal(ctx, c.raft.Ready()); err != nil {
 		return err
 	}
 	for {
@@ -231,7 +231,7 @@ func (c *Client) FirstSync(ctx context.Context) error {
 			close(c.synced)
 			return nil
 		}
-		if err := await.Either(ctx, leaderRetry, elected, nil); err != nil {
+		if err := wait.Either(ctx, leaderRetry, elected, nil); err != nil {
 			return err
 		}
 	}
@@ -243,10 +243,5 @@ func (c *Client) Synced() <-chan struct{} { return c.synced }
 // CaughtUp reports whether this node has been up to date at least once since it started.
 // Before that its state may be old or empty.
 func (c *Client) CaughtUp() bool {
-	select {
-	case <-c.synced:
-		return true
-	default:
-		return false
-	}
+	return wait.IsClosed(c.synced)
 }

@@ -6,12 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"ecs/control/await"
 	"ecs/control/replica"
 	"ecs/control/state"
 	"ecs/internal/gossip"
 	"ecs/internal/pki"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // Directory knows the control nodes and their addresses. It remembers every control node that
@@ -36,7 +36,7 @@ func (d *Directory) Run(ctx context.Context) error {
 	for {
 		changed := d.gossip.Changed()
 		d.forgetRemoved(d.Controls())
-		if err := await.Signal(ctx, changed); err != nil {
+		if err := wait.Signal(ctx, changed); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"ecs/internal/wait"
 )
 
 // parallelLog is a log to which the leader writes while its followers write the same
@@ -101,7 +103,7 @@ func (a *parallelLog) StoreLogs(entries []*raft.Log) error {
 			return a.mu.failed
 		}
 		a.mu.waiting = append(a.mu.waiting, entries...)
-		wakeUp(a.wake)
+		wait.Notify(a.wake)
 		return nil
 	}
 	if err := a.drain(); err != nil {

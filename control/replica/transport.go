@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"ecs/internal/wait"
 )
 
 // beatsPerTimeout is how many heartbeats an idle leader sends in a heartbeat timeout.
@@ -171,7 +173,7 @@ func (t *transport) answered(id raft.ServerID, addr raft.ServerAddress, q *raft.
 	p.addr, p.last = addr, *q
 	p.last.Entries = nil
 	if t.needsCommitIndex(p) {
-		wakeUp(p.wake)
+		wait.Notify(p.wake)
 	}
 }
 
@@ -214,7 +216,7 @@ func (t *transport) committed(index, term uint64) {
 	t.mu.index, t.mu.term = index, term
 	for _, p := range t.mu.peers {
 		if t.needsCommitIndex(p) {
-			wakeUp(p.wake)
+			wait.Notify(p.wake)
 		}
 	}
 }
@@ -268,11 +270,4 @@ func (t *transport) closeAll() {
 	close(t.closing)
 	_ = t.NetworkTransport.Close() // never fails
 	t.notifiers.Wait()
-}
-
-func wakeUp(wake chan struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // hintsMaxAge is how old the hints may be when a task is placed, unless an agent has connected
@@ -54,7 +55,7 @@ func newPlacer(snapshot func() *state.Snapshot, readHints func() dispatch.Hints)
 func (p *placer) updateLocked(changed bool) *state.Snapshot {
 	sn := p.snapshot()
 	p.mu.planner.Update(sn)
-	if time.Since(p.mu.read) < hintsMaxAge && !(changed && isClosed(p.mu.hints.Changed)) {
+	if time.Since(p.mu.read) < hintsMaxAge && !(changed && wait.IsClosed(p.mu.hints.Changed)) {
 		return sn
 	}
 	hints := p.readHints()
@@ -66,15 +67,6 @@ func (p *placer) updateLocked(changed bool) *state.Snapshot {
 	}
 	p.mu.hints, p.mu.read = hints, time.Now()
 	return sn
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }
 
 // placements is the result of pending.
@@ -160,7 +152,7 @@ func (p *placer) submissions(batch []state.Command) (placed []state.Decision, wa
 			d, ok := p.mu.planner.Submit(c.Task)
 			if !ok && !fresh && !p.mu.planner.AtCeiling(c.Task) {
 				fresh = true
-				if isClosed(p.mu.hints.Changed) { // an agent may have connected
+				if wait.IsClosed(p.mu.hints.Changed) { // an agent may have connected
 					sn = p.updateLocked(true)
 					d, ok = p.mu.planner.Submit(c.Task)
 				}

@@ -16,7 +16,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"ecs/control/await"
 	"ecs/control/peer"
 	"ecs/control/replica"
 	"ecs/control/state"
@@ -82,7 +81,7 @@ func (up *Upgrader) Watch(ctx context.Context) error {
 	for {
 		changed := up.cfg.Gossip.Changed()
 		up.note(up.cfg.Gossip.Snapshot(), time.Now())
-		if err := await.Signal(ctx, changed); err != nil {
+		if err := wait.Signal(ctx, changed); err != nil {
 			return err
 		}
 	}
@@ -199,7 +198,7 @@ func (up *Upgrader) FinalizeSoon(ctx context.Context) error {
 		if upgradeObstacle(up.Status()) == "" || left <= 0 {
 			return up.Finalize(ctx)
 		}
-		if err := await.Either(ctx, left, changed, nil); err != nil {
+		if err := wait.Either(ctx, left, changed, nil); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ecs/internal/cgroup"
+	"ecs/internal/wait"
 )
 
 const (
@@ -51,9 +52,7 @@ func RelaxCollector(ctx context.Context, floor uint64) {
 	metrics.Read(samples)
 	last, now := samples[0].Value.Uint64(), usual
 	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if wait.Signal(ctx, tick.C) != nil {
 			return
 		}
 		metrics.Read(samples)

@@ -20,6 +20,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"ecs/internal/version"
+	"ecs/internal/wait"
 )
 
 // Transport carries gossip. The default is memberlist's own over UDP and TCP.
@@ -231,10 +232,7 @@ func (m *Members) Update(change func(*Member)) {
 		m.cfg.Logger.Error("can't change the gossip metadata", "err", err)
 		return
 	}
-	select {
-	case m.update <- struct{}{}:
-	default: // a pending update will include this change
-	}
+	wait.Notify(m.update) // a pending update will include this change
 }
 
 func (m *Members) noteAddr(addr string) {

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"ecs/internal/wait"
-
 	"github.com/hashicorp/memberlist"
+
+	"ecs/internal/wait"
 )
 
 // timing holds the intervals for joining.
@@ -140,10 +140,8 @@ func (j *joiner) given() []string {
 // Join tries further addresses, host:port, now and whenever a member is missing later. It
 // returns once one of them has answered. Its error lists the failure of each address.
 func (m *Members) Join(ctx context.Context, addrs []string) error {
-	select {
-	case <-m.ready:
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := wait.Signal(ctx, m.ready); err != nil {
+		return err
 	}
 	m.joiner.mu.Lock()
 	list, network := m.joiner.mu.list, m.joiner.mu.network

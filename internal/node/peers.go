@@ -12,6 +12,7 @@ import (
 
 	"ecs/internal/atomicfile"
 	"ecs/internal/gossip"
+	"ecs/internal/wait"
 )
 
 // peersFile contains the last known gossip addresses of control nodes, one per line. A
@@ -59,9 +60,7 @@ func (d *DataDir) KeepPeers(ctx context.Context, members *gossip.Members, log *s
 		for _, list := range kept {
 			list.keep(d, members, log)
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if wait.Signal(ctx, changed) != nil {
 			return
 		}
 	}

@@ -1,5 +1,5 @@
-// Package wait pauses between the attempts of an operation, and stops waiting when a
-// context ends.
+// Package wait pauses between the attempts of an operation and waits for signals on channels.
+// Every wait stops when its context ends.
 package wait
 
 import (

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"ecs/control/auth"
+	"ecs/internal/atomicfile"
 	"ecs/internal/pki/clusterfiles"
 )
 
@@ -47,14 +48,7 @@ func (d *Deployment) drawFirstKey() (clusterfiles.Credentials, error) {
 		return c, err
 	}
 	c = clusterfiles.NewCredentials()
-	part := d.KeyFile() + ".part" // an interrupted earlier run may have left it
-	if err = os.Remove(part); err == nil || errors.Is(err, fs.ErrNotExist) {
-		err = clusterfiles.WriteSecret(part, c.String()+"\n")
-	}
-	if err == nil {
-		err = os.Rename(part, d.KeyFile())
-	}
-	if err != nil {
+	if err := atomicfile.WriteSync(d.KeyFile(), []byte(c.String()+"\n"), 0o600); err != nil {
 		return c, fmt.Errorf("keep the first admin key: %w", err)
 	}
 	return c, nil

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ecs/internal/wait"
 	"ecs/ops/statuspage/cachet"
 	"ecs/ops/statuspage/pingdom"
 	"ecs/ops/statuspage/rest"
@@ -71,9 +72,7 @@ func eachMinute(ctx context.Context, do func(context.Context)) {
 	defer ticker.Stop()
 	for {
 		do(ctx)
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if wait.Signal(ctx, ticker.C) != nil {
 			return
 		}
 	}

@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ecs/agent/chans"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
@@ -118,7 +117,7 @@ func (c *container) exitReported(ctx context.Context, e initwire.Exit) runtime.E
 		exit.Signal = signals.Name(unix.Signal(e.Signal))
 	}
 	switch {
-	case e.Cause != initwire.CauseProgram, chans.IsClosed(c.stopped) && e.Signal == int(unix.SIGKILL):
+	case e.Cause != initwire.CauseProgram, wait.IsClosed(c.stopped) && e.Signal == int(unix.SIGKILL):
 	case e.Code == KilledCode && c.procs.hadOOMKill():
 		exit.OOMKilled, exit.Signal = true, "SIGKILL"
 	case c.backend.EndedWithEngine(ctx, e):
@@ -145,7 +144,7 @@ func (c *container) exitUnreported(ctx context.Context) (runtime.Exit, error) {
 		exit.StartedAt, exit.Run = time.Unix(0, int64(s.Unix)), max(0, c.link.report.at-s.Boottime)
 	}
 	switch {
-	case chans.IsClosed(c.stopped):
+	case wait.IsClosed(c.stopped):
 		return exit, nil
 	case c.link.report.at >= c.lease.end()-task.FenceAhead:
 		exit.Lapsed = true
@@ -187,7 +186,7 @@ func (c *container) interruptionOf(ctx context.Context) string {
 		return engineLost
 	case c.link.report.started == nil:
 		return unreported // an earlier process of the agent may have ended it
-	case chans.IsClosed(c.ended) && c.end.Err != nil:
+	case wait.IsClosed(c.ended) && c.end.Err != nil:
 		return engineLost // the engine was restarted, and has ended its containers
 	}
 	return ""

@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ecs/agent/chans"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 const (
@@ -123,7 +123,7 @@ func (l *initConn) acknowledge() {
 	l.mu.Lock()
 	l.mu.ack, l.mu.ackPending = l.acked, true
 	l.mu.Unlock()
-	chans.Notify(l.wake)
+	wait.Notify(l.wake)
 }
 
 // renew sends the end of the lease. Only the latest one is sent.
@@ -131,7 +131,7 @@ func (l *initConn) renew(end time.Duration) {
 	l.mu.Lock()
 	l.mu.lease = max(l.mu.lease, end)
 	l.mu.Unlock()
-	chans.Notify(l.wake)
+	wait.Notify(l.wake)
 }
 
 // send queues a message.
@@ -152,7 +152,7 @@ func (l *initConn) queue(o outgoing) error {
 		return errors.New("the container does not accept messages at the moment: try again")
 	}
 	l.mu.pending = append(l.mu.pending, o)
-	chans.Notify(l.wake)
+	wait.Notify(l.wake)
 	return nil
 }
 
@@ -199,7 +199,7 @@ func (l *initConn) close() {
 	l.mu.Lock()
 	l.mu.closed = true
 	l.mu.Unlock()
-	chans.Notify(l.wake)
+	wait.Notify(l.wake)
 	<-l.done
 }
 

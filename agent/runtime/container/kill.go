@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/cgroup"
+	"ecs/internal/wait"
 )
 
 const (
@@ -28,9 +28,7 @@ func (c *container) Kill(ctx context.Context) error {
 		}
 		return nil
 	}
-	select {
-	case <-c.startDone:
-	case <-ctx.Done():
+	if wait.Signal(ctx, c.startDone) != nil {
 		return fmt.Errorf("kill container %s: its start is under way: %w", c.procs, ctx.Err())
 	}
 	switch c.phase() {
@@ -51,7 +49,7 @@ func (c *container) Kill(ctx context.Context) error {
 func (c *container) markKilled() phase {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !chans.IsClosed(c.stopped) {
+	if !wait.IsClosed(c.stopped) {
 		close(c.stopped)
 	}
 	if c.mu.phase == created {
@@ -66,7 +64,7 @@ func (c *container) killProgram(ctx context.Context) error {
 	if l := c.link.conn.Load(); l != nil && l.send(initwire.Kill{}) == nil {
 		awaitClosed(ctx, c.link.done, killTimeout)
 	}
-	if chans.IsClosed(c.link.done) && c.link.report.lost == nil {
+	if wait.IsClosed(c.link.done) && c.link.report.lost == nil {
 		return nil // init reports the exit only when no other process is left
 	}
 	return c.killContainer(ctx)
@@ -95,9 +93,7 @@ func (c *container) killContainer(ctx context.Context) error {
 // Remove implements runtime.Container.
 func (c *container) Remove(ctx context.Context) error {
 	if c.markKilled() == starting {
-		select {
-		case <-c.startDone:
-		case <-ctx.Done():
+		if wait.Signal(ctx, c.startDone) != nil {
 			return fmt.Errorf("remove container %s: its start is under way: %w", c.procs, ctx.Err())
 		}
 	}
@@ -107,7 +103,7 @@ func (c *container) Remove(ctx context.Context) error {
 	if removed {
 		return nil
 	}
-	if l := c.link.conn.Load(); l != nil && chans.IsClosed(c.link.done) && l.send(initwire.Done{}) == nil {
+	if l := c.link.conn.Load(); l != nil && wait.IsClosed(c.link.done) && l.send(initwire.Done{}) == nil {
 		// Init now exits by itself. If the engine still believed that the container runs, the
 		// removal would cost one more call of the OCI runtime.
 		awaitClosed(ctx, c.ended, exitNoticeTimeout)

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/agent/fence"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
@@ -84,14 +83,14 @@ func (k *link) disconnect(l *initConn) {
 
 // send sends a message to init. If the program has ended, it does nothing.
 func (k *link) send(m initwire.Message) error {
-	if chans.IsClosed(k.done) {
+	if wait.IsClosed(k.done) {
 		return nil
 	}
 	l := k.conn.Load()
 	if l == nil {
 		return fmt.Errorf("container %s: %w", k.procs, errDisconnected)
 	}
-	if err := l.send(m); err != nil && !chans.IsClosed(k.done) {
+	if err := l.send(m); err != nil && !wait.IsClosed(k.done) {
 		return fmt.Errorf("container %s: %w", k.procs, err)
 	}
 	return nil

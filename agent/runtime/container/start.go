@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/agent/fence"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/cgroup"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // initTimeout is how long the init of a started container may take to connect.
@@ -173,9 +173,7 @@ func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
 		l.renew(end)
 	}
 	c.life.Go(func() { c.link.follow(l) })
-	select {
-	case <-c.link.started:
-	case <-ctx.Done():
+	if wait.Signal(ctx, c.link.started) != nil {
 		return context.Cause(ctx)
 	}
 	if c.tar != "" {
@@ -183,7 +181,7 @@ func (c *container) awaitProgram(ctx context.Context, l *initConn) error {
 			c.log.Warn("could not remove the files that were sent", "container", c.procs.String(), "err", err)
 		}
 	}
-	if chans.IsClosed(c.link.done) && c.link.report.failed != nil {
+	if wait.IsClosed(c.link.done) && c.link.report.failed != nil {
 		return failedError(*c.link.report.failed, c.argv0, c.user, c.procs.hadOOMKill())
 	}
 	return nil

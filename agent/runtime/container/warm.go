@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"ecs/agent/chans"
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // warmPrefix begins the task id in the attempt ID of a warm container. Agents of other
@@ -128,7 +128,7 @@ func (b *warmState) disown() {
 func (b *warmState) markGone() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !chans.IsClosed(b.gone) {
+	if !wait.IsClosed(b.gone) {
 		close(b.gone)
 	}
 }
@@ -226,7 +226,7 @@ func (b *warmState) isBound() bool {
 func (b *warmState) claim() (usable, first bool) {
 	b.mu.Lock()
 	first = !b.used
-	usable = first && !chans.IsClosed(b.gone)
+	usable = first && !wait.IsClosed(b.gone)
 	b.used = true
 	b.mu.Unlock()
 	b.markGone()

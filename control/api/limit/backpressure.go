@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"sync/atomic"
 	"time"
+
+	"ecs/internal/wait"
 )
 
 // A refusal costs about a seventh of the processor time of a whole task, most of it in the kernel and in
@@ -59,10 +61,7 @@ func (b *Backpressure) remaining() time.Duration {
 // Accept counts an accepted task.
 func (b *Backpressure) Accept() {
 	if b.accepted.Add(1)%resumeEvery == 0 {
-		select {
-		case b.resume <- struct{}{}:
-		default:
-		}
+		wait.Notify(b.resume)
 	}
 }
 

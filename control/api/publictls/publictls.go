@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"ecs/internal/wait"
 )
 
 // lookEvery is the interval for checking the files for changes.
@@ -176,10 +178,8 @@ func (s *Source) Run(ctx context.Context, log *slog.Logger) error {
 	defer look.Stop()
 	var told string
 	for {
-		select {
-		case <-look.C:
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.Signal(ctx, look.C); err != nil {
+			return err
 		}
 		told = s.look(log, told)
 	}

@@ -221,10 +221,8 @@ func (a *attachment) ping(ctx context.Context) error {
 	ticker := time.NewTicker(pingEvery)
 	defer ticker.Stop()
 	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.Signal(ctx, ticker.C); err != nil {
+			return err
 		}
 		within, cancel := context.WithTimeout(ctx, pongTimeout)
 		err := a.conn.Ping(within)

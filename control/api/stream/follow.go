@@ -306,9 +306,7 @@ func (f *follower) watchAttempt(ctx context.Context) {
 			f.tail.arm()
 			changed = nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if wait.Signal(ctx, changed) != nil {
 			return
 		}
 	}

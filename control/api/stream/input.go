@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ecs/internal/task"
+	"ecs/internal/wait"
 	"ecs/proto/api"
 )
 
@@ -70,10 +71,7 @@ func (b *inputBuffer) update(f func(), wake *chan struct{}) {
 	b.mu.Lock()
 	f()
 	b.mu.Unlock()
-	select {
-	case *wake <- struct{}{}:
-	default:
-	}
+	wait.Notify(*wake)
 }
 
 // add appends input. It returns false if too much input waits for the program.

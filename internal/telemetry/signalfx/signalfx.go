@@ -16,10 +16,10 @@ import (
 	"sync"
 	"time"
 
-	"ecs/internal/wait"
-
 	"github.com/armon/go-metrics"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"ecs/internal/wait"
 )
 
 const (
@@ -143,10 +143,7 @@ func (s *Sender) add(batches []batch) {
 		s.dropped(s.waiting[0].points)
 		s.removeFirst()
 	}
-	select {
-	case s.filled <- struct{}{}:
-	default:
-	}
+	wait.Notify(s.filled)
 }
 
 // removeFirst must be called with the lock.

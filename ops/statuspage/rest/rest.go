@@ -13,6 +13,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"ecs/internal/wait"
 )
 
 const (
@@ -93,7 +95,8 @@ func (c *Client) Do(ctx context.Context, method, path string, query url.Values, 
 	if len(query) > 0 {
 		target += "?" + query.Encode()
 	}
-	for try, pause := 1, firstPause; ; try, pause = try+1, pause*2 {
+	pauses := wait.Backoff{First: firstPause, Longest: firstPause << tries}
+	for try := 1; ; try++ {
 		failed := c.once(ctx, method, target, body, out)
 		if failed == nil {
 			return nil
@@ -104,8 +107,8 @@ func (c *Client) Do(ctx context.Context, method, path string, query url.Values, 
 		if try == tries || !c.mayHelp(method, failed) {
 			return failed
 		}
-		if err := sleep(ctx, max(pause, failed.After)); err != nil {
-			return err
+		if wait.Sleep(ctx, max(pauses.Next(), failed.After)) != nil {
+			return context.Cause(ctx)
 		}
 	}
 }
@@ -217,15 +220,4 @@ func RetryAfter(h http.Header, now time.Time) time.Duration {
 		return max(0, at.Sub(now).Round(time.Second))
 	}
 	return 0
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -1,5 +1,4 @@
-// Package await waits for the channels with which Raft, gossip and the state announce changes.
-package await
+package wait
 
 import (
 	"context"
@@ -28,4 +27,22 @@ func Either(ctx context.Context, d time.Duration, a, b <-chan struct{}) error {
 		return ctx.Err()
 	}
 	return nil
+}
+
+// Notify wakes the receiver of a channel with a buffer of one, unless a signal is pending already.
+func Notify(slot chan<- struct{}) {
+	select {
+	case slot <- struct{}{}:
+	default:
+	}
+}
+
+// IsClosed reports whether a channel on which nothing is ever sent has been closed.
+func IsClosed(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
+	}
 }
