@@ -175,7 +175,7 @@ func (m *model) invariants(before, after *state.Snapshot, single bool) {
 		if !reflect.DeepEqual(now.Spec, spec) || now.Seq != first.Seq || now.Key != first.Key || now.Owner != first.Owner {
 			m.Errorf("the request of task %s has changed: %+v, was %+v", id, now, first)
 		}
-		if old := before.Task(id); old != nil && single && old.State != now.State && !old.State.CanFollow(now.State) {
+		if old := before.Task(id); old != nil && single && old.State != now.State && !slices.Contains(nextStates[old.State], now.State) {
 			m.Errorf("task %s went from %s to %s", id, old.State, now.State)
 		}
 		lost, failed := now.Failures()
@@ -384,4 +384,11 @@ func (m *model) enough() {
 			m.Errorf("%s happened only %d times: %v", what, m.seen[what], m.seen)
 		}
 	}
+}
+
+// nextStates lists where a task may go from each state: forward, or back to the queue.
+var nextStates = map[task.State][]task.State{
+	task.Pending:  {task.Assigned, task.Finished},
+	task.Assigned: {task.Running, task.Finished, task.Pending},
+	task.Running:  {task.Finished, task.Pending},
 }

@@ -62,19 +62,6 @@ func ParseState(name string) (State, bool) {
 	return 0, false
 }
 
-// CanFollow reports whether a task in state s may move to next.
-func (s State) CanFollow(next State) bool {
-	switch s {
-	case Pending:
-		return next == Assigned || next == Finished
-	case Assigned:
-		return next == Running || next == Finished || next == Pending
-	case Running:
-		return next == Finished || next == Pending
-	}
-	return false
-}
-
 // Outcome is how a task or an attempt ended. The list is closed.
 type Outcome string
 

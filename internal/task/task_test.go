@@ -23,23 +23,8 @@ func TestNodesSayHowManyContainersTheyMayStartAhead(t *testing.T) {
 	}
 }
 
-func TestStatesMoveForwardOrBackToTheQueue(t *testing.T) {
-	may := map[State][]State{
-		Pending:  {Assigned, Finished},
-		Assigned: {Running, Finished, Pending},
-		Running:  {Finished, Pending},
-		Finished: nil,
-	}
-	for from, allowed := range may {
-		for to := Pending; to <= Finished; to++ {
-			want := false
-			for _, a := range allowed {
-				want = want || a == to
-			}
-			if got := from.CanFollow(to); got != want {
-				t.Errorf("%s to %s: got %v, want %v", from, to, got, want)
-			}
-		}
+func TestStatesAreReadBackByTheirNames(t *testing.T) {
+	for from := Pending; from <= Finished; from++ {
 		if back, ok := ParseState(from.String()); !ok || back != from {
 			t.Errorf("%s read back: got %s", from, back)
 		}

@@ -81,9 +81,6 @@ func Run(ctx context.Context, t Target, tell func(Result)) error {
 	return nil
 }
 
-// Checks returns all checks in the order in which they run.
-func Checks() []Check { return checksOf(Target{}) }
-
 // checksOf returns the checks for one run against a target. Later checks use the tasks, the node
 // and the key that earlier ones have found or created.
 func checksOf(t Target) []Check {

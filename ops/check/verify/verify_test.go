@@ -31,8 +31,8 @@ func TestAServiceThatAnswers200ToEverythingFails(t *testing.T) {
 			passed = append(passed, r.Operation)
 		}
 	})
-	if err == nil || made != len(Checks()) {
-		t.Errorf("got %v after %d of %d checks", err, made, len(Checks()))
+	if err == nil || made != len(checksOf(Target{})) {
+		t.Errorf("got %v after %d of %d checks", err, made, len(checksOf(Target{})))
 	}
 	for _, operation := range passed {
 		// These answers have no required content.
@@ -75,7 +75,7 @@ func TestEveryOperationOfTheContractIsChecked(t *testing.T) {
 	if len(want) < 30 {
 		t.Fatalf("the contract has %d operations, want all of them", len(want))
 	}
-	for _, c := range Checks() {
+	for _, c := range checksOf(Target{}) {
 		if path, slash := strings.CutSuffix(c.Operation, "/"); slash {
 			c.Operation = path // the contract names the paths of API v1 without the slash that they may have
 		}
