@@ -2132,44 +2132,44 @@ components:
         links: {$ref: '#/components/schemas/LinksV1'}
 
 # From docs/bench.json, by `make bench`.
-x-latency-on: '2 cores (AMD EPYC), 23 GiB, Linux 7.3.0-fc-v793, go1.26.8, load 2.2 before the run; Docker 20.10.24+dfsg1, cgroup v1; 2026-12-26'
+x-latency-on: '2 cores (AMD EPYC), 23 GiB, Linux 7.3.0-fc-v793, go1.26.8, load 0.6 before the run; Docker 20.10.24+dfsg1, cgroup v1; 2026-12-26'
 x-latency:
-  'DELETE /v2/keys/{id}': {p50_ms: 3.0, p99_ms: 4.5}
-  'GET /docs': {p50_ms: 0.8, p99_ms: 43.8}
-  'GET /metrics': {p50_ms: 10.8, p99_ms: 12.9}
-  'GET /openapi.yaml': {p50_ms: 0.9, p99_ms: 1.0}
-  'GET /v1.0/_health': {p50_ms: 0.4, p99_ms: 0.8}
+  'DELETE /v2/keys/{id}': {p50_ms: 2.9, p99_ms: 4.5}
+  'GET /docs': {p50_ms: 0.8, p99_ms: 42.9}
+  'GET /metrics': {p50_ms: 9.2, p99_ms: 10.6}
+  'GET /openapi.yaml': {p50_ms: 0.9, p99_ms: 1.1}
+  'GET /v1.0/_health': {p50_ms: 0.4, p99_ms: 0.7}
   'GET /v1.0/_noop': {p50_ms: 0.3, p99_ms: 0.4}
-  'GET /v1.0/_version': {p50_ms: 0.4, p99_ms: 0.5}
-  'GET /v1.1/_health': {p50_ms: 0.4, p99_ms: 0.8}
+  'GET /v1.0/_version': {p50_ms: 0.3, p99_ms: 0.4}
+  'GET /v1.1/_health': {p50_ms: 0.5, p99_ms: 0.8}
   'GET /v1.1/_noop': {p50_ms: 0.3, p99_ms: 0.4}
-  'GET /v1.1/_version': {p50_ms: 0.4, p99_ms: 0.4}
-  'GET /v2/cluster': {p50_ms: 1.3, p99_ms: 3.8}
-  'GET /v2/cluster/upgrade': {p50_ms: 0.6, p99_ms: 1.8}
-  'GET /v2/images': {p50_ms: 1.1, p99_ms: 2.1}
-  'GET /v2/join/tokens': {p50_ms: 1.5, p99_ms: 1.7}
-  'GET /v2/keys': {p50_ms: 1.7, p99_ms: 1.9}
-  'GET /v2/logs': {p50_ms: 5.6, p99_ms: 20.1}
-  'GET /v2/nodes': {p50_ms: 2.3, p99_ms: 2.4}
-  'GET /v2/nodes/{id}': {p50_ms: 0.5, p99_ms: 0.7}
-  'GET /v2/revocations': {p50_ms: 1.7, p99_ms: 2.2}
-  'GET /v2/tasks': {p50_ms: 1.0, p99_ms: 2.6}
-  'GET /v2/tasks/{id}': {p50_ms: 0.9, p99_ms: 214.4}
-  'GET /v2/tasks/{id}/attach': {p50_ms: 203.3, p99_ms: 216.8}
-  'GET /v2/tasks/{id}/events': {p50_ms: 198.0, p99_ms: 208.1}
-  'GET /v2/tasks/{id}/output': {p50_ms: 0.4, p99_ms: 0.9}
-  'GET /v2/tasks/{id}/outputs': {p50_ms: 4.9, p99_ms: 9.5}
-  'PATCH /v2/keys/{id}': {p50_ms: 3.3, p99_ms: 4.7}
-  'POST /v1.0/tasks': {p50_ms: 539.8, p99_ms: 558.9}
-  'POST /v1.0/tasks/': {p50_ms: 556.2, p99_ms: 559.8}
-  'POST /v1.1/tasks': {p50_ms: 492.6, p99_ms: 509.8}
-  'POST /v1.1/tasks/': {p50_ms: 528.3, p99_ms: 581.9}
-  'POST /v2/cluster/snapshot': {p50_ms: 4.6, p99_ms: 7.8}
-  'POST /v2/images/warm': {p50_ms: 4.3, p99_ms: 5.8}
-  'POST /v2/join/tokens': {p50_ms: 3.7, p99_ms: 3.9}
-  'POST /v2/keys': {p50_ms: 3.6, p99_ms: 3.8}
-  'POST /v2/nodes/{id}/drain': {p50_ms: 4.1, p99_ms: 6.3}
-  'POST /v2/nodes/{id}/undrain': {p50_ms: 3.5, p99_ms: 6.0}
-  'POST /v2/tasks': {p50_ms: 5.7, p99_ms: 302.2}
-  'POST /v2/tasks/{id}/cancel': {p50_ms: 33.3, p99_ms: 43.0}
-  'PUT /v2/tasks/{id}/files': {p50_ms: 4.5, p99_ms: 5.4}
+  'GET /v1.1/_version': {p50_ms: 0.3, p99_ms: 0.4}
+  'GET /v2/cluster': {p50_ms: 1.4, p99_ms: 2.6}
+  'GET /v2/cluster/upgrade': {p50_ms: 0.6, p99_ms: 0.7}
+  'GET /v2/images': {p50_ms: 1.1, p99_ms: 3.3}
+  'GET /v2/join/tokens': {p50_ms: 1.7, p99_ms: 1.8}
+  'GET /v2/keys': {p50_ms: 1.8, p99_ms: 2.0}
+  'GET /v2/logs': {p50_ms: 13.8, p99_ms: 17.1}
+  'GET /v2/nodes': {p50_ms: 1.6, p99_ms: 1.8}
+  'GET /v2/nodes/{id}': {p50_ms: 0.9, p99_ms: 1.2}
+  'GET /v2/revocations': {p50_ms: 0.9, p99_ms: 1.2}
+  'GET /v2/tasks': {p50_ms: 1.1, p99_ms: 5.7}
+  'GET /v2/tasks/{id}': {p50_ms: 1.9, p99_ms: 213.0}
+  'GET /v2/tasks/{id}/attach': {p50_ms: 191.4, p99_ms: 206.5}
+  'GET /v2/tasks/{id}/events': {p50_ms: 190.4, p99_ms: 202.6}
+  'GET /v2/tasks/{id}/output': {p50_ms: 0.5, p99_ms: 0.9}
+  'GET /v2/tasks/{id}/outputs': {p50_ms: 4.9, p99_ms: 6.9}
+  'PATCH /v2/keys/{id}': {p50_ms: 3.6, p99_ms: 4.0}
+  'POST /v1.0/tasks': {p50_ms: 516.4, p99_ms: 528.4}
+  'POST /v1.0/tasks/': {p50_ms: 535.0, p99_ms: 567.1}
+  'POST /v1.1/tasks': {p50_ms: 509.0, p99_ms: 524.7}
+  'POST /v1.1/tasks/': {p50_ms: 512.9, p99_ms: 540.1}
+  'POST /v2/cluster/snapshot': {p50_ms: 9.4, p99_ms: 14.8}
+  'POST /v2/images/warm': {p50_ms: 3.9, p99_ms: 4.8}
+  'POST /v2/join/tokens': {p50_ms: 2.6, p99_ms: 3.7}
+  'POST /v2/keys': {p50_ms: 3.7, p99_ms: 4.4}
+  'POST /v2/nodes/{id}/drain': {p50_ms: 5.2, p99_ms: 7.0}
+  'POST /v2/nodes/{id}/undrain': {p50_ms: 3.3, p99_ms: 5.9}
+  'POST /v2/tasks': {p50_ms: 4.8, p99_ms: 306.7}
+  'POST /v2/tasks/{id}/cancel': {p50_ms: 34.5, p99_ms: 40.8}
+  'PUT /v2/tasks/{id}/files': {p50_ms: 4.0, p99_ms: 5.5}
