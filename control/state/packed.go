@@ -16,7 +16,7 @@ import (
 // the garbage collector would have to scan.
 type packedTask struct {
 	id      fixedID
-	message []byte // never changed
+	message []byte // never changed; equal tasks have equal bytes, because snapshots contain them
 }
 
 func (a packedTask) less(b packedTask) bool { return string(a.id[:]) < string(b.id[:]) }
@@ -33,7 +33,7 @@ func toFixedID(id task.ID) fixedID {
 }
 
 func pack(t *task.Task) packedTask {
-	message, err := proto.Marshal(wire.FromTask(t))
+	message, err := proto.MarshalOptions{Deterministic: true}.Marshal(wire.FromTask(t))
 	if err != nil {
 		panic(fmt.Sprintf("pack task %s: %v", t.ID, err)) // impossible: it was unmarshalled from such messages
 	}

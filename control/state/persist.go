@@ -2,6 +2,7 @@ package state
 
 import (
 	"bufio"
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protodelim"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"ecs/internal/task"
@@ -63,43 +65,56 @@ func (sn *Snapshot) Write(w io.Writer) error {
 		Rules:        sn.inUse.logVersion,
 		RulesVersion: sn.inUse.version,
 	}
-	opts := protodelim.MarshalOptions{MarshalOptions: proto.MarshalOptions{Deterministic: true}}
-	for _, part := range []iter.Seq[*ecsv1.SnapshotRecord]{sn.firstRecords(header), sn.accessRecord.records(), sn.gossipRecord.records()} {
-		for m := range part {
-			if _, err := opts.MarshalTo(out, m); err != nil {
-				return fmt.Errorf("write snapshot %d: %w", sn.index, err)
-			}
+	records := recordWriter{out: out}
+	records.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Header{Header: header}})
+	for n := range sn.Nodes() {
+		records.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Node{Node: wire.FromNode(n)}})
+	}
+	for a := range sn.accepted.Scan {
+		if records.err != nil {
+			break
+		}
+		if p, ok := sn.packed.Get(packedTask{id: a.id}); ok {
+			records.writePacked(p)
+		} else {
+			records.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Task{Task: wire.FromTask(sn.byFixedID(a.id))}})
 		}
 	}
-	if err := out.Flush(); err != nil {
+	for _, w := range sn.prewarms {
+		records.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Wish{Wish: FromPrewarm(w)}})
+	}
+	for _, part := range []iter.Seq[*ecsv1.SnapshotRecord]{sn.accessRecord.records(), sn.gossipRecord.records()} {
+		for m := range part {
+			records.write(m)
+		}
+	}
+	if err := cmp.Or(records.err, out.Flush()); err != nil {
 		return fmt.Errorf("write snapshot %d: %w", sn.index, err)
 	}
 	return nil
 }
 
-// firstRecords iterates over the records of the header, the nodes, the tasks and the prewarm
-// requests.
-func (sn *Snapshot) firstRecords(header *ecsv1.SnapshotHeader) iter.Seq[*ecsv1.SnapshotRecord] {
-	return func(yield func(*ecsv1.SnapshotRecord) bool) {
-		if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Header{Header: header}}) {
-			return
-		}
-		for n := range sn.Nodes() {
-			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Node{Node: wire.FromNode(n)}}) {
-				return
-			}
-		}
-		for a := range sn.accepted.Scan {
-			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Task{Task: sn.message(a)}}) {
-				return
-			}
-		}
-		for _, w := range sn.prewarms {
-			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Wish{Wish: FromPrewarm(w)}}) {
-				return
-			}
-		}
+// recordWriter writes the records of a snapshot. It does nothing after its first error.
+type recordWriter struct {
+	out *bufio.Writer
+	err error
+}
+
+func (w *recordWriter) write(m *ecsv1.SnapshotRecord) {
+	if w.err == nil {
+		_, w.err = protodelim.MarshalOptions{MarshalOptions: proto.MarshalOptions{Deterministic: true}}.MarshalTo(w.out, m)
 	}
+}
+
+// taskField is the number of the field task in a SnapshotRecord.
+const taskField = 3
+
+// writePacked writes the same bytes as write would for the task, but does not unmarshal it. That
+// leaves no garbage, and is several times as fast.
+func (w *recordWriter) writePacked(p packedTask) {
+	b := protowire.AppendVarint(w.out.AvailableBuffer(), uint64(protowire.SizeTag(taskField)+protowire.SizeBytes(len(p.message))))
+	b = protowire.AppendBytes(protowire.AppendTag(b, taskField, protowire.BytesType), p.message)
+	_, w.err = w.out.Write(b)
 }
 
 // yielding lets other goroutines run after each write. On a node with one thread, requests
@@ -110,14 +125,6 @@ func (y yielding) Write(p []byte) (int, error) {
 	n, err := y.Writer.Write(p)
 	runtime.Gosched()
 	return n, err
-}
-
-// message returns the snapshot record of a task.
-func (sn *Snapshot) message(a seqEntry) *ecsv1.Task {
-	if p, ok := sn.packed.Get(packedTask{id: a.id}); ok {
-		return p.unmarshal()
-	}
-	return wire.FromTask(sn.byFixedID(a.id))
 }
 
 // Hash is the SHA-256 of the output of Write. Replicas with the same index have the same
