@@ -106,14 +106,19 @@ type Config struct {
 	// replica.DefaultConfig.
 	SnapshotEntries  uint64
 	SnapshotInterval time.Duration
+	// SegmentSize is the size of the log's files in bytes. 0: the default of replica.Config.
+	SegmentSize int
+	// CompareInterval is how often this node, as the leader, compares the states of all control
+	// nodes. 0: never.
+	CompareInterval time.Duration
 	// MaxFinished is how many finished tasks the cluster keeps; the leader removes the oldest.
 	// 0: scheduler.DefaultMaxFinished.
 	MaxFinished int
 	// FinalizeAfter is how long all control nodes must have run a new version before the
 	// leader switches to its log version automatically. 0: only on request.
 	FinalizeAfter time.Duration
-	// Fatal must end the process at once. It is called if the disk hangs or the log can't
-	// be read; see replica.Config.
+	// Fatal must end the process at once. It is called if the disk hangs, the log can't
+	// be read or the data is damaged; see replica.Config.
 	Fatal func(error)
 }
 

@@ -29,7 +29,8 @@ func (s *Server) serveRPC(ctx context.Context) error {
 		grpc.ChainStreamInterceptor(telemetry.StreamServerCID()))...)
 	rpc.RegisterSessionsServer(server, s.sessions)
 	peers := peer.NewService(s.peers, s.cfg.Peer, peer.Handlers{Explain: s.scheduler.ExplainAsLeader, Images: s.scheduler.ImagesAsLeader,
-		Join: s.roster.Admit, Leave: s.roster.Leave, Go: s.departure.Go, Upgrade: s.upgrader.FinalizeSoon})
+		Join: s.roster.Admit, Leave: s.roster.Leave, Go: s.departure.Go, Upgrade: s.upgrader.FinalizeSoon,
+		Hash: s.comparer.Hash, Compared: s.comparer.Compared})
 	rpc.RegisterPeersServer(server, peers)
 	rpc.RegisterLogsServer(server, telemetry.NewLogServer(s.cfg.Recent, peers.Authorize))
 	rpc.RegisterCertificatesServer(server, s.authority)

@@ -10,6 +10,7 @@ import (
 
 	"ecs/control/auth"
 	"ecs/control/ca"
+	"ecs/control/compare"
 	"ecs/control/dispatch"
 	"ecs/control/gossipkey"
 	"ecs/control/health"
@@ -44,6 +45,7 @@ type Server struct {
 	departure  *membership.Departure
 	roster     *membership.Roster
 	upgrader   *upgrade.Upgrader
+	comparer   *compare.Comparer
 	health     *health.Reporter
 
 	sessions  *dispatch.Server
@@ -92,9 +94,11 @@ func New(cfg Config) (*Server, error) {
 	s.departure = membership.NewDeparture(member)
 	s.membership = membership.NewNode(member, s.departure, s.keys.CreatesFirst())
 	s.roster = membership.NewRoster(member, s.departure, s.upgrader, s.sessions)
+	s.comparer = compare.New(compare.Config{ID: cfg.ID, Version: cfg.Version, Interval: cfg.CompareInterval,
+		Raft: s.replica, Peers: s.peers, Directory: s.directory, Log: cfg.Log})
 	s.health = health.New(health.Config{ID: cfg.ID, Name: cfg.Name, Cluster: cfg.Cluster, Version: cfg.Version, DataDir: cfg.DataDir,
 		Raft: s.replica, Gossip: s.members, Peers: s.peers, Directory: s.directory, Draining: s.departure.Draining,
-		Rotation: s.rotator.Status, NotAfter: cfg.NotAfter, PublicNotAfter: cfg.PublicNotAfter})
+		Rotation: s.rotator.Status, Comparison: s.comparer.Last, NotAfter: cfg.NotAfter, PublicNotAfter: cfg.PublicNotAfter})
 	return s, nil
 }
 
@@ -108,14 +112,16 @@ func (s *Server) replicaConfig() replica.Config {
 	if s.cfg.SnapshotInterval > 0 {
 		c.SnapshotInterval = s.cfg.SnapshotInterval
 	}
+	c.SegmentSize = s.cfg.SegmentSize
 	c.ID, c.Addr, c.Stream, c.Stores = s.cfg.ID, s.cfg.RaftAdvertise, s.cfg.Raft, s.cfg.Stores
 	if s.cfg.Stores == nil {
 		c.Dir = filepath.Join(s.cfg.DataDir, "raft")
 	}
 	c.Store, c.Logger, c.Metrics, c.Fatal = s.store, s.cfg.Log, s.cfg.Metrics, s.cfg.Fatal
-	// The scheduler needs the replica, so it does not exist yet.
+	// The scheduler and the comparer need the replica, so they do not exist yet.
 	c.Compose = func(batch []state.Command) func([]state.Outcome) { return s.scheduler.Compose(batch) }
 	c.Applied = s.applied
+	c.Marked = func(sn *state.Snapshot) { s.comparer.Marked(sn) }
 	c.Closed = true
 	return c
 }
@@ -215,6 +221,9 @@ func (s *Server) gossip(ctx context.Context) error {
 	_ = wait.Signal(ctx, s.replica.Ready()) // even if ctx has ended, members.Run must close its listeners
 	if s.replica.HasState() {
 		s.members.Update(func(m *gossip.Member) { m.Bootstrapped = true })
+	}
+	if s.replica.Damage() != nil {
+		s.members.Update(func(m *gossip.Member) { m.Expect = 0 })
 	}
 	return s.members.Run(ctx)
 }

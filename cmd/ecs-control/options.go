@@ -13,6 +13,7 @@ import (
 	"ecs/control/api"
 	"ecs/control/auth"
 	"ecs/control/ca"
+	"ecs/control/compare"
 	"ecs/control/replica"
 	"ecs/control/scheduler"
 	"ecs/control/tracing"
@@ -45,7 +46,7 @@ type options struct {
 	otlp                                    string
 	auditLog                                daemon.LogFiles
 	auditArgv                               bool
-	drain, finalizeAfter                    time.Duration
+	drain, finalizeAfter, compareInterval   time.Duration
 	snapshotEntries, maxFinished            int
 	snapshotInterval                        time.Duration
 
@@ -92,6 +93,7 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.DurationVar(&o.finalizeAfter, "upgrade-finalize-after", upgrade.DefaultFinalizeAfter, "`DURATION` for which all control nodes must run a new version before the cluster switches to its log version, after which you cannot downgrade; 0: switch only with ecsctl cluster upgrade finalize")
 	usual := replica.DefaultConfig()
 	fs.IntVar(&o.snapshotEntries, "snapshot-entries", int(usual.SnapshotThreshold), "`N` log entries after which a snapshot is made and the log is truncated")
+	fs.DurationVar(&o.compareInterval, "compare-interval", compare.DefaultInterval, "`DURATION` between the leader's checks that all control nodes have the same state; 0: no checks")
 	fs.DurationVar(&o.snapshotInterval, "snapshot-interval", usual.SnapshotInterval, "`DURATION` between checks whether a snapshot is due")
 	o.auditLog.Define(fs, "audit-log", "`FILE` for the audit log, as JSON lines; empty: none", usualAuditLog())
 	fs.StringVar(&o.otlp, "otlp-endpoint", "", "`URL` to which traces are sent, such as http://127.0.0.1:4318; the OTEL_ variables set more options; empty: OTEL_EXPORTER_OTLP_ENDPOINT, or none")
@@ -124,6 +126,9 @@ func (o *options) check() error {
 	}
 	if o.maxFinished < 1 {
 		faults = append(faults, fmt.Errorf("--max-finished %d: want 1 or more", o.maxFinished))
+	}
+	if o.compareInterval != 0 && o.compareInterval < time.Second {
+		faults = append(faults, fmt.Errorf("--compare-interval %s: want 1s or more, or 0 for no checks", o.compareInterval))
 	}
 	if o.finalizeAfter < 0 {
 		faults = append(faults, fmt.Errorf("--upgrade-finalize-after %s: must not be negative", o.finalizeAfter))
@@ -212,7 +217,7 @@ func (o *options) checkFirstAdmin() error {
 // machine are not included.
 var commonSettings = []string{
 	"address-concurrency", "address-rate", "docs-concurrency", "docs-rate", "gce-agent-account", "gce-control-account", "gce-project", "key-concurrency", "key-quota", "key-rate",
-	"api-domain", "audit-argv", "default-registry", "htpasswd-role", "max-finished", "registries", "tls-ciphers", "tls-versions", "trusted-proxies", "upgrade-finalize-after",
+	"api-domain", "audit-argv", "compare-interval", "default-registry", "htpasswd-role", "max-finished", "registries", "tls-ciphers", "tls-versions", "trusted-proxies", "upgrade-finalize-after",
 }
 
 // common returns the common settings that were set on this node or by its cluster.

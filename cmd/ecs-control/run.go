@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -60,9 +59,6 @@ func (l *listeners) close() {
 		}
 	}
 }
-
-// fatalLogTimeout is how long a node that must end at once waits for its log.
-const fatalLogTimeout = time.Second
 
 func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Ring) (err error) {
 	id := o.node.Identity()
@@ -188,20 +184,7 @@ func (o *options) config(ctx context.Context, log *slog.Logger, measured *teleme
 		SnapshotEntries: uint64(o.snapshotEntries), SnapshotInterval: o.snapshotInterval,
 		Seal: o.box, Keys: o.keys, KeysRole: access.Role(o.role.Value), Limits: o.limits, Proxies: o.trusted, Registries: o.registries, Authority: o.authority, Guard: o.node, Log: log, Metrics: measured.Sink, MetricsHandler: measured.Handler(),
 		Now: daemon.Boottime, NotAfter: o.node.Expires, DrainFor: o.drain, FinalizeAfter: o.finalizeAfter, MaxFinished: o.maxFinished,
-		// A leader whose disk hangs would keep its followers but answer no requests. So
-		// the process ends at once.
-		Fatal: func(err error) {
-			said := make(chan struct{})
-			go func() {
-				defer close(said)
-				log.Error("exiting immediately", "err", err)
-			}()
-			select {
-			case <-said:
-			case <-time.After(fatalLogTimeout): // the log may be on the same disk
-			}
-			os.Exit(daemon.ExitFailed)
-		},
+		CompareInterval: o.compareInterval, Fatal: func(err error) { fatal(log, err) },
 	}
 	if cfg.GivenKey = o.givenKey; o.givenKey == nil && (o.keys == nil || o.role.Value != string(access.Admin)) {
 		cfg.FirstKey = &auth.FirstKeyFile{Path: filepath.Join(o.DataDir, clusterfiles.FirstKey), Log: log} // without a file no operator could get the first key

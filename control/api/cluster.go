@@ -45,6 +45,8 @@ type ClusterInfo struct {
 	Voters  []Voter
 	Members []Member
 	Gossip  Rotation
+	// Comparison is nil until this node has learned of one.
+	Comparison *api.Comparison
 	// MoreAgents is how many more agents would empty the queue.
 	MoreAgents int
 	// Warnings are texts for operators about other nodes than this one.
@@ -113,6 +115,7 @@ func (h *clusterHandler) get(w http.ResponseWriter, r *http.Request) error {
 			HTTP: m.HTTPAddr, Draining: m.Draining, Problem: m.Problem})
 	}
 	v.GossipKey = renderRotation(info.Gossip)
+	v.Comparison = info.Comparison
 	v.Demand.Agents = info.MoreAgents
 	v.Health.Warnings = slices.Concat(v.Health.Warnings, info.Warnings)
 	return writeJSON(w, http.StatusOK, v)

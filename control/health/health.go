@@ -3,9 +3,8 @@
 package health
 
 import (
-	"errors"
 	"fmt"
-	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"ecs/internal/gossip"
 	"ecs/internal/pki"
 	"ecs/internal/task"
+	protoapi "ecs/proto/api"
 )
 
 // leaderlessLimit is how long a node may have no leader before its health check fails. It
@@ -27,12 +27,13 @@ type Config struct {
 	ID, Name, Cluster, Version string
 	DataDir                    string // empty: the disk is not checked
 
-	Raft      *replica.Node
-	Gossip    *gossip.Members
-	Peers     *peer.Client
-	Directory *peer.Directory
-	Draining  func() bool
-	Rotation  func() api.Rotation
+	Raft       *replica.Node
+	Gossip     *gossip.Members
+	Peers      *peer.Client
+	Directory  *peer.Directory
+	Draining   func() bool
+	Rotation   func() api.Rotation
+	Comparison func() *protoapi.Comparison
 	// NotAfter and PublicNotAfter return when the certificates of the node and of its HTTP API
 	// expire. Each is nil if there is no such certificate.
 	NotAfter, PublicNotAfter func() time.Time
@@ -64,16 +65,17 @@ func (r *Reporter) Info() api.ClusterInfo {
 		info.Members = append(info.Members, api.Member{ID: m.ID, Name: m.Name, Role: m.Role, Zone: m.Zone, Version: m.Version,
 			HTTPAddr: m.HTTPAddr, Draining: m.Draining, Problem: m.Problem})
 	}
-	info.Gossip = r.cfg.Rotation()
+	info.Gossip, info.Comparison = r.cfg.Rotation(), r.cfg.Comparison()
 	info.Warnings = r.othersEnding(members, time.Now())
 	return info
 }
 
 // Health reports whether this node can accept tasks and return their results.
 func (r *Reporter) Health() api.Health {
-	certificate, warnings := r.checkCertificates()
-	checks := []api.Check{r.checkLeader(), r.checkDrain(), r.checkDisk(), certificate, r.checkAgents(), r.checkGossip()}
-	h := api.Health{Ready: true, Checks: checks, Warnings: warnings}
+	certificate, ending := r.checkCertificates()
+	disk, filling := r.checkDisk()
+	checks := []api.Check{r.checkLeader(), r.checkDrain(), disk, certificate, r.checkAgents(), r.checkGossip()}
+	h := api.Health{Ready: true, Checks: checks, Warnings: slices.Concat(ending, filling, r.damagedFiles())}
 	for _, c := range checks {
 		// Without agents, tasks are still accepted and wait. Only the _health check
 		// of API v1 fails then. Gossip is not needed to accept tasks.
@@ -94,7 +96,9 @@ func (r *Reporter) checkLeader() api.Check {
 	c := api.Check{Name: "raft"}
 	id, _ := r.cfg.Raft.Leader()
 	silent := r.cfg.Raft.LastContact()
-	switch {
+	switch damage := r.cfg.Raft.Damage(); {
+	case damage != nil:
+		c.Detail = "waiting for the leader to replace this node's data, because " + damage.Error()
 	case id == "" && silent > leaderlessLimit:
 		c.Detail = fmt.Sprintf("no contact with a leader for %s: a majority of the %d voting control nodes must be running", silent.Round(time.Second), r.voters())
 	case id == "" && time.Since(r.started) < leaderlessLimit && r.cfg.Peers.Snapshot().Index() == 0:
@@ -123,23 +127,6 @@ func (r *Reporter) checkDrain() api.Check {
 		return api.Check{Name: "drain", Detail: "the node is draining"}
 	}
 	return api.Check{Name: "drain", OK: true}
-}
-
-// checkDisk writes and removes a small file in the data directory.
-func (r *Reporter) checkDisk() api.Check {
-	c := api.Check{Name: "disk", OK: true}
-	if r.cfg.DataDir == "" {
-		return c
-	}
-	f, err := os.CreateTemp(r.cfg.DataDir, ".health-")
-	if err == nil {
-		_, err = f.WriteString("ok")
-		err = errors.Join(err, f.Close(), os.Remove(f.Name()))
-	}
-	if err != nil {
-		c.OK, c.Detail = false, "can't write to the data directory: "+err.Error()
-	}
-	return c
 }
 
 // checkGossip fails if gossip shows only this node although Raft has others.

@@ -89,6 +89,9 @@ func (n *Node) FoundCluster(ctx context.Context, say func(string)) error {
 	if err := wait.Signal(ctx, n.cfg.Raft.Ready()); err != nil {
 		return err
 	}
+	if err := n.cfg.Raft.Damage(); err != nil {
+		return fmt.Errorf("this control node belongs to a cluster, but %w (runbook: The data of a control node is damaged)", err)
+	}
 	if !n.cfg.Raft.HasState() {
 		if established(n.cfg.Gossip.Snapshot()) {
 			return errors.New("the members that gossip shows already have a cluster: join it with `ecsctl join`")

@@ -99,7 +99,7 @@ func (n *Node) joinOrForm(ctx context.Context) error {
 	for !n.cfg.Raft.HasState() {
 		changed := n.cfg.Gossip.Changed()
 		members := n.cfg.Gossip.Snapshot()
-		if servers, ok := founders(members, n.cfg.Gossip.Self().Expect); ok {
+		if servers, ok := founders(members, n.cfg.Gossip.Self().Expect); ok && n.cfg.Raft.Damage() == nil {
 			if err := n.formCluster(servers); err != nil {
 				return err
 			}

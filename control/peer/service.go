@@ -22,12 +22,14 @@ import (
 // Handlers answer the calls that other packages decide. Service has authorized the caller
 // before it calls one. It sends a *task.Error to the caller as a refusal.
 type Handlers struct {
-	Explain func(id task.ID) (because string, position int, err error)
-	Images  func(node task.NodeID) (*ecsv1.ImagesAnswer, error)
-	Join    func(ctx context.Context, caller string, req *ecsv1.JoinRequest) error
-	Leave   func(ctx context.Context, caller string, req *ecsv1.LeaveRequest) (detail string, err error)
-	Go      func()
-	Upgrade func(ctx context.Context) error
+	Explain  func(id task.ID) (because string, position int, err error)
+	Images   func(node task.NodeID) (*ecsv1.ImagesAnswer, error)
+	Join     func(ctx context.Context, caller string, req *ecsv1.JoinRequest) error
+	Leave    func(ctx context.Context, caller string, req *ecsv1.LeaveRequest) (detail string, err error)
+	Go       func()
+	Upgrade  func(ctx context.Context) error
+	Hash     func(ctx context.Context, req *ecsv1.HashRequest) ([]byte, error)
+	Compared func(*ecsv1.Comparison)
 }
 
 // Service answers the calls of other control nodes. It never forwards them, so that a request
@@ -223,6 +225,24 @@ func (s *Service) Go(ctx context.Context, _ *ecsv1.GoRequest) (*ecsv1.GoAnswer, 
 	}
 	s.handlers.Go()
 	return &ecsv1.GoAnswer{}, nil
+}
+
+// Hash returns the hash of this node's state at a mark in the log.
+func (s *Service) Hash(ctx context.Context, req *ecsv1.HashRequest) (*ecsv1.HashAnswer, error) {
+	if err := s.Authorize(ctx); err != nil {
+		return nil, err
+	}
+	hash, err := s.handlers.Hash(ctx, req)
+	return &ecsv1.HashAnswer{Hash: hash}, err
+}
+
+// Compared tells this node how the hashes compared.
+func (s *Service) Compared(ctx context.Context, found *ecsv1.Comparison) (*ecsv1.ComparedAnswer, error) {
+	if err := s.Authorize(ctx); err != nil {
+		return nil, err
+	}
+	s.handlers.Compared(found)
+	return &ecsv1.ComparedAnswer{}, nil
 }
 
 // Upgrade switches the cluster to the newest log version that all control nodes support.

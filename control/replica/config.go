@@ -40,6 +40,9 @@ type Config struct {
 	// while a snapshot is transferred, or a follower never catches up.
 	TrailingLogs uint64
 
+	// SegmentSize is the size of the log's files in bytes. 0 means 64 MiB.
+	SegmentSize int
+
 	// Compose, if set, may complete the commands of an entry before it is proposed: it
 	// may set the node of a Submit. It is called from one goroutine, in the order of the
 	// entries, and must not block. The function that it returns is called with the
@@ -52,9 +55,12 @@ type Config struct {
 	// for entries that are applied again after a restart. It must not block.
 	Applied func(term uint64, sn *state.Snapshot)
 
+	// Marked, if set, is called like Applied, but only for the entries of Mark.
+	Marked func(sn *state.Snapshot)
+
 	// Fatal, if set, is called once, from any goroutine, when the node can't continue:
-	// its disk hangs, is full, broken or read-only, or this version can't read the log.
-	// It should exit the process: a leader whose disk hangs would stay leader without
+	// its disk hangs, is full, broken or read-only, this version can't read the log, or
+	// its data is damaged (see IsDamage; the next start heals that). It should exit the process: a leader whose disk hangs would stay leader without
 	// answering requests. Run returns the same error, and abandons goroutines that hang
 	// on the disk.
 	Fatal func(error)

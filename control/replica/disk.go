@@ -24,8 +24,8 @@ const (
 var errHung = errors.New("the disk does not answer")
 
 // watchDisk probes the node's disk until ctx ends. It calls fail if a probe fails or
-// hangs, and abandons the goroutine of a hanging probe.
-func watchDisk(ctx context.Context, cfg *Config, fail func(error)) {
+// hangs, and abandons the goroutine of a hanging probe. Each probe also calls syncLength.
+func watchDisk(ctx context.Context, cfg *Config, syncLength func() error, fail func(error)) {
 	probe := cfg.probe
 	if probe == nil {
 		if cfg.Stores != nil {
@@ -33,7 +33,7 @@ func watchDisk(ctx context.Context, cfg *Config, fail func(error)) {
 		}
 		p := &diskProbe{path: filepath.Join(cfg.Dir, "probe")}
 		defer p.close()
-		probe = p.write
+		probe = func() error { return errors.Join(p.write(), syncLength()) }
 	}
 	for {
 		start := time.Now()

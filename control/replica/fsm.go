@@ -21,6 +21,7 @@ type fsm struct {
 	transport *transport
 	changed   *signal                               // fires for each new state
 	applied   func(term uint64, sn *state.Snapshot) // Config.Applied
+	marked    func(sn *state.Snapshot)              // Config.Marked
 	fail      func(error)                           // stops the node
 	halted    bool
 }
@@ -39,6 +40,9 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	}
 	outcomes, err := f.store.Apply(entry.Index, entry.Data)
 	if err == nil {
+		if len(entry.Data) == 0 && f.marked != nil {
+			f.marked(f.store.Snapshot())
+		}
 		err = f.publish()
 	}
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ecs/control/replica/storage"
 	"ecs/control/state"
 )
 
@@ -85,6 +86,15 @@ type gate struct {
 
 	mu     sync.Mutex
 	dialed map[*prefacedConn]struct{} // connections whose preface has the current incarnation
+}
+
+// admit opens the gate for the peers of an incarnation.
+func (g *gate) admit(id state.IncarnationID) error {
+	if err := g.storeIncarnation(id); err != nil {
+		return err
+	}
+	g.open.Store(true)
+	return nil
 }
 
 // Accept implements net.Listener.
@@ -192,7 +202,7 @@ func (c *prefacedConn) Close() error {
 
 // incarnationKey is the key under which the stable store has the incarnation's ID. The node
 // needs the ID to talk to its peers, and can apply its log only after it has heard from a leader.
-var incarnationKey = []byte("Lineage")
+var incarnationKey = []byte(storage.IdentityKey)
 
 // incarnation returns the stored ID, or that of the state if none is stored.
 func (g *gate) incarnation() state.IncarnationID {

@@ -14,15 +14,21 @@ import (
 // Admit lets this node accept connections from the cluster's peers. The leader has
 // decided that the node is new, and has not acknowledged anything before. id is the
 // incarnation of the leader's state. See Config.Closed.
+//
+// A node with Damage first moves its files aside and starts Raft. If that fails, Run returns the error.
 func (n *Node) Admit(id state.IncarnationID) error {
+	if n.Damage() != nil {
+		n.files.admit(id)
+		select {
+		case <-n.started:
+		case <-n.stopped:
+		}
+		return nil
+	}
 	if n.up.Load() == nil {
 		return nil
 	}
-	if err := n.gate.storeIncarnation(id); err != nil {
-		return err
-	}
-	n.gate.open.Store(true)
-	return nil
+	return n.gate.admit(id)
 }
 
 // Admitted reports whether this node accepts connections from peers: it has state, or was

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -29,6 +30,24 @@ func (n *Node) Barrier(ctx context.Context) error {
 		return fmt.Errorf("barrier: %w", err)
 	}
 	return nil
+}
+
+// Mark commits an entry without commands, and returns its index once this node has applied it.
+// Every node passes its state at that index to Config.Marked. Earlier releases apply the entry too.
+func (n *Node) Mark(ctx context.Context) (uint64, error) {
+	var index atomic.Uint64
+	err := n.call(ctx, func(up *running) error {
+		future := up.raft.Apply(nil, enqueueWithin)
+		if _, err := awaitEntry(future); err != nil {
+			return err
+		}
+		index.Store(future.Index())
+		return nil
+	})
+	if err != nil {
+		return 0, fmt.Errorf("mark the log: %w", err)
+	}
+	return index.Load(), nil
 }
 
 // Verify checks that this node led at some moment during the call: a majority confirmed

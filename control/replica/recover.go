@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/oklog/ulid/v2"
 
+	"ecs/control/replica/storage"
 	"ecs/control/state"
 )
 
@@ -62,9 +63,12 @@ func Restore(dir, id, addr string, record io.Reader, term uint64, log *slog.Logg
 
 // whileStopped calls f with the stores of a control node that does not run.
 func whileStopped(dir string, log *slog.Logger, f func(*Stores) (*Recovery, error)) (*Recovery, error) {
-	s, closeStores, err := openDir(dir, log)
-	if errors.Is(err, errLocked) {
+	s, closeStores, err := openStopped(dir, log)
+	if errors.Is(err, storage.ErrLocked) {
 		err = fmt.Errorf("is the control node stopped? %w", err)
+	}
+	if IsDamage(err) {
+		err = fmt.Errorf("%w; use the data of another control node, or remove the directory %s and restore a backup %s", err, dir, runbook)
 	}
 	if err != nil {
 		return nil, err
@@ -137,24 +141,19 @@ type oldState struct {
 	index, term   uint64
 }
 
-// read restores the newest readable snapshot and applies the log after it.
+// read restores the newest snapshot and applies the log after it.
 func (s *Stores) read() (*oldState, error) {
 	old := &oldState{store: state.NewStore(state.Limits{})}
 	list, err := s.Snapshots.List()
 	if err != nil {
 		return nil, fmt.Errorf("list the snapshots: %w", err)
 	}
-	var faults []error
-	for _, listed := range list {
-		meta, err := s.restoreSnapshot(listed.ID, old.store)
-		if err == nil {
-			old.index, old.term, old.configuration = meta.Index, meta.Term, meta.Configuration
-			break
+	if len(list) > 0 {
+		meta, err := s.restoreSnapshot(list[0].ID, old.store)
+		if err != nil {
+			return nil, fmt.Errorf("snapshot %s: %w", list[0].ID, err)
 		}
-		faults = append(faults, fmt.Errorf("snapshot %s: %w", listed.ID, err))
-	}
-	if len(list) > 0 && old.index == 0 {
-		return nil, fmt.Errorf("no snapshot can be read: %w", errors.Join(faults...))
+		old.index, old.term, old.configuration = meta.Index, meta.Term, meta.Configuration
 	}
 	last, err := s.Log.LastIndex()
 	if err != nil {
@@ -261,7 +260,7 @@ func Replay(dir string, upTo uint64) (sn *state.Snapshot, last uint64, err error
 	if _, err := os.Stat(filepath.Join(dir, "wal")); err != nil {
 		return nil, 0, fmt.Errorf("open the log in %s: %w", dir, err)
 	}
-	s, closeStores, err := openDir(dir, slog.New(slog.DiscardHandler))
+	s, closeStores, err := openStopped(dir, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, 0, err
 	}

@@ -99,7 +99,7 @@ func TestStartCompletesAnInterruptedRecovery(t *testing.T) {
 	propose(t, alone, state.Submit{Task: &task.Task{ID: "before"}})
 	d := alone[0]
 	d.stop()
-	f, closeStores, err := openDir(d.dir, logger(t, "recover"))
+	f, closeStores, err := openStopped(d.dir, logger(t, "recover"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +159,7 @@ func TestAnInterruptedRestoreCanBeRepeated(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir, log := t.TempDir(), logger(t, "restore")
-	f, closeStores, err := openDir(dir, log)
+	f, closeStores, err := openStopped(dir, log)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,7 @@
 // Package replica is a small interface to hashicorp/raft: propose a command, read a state
-// that includes everything acknowledged, and watch who leads in which term. It is the
-// only package that imports raft. It owns the log and the snapshots on disk, and stops
-// the process if that disk fails.
+// that includes everything acknowledged, and watch who leads in which term. Only it and
+// its package storage import raft. It owns the log and the snapshots on disk, replaces them if
+// they are damaged, and stops the process if that disk fails.
 //
 // It does not interpret commands and outcomes. It passes the log's entries to package
 // state, in order and from one goroutine.
@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"ecs/control/state"
 )
 
 // The errors of a proposal. If Apply refuses a command, that is in the Outcome instead.
@@ -39,7 +41,8 @@ type Node struct {
 	gate     *gate
 	proposer *proposer
 	calls    calls
-	// up is set at Ready, and stays set after Run has returned.
+	files    files
+	// up is set when Raft has started, and stays set after Run has returned.
 	up atomic.Pointer[running]
 
 	applied signal // fires after each entry is applied
@@ -47,6 +50,7 @@ type Node struct {
 	leader  signal // fires when the known leader may have changed
 
 	ready    chan struct{}
+	started  chan struct{} // closes when Raft runs
 	stopped  chan struct{} // closes when no more proposals will be answered
 	failOnce sync.Once
 	failed   chan error // receives the first fatal error
@@ -58,14 +62,16 @@ func New(cfg Config) *Node {
 		cfg:     cfg.withDefaults(),
 		gate:    &gate{StreamLayer: cfg.Stream, store: cfg.Store, log: cfg.Logger},
 		ready:   make(chan struct{}),
+		started: make(chan struct{}),
 		stopped: make(chan struct{}),
+		files:   files{admitted: make(chan state.IncarnationID, 1)},
 		failed:  make(chan error, 1),
 	}
 	n.proposer = newProposer(cfg.Store, cfg.Compose, cfg.Metrics, n.stopped)
 	return n
 }
 
-// Ready closes when the log is open and Raft runs.
+// Ready closes when the log is open and Raft runs, or when the node has found Damage.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
 // stopWithin is how long Run waits for answers of Raft before it shuts Raft down. A
@@ -79,21 +85,25 @@ func (n *Node) Run(ctx context.Context) error {
 	if err := n.cfg.validate(); err != nil {
 		return fmt.Errorf("run replica %q: %w", n.cfg.ID, err)
 	}
-	started := time.Now()
 	defer close(n.stopped)
-	stores, closeStores, err := openStores(&n.cfg)
+	ready := sync.OnceFunc(func() { close(n.ready) })
+	stores, admission, err := n.openStores(ctx, ready)
 	if err != nil {
 		_ = n.cfg.Stream.Close() // the error of the stores is more important
-		return fmt.Errorf("open the log of %s: %w", n.cfg.ID, err)
+		if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
+			err = nil
+		}
+		return errors.Join(err, n.files.close())
 	}
 	log := newParallelLog(&guardedLog{LogStore: stores.Log, metrics: n.cfg.Metrics, fail: n.fail}, n.leadsVoters, n.fail)
 	if stores.Log = log; n.cfg.Stores == nil {
 		stores.Log, _ = raft.NewLogCache(cachedEntries, log) // It fails only without a capacity.
 	}
-	up, err := n.start(stores, log, started)
+	up, err := n.start(stores, log, admission)
 	if err != nil {
-		return errors.Join(err, closeStores())
+		return errors.Join(err, n.files.close())
 	}
+	ready()
 	var writer sync.WaitGroup
 	writing, stopWriting := context.WithCancel(context.WithoutCancel(ctx)) // The writer outlives Raft.
 	defer stopWriting()
@@ -103,7 +113,7 @@ func (n *Node) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	loops.Go(func() { n.watchLeadership(ctx, up.raft) })
 	loops.Go(func() { n.proposer.run(ctx, up.raft, n.calls.pending.Go) })
-	loops.Go(func() { watchDisk(ctx, &n.cfg, n.fail) })
+	loops.Go(func() { watchDisk(ctx, &n.cfg, n.files.syncLength, n.fail) })
 
 	select {
 	case <-ctx.Done():
@@ -117,7 +127,15 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	stopWriting()
 	writer.Wait()
-	return errors.Join(err, closeStores())
+	return errors.Join(err, n.files.close())
+}
+
+// openStores returns Config.Stores, or the result of files.open.
+func (n *Node) openStores(ctx context.Context, waiting func()) (*Stores, *state.IncarnationID, error) {
+	if n.cfg.Stores != nil {
+		return new(*n.cfg.Stores), nil, nil
+	}
+	return n.files.open(ctx, &n.cfg, n.fail, waiting)
 }
 
 // leadsVoters reports whether this node is the leader and other nodes have a vote.
@@ -127,16 +145,18 @@ func (n *Node) leadsVoters() bool {
 		slices.ContainsFunc(up.servers(), func(s raft.Server) bool { return s.Suffrage == raft.Voter && s.ID != up.self })
 }
 
-// start starts Raft on the stores, which write their entries through log.
-func (n *Node) start(stores *Stores, log *parallelLog, started time.Time) (*running, error) {
+// start starts Raft on the stores, which write their entries through log. admission is set if
+// the leader has admitted this node already.
+func (n *Node) start(stores *Stores, log *parallelLog, admission *state.IncarnationID) (*running, error) {
 	logger := newHCLogger(n.cfg.Logger)
-	up := &running{self: raft.ServerID(n.cfg.ID), started: started, turn: make(chan struct{}, 1)}
+	up := &running{self: raft.ServerID(n.cfg.ID), started: time.Now(), turn: make(chan struct{}, 1)}
 	up.transport = newTransport(n.gate, n.cfg.Timing, logger, func(term uint64) bool {
 		up := n.up.Load()
 		return up != nil && up.leads(term)
 	})
 	up.transport.awaitDisk = log.awaitDisk
-	machine := &fsm{store: n.cfg.Store, gate: n.gate, transport: up.transport, changed: &n.applied, applied: n.cfg.Applied, fail: n.fail}
+	machine := &fsm{store: n.cfg.Store, gate: n.gate, transport: up.transport, changed: &n.applied, applied: n.cfg.Applied,
+		marked: n.cfg.Marked, fail: n.fail}
 	err := errors.Join(stores.dropOutdatedLog(n.cfg.Logger), n.gate.loadIncarnation(stores.Stable))
 	if err == nil {
 		up.raft, err = raft.NewRaft(n.cfg.forRaft(logger), machine, stores.Log, stores.Stable, stores.Snapshots, up.transport)
@@ -148,11 +168,17 @@ func (n *Node) start(stores *Stores, log *parallelLog, started time.Time) (*runn
 	if !up.hasState() {
 		n.gate.stored.Store(nil) // the node may have been admitted once, but it never received state
 	}
+	if admission != nil {
+		if err := n.gate.admit(*admission); err != nil {
+			n.stop(up)
+			return nil, err
+		}
+	}
 	if !n.cfg.Closed || up.hasState() {
 		n.gate.open.Store(true)
 	}
 	n.up.Store(up)
-	close(n.ready)
+	close(n.started)
 	return up, nil
 }
 

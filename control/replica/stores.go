@@ -5,16 +5,13 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"syscall"
 	"time"
 
 	"github.com/armon/go-metrics"
 	"github.com/hashicorp/raft"
-	wal "github.com/hashicorp/raft-wal"
-	"golang.org/x/sys/unix"
 
+	"ecs/control/replica/storage"
 	"ecs/control/state"
 )
 
@@ -33,52 +30,25 @@ func MemStores() *Stores {
 	return &Stores{Log: both, Stable: both, Snapshots: raft.NewInmemSnapshotStore()}
 }
 
-const (
-	// minFree is how many bytes must be free on the disk at start: a segment of the log,
-	// as much again for a snapshot, and a reserve.
-	minFree         = 256 << 20
-	retainSnapshots = 2
-	// cachedEntries is how many of the newest entries are kept in memory (at most 32
-	// MiB). They are read again for each follower and for applying them.
-	cachedEntries = 64
-)
+// cachedEntries is how many of the newest entries are kept in memory (at most 32
+// MiB). They are read again for each follower and for applying them.
+const cachedEntries = 64
 
-// openStores returns the stores of a node that is about to run: those in cfg.Dir, or
-// cfg.Stores. closeStores closes what was opened here.
-func openStores(cfg *Config) (s *Stores, closeStores func() error, err error) {
-	if cfg.Stores != nil {
-		return new(*cfg.Stores), func() error { return nil }, nil
-	}
-	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
-		return nil, nil, fmt.Errorf("create the log's directory: %w", err)
-	}
-	if err := checkFreeSpace(cfg.Dir); err != nil {
-		return nil, nil, err
-	}
-	return openDir(cfg.Dir, cfg.Logger)
+func storesOf(s *storage.Stores) *Stores {
+	return &Stores{Log: s.Log, Stable: s.Stable, Snapshots: s.Snapshots}
 }
 
-// openDir locks dir and opens the stores in it, which it creates if they are missing.
-func openDir(dir string, logTo *slog.Logger) (s *Stores, closeStores func() error, err error) {
-	logDir := filepath.Join(dir, "wal")
-	if err := os.MkdirAll(logDir, 0o700); err != nil {
-		return nil, nil, fmt.Errorf("create the log's directory: %w", err)
-	}
-	unlock, err := lockDir(dir)
+// openStopped locks dir and opens the stores of a control node that does not run.
+func openStopped(dir string, log *slog.Logger) (s *Stores, closeStores func() error, err error) {
+	locked, err := storage.Lock(dir, storage.Options{Log: log, RaftLog: newHCLogger(log)})
 	if err != nil {
 		return nil, nil, err
 	}
-	logger := newHCLogger(logTo)
-	log, err := wal.Open(logDir, wal.WithLogger(logger))
+	opened, err := locked.Open()
 	if err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("open %s: %w", logDir, err), unlock())
+		return nil, nil, errors.Join(err, locked.Unlock())
 	}
-	closeStores = func() error { return errors.Join(log.Close(), unlock()) }
-	snapshots, err := raft.NewFileSnapshotStoreWithLogger(dir, retainSnapshots, logger)
-	if err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("open the snapshots in %s: %w", dir, err), closeStores())
-	}
-	return &Stores{Log: log, Stable: log, Snapshots: snapshots}, closeStores, nil
+	return storesOf(opened), func() error { return errors.Join(opened.Close(), locked.Unlock()) }, nil
 }
 
 // restoreSnapshot replaces the state in store by that of a stored snapshot.
@@ -113,37 +83,6 @@ func (s *Stores) dropOutdatedLog(log *slog.Logger) error {
 		return fmt.Errorf("delete a log that ends before the newest snapshot: %w", err)
 	}
 	return nil
-}
-
-func checkFreeSpace(dir string) error {
-	var stat unix.Statfs_t
-	if err := unix.Statfs(dir, &stat); err != nil {
-		return fmt.Errorf("read the free space in %s: %w", dir, err)
-	}
-	if free := stat.Bavail * uint64(stat.Bsize); free < minFree {
-		return fmt.Errorf("%s has %d MiB free, but at least %d MiB are needed", dir, free>>20, minFree>>20)
-	}
-	return nil
-}
-
-var errLocked = errors.New("another process uses this directory")
-
-// lockDir prevents a second process from using dir. Without it, that process would wait
-// silently for the log's own lock.
-func lockDir(dir string) (unlock func() error, err error) {
-	path := filepath.Join(dir, "lock")
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return nil, fmt.Errorf("open the lock file: %w", err)
-	}
-	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-	if errors.Is(err, unix.EWOULDBLOCK) {
-		err = errLocked
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), f.Close())
-	}
-	return f.Close, nil // closing unlocks
 }
 
 // guardedLog stops the node after a permanent error of the log. Raft alone would start

@@ -64,10 +64,15 @@ func (f *File) CommitSync() error {
 	if err := f.Commit(); err != nil {
 		return err
 	}
+	return SyncDir(filepath.Dir(f.target))
+}
+
+// SyncDir returns when the names in the directory at path are on disk.
+func SyncDir(path string) error {
 	if runtime.GOOS == "windows" { // Windows cannot sync a directory.
 		return nil
 	}
-	dir, err := os.Open(filepath.Dir(f.target))
+	dir, err := os.Open(path)
 	if err != nil {
 		return err
 	}

@@ -92,6 +92,9 @@ func clusterMetrics() []Definition {
 		{Name: "ecs_members", Kind: Gauge, Program: Control, Labels: []string{"role", "version"}, Help: "Nodes that gossip shows, by role and version. Several versions mean an unfinished upgrade."},
 		{Name: "ecs_tasks_placed_total", Kind: Counter, Program: Control, key: "scheduler.placed", Help: "Attempts that this control node has assigned to agents while it led."},
 		{Name: "ecs_agents_lost_total", Kind: Counter, Program: Control, key: "dispatch.verdicts", Help: "Agents that this control node has declared lost while it led."},
+		{Name: "ecs_damaged_data", Kind: Gauge, Program: Control, Help: "1 from when this control node finds its data damaged until an operator deletes the damaged files."},
+		{Name: "ecs_comparison_timestamp_seconds", Kind: Gauge, Program: Control, Help: "When the states of the control nodes were last compared, in Unix time. It is absent until this node has learned of a comparison."},
+		{Name: "ecs_comparison_nodes", Kind: Gauge, Program: Control, Labels: []string{"result"}, Help: "Control nodes by their result in the last comparison: equal, different, undecided or skipped."},
 		{Name: "ecs_backup_timestamp_seconds", Kind: Gauge, Program: Control, Help: "When a backup was last read from this control node, in Unix time; 0: never."},
 	}
 }

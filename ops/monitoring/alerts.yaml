@@ -72,6 +72,18 @@ groups:
         annotations:
           summary: '{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is free. A control node that can not write stops.'
           runbook: ops/runbooks/README.md#a-disk-is-full
+      - alert: ECSReplicasDiffer
+        expr: max by (cluster) (ecs_comparison_nodes{result=~"different|undecided"}) > 0
+        labels: {severity: page}
+        annotations:
+          summary: The control nodes did not have the same state when they were last compared.
+          runbook: ops/runbooks/README.md#the-data-of-a-control-node-is-damaged
+      - alert: ECSDamagedData
+        expr: ecs_damaged_data == 1
+        labels: {severity: ticket}
+        annotations:
+          summary: The data of control node {{ $labels.instance }} was damaged. Its disk or its memory may be failing.
+          runbook: ops/runbooks/README.md#the-data-of-a-control-node-is-damaged
       - alert: ECSSlowCommits
         expr: histogram_quantile(0.99, sum by (cluster, le) (rate(ecs_commit_duration_seconds_bucket[10m]))) > 0.25
         for: 10m

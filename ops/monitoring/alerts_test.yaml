@@ -191,6 +191,41 @@ tests:
       - expr: count(ALERTS{alertname='ECSSlowCommits',alertstate='firing'}) or vector(0)
         eval_time: 30m
         exp_samples: [{value: 0}]
+  - name: ECSReplicasDiffer fires
+    interval: 1m
+    input_series:
+      - {series: "ecs_comparison_nodes{result='equal'}", values: "2x10"}
+      - {series: "ecs_comparison_nodes{result='different'}", values: "1x10"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSReplicasDiffer',alertstate='firing'}) or vector(0)
+        eval_time: 5m
+        exp_samples: [{value: 1}]
+  - name: ECSReplicasDiffer healthy
+    interval: 1m
+    input_series:
+      - {series: "ecs_comparison_nodes{result='equal'}", values: "2x10"}
+      - {series: "ecs_comparison_nodes{result='skipped'}", values: "1x10"}
+      - {series: "ecs_comparison_nodes{result='different'}", values: "0x10"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSReplicasDiffer',alertstate='firing'}) or vector(0)
+        eval_time: 5m
+        exp_samples: [{value: 0}]
+  - name: ECSDamagedData fires
+    interval: 1m
+    input_series:
+      - {series: "ecs_damaged_data", values: "0 0 1x10"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSDamagedData',alertstate='firing'}) or vector(0)
+        eval_time: 5m
+        exp_samples: [{value: 1}]
+  - name: ECSDamagedData healthy
+    interval: 1m
+    input_series:
+      - {series: "ecs_damaged_data", values: "0x10"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSDamagedData',alertstate='firing'}) or vector(0)
+        eval_time: 5m
+        exp_samples: [{value: 0}]
   - name: ECSNoBackup fires
     interval: 1h
     input_series:

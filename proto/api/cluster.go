@@ -57,6 +57,24 @@ type Cluster struct {
 	Demand  Demand   `json:"demand"`
 
 	GossipKey GossipKey `json:"gossip_key"`
+	// Comparison is nil until the answering node has learned of one, and in a cluster with one
+	// control node.
+	Comparison *Comparison `json:"comparison,omitempty"`
+}
+
+// Comparison is the result of the last check that all control nodes have the same state. The ID of
+// each control node is in one of its lists.
+type Comparison struct {
+	Time  time.Time `json:"time"`
+	Index uint64    `json:"index"` // of the log entry at which the states were compared
+	Equal []string  `json:"equal,omitempty"`
+	// Different are the nodes that differ from a majority of the voters. They heal by themselves.
+	Different []string `json:"different,omitempty"`
+	// Undecided are nodes that differ from each other while no state has a majority.
+	Undecided []string `json:"undecided,omitempty"`
+	// Skipped are the nodes that were down or behind, or ran another version than the leader, and
+	// a node that had no other one to be compared with.
+	Skipped []string `json:"skipped,omitempty"`
 }
 
 // Demand is what the cluster lacks.

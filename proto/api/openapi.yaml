@@ -1826,6 +1826,20 @@ components:
           properties:
             agents: {type: integer, description: 'How many more agents, as large as most present ones, would empty the queue'}
         gossip_key: {$ref: '#/components/schemas/GossipKey'}
+        comparison:
+          type: object
+          description: >-
+            The last check that all control nodes have the same state. The ID of each control node is in one of the lists.
+            It is absent until the answering node has learned of one, and in a cluster with one control node.
+          additionalProperties: false
+          required: [time, index]
+          properties:
+            time: {type: string, format: date-time}
+            index: {type: integer, description: Log index at which the states were compared}
+            equal: {type: array, items: {type: string}}
+            different: {type: array, items: {type: string}, description: Nodes that differ from a majority of the voters. They heal by themselves.}
+            undecided: {type: array, items: {type: string}, description: Nodes that differ from each other while no state has a majority}
+            skipped: {type: array, items: {type: string}, description: 'Nodes that were down or behind, ran another version than the leader, or had no other node to be compared with'}
         node: {type: string, description: The answering node}
         version: {type: string}
         leader: {type: string, description: Absent if none is known}

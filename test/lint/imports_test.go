@@ -138,8 +138,8 @@ func TestImportsPointInward(t *testing.T) {
 func TestEachLibraryHasOneImporter(t *testing.T) {
 	only := map[string][]string{
 		// The benchmark compares the library alone with the complete service.
-		"github.com/hashicorp/raft":           {"ecs/control/replica", "ecs/test/bench/load"},
-		"github.com/hashicorp/raft-wal":       {"ecs/control/replica", "ecs/test/bench/load"},
+		"github.com/hashicorp/raft":           {"ecs/control/replica", "ecs/control/replica/storage", "ecs/test/bench/load"},
+		"github.com/hashicorp/raft-wal":       {"ecs/control/replica/storage", "ecs/test/bench/load"},
 		"github.com/hashicorp/raft-autopilot": {"ecs/control/replica"},
 		"github.com/hashicorp/memberlist":     {"ecs/internal/gossip", "ecs/internal/gossip/gossiptest"},
 		// egress makes the engine's network for tasks, and direct hands the client to docker and egress.

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/cli"
+	"ecs/ops/check/doctor"
 	"ecs/proto/api"
 )
 
@@ -35,6 +36,7 @@ func showCluster(w io.Writer, c *api.Cluster) error {
 	s.Line("Term", strconv.FormatUint(c.Term, 10))
 	s.Line("Applied", strconv.FormatUint(c.Applied, 10))
 	s.Line("Tasks", fmt.Sprintf("%d pending, %d backing off, %d running, %d finished", c.Tasks.Pending, c.Tasks.BackingOff, c.Tasks.Live, c.Tasks.Finished))
+	s.Line("Replicas", doctor.DescribeComparison(c))
 	showGossipKey(s, c)
 	health := "ready"
 	switch {

@@ -23,7 +23,7 @@ func Cluster(client *api.Client) []Check {
 		}
 	}
 	return []Check{
-		{"control nodes", look(voters)}, {"versions", look(versions)}, {"certificates", look(certificates)},
+		{"control nodes", look(voters)}, {"data", look(data)}, {"versions", look(versions)}, {"certificates", look(certificates)},
 		{"agents", func(ctx context.Context) []Finding {
 			nodes, err := client.Nodes(ctx)
 			if err != nil {
@@ -80,6 +80,11 @@ func nameOf(c *api.Cluster, id string) string {
 			return cmp.Or(m.Name, id)
 		}
 	}
+	for _, v := range c.Voters {
+		if v.ID == id {
+			return cmp.Or(v.Name, id)
+		}
+	}
 	return id
 }
 
@@ -101,7 +106,9 @@ func versions(c *api.Cluster) []Finding {
 func certificates(c *api.Cluster) []Finding {
 	var found []Finding
 	for _, w := range c.Health.Warnings {
-		found = append(found, warn("See ops/runbooks/keys-and-certificates.md.", "%s", w))
+		if !strings.Contains(w, namesRunbook) {
+			found = append(found, warn("See ops/runbooks/keys-and-certificates.md.", "%s", w))
+		}
 	}
 	return or(found, "none expires soon")
 }

@@ -31,7 +31,7 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 	"\x14ecs/v1/rpc/rpc.proto\x12\n" +
 	"ecs.v1.rpc\x1a\x10ecs/v1/ecs.proto2G\n" +
 	"\bSessions\x12;\n" +
-	"\aSession\x12\x14.ecs.v1.AgentMessage\x1a\x16.ecs.v1.ControlMessage(\x010\x012\xbc\x03\n" +
+	"\aSession\x12\x14.ecs.v1.AgentMessage\x1a\x16.ecs.v1.ControlMessage(\x010\x012\xa5\x04\n" +
 	"\x05Peers\x128\n" +
 	"\aForward\x12\x16.ecs.v1.ForwardRequest\x1a\x15.ecs.v1.ForwardAnswer\x12>\n" +
 	"\tReadIndex\x12\x18.ecs.v1.ReadIndexRequest\x1a\x17.ecs.v1.ReadIndexAnswer\x128\n" +
@@ -40,7 +40,9 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 	"\x04Join\x12\x13.ecs.v1.JoinRequest\x1a\x12.ecs.v1.JoinAnswer\x122\n" +
 	"\x05Leave\x12\x14.ecs.v1.LeaveRequest\x1a\x13.ecs.v1.LeaveAnswer\x128\n" +
 	"\aUpgrade\x12\x16.ecs.v1.UpgradeRequest\x1a\x15.ecs.v1.UpgradeAnswer\x12)\n" +
-	"\x02Go\x12\x11.ecs.v1.GoRequest\x1a\x10.ecs.v1.GoAnswer2>\n" +
+	"\x02Go\x12\x11.ecs.v1.GoRequest\x1a\x10.ecs.v1.GoAnswer\x12/\n" +
+	"\x04Hash\x12\x13.ecs.v1.HashRequest\x1a\x12.ecs.v1.HashAnswer\x126\n" +
+	"\bCompared\x12\x12.ecs.v1.Comparison\x1a\x16.ecs.v1.ComparedAnswer2>\n" +
 	"\x06Output\x124\n" +
 	"\x04Read\x12\x15.ecs.v1.OutputRequest\x1a\x13.ecs.v1.OutputChunk0\x012v\n" +
 	"\x06Attach\x124\n" +
@@ -65,29 +67,33 @@ var file_ecs_v1_rpc_rpc_proto_goTypes = []any{
 	(*v1.LeaveRequest)(nil),        // 6: ecs.v1.LeaveRequest
 	(*v1.UpgradeRequest)(nil),      // 7: ecs.v1.UpgradeRequest
 	(*v1.GoRequest)(nil),           // 8: ecs.v1.GoRequest
-	(*v1.OutputRequest)(nil),       // 9: ecs.v1.OutputRequest
-	(*v1.AttachInput)(nil),         // 10: ecs.v1.AttachInput
-	(*v1.FilesPiece)(nil),          // 11: ecs.v1.FilesPiece
-	(*v1.LogRequest)(nil),          // 12: ecs.v1.LogRequest
-	(*v1.RenewRequest)(nil),        // 13: ecs.v1.RenewRequest
-	(*v1.WatchRevoked)(nil),        // 14: ecs.v1.WatchRevoked
-	(*v1.GossipHeld)(nil),          // 15: ecs.v1.GossipHeld
-	(*v1.ControlMessage)(nil),      // 16: ecs.v1.ControlMessage
-	(*v1.ForwardAnswer)(nil),       // 17: ecs.v1.ForwardAnswer
-	(*v1.ReadIndexAnswer)(nil),     // 18: ecs.v1.ReadIndexAnswer
-	(*v1.ExplainAnswer)(nil),       // 19: ecs.v1.ExplainAnswer
-	(*v1.ImagesAnswer)(nil),        // 20: ecs.v1.ImagesAnswer
-	(*v1.JoinAnswer)(nil),          // 21: ecs.v1.JoinAnswer
-	(*v1.LeaveAnswer)(nil),         // 22: ecs.v1.LeaveAnswer
-	(*v1.UpgradeAnswer)(nil),       // 23: ecs.v1.UpgradeAnswer
-	(*v1.GoAnswer)(nil),            // 24: ecs.v1.GoAnswer
-	(*v1.OutputChunk)(nil),         // 25: ecs.v1.OutputChunk
-	(*v1.AttachAck)(nil),           // 26: ecs.v1.AttachAck
-	(*v1.FilesStored)(nil),         // 27: ecs.v1.FilesStored
-	(*v1.LogAnswer)(nil),           // 28: ecs.v1.LogAnswer
-	(*v1.RenewAnswer)(nil),         // 29: ecs.v1.RenewAnswer
-	(*v1.RevokedCertificates)(nil), // 30: ecs.v1.RevokedCertificates
-	(*v1.GossipRing)(nil),          // 31: ecs.v1.GossipRing
+	(*v1.HashRequest)(nil),         // 9: ecs.v1.HashRequest
+	(*v1.Comparison)(nil),          // 10: ecs.v1.Comparison
+	(*v1.OutputRequest)(nil),       // 11: ecs.v1.OutputRequest
+	(*v1.AttachInput)(nil),         // 12: ecs.v1.AttachInput
+	(*v1.FilesPiece)(nil),          // 13: ecs.v1.FilesPiece
+	(*v1.LogRequest)(nil),          // 14: ecs.v1.LogRequest
+	(*v1.RenewRequest)(nil),        // 15: ecs.v1.RenewRequest
+	(*v1.WatchRevoked)(nil),        // 16: ecs.v1.WatchRevoked
+	(*v1.GossipHeld)(nil),          // 17: ecs.v1.GossipHeld
+	(*v1.ControlMessage)(nil),      // 18: ecs.v1.ControlMessage
+	(*v1.ForwardAnswer)(nil),       // 19: ecs.v1.ForwardAnswer
+	(*v1.ReadIndexAnswer)(nil),     // 20: ecs.v1.ReadIndexAnswer
+	(*v1.ExplainAnswer)(nil),       // 21: ecs.v1.ExplainAnswer
+	(*v1.ImagesAnswer)(nil),        // 22: ecs.v1.ImagesAnswer
+	(*v1.JoinAnswer)(nil),          // 23: ecs.v1.JoinAnswer
+	(*v1.LeaveAnswer)(nil),         // 24: ecs.v1.LeaveAnswer
+	(*v1.UpgradeAnswer)(nil),       // 25: ecs.v1.UpgradeAnswer
+	(*v1.GoAnswer)(nil),            // 26: ecs.v1.GoAnswer
+	(*v1.HashAnswer)(nil),          // 27: ecs.v1.HashAnswer
+	(*v1.ComparedAnswer)(nil),      // 28: ecs.v1.ComparedAnswer
+	(*v1.OutputChunk)(nil),         // 29: ecs.v1.OutputChunk
+	(*v1.AttachAck)(nil),           // 30: ecs.v1.AttachAck
+	(*v1.FilesStored)(nil),         // 31: ecs.v1.FilesStored
+	(*v1.LogAnswer)(nil),           // 32: ecs.v1.LogAnswer
+	(*v1.RenewAnswer)(nil),         // 33: ecs.v1.RenewAnswer
+	(*v1.RevokedCertificates)(nil), // 34: ecs.v1.RevokedCertificates
+	(*v1.GossipRing)(nil),          // 35: ecs.v1.GossipRing
 }
 var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	0,  // 0: ecs.v1.rpc.Sessions.Session:input_type -> ecs.v1.AgentMessage
@@ -99,31 +105,35 @@ var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	6,  // 6: ecs.v1.rpc.Peers.Leave:input_type -> ecs.v1.LeaveRequest
 	7,  // 7: ecs.v1.rpc.Peers.Upgrade:input_type -> ecs.v1.UpgradeRequest
 	8,  // 8: ecs.v1.rpc.Peers.Go:input_type -> ecs.v1.GoRequest
-	9,  // 9: ecs.v1.rpc.Output.Read:input_type -> ecs.v1.OutputRequest
-	10, // 10: ecs.v1.rpc.Attach.Attach:input_type -> ecs.v1.AttachInput
-	11, // 11: ecs.v1.rpc.Attach.SendFiles:input_type -> ecs.v1.FilesPiece
-	12, // 12: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
-	13, // 13: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
-	14, // 14: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
-	15, // 15: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
-	16, // 16: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
-	17, // 17: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
-	18, // 18: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
-	19, // 19: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
-	20, // 20: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
-	21, // 21: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
-	22, // 22: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
-	23, // 23: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
-	24, // 24: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
-	25, // 25: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
-	26, // 26: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
-	27, // 27: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
-	28, // 28: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
-	29, // 29: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
-	30, // 30: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
-	31, // 31: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
-	16, // [16:32] is the sub-list for method output_type
-	0,  // [0:16] is the sub-list for method input_type
+	9,  // 9: ecs.v1.rpc.Peers.Hash:input_type -> ecs.v1.HashRequest
+	10, // 10: ecs.v1.rpc.Peers.Compared:input_type -> ecs.v1.Comparison
+	11, // 11: ecs.v1.rpc.Output.Read:input_type -> ecs.v1.OutputRequest
+	12, // 12: ecs.v1.rpc.Attach.Attach:input_type -> ecs.v1.AttachInput
+	13, // 13: ecs.v1.rpc.Attach.SendFiles:input_type -> ecs.v1.FilesPiece
+	14, // 14: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
+	15, // 15: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
+	16, // 16: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
+	17, // 17: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
+	18, // 18: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
+	19, // 19: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
+	20, // 20: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
+	21, // 21: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
+	22, // 22: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
+	23, // 23: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
+	24, // 24: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
+	25, // 25: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
+	26, // 26: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
+	27, // 27: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
+	28, // 28: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
+	29, // 29: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
+	30, // 30: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
+	31, // 31: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
+	32, // 32: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
+	33, // 33: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
+	34, // 34: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
+	35, // 35: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
+	18, // [18:36] is the sub-list for method output_type
+	0,  // [0:18] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

@@ -131,6 +131,8 @@ const (
 	Peers_Leave_FullMethodName     = "/ecs.v1.rpc.Peers/Leave"
 	Peers_Upgrade_FullMethodName   = "/ecs.v1.rpc.Peers/Upgrade"
 	Peers_Go_FullMethodName        = "/ecs.v1.rpc.Peers/Go"
+	Peers_Hash_FullMethodName      = "/ecs.v1.rpc.Peers/Hash"
+	Peers_Compared_FullMethodName  = "/ecs.v1.rpc.Peers/Compared"
 )
 
 // PeersClient is the client API for Peers service.
@@ -146,8 +148,10 @@ type PeersClient interface {
 	Join(ctx context.Context, in *v1.JoinRequest, opts ...grpc.CallOption) (*v1.JoinAnswer, error)
 	Leave(ctx context.Context, in *v1.LeaveRequest, opts ...grpc.CallOption) (*v1.LeaveAnswer, error)
 	Upgrade(ctx context.Context, in *v1.UpgradeRequest, opts ...grpc.CallOption) (*v1.UpgradeAnswer, error)
-	// Go is answered by every control node. The leader calls it.
+	// The following are answered by every control node. The leader calls them.
 	Go(ctx context.Context, in *v1.GoRequest, opts ...grpc.CallOption) (*v1.GoAnswer, error)
+	Hash(ctx context.Context, in *v1.HashRequest, opts ...grpc.CallOption) (*v1.HashAnswer, error)
+	Compared(ctx context.Context, in *v1.Comparison, opts ...grpc.CallOption) (*v1.ComparedAnswer, error)
 }
 
 type peersClient struct {
@@ -238,6 +242,26 @@ func (c *peersClient) Go(ctx context.Context, in *v1.GoRequest, opts ...grpc.Cal
 	return out, nil
 }
 
+func (c *peersClient) Hash(ctx context.Context, in *v1.HashRequest, opts ...grpc.CallOption) (*v1.HashAnswer, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.HashAnswer)
+	err := c.cc.Invoke(ctx, Peers_Hash_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peersClient) Compared(ctx context.Context, in *v1.Comparison, opts ...grpc.CallOption) (*v1.ComparedAnswer, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.ComparedAnswer)
+	err := c.cc.Invoke(ctx, Peers_Compared_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PeersServer is the server API for Peers service.
 // All implementations must embed UnimplementedPeersServer
 // for forward compatibility.
@@ -251,8 +275,10 @@ type PeersServer interface {
 	Join(context.Context, *v1.JoinRequest) (*v1.JoinAnswer, error)
 	Leave(context.Context, *v1.LeaveRequest) (*v1.LeaveAnswer, error)
 	Upgrade(context.Context, *v1.UpgradeRequest) (*v1.UpgradeAnswer, error)
-	// Go is answered by every control node. The leader calls it.
+	// The following are answered by every control node. The leader calls them.
 	Go(context.Context, *v1.GoRequest) (*v1.GoAnswer, error)
+	Hash(context.Context, *v1.HashRequest) (*v1.HashAnswer, error)
+	Compared(context.Context, *v1.Comparison) (*v1.ComparedAnswer, error)
 	mustEmbedUnimplementedPeersServer()
 }
 
@@ -286,6 +312,12 @@ func (UnimplementedPeersServer) Upgrade(context.Context, *v1.UpgradeRequest) (*v
 }
 func (UnimplementedPeersServer) Go(context.Context, *v1.GoRequest) (*v1.GoAnswer, error) {
 	return nil, status.Error(codes.Unimplemented, "method Go not implemented")
+}
+func (UnimplementedPeersServer) Hash(context.Context, *v1.HashRequest) (*v1.HashAnswer, error) {
+	return nil, status.Error(codes.Unimplemented, "method Hash not implemented")
+}
+func (UnimplementedPeersServer) Compared(context.Context, *v1.Comparison) (*v1.ComparedAnswer, error) {
+	return nil, status.Error(codes.Unimplemented, "method Compared not implemented")
 }
 func (UnimplementedPeersServer) mustEmbedUnimplementedPeersServer() {}
 func (UnimplementedPeersServer) testEmbeddedByValue()               {}
@@ -452,6 +484,42 @@ func _Peers_Go_Handler(srv interface{}, ctx context.Context, dec func(interface{
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peers_Hash_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.HashRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeersServer).Hash(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peers_Hash_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeersServer).Hash(ctx, req.(*v1.HashRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peers_Compared_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.Comparison)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeersServer).Compared(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peers_Compared_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeersServer).Compared(ctx, req.(*v1.Comparison))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Peers_ServiceDesc is the grpc.ServiceDesc for Peers service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -490,6 +558,14 @@ var Peers_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Go",
 			Handler:    _Peers_Go_Handler,
+		},
+		{
+			MethodName: "Hash",
+			Handler:    _Peers_Hash_Handler,
+		},
+		{
+			MethodName: "Compared",
+			Handler:    _Peers_Compared_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -1,0 +1,61 @@
+package health
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"ecs/control/api"
+	"ecs/control/replica/storage"
+)
+
+// lowSpace is the free space in bytes below which health warns. It is far above storage.MinFree,
+// so that an operator has time to act.
+const lowSpace = 1 << 30
+
+// checkDisk fails if the node can't write to its data directory, or could not start on it. It
+// warns long before that.
+func (r *Reporter) checkDisk() (c api.Check, warnings []string) {
+	c = api.Check{Name: "disk", OK: true}
+	if r.cfg.DataDir == "" {
+		return c, nil
+	}
+	if err := tryWriting(r.cfg.DataDir); err != nil {
+		return api.Check{Name: c.Name, Detail: "can't write to the data directory: " + err.Error()}, nil
+	}
+	free, err := storage.FreeSpace(r.cfg.DataDir)
+	if err != nil {
+		return api.Check{Name: c.Name, Detail: err.Error()}, nil
+	}
+	text := fmt.Sprintf("the disk of control node %s has only %d MiB free, and the node needs %d MiB to start (runbook: A disk is full)",
+		r.cfg.Name, free>>20, storage.MinFree>>20)
+	switch {
+	case free < storage.MinFree:
+		c.OK, c.Detail = false, text
+	case free < lowSpace:
+		warnings = append(warnings, text)
+	}
+	return c, warnings
+}
+
+// tryWriting writes and removes a small file.
+func tryWriting(dir string) error {
+	f, err := os.CreateTemp(dir, ".health-")
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString("ok")
+	return errors.Join(err, f.Close(), os.Remove(f.Name()))
+}
+
+// damagedFiles warns as long as files are kept that this node has replaced. The node has healed,
+// but nobody has looked at the disk that damaged them.
+func (r *Reporter) damagedFiles() []string {
+	aside, ok := r.cfg.Raft.SetAside()
+	if !ok {
+		return nil
+	}
+	return []string{fmt.Sprintf("control node %s replaced its data at %s, because %s. Check its disk, and then delete %s (runbook: The data of a control node is damaged)",
+		r.cfg.Name, aside.Time.UTC().Format(time.RFC3339), aside.Reason, aside.Dir)}
+}

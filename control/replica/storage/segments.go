@@ -1,0 +1,78 @@
+package storage
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	walfs "github.com/hashicorp/raft-wal/fs"
+	"github.com/hashicorp/raft-wal/segment"
+	"github.com/hashicorp/raft-wal/types"
+)
+
+// segmentFiles are the files of the log. They differ from raft-wal's own in two ways. An error
+// names the file. And the files that raft-wal takes for leftovers when it opens the log are deleted
+// only after the log is verified, because a damaged list of segments makes the real ones look so.
+type segmentFiles struct {
+	types.SegmentFiler
+	dir string
+
+	// These fields change only while the log is being opened.
+	verified    bool
+	leftovers   []types.SegmentInfo
+	missingTail string // the path of the newest segment, if raft-wal had to create it again
+	opened      []types.SegmentReader
+}
+
+func newSegmentFiles(dir string) *segmentFiles {
+	return &segmentFiles{SegmentFiler: segment.NewFiler(dir, walfs.New()), dir: dir}
+}
+
+func (s *segmentFiles) path(info types.SegmentInfo) string {
+	return filepath.Join(s.dir, segment.FileName(info))
+}
+
+// Open implements types.SegmentFiler.
+func (s *segmentFiles) Open(info types.SegmentInfo) (r types.SegmentReader, err error) {
+	err = unpanicked(func() error { r, err = s.SegmentFiler.Open(info); return err })
+	if err == nil && !s.verified {
+		s.opened = append(s.opened, r)
+	}
+	return r, asDamage(s.path(info), err)
+}
+
+// RecoverTail implements types.SegmentFiler.
+func (s *segmentFiles) RecoverTail(info types.SegmentInfo) (w types.SegmentWriter, err error) {
+	err = unpanicked(func() error { w, err = s.SegmentFiler.RecoverTail(info); return err })
+	if errors.Is(err, fs.ErrNotExist) {
+		s.missingTail = s.path(info) // this also happens after a crash, so the log's length decides
+		return nil, err
+	}
+	return w, asDamage(s.path(info), err)
+}
+
+// Delete implements types.SegmentFiler.
+func (s *segmentFiles) Delete(baseIndex, id uint64) error {
+	if !s.verified {
+		s.leftovers = append(s.leftovers, types.SegmentInfo{BaseIndex: baseIndex, ID: id})
+		return nil
+	}
+	return s.SegmentFiler.Delete(baseIndex, id)
+}
+
+// accept deletes the leftovers. The log must not be in use yet.
+func (s *segmentFiles) accept() error {
+	s.verified, s.opened = true, nil
+	var errs []error
+	for _, info := range s.leftovers {
+		errs = append(errs, s.Delete(info.BaseIndex, info.ID))
+	}
+	return errors.Join(errs...)
+}
+
+// abandon closes the files that raft-wal leaves open when it can't open the log.
+func (s *segmentFiles) abandon() {
+	for _, r := range s.opened {
+		_ = r.Close() // it was only read
+	}
+}
