@@ -38,6 +38,12 @@ type Options struct {
 	SlowKill time.Duration
 	// Drain is how long a stopping control node still accepts requests.
 	Drain time.Duration
+	// Disk gives each control node real files, with small segments, instead of stores in memory.
+	Disk bool
+	// SnapshotEntries is the number of entries after which a snapshot is made at once [as in production].
+	SnapshotEntries uint64
+	// Compare is the time between comparisons of the control nodes' states [none].
+	Compare time.Duration
 	// KeyQuota is how many tasks of a key may wait [no limit].
 	KeyQuota int
 	// Logs keeps the logs of all nodes for GET /v2/logs.

@@ -131,6 +131,8 @@ type Control struct {
 	zone   string
 	late   bool // it joined an existing cluster, and forms none
 	stores *replica.Stores
+	dir    string // the data directory, in place of stores if Options.Disk is set
+	damage error  // with which the last process has ended
 	disk   ringDisk
 	server *control.Server
 }
@@ -138,8 +140,15 @@ type Control struct {
 // Start starts the node with its existing log.
 func (n *Control) Start() {
 	c, h := n.c, n.host
-	if n.stores == nil {
+	switch {
+	case c.opts.Disk && n.dir == "":
+		n.dir = c.T.TempDir()
+	case !c.opts.Disk && n.stores == nil:
 		n.stores = replica.MemStores()
+	}
+	var snapshotInterval time.Duration
+	if c.opts.SnapshotEntries > 0 {
+		snapshotInterval = time.Second
 	}
 	listen := func(port int) net.Listener {
 		l, err := h.Listen(port)
@@ -172,7 +181,8 @@ func (n *Control) Start() {
 		HTTPAdvertise: addr(httpPort), RPCAdvertise: addr(rpcPort), RaftAdvertise: addr(raftPort),
 		HTTP: listen(httpPort), Health: listen(healthPort), RPC: listen(rpcPort),
 		Raft:   replica.NewStream(listen(raftPort), addr(raftPort), h.DialFunc()),
-		Stores: n.stores, Gossip: c.gossipConfig(h, keys),
+		Stores: n.stores, DataDir: n.dir, SegmentSize: 4 << 10, Gossip: c.gossipConfig(h, keys),
+		SnapshotEntries: c.opts.SnapshotEntries, SnapshotInterval: snapshotInterval, CompareInterval: c.opts.Compare,
 		ServerCreds: insecure.NewCredentials(), DialPeer: dialer(h), DialAgent: dialer(h), Peer: peerOf,
 		Seal: box, Auth: anyone{}, Log: c.logger(h.Name()), Recent: c.ring(h.Name()), Audit: audit, Metrics: telemetry.Discard(),
 		Now: since(time.Now()), DrainFor: c.opts.Drain, FinalizeAfter: FinalizeAfter,
@@ -193,6 +203,9 @@ func (n *Control) Start() {
 		err := server.Run(ctx)
 		stop()
 		<-watched
+		if n.damage = nil; replica.IsDamage(err) {
+			n.damage, err = err, nil
+		}
 		return err
 	})
 }
