@@ -122,3 +122,28 @@ func TestABrokenConnectionLosesAndDoublesNothing(t *testing.T) {
 		t.Errorf("got %d bytes and %q, want %d and each once", stdout.Len(), stderr.String(), len(out))
 	}
 }
+
+// skips counts the bytes that it is told are lost.
+type skips struct {
+	bytes.Buffer
+	lost int64
+}
+
+func (s *skips) Skip(n int64) { s.lost += n }
+
+// After damage to the spool, an agent has less than an earlier one has acknowledged.
+func TestAGapIsReportedThoughNoOutputFollows(t *testing.T) {
+	var stdout, stderr skips
+	c := fakeContainer(t, fakeBackend{}, nil)
+	c.assign(runtime.StartRequest{Output: runtime.Sink{Stdout: &stdout, Stderr: &stderr}}, nil)
+	ours, _ := connect(t)
+	l, have := newInitConn(ours), initwire.Position{Stdout: 100, Stderr: 50}
+	l.hello.Stdout, l.hello.Stderr = 70_000, 20
+	if err := c.link.resume(l, have, have); err != nil {
+		t.Fatal(err)
+	}
+	l.close()
+	if stdout.lost != 69_900 || stderr.lost != 0 {
+		t.Errorf("got %d and %d bytes lost, want 69900 and 0", stdout.lost, stderr.lost)
+	}
+}

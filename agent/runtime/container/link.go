@@ -183,13 +183,7 @@ func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *in
 	if err != nil {
 		return err
 	}
-	if gap := offset - *have; gap > 0 {
-		// An earlier process acknowledged these bytes but could not store them.
-		if s, ok := to.(runtime.Skipper); ok {
-			s.Skip(gap)
-		}
-		*have = offset
-	}
+	skipLost(to, have, offset)
 	if known := *have - offset; known < int64(len(data)) {
 		if _, err := to.Write(data[known:]); err != nil && k.report.sink == nil {
 			k.report.sink = err // the sink has counted them anyway
@@ -198,6 +192,17 @@ func (k *link) writeOutput(l *initConn, f initwire.Frame, to io.Writer, have *in
 	}
 	l.acknowledge()
 	return nil
+}
+
+// skipLost tells the sink about the bytes before an offset that it does not have. An earlier
+// process acknowledged them, but could not store them, or what it stored was damaged.
+func skipLost(to io.Writer, have *int64, offset int64) {
+	if gap := offset - *have; gap > 0 {
+		if s, ok := to.(runtime.Skipper); ok {
+			s.Skip(gap)
+		}
+		*have = offset
+	}
 }
 
 // awaitReconnect waits until init reconnects, as long as the container has processes and
@@ -276,6 +281,9 @@ func (k *link) resume(l *initConn, have, acked initwire.Position) error {
 		return err
 	}
 	l.have = have
+	// No further output may come that would show a gap.
+	skipLost(k.sink.Stdout, &l.have.Stdout, l.hello.Stdout)
+	skipLost(k.sink.Stderr, &l.have.Stderr, l.hello.Stderr)
 	k.conn.Store(l)
 	l.renew(k.lease.end() - task.FenceAhead)
 	if err := k.input.resume(l, l.hello.Stdin); err != nil {
