@@ -235,7 +235,8 @@ func resultFor(err error) *ecsv1.Taken {
 	if err == nil {
 		return &ecsv1.Taken{}
 	}
-	return &ecsv1.Taken{Problem: err.Error(), Full: errors.Is(err, spool.ErrFull), Gone: grpcstatus.Code(err) == codes.NotFound,
+	code := grpcstatus.Code(err) // damaged output counts as gone, because no other agent could fetch it either
+	return &ecsv1.Taken{Problem: err.Error(), Full: errors.Is(err, spool.ErrFull), Gone: code == codes.NotFound || code == codes.DataLoss,
 		Busy: errors.Is(err, spool.ErrBusy) || errors.Is(err, errCalledOff)}
 }
 

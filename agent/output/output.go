@@ -22,6 +22,7 @@ import (
 // Server implements rpc.OutputServer. Its status codes are
 //
 //	NotFound         the output is not here: it never was, or was released or evicted
+//	DataLoss         its file is damaged
 //	PermissionDenied the caller may not read it
 //	InvalidArgument  an unknown stream, or a negative offset or limit
 //	Canceled, DeadlineExceeded  the caller's context has ended
@@ -65,10 +66,12 @@ func (s *Server) Read(q *ecsv1.OutputRequest, to grpc.ServerStreamingServer[ecsv
 		return nil
 	case errors.Is(err, spool.ErrLost):
 		return status.Errorf(codes.NotFound, "%s of attempt %d of task %s: %v", q.GetStream(), tok.Attempt, tok.Task, err)
+	case errors.Is(err, spool.ErrDamaged):
+		return status.Errorf(codes.DataLoss, "%s of attempt %d of task %s: %v", q.GetStream(), tok.Attempt, tok.Task, err)
 	case errors.Is(err, spool.ErrRequest):
 		return status.Error(codes.InvalidArgument, err.Error())
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return status.FromContextError(err).Err()
 	}
-	return err // from Send, which returns a gRPC status
+	return err // from Send, which returns a gRPC status, or a file that can't be opened at the moment
 }

@@ -60,7 +60,7 @@ func (e *Entry) Finish() (stdout, stderr task.Stream) {
 // nothing is left to fetch. Call it after Finish.
 func (e *Entry) InHead() bool {
 	for i, s := range e.record.streams {
-		if e.result[i].Kept > task.HeadBytes || s.hasWindow() {
+		if e.result[i].Kept > int64(len(e.result[i].Head)) || s.hasWindow() {
 			return false
 		}
 	}
@@ -77,6 +77,8 @@ type record struct {
 	counts  counts
 	keep    time.Duration // after the end
 	made    atomic.Uint32 // a bit for each of suffixes with which a file may exist
+	// undescribed means that its meta file is damaged, so that none of its streams can be read.
+	undescribed bool
 
 	// Under spool.mu.
 	list         *list.List // the list it is in once finished
@@ -149,9 +151,9 @@ func (r *record) persist() error {
 		if err := s.spill(); err != nil {
 			return err
 		}
-		into.Bytes, into.Kept = s.sizes()
+		*into = s.describe()
 	}
-	m.Outputs.Bytes, m.Outputs.Kept = r.tar.sizes()
+	m.Outputs = r.tar.describe()
 	if err := m.write(r.file(suffixMeta)); err != nil {
 		return err
 	}

@@ -2,8 +2,8 @@ package spool
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -19,10 +19,10 @@ import (
 )
 
 // An entry has the files <name>.stdout, <name>.stderr and <name>.outputs (the tar of the
-// task's files). While it is live and its streams have received more than the files hold,
-// there is <name>.counts. What the files don't hold may be in <name>.stdout-window and
-// <name>.stderr-window, for attached readers. When it has finished, <name>.meta is written last. Files
-// without a meta file belong to a live entry or are left over.
+// task's files). While it is live, <name>.counts says what its streams have received and what the
+// files must hold. What the files don't hold may be in <name>.stdout-window and
+// <name>.stderr-window, for attached readers. When it has finished, <name>.meta is written last,
+// with the checksums of the files. Files without a meta file belong to a live entry or are left over.
 const (
 	suffixStdout  = ".stdout"
 	suffixStderr  = ".stderr"
@@ -65,46 +65,12 @@ func serialOf(name string) uint64 {
 	return n
 }
 
-// meta is the content of a finished entry's meta file.
-type meta struct {
-	Task    string     `json:"task"`
-	Attempt int        `json:"attempt"`
-	Epoch   uint64     `json:"epoch"`
-	Stdout  metaStream `json:"stdout"`
-	Stderr  metaStream `json:"stderr"`
-	Outputs metaStream `json:"outputs,omitzero"`
-	Keep    int64      `json:"keep_s,omitzero"` // seconds after the end; 0, from early versions: MaxAge
-}
-
-type metaStream struct {
-	Bytes int64 `json:"bytes"`
-	Kept  int64 `json:"kept"`
-}
-
-// write writes the file completely or not at all. It is not synced to disk: after a crash
-// of the machine, load compares it with the data.
-func (m meta) write(path string) error {
-	data, err := json.Marshal(m)
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(path, data, 0o600)
-}
-
-func decodeMeta(data []byte) (meta, error) {
-	var m meta
-	if err := json.Unmarshal(data, &m); err != nil {
-		return meta{}, err
-	}
-	for _, s := range []metaStream{m.Stdout, m.Stderr, m.Outputs} {
-		if s.Kept < 0 || s.Bytes < s.Kept {
-			return meta{}, fmt.Errorf("it claims to keep %d of %d bytes", s.Kept, s.Bytes)
-		}
-	}
-	if m.Task == "" {
-		return meta{}, errors.New("no task id")
-	}
-	return m, nil
+// attemptOf returns the attempt for which fileName returns that name.
+func attemptOf(name string) (tok task.AttemptID, ok bool) {
+	id, numbers, _ := strings.Cut(name, "-")
+	tok.Task = task.ID(id)
+	_, err := fmt.Sscanf(numbers, "%d-%d-", &tok.Attempt, &tok.Epoch)
+	return tok, err == nil && fileName(tok, serialOf(name)) == name
 }
 
 // loaded is a record that was read from disk.
@@ -130,11 +96,12 @@ func (s *Spool) load() error {
 		}
 		l, err := s.loadOne(name)
 		if err != nil {
-			s.log.Warn("dropped the damaged output of an earlier run", "file", f.Name(), "err", err)
-			if err := os.Remove(filepath.Join(s.dir, f.Name())); err != nil {
-				return err
+			tok, ours := attemptOf(name)
+			if !ours {
+				s.log.Warn("ignored a file that is not of the output spool", "file", filepath.Join(s.dir, f.Name()), "err", err)
+				continue
 			}
-			continue
+			l = s.loadUndescribed(tok, name, err)
 		}
 		found = append(found, l)
 	}
@@ -179,7 +146,7 @@ func (s *Spool) loadOne(name string) (loaded, error) {
 	}
 	m, err := decodeMeta(data)
 	if err != nil {
-		return loaded{}, fmt.Errorf("decode %s: %w", name+suffixMeta, err)
+		return loaded{}, err
 	}
 	tok := task.AttemptID{Task: task.ID(m.Task), Attempt: m.Attempt, Epoch: m.Epoch}
 	r := newRecord(s, tok, name, 0)
@@ -192,35 +159,59 @@ func (s *Spool) loadOne(name string) (loaded, error) {
 		metaStream
 	}{{r.streams[0], m.Stdout}, {r.streams[1], m.Stderr}, {r.tar, m.Outputs}} {
 		if err := part.stream.restore(part.metaStream); err != nil {
-			return loaded{}, err
+			part.stream.markDamaged(err)
 		}
 	}
 	disk := m.Stdout.Kept + m.Stderr.Kept + m.Outputs.Kept
 	for _, st := range r.streams {
-		if err := st.resumeWindow(); err != nil { // its reader may not have everything yet
-			return loaded{}, err
-		}
+		st.resumeWindow() // its reader may not have everything yet
 		st.closeWindow()
 		disk += st.writing.windowSpace
 	}
 	return loaded{record: r, disk: disk, at: info.ModTime()}, nil
 }
 
-// restore sets a stream to its state after its end.
-func (s *stream) restore(m metaStream) error {
-	if m.Kept > 0 {
-		info, err := os.Stat(s.record.path(s.suffix))
-		if err != nil {
-			return err
-		}
-		if info.Size() != m.Kept {
-			return fmt.Errorf("%s has %d bytes, want %d", info.Name(), info.Size(), m.Kept)
+// loadUndescribed returns the record of an entry whose meta file is damaged. It stays as long as
+// any other, so that readers learn what became of the output.
+func (s *Spool) loadUndescribed(tok task.AttemptID, name string, cause error) loaded {
+	l := loaded{record: newRecord(s, tok, name, 0), at: time.Now()}
+	l.undescribed = true
+	l.foundOnDisk()
+	l.logDamage(suffixMeta, cause)
+	for _, suffix := range suffixes() {
+		if info, err := os.Stat(l.path(suffix)); err == nil && suffix == suffixMeta {
+			l.at = info.ModTime()
+		} else if err == nil {
+			l.disk += info.Size()
 		}
 	}
+	return l
+}
+
+// restore sets a stream to its state after its end. An error means that its file is damaged.
+// Only the size is checked here, so that opening the spool does not read all output.
+func (s *stream) restore(m metaStream) error {
 	s.writing.ended, s.writing.full = true, true
 	s.mu.ended, s.mu.file = true, m.Kept > 0
-	s.mu.kept, s.mu.bytes = m.Kept, m.Bytes
-	return nil
+	s.mu.kept, s.mu.bytes, s.mu.sums = m.Kept, m.Bytes, sumsFrom(m.Kept, ChunkBytes)
+	if m.Kept == 0 {
+		return nil
+	}
+	if len(m.SHA256) == sha256.Size {
+		s.mu.sha256 = m.SHA256
+	}
+	if len(m.Sums) > 0 {
+		sums, err := decodeSums(m.Sums)
+		if err != nil || sums.end != m.Kept {
+			return errors.New("it was damaged before its task ended")
+		}
+		s.mu.sums = sums
+	}
+	info, err := os.Stat(s.record.path(s.suffix))
+	if err == nil && info.Size() != m.Kept {
+		return fmt.Errorf("it has %d bytes, want %d", info.Size(), m.Kept)
+	}
+	return err
 }
 
 // noteOrphans notes the files of unfinished entries, and removes useless ones. It ignores
@@ -261,6 +252,7 @@ func (s *Spool) Sweep() error {
 	s.mu.Unlock()
 	var errs []error
 	for name := range orphans {
+		s.log.Info("removing output that has no meta file and no running attempt", "files", filepath.Join(s.dir, name+".*"))
 		for _, suffix := range suffixes() {
 			if err := os.Remove(filepath.Join(s.dir, name+suffix)); err != nil && !errors.Is(err, os.ErrNotExist) {
 				errs = append(errs, err)

@@ -1,6 +1,7 @@
 package spool
 
 import (
+	"bytes"
 	"encoding/json"
 	"testing"
 
@@ -13,6 +14,7 @@ func FuzzDecodeMeta(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(good)
+	f.Add(sealMeta([]byte(`{"task":"t","stdout":{"bytes":1,"kept":1,"sums":"AAAA"}`)))
 	f.Add([]byte(`{"task":"t","stdout":{"bytes":-1,"kept":-2}}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		m, err := decodeMeta(data)
@@ -24,11 +26,12 @@ func FuzzDecodeMeta(f *testing.F) {
 				t.Errorf("got %+v, want 0 <= kept <= bytes", s)
 			}
 		}
-		again, err := json.Marshal(m)
+		again, err := m.encode()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if back, err := decodeMeta(again); err != nil || back != m {
+		back, err := decodeMeta(again)
+		if twice, _ := back.encode(); err != nil || !bytes.Equal(twice, again) {
 			t.Errorf("got %+v, %v after a round trip, want %+v", back, err, m)
 		}
 	})

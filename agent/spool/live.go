@@ -2,25 +2,13 @@ package spool
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
-	"io/fs"
-	"os"
 	"time"
 
 	"ecs/internal/task"
 )
 
 const (
-	// windowBytes is the size of a window. The writer waits for readers that are more than
-	// half of it behind. The other half is for those that connect again, because what was
-	// sent over a connection that breaks may not have arrived.
-	windowBytes = 32 << 20
-	// windowStep is how much space a window takes at once.
-	windowStep = 1 << 20
-	// windowHeader is the size of a window's header: the offset of the first byte that was
-	// written to it.
-	windowHeader = 4 << 10
 	// readerTimeout is how long the writer waits for an attached reader that takes nothing.
 	readerTimeout = time.Minute
 	// returnTimeout is how long it waits for one that was announced or has disconnected.
@@ -38,6 +26,7 @@ type live struct {
 	until   time.Time
 	open    bool          // the window exists
 	base    int64         // the offset of its oldest byte; it has none of the kept bytes
+	sums    *sums         // of the window; each window has its own
 	flows   bool          // the writer no longer waits
 	moved   chan struct{} // closed when the writer may continue; nil: it does not wait
 }
@@ -54,7 +43,7 @@ func (s *Spool) Attach(ctx context.Context, tok task.AttemptID, stream string, o
 	st.attach(rd)
 	defer rd.close()
 	err = rd.run(ctx, send)
-	st.detach(rd, err == nil)
+	st.detach(rd, err == nil || errors.Is(err, ErrDamaged)) // the program must not wait for a reader that can't continue
 	return err
 }
 
@@ -102,7 +91,7 @@ func (s *stream) attach(r *reader) {
 	l.wake()
 }
 
-// detach removes a reader. Unless it has read everything, it may come back.
+// detach removes a reader. Unless it has read all it can, it may come back.
 func (s *stream) detach(r *reader, complete bool) {
 	s.mu.Lock()
 	l := &s.mu.live
@@ -185,174 +174,4 @@ func (s *stream) behind(now time.Time) (moved <-chan struct{}, until time.Time) 
 		l.moved = make(chan struct{})
 	}
 	return l.moved, until
-}
-
-// pass puts bytes that are not kept into the window if a reader wants them. The caller holds
-// writing, and publishes them afterwards.
-func (s *stream) pass(p []byte, at int64) {
-	if len(p) == 0 || s.writing.noWindow {
-		return
-	}
-	size := s.record.spool.window
-	s.mu.Lock()
-	wanted := s.mu.live.wanted(time.Now())
-	if s.mu.live.open { // before anything is overwritten
-		s.mu.live.base = max(s.mu.live.base, at+int64(len(p))-size)
-	}
-	s.mu.Unlock()
-	if !wanted {
-		s.dropWindow()
-		return
-	}
-	err := s.openWindow(at)
-	if err == nil {
-		err = s.growWindow(at + int64(len(p)))
-	}
-	if over := int64(len(p)) - size; over > 0 {
-		p, at = p[over:], at+over
-	}
-	for err == nil && len(p) > 0 {
-		place := at % size
-		part := p[:min(int64(len(p)), size-place)]
-		_, err = s.writing.window.WriteAt(part, windowHeader+place)
-		p, at = p[len(part):], at+int64(len(part))
-	}
-	if err != nil {
-		s.writing.noWindow = true
-		s.dropWindow()
-		s.record.warn("attached clients do not get all output", err)
-	}
-}
-
-// canHold reports whether there is space for n more bytes once all finished records are evicted.
-// Otherwise a window would evict them for nothing.
-func (s *Spool) canHold(n int64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	free := s.limit - s.mu.disk
-	for e := s.mu.inFiles.Front(); e != nil && free < n; e = e.Next() {
-		free += e.Value.(*record).disk
-	}
-	return free >= n
-}
-
-// openWindow makes the window if there is none. Its first byte will be that at an offset.
-func (s *stream) openWindow(from int64) error {
-	if s.writing.window != nil {
-		return nil
-	}
-	f, err := os.OpenFile(s.record.file(s.suffix+suffixWindow), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err == nil {
-		s.writing.window, s.writing.windowFrom = f, from
-		err = s.writeWindowHeader(from)
-	}
-	s.mu.Lock() // also after an error, so that dropWindow cleans up
-	s.mu.live.open, s.mu.live.base = true, from
-	s.mu.Unlock()
-	return err
-}
-
-// growWindow reserves space for the window up to an offset, in steps, so that it takes no more from
-// finished output than it needs.
-func (s *stream) growWindow(end int64) error {
-	sp := s.record.spool
-	for s.writing.windowSpace < min(end-s.writing.windowFrom, sp.window) {
-		step := min(windowStep, sp.window-s.writing.windowSpace)
-		if !sp.canHold(step) || !sp.reserve(s.record, step) {
-			return errNoSpace
-		}
-		s.writing.windowSpace += step
-	}
-	return nil
-}
-
-func (s *stream) writeWindowHeader(from int64) error {
-	_, err := s.writing.window.WriteAt(binary.LittleEndian.AppendUint64(nil, uint64(from)), 0)
-	return err
-}
-
-// skipWindow moves the beginning of the window past lost bytes.
-func (s *stream) skipWindow(to int64) {
-	if s.writing.window == nil {
-		return
-	}
-	if err := s.writeWindowHeader(to); err != nil {
-		s.dropWindow()
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.live.base = to
-}
-
-// closeWindow ends writing to the window. Readers may still need it.
-func (s *stream) closeWindow() {
-	if f := s.writing.window; f != nil {
-		s.writing.window = nil
-		if err := f.Close(); err != nil {
-			s.record.warn("could not close an output file", err)
-		}
-	}
-}
-
-// dropWindow removes the window, if there is one. The caller holds writing.
-func (s *stream) dropWindow() {
-	s.closeWindow()
-	s.mu.Lock()
-	was := s.mu.live.open
-	s.mu.live.open = false
-	s.mu.live.wake()
-	s.mu.Unlock()
-	if !was || s.record.spool.abandoned.Load() {
-		return
-	}
-	if err := s.record.remove(s.suffix + suffixWindow); err != nil {
-		s.record.warn("could not remove an output file", err)
-	}
-	s.record.spool.unreserve(s.record, s.writing.windowSpace)
-	s.writing.windowSpace = 0
-}
-
-// dropUnwanted removes the window of an ended stream if no reader needs it any more.
-func (s *stream) dropUnwanted(now time.Time) {
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	s.mu.Lock()
-	wanted := s.mu.live.wanted(now)
-	s.mu.Unlock()
-	if !wanted {
-		s.dropWindow()
-	}
-}
-
-func (s *stream) hasWindow() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.mu.live.open
-}
-
-// resumeWindow continues the window of an earlier process. Its reader is awaited. The caller
-// holds writing and mu.
-func (s *stream) resumeWindow() error {
-	f, err := os.OpenFile(s.record.path(s.suffix+suffixWindow), os.O_RDWR, 0o600)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	var header [8]byte
-	_, err = f.ReadAt(header[:], 0)
-	from := int64(binary.LittleEndian.Uint64(header[:]))
-	if err != nil || from < s.mu.kept || from > s.mu.bytes {
-		return errors.Join(f.Close(), os.Remove(f.Name()))
-	}
-	size := s.record.spool.window
-	s.record.spool.addUsage(s.record, size)
-	s.writing.window, s.writing.windowFrom, s.writing.windowSpace = f, from, size
-	l := &s.mu.live
-	// The earlier process may have overwritten some more bytes than it has counted.
-	l.open, l.base = true, max(from, s.mu.bytes-size/4*3)
-	l.awaited, l.until = l.base, time.Now().Add(returnTimeout)
-	return nil
 }

@@ -142,7 +142,7 @@ func TestWriterWaitsForReadersOnlyForAWhile(t *testing.T) {
 		"announced": {prepare: (*Entry).AwaitReader, want: returnTimeout},
 		"gone":      {reader: func(read func(func(Chunk) error)) { read(func(Chunk) error { return errBroken }) }, want: returnTimeout},
 		"stalled": {reader: func(read func(func(Chunk) error)) {
-			read(func(Chunk) error { time.Sleep(time.Hour); return nil })
+			read(func(Chunk) error { time.Sleep(2 * readerTimeout); return nil })
 		}, want: readerTimeout},
 		"told to flow": {prepare: func(e *Entry) { e.AwaitReader(); time.AfterFunc(time.Second, func() { e.Flow() }) }, want: time.Second},
 	} {

@@ -3,8 +3,6 @@ package spool
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"time"
 )
 
@@ -34,8 +32,8 @@ type reader struct {
 	taken    int64     // offset after what it has taken
 	behind   time.Time // when the writer began to wait for it; zero: it does not
 
-	file, window *os.File // opened when first needed
-	buffer       []byte
+	file, window blockFile
+	windowSums   *sums // identifies the window that it has opened
 }
 
 func (r *reader) run(ctx context.Context, send func(Chunk) error) error {
@@ -99,21 +97,33 @@ func (r *reader) next(v view) ([]byte, error) {
 	if r.offset < int64(len(v.head)) {
 		return v.head[r.offset:min(r.offset+n, int64(len(v.head)))], nil
 	}
-	if r.file == nil {
-		f, err := os.Open(r.from.record.path(r.from.suffix))
-		if err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrLost, err)
-		}
-		r.file = f
+	return r.fromFile(n)
+}
+
+// fromFile returns at most n of the next kept bytes.
+func (r *reader) fromFile(n int64) ([]byte, error) {
+	if data := r.file.held(r.offset, n); data != nil {
+		return data, nil
 	}
-	if r.buffer == nil {
-		r.buffer = make([]byte, ChunkBytes)
+	s := r.from
+	s.mu.Lock()
+	if s.mu.damaged {
+		s.mu.Unlock()
+		return nil, ErrDamaged
 	}
-	got, err := r.file.ReadAt(r.buffer[:n], r.offset)
-	if int64(got) < n {
-		return nil, fmt.Errorf("%w: read %d bytes at %d: %w", ErrLost, n, r.offset, err)
+	b := s.mu.sums.blockAt(r.offset)
+	s.mu.Unlock()
+	switch err := r.file.load(s.record.path(s.suffix), b, b.from); {
+	case err == nil:
+		return r.file.held(r.offset, n), nil
+	case !s.record.spool.holds(s.record):
+		return nil, ErrLost // it was released or evicted meanwhile
+	case errors.Is(err, errOpen):
+		return nil, err
+	default:
+		s.markDamaged(err)
+		return nil, ErrDamaged
 	}
-	return r.buffer[:got], nil
 }
 
 // errOverwritten means that the writer did not wait for the reader.
@@ -121,37 +131,38 @@ var errOverwritten = errors.New("the bytes are no longer in the window")
 
 // fromWindow returns the next bytes that are not kept.
 func (r *reader) fromWindow(v view) ([]byte, error) {
+	n := min(v.end-r.offset, ChunkBytes)
+	if data := r.window.held(r.offset, n); data != nil {
+		return data, nil
+	}
 	s := r.from
-	if r.window == nil {
-		f, err := os.Open(s.record.path(s.suffix + suffixWindow))
-		if err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrLost, err)
-		}
-		r.window = f
-	}
-	if r.buffer == nil {
-		r.buffer = make([]byte, ChunkBytes)
-	}
-	size := s.record.spool.window
-	place := r.offset % size
-	n := min(v.end-r.offset, size-place, ChunkBytes)
-	if _, err := r.window.ReadAt(r.buffer[:n], windowHeader+place); err != nil {
-		return nil, fmt.Errorf("%w: read %d bytes of the window: %w", ErrLost, n, err)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if r.offset < s.mu.live.base {
+	b, of := s.windowBlock(r.offset)
+	if of == nil {
 		return nil, errOverwritten
 	}
-	return r.buffer[:n], nil
+	if of != r.windowSums {
+		r.window.close()
+		r.windowSums = of
+	}
+	err := r.window.load(s.record.path(s.suffix+suffixWindow), b, windowHeader+b.from%s.record.spool.window)
+	switch _, now := s.windowBlock(r.offset); {
+	case now != of:
+		r.window.data = r.window.data[:0] // a block without a checksum may have been overwritten
+		return nil, errOverwritten
+	case err == nil:
+		return r.window.held(r.offset, n), nil
+	case !s.record.spool.holds(s.record):
+		return nil, ErrLost
+	case errors.Is(err, errOpen):
+		return nil, err
+	}
+	s.dropDamagedWindow(err)
+	return nil, ErrDamaged
 }
 
 func (r *reader) close() {
-	for _, f := range []*os.File{r.file, r.window} {
-		if f != nil {
-			_ = f.Close() // was only read
-		}
-	}
+	r.file.close()
+	r.window.close()
 }
 
 // view is a reader's snapshot of a stream.

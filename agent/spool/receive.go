@@ -45,6 +45,7 @@ type incomingPart struct {
 	want   Held
 	file   *os.File
 	got    int64
+	sums   sums
 }
 
 // parts returns a record's streams and tar, in the order of Transfer.parts.
@@ -85,7 +86,7 @@ func (s *Spool) Receive(tok task.AttemptID, finished time.Time, stdout, stderr, 
 	}
 	t := &Transfer{record: r, at: finished, size: size, overLimit: beyond}
 	for i, st := range r.parts() {
-		t.parts[i] = incomingPart{stream: st, want: want[i]}
+		t.parts[i] = incomingPart{stream: st, want: want[i], sums: sumsFrom(0, ChunkBytes)}
 	}
 	return t, nil
 }
@@ -157,6 +158,7 @@ func (p *incomingPart) write(data []byte) (err error) {
 	n, err := p.file.Write(data)
 	p.got += int64(n)
 	p.stream.writing.sum.Write(data[:n])
+	p.sums.Write(data[:n])
 	return err
 }
 
@@ -175,7 +177,7 @@ func (t *Transfer) Keep() error {
 		if err := p.verify(); err != nil {
 			return fmt.Errorf("keep %s: %w", partNames()[i], err)
 		}
-		*into[i] = metaStream{Bytes: p.want.Bytes, Kept: p.want.Kept}
+		*into[i] = metaStream{Bytes: p.want.Bytes, Kept: p.want.Kept, Sums: p.sums.encode(nil)}
 	}
 	if r.spool.abandoned.Load() {
 		return ErrLost

@@ -12,6 +12,9 @@
 // stream that is kept. Writers wait only for attached readers, who get what is not kept, too:
 // see Attach.
 //
+// What is read from a file is checked against checksums first, so a reader gets the bytes that
+// were written or ErrDamaged. Only files that an earlier version wrote have no checksums.
+//
 // The spool starts no goroutine.
 package spool
 
@@ -142,8 +145,8 @@ func (s *Spool) Usage() (entries int, disk int64) {
 // at least one chunk; the last one has Bytes set, and End if the stream has ended. With
 // follow, Read continues until the stream ends or limit is reached.
 //
-// It returns ErrLost if the output is not available, ErrRequest if the request is
-// invalid, and any error of send or ctx.
+// It returns ErrLost if the output is not available, ErrDamaged if its file is damaged,
+// ErrRequest if the request is invalid, and any error of send or ctx.
 func (s *Spool) Read(ctx context.Context, tok task.AttemptID, stream string, offset, limit int64, follow bool, send func(Chunk) error) error {
 	st, err := s.find(tok, stream, offset, limit)
 	if err != nil {
@@ -165,6 +168,9 @@ func (s *Spool) find(tok task.AttemptID, name string, offset, limit int64) (*str
 	s.mu.Lock()
 	r := s.mu.records[tok]
 	s.mu.Unlock()
+	if r != nil && r.undescribed {
+		return nil, ErrDamaged
+	}
 	if r == nil || r.readable(name) == nil {
 		return nil, ErrLost
 	}

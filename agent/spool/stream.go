@@ -39,13 +39,17 @@ type stream struct {
 		windowFrom, windowSpace int64    // its first offset, and the space that is reserved for it
 		noWindow                bool     // it could not be made or written
 		ended                   bool
+		scratch                 []byte // so that a write allocates nothing
 	}
 
 	mu struct {
 		sync.Mutex
 		head        []byte // the first task.HeadBytes; nil once only the file has it
 		kept, bytes int64
-		file        bool // the file's size is reserved, and it contains everything that is kept
+		file        bool   // the file's size is reserved, and it contains everything that is kept
+		sums        sums   // of the kept bytes
+		sha256      []byte // of the kept bytes, once no more are kept; nil: writing.sum has it, or it is unknown
+		damaged     bool   // the file can't be read; see markDamaged
 		ended       bool
 		lost        bool          // dropped before its end
 		changed     chan struct{} // closed at the next change; nil: no reader waits
@@ -56,6 +60,7 @@ type stream struct {
 func newStream(r *record, suffix string, max int64) *stream {
 	s := &stream{record: r, suffix: suffix, max: max}
 	s.writing.sum = sha256.New()
+	s.mu.sums = sumsFrom(0, ChunkBytes)
 	return s
 }
 
@@ -77,7 +82,7 @@ func (s *stream) Write(p []byte) (int, error) {
 	s.writing.sum.Write(p[:n])
 	s.pass(p[n:], bytes+int64(n))
 	s.writing.tail = lastBytes(s.writing.tail, p[n:], task.TailBytes)
-	s.publish(head, n, int64(len(p)))
+	s.publish(head, p[:n], int64(len(p)))
 	return len(p), nil
 }
 
@@ -95,7 +100,7 @@ func (s *stream) Skip(n int64) {
 	s.writing.tail = nil // it would have a gap
 	bytes, _ := s.sizes()
 	s.skipWindow(bytes + n)
-	s.publish(nil, 0, n)
+	s.publish(nil, nil, n)
 }
 
 // lastBytes appends p to kept, and drops the first bytes if there are more than most.
@@ -109,27 +114,18 @@ func lastBytes(kept, p []byte, most int) []byte {
 	return append(kept, p...)
 }
 
-// publish shows readers n more kept bytes, of which head belongs to the stream's head,
+// publish shows readers more kept bytes, of which head belongs to the stream's head,
 // out of the received bytes.
-func (s *stream) publish(head []byte, n int, took int64) {
+func (s *stream) publish(head, kept []byte, took int64) {
 	s.mu.Lock()
 	s.mu.head = append(s.mu.head, head...)
-	s.mu.kept += int64(n)
+	s.mu.sums.Write(kept)
+	s.mu.kept += int64(len(kept))
 	s.mu.bytes += took
 	s.mu.file = s.writing.reserved
-	kept, bytes := s.mu.kept, s.mu.bytes
 	s.wakeLocked()
 	s.mu.Unlock()
-	s.storeCount(bytes, kept)
-}
-
-// storeCount stores that more bytes were received than are kept, for a later process. It
-// must not count bytes that the runtime still has but that would be lost here, because
-// the runtime would not send them again.
-func (s *stream) storeCount(bytes, kept int64) {
-	if bytes > kept && s.writing.secured && !s.writing.failed {
-		s.record.counts.set(s.record, s.suffix, bytes)
-	}
+	s.storeProgress()
 }
 
 // secure writes everything that is kept to disk, now and from now on.
@@ -148,12 +144,12 @@ func (s *stream) secureLocked() {
 	}
 	s.writing.secured = true
 	s.mu.Lock()
-	head, kept, bytes := s.mu.head, s.mu.kept, s.mu.bytes
+	head := s.mu.head
 	s.mu.Unlock()
 	if len(head) > 0 {
 		s.writeHead(head)
 	}
-	s.storeCount(bytes, kept)
+	s.storeProgress()
 }
 
 // keep stores p, which follows the kept bytes. It returns the part that belongs to the
@@ -243,6 +239,7 @@ func (s *stream) deleteFile() {
 	s.writing.failed = true
 	if f := s.writing.file; f != nil {
 		s.writing.file = nil
+		s.record.counts.set(s.record, s.suffix, progress{}) // or a later process would miss the file
 		if err := errors.Join(f.Close(), os.Remove(f.Name())); err != nil {
 			s.record.warn("could not remove an output file", err)
 		}
@@ -285,11 +282,13 @@ func (s *stream) finish() task.Stream {
 	s.mu.ended = true
 	s.wakeLocked()
 	s.mu.live.wake()
+	sum := s.sha256Locked()
+	s.mu.sha256, s.writing.scratch = sum[:], nil
 	return task.Stream{
 		Head:      s.mu.head[:len(s.mu.head):len(s.mu.head)],
 		Bytes:     s.mu.bytes,
 		Kept:      s.mu.kept,
-		SHA256:    [32]byte(s.writing.sum.Sum(nil)),
+		SHA256:    sum,
 		Truncated: s.mu.kept < s.mu.bytes,
 		Tail:      s.writing.tail,
 	}

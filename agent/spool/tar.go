@@ -11,6 +11,7 @@ import (
 type Tar struct {
 	stream            *stream
 	reserved, written int64
+	sums              sums
 }
 
 // Tar begins the entry's tar and drops an existing one. It returns ErrLost if the entry
@@ -27,7 +28,7 @@ func (e *Entry) Tar() (*Tar, error) {
 		return nil, err
 	}
 	s.writing.file = f
-	return &Tar{stream: s}, nil
+	return &Tar{stream: s, sums: sumsFrom(0, ChunkBytes)}, nil
 }
 
 // Reserve reserves space for n more bytes within the spool's limit. Keep releases what was
@@ -54,6 +55,7 @@ func (t *Tar) Write(p []byte) (int, error) {
 	}
 	n, err := s.writing.file.Write(p)
 	t.written += int64(n)
+	t.sums.Write(p[:n])
 	return n, err
 }
 
@@ -73,7 +75,7 @@ func (t *Tar) Keep() error {
 	t.reserved = t.written
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.kept, s.mu.bytes = t.written, t.written
+	s.mu.kept, s.mu.bytes, s.mu.sums = t.written, t.written, t.sums
 	s.mu.ended, s.mu.file = true, true
 	return nil
 }
