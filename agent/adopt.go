@@ -28,10 +28,6 @@ func (a *Agent) recover() error {
 		return err
 	}
 	a.recovered = true
-	if left.Refused > 0 {
-		// Unreadable records may be of running attempts, so a new registration is needed.
-		left.Lease.Epoch = 0
-	}
 	a.lease.Resume(boot, left.Lease)
 	if !left.Lease.Of(boot) {
 		a.cfg.Log.Debug("attempts of an earlier boot are gone", "attempts", len(left.Records))

@@ -265,27 +265,6 @@ func TestAnotherBootTakesNothingUp(t *testing.T) {
 	})
 }
 
-func TestDamagedJournalEndsWhatItCanNotName(t *testing.T) {
-	inRestarts(t, func(c *cluster, engine *fake.Engine) {
-		c.assign("t1", command("sleep 1h"))
-		time.Sleep(time.Second)
-		c.killAgent(engine)
-		files, err := filepath.Glob(filepath.Join(c.cfg.JournalDir, "*.attempt"))
-		if err != nil || len(files) != 1 {
-			t.Fatalf("got %v, %v, want one file", files, err)
-		}
-		if err := os.Truncate(files[0], 30); err != nil {
-			t.Fatal(err)
-		}
-		c.restart(engine)
-		// If the epoch were resumed, the leader would assign the attempt again as a new
-		// one.
-		if h := c.helloNumber(2, 5*time.Second); h.epoch != 0 || len(engine.Containers("")) != 0 {
-			t.Errorf("got hello %+v with containers %v, want a new registration with none", h, engine.Containers(""))
-		}
-	})
-}
-
 func TestRunLimitHoldsWithoutAnAgent(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		limited := func(script string) task.Spec {

@@ -45,7 +45,8 @@ var ErrDiskFull = errors.New("the disk of the task's node has no room for the fi
 func InputLimits() Limits { return Limits{Bytes: task.MaxSentBytes, Entries: task.MaxSentEntries} }
 
 // Receive stores a tar in a new file in dir and returns its path. The tar may be compressed with
-// gzip; the file is not. Receive reads from until its end.
+// gzip; the file is not. Receive reads from until its end. The file's name ends with its checksum,
+// for Verify.
 // After an error there is no file. The error is a *Refused or ErrDiskFull, or comes from the
 // reader or the disk.
 func Receive(dir string, from io.Reader, l Limits) (name string, err error) {
@@ -53,17 +54,22 @@ func Receive(dir string, from io.Reader, l Limits) (name string, err error) {
 	if err != nil {
 		return "", err
 	}
-	defer func() {
-		if err = errors.Join(err, f.Close()); err != nil {
-			name, err = "", errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
-	out := bufio.NewWriterSize(&file{File: f, nextLook: small}, buffer)
+	sum := newChecksum()
+	out := bufio.NewWriterSize(io.MultiWriter(&file{File: f, nextLook: small}, sum), buffer)
 	arriving := &source{from: from, left: l.Bytes}
-	if err := store(out, arriving, l); err != nil {
-		return "", cmp.Or(arriving.err, err) // the tar ended because of the sender's error
+	if err = store(out, arriving, l); err != nil {
+		err = cmp.Or(arriving.err, err) // the tar ended because of the sender's error
+	} else {
+		err = out.Flush()
 	}
-	return f.Name(), out.Flush()
+	name = f.Name() + suffixOf(sum)
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = os.Rename(f.Name(), name)
+	}
+	if err != nil {
+		return "", errors.Join(err, os.Remove(f.Name()))
+	}
+	return name, nil
 }
 
 // store checks a tar while it copies it.

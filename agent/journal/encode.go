@@ -137,7 +137,13 @@ func decode(file []byte) (Record, error) {
 // can be overwritten in place.
 func encodeLease(l Lease) []byte {
 	boot := sha256.Sum256([]byte(l.Boot))
-	b := boot[:]
+	l.Boot = string(boot[:])
+	return encodeLoadedLease(l)
+}
+
+// encodeLoadedLease is encodeLease for a lease from decodeLease.
+func encodeLoadedLease(l Lease) []byte {
+	b := []byte(l.Boot)
 	b = binary.LittleEndian.AppendUint64(b, l.Epoch)
 	b = binary.LittleEndian.AppendUint64(b, uint64(l.Contact))
 	b = binary.LittleEndian.AppendUint64(b, uint64(l.Length))

@@ -4,7 +4,8 @@
 //
 // The journal has to survive the process, but not the machine: nothing is synced to disk,
 // and records of another boot are useless. It contains no secrets. Files that can't be
-// read are logged and removed.
+// read are logged and removed. Each record has a second name, its marker, which shows that the
+// record is missing if it was deleted.
 package journal
 
 import (
@@ -12,12 +13,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +32,7 @@ const (
 	maxRecord  = 8 << 20
 
 	suffixRecord = ".attempt"
+	suffixMarker = ".begun" // follows the name of the record; earlier versions ignore such files
 	leaseName    = "lease"
 	probeName    = "probe" + atomicfile.Suffix
 )
@@ -94,89 +94,6 @@ func New(dir string, log *slog.Logger) *Journal {
 	return j
 }
 
-// Left is what an earlier process left in the journal.
-type Left struct {
-	Records []Record
-	Lease   Lease
-	// Refused counts the records that can't be read. Which attempts they were, and
-	// whether those ran, is unknown.
-	Refused int
-}
-
-// Load reads the journal of an earlier process. Errors are those of the directory.
-func (j *Journal) Load() (left Left, err error) {
-	if j.dir == "" {
-		return Left{}, nil
-	}
-	if err := os.MkdirAll(j.dir, 0o700); err != nil {
-		return Left{}, fmt.Errorf("make the journal: %w", err)
-	}
-	files, err := os.ReadDir(j.dir)
-	if err != nil {
-		return Left{}, fmt.Errorf("read the journal: %w", err)
-	}
-	clear(j.mu.records)
-	for _, f := range files {
-		name := f.Name()
-		switch {
-		case name == leaseName:
-			_, err = j.read(name, func(data []byte) (err error) { left.Lease, err = decodeLease(data); return err })
-		case strings.HasSuffix(name, atomicfile.Suffix):
-			err = j.drop(name)
-		case strings.HasSuffix(name, suffixRecord):
-			var taken bool
-			taken, err = j.read(name, func(data []byte) error {
-				r, err := decode(data)
-				if err == nil {
-					err = j.register(name, r)
-				}
-				if err == nil {
-					left.Records = append(left.Records, r)
-				}
-				return err
-			})
-			if !taken {
-				left.Refused++
-			}
-		}
-		if err != nil {
-			return Left{}, fmt.Errorf("read the journal: %w", err)
-		}
-	}
-	return left, nil
-}
-
-// register adds a record that was read to the known ones.
-func (j *Journal) register(name string, r Record) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	switch {
-	case fileName(r.AttemptID) != name:
-		return fmt.Errorf("its content belongs to %v, whose file has another name", r.AttemptID)
-	case len(j.mu.records) >= maxRecords:
-		return fmt.Errorf("there are already %d records", maxRecords)
-	}
-	j.mu.records[r.AttemptID] = true
-	return nil
-}
-
-// read reads one file, and removes it if it is invalid.
-func (j *Journal) read(name string, decode func([]byte) error) (taken bool, err error) {
-	f, err := os.Open(filepath.Join(j.dir, name))
-	if err != nil {
-		return false, err
-	}
-	data, err := io.ReadAll(io.LimitReader(f, maxRecord+1))
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = decode(data)
-	}
-	if err == nil {
-		return true, nil
-	}
-	j.log.Warn("removed an invalid file of the journal", "file", name, "err", err)
-	return false, j.drop(name)
-}
-
 func (j *Journal) drop(name string) error {
 	if err := os.Remove(filepath.Join(j.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -222,6 +139,9 @@ func (j *Journal) put(r Record) error {
 		return fmt.Errorf("it is full, with %d attempts", maxRecords)
 	}
 	err = j.write(fileName(r.AttemptID), data)
+	if err == nil && !known {
+		j.mark(fileName(r.AttemptID))
+	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if err == nil {
@@ -230,6 +150,15 @@ func (j *Journal) put(r Record) error {
 		delete(j.mu.records, r.AttemptID)
 	}
 	return err
+}
+
+// mark makes the marker of a record. It is a hard link, because that is the cheapest way to make
+// a name. Its content is never read.
+func (j *Journal) mark(name string) {
+	path := filepath.Join(j.dir, name)
+	if err := os.Link(path, path+suffixMarker); err != nil && !errors.Is(err, fs.ErrExist) {
+		j.log.Warn("the loss of a file of the journal would not be noticed", "file", path, "err", err)
+	}
 }
 
 // write writes a file that exists either with its whole content or not at all.
@@ -248,7 +177,12 @@ func (j *Journal) Remove(tok task.AttemptID) {
 	if !known {
 		return
 	}
-	if err := j.drop(fileName(tok)); err != nil {
+	name := fileName(tok)
+	err := j.drop(name + suffixMarker) // first, because a marker without its record means damage
+	if err == nil {
+		err = j.drop(name)
+	}
+	if err != nil {
 		j.log.Warn("could not remove an attempt from the journal", "task", tok.Task, "attempt", tok.Attempt, "err", err)
 		j.mu.Lock()
 		defer j.mu.Unlock()
@@ -261,6 +195,10 @@ func (j *Journal) SetLease(l Lease) error {
 	if j.dir == "" || j.abandoned.Load() {
 		return nil
 	}
+	return j.writeLease(encodeLease(l))
+}
+
+func (j *Journal) writeLease(data []byte) error {
 	j.lease.Lock()
 	defer j.lease.Unlock()
 	if j.lease.file == nil {
@@ -270,7 +208,7 @@ func (j *Journal) SetLease(l Lease) error {
 		}
 		j.lease.file = f
 	}
-	if _, err := j.lease.file.WriteAt(encodeLease(l), 0); err != nil {
+	if _, err := j.lease.file.WriteAt(data, 0); err != nil {
 		return fmt.Errorf("write the lease to the journal: %w", err)
 	}
 	return nil

@@ -118,12 +118,12 @@ func TestDamagedFilesAreRefusedAndRemoved(t *testing.T) {
 		}
 	}
 	left, err := at(dir).Load()
-	if err != nil || len(left.Records) != 1 || left.Records[0].AttemptID != attemptID(4) || left.Lease.Of("b") || left.Refused != 3 {
-		t.Errorf("got %+v, %v, want the one whole record and 3 refused", left, err)
+	if err != nil || len(left.Records) != 1 || left.Records[0].AttemptID != attemptID(4) || left.Lease.Of("b") || left.Refused != 4 {
+		t.Errorf("got %+v, %v, want the one whole record, 3 refused and 1 missing", left, err)
 	}
 	files, _ := os.ReadDir(dir)
-	if len(files) != 2 {
-		t.Errorf("got %v, want the whole record and the foreign file", files)
+	if len(files) != 3 {
+		t.Errorf("got %v, want the whole record, its marker and the foreign file", files)
 	}
 }
 
@@ -181,7 +181,7 @@ func TestNoFileStaysOfWhatIsWrittenAndForgottenAtOnce(t *testing.T) {
 		both.Wait()
 		j.Remove(r.AttemptID)
 	}
-	if files, _ := filepath.Glob(filepath.Join(dir, "*"+suffixRecord)); len(files) > 0 || j.Attempts() != 0 {
+	if files, _ := filepath.Glob(filepath.Join(dir, "*"+suffixRecord+"*")); len(files) > 0 || j.Attempts() != 0 {
 		t.Errorf("got %d files and %d attempts, want none", len(files), j.Attempts())
 	}
 }

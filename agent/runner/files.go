@@ -40,6 +40,22 @@ func storeTar(dir string, tar []byte) (string, error) {
 	return path, err
 }
 
+// errFilesDamaged is the node's fault, so the attempt is repeated. It names no path, because the
+// task's caller sees it.
+var errFilesDamaged = errors.New("the files that were sent for the task are damaged on its node")
+
+// verifyFiles checks the tar, which may have waited on the disk for a container and its start.
+func (l *launcher) verifyFiles() error {
+	if l.tar == "" {
+		return nil
+	}
+	if err := files.Verify(l.tar); err != nil {
+		l.log.Error("the files that were sent are damaged", "file", l.tar, "err", err)
+		return errFilesDamaged
+	}
+	return nil
+}
+
 // dropFiles removes the tar, and refuses further senders.
 func (l *launcher) dropFiles() {
 	if l.arrival != nil {

@@ -179,6 +179,9 @@ func (l *launcher) checkStart() error {
 	if err := l.life.check(); err != nil {
 		return err
 	}
+	if err := l.verifyFiles(); err != nil {
+		return err
+	}
 	if err := l.starts.enter(l.life.work); err != nil {
 		return err
 	}
