@@ -152,6 +152,8 @@ func (h *outputHandler) outputSoFar(w http.ResponseWriter, r *http.Request, t *t
 		return nil
 	case begun:
 		panic(http.ErrAbortHandler)
+	case errors.As(err, new(*stream.Damaged)):
+		return &api.Problem{Code: api.CodeOutputLost, Task: string(t.ID), Detail: err.Error()}
 	case stream.IsLost(err) && t.State == task.Assigned:
 		return nil // the agent has not started the attempt yet
 	case stream.IsLost(err):

@@ -14,6 +14,7 @@ import (
 	"ecs/control/api/codec"
 	"ecs/control/api/limit"
 	"ecs/control/state"
+	"ecs/control/api/stream"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -86,6 +87,21 @@ func TestLostOutputIsReported(t *testing.T) {
 	a := w.do(http.MethodGet, "/v2/tasks/"+id+"/output", "")
 	if w.problem(a, http.StatusServiceUnavailable, api.CodeUnreachable); a.header.Get("Retry-After") == "" {
 		t.Error("got no Retry-After for output that can't be reached at the moment")
+	}
+}
+
+// An agent can't check a file that an earlier version wrote.
+func TestOutputWithAnotherHashIsNotSentToItsEnd(t *testing.T) {
+	w := newWorld(t)
+	id := task.ID(w.ran(big))
+	w.stream(id, api.Stdout).data[len(big)/2]++
+	sent := 0
+	err := stream.NewReader(nil, w).Copy(t.Context(), w.Snapshot().Task(id), api.Stdout, 0, -1, func(data []byte) error {
+		sent += len(data)
+		return nil
+	})
+	if err == nil || sent == len(big) {
+		t.Errorf("got %v after %d of %d bytes, want an error before the end", err, sent, len(big))
 	}
 }
 

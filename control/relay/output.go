@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"ecs/control/api"
+	"ecs/control/api/stream"
 	"ecs/control/peer"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
@@ -206,7 +207,7 @@ type fetchError struct{ error }
 
 func (e *fetchError) Unwrap() error { return e.error }
 
-// unreachable distinguishes output that is lost from output that can't be read at the
+// unreachable distinguishes output that is lost or damaged from output that can't be read at the
 // moment. It returns other errors unchanged.
 func (r *Relay) unreachable(t *task.Task, err error) error {
 	var failed *fetchError
@@ -216,12 +217,29 @@ func (r *Relay) unreachable(t *task.Task, err error) error {
 	if status.Code(failed.error) == codes.NotFound {
 		return outputLost(t, "its node no longer has it")
 	}
+	if status.Code(failed.error) == codes.DataLoss {
+		return &stream.Damaged{Task: t.ID, Node: r.holderName(t)}
+	}
 	if t.Result != nil {
 		if n := r.peers.Snapshot().Node(t.Result.Holder()); n == nil || n.Status == task.Lost || n.Status == task.Left {
 			return outputLost(t, "its node is gone")
 		}
 	}
 	return fmt.Errorf("read output of task %s from its node: %w", t.ID, failed.error)
+}
+
+// holderName returns the name of the node that has a task's output, or its ID if it is unknown.
+func (r *Relay) holderName(t *task.Task) string {
+	var id task.NodeID
+	if t.Result != nil {
+		id = t.Result.Holder()
+	} else {
+		id = t.Live().Node
+	}
+	if n := r.peers.Snapshot().Node(id); n != nil {
+		return n.Name
+	}
+	return string(id)
 }
 
 func outputLost(t *task.Task, why string) error {

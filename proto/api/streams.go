@@ -26,7 +26,7 @@ type OutputOptions struct {
 
 // Output returns the raw bytes of one stream, Stdout or Stderr. The caller closes it. An
 // unexpected end, for example of a followed attempt that was lost, is an error of Read,
-// never a clean end.
+// never a clean end. If the output is damaged on its node, Output or Read returns CodeOutputLost.
 func (c *Client) Output(ctx context.Context, id, stream string, o OutputOptions) (*OutputReader, error) {
 	q := call{method: http.MethodGet, path: taskPath(id) + "/output", query: url.Values{"stream": {stream}}, timeout: o.Patience}
 	if o.Follow {
@@ -53,7 +53,7 @@ func (c *Client) Output(ctx context.Context, id, stream string, o OutputOptions)
 			return nil, fmt.Errorf("output of the unfinished task %s from byte %d: %w", id, o.Offset, err)
 		}
 	}
-	return &OutputReader{resp: resp}, nil
+	return c.outputReader(ctx, q, resp, o.Offset), nil
 }
 
 // Outputs returns the tar of the files that a finished task left, starting at an offset.
@@ -73,14 +73,55 @@ func (c *Client) Outputs(ctx context.Context, id string, offset int64) (*OutputR
 	if err != nil {
 		return nil, err
 	}
-	return &OutputReader{resp: resp}, nil
+	return c.outputReader(ctx, q, resp, offset), nil
 }
 
 // OutputReader reads one stream.
-type OutputReader struct{ resp *http.Response }
+type OutputReader struct {
+	resp   *http.Response
+	offset int64
+	// explain returns the problem if the output is lost at an offset. It is nil once it was called.
+	explain func(offset int64) error
+}
 
-// Read returns the next bytes.
-func (r *OutputReader) Read(p []byte) (int, error) { return r.resp.Body.Read(p) }
+// outputReader returns the reader of the answer to q, which begins at an offset.
+func (c *Client) outputReader(ctx context.Context, q call, resp *http.Response, offset int64) *OutputReader {
+	// An answer that has begun can only break off, so the reason takes another request.
+	explain := func(offset int64) error {
+		ctx, cancel := context.WithTimeout(ctx, askWithin)
+		defer cancel()
+		at := strconv.FormatInt(offset, 10)
+		again := call{method: q.method, path: q.path, timeout: noTimeout}
+		if q.query.Has("stream") {
+			again.query = url.Values{"stream": q.query["stream"], "offset": {at}}
+		} else {
+			again.header = http.Header{"Range": {"bytes=" + at + "-" + at}}
+		}
+		resp, err := c.do(ctx, again)
+		if err == nil {
+			resp.Body.Close()
+		}
+		if errors.Is(err, &Problem{Code: CodeOutputLost}) {
+			return err
+		}
+		return nil
+	}
+	return &OutputReader{resp: resp, offset: offset, explain: explain}
+}
+
+// Read returns the next bytes. If the answer breaks off because the rest of the output is lost or
+// damaged, the error is also a *Problem with CodeOutputLost.
+func (r *OutputReader) Read(p []byte) (int, error) {
+	n, err := r.resp.Body.Read(p)
+	r.offset += int64(n)
+	if explain := r.explain; explain != nil && err != nil && !errors.Is(err, io.EOF) {
+		r.explain = nil
+		if lost := explain(r.offset); lost != nil {
+			err = fmt.Errorf("%w: %w", err, lost)
+		}
+	}
+	return n, err
+}
 
 // Close closes the stream.
 func (r *OutputReader) Close() error { return r.resp.Body.Close() }

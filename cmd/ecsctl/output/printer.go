@@ -5,7 +5,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
+	"hash"
 	"io"
 	"iter"
 	"math"
@@ -139,10 +142,12 @@ func (p *Printer) restOf(ctx context.Context, id, stream string, kept *api.Strea
 	}
 	endsAt := kept.Bytes - int64(len(end))
 	var err error
+	sum := &countingHash{Hash: sha256.New()}
+	sum.Write(head)
 	if lines >= 0 {
 		if lines > 0 && len(endOf(end, lines)) == len(end) { // the lines begin before the end
 			text := bytes.NewBuffer(head)
-			_, err = p.download(ctx, text, id, stream, int64(len(head)), kept.Kept)
+			_, err = p.download(ctx, io.MultiWriter(text, sum), id, stream, int64(len(head)), kept.Kept)
 			head = text.Bytes()
 		}
 		p.shown[stream] = lastLinesAt(head, end, endsAt, lines)
@@ -151,10 +156,15 @@ func (p *Printer) restOf(ctx context.Context, id, stream string, kept *api.Strea
 		return err
 	}
 	if lines < 0 {
-		_, err = p.download(ctx, streamWriter{p, stream}, id, stream, p.shown[stream], kept.Kept)
+		_, err = p.download(ctx, io.MultiWriter(streamWriter{p, stream}, sum), id, stream, p.shown[stream], kept.Kept)
 	}
 	if cli.IsWriteError(err) || ctx.Err() != nil {
 		return errors.Join(err, ctx.Err())
+	}
+	// Agents can't check the files of earlier versions, and control nodes can't check a range.
+	if sum.bytes == kept.Kept && kept.SHA256 != "" && hex.EncodeToString(sum.Sum(nil)) != kept.SHA256 {
+		p.say("%s is damaged on the node that keeps it: what was printed is not what the program wrote", stream)
+		p.incomplete = true
 	}
 	if shown := p.shown[stream]; shown < endsAt {
 		missing, first := cli.BytesText(endsAt-shown), cli.BytesText(shown)
@@ -166,6 +176,17 @@ func (p *Printer) restOf(ctx context.Context, id, stream string, kept *api.Strea
 		p.shown[stream], p.incomplete = endsAt, true
 	}
 	return p.writeAt(stream, endsAt, end)
+}
+
+// countingHash is a hash that knows how many bytes it covers.
+type countingHash struct {
+	hash.Hash
+	bytes int64
+}
+
+func (h *countingHash) Write(p []byte) (int, error) {
+	h.bytes += int64(len(p))
+	return h.Hash.Write(p)
 }
 
 // soFar stands for the current end of a stream that still grows.

@@ -1,6 +1,7 @@
 package output_test
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"io"
 	"net/http"
@@ -53,6 +54,30 @@ func TestOutputThatBreaksOffIsFetchedFromThere(t *testing.T) {
 	}))
 	if status := i.Run([]string{"logs", "t1"}); status != 0 || i.Out.String() != text {
 		t.Errorf("got status %d, %q, %q, want all of it", status, i.Out, i.Err)
+	}
+}
+
+func TestDamagedOutputIsNamedAndFails(t *testing.T) {
+	for name, handler := range map[string]http.HandlerFunc{
+		"the node has noticed": func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", api.ProblemType)
+			w.WriteHeader(http.StatusGone)
+			io.WriteString(w, `{"status":410,"code":"output_lost","detail":"output of task t1 is damaged on node a1"}`)
+		},
+		"only the hash shows it": func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusPartialContent)
+			io.WriteString(w, "9000")
+		},
+	} {
+		for args, status := range map[string]int{"logs t1": cli.ExitFailed, "logs -n 1 t1": cli.ExitFailed, "run busybox": cli.ExitService} {
+			s := clitest.NewService(t)
+			s.State = api.StateFinished
+			s.Task.Stdout = &api.Stream{Data: "PAY-", Bytes: 8, Kept: 8, SHA256: fmt.Sprintf("%x", sha256.Sum256([]byte("PAY-1000")))}
+			i := invoke(s, withOutput(t, s, handler))
+			if got := i.Run(strings.Fields(args)); got != status || !strings.Contains(i.Err.String(), "is damaged on") {
+				t.Errorf("%s, %s: got status %d, %q, want %d and the damage named", name, args, got, i.Err, status)
+			}
+		}
 	}
 }
 

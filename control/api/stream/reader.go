@@ -39,7 +39,8 @@ type Chunk struct {
 // Outputs reads the output of running attempts and finished tasks. For finished tasks it
 // also reads the stream api.OutputsTar, the files that the task left. With limit 0 it
 // reads to the end. With follow it returns when the stream of the current attempt ends.
-// If the output no longer exists, the error is a *task.Error with CodeOutputLost.
+// If the output no longer exists, the error is a *task.Error with CodeOutputLost. If it is
+// damaged, the error is a *Damaged.
 type Outputs interface {
 	Output(ctx context.Context, t *task.Task, stream string, offset, limit int64, follow bool, send func(Chunk) error) error
 	// Attached is Output with follow for an attached client. It also reads what is not kept,
@@ -47,6 +48,21 @@ type Outputs interface {
 	// the end of the previous one.
 	Attached(ctx context.Context, t *task.Task, stream string, offset int64, send func(Chunk) error) error
 }
+
+// Damaged is the error for output that its node has found damaged. It counts as lost, because no
+// other node has a copy.
+type Damaged struct {
+	Task task.ID
+	Node string // its name
+}
+
+// Error implements error.
+func (d *Damaged) Error() string {
+	return fmt.Sprintf("output of task %s is damaged on node %s; the log of its agent names the file", d.Task, d.Node)
+}
+
+// Unwrap returns the *task.Error with CodeOutputLost.
+func (d *Damaged) Unwrap() error { return &task.Error{Code: task.CodeOutputLost, Message: d.Error()} }
 
 // Reader reads the output of tasks. Its methods may be called concurrently.
 type Reader struct {
@@ -133,7 +149,8 @@ const maxResumes = 2
 
 // Copy sends n bytes of a finished task's stream in order, starting at offset. With
 // n < 0 it sends everything after offset. If a read fails, it continues at the same
-// position. It checks the hash if it sends the whole stream.
+// position. If it sends the whole stream, it checks the hash before the last piece, because a
+// client that has all bytes takes the answer for complete.
 func (r *Reader) Copy(ctx context.Context, t *task.Task, name string, offset, n int64, send func([]byte) error) error {
 	st := codec.StreamOf(t.Result, name)
 	end := st.Kept
@@ -141,7 +158,7 @@ func (r *Reader) Copy(ctx context.Context, t *task.Task, name string, offset, n 
 		end = min(end, offset+n)
 	}
 	hash, whole := sha256.New(), offset == 0 && end == st.Kept
-	var failed error // the error of send; the output itself is available
+	var failed error // the error of send or of the hash, which another read would not mend
 	next := offset
 	if head := int64(len(st.Head)); next < min(head, end) {
 		data := st.Head[next:min(head, end)]
@@ -161,7 +178,11 @@ func (r *Reader) Copy(ctx context.Context, t *task.Task, name string, offset, n 
 			}
 			next += int64(len(c.Data))
 			hash.Write(c.Data)
-			failed = send(c.Data)
+			if whole && next == end && [sha256.Size]byte(hash.Sum(nil)) != st.SHA256 {
+				failed = fmt.Errorf("%s of task %s does not match its recorded hash", name, t.ID)
+			} else {
+				failed = send(c.Data)
+			}
 			return failed
 		})
 		switch {
@@ -173,9 +194,6 @@ func (r *Reader) Copy(ctx context.Context, t *task.Task, name string, offset, n 
 		case IsLost(err), resumed == maxResumes:
 			return fmt.Errorf("%s of task %s ends at byte %d of %d: %w", name, t.ID, next, end, cmp.Or(err, errors.New("the output ended early")))
 		}
-	}
-	if whole && end > 0 && [sha256.Size]byte(hash.Sum(nil)) != st.SHA256 {
-		return fmt.Errorf("%s of task %s does not match its recorded hash", name, t.ID)
 	}
 	return nil
 }

@@ -1,0 +1,82 @@
+package relay_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"ecs/proto/api"
+	"ecs/test/simulation"
+)
+
+// changeByte changes a byte in the middle of a task's file, in whichever spool below root has it.
+func changeByte(t *testing.T, root, id, suffix string) {
+	t.Helper()
+	files, _ := filepath.Glob(filepath.Join(root, "*", "spool", id+"*"+suffix))
+	if len(files) != 1 {
+		t.Fatalf("got %v, want one file", files)
+	}
+	data, err := os.ReadFile(files[0])
+	if err == nil {
+		data[len(data)/2]++
+		err = os.WriteFile(files[0], data, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The test follows the damage from an agent's disk to a user of the Go client.
+func TestClientLearnsThatOutputIsDamaged(t *testing.T) {
+	const size = 300_000
+	simulation.Bubble(t, simulation.Options{}, func(c *simulation.Cluster) {
+		t, ctx, client := c.T, c.T.Context(), c.Client.API(c.Controls[0])
+		root := filepath.Dir(t.TempDir())
+		wantDamaged := func(what string, want []byte, open func() (*api.OutputReader, error)) {
+			for _, try := range []string{"first", "second"} {
+				var got []byte
+				r, err := open()
+				if err == nil {
+					got, err = io.ReadAll(r)
+					r.Close()
+				}
+				if want != nil && !bytes.HasPrefix(want, got) || !errors.Is(err, &api.Problem{Code: api.CodeOutputLost}) || !strings.Contains(err.Error(), "is damaged on node a") {
+					t.Errorf("%s, %s read: got %d bytes and %v, want only right bytes and the damage named", what, try, len(got), err)
+				}
+			}
+		}
+
+		req := simulation.Script("spew", fmt.Sprint(size), ";", "mkdir", "/out", ";", "fill", "/out/f", fmt.Sprint(size))
+		req.Outputs = []string{"/out"}
+		done, err := c.Client.Run(c.Controls[0], req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		changeByte(t, root, done.ID, ".stdout")
+		changeByte(t, root, done.ID, ".outputs")
+		wantDamaged("a range", simulation.Spewed(size)[100:], func() (*api.OutputReader, error) {
+			return client.Output(ctx, done.ID, api.Stdout, api.OutputOptions{Offset: 100})
+		})
+		wantDamaged("files", nil, func() (*api.OutputReader, error) { return client.Outputs(ctx, done.ID, 0) })
+
+		id, err := c.Client.Submit(ctx, "running", simulation.Script("spew", fmt.Sprint(size), ";", "sleep", "20s"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Until(10*time.Second, "the program runs", func() bool {
+			now, err := client.Get(ctx, id)
+			return err == nil && now.State == api.StateRunning
+		})
+		changeByte(t, root, id, ".stdout")
+		wantDamaged("a running task", simulation.Spewed(size), func() (*api.OutputReader, error) {
+			return client.Output(ctx, id, api.Stdout, api.OutputOptions{})
+		})
+		c.Settle(time.Minute)
+	})
+}
