@@ -164,9 +164,9 @@ func (s *Spool) loadOne(name string) (loaded, error) {
 	}
 	disk := m.Stdout.Kept + m.Stderr.Kept + m.Outputs.Kept
 	for _, st := range r.streams {
-		st.resumeWindow() // its reader may not have everything yet
-		st.closeWindow()
-		disk += st.writing.windowSpace
+		st.window.resume() // its reader may not have everything yet
+		st.window.close()
+		disk += st.window.space
 	}
 	return loaded{record: r, disk: disk, at: info.ModTime()}, nil
 }

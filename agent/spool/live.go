@@ -175,3 +175,21 @@ func (s *stream) behind(now time.Time) (moved <-chan struct{}, until time.Time) 
 	}
 	return l.moved, until
 }
+
+// dropUnwanted removes the window of an ended stream if no reader needs it any more.
+func (s *stream) dropUnwanted(now time.Time) {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.mu.Lock()
+	wanted := s.mu.live.wanted(now)
+	s.mu.Unlock()
+	if !wanted {
+		s.window.drop()
+	}
+}
+
+func (s *stream) hasWindow() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.live.open
+}

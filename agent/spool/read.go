@@ -136,7 +136,7 @@ func (r *reader) fromWindow(v view) ([]byte, error) {
 		return data, nil
 	}
 	s := r.from
-	b, of := s.windowBlock(r.offset)
+	b, of := s.window.blockAt(r.offset)
 	if of == nil {
 		return nil, errOverwritten
 	}
@@ -145,7 +145,7 @@ func (r *reader) fromWindow(v view) ([]byte, error) {
 		r.windowSums = of
 	}
 	err := r.window.load(s.record.path(s.suffix+suffixWindow), b, windowHeader+b.from%s.record.spool.window)
-	switch _, now := s.windowBlock(r.offset); {
+	switch _, now := s.window.blockAt(r.offset); {
 	case now != of:
 		r.window.data = r.window.data[:0] // a block without a checksum may have been overwritten
 		return nil, errOverwritten
@@ -156,7 +156,7 @@ func (r *reader) fromWindow(v view) ([]byte, error) {
 	case errors.Is(err, errOpen):
 		return nil, err
 	}
-	s.dropDamagedWindow(err)
+	s.window.dropDamaged(err)
 	return nil, ErrDamaged
 }
 

@@ -96,7 +96,7 @@ func (s *stream) resume(p progress) (int64, error) {
 	}
 	s.mu.bytes = max(p.bytes, s.mu.kept)
 	s.writing.full = s.mu.damaged || s.mu.bytes > s.mu.kept
-	s.resumeWindow()
+	s.window.resume()
 	return s.mu.bytes, nil
 }
 

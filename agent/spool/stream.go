@@ -21,6 +21,7 @@ type stream struct {
 	record *record
 	suffix string
 	max    int64
+	window window
 
 	writing struct {
 		sync.Mutex
@@ -29,17 +30,14 @@ type stream struct {
 		// file contains everything that is kept, from the first byte on. It is nil before
 		// the stream is secured, or if it could not be created; then the head is only in
 		// memory.
-		file                    *os.File
-		failed                  bool // the file could not be written
-		reserved                bool // the file's size is reserved, as it is larger than a head
-		sum                     hash.Hash
-		full                    bool     // further output is dropped
-		tail                    []byte   // the last of the dropped bytes, at most task.TailBytes
-		window                  *os.File // see live; nil: there is none
-		windowFrom, windowSpace int64    // its first offset, and the space that is reserved for it
-		noWindow                bool     // it could not be made or written
-		ended                   bool
-		scratch                 []byte // so that a write allocates nothing
+		file     *os.File
+		failed   bool // the file could not be written
+		reserved bool // the file's size is reserved, as it is larger than a head
+		sum      hash.Hash
+		full     bool   // further output is dropped
+		tail     []byte // the last of the dropped bytes, at most task.TailBytes
+		ended    bool
+		scratch  []byte // so that a write allocates nothing
 	}
 
 	mu struct {
@@ -59,6 +57,7 @@ type stream struct {
 
 func newStream(r *record, suffix string, max int64) *stream {
 	s := &stream{record: r, suffix: suffix, max: max}
+	s.window.of = s
 	s.writing.sum = sha256.New()
 	s.mu.sums = sumsFrom(0, ChunkBytes)
 	return s
@@ -80,7 +79,7 @@ func (s *stream) Write(p []byte) (int, error) {
 	}
 	head, n := s.keep(p[:min(int64(len(p)), max(0, s.max-kept))], kept)
 	s.writing.sum.Write(p[:n])
-	s.pass(p[n:], bytes+int64(n))
+	s.window.pass(p[n:], bytes+int64(n))
 	s.writing.tail = lastBytes(s.writing.tail, p[n:], task.TailBytes)
 	s.publish(head, p[:n], int64(len(p)))
 	return len(p), nil
@@ -99,7 +98,7 @@ func (s *stream) Skip(n int64) {
 	}
 	s.writing.tail = nil // it would have a gap
 	bytes, _ := s.sizes()
-	s.skipWindow(bytes + n)
+	s.window.skip(bytes + n)
 	s.publish(nil, nil, n)
 }
 
@@ -275,7 +274,7 @@ func (s *stream) finish() task.Stream {
 			s.record.warn("could not close an output file", err)
 		}
 	}
-	s.closeWindow()
+	s.window.close()
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -344,8 +343,8 @@ func (s *stream) drop() {
 		}
 		s.writing.file = nil
 	}
-	s.closeWindow()
-	s.writing.noWindow = true
+	s.window.close()
+	s.window.failed = true
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.lost = !s.mu.ended
