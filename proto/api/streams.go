@@ -80,33 +80,43 @@ func (c *Client) Outputs(ctx context.Context, id string, offset int64) (*OutputR
 type OutputReader struct {
 	resp   *http.Response
 	offset int64
-	// explain returns the problem if the output is lost at an offset. It is nil once it was called.
-	explain func(offset int64) error
+	// request is nil once it has been asked why the answer broke off. It is a pointer, so that the
+	// type stays comparable.
+	request *outputRequest
+}
+
+// outputRequest is the request that an OutputReader reads the answer to.
+type outputRequest struct {
+	ctx    context.Context
+	client *Client
+	call   call
 }
 
 // outputReader returns the reader of the answer to q, which begins at an offset.
 func (c *Client) outputReader(ctx context.Context, q call, resp *http.Response, offset int64) *OutputReader {
-	// An answer that has begun can only break off, so the reason takes another request.
-	explain := func(offset int64) error {
-		ctx, cancel := context.WithTimeout(ctx, askWithin)
-		defer cancel()
-		at := strconv.FormatInt(offset, 10)
-		again := call{method: q.method, path: q.path, timeout: noTimeout}
-		if q.query.Has("stream") {
-			again.query = url.Values{"stream": q.query["stream"], "offset": {at}}
-		} else {
-			again.header = http.Header{"Range": {"bytes=" + at + "-" + at}}
-		}
-		resp, err := c.do(ctx, again)
-		if err == nil {
-			resp.Body.Close()
-		}
-		if errors.Is(err, &Problem{Code: CodeOutputLost}) {
-			return err
-		}
-		return nil
+	return &OutputReader{resp: resp, offset: offset, request: &outputRequest{ctx: ctx, client: c, call: q}}
+}
+
+// lostAt returns the problem if the output is lost at an offset, and otherwise nil. An answer that
+// has begun can only break off, so the reason takes another request.
+func (q *outputRequest) lostAt(offset int64) error {
+	ctx, cancel := context.WithTimeout(q.ctx, askWithin)
+	defer cancel()
+	at := strconv.FormatInt(offset, 10)
+	again := call{method: http.MethodGet, path: q.call.path, timeout: noTimeout}
+	if stream := q.call.query["stream"]; stream != nil {
+		again.query = url.Values{"stream": stream, "offset": {at}} // an unfinished task has no ranges
+	} else {
+		again.header = http.Header{"Range": {"bytes=" + at + "-" + at}}
 	}
-	return &OutputReader{resp: resp, offset: offset, explain: explain}
+	resp, err := q.client.do(ctx, again)
+	if err == nil {
+		resp.Body.Close()
+	}
+	if errors.Is(err, &Problem{Code: CodeOutputLost}) {
+		return err
+	}
+	return nil
 }
 
 // Read returns the next bytes. If the answer breaks off because the rest of the output is lost or
@@ -114,9 +124,9 @@ func (c *Client) outputReader(ctx context.Context, q call, resp *http.Response, 
 func (r *OutputReader) Read(p []byte) (int, error) {
 	n, err := r.resp.Body.Read(p)
 	r.offset += int64(n)
-	if explain := r.explain; explain != nil && err != nil && !errors.Is(err, io.EOF) {
-		r.explain = nil
-		if lost := explain(r.offset); lost != nil {
+	if q := r.request; q != nil && err != nil && !errors.Is(err, io.EOF) {
+		r.request = nil
+		if lost := q.lostAt(r.offset); lost != nil {
 			err = fmt.Errorf("%w: %w", err, lost)
 		}
 	}
