@@ -13,8 +13,8 @@ import (
 
 	"ecs/control/api/codec"
 	"ecs/control/api/limit"
-	"ecs/control/state"
 	"ecs/control/api/stream"
+	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
