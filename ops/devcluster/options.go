@@ -52,6 +52,8 @@ type Options struct {
 	Limits bool
 	// Debug makes the control nodes serve Go's profiles; see Node.Debug.
 	Debug bool
+	// CompareInterval is the time between comparisons of the control nodes' states; default: theirs.
+	CompareInterval time.Duration
 	// Within is how long it may take until the cluster is ready; default 60s.
 	Within time.Duration
 	// Progress, if not nil, receives progress messages.

@@ -49,6 +49,9 @@ func (c *cluster) writeSettings(n node, expect int) error {
 			settings[limit] = 0
 		}
 		settings["seal_key"] = c.path(clusterfiles.SealKey)
+		if c.CompareInterval > 0 { // Control nodes of earlier versions refuse this setting.
+			settings["compare_interval"] = c.CompareInterval.String()
+		}
 		if c.Agents.DefaultRegistry != "" {
 			settings["default_registry"] = c.Agents.DefaultRegistry
 		}

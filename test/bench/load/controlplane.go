@@ -130,7 +130,7 @@ func startPlane(ctx context.Context, o options, port int) (*plane, error) {
 	}
 	p := &plane{stop: func() { _ = os.RemoveAll(dir) }} // what is left is in the system's directory for such files
 	p.status, err = devcluster.Up(ctx, devcluster.Options{Dir: filepath.Join(dir, "dev"), Agents: devcluster.NoAgents,
-		HTTPPort: port, Binaries: o.bin, Debug: true})
+		HTTPPort: port, Binaries: o.bin, Debug: true, CompareInterval: o.compareInterval})
 	if err != nil {
 		p.stop()
 		return nil, err

@@ -44,6 +44,8 @@ type options struct {
 	quick    bool
 	bound    string // selects the overloads
 
+	compareInterval time.Duration // of the control nodes alone; 0: their default
+
 	burstImage, burstCommand string
 
 	attackRounds, attackRequests int            // of each attack, with and without it
@@ -51,7 +53,7 @@ type options struct {
 }
 
 // parts are the parts in the order in which they run.
-var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "burst", "controlplane", "overload", "needs", "unauthenticated"}
+var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "burst", "controlplane", "hashing", "overload", "needs", "unauthenticated"}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

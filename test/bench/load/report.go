@@ -30,6 +30,7 @@ type report struct {
 	Throughput      []throughput     `json:"throughput,omitempty"`
 	Idle            []idle           `json:"idle,omitempty"`
 	ControlPlane    *controlPlane    `json:"control_plane,omitempty"`
+	Hashing         *hashing         `json:"hashing,omitempty"`
 	Overload        []overload       `json:"overload,omitempty"`
 	Needs           *needs           `json:"needs,omitempty"`
 	Unauthenticated *unauthenticated `json:"unauthenticated,omitempty"`
@@ -127,6 +128,8 @@ func (r *report) replace(part string, by *report) {
 		r.Bursts = by.Bursts
 	case "controlplane":
 		r.ControlPlane = by.ControlPlane
+	case "hashing":
+		r.Hashing = by.Hashing
 	case "overload":
 		r.Overload = by.Overload
 	case "needs":
@@ -163,6 +166,9 @@ func (r *report) text() string {
 	}
 	if r.ControlPlane != nil {
 		r.ControlPlane.print(w)
+	}
+	if r.Hashing != nil {
+		r.Hashing.print(w)
 	}
 	if len(r.Overload) > 0 {
 		printOverload(w, r.Overload)

@@ -28,6 +28,13 @@ func run(ctx context.Context, o options) error {
 			rep.note("plain Raft beside the control plane: %v", err)
 		}
 	}
+	if o.wants("hashing") {
+		found, err := measureHashing(ctx, o)
+		if err != nil {
+			return fmt.Errorf("hashing the state: %w", err)
+		}
+		rep.Hashing = found
+	}
 	if o.wants("overload") {
 		found, err := measureOverload(ctx, o)
 		if err != nil && len(found) == 0 {
