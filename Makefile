@@ -122,6 +122,12 @@ test-upgrade: ## upgrade clusters of every release node by node, in every order,
 	@test/scripts/setup/busybox.sh
 	$(GO) test -tags full -v -timeout 3h $(UPGRADE) ./test/compat/upgrade -all
 
+.PHONY: test-damage
+test-damage: ## damage the files of control nodes with many more seeds than `make test`, in memory
+	@test/scripts/setup/go.sh
+	TMPDIR=/dev/shm $(GO) test -count 1 -timeout 1h -run '^TestDamagedFilesLoseNoTask$$' ./test/simulation -damages 1000
+	TMPDIR=/dev/shm $(GO) test -count 1 -timeout 1h -run '^TestDamageIsNoticedOrLosesNothing$$' -v ./control/replica/storage -damages 10000
+
 .PHONY: test-dist
 test-dist: ## make and check the packages for amd64 and arm64; `make test-all` does so for this machine's only
 	@test/scripts/setup/go.sh

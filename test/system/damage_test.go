@@ -215,7 +215,7 @@ func TestACutOlderSegmentHeals(t *testing.T) {
 func TestDamagedSnapshotsHeal(t *testing.T) {
 	t.Parallel()
 	c := newDamaged(t)
-	c.configure("snapshot_entries: 16\nsnapshot_interval: 1s\n")
+	c.configure("snapshot_entries: 50\nsnapshot_interval: 1s\n")
 	id := c.submit(echo("IN-THE-SNAPSHOT"))
 	harness.Within(t, time.Minute, "c2 has two snapshots", func() bool {
 		c.submit(echo("more"))
