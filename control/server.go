@@ -178,6 +178,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g, life := errgroup.WithContext(life)
 	g.Go(func() error { return s.gossip(life) })
 	g.Go(func() error { return s.directory.Run(life) })
+	g.Go(func() error { return s.health.Publish(life) })
 	g.Go(func() error { return s.upgrader.Watch(life) })
 	g.Go(func() error { return s.replica.Run(life) })
 	g.Go(func() error { return s.serveRPC(life) })
@@ -219,11 +220,8 @@ func (s *Server) Run(ctx context.Context) error {
 // node that returns must never appear to be one that could form a new cluster.
 func (s *Server) gossip(ctx context.Context) error {
 	_ = wait.Signal(ctx, s.replica.Ready()) // even if ctx has ended, members.Run must close its listeners
-	if s.replica.HasState() {
+	if s.replica.HasState() || s.replica.Damage() != nil {
 		s.members.Update(func(m *gossip.Member) { m.Bootstrapped = true })
-	}
-	if s.replica.Damage() != nil {
-		s.members.Update(func(m *gossip.Member) { m.Expect = 0 })
 	}
 	return s.members.Run(ctx)
 }

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -8,6 +9,8 @@ import (
 
 	"ecs/control/api"
 	"ecs/control/replica/storage"
+	"ecs/internal/gossip"
+	"ecs/internal/wait"
 )
 
 // lowSpace is the free space in bytes below which health warns. It is far above storage.MinFree,
@@ -58,4 +61,42 @@ func (r *Reporter) damagedFiles() []string {
 	}
 	return []string{fmt.Sprintf("control node %s replaced its data at %s, because %s. Check its disk, and then delete %s (runbook: The data of a control node is damaged)",
 		r.cfg.Name, aside.Time.UTC().Format(time.RFC3339), aside.Reason, aside.Dir)}
+}
+
+// damaged reports whether this node has damaged files, which it may have replaced already.
+func (r *Reporter) damaged() bool {
+	_, replaced := r.cfg.Raft.SetAside()
+	return replaced || r.cfg.Raft.Damage() != nil
+}
+
+// publishEvery is how often a node updates what gossip says about its disk.
+const publishEvery = 5 * time.Second
+
+// Publish tells the other nodes about this node's disk until ctx ends, so that each of them can
+// warn: an operator's request reaches any one of them.
+func (r *Reporter) Publish(ctx context.Context) error {
+	for r.cfg.DataDir != "" {
+		if err := wait.Sleep(ctx, publishEvery); err != nil {
+			return err
+		}
+		free, err := storage.FreeSpace(r.cfg.DataDir)
+		low, damaged := err == nil && free < lowSpace, r.damaged()
+		if self := r.cfg.Gossip.Self(); self.LowDisk != low || self.Damaged != damaged {
+			r.cfg.Gossip.Update(func(m *gossip.Member) { m.LowDisk, m.Damaged = low, damaged })
+		}
+	}
+	return nil
+}
+
+// othersDisks returns warnings about what the other control nodes have published.
+func (r *Reporter) othersDisks(members []gossip.Member) (warnings []string) {
+	for _, m := range members {
+		if m.LowDisk && m.ID != r.cfg.ID {
+			warnings = append(warnings, fmt.Sprintf("the disk of control node %s has less than %d MiB free (runbook: A disk is full)", m.Name, lowSpace>>20))
+		}
+		if m.Damaged && m.ID != r.cfg.ID {
+			warnings = append(warnings, fmt.Sprintf("control node %s has found damaged files (runbook: The data of a control node is damaged)", m.Name))
+		}
+	}
+	return warnings
 }

@@ -1,5 +1,6 @@
 // Package health reports how a control node and its cluster are doing: the health check for load
-// balancers, the description of the cluster for operators, and the gauges. It changes nothing.
+// balancers, the description of the cluster for operators, and the gauges. It changes only
+// what this node says about its disk in gossip.
 package health
 
 import (
@@ -66,7 +67,7 @@ func (r *Reporter) Info() api.ClusterInfo {
 			HTTPAddr: m.HTTPAddr, Draining: m.Draining, Problem: m.Problem})
 	}
 	info.Gossip, info.Comparison = r.cfg.Rotation(), r.cfg.Comparison()
-	info.Warnings = r.othersEnding(members, time.Now())
+	info.Warnings = append(r.othersEnding(members, time.Now()), r.othersDisks(members)...)
 	return info
 }
 

@@ -16,8 +16,7 @@ func (r *Reporter) Measure(set func(name string, value float64, labels ...string
 	set("ecs_leader", number(leader == r.cfg.ID))
 	set("ecs_voters", float64(r.voters()))
 	set("ecs_backup_timestamp_seconds", float64(r.backedUp.Load()))
-	_, replaced := r.cfg.Raft.SetAside()
-	set("ecs_damaged_data", number(replaced || r.cfg.Raft.Damage() != nil))
+	set("ecs_damaged_data", number(r.damaged()))
 	if last := r.cfg.Comparison(); last != nil {
 		set("ecs_comparison_timestamp_seconds", float64(last.Time.Unix()))
 		for result, nodes := range map[string][]string{"equal": last.Equal, "different": last.Different, "undecided": last.Undecided, "skipped": last.Skipped} {

@@ -73,7 +73,7 @@ func (f *files) awaitAdmission(ctx context.Context, damage *storage.Damage) (*st
 		return nil, ctx.Err()
 	case <-late.C:
 		return nil, fmt.Errorf("%w. This node can't heal, because it found no intact majority of the control nodes within %v. "+
-			"It has deleted nothing %s", damage, admitWithin, runbook)
+			"It has kept its log and snapshots %s", damage, admitWithin, runbook)
 	}
 }
 

@@ -47,6 +47,9 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	}
 	if err != nil {
 		f.halted = true
+		if errors.Is(err, state.ErrMalformed) {
+			err = fmt.Errorf("%w %s", err, runbook)
+		}
 		f.fail(fmt.Errorf("apply entry %d: %w", entry.Index, err))
 		return err
 	}

@@ -68,7 +68,7 @@ func whileStopped(dir string, log *slog.Logger, f func(*Stores) (*Recovery, erro
 		err = fmt.Errorf("is the control node stopped? %w", err)
 	}
 	if IsDamage(err) {
-		err = fmt.Errorf("%w; use the data of another control node, or remove the directory %s and restore a backup %s", err, dir, runbook)
+		err = fmt.Errorf("%w; keep the directory %s until you have chosen which data to use %s", err, dir, runbook)
 	}
 	if err != nil {
 		return nil, err

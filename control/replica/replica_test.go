@@ -351,7 +351,7 @@ func TestAnInvalidEntryStopsTheNode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := <-l.ended; err == nil || !strings.Contains(err.Error(), "decode") {
+		if err := <-l.ended; !errors.Is(err, state.ErrMalformed) {
 			t.Errorf("Run returned %v, want an error about the entry", err)
 		}
 		if len(fatal) != 1 {

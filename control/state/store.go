@@ -12,6 +12,7 @@
 package state
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -90,14 +91,17 @@ func (s *Store) Apply(index uint64, entry []byte) ([]Outcome, error) {
 	return outcomes, nil
 }
 
+// ErrMalformed means that a log entry can't be decoded, although its log version is known.
+var ErrMalformed = errors.New("the entry is malformed")
+
 // decode decodes a whole log entry before any of it is applied.
 func decode(entry []byte) ([]stamped, error) {
 	var m ecsv1.Entry
 	if err := proto.Unmarshal(entry, &m); err != nil {
-		return nil, fmt.Errorf("decode: %w", err)
+		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
 	if n := len(m.GetCommands()); n > MaxCommands {
-		return nil, fmt.Errorf("decode: %d commands, at most %d are allowed", n, MaxCommands)
+		return nil, fmt.Errorf("%w: %d commands, at most %d are allowed", ErrMalformed, n, MaxCommands)
 	}
 	commands := make([]stamped, len(m.GetCommands()))
 	for i, cm := range m.GetCommands() {
@@ -108,7 +112,7 @@ func decode(entry []byte) ([]stamped, error) {
 		}
 		cmd, now, err := FromWire(cm)
 		if err != nil {
-			return nil, fmt.Errorf("decode command %d: %w", i, err)
+			return nil, fmt.Errorf("%w: command %d: %w", ErrMalformed, i, err)
 		}
 		commands[i] = stamped{Command: cmd, now: now, logVersion: cm.GetRules()}
 	}

@@ -33,6 +33,8 @@ type Member struct {
 	CertificateEnds int64
 	// Problem is why an agent can't register yet, for people; at most MaxProblem bytes.
 	Problem string
+	// LowDisk says that a control node's disk is nearly full, and Damaged that it has damaged files.
+	LowDisk, Damaged bool
 	// GossipAddr is the address of its gossip. This package sets it.
 	GossipAddr string
 }
@@ -68,7 +70,7 @@ func marshal(m Member) ([]byte, error) {
 		Id: m.ID, Role: m.Role, Zone: m.Zone, Version: m.Version,
 		RpcAddr: m.RPCAddr, RaftAddr: m.RaftAddr, HttpAddr: m.HTTPAddr,
 		Expect: uint32(m.Expect), Bootstrapped: m.Bootstrapped, Draining: m.Draining,
-		MilliCpu: m.MilliCPU, Memory: m.Memory, CertificateEnds: m.CertificateEnds,
+		MilliCpu: m.MilliCPU, Memory: m.Memory, CertificateEnds: m.CertificateEnds, LowDisk: m.LowDisk, Damaged: m.Damaged,
 		Name: m.Name, Founders: m.Founders, Incarnation: m.Incarnation, Recovery: m.Recovery, Rules: m.LogVersion,
 		Problem: m.Problem,
 	})
@@ -83,7 +85,7 @@ func decode(meta []byte) (Member, error) {
 		ID: m.GetId(), Role: m.GetRole(), Zone: m.GetZone(), Version: m.GetVersion(),
 		RPCAddr: m.GetRpcAddr(), RaftAddr: m.GetRaftAddr(), HTTPAddr: m.GetHttpAddr(),
 		Expect: int(m.GetExpect()), Bootstrapped: m.GetBootstrapped(), Draining: m.GetDraining(),
-		MilliCPU: m.GetMilliCpu(), Memory: m.GetMemory(), CertificateEnds: m.GetCertificateEnds(),
+		MilliCPU: m.GetMilliCpu(), Memory: m.GetMemory(), CertificateEnds: m.GetCertificateEnds(), LowDisk: m.GetLowDisk(), Damaged: m.GetDamaged(),
 		Name: m.GetName(), Founders: m.GetFounders(), Incarnation: m.GetIncarnation(), Recovery: m.GetRecovery(), LogVersion: m.GetRules(),
 		Problem: m.GetProblem(),
 	}, nil

@@ -127,6 +127,15 @@ func (c *damaged) named(node int, file string) {
 	}
 }
 
+// othersWarn waits until the node 0 shows a warning about another node.
+func (c *damaged) othersWarn(text string) {
+	c.t.Helper()
+	harness.Within(c.t, 30*time.Second, "c1 warns that "+text, func() bool {
+		_, _, body := c.Get(0, "/v2/cluster")
+		return bytes.Contains(body, []byte(text))
+	})
+}
+
 // find returns the offset of text in a file.
 func (c *damaged) find(file, text string) int64 {
 	c.t.Helper()
@@ -167,6 +176,7 @@ func TestAChangedByteInTheLogIsNotApplied(t *testing.T) {
 		status, _, _ := c.Ecsctl("cluster", "status", "--endpoint", c.Endpoints[1])
 		return strings.Contains(status, "c1, c2, c3 equal") && strings.Contains(status, "c2 replaced its data")
 	})
+	c.othersWarn("c2 has found damaged files")
 }
 
 func TestACutLogErasesNoTask(t *testing.T) {
@@ -279,6 +289,7 @@ func TestANodeWithLittleFreeSpaceWarnsAndRestarts(t *testing.T) {
 	if got := health(); !got.Ready || !strings.Contains(fmt.Sprint(got.Warnings), "MiB free") {
 		t.Errorf("got %+v with 232 MiB free, want a ready node with a warning", got)
 	}
+	c.othersWarn("c2 has less than 1024 MiB free")
 	c.end(1, syscall.SIGTERM)
 	c.start(1)
 	c.healed()

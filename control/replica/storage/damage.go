@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"runtime/debug"
 	"strings"
 	"syscall"
@@ -30,11 +31,15 @@ func parseDamage(text string) *Damage {
 }
 
 // fromSystem reports whether err is an error of the operating system, such as a missing permission
-// or a failing disk. Such an error says nothing about the data, and new files would meet it too.
-// A missing file does not count.
+// or a full disk. Such an error says nothing about the data, and new files would meet it too. A
+// missing file does not count, and neither does a read that meets a bad sector, or a wrong checksum
+// of the file system.
 func fromSystem(err error) bool {
-	var errno syscall.Errno
-	return errors.As(err, &errno) && errno != syscall.ENOENT
+	errno, ok := errors.AsType[syscall.Errno](err)
+	if failed, isPath := errors.AsType[*fs.PathError](err); isPath && failed.Op == "read" && (errno == syscall.EIO || errno == syscall.EBADMSG) {
+		return false
+	}
+	return ok && errno != syscall.ENOENT
 }
 
 // asDamage turns an error from reading the file at path into a *Damage, unless it is fromSystem.

@@ -47,7 +47,7 @@ func readLength(path string) (*length, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, err
+		return nil, asDamage(path, err)
 	}
 	l, err := decodeLength(b)
 	return &l, asDamage(path, err)

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -50,6 +51,10 @@ func (l *checkedLog) StoreLogs(entries []*raft.Log) error {
 	for i, e := range entries {
 		summed[i] = new(*e)
 		summed[i].Extensions = checksum(entryHead(e), e.Data)
+		// A leader that went back to an earlier release sends the checksums on without verifying them.
+		if len(e.Extensions) > 0 && !bytes.Equal(e.Extensions, summed[i].Extensions) {
+			return fmt.Errorf("the leader has sent a damaged entry %d: %w", e.Index, errChecksum)
+		}
 	}
 	if err := l.wal.StoreLogs(summed); err != nil {
 		return err

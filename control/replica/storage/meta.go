@@ -48,10 +48,11 @@ func checkIdentity(value []byte) error {
 // metaStore is raft-wal's bbolt database, which has the list of segments and Raft's stable store.
 // It turns bbolt's panics into errors, and records the terms in the log's length.
 type metaStore struct {
-	db     metadb.BoltMetaDB
-	path   string
-	length *lengthRecord
-	fail   func(error)
+	db       metadb.BoltMetaDB
+	path     string
+	segments *segmentFiles
+	length   *lengthRecord
+	fail     func(error)
 }
 
 // Load implements types.MetaStore.
@@ -60,7 +61,13 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 		return state, err
 	}
 	err = unpanicked(func() error { state, err = m.db.Load(dir); return err })
-	return state, asDamage(m.path, err)
+	if err != nil {
+		return state, asDamage(m.path, err)
+	}
+	if m.segments.completeRotation(&state) {
+		err = m.CommitState(state)
+	}
+	return state, err
 }
 
 // CommitState implements types.MetaStore.

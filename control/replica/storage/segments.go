@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"time"
 
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/segment"
@@ -49,6 +50,30 @@ func (s *segmentFiles) RecoverTail(info types.SegmentInfo) (w types.SegmentWrite
 		return nil, err
 	}
 	return w, asDamage(s.path(info), err)
+}
+
+// completeRotation adds a new segment to the list if the last one is full, and reports whether it did.
+// raft-wal does that in the background after the write that fills a segment. If the process ends in
+// between, it opens the full segment as the newest one, and then refuses every write.
+func (s *segmentFiles) completeRotation(state *types.PersistentState) bool {
+	if len(state.Segments) == 0 || !state.Segments[len(state.Segments)-1].SealTime.IsZero() {
+		return false
+	}
+	tail := &state.Segments[len(state.Segments)-1]
+	w, err := s.RecoverTail(*tail)
+	if err != nil {
+		return false // raft-wal is about to meet the same error
+	}
+	defer w.Close()                   // it was only read
+	full, indexStart, _ := w.Sealed() // it never returns an error
+	if !full || w.LastIndex() == 0 {
+		return false
+	}
+	tail.SealTime, tail.MaxIndex, tail.IndexStart = time.Now(), w.LastIndex(), indexStart
+	state.Segments = append(state.Segments, types.SegmentInfo{ID: state.NextSegmentID, BaseIndex: tail.MaxIndex + 1, MinIndex: tail.MaxIndex + 1,
+		SizeLimit: tail.SizeLimit, Codec: tail.Codec, CreateTime: tail.SealTime})
+	state.NextSegmentID++
+	return true
 }
 
 // Delete implements types.SegmentFiler.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -257,6 +258,51 @@ func TestReplaceKeepsTheFilesAndNeverLooksLikeANewNode(t *testing.T) {
 	}
 	must(t, os.Remove(filepath.Join(aside.Dir, reasonFile)))
 	must(t, opened(t, aside.Dir, whole))
+}
+
+// The copy has the segment that the last write has filled, but the list of segments from before.
+func TestACrashBeforeTheNextSegmentIsNoDamage(t *testing.T) {
+	dir := fixture(t)
+	crashed := copyOf(t, dir)
+	tail := files(t, dir, "wal/*.wal")
+	filling := entry(lastEntry + 1)
+	filling.Data = make([]byte, segmentSize)
+	must(t, opened(t, dir, func(s *Stores) error { return s.Log.StoreLog(filling) }))
+	full, err := os.ReadFile(tail[len(tail)-1])
+	must(t, errors.Join(err, os.WriteFile(filepath.Join(crashed, logDir, filepath.Base(tail[len(tail)-1])), full, 0o600)))
+	for index := uint64(lastEntry + 2); index < lastEntry+4; index++ {
+		must(t, opened(t, crashed, func(s *Stores) error {
+			return errors.Join(s.Log.GetLog(index-1, new(raft.Log)), s.Log.StoreLog(entry(index)))
+		}))
+	}
+}
+
+func TestAnEarlierReleaseMayShortenTheLog(t *testing.T) {
+	dir := fixture(t)
+	asEarlierRelease(t, dir, func(log *wal.WAL, _ raft.SnapshotStore) {
+		must(t, errors.Join(log.SetUint64([]byte(keyTerm), term+1), log.DeleteRange(91, lastEntry), log.StoreLog(&raft.Log{Index: 91, Term: term + 1})))
+	})
+	must(t, opened(t, dir, func(*Stores) error { return nil }))
+}
+
+func TestADamagedEntryFromTheLeaderIsRefused(t *testing.T) {
+	must(t, opened(t, fixture(t), func(s *Stores) error {
+		sent := entry(lastEntry + 1)
+		sent.Extensions = checksum(entryHead(sent), sent.Data)
+		sent.Data[0]++
+		if err := s.Log.StoreLog(sent); !errors.Is(err, errChecksum) {
+			t.Errorf("got %v, want the entry refused", err)
+		}
+		sent.Data[0]--
+		return s.Log.StoreLog(sent)
+	}))
+}
+
+func TestABadSectorIsDamageButAFailedWriteIsNot(t *testing.T) {
+	wantDamage(t, asDamage("file", &os.PathError{Op: "read", Path: "file", Err: syscall.EIO}), "file", "input/output error")
+	if !fromSystem(&os.PathError{Op: "write", Path: "file", Err: syscall.EIO}) {
+		t.Error("a failed write counts as damage")
+	}
 }
 
 func TestAnErrorOfTheSystemIsNoDamage(t *testing.T) {

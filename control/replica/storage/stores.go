@@ -47,8 +47,9 @@ func (d *Dir) open() (*Stores, error) {
 	if fail == nil {
 		fail = func(error) {}
 	}
-	v := &verifier{dir: d, recorded: recorded, segments: newSegmentFiles(d.join(logDir)),
-		meta:      &metaStore{path: d.join(logDir, metadb.FileName), length: record, fail: fail},
+	segments := newSegmentFiles(d.join(logDir))
+	v := &verifier{dir: d, recorded: recorded, segments: segments,
+		meta:      &metaStore{path: d.join(logDir, metadb.FileName), segments: segments, length: record, fail: fail},
 		log:       &checkedLog{dir: d.join(logDir), length: record, fail: fail},
 		snapshots: &checkedSnapshots{store: store, dir: d.join(snapshotsDir), length: record, fail: fail}}
 	if err := v.openLog(); err != nil {

@@ -105,6 +105,8 @@ func (v *verifier) checkEnd(found length) error {
 		return nil
 	case found.LogIndex >= v.recorded.LogIndex && found.LogTerm >= v.recorded.LogTerm:
 		return nil // with an older term, it would end with entries that had been replaced
+	case v.recorded.LogTerm > 0 && found.LogTerm > v.recorded.LogTerm:
+		return nil // a later leader has replaced the end while an earlier release ran
 	case len(v.segments.leftovers) > 0:
 		return &Damage{Path: v.meta.path, Problem: "it does not list all files of the log"}
 	case v.segments.missingTail != "":

@@ -15,7 +15,7 @@ const namesRunbook = " (runbook: "
 
 const seeDamagedData = "See \"The data of a control node is damaged\" in the runbooks."
 
-// data judges the last comparison of the control nodes' states, and the answering node's disk.
+// data judges the last comparison of the control nodes' states, and their disks.
 func data(c *api.Cluster) []Finding {
 	found := well("replicas: %s", DescribeComparison(c))
 	if last := c.Comparison; last != nil && len(last.Different)+len(last.Undecided) > 0 {

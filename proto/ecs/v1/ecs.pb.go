@@ -5393,6 +5393,8 @@ type Member struct {
 	CertificateEnds int64                  `protobuf:"varint,17,opt,name=certificate_ends,json=certificateEnds,proto3" json:"certificate_ends,omitempty"` // Unix time in seconds; 0: unknown
 	Rules           uint32                 `protobuf:"varint,18,opt,name=rules,proto3" json:"rules,omitempty"`                                            // the newest rules that it knows; 0: those of the first release, 2
 	Problem         string                 `protobuf:"bytes,19,opt,name=problem,proto3" json:"problem,omitempty"`                                         // agent: why it can't register yet
+	LowDisk         bool                   `protobuf:"varint,20,opt,name=low_disk,json=lowDisk,proto3" json:"low_disk,omitempty"`                         // control: its disk is nearly full
+	Damaged         bool                   `protobuf:"varint,21,opt,name=damaged,proto3" json:"damaged,omitempty"`                                        // control: it has damaged files, also if it has replaced them
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -5558,6 +5560,20 @@ func (x *Member) GetProblem() string {
 		return x.Problem
 	}
 	return ""
+}
+
+func (x *Member) GetLowDisk() bool {
+	if x != nil {
+		return x.LowDisk
+	}
+	return false
+}
+
+func (x *Member) GetDamaged() bool {
+	if x != nil {
+		return x.Damaged
+	}
+	return false
 }
 
 // AgentMessage is a message from an agent in its session. The first is a Hello.
@@ -10087,7 +10103,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"gossipKeys\x12%\n" +
 	"\x0egossip_holders\x18) \x01(\x04R\rgossipHolders\x12\x14\n" +
 	"\x05rules\x182 \x01(\rR\x05rules\x12#\n" +
-	"\rrules_version\x183 \x01(\tR\frulesVersion\"\x85\x04\n" +
+	"\rrules_version\x183 \x01(\tR\frulesVersion\"\xba\x04\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -10108,7 +10124,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\brecovery\x18\x10 \x01(\tR\brecovery\x12)\n" +
 	"\x10certificate_ends\x18\x11 \x01(\x03R\x0fcertificateEnds\x12\x14\n" +
 	"\x05rules\x18\x12 \x01(\rR\x05rules\x12\x18\n" +
-	"\aproblem\x18\x13 \x01(\tR\aproblem\"\xa0\x02\n" +
+	"\aproblem\x18\x13 \x01(\tR\aproblem\x12\x19\n" +
+	"\blow_disk\x18\x14 \x01(\bR\alowDisk\x12\x18\n" +
+	"\adamaged\x18\x15 \x01(\bR\adamaged\"\xa0\x02\n" +
 	"\fAgentMessage\x12%\n" +
 	"\x05hello\x18\x01 \x01(\v2\r.ecs.v1.HelloH\x00R\x05hello\x121\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x11.ecs.v1.HeartbeatH\x00R\theartbeat\x12/\n" +
