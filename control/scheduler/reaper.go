@@ -31,19 +31,23 @@ const DefaultMaxFinished = 100_000
 // or total limit, puts tasks back into the queue after their backoff, and removes
 // finished tasks that are too old, or beyond the number maxFinished.
 func (s *Scheduler) Reap(ctx context.Context, maxFinished int) error {
-	inherited := backingOff(s.peers.Snapshot(), time.Now())
+	var pauses []backoff
+	var listed time.Time // when pauses was last completed
 	for {
-		sn := s.peers.Snapshot()
+		sn := s.state.Snapshot()
 		changed := sn.Watch()
+		if now := time.Now(); now.Sub(listed) >= maxReapInterval {
+			pauses, listed = backingOff(sn, now, pauses), now
+		}
 		next, err := s.due(ctx, sn, time.Now())
 		if err != nil {
 			return err
 		}
-		left, rest, err := s.resumeWaited(ctx, sn, inherited)
+		left, rest, err := s.resumeWaited(ctx, sn, pauses)
 		if err != nil {
 			return err
 		}
-		next, inherited = min(next, left), rest
+		next, pauses = min(next, left, max(minReapInterval, maxReapInterval-time.Since(listed))), rest
 		more, err := s.limitFinished(ctx, sn, maxFinished)
 		if err != nil {
 			return err
@@ -96,7 +100,7 @@ func (s *Scheduler) due(ctx context.Context, sn *state.Snapshot, now time.Time) 
 	var err error
 	propose := func(tasks int, cmd state.Command, what string) {
 		if tasks > 0 && err == nil {
-			_, err = s.peers.Propose(ctx, cmd, what)
+			_, err = s.state.Propose(ctx, cmd, what)
 		}
 	}
 	propose(len(held), state.Expire{Tasks: held, Held: true}, "expire tasks that are held back after a recovery")
@@ -117,26 +121,34 @@ func (s *Scheduler) heldBack(sn *state.Snapshot, t *task.Task) bool {
 	return sn.Uncertain(t) // the scheduler has not started yet
 }
 
-// backoff is the backoff of a task that began under an earlier leader.
+// backoff is the backoff of a task, as this leader measures it.
 type backoff struct {
 	state.Waited
 	over time.Time // by the monotonic clock
 }
 
-// backingOff returns the backoffs that are in progress when this node begins to lead,
-// sorted by their end. A task's RetryAt was set by the clock of an earlier leader, which
-// may be far ahead, but the length of the backoff is right. So each task waits at most
-// that long from now on. Later backoffs use this leader's own clock.
-func backingOff(sn *state.Snapshot, now time.Time) (pauses []backoff) {
+// backingOff returns the backoffs that are in progress, sorted by their end. A task's RetryAt may
+// be far ahead, because it was set by the clock of an earlier leader, or before this node's clock
+// was set back. But the length of the backoff is right. So each task waits at most that long from
+// now on, or until its end among the known backoffs.
+func backingOff(sn *state.Snapshot, now time.Time, known []backoff) (pauses []backoff) {
 	if sn.Counts().BackingOff == 0 {
 		return nil
 	}
+	ends := make(map[state.Waited]time.Time, len(known))
+	for _, p := range known {
+		ends[p.Waited] = p.over
+	}
 	for t := range sn.Unfinished() {
-		if t.BackingOff {
-			n := len(t.Attempts)
-			last := &t.Attempts[n-1]
-			pauses = append(pauses, backoff{state.Waited{Task: t.ID, Attempt: n}, now.Add(max(0, last.RetryAt.Sub(last.EndedAt)))})
+		if !t.BackingOff {
+			continue
 		}
+		waited, last := state.Waited{Task: t.ID, Attempt: len(t.Attempts)}, &t.Attempts[len(t.Attempts)-1]
+		over, isKnown := ends[waited]
+		if !isKnown {
+			over = now.Add(max(0, last.RetryAt.Sub(last.EndedAt)))
+		}
+		pauses = append(pauses, backoff{waited, over})
 	}
 	slices.SortFunc(pauses, func(a, b backoff) int { return a.over.Compare(b.over) })
 	return pauses
@@ -148,7 +160,7 @@ func backingOff(sn *state.Snapshot, now time.Time) (pauses []backoff) {
 func (s *Scheduler) resumeWaited(ctx context.Context, sn *state.Snapshot, pauses []backoff) (time.Duration, []backoff, error) {
 	over, rest := elapsed(sn, pauses, time.Now())
 	if len(over) > 0 {
-		if _, err := s.peers.Propose(ctx, state.Resume{Waited: over}, "retry tasks after their backoff"); err != nil {
+		if _, err := s.state.Propose(ctx, state.Resume{Waited: over}, "retry tasks after their backoff"); err != nil {
 			return 0, nil, err
 		}
 	}
@@ -196,6 +208,6 @@ func (s *Scheduler) limitFinished(ctx context.Context, sn *state.Snapshot, most 
 	if len(old) == 0 {
 		return false, nil
 	}
-	_, err = s.peers.Propose(ctx, state.Forget{Tasks: old}, "remove the oldest finished tasks")
+	_, err = s.state.Propose(ctx, state.Forget{Tasks: old}, "remove the oldest finished tasks")
 	return len(old) == maxReaped, err
 }

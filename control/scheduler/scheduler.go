@@ -39,10 +39,17 @@ type Sessions interface {
 	Dropped(attempts []task.AttemptID)
 }
 
+// leaderState is the replicated state as its leader sees it; see peer.Client.
+type leaderState interface {
+	Snapshot() *state.Snapshot
+	Propose(ctx context.Context, cmd state.Command, what string) (state.Outcome, error)
+}
+
 // Scheduler assigns tasks to agents and enforces their deadlines. The leader runs Schedule and
 // Reap. The methods that answer callers work on every node.
 type Scheduler struct {
 	peers    *peer.Client
+	state    leaderState // peers, as far as Reap uses it
 	sessions Sessions
 	log      *slog.Logger
 	metrics  *metrics.Metrics
@@ -51,7 +58,7 @@ type Scheduler struct {
 
 // New returns a Scheduler.
 func New(peers *peer.Client, sessions Sessions, log *slog.Logger, m *metrics.Metrics) *Scheduler {
-	return &Scheduler{peers: peers, sessions: sessions, log: log, metrics: m}
+	return &Scheduler{peers: peers, state: peers, sessions: sessions, log: log, metrics: m}
 }
 
 // Schedule places pending tasks until ctx ends. It places all of them in one
