@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -36,8 +35,7 @@ func (r *experiment) afterwards(ctx context.Context, h *check.History, w *worklo
 	}
 	slices.SortFunc(ended, func(a, b check.Record) int { return bytes.Compare([]byte(a.ID), []byte(b.ID)) })
 	rng.Shuffle(len(ended), func(i, j int) { ended[i], ended[j] = ended[j], ended[i] })
-	ended = ended[:min(sampled, len(ended))]
-	for _, t := range ended {
+	for _, t := range sample(h, ended) {
 		for _, n := range r.c.controls() {
 			j := &job{key: t.Key, request: w.asked[t.Key], ids: t.ID}
 			w.submitTo(ctx, n, 0, j, "body")
@@ -52,20 +50,38 @@ func (r *experiment) afterwards(ctx context.Context, h *check.History, w *worklo
 	return r.live(ctx, h)
 }
 
+// sample returns the first of the tasks, the first of those that ran while their agent could not
+// write, and all whose output was damaged.
+func sample(h *check.History, tasks []check.Record) (chosen []check.Record) {
+	hit := 0
+	for i, t := range tasks {
+		damaged := slices.ContainsFunc(h.Faults, func(f check.Fault) bool { return f.Spoils == t.ID })
+		switch {
+		case i < sampled || damaged:
+		case hit < sampled && check.OutputHit(h, t):
+			hit++
+		default:
+			continue
+		}
+		chosen = append(chosen, t)
+	}
+	return chosen
+}
+
 // fetch reads one stream of a task through a control node.
 func fetch(ctx context.Context, n *node, t check.Record, stream string) check.Fetch {
 	ctx, cancel := context.WithTimeout(ctx, outputWithin)
 	defer cancel()
 	f := check.Fetch{Task: t.ID, Key: t.Key, Node: n.name, Stream: stream}
+	var got []byte
 	out, err := n.client.Output(ctx, t.ID, stream, api.OutputOptions{})
 	if err == nil {
-		sum, size := sha256.New(), int64(0)
-		size, err = io.Copy(sum, out)
+		got, err = io.ReadAll(out)
 		err = errors.Join(err, out.Close())
-		f.Got = fmt.Sprintf("%d-%s", size, hex.EncodeToString(sum.Sum(nil)))
 	}
+	f.Size, f.Got = len(got), check.Digest(got)
 	if err != nil {
-		f.Got = err.Error()
+		f.Err = err.Error()
 	}
 	return f
 }

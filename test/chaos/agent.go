@@ -39,11 +39,12 @@ const (
 type processAgent struct {
 	identity.Place
 	identity.Trust
-	outputAddr, healthAddr, witness string
-	cpus                            daemon.CPUs
-	memory                          daemon.Bytes
-	node                            *pki.Node
-	gossipKey                       []byte
+	outputAddr, healthAddr string
+	witness, attempts      string
+	cpus                   daemon.CPUs
+	memory                 daemon.Bytes
+	node                   *pki.Node
+	gossipKey              []byte
 }
 
 func (o *processAgent) program() daemon.Program {
@@ -56,6 +57,7 @@ func (o *processAgent) define(fs *flag.FlagSet) {
 	fs.StringVar(&o.outputAddr, "output-addr", ":7450", "")
 	fs.StringVar(&o.healthAddr, "health-addr", "", "")
 	fs.StringVar(&o.witness, "witness", "", "`DIRECTORY` for the heartbeats of programs")
+	fs.StringVar(&o.attempts, "attempts", "", "`DIRECTORY` of the engine, which is not on the disk that has faults")
 	fs.Var(&o.cpus, "cpus", "")
 	fs.Var(&o.memory, "memory", "")
 }
@@ -85,7 +87,7 @@ func (o *processAgent) run(ctx context.Context, log *slog.Logger, _ *telemetry.R
 	if err != nil {
 		return err
 	}
-	engine, err := procs.New(procs.Config{Dir: data.Path("attempts"), Node: id.ID, Program: []string{self, programCommand}, Witness: o.witness})
+	engine, err := procs.New(procs.Config{Dir: o.attempts, Node: id.ID, Program: []string{self, programCommand}, Witness: o.witness})
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"ecs/test/chaos/disk"
 )
 
 func TestMain(m *testing.M) {
@@ -113,5 +116,67 @@ func TestWhatAKilledEngineLeftIsRemoved(t *testing.T) {
 	}
 	if text, err := os.ReadFile("/proc/self/mountinfo"); err != nil || strings.Contains(string(text), point) {
 		t.Errorf("%s is still mounted (%v)", point, err)
+	}
+}
+
+// mounted returns a disk with a tag that no real run has.
+func mounted(t *testing.T) (d disk.Disk, tag string) {
+	if os.Geteuid() != 0 {
+		t.Skip("loop devices need root")
+	}
+	tag = fmt.Sprintf("ecjt%d", os.Getpid()%10000)
+	d = disk.Disk(filepath.Join(runsDir, tag, "data"))
+	t.Cleanup(func() {
+		if err := errors.Join(sweep(context.Background(), tag, false), os.RemoveAll(filepath.Dir(string(d)))); err != nil {
+			t.Error(err)
+		}
+	})
+	if err := d.Mount(); err != nil {
+		t.Fatal(err)
+	}
+	return d, tag
+}
+
+func TestAnOpenFileFeelsTheFaultsOfItsDisk(t *testing.T) {
+	d, _ := mounted(t)
+	f, err := os.Create(filepath.Join(string(d), "open"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	for _, step := range []struct {
+		name string
+		do   func() error
+		want error
+	}{{"Fill", d.Fill, syscall.ENOSPC}, {"Free", d.Free, nil}, {"Refuse", d.Refuse, syscall.EPERM}, {"Accept", d.Accept, nil}} {
+		if err := step.do(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := f.Write(make([]byte, 8<<10)); !errors.Is(err, step.want) {
+			t.Errorf("a write after %s: got %v, want %v", step.name, err, step.want)
+		}
+	}
+}
+
+// A process that waits for a frozen disk can't even be killed.
+func TestAFrozenDiskIsThawedAndRemoved(t *testing.T) {
+	d, tag := mounted(t)
+	if err := d.Freeze(); err != nil {
+		t.Fatal(err)
+	}
+	writer := exec.Command("touch", filepath.Join(string(d), "file"))
+	if err := writer.Start(); err != nil {
+		t.Fatal(err)
+	}
+	within, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	if err := until(within, "the write hangs", func() bool { return waitsForDisk(writer.Process.Pid) }); err != nil {
+		t.Error(err)
+	}
+	if err := errors.Join(sweep(t.Context(), tag, false), writer.Wait()); err != nil {
+		t.Error(err)
+	}
+	if left, err := (remains{prefix: tag}).mountPoints(); err != nil || len(left) > 0 {
+		t.Errorf("got the mounts %v (%v), want none", left, err)
 	}
 }

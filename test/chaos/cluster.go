@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -58,6 +57,7 @@ type node struct {
 	engine                   *engine // nil: the machine's engine, or none
 	endedByItself            error
 	expected                 bool // the test ends the process
+	failing                  bool // the process may end with the status gaveUp
 	client                   *api.Client
 }
 
@@ -72,15 +72,11 @@ func newCluster(dir, tag, bin string, snapshotEntries int, withContainers, direc
 	if c.net, err = newNetwork(tag); err != nil {
 		return nil, err
 	}
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
 	for i, zone := range controlZones {
 		c.nodes = append(c.nodes, &node{c: c, name: fmt.Sprint("c", i+1), zone: zone, control: true, binary: []string{filepath.Join(bin, "ecs-control")}})
 	}
 	for i, zone := range processZones {
-		c.nodes = append(c.nodes, &node{c: c, name: fmt.Sprint("p", i+1), zone: zone, binary: []string{self, agentCommand}})
+		c.nodes = append(c.nodes, &node{c: c, name: fmt.Sprint("p", i+1), zone: zone, binary: []string{filepath.Join(bin, "chaos"), agentCommand}})
 	}
 	for i, zone := range containerZones {
 		if withContainers {
@@ -94,7 +90,9 @@ func (c *cluster) write(credentials clusterfiles.Credentials) error {
 	if err := os.MkdirAll(c.witness, 0o700); err != nil {
 		return err
 	}
-	ca, err := clusterfiles.Init(c.dir, c.name, time.Now())
+	// The certificates are valid on every clock that has jumped, and none is due for renewal.
+	issued := time.Now().Add(-(mostJump + 1) * time.Hour)
+	ca, err := clusterfiles.Init(c.dir, c.name, issued)
 	if err != nil {
 		return err
 	}
@@ -119,7 +117,10 @@ func (c *cluster) write(credentials clusterfiles.Credentials) error {
 			}
 		}
 		id := pki.Identity{Cluster: c.name, Role: role, ID: n.name}
-		if err := clusterfiles.IssueNode(ca, id, n.dir, []string{n.addr}, time.Now(), 24*time.Hour); err != nil {
+		if err := clusterfiles.IssueNode(ca, id, n.dir, []string{n.addr}, issued, 90*24*time.Hour); err != nil {
+			return err
+		}
+		if err := n.disk().Mount(); err != nil {
 			return err
 		}
 	}
@@ -142,11 +143,11 @@ func (n *node) write() error {
 	}
 	in := func(name string) string { return filepath.Join(n.c.dir, name) }
 	settings := map[string]any{
-		"name": n.name, "zone": n.zone, "data_dir": filepath.Join(n.dir, "data"), "join": join, "gossip_addr": at(gossipPort),
+		"name": n.name, "zone": n.zone, "data_dir": string(n.disk()), "join": join, "gossip_addr": at(gossipPort),
 		"health_addr": at(healthPort), "ca": in(clusterfiles.CACert), "cert": filepath.Join(n.dir, clusterfiles.NodeCert),
 		"key": filepath.Join(n.dir, clusterfiles.NodeKey), "gossip_key": in(clusterfiles.GossipKey), "log_level": "info",
 	}
-	more := map[string]any{"output_addr": at(outputPort), "cpus": "4", "memory": "4GiB", "witness": n.c.witness}
+	more := map[string]any{"output_addr": at(outputPort), "cpus": "4", "memory": "4GiB", "witness": n.c.witness, "attempts": n.attempts()}
 	switch {
 	case n.control:
 		more = map[string]any{"bootstrap_expect": len(controlZones), "http_addr": at(httpPort), "rpc_addr": at(rpcPort),
@@ -158,6 +159,7 @@ func (n *node) write() error {
 		}
 	case n.containers:
 		delete(more, "witness")
+		delete(more, "attempts")
 		more["cpus"], more["memory"], more["egress"], more["grace"], more["starts"] = "0.75", "1GiB", false, "1s", 2
 		if n.c.direct {
 			more["runtime"] = "direct"
@@ -188,6 +190,9 @@ func writeYAML(path string, settings map[string]any) error {
 func (c *cluster) controls() []*node { return c.nodes[:len(controlZones)] }
 func (c *cluster) agents() []*node   { return c.nodes[len(controlZones):] }
 
+// attempts returns the directory of the engine of an agent that runs processes.
+func (n *node) attempts() string { return filepath.Join(n.dir, "attempts") }
+
 // launch starts a process in the node's network namespace.
 func (n *node) launch(log string, args ...string) (*exec.Cmd, chan struct{}, error) {
 	f, err := os.OpenFile(filepath.Join(n.dir, log), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
@@ -198,6 +203,7 @@ func (n *node) launch(log string, args ...string) (*exec.Cmd, chan struct{}, err
 	args = n.c.net.inside(n.name, args...)
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = n.dir, f, f
+	cmd.Env = append(os.Environ(), n.clock().Env())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return nil, nil, fmt.Errorf("start %s: %w", n.name, err)
@@ -208,7 +214,7 @@ func (n *node) launch(log string, args ...string) (*exec.Cmd, chan struct{}, err
 		err := cmd.Wait()
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if !n.expected {
+		if !n.expected && (!n.failing || cmd.ProcessState.ExitCode() != gaveUp) {
 			n.endedByItself = errors.Join(n.endedByItself, fmt.Errorf("%s (%s) ended unexpectedly: %w", n.name, log, err))
 		}
 	}()
@@ -233,8 +239,21 @@ func (n *node) start() (err error) {
 		}
 	}
 	args := append(append([]string{}, n.binary...), "--config", filepath.Join(n.dir, "config.yaml"))
-	n.process, n.processEnded, err = n.launch("daemon.log", args...)
-	return err
+	process, ended, err := n.launch("daemon.log", args...)
+	if err != nil {
+		return err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.process, n.processEnded = process, ended
+	return nil
+}
+
+// pid returns the id of the node's newest process. It may be called while the node is supervised.
+func (n *node) pid() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.process.Process.Pid
 }
 
 // end sends a signal that ends the node's process, and waits until it has ended.
@@ -253,18 +272,14 @@ func (n *node) end(ctx context.Context, s syscall.Signal) (*os.ProcessState, err
 
 // stopped reports whether the kernel says that the process is stopped.
 func (n *node) stopped() bool {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.process.Process.Pid))
-	_, rest, _ := strings.Cut(string(text), ") ")
-	return err == nil && strings.HasPrefix(rest, "T")
+	return stateIn(fmt.Sprintf("/proc/%d/stat", n.pid())) == "T"
 }
 
 // leader returns the leader with the highest term, or nil.
 func (c *cluster) leader(ctx context.Context) (leader *node, term uint64) {
+	infos := c.infos(ctx)
 	for _, n := range c.controls() {
-		one, cancel := context.WithTimeout(ctx, time.Second)
-		info, err := n.client.Cluster(one)
-		cancel()
-		if err == nil && info.Leader == n.name && info.Term >= term {
+		if info := infos[n.name]; info != nil && info.Leader == n.name && info.Term >= term {
 			leader, term = n, info.Term
 		}
 	}

@@ -112,7 +112,7 @@ func (m *nemesis) round(ctx context.Context, d drill, round int, w *workload, pr
 	began := daemon.Boottime()
 	repairs := make(map[*node]func() (string, error))
 	for _, n := range lost {
-		repair, cutErr := cutOff(ctx, m.c, n)
+		repair, cutErr := cutOff(ctx, nil, n)
 		if err = errors.Join(err, cutErr); cutErr == nil {
 			repairs[n] = repair
 		}
@@ -224,7 +224,7 @@ func (n *node) follows(ctx context.Context) (leader string, answered time.Durati
 }
 
 // toldOf parses an agent's health. A warning may follow the text, for example that a
-// certificate expires soon, which is always so in a test run.
+// certificate expires soon.
 func toldOf(health string) (leader string, answered time.Duration) {
 	_, rest, _ := strings.Cut(strings.TrimSpace(health), ", leader ")
 	leader, ago, known := strings.Cut(rest, ", last answer ")

@@ -92,7 +92,7 @@ func (e *engine) end(ctx context.Context) error {
 
 // killEngine kills the node's engine. When it is started again it continues or ends its
 // containers.
-func killEngine(ctx context.Context, _ *cluster, n *node) (func() (string, error), error) {
+func killEngine(ctx context.Context, _ *blow, n *node) (func() (string, error), error) {
 	n.expect()
 	if err := n.daemon.Process.Signal(syscall.SIGKILL); err != nil {
 		return nil, err

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -96,7 +98,7 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 	_, later := r.c.leader(ctx)
 	h.QuietTerms = []uint64{term, later}
 	w.quiet.Store(false)
-	m := &nemesis{c: r.c, say: r.say}
+	m := &nemesis{c: r.c, say: r.say, only: r.only}
 	if r.drill == "" {
 		m.run(ctx, r.seed, alone, r.enough(m, w))
 	} else {
@@ -130,7 +132,7 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 	if err := ctx.Err(); err != nil {
 		return nil, errors.Join(append(errs, err)...)
 	}
-	errs = append(errs, closeAll())
+	errs = append(errs, closeAll(), r.alarms(h))
 	return h, errors.Join(append(errs, r.hashes(h))...)
 }
 
@@ -176,10 +178,12 @@ func (r *experiment) settle(ctx context.Context, h *check.History) {
 	h.Members = make(map[string]int)
 	within, cancel = context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	_ = until(within, "gossip complete", func() bool {
-		complete := true
+	_ = until(within, "gossip complete, and every control node a voter", func() bool {
+		infos := r.c.infos(within)
+		h.AllVote = whole(infos)
+		complete := h.AllVote
 		for _, n := range r.c.controls() {
-			if info, err := n.client.Cluster(within); err == nil {
+			if info := infos[n.name]; info != nil {
 				h.Members[n.name] = len(info.Members)
 			}
 			complete = complete && h.Members[n.name] == h.Nodes
@@ -228,7 +232,7 @@ func (r *experiment) left(ctx context.Context, h *check.History, seen witnesses)
 	_ = until(within, "nothing left", func() bool {
 		h.Left, failed = nil, nil
 		for _, n := range r.c.agents() {
-			attempts, err := filepath.Glob(filepath.Join(n.dir, "data", "attempts", "*"))
+			attempts, err := filepath.Glob(filepath.Join(n.attempts(), "*"))
 			failed = errors.Join(failed, err)
 			h.Left = append(h.Left, attempts...)
 		}
@@ -310,6 +314,12 @@ func (r *experiment) summary(h *check.History) {
 	for _, f := range h.Faults {
 		kinds[f.Kind]++
 	}
+	refused := 0
+	for _, f := range h.Fetches {
+		if f.Err != "" {
+			refused++
+		}
+	}
 	again := 0
 	for _, t := range h.Finals[r.c.nodes[0].name] {
 		outcomes[t.Outcome]++
@@ -318,8 +328,12 @@ func (r *experiment) summary(h *check.History) {
 		}
 	}
 	r.say("calls %v\n         outcomes %v, %d tasks had more than one attempt; %d programs lived\n         "+
-		"%d replacements judged, snapshots %v of every %d entries, %d streams read\n         %d faults of %d kinds %v", results, outcomes, again,
-		len(h.Lives), check.Replaced(h), h.Snapshots, r.c.snapshotEntries, len(h.Fetches), len(h.Faults), len(kinds), kinds)
+		"%d replacements judged, snapshots %v of every %d entries, %d streams read, of which %d failed\n         "+
+		"control nodes found damage %d times\n         %d faults of %d kinds:", results, outcomes, again,
+		len(h.Lives), check.Replaced(h), h.Snapshots, r.c.snapshotEntries, len(h.Fetches), refused, check.Found(h), len(h.Faults), len(kinds))
+	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
+		fmt.Printf("%12d  %s\n", kinds[kind], kind)
+	}
 }
 
-func raftDir(n *node) string { return filepath.Join(n.dir, "data", "raft") }
+func raftDir(n *node) string { return filepath.Join(string(n.disk()), "raft") }

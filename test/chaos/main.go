@@ -29,6 +29,7 @@ import (
 
 	"ecs/test/chaos/check"
 	"ecs/test/chaos/procs"
+	"ecs/test/chaos/wallclock"
 	"ecs/test/images"
 )
 
@@ -38,6 +39,7 @@ type options struct {
 	last, most time.Duration
 	drill      string
 	rounds     int
+	only       string
 	containers bool
 	direct     bool
 	mistake    string
@@ -72,6 +74,7 @@ func run(args []string) int {
 	flags.Uint64Var(&o.seed, "seed", 0, "`SEED` for faults and workload; 0: a random one, which is printed")
 	flags.DurationVar(&o.last, "for", 4*time.Minute, "minimum `DURATION` of the faults")
 	flags.DurationVar(&o.most, "most", 6*time.Minute, "maximum `DURATION` of the faults on a slow machine, which needs longer to reach -tasks and -faults")
+	flags.StringVar(&o.only, "only", "", "cause only the kinds of faults whose name contains one of these `WORDS`, separated by commas")
 	flags.StringVar(&o.drill, "drill", "", "repeat and measure one `KIND` of loss: leaders or zones, isolated without a reset of their connections")
 	flags.IntVar(&o.rounds, "rounds", 30, "how `often`, with -drill")
 	flags.BoolVar(&o.containers, "containers", true, "run a part of the tasks in real containers")
@@ -85,6 +88,7 @@ func run(args []string) int {
 	flags.IntVar(&o.floor.Replaced, "replaced", 1, "minimum `NUMBER` of attempts on lost agents whose replacement could be checked")
 	flags.IntVar(&o.floor.Snapshots, "snapshots", 1, "minimum `NUMBER` of snapshots that each control node made or received")
 	flags.IntVar(&o.floor.Fetches, "fetches", 100, "minimum `NUMBER` of output streams that were read after the faults")
+	flags.IntVar(&o.floor.Found, "found", 0, "minimum `NUMBER` of times that a control node found damage")
 	_ = flags.Parse(args) // it exits on errors
 	if err := o.settle(); err != nil {
 		fmt.Fprintln(os.Stderr, "chaos:", err)
@@ -121,6 +125,12 @@ var mistakes = map[string][]string{
 func (o *options) settle() error {
 	if _, known := mistakes[o.mistake]; o.mistake != "" && !known {
 		return fmt.Errorf("-mistake %q: want one of %s", o.mistake, strings.Join(slices.Sorted(maps.Keys(mistakes)), ", "))
+	}
+	if len(selected(slices.Concat(controlFaults, processFaults, containerFaults), o.only)) == 0 {
+		return fmt.Errorf("-only %q: no kind of fault has such a name", o.only)
+	}
+	if o.most > longestRun {
+		return fmt.Errorf("-most %s: want at most %s, so that a run is shorter than the jumps of its clocks", o.most, longestRun)
 	}
 	if o.mistake != "" {
 		o.floor = check.Floor{} // the mistake must be found whatever the amount of work
@@ -159,9 +169,9 @@ func chaos(ctx context.Context, o options) (err error) {
 	if os.Geteuid() != 0 {
 		return errors.New("network namespaces and the outer fence need root")
 	}
-	for _, program := range []string{"ip", "ss", "iptables", "nsenter"} {
+	for _, program := range []string{"ip", "ss", "iptables", "nsenter", "mkfs.ext4", "mount"} {
 		if _, err := exec.LookPath(program); err != nil {
-			return fmt.Errorf("%w; run: apt-get install -y iproute2 iptables util-linux", err)
+			return fmt.Errorf("%w; run: apt-get install -y iproute2 iptables util-linux e2fsprogs mount", err)
 		}
 	}
 	lock, err := onlyRun()
@@ -185,10 +195,9 @@ func chaos(ctx context.Context, o options) (err error) {
 	if o.mistake != "" {
 		tags = "ecs_mistake_" + o.mistake
 	}
-	build := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-tags", tags, "-o", bin+"/", "ecs/cmd/...")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("build the daemons: %w\n%s", err, out)
+	if err := wallclock.Build(ctx, bin, tags,
+		"ecs/cmd/ecs-control", "ecs/cmd/ecs-agent", "ecs/cmd/ecs-fence", "ecs/cmd/ecs-init", "ecs/test/chaos"); err != nil {
+		return fmt.Errorf("build the daemons: %w", err)
 	}
 	var engine *client.Client
 	if o.containers {

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -16,18 +17,28 @@ import (
 	"ecs/test/chaos/check"
 )
 
-// fault is one kind of fault. make causes it at a node and returns a function that
-// repairs it. That function returns the evidence that the fault had an effect.
+// fault is one kind of fault.
 type fault struct {
 	kind      string
 	low, high time.Duration // its duration
-	make      func(context.Context, *cluster, *node) (repair func() (bit string, err error), err error)
+	make      maker
 	engine    bool // only for nodes with their own engine
+}
+
+// maker causes a fault at a node and returns a function that repairs it. That function returns
+// the evidence that the fault had an effect.
+type maker func(context.Context, *blow, *node) (repair func() (bit string, err error), err error)
+
+// blow is one occurrence of a fault.
+type blow struct {
+	rng   *rand.Rand  // for the details of this occurrence only, so that they don't change later ones
+	note  check.Fault // a maker adds what the checks have to know
+	after string      // how the node recovered, for people
 }
 
 const second = time.Second
 
-func kill(ctx context.Context, _ *cluster, n *node) (func() (string, error), error) {
+func kill(ctx context.Context, _ *blow, n *node) (func() (string, error), error) {
 	state, err := n.end(ctx, syscall.SIGKILL)
 	if err != nil {
 		return nil, err
@@ -41,7 +52,7 @@ func kill(ctx context.Context, _ *cluster, n *node) (func() (string, error), err
 	}, nil
 }
 
-func pause(ctx context.Context, _ *cluster, n *node) (func() (string, error), error) {
+func pause(ctx context.Context, _ *blow, n *node) (func() (string, error), error) {
 	if err := n.process.Process.Signal(syscall.SIGSTOP); err != nil {
 		return nil, err
 	}
@@ -55,7 +66,7 @@ func pause(ctx context.Context, _ *cluster, n *node) (func() (string, error), er
 }
 
 // leave ends an agent in an orderly way.
-func leave(ctx context.Context, _ *cluster, n *node) (func() (string, error), error) {
+func leave(ctx context.Context, _ *blow, n *node) (func() (string, error), error) {
 	ctx, cancel := context.WithTimeout(ctx, 90*second) // the same as in its systemd unit
 	defer cancel()
 	state, err := n.end(ctx, syscall.SIGTERM)
@@ -78,8 +89,9 @@ func leftWell(state *os.ProcessState) string {
 }
 
 // filtered returns a fault that consists of firewall rules in the node's network.
-func filtered(rules func(c *cluster, n *node) ([]rule, error)) func(context.Context, *cluster, *node) (func() (string, error), error) {
-	return func(_ context.Context, c *cluster, n *node) (func() (string, error), error) {
+func filtered(rules func(c *cluster, n *node) ([]rule, error)) maker {
+	return func(_ context.Context, _ *blow, n *node) (func() (string, error), error) {
+		c := n.c
 		r, err := rules(c, n)
 		if err != nil {
 			return nil, err
@@ -135,7 +147,7 @@ func halfOpen(c *cluster, n *node) (rules []rule, err error) {
 
 // controlFaults affect one control node at a time. Without a majority there is no
 // progress, which other tests cover.
-var controlFaults = []fault{
+var controlFaults = slices.Concat([]fault{
 	{kind: "kill a control node", low: second / 2, high: 6 * second, make: kill},
 	{kind: "kill a control node", low: second / 2, high: 6 * second, make: kill}, // twice as often
 	{kind: "pause a control node", low: second, high: 12 * second, make: pause},
@@ -144,10 +156,10 @@ var controlFaults = []fault{
 	{kind: "a control node receives nothing from the others", low: 2 * second, high: 10 * second, make: filtered(from((*cluster).controls, deafen))},
 	{kind: "a control node loses packets", low: 3 * second, high: 10 * second, make: filtered(from(all, lossy))},
 	{kind: "half-open connections of a control node", low: 3 * second, high: 8 * second, make: filtered(halfOpen)},
-}
+}, diskFaults("a control node"), clockFaults("a control node"), raftLog.faults(), snapshots.faults())
 
 // agentFaults affect one agent.
-var agentFaults = []fault{
+var agentFaults = slices.Concat([]fault{
 	{kind: "kill an agent", low: second / 5, high: 4 * second, make: kill},
 	{kind: "kill an agent", low: second / 5, high: 4 * second, make: kill},
 	{kind: check.AgentGone, low: 20 * second, high: 26 * second, make: kill}, // longer than the limit of L3; see calm
@@ -158,7 +170,11 @@ var agentFaults = []fault{
 	{kind: "an agent loses packets", low: 3 * second, high: 12 * second, make: filtered(from((*cluster).controls, lossy))},
 	{kind: "half-open connections of an agent", low: 3 * second, high: 14 * second, make: filtered(halfOpen)},
 	{kind: "an agent leaves and comes back", low: second, high: 5 * second, make: leave},
-}
+}, diskFaults("an agent"), clockFaults("an agent"), journal.faults())
+
+// processFaults are for agents that run tasks as processes: all agentFaults, and damage to the
+// spool. Tasks in containers write so little that their records hold all of it.
+var processFaults = slices.Concat(agentFaults, spoolFiles.faults())
 
 // containerFaults are for agents that run tasks in real containers: all agentFaults, and
 // failures of the container engine.
@@ -167,10 +183,19 @@ var containerFaults = append(slices.Clone(agentFaults), []fault{
 	{kind: "kill an engine", low: second, high: 6 * second, make: killEngine, engine: true},
 }...)
 
+// selected returns the faults whose kind contains one of the words, which commas separate. The
+// empty word selects all.
+func selected(faults []fault, words string) []fault {
+	return slices.DeleteFunc(slices.Clone(faults), func(f fault) bool {
+		return !slices.ContainsFunc(strings.Split(words, ","), func(word string) bool { return strings.Contains(f.kind, word) })
+	})
+}
+
 // nemesis causes faults until its time is over, and records them.
 type nemesis struct {
 	c      *cluster
 	say    func(format string, args ...any)
+	only   string // see selected
 	mu     sync.Mutex
 	faults []check.Fault
 	busy   map[*node]bool
@@ -199,14 +224,15 @@ func (m *nemesis) run(ctx context.Context, seed uint64, alone int, over func() b
 	}
 	gone := agentFaults[slices.IndexFunc(agentFaults, func(f fault) bool { return f.kind == check.AgentGone })]
 	for i := range uint64(alone) {
-		m.one(ctx, gone, processes[(seed+i)%uint64(len(processes))], gone.low)
+		m.one(ctx, gone, processes[(seed+i)%uint64(len(processes))], gone.low, nil)
 	}
 	var lanes sync.WaitGroup
 	for i, lane := range []struct {
 		kinds   []fault
 		targets []*node
-	}{{controlFaults, m.c.controls()}, {agentFaults, processes}, {agentFaults, processes}, {containerFaults, containers}} {
-		if len(lane.targets) == 0 {
+	}{{controlFaults, m.c.controls()}, {processFaults, processes}, {processFaults, processes}, {containerFaults, containers}} {
+		lane.kinds = selected(lane.kinds, m.only)
+		if len(lane.targets) == 0 || len(lane.kinds) == 0 {
 			continue
 		}
 		lanes.Go(func() {
@@ -222,7 +248,7 @@ func (m *nemesis) run(ctx context.Context, seed uint64, alone int, over func() b
 // alone selects the faults during which it holds calm.
 func (m *nemesis) lane(ctx context.Context, rng *rand.Rand, kinds []fault, targets []*node, over func() bool, alone func(fault) bool) {
 	var order []int
-	for !over() && ctx.Err() == nil {
+	for !over() && ctx.Err() == nil && !m.stranded() {
 		if len(order) == 0 {
 			order = rng.Perm(len(kinds))
 		}
@@ -230,6 +256,7 @@ func (m *nemesis) lane(ctx context.Context, rng *rand.Rand, kinds []fault, targe
 		order = order[1:]
 		last := f.low + time.Duration(rng.Int64N(int64(f.high-f.low)))
 		pause := second + time.Duration(rng.Int64N(int64(3*second)))
+		details := rand.New(rand.NewPCG(rng.Uint64(), 0))
 		if alone(f) {
 			select {
 			case m.calm <- struct{}{}:
@@ -239,7 +266,7 @@ func (m *nemesis) lane(ctx context.Context, rng *rand.Rand, kinds []fault, targe
 		}
 		n, err := m.take(ctx, rng, slices.DeleteFunc(slices.Clone(targets), func(n *node) bool { return f.engine && n.engine == nil }))
 		if err == nil {
-			m.one(ctx, f, n, last)
+			m.one(ctx, f, n, last, details)
 		}
 		if alone(f) {
 			<-m.calm
@@ -275,14 +302,15 @@ func (m *nemesis) take(ctx context.Context, rng *rand.Rand, targets []*node) (*n
 	return nil, fmt.Errorf("all %d targets have a fault already: there are too many lanes", len(targets))
 }
 
-func (m *nemesis) one(ctx context.Context, f fault, n *node, last time.Duration) {
+func (m *nemesis) one(ctx context.Context, f fault, n *node, last time.Duration, details *rand.Rand) {
 	defer func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		delete(m.busy, n)
 	}()
-	note := check.Fault{Kind: f.kind, Target: n.name, Begin: daemon.Boottime(), Leader: n.control}
-	repair, err := f.make(ctx, m.c, n)
+	b := &blow{rng: details, note: check.Fault{Kind: f.kind, Target: n.name, Begin: daemon.Boottime(), Leader: n.control}}
+	note := &b.note
+	repair, err := f.make(ctx, b, n)
 	if err != nil {
 		m.fail(fmt.Errorf("%s of %s: %w", f.kind, n.name, err))
 		return
@@ -293,13 +321,13 @@ func (m *nemesis) one(ctx context.Context, f fault, n *node, last time.Duration)
 	}
 	note.Bit, err = repair()
 	note.End = daemon.Boottime()
-	m.say("%-40s %s for %5.1fs: %s", f.kind, n.name, (note.End - note.Begin).Seconds(), note.Bit)
+	m.say("%-48s %s for %5.1fs: %s%s", f.kind, n.name, (note.End - note.Begin).Seconds(), note.Bit, b.after)
 	if err != nil {
 		m.fail(fmt.Errorf("repair %s of %s: %w", f.kind, n.name, err))
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.faults = append(m.faults, note)
+	m.faults = append(m.faults, *note)
 }
 
 // effective returns the number of faults that had an effect.
@@ -312,6 +340,14 @@ func (m *nemesis) effective() (n int) {
 		}
 	}
 	return n
+}
+
+// stranded reports whether a control node has not come back. A fault of another one could then
+// destroy the majority.
+func (m *nemesis) stranded() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(m.faults, func(f check.Fault) bool { return f.Stranded })
 }
 
 func (m *nemesis) fail(err error) {

@@ -30,7 +30,7 @@ const clusterLabel = "ecs.cluster"
 // twice.
 func (r remains) remove(ctx context.Context) error {
 	// Processes that create containers must end first.
-	errs := []error{r.processes(ctx), r.contained(ctx), r.mounts()}
+	errs := []error{r.thaw(), r.processes(ctx), r.contained(ctx), r.mounts()}
 	if r.engine != nil {
 		errs = append(errs, r.containers(ctx))
 	}

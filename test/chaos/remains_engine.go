@@ -53,15 +53,18 @@ func (r remains) contained(ctx context.Context) error {
 	})
 }
 
-// mounts removes the mounts of such engines. Otherwise the directories of their runs
-// can't be removed.
-func (r remains) mounts() error {
+// mountPoints lists the mounts in the directories of runs, the innermost first.
+func (r remains) mountPoints() ([]string, error) {
 	text, err := os.ReadFile("/proc/self/mountinfo")
-	if err != nil {
-		return err
-	}
-	var errs []error
-	for _, at := range mountsUnder(string(text), filepath.Join(runsDir, r.prefix)) {
+	return mountsUnder(string(text), filepath.Join(runsDir, r.prefix)), err
+}
+
+// mounts removes the mounts of such engines, and the disks of the nodes. Otherwise the
+// directories of their runs can't be removed.
+func (r remains) mounts() error {
+	points, err := r.mountPoints()
+	errs := []error{err}
+	for _, at := range points {
 		if err := syscall.Unmount(at, syscall.MNT_DETACH); err != nil && !errors.Is(err, syscall.EINVAL) { // EINVAL: it is no longer mounted
 			errs = append(errs, fmt.Errorf("unmount %s: %w", at, err))
 		}

@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -146,6 +144,9 @@ func (w *workload) task(ctx context.Context, rng *rand.Rand, client int, key str
 // the end of leases.
 const fewLast, manyLast = 8, 2
 
+// longestOutput begins with the output of every program that is a process.
+var longestOutput = procs.Output(20_000)
+
 // draw chooses a random task. One in lasting runs for so long that its lease may end
 // first.
 func draw(rng *rand.Rand, key string, contained bool, lasting int) (api.TaskRequest, check.Task) {
@@ -153,10 +154,10 @@ func draw(rng *rand.Rand, key string, contained bool, lasting int) (api.TaskRequ
 	if rng.IntN(lasting) == 0 {
 		length = time.Duration(5+rng.IntN(15)) * time.Second
 	}
-	want := check.Task{Key: key, Lease: 10 * time.Second, Infrastructure: 10}
+	want := check.Task{Key: key, Lease: 10 * time.Second, Infrastructure: 10, Queue: time.Hour}
 	// No task should fail because it has too few retries.
 	r := api.TaskRequest{Labels: map[string]string{"key": key}, Retry: api.Retry{Infrastructure: &want.Infrastructure},
-		Timeouts: api.Timeouts{Queue: api.Duration(time.Hour), Run: api.Duration(10 * time.Minute)}}
+		Timeouts: api.Timeouts{Queue: api.Duration(want.Queue), Run: api.Duration(10 * time.Minute)}}
 	switch rng.IntN(8) {
 	case 0, 1:
 		want.AtMostOnce, want.Lease = true, 12*time.Second
@@ -175,28 +176,25 @@ func draw(rng *rand.Rand, key string, contained bool, lasting int) (api.TaskRequ
 	case 4:
 		want.Exit = 7
 	}
-	var stdout []byte
 	if contained {
 		r.Image, r.Placement.Zones = image, containerZones
 		want.Start = 15 * time.Second                           // the engine starts only a few at a time
 		length = min(max(length, 4*time.Second), 8*time.Second) // so that its heartbeat file is found even on a busy machine
-		stdout = fmt.Appendln(nil, key)
+		want.Stdout = fmt.Appendln(nil, key)
 		script := fmt.Sprintf("i=0; while [ $i -lt %d ]; do read up idle </proc/uptime; echo $up >>%s; usleep 50000; i=$((i+1)); done; echo %s; exit %d",
 			length/(60*time.Millisecond), beatFile, key, want.Exit)
 		r.Command = []string{"sh", "-c", script}
 	} else {
-		size := rng.IntN(20_000)
+		size := rng.IntN(len(longestOutput))
 		want.Start = time.Second // for a process, on a busy machine that starts many
 		r.Image, r.Placement.Zones = "chaos/beat:1", []string{"a", "b", "c"}
 		r.Command = []string{"beat", length.String(), fmt.Sprint(want.Exit), fmt.Sprint(size)}
 		if rng.IntN(3) == 0 || lasting == manyLast {
 			r.Command = append(r.Command, procs.Late)
 		}
-		stdout = procs.Output(size)
+		want.Stdout = longestOutput[:size]
 	}
 	want.Length = length
-	sum := sha256.Sum256(stdout)
-	want.Stdout = fmt.Sprintf("%d-%s", len(stdout), hex.EncodeToString(sum[:]))
 	return r, want
 }
 
@@ -302,9 +300,11 @@ func recordOf(t *api.Task) check.Record {
 	if t == nil {
 		return check.Record{}
 	}
-	r := check.Record{ID: t.ID, Key: t.Spec.Labels["key"], State: t.State, Stopping: t.Stopping != "", Outcome: t.Outcome, Exit: codeOf(t.ExitCode), Finished: t.FinishedAt}
+	r := check.Record{ID: t.ID, Key: t.Spec.Labels["key"], State: t.State, Stopping: t.Stopping != "", Outcome: t.Outcome, Exit: codeOf(t.ExitCode),
+		Submitted: t.SubmittedAt, Finished: t.FinishedAt}
 	if t.Stdout != nil {
 		r.Stdout = fmt.Sprintf("%d-%s", t.Stdout.Bytes, t.Stdout.SHA256)
+		r.Truncated, r.Kept = t.Stdout.Truncated, int(t.Stdout.Kept)
 	}
 	for _, a := range t.Attempts {
 		r.Attempts = append(r.Attempts, check.Attempt{Number: a.Number, Node: a.Node, Outcome: a.Outcome, Exit: codeOf(a.ExitCode), Placed: a.Placed, Ended: a.Ended})

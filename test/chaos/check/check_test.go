@@ -8,11 +8,14 @@ import (
 	"time"
 )
 
+// wrote is the output of the task that ran.
+var wrote = []byte("abcd")
+
 // good is a history without violations: one task that was lost once and then ran, one
 // that was cancelled, and faults that had an effect.
 func good() *History {
 	at := func(s float64) time.Time { return time.Unix(1000, int64(s*1e9)) }
-	ran := Record{ID: "t1", Key: "k1", State: finished, Outcome: exited, Exit: 3, Stdout: "4-ab", Finished: at(26), Attempts: []Attempt{
+	ran := Record{ID: "t1", Key: "k1", State: finished, Outcome: exited, Exit: 3, Stdout: Digest(wrote), Finished: at(26), Attempts: []Attempt{
 		{Number: 1, Node: "p1", Outcome: nodeLost, Exit: -1, Placed: at(11), Ended: at(24)},
 		{Number: 2, Node: "p2", Outcome: exited, Exit: 3, Placed: at(24.1), Ended: at(26)}}}
 	stopped := Record{ID: "t2", Key: "k2", State: finished, Outcome: cancelled, Exit: -1, Finished: at(14), Attempts: []Attempt{
@@ -25,9 +28,9 @@ func good() *History {
 	stopping.Stopping = true
 	s := time.Second
 	h := &History{
-		Began: 0, Healed: 40 * s, HealedAt: at(48), Settled: 50 * s, Nodes: 3,
+		Began: 0, Healed: 40 * s, HealedAt: at(48), Settled: 50 * s, Nodes: 3, AllVote: true,
 		Tasks: map[string]Task{
-			"k1": {Key: "k1", Lease: lease, Infrastructure: 3, Exit: 3, Stdout: "4-ab"},
+			"k1": {Key: "k1", Lease: lease, Infrastructure: 3, Exit: 3, Stdout: wrote},
 			"k2": {Key: "k2", Lease: lease, AtMostOnce: true},
 			"k3": {Key: "k3", Lease: lease},
 		},
@@ -54,7 +57,7 @@ func good() *History {
 			{Kind: "pause", Target: "c1", Begin: 31 * s, End: 33 * s, Bit: "in state T", Leader: true},
 		},
 		Finals:     map[string][]Record{"c1": {ran, stopped}, "c2": {ran, stopped}, "c3": {ran, stopped}},
-		Fetches:    []Fetch{{Task: "t1", Key: "k1", Node: "c2", Stream: "stdout", Got: "4-ab"}, {Task: "t1", Key: "k1", Node: "c2", Stream: "stderr", Got: nothing}},
+		Fetches:    []Fetch{{Task: "t1", Key: "k1", Node: "c2", Stream: "stdout", Size: 4, Got: Digest(wrote)}, {Task: "t1", Key: "k1", Node: "c2", Stream: "stderr", Got: Digest(nil)}},
 		Live:       map[string]string{"c1": "cc", "c2": "cc", "c3": "cc"},
 		Hashes:     map[string]string{"c1": "aa", "c2": "aa", "c3": "aa"},
 		Snapshots:  map[string]int{"c1": 2, "c2": 1, "c3": 2},
@@ -201,7 +204,7 @@ func TestEachBrokenPromiseIsNoticed(t *testing.T) {
 		{"S10", "other output", func(h *History) { everywhere(h, 0, func(r *Record) { r.Stdout = "3-ab" }) }},
 		{"S10", "other bytes", func(h *History) { h.Fetches[0].Got = "4-ba" }},
 		{"S10", "output that no program wrote", func(h *History) { h.Fetches[1].Got = "1-ab" }},
-		{"S10", "output that is gone", func(h *History) { h.Fetches[0].Got = "output_lost" }},
+		{"S10", "output that is gone", func(h *History) { arrived(h, "", "output_lost") }},
 		{"S11", "another exit code", func(h *History) {
 			everywhere(h, 0, func(r *Record) { r.Exit, r.Attempts[1].Exit = 137, 137 })
 		}},
@@ -212,6 +215,13 @@ func TestEachBrokenPromiseIsNoticed(t *testing.T) {
 		{"S16", "states in memory differ", func(h *History) { h.Live["c2"] = "dd" }},
 		{"S16", "states on disk differ", func(h *History) { h.Hashes["c3"] = "bb" }},
 		{"S17", "a process grew", func(h *History) { h.After["c1 fd"] = 500 }},
+		{"S16", "a comparison found a difference", func(h *History) { h.Alarms = []Alarm{{Kind: Differed, Node: "c1"}} }},
+		{"S18", "a panic", func(h *History) { h.Alarms = []Alarm{{Kind: Panicked, Node: "p1"}} }},
+		{"S19", "damage was found on another node", func(h *History) {
+			h.Faults[1].Damages, h.Alarms = true, []Alarm{{Kind: FoundDamage, Node: "c2"}}
+		}},
+		{"L7", "a node did not come back", func(h *History) { h.Faults[1].Stranded = true }},
+		{"L7", "a node has no vote at the end", func(h *History) { h.AllVote = false }},
 		{"L1", "never settled", func(h *History) { h.Settled = 0 }},
 		{"L1", "a task ended late", func(h *History) {
 			everywhere(h, 0, func(r *Record) { r.Finished = h.HealedAt.Add(settleWithin + lease + margin + s) })
@@ -270,7 +280,7 @@ func TestEachBrokenPromiseIsNoticed(t *testing.T) {
 // A task that runs for a long time has a later limit.
 func TestEveryTaskHasItsOwnTime(t *testing.T) {
 	h := good()
-	long := Task{Key: "k1", Lease: lease, Infrastructure: 3, Exit: 3, Stdout: "4-ab", Length: 20 * time.Second, Start: time.Second}
+	long := Task{Key: "k1", Lease: lease, Infrastructure: 3, Exit: 3, Stdout: wrote, Length: 20 * time.Second, Start: time.Second}
 	h.Tasks["k1"] = long
 	everywhere(h, 0, func(r *Record) { r.Finished = h.HealedAt.Add(settleWithin + lease + margin + 20*time.Second) })
 	if got := rules(h); len(got) > 0 {

@@ -47,10 +47,13 @@ type Record struct {
 	State    string // pending | assigned | running | finished
 	Stopping bool
 	Outcome  string
-	Exit     int // -1: none
-	Stdout   string
-	Attempts []Attempt
-	Finished time.Time // leader's wall clock
+	Exit     int    // -1: none
+	Stdout   string // length of what the program wrote, and hash of what is kept
+	// Truncated: only the first Kept bytes of Stdout are kept.
+	Truncated           bool
+	Kept                int
+	Attempts            []Attempt
+	Submitted, Finished time.Time // leader's wall clock
 }
 
 // Attempt is one recorded attempt. Times use wall clocks.
@@ -65,7 +68,9 @@ type Attempt struct {
 // Fetch is one stream of a task's output as returned by a control node.
 type Fetch struct {
 	Task, Key, Node, Stream string
-	Got                     string // length and hash as in Task.Stdout, or the error
+	Size                    int    // of the bytes that arrived
+	Got                     string // their Digest
+	Err                     string // why no more arrived; empty: the stream ended
 }
 
 // Task is a task of the workload with its expected result.
@@ -75,8 +80,9 @@ type Task struct {
 	Lease          time.Duration
 	Infrastructure int // retries
 	Program        int
-	Exit           int    // expected exit code of every run
-	Stdout         string // length and hash of the expected output
+	Exit           int           // expected exit code of every run
+	Stdout         []byte        // expected output
+	Queue          time.Duration // how long it may wait for a node
 	// Start is how long the engine may take to start the program.
 	Start   time.Duration
 	Length  time.Duration // duration of one run of the program
@@ -110,6 +116,15 @@ type Fault struct {
 	Leader bool
 	// Spares: the fault must not end any program.
 	Spares bool
+	// Jump is how far the target's wall clock was ahead during the fault.
+	Jump time.Duration
+	// Damages: a file of the target was damaged. Spoils is the task whose output it held, if any.
+	Damages bool
+	Spoils  string
+	// LosesOutput: the target could not store output during the fault.
+	LosesOutput bool
+	// Stranded: the target, a control node, did not come back as a voter.
+	Stranded bool
 }
 
 // History is everything that was recorded in a run.
@@ -129,6 +144,10 @@ type History struct {
 	Snapshots    map[string]int
 	// Resumed is how long after each loss of a drill the next submission was accepted.
 	Resumed []time.Duration
+	// Alarms are the lines of the nodes' logs that tell of a panic, a difference or damage.
+	Alarms []Alarm
+	// AllVote: at the end every control node was ready and had its vote.
+	AllVote bool
 	// Left lists what still existed a minute after the last task.
 	Left []string
 	// Members is how many nodes each control node's gossip knew at the end.
@@ -152,6 +171,7 @@ type Floor struct {
 	Replaced             int // attempts on lost agents that could be checked for L3
 	Snapshots            int // of each control node
 	Fetches              int
+	Found                int // times that a control node found damage
 	Resumed              int // losses after which submissions were accepted again
 	Spared               int // programs that ran through the loss of a leader, for longer than a lease
 }
@@ -203,6 +223,8 @@ func All(h *History, floor Floor) []Violation {
 	r.liveness(h)
 	r.resumed(h)
 	r.spared(h)
+	r.alarms(h)
+	r.rejoined(h)
 	r.linear(h)
 	return r.all
 }
@@ -218,6 +240,9 @@ func (r *report) enough(h *History, floor Floor) {
 	}
 	if len(h.Fetches) < floor.Fetches {
 		r.add("floor", "%d streams of output were read, want %d", len(h.Fetches), floor.Fetches)
+	}
+	if found := Found(h); found < floor.Found {
+		r.add("floor", "control nodes found damage %d times, want %d", found, floor.Found)
 	}
 	if len(h.Resumed) < floor.Resumed {
 		r.add("floor", "submissions were accepted again after %d losses, want %d", len(h.Resumed), floor.Resumed)

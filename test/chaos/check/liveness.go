@@ -26,8 +26,8 @@ func (r *report) liveness(h *History) {
 		r.add("L1", "not every accepted task has finished")
 	}
 	for _, t := range firstFinals(h) {
-		if by := h.HealedAt.Add(settleWithin + takes(h.Tasks[t.Key])); t.State == finished && t.Finished.After(by) {
-			r.add("L1", "task %s ended at %s, want by %s: the last fault was repaired at %s", t.ID, t.Finished, by, h.HealedAt)
+		if by := h.Healed + settleWithin + takes(h.Tasks[t.Key]); t.State == finished && h.when(t.Finished) > by {
+			r.add("L1", "task %s ended at %s, want by %s: the last fault was repaired at %s", t.ID, h.when(t.Finished), by, h.Healed)
 		}
 	}
 	r.writes(h)
@@ -160,7 +160,7 @@ func (r *report) onceLost(h *History, f Fault, t Record, want Task) bool {
 	if f.End < by || t.Outcome == cancelled {
 		return false
 	}
-	ended := h.Healed + t.Finished.Sub(h.HealedAt)
+	ended := h.when(t.Finished)
 	if t.Outcome != nodeLost || ended < after || ended > by {
 		r.add("L3", "at-most-once task %s: its agent %s was gone from %s, it ended as %s at %s, want %s between %s and %s", t.ID, f.Target, f.Begin,
 			t.Outcome, ended, nodeLost, after, by)

@@ -3,17 +3,17 @@ package check
 import (
 	"reflect"
 	"slices"
-	"time"
 )
 
 const finished = "finished"
 
 // The outcomes that the checks distinguish.
 const (
-	exited      = "exited"
-	cancelled   = "cancelled"
-	nodeLost    = "node_lost"
-	interrupted = "interrupted"
+	exited       = "exited"
+	cancelled    = "cancelled"
+	nodeLost     = "node_lost"
+	interrupted  = "interrupted"
+	queueExpired = "queue_expired"
 )
 
 // StaleExit is the exit code in the false reports about ended attempts, with which agents
@@ -47,11 +47,12 @@ func (r *report) records(h *History) {
 			}
 		}
 	}
+	finals := firstFinals(h)
 	for _, op := range h.Ops {
-		if op.Result != OK || op.Seen.State != finished || first == "" {
+		if op.Result != OK || op.Seen.State != finished {
 			continue
 		}
-		if last, there := byID(h.Finals[first])[op.Seen.ID]; there && (last.Outcome != op.Seen.Outcome || last.Exit != op.Seen.Exit) {
+		if last, there := finals[op.Seen.ID]; there && (last.Outcome != op.Seen.Outcome || last.Exit != op.Seen.Exit) {
 			r.add("S2", "task %s: %s returned %s %d, at the end it is %s %d", op.Seen.ID, op.Node, op.Seen.Outcome, op.Seen.Exit, last.Outcome, last.Exit)
 		}
 	}
@@ -65,23 +66,6 @@ func (r *report) equal(where string, hashes map[string]string) {
 	for _, node := range nodes {
 		if hashes[node] != hashes[nodes[0]] {
 			r.add("S16", "the state of %s %s has hash %s, that of %s %s", node, where, hashes[node], nodes[0], hashes[nodes[0]])
-		}
-	}
-}
-
-// nothing is the length and the hash of empty output.
-const nothing = "0-e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
-
-// fetched checks S10: every control node must return exactly what the program wrote.
-// Programs in this test write nothing to stderr.
-func (r *report) fetched(h *History) {
-	for _, f := range h.Fetches {
-		want := nothing
-		if f.Stream == "stdout" {
-			want = h.Tasks[f.Key].Stdout
-		}
-		if f.Got != want {
-			r.add("S10", "%s of task %s through %s is %s, its program wrote %s", f.Stream, f.Task, f.Node, f.Got, want)
 		}
 	}
 }
@@ -140,7 +124,7 @@ func (r *report) record(h *History, t Record) {
 			r.add("S4", "task %s exited with %d, its last attempt ended as %s %d", t.ID, t.Exit, a.Outcome, a.Exit)
 		case !last && a.Outcome == exited && a.Exit == 0:
 			r.add("S7", "task %s: attempt %d was successful, but was repeated", t.ID, a.Number)
-		case !last && t.Attempts[i+1].Placed.Before(a.Ended.Add(-time.Second)): // all leaders use one machine's clock
+		case !last && h.when(t.Attempts[i+1].Placed) < h.when(a.Ended)-blur:
 			r.add("S4", "task %s: attempt %d was placed before attempt %d had ended", t.ID, a.Number+1, a.Number)
 		}
 	}
@@ -158,9 +142,7 @@ func (r *report) record(h *History, t Record) {
 		if t.Exit != want.Exit {
 			r.add("S11", "task %s exited with %d, its program with %d", t.ID, t.Exit, want.Exit)
 		}
-		if t.Stdout != want.Stdout {
-			r.add("S10", "task %s has output %s, its program wrote %s", t.ID, t.Stdout, want.Stdout)
-		}
+		r.output(h, t, want.Stdout)
 		if want.Exit != 0 && failed < 1+want.Program && !r.stopped(h, t) {
 			r.add("S7", "task %s exited with %d after %d of %d runs", t.ID, t.Exit, failed, 1+want.Program)
 		}
@@ -172,6 +154,10 @@ func (r *report) record(h *History, t Record) {
 		if !want.AtMostOnce && lost < 1+want.Infrastructure {
 			r.add("S7", "task %s ended as %s after %d of %d attempts", t.ID, t.Outcome, lost, 1+want.Infrastructure)
 		}
+	case queueExpired:
+		if !h.expiredByJump(t, want.Queue) {
+			r.add("S11", "task %s ended as %s, but no jump of a clock explains that", t.ID, t.Outcome)
+		}
 	default:
 		r.add("S11", "task %s ended as %s, which this test can't cause", t.ID, t.Outcome)
 	}
@@ -181,7 +167,7 @@ func (r *report) record(h *History, t Record) {
 // that ends before it is stopped keeps its own result and is not run again.
 func (r *report) stopped(h *History, t Record) bool {
 	asked, known := r.cancelled[t.Key]
-	return known && asked < h.Healed+t.Finished.Sub(h.HealedAt)
+	return known && asked < h.when(t.Finished)
 }
 
 // keys checks S8: there is one task for each key, and one body.

@@ -1,0 +1,64 @@
+package check
+
+import (
+	"crypto/sha256"
+	"fmt"
+)
+
+// Digest returns the length and the hash of output.
+func Digest(output []byte) string { return fmt.Sprintf("%d-%x", len(output), sha256.Sum256(output)) }
+
+// fetched checks S10: every control node must return exactly what the program wrote. Programs in
+// this test write nothing to stderr. Output that a fault has hit may be refused, or may end with an
+// error or where its record says, but the bytes before that must be right.
+func (r *report) fetched(h *History) {
+	records := firstFinals(h)
+	for _, f := range h.Fetches {
+		t := records[f.Task]
+		var want []byte
+		if f.Stream == "stdout" {
+			want = h.Tasks[f.Key].Stdout
+			if t.Truncated {
+				want = want[:min(t.Kept, len(want))] // output judges whether it may be
+			}
+		}
+		switch {
+		case f.Got != Digest(want[:min(f.Size, len(want))]):
+			r.add("S10", "%s of task %s through %s has wrong bytes: it is %s, its program wrote %s", f.Stream, f.Task, f.Node, f.Got, Digest(want))
+		case f.Err == "" && f.Size < len(want):
+			r.add("S10", "%s of task %s through %s ends without an error after %d of %d bytes", f.Stream, f.Task, f.Node, f.Size, len(want))
+		case f.Err != "" && !OutputHit(h, t):
+			r.add("S10", "%s of task %s through %s failed after %d of %d bytes: %s", f.Stream, f.Task, f.Node, f.Size, len(want), f.Err)
+		}
+	}
+}
+
+// output checks S10 for the record of a task that exited: it has the length of all that the program
+// wrote, and the hash of what is kept.
+func (r *report) output(h *History, t Record, wrote []byte) {
+	kept := wrote
+	if t.Truncated && OutputHit(h, t) {
+		kept = wrote[:min(t.Kept, len(wrote))]
+	}
+	if t.Stdout != fmt.Sprintf("%d-%x", len(wrote), sha256.Sum256(kept)) {
+		r.add("S10", "task %s has output %s, its program wrote %s", t.ID, t.Stdout, Digest(wrote))
+	}
+}
+
+// OutputHit reports whether a file of the task's output was damaged, or whether its agent could
+// not write while it ran the last attempt.
+func OutputHit(h *History, t Record) bool {
+	if len(t.Attempts) == 0 {
+		return false
+	}
+	last := t.Attempts[len(t.Attempts)-1]
+	for _, f := range h.Faults {
+		if f.Target != last.Node {
+			continue
+		}
+		if f.Spoils == t.ID || f.LosesOutput && h.during(f, last.Placed, last.Ended) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,97 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"path"
+	"strings"
+	"syscall"
+
+	"ecs/test/chaos/damage"
+)
+
+// store is a group of files that can be damaged.
+type store struct {
+	name string
+	// patterns match its files, relative to the data directory. One that is listed twice is hit
+	// twice as often.
+	patterns []string
+	// whileRunning: in half of the faults the node runs on with the damage for a while.
+	whileRunning bool
+	// output: the name of each file begins with the id of the task whose output it holds.
+	output bool
+}
+
+var (
+	raftLog = store{name: "the log", whileRunning: true,
+		patterns: []string{"raft/wal/*.wal", "raft/wal/*.wal", "raft/wal/*.wal", "raft/wal/wal-meta.db", "raft/length"}}
+	snapshots = store{name: "a snapshot", whileRunning: true, patterns: []string{"raft/snapshots/*[0-9]/*"}} // without unfinished ones
+	// A running agent would soon replace or remove the damaged file, which it reads only when it starts.
+	journal    = store{name: "a journal", patterns: []string{"journal/*.attempt", "journal/*.attempt", "journal/lease"}}
+	spoolFiles = store{name: "a spool", whileRunning: true, output: true, patterns: []string{"spool/*.stdout", "spool/*.stdout", "spool/*.meta"}}
+)
+
+// faults returns the faults that damage a file of the store. They last longer than an election:
+// a node can't notice that the last entries of its log are cut off, so it must not vote before the
+// others have agreed on them.
+func (s store) faults() []fault {
+	faults := []fault{
+		{kind: "change a byte in " + s.name, make: s.damage(damage.Change)},
+		{kind: "cut a file of " + s.name, make: s.damage(damage.Cut)},
+		{kind: "delete a file of " + s.name, make: s.damage(damage.Delete)},
+	}
+	for i := range faults {
+		faults[i].low, faults[i].high = 3*second, 5*second
+	}
+	return faults
+}
+
+// damage returns a fault that damages one file. The node is killed either before that or at the
+// repair, and is then started. So it has read its files when the fault ends, and no damage is left
+// unnoticed while that of the next node begins.
+func (s store) damage(way damage.Way) maker {
+	return func(ctx context.Context, b *blow, n *node) (func() (string, error), error) {
+		running := s.whileRunning && b.rng.IntN(2) == 0
+		if err := s.awaitFile(ctx, n); err != nil {
+			return nil, err
+		}
+		if !running {
+			if _, err := n.end(ctx, syscall.SIGKILL); err != nil {
+				return nil, err
+			}
+		}
+		name, done, err := damage.One(b.rng, way, string(n.disk()), s.patterns...)
+		if err != nil {
+			if !running {
+				err = errors.Join(err, n.start()) // the run continues and needs the node
+			}
+			return nil, err
+		}
+		b.note.Damages = true
+		if s.output {
+			b.note.Spoils, _, _ = strings.Cut(path.Base(name), "-")
+		}
+		bit := name + ": " + done
+		if running {
+			bit += " while it ran"
+			n.mayFail(n.control) // it may not be admitted again in time
+		}
+		return func() (string, error) {
+			if _, err := n.end(context.WithoutCancel(ctx), syscall.SIGKILL); err != nil {
+				return bit, err
+			}
+			n.mayFail(n.control)
+			if err := n.start(); err != nil || !n.control {
+				return bit, err
+			}
+			return bit, n.rejoined(ctx, b, n.supervise())
+		}, nil
+	}
+}
+
+// awaitFile waits until the store has a file. Early in a run there may be no snapshot yet.
+func (s store) awaitFile(ctx context.Context, n *node) error {
+	ctx, cancel := context.WithTimeout(ctx, 90*second)
+	defer cancel()
+	return until(ctx, "a file of "+s.name+" on "+n.name, func() bool { return damage.Possible(string(n.disk()), s.patterns...) })
+}
