@@ -111,7 +111,7 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 		return nil, errors.Join(m.err, err)
 	}
 	errs := []error{m.err}
-	h.Faults, h.Ops, h.Tasks = m.faults, w.ops, w.tasks
+	h.Faults, h.Fetches, h.Ops, h.Tasks = m.faults, m.fetches, w.ops, w.tasks
 	r.say("%d calls of clients, %d faults; waiting until all tasks have finished", len(h.Ops), len(h.Faults))
 	r.settle(ctx, h)
 	if h.Settled > 0 {

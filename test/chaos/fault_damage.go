@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 
+	"ecs/proto/api"
+	"ecs/test/chaos/check"
 	"ecs/test/chaos/damage"
 )
 
@@ -75,6 +77,9 @@ func (s store) damage(way damage.Way) maker {
 		if running {
 			bit += " while it ran"
 			n.mayFail(n.control) // it may not be admitted again in time
+			if s.output {
+				b.fetches = n.c.fetchNow(ctx, b.note.Spoils)
+			}
 		}
 		return func() (string, error) {
 			if _, err := n.end(context.WithoutCancel(ctx), syscall.SIGKILL); err != nil {
@@ -87,6 +92,21 @@ func (s store) damage(way damage.Way) maker {
 			return bit, n.rejoined(ctx, b, n.supervise())
 		}, nil
 	}
+}
+
+// fetchNow reads the stdout of a task that has exited through every control node that answers. At
+// the end of the run only an agent that has started after the damage could be asked.
+func (c *cluster) fetchNow(ctx context.Context, id string) (fetches []check.Fetch) {
+	for _, n := range c.controls() {
+		one, cancel := context.WithTimeout(ctx, second)
+		if t, err := n.client.Get(one, id); err == nil && t.Outcome == api.OutcomeExited {
+			f := fetch(one, n, recordOf(t), api.Stdout)
+			f.Early = true
+			fetches = append(fetches, f)
+		}
+		cancel()
+	}
+	return fetches
 }
 
 // awaitFile waits until the store has a file. Early in a run there may be no snapshot yet.

@@ -31,9 +31,10 @@ type maker func(context.Context, *blow, *node) (repair func() (bit string, err e
 
 // blow is one occurrence of a fault.
 type blow struct {
-	rng   *rand.Rand  // for the details of this occurrence only, so that they don't change later ones
-	note  check.Fault // a maker adds what the checks have to know
-	after string      // how the node recovered, for people
+	rng     *rand.Rand    // for the details of this occurrence only, so that they don't change later ones
+	note    check.Fault   // a maker adds what the checks have to know
+	fetches []check.Fetch // output that was read during it
+	after   string        // how the node recovered, for people
 }
 
 const second = time.Second
@@ -193,13 +194,14 @@ func selected(faults []fault, words string) []fault {
 
 // nemesis causes faults until its time is over, and records them.
 type nemesis struct {
-	c      *cluster
-	say    func(format string, args ...any)
-	only   string // see selected
-	mu     sync.Mutex
-	faults []check.Fault
-	busy   map[*node]bool
-	err    error
+	c       *cluster
+	say     func(format string, args ...any)
+	only    string // see selected
+	mu      sync.Mutex
+	faults  []check.Fault
+	fetches []check.Fetch
+	busy    map[*node]bool
+	err     error
 	// calm is held during a fault of a control node, and by a lane while one of its
 	// agents is gone for a long time. Otherwise the leader might change, which extends
 	// the time until lost attempts are replaced, and L3 could not be checked.
@@ -327,7 +329,7 @@ func (m *nemesis) one(ctx context.Context, f fault, n *node, last time.Duration,
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.faults = append(m.faults, *note)
+	m.faults, m.fetches = append(m.faults, *note), append(m.fetches, b.fetches...)
 }
 
 // effective returns the number of faults that had an effect.

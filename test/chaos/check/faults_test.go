@@ -60,6 +60,8 @@ func TestAFaultExcusesOnlyWhatItCauses(t *testing.T) {
 			with(h, Fault{Target: "p2", Damages: true, Spoils: "t2"}, 36, 37)
 			arrived(h, "", "output_lost")
 		}},
+		{"a read fails during the faults", "", func(h *History) { h.Fetches[0].Early = true; arrived(h, "a", "timeout") }},
+		{"a read is wrong during the faults", "S10", func(h *History) { h.Fetches[0].Early = true; arrived(h, "x", "timeout") }},
 		{"a full disk truncates", "", func(h *History) { full(h); truncate(h, "ab") }},
 		{"a full disk changes bytes", "S10 S10", func(h *History) { full(h); truncate(h, "ax") }},
 		{"truncated without a fault", "S10", func(h *History) { truncate(h, "ab") }},

@@ -71,6 +71,7 @@ type Fetch struct {
 	Size                    int    // of the bytes that arrived
 	Got                     string // their Digest
 	Err                     string // why no more arrived; empty: the stream ended
+	Early                   bool   // it was read during the faults, of which any may have caused Err
 }
 
 // Task is a task of the workload with its expected result.
@@ -135,7 +136,7 @@ type History struct {
 	Faults []Fault
 	// Finals is every task on each control node after the faults.
 	Finals map[string][]Record
-	// Fetches are the output streams that were read after the faults.
+	// Fetches are the output streams that were read, most of them after the faults.
 	Fetches []Fetch
 	// Live has the hash of each control node's state in memory, at the same log index.
 	// Hashes has the hash of the state that was rebuilt from its disk. Snapshots is the

@@ -27,7 +27,7 @@ func (r *report) fetched(h *History) {
 			r.add("S10", "%s of task %s through %s has wrong bytes: it is %s, its program wrote %s", f.Stream, f.Task, f.Node, f.Got, Digest(want))
 		case f.Err == "" && f.Size < len(want):
 			r.add("S10", "%s of task %s through %s ends without an error after %d of %d bytes", f.Stream, f.Task, f.Node, f.Size, len(want))
-		case f.Err != "" && !OutputHit(h, t):
+		case f.Err != "" && !f.Early && !OutputHit(h, t):
 			r.add("S10", "%s of task %s through %s failed after %d of %d bytes: %s", f.Stream, f.Task, f.Node, f.Size, len(want), f.Err)
 		}
 	}
