@@ -152,7 +152,7 @@ func (n *node) write() error {
 	case n.control:
 		more = map[string]any{"bootstrap_expect": len(controlZones), "http_addr": at(httpPort), "rpc_addr": at(rpcPort),
 			"raft_addr": at(raftPort), "htpasswd": in("htpasswd"), "htpasswd_role": "admin", "seal_key": in(clusterfiles.SealKey),
-			"snapshot_entries": n.c.snapshotEntries, "snapshot_interval": "5s",
+			"snapshot_entries": n.c.snapshotEntries, "snapshot_interval": "5s", "compare_interval": "3s",
 			"insecure_listen": true} // the namespaces' network is private
 		for _, limit := range []string{"key_rate", "key_concurrency", "key_quota", "address_rate", "address_concurrency"} {
 			more[limit] = 0 // there is only one key, with many requests

@@ -76,14 +76,15 @@ func survived(f maker) maker {
 	}
 }
 
-// rejoined waits until a supervised control node has its vote and follows the log again, and then
-// ends the supervision. If that takes too long, the checks report it.
+// rejoined waits until a supervised control node has its vote again and the leader has found its
+// state equal to the others, and then ends the supervision. If that takes too long, the checks
+// report it.
 func (n *node) rejoined(ctx context.Context, b *blow, stop func() (int, error)) error {
 	within, cancel := context.WithTimeout(ctx, check.RejoinWithin)
 	defer cancel()
 	began := time.Now()
-	var target uint64 // the clients keep the log growing, so a node that works passes it
-	late := until(within, n.name+" is a voter again", func() bool {
+	var target uint64 // a comparison after this index is new, and the clients keep the log growing
+	late := until(within, n.name+" is a voter again, with the same state", func() bool {
 		infos := n.c.infos(within)
 		if !whole(infos) {
 			return false
@@ -93,7 +94,8 @@ func (n *node) rejoined(ctx context.Context, b *blow, stop func() (int, error)) 
 				target = max(target, info.Applied)
 			}
 		}
-		return infos[n.name].Applied > target
+		compared := infos[n.name].Comparison
+		return compared != nil && compared.Index > target && len(compared.Equal) == len(controlZones)
 	})
 	b.note.Stranded = late != nil
 	restarts, err := stop()

@@ -44,12 +44,12 @@ func Found(h *History) (n int) {
 	return n
 }
 
-// rejoined checks L7: after damage or a fault of its disk a control node is a voter again, and so
-// is every one at the end.
+// rejoined checks L7: after damage or a fault of its disk a control node is a voter again, with
+// the same state as the others. At the end every one is a voter.
 func (r *report) rejoined(h *History) {
 	for _, f := range h.Faults {
 		if f.Stranded {
-			r.add("L7", "%s was not back as a voter %s after the fault %q at %s", f.Target, RejoinWithin, f.Kind, f.Begin)
+			r.add("L7", "%s was not back as a voter with the same state %s after the fault %q at %s", f.Target, RejoinWithin, f.Kind, f.Begin)
 		}
 	}
 	if !h.AllVote {
