@@ -142,7 +142,8 @@ func (r *experiment) enough(m *nemesis, w *workload) (over func() bool) {
 	began := time.Now()
 	return func() bool {
 		took := time.Since(began)
-		return took >= r.most || took >= r.last && w.accepted() >= r.floor.Tasks && m.effective() >= r.floor.Faults
+		faults, kinds := m.effective()
+		return took >= r.most || took >= r.last && w.accepted() >= r.floor.Tasks && faults >= r.floor.Faults && kinds >= r.floor.Kinds && r.foundEnough()
 	}
 }
 

@@ -28,6 +28,12 @@ func (r *experiment) alarms(h *check.History) error {
 	return nil
 }
 
+// foundEnough reports whether the control nodes have found damage as often as the floor demands.
+func (r *experiment) foundEnough() bool {
+	var h check.History
+	return r.floor.Found == 0 || r.alarms(&h) == nil && check.Found(&h) >= r.floor.Found
+}
+
 // alarmOf returns the kind of alarm that a line of a node's log is, or "".
 func alarmOf(line string, control bool) string {
 	switch {

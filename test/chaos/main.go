@@ -73,7 +73,7 @@ func run(args []string) int {
 	flags := flag.NewFlagSet("chaos", flag.ExitOnError)
 	flags.Uint64Var(&o.seed, "seed", 0, "`SEED` for faults and workload; 0: a random one, which is printed")
 	flags.DurationVar(&o.last, "for", 4*time.Minute, "minimum `DURATION` of the faults")
-	flags.DurationVar(&o.most, "most", 6*time.Minute, "maximum `DURATION` of the faults on a slow machine, which needs longer to reach -tasks and -faults")
+	flags.DurationVar(&o.most, "most", 6*time.Minute, "maximum `DURATION` of the faults on a slow machine, which needs longer to reach -tasks, -faults, -kinds and -found")
 	flags.StringVar(&o.only, "only", "", "cause only the kinds of faults whose name contains one of these `WORDS`, separated by commas")
 	flags.StringVar(&o.drill, "drill", "", "repeat and measure one `KIND` of loss: leaders or zones, isolated without a reset of their connections")
 	flags.IntVar(&o.rounds, "rounds", 30, "how `often`, with -drill")

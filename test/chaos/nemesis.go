@@ -332,16 +332,18 @@ func (m *nemesis) one(ctx context.Context, f fault, n *node, last time.Duration,
 	m.faults, m.fetches = append(m.faults, *note), append(m.fetches, b.fetches...)
 }
 
-// effective returns the number of faults that had an effect.
-func (m *nemesis) effective() (n int) {
+// effective returns the number of faults that had an effect, and that of their kinds.
+func (m *nemesis) effective() (n, kinds int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	seen := make(map[string]bool)
 	for _, f := range m.faults {
 		if f.Bit != "" {
 			n++
+			seen[f.Kind] = true
 		}
 	}
-	return n
+	return n, len(seen)
 }
 
 // stranded reports whether a control node has not come back. A fault of another one could then
