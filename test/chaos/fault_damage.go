@@ -22,10 +22,13 @@ type store struct {
 	whileRunning bool
 	// output: the name of each file begins with the id of the task whose output it holds.
 	output bool
+	// tail, unless it is 0, limits the damage to this many bytes at the end of what a file holds.
+	tail int
 }
 
 var (
-	raftLog = store{name: "the log", whileRunning: true,
+	// A segment keeps the entries that Raft has dropped after a snapshot. Its last few hundred are in use.
+	raftLog = store{name: "the log", whileRunning: true, tail: 256 << 10,
 		patterns: []string{"raft/wal/*.wal", "raft/wal/*.wal", "raft/wal/*.wal", "raft/wal/wal-meta.db", "raft/length"}}
 	snapshots = store{name: "a snapshot", whileRunning: true, patterns: []string{"raft/snapshots/*[0-9]/*"}} // without unfinished ones
 	// A running agent would soon replace or remove the damaged file, which it reads only when it starts.
@@ -52,6 +55,9 @@ func (s store) faults() []fault {
 // repair, and is then started. So it has read its files when the fault ends, and no damage is left
 // unnoticed while that of the next node begins.
 func (s store) damage(way damage.Way) maker {
+	if s.tail > 0 {
+		way = damage.InTail(s.tail, way)
+	}
 	return func(ctx context.Context, b *blow, n *node) (func() (string, error), error) {
 		running := s.whileRunning && b.rng.IntN(2) == 0
 		if err := s.awaitFile(ctx, n); err != nil {

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -43,6 +44,24 @@ func Cut(_ *rand.Rand, f *os.File, at int64, _ byte) (string, error) {
 // Delete removes the file.
 func Delete(_ *rand.Rand, f *os.File, _ int64, _ byte) (string, error) {
 	return "deleted", os.Remove(f.Name())
+}
+
+// InTail returns a Way that hits only the last bytes of what was written to a file, at most size
+// of them. It is for logs, whose beginning may be obsolete.
+func InTail(size int, way Way) Way {
+	return func(rng *rand.Rand, f *os.File, _ int64, _ byte) (string, error) {
+		content, err := io.ReadAll(io.NewSectionReader(f, 0, math.MaxInt64))
+		if err != nil {
+			return "", err
+		}
+		content = bytes.TrimRight(content, "\x00")
+		from := max(0, len(content)-size)
+		at, found := usedByte(rng, content[from:])
+		if !found {
+			return "", errOvertaken
+		}
+		return way(rng, f, int64(from+at), content[from+at])
+	}
 }
 
 // errOvertaken means that the file's owner has left nothing to damage.

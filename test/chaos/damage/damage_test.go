@@ -21,6 +21,7 @@ func TestDamageHitsBytesThatAreInUse(t *testing.T) {
 			return len(after) == len(whole) && !bytes.HasPrefix(after, used) && after[2]|after[3] == 0 && bytes.HasSuffix(after, whole[len(used):])
 		}},
 		"cut":    {Cut, func(after []byte, err error) bool { return err == nil && len(after) < len(used) }},
+		"tail":   {InTail(2, Cut), func(after []byte, _ error) bool { return len(after) == 4 || len(after) == 5 }},
 		"delete": {Delete, func(_ []byte, err error) bool { return errors.Is(err, fs.ErrNotExist) }},
 	} {
 		dir := t.TempDir()
