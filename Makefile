@@ -115,7 +115,7 @@ chaos: ## break a cluster of real processes on purpose and check its promises (C
 
 .PHONY: chaos-long
 chaos-long: ## the same with 300 faults of every kind, in about 20 minutes (CHAOS='-seed N')
-	@$(MAKE) chaos CHAOS='-faults 300 -kinds 39 -found 5 -tasks 5000 -most 40m $(CHAOS)'
+	@$(MAKE) chaos CHAOS='-faults 300 -kinds 40 -found 5 -tasks 5000 -most 40m $(CHAOS)'
 
 # How a run of `make test-upgrade` goes: flags of `go test`.
 UPGRADE ?= -count 1

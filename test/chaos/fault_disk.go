@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"ecs/test/chaos/disk"
@@ -47,6 +48,15 @@ func fillDisk(ctx context.Context, b *blow, n *node) (func() (string, error), er
 		refill.Wait()
 		return "no block was left", errors.Join(failed, n.disk().Free())
 	}, nil
+}
+
+// startOnFullDisk kills a control node and starts it on a full disk. One that keeps running may
+// not notice a full disk for a long time, because its log is preallocated.
+func startOnFullDisk(ctx context.Context, b *blow, n *node) (func() (string, error), error) {
+	if _, err := n.end(ctx, syscall.SIGKILL); err != nil {
+		return nil, err
+	}
+	return survived(fillDisk)(ctx, b, n) // it starts the node after restartAfter
 }
 
 func refuseWrites(_ context.Context, b *blow, n *node) (func() (string, error), error) {

@@ -157,6 +157,7 @@ var controlFaults = slices.Concat([]fault{
 	{kind: "a control node receives nothing from the others", low: 2 * second, high: 10 * second, make: filtered(from((*cluster).controls, deafen))},
 	{kind: "a control node loses packets", low: 3 * second, high: 10 * second, make: filtered(from(all, lossy))},
 	{kind: "half-open connections of a control node", low: 3 * second, high: 8 * second, make: filtered(halfOpen)},
+	{kind: "start a control node on a full disk", low: 3 * second, high: 6 * second, make: startOnFullDisk},
 }, diskFaults("a control node"), clockFaults("a control node"), raftLog.faults(), snapshots.faults())
 
 // agentFaults affect one agent.
