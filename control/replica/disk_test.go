@@ -32,14 +32,28 @@ type diskNode struct {
 	stop          func()
 }
 
-// diskCluster starts nodes as in production, and waits for a leader.
+// diskCluster starts nodes as in production, and has them form a cluster.
 func diskCluster(t testing.TB, n int) []*diskNode {
+	t.Helper()
+	nodes, servers := unbootstrapped(t, n), map[string]string{}
+	for _, d := range nodes {
+		servers[d.id] = d.addr
+	}
+	for _, d := range nodes {
+		if err := d.node.Bootstrap(servers); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return nodes
+}
+
+// unbootstrapped starts nodes without state.
+func unbootstrapped(t testing.TB, n int) []*diskNode {
 	t.Helper()
 	ca, err := pki.NewCA("test", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	servers := map[string]string{}
 	nodes := make([]*diskNode, n)
 	for i := range nodes {
 		id := fmt.Sprintf("c%d", i+1)
@@ -52,18 +66,13 @@ func diskCluster(t testing.TB, n int) []*diskNode {
 			t.Fatal(err)
 		}
 		d.start(t)
-		servers[id], nodes[i] = d.addr, d
+		nodes[i] = d
 	}
 	t.Cleanup(func() {
 		for _, d := range nodes {
 			d.stop()
 		}
 	})
-	for _, d := range nodes {
-		if err := d.node.Bootstrap(servers); err != nil {
-			t.Fatal(err)
-		}
-	}
 	return nodes
 }
 

@@ -99,6 +99,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if stores.Log = log; n.cfg.Stores == nil {
 		stores.Log, _ = raft.NewLogCache(cachedEntries, log) // It fails only without a capacity.
 	}
+	stores.Log = &snapshotLog{LogStore: stores.Log, snapshots: stores.Snapshots}
 	up, err := n.start(stores, log, admission)
 	if err != nil {
 		return errors.Join(err, n.files.close())
