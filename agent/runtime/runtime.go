@@ -37,7 +37,8 @@ type Runtime interface {
 	// Adopt takes over the container of an attempt that an earlier process of this agent
 	// started, whether its program still runs or has ended. Wait, Kill and Remove can
 	// then be used as after Start. It returns ErrGone if there is no such container, or
-	// if its program was never started.
+	// if its program was never started. A container whose record is damaged or missing counts
+	// as none, and is removed.
 	Adopt(ctx context.Context, a Adoption) (Container, error)
 	// Reap removes every container with this agent's labels for whose attempt keep
 	// returns false, running or not, and returns how many it removed. A warm container

@@ -23,6 +23,8 @@ type Driver interface {
 	// Find returns the container of a record, and the attempt ID with which it was built. The
 	// error is runtime.ErrGone if this agent has no such container.
 	Find(ctx context.Context, r Record) (Backend, task.AttemptID, error)
+	// List returns this agent's containers and its templates.
+	List(ctx context.Context) (containers, templates []Summary, err error)
 	// Remove removes a container in any state.
 	Remove(ctx context.Context, id string) error
 }
@@ -122,7 +124,14 @@ func (m *Manager) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contai
 // find looks up the attempt's record and checks that its container exists.
 func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, error) {
 	dir, rec, err := m.cfg.Dirs.find(a.AttemptID)
-	if errors.Is(err, fs.ErrNotExist) {
+	damaged := errors.Is(err, errDamaged)
+	if damaged {
+		m.cfg.Log.Error("the record of a container is damaged", "task", a.AttemptID.Task, "attempt", a.AttemptID.Attempt, "file", dir.record, "err", err)
+	}
+	if damaged || errors.Is(err, fs.ErrNotExist) {
+		if err := m.removeUnrecorded(ctx, a.AttemptID); err != nil {
+			return nil, fmt.Errorf("remove it, as it has no usable record: %w", err)
+		}
 		return nil, runtime.ErrGone
 	}
 	if err != nil {
@@ -149,6 +158,19 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 	c.mu.phase = running
 	close(c.startDone)
 	return c, nil
+}
+
+// removeUnrecorded removes the containers that were built for an attempt. Reap would spare them
+// until the attempt's end is reported, and the next attempt could then overlap this one. A warm
+// container needs no such care: without a record, Reap ends it before the node registers.
+func (m *Manager) removeUnrecorded(ctx context.Context, t task.AttemptID) error {
+	found, _, err := m.cfg.Driver.List(ctx)
+	for _, c := range found {
+		if c.AttemptID == t {
+			err = errors.Join(err, m.cfg.Driver.Remove(ctx, c.ID))
+		}
+	}
+	return err
 }
 
 // Name returns the name of an attempt's container. It is the same each time, so that a container

@@ -56,7 +56,7 @@ func (m *Manager) killIfMany(ctx context.Context, ids []string) []string {
 		return ids
 	}
 	groups := map[string]string{} // a container without a readable record is removed
-	_ = m.cfg.Dirs.eachRecord(func(task.AttemptID) bool { return true }, func(_ task.AttemptID, rec Record) { groups[rec.Container] = rec.Cgroup })
+	_, _ = m.cfg.Dirs.eachRecord(func(task.AttemptID) bool { return true }, func(_ task.AttemptID, rec Record) { groups[rec.Container] = rec.Cgroup })
 	var all sync.WaitGroup
 	for i, id := range ids {
 		all.Go(func() {

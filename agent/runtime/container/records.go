@@ -1,9 +1,12 @@
 package container
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -29,18 +32,19 @@ type Record struct {
 	StopSignal string `json:"stop_signal,omitempty"`
 }
 
-// owners returns the attempts of containers by container id, as recorded. A record can be
-// unreadable after a power failure. That is an error only if keep returns true for its
-// attempt.
+// owners returns the attempts of containers by container id, as recorded. A damaged record counts
+// as deleted, and the adoption of its attempt logs it. A record that can't be read for another
+// reason is an error if keep returns true for its attempt.
 func (h *Dirs) owners(keep func(task.AttemptID) bool) (map[string]task.AttemptID, error) {
 	found := map[string]task.AttemptID{}
-	return found, h.eachRecord(keep, func(t task.AttemptID, r Record) { found[r.Container] = t })
+	_, err := h.eachRecord(keep, func(t task.AttemptID, r Record) { found[r.Container] = t })
+	return found, err
 }
 
 // Templates returns the templates of the attempts for which keep returns true, or nil if they are not all known.
 func (h *Dirs) Templates(keep func(task.AttemptID) bool) map[string]bool {
 	found := map[string]bool{}
-	if h.eachRecord(keep, func(_ task.AttemptID, r Record) { found[r.Template] = true }) != nil {
+	if damaged, err := h.eachRecord(keep, func(_ task.AttemptID, r Record) { found[r.Template] = true }); damaged || err != nil {
 		return nil
 	}
 	return found
@@ -48,14 +52,16 @@ func (h *Dirs) Templates(keep func(task.AttemptID) bool) map[string]bool {
 
 // HasAttempts reports whether there is a record of an attempt.
 func (h *Dirs) HasAttempts() (some bool) {
-	_ = h.eachRecord(func(t task.AttemptID) bool { some = some || !isWarmAttemptID(t); return false }, nil) // Reap reports errors
+	_, _ = h.eachRecord(func(t task.AttemptID) bool { some = some || !isWarmAttemptID(t); return false }, nil) // Reap reports errors
 	return some
 }
 
-func (h *Dirs) eachRecord(keep func(task.AttemptID) bool, do func(task.AttemptID, Record)) error {
+// eachRecord calls do with the records of the attempts that are kept, and reports whether it has
+// left out a damaged one.
+func (h *Dirs) eachRecord(keep func(task.AttemptID) bool, do func(task.AttemptID, Record)) (damaged bool, err error) {
 	entries, err := os.ReadDir(h.root)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return false, nil
 	}
 	for _, e := range entries {
 		t, ok := AttemptIDOfDir(e.Name())
@@ -63,28 +69,49 @@ func (h *Dirs) eachRecord(keep func(task.AttemptID) bool, do func(task.AttemptID
 			continue
 		}
 		r, gone := readRecord(filepath.Join(h.root, e.Name()))
-		if gone == nil {
+		switch {
+		case gone == nil:
 			do(t, r)
-		} else if !errors.Is(gone, fs.ErrNotExist) {
+		case errors.Is(gone, errDamaged):
+			damaged = true
+		case !errors.Is(gone, fs.ErrNotExist):
 			err = errors.Join(err, fmt.Errorf("record %s: %w", e.Name(), gone))
 		}
 	}
-	return err
+	return damaged, err
+}
+
+// errDamaged means that reading a record again would not help.
+var errDamaged = errors.New("the record is damaged")
+
+// checksumMember begins the last member of a record, which has the checksum of the text before it.
+// Earlier releases ignore it, and write none.
+const checksumMember = `,"crc32c":`
+
+// sealRecord ends a JSON object, which lacks its closing brace, with its checksum.
+func sealRecord(text []byte) []byte {
+	return fmt.Appendf(nil, "%s%s%d}", text, checksumMember, crc32.Checksum(text, crc32.MakeTable(crc32.Castagnoli)))
 }
 
 func readRecord(path string) (r Record, err error) {
 	text, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(text, &r)
+	if err != nil {
+		return Record{}, err
 	}
-	return r, err
+	if at := bytes.LastIndex(text, []byte(checksumMember)); at >= 0 && !bytes.Equal(text, sealRecord(text[:at])) {
+		return Record{}, fmt.Errorf("%w: its checksum does not match", errDamaged)
+	}
+	if err := json.Unmarshal(text, &r); err != nil {
+		return Record{}, fmt.Errorf("%w: %w", errDamaged, err)
+	}
+	return r, nil
 }
 
 // find returns the record of an attempt that may have started.
 func (h *Dirs) find(t task.AttemptID) (Dir, Record, error) {
 	names, err := h.records(t)
 	if err != nil || len(names) == 0 {
-		return Dir{}, Record{}, errors.Join(err, fs.ErrNotExist)
+		return Dir{}, Record{}, cmp.Or(err, fs.ErrNotExist)
 	}
 	found := Dir{record: names[0]}
 	for _, path := range RelatedPaths(names[0]) {
@@ -125,7 +152,7 @@ func (h *Dirs) records(t task.AttemptID) ([]string, error) {
 func (h Dir) write(r Record) error {
 	text, err := json.Marshal(r)
 	if err == nil {
-		err = atomicfile.Write(h.record, text, 0o600)
+		err = atomicfile.Write(h.record, sealRecord(text[:len(text)-1]), 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("write the container's record: %w", err)

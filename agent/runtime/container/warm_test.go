@@ -17,8 +17,8 @@ import (
 	"ecs/internal/task"
 )
 
-// TestUnreadableRecords: a power failure leaves empty records. They only matter for
-// attempts that are still wanted.
+// TestUnreadableRecords: a damaged record claims no container. One that only can't be read at
+// the moment may claim any.
 func TestUnreadableRecords(t *testing.T) {
 	r := NewManager(Config{Dirs: NewDirs(t.TempDir(), "")})
 	mine, other := task.AttemptID{Task: "mine", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "other", Attempt: 1, Epoch: 2}
@@ -48,7 +48,11 @@ func TestUnreadableRecords(t *testing.T) {
 	if err := os.Truncate(homeOf(mine).Path+recordEnd, 0); err != nil {
 		t.Fatal(err)
 	}
-	expect("the record is empty", true, "o")
+	expect("the record is empty", false, "p1", "p2", "o")
+	if err := errors.Join(homeOf(mine).Remove(), os.Mkdir(homeOf(mine).record, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	expect("the record can't be read", true, "o")
 	if err := r.cfg.Dirs.Sweep(claims); err != nil {
 		t.Error(err)
 	}

@@ -102,8 +102,8 @@ func (d *driver) Find(ctx context.Context, r container.Record) (container.Backen
 	return d.backendOf(oci.At(r.Direct), r), t, nil
 }
 
-// list returns this agent's containers, however they were started, and its templates.
-func (d *driver) list(ctx context.Context) (containers, templates []container.Summary, err error) {
+// List returns this agent's containers, however they were started, and its templates.
+func (d *driver) List(ctx context.Context) (containers, templates []container.Summary, err error) {
 	if containers, templates, err = d.fallback.List(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -132,7 +132,7 @@ func (d *driver) Remove(ctx context.Context, id string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, docker.RemoveTimeout)
 	defer cancel()
-	return d.remove(ctx, oci.At(filepath.Join(*d.used.Load(), id))) // such an id comes from list or build, which set used
+	return d.remove(ctx, oci.At(filepath.Join(*d.used.Load(), id))) // such an id comes from List or build, which set used
 }
 
 func (d *driver) remove(ctx context.Context, c *oci.Container) error {

@@ -179,7 +179,7 @@ func (r *Runtime) Adopt(ctx context.Context, a runtime.Adoption) (runtime.Contai
 // Reap implements runtime.Runtime.
 func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int, error) {
 	r.templates.drop(ctx, nil)
-	containers, templates, err := r.driver.list(ctx)
+	containers, templates, err := r.driver.List(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("list containers: %w", err)
 	}

@@ -1,0 +1,93 @@
+package container
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"ecs/agent/runtime"
+	"ecs/internal/task"
+)
+
+// listedDriver has containers that can only be listed and removed.
+type listedDriver struct {
+	Driver
+	containers []Summary
+	refusal    error // of Remove
+}
+
+func (d *listedDriver) List(context.Context) (containers, templates []Summary, err error) {
+	return slices.Clone(d.containers), nil, nil
+}
+
+func (d *listedDriver) Remove(_ context.Context, id string) error {
+	if d.refusal == nil {
+		d.containers = slices.DeleteFunc(d.containers, func(c Summary) bool { return c.ID == id })
+	}
+	return d.refusal
+}
+
+// The next attempt may start as soon as this one is reported as gone.
+func TestAnAttemptWithoutAUsableRecordIsGoneOnceItsContainerIs(t *testing.T) {
+	mine, other := task.AttemptID{Task: "t", Attempt: 1, Epoch: 2}, task.AttemptID{Task: "t", Attempt: 2, Epoch: 2}
+	for _, kind := range []string{"cut", "deleted"} {
+		var log bytes.Buffer
+		driver := &listedDriver{containers: []Summary{{ID: "m", AttemptID: mine}, {ID: "o", AttemptID: other}}, refusal: errors.New("busy")}
+		m := NewManager(Config{Driver: driver, Dirs: NewDirs(t.TempDir(), ""), Log: slog.New(slog.NewTextHandler(&log, nil))})
+		path := filepath.Join(m.cfg.Dirs.root, DirPrefix(mine)+"1"+recordEnd)
+		if kind == "cut" {
+			if err := os.WriteFile(path, []byte(`{"contai`), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := m.Adopt(t.Context(), runtime.Adoption{AttemptID: mine}); err == nil || errors.Is(err, runtime.ErrGone) {
+			t.Errorf("%s: got %v while the container can't be removed, want another error", kind, err)
+		}
+		driver.refusal = nil
+		_, err := m.Adopt(t.Context(), runtime.Adoption{AttemptID: mine})
+		if !errors.Is(err, runtime.ErrGone) || len(driver.containers) != 1 || driver.containers[0].ID != "o" {
+			t.Errorf("%s: got %v with the containers %v, want ErrGone and only the other attempt's", kind, err, driver.containers)
+		}
+		if kind == "cut" && !strings.Contains(log.String(), path) {
+			t.Errorf("got the log %q, want the file named", &log)
+		}
+	}
+}
+
+func TestNoChangedBitAltersARecord(t *testing.T) {
+	dir, want := Dir{record: filepath.Join(t.TempDir(), "r")}, Record{Container: "abc", Nonce: "N", Cgroup: "/c", CPU: 12}
+	if err := dir.write(want); err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(dir.record)
+	var earlier Record
+	if err = errors.Join(err, json.Unmarshal(text, &earlier)); err != nil || earlier != want {
+		t.Fatalf("got %+v, %v as an earlier release reads it, want %+v", earlier, err, want)
+	}
+	read := func(text []byte) (Record, error) {
+		if err := os.WriteFile(dir.record, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return readRecord(dir.record)
+	}
+	plain, _ := json.Marshal(want)
+	for _, whole := range [][]byte{text, plain} {
+		if got, err := read(whole); err != nil || got != want {
+			t.Errorf("got %+v, %v for %s, want %+v", got, err, whole, want)
+		}
+	}
+	for bit := range 8 * len(text) {
+		changed := bytes.Clone(text)
+		changed[bit/8] ^= 1 << (bit % 8)
+		if got, err := read(changed); err == nil && got != want {
+			t.Fatalf("got %+v and no error for %s", got, changed)
+		}
+	}
+}
