@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"ecs/internal/atomicfile"
 )
@@ -22,7 +23,8 @@ type Left struct {
 	Refused int
 }
 
-// Load reads the journal of an earlier process. Errors are those of the directory.
+// Load reads the journal of an earlier process. Errors are those of the directory, and those
+// of a file that may be intact but can't be read at the moment.
 func (j *Journal) Load() (Left, error) {
 	if j.dir == "" {
 		return Left{}, nil
@@ -35,7 +37,10 @@ func (j *Journal) Load() (Left, error) {
 		return Left{}, fmt.Errorf("read the journal: %w", err)
 	}
 	clear(j.mu.records)
-	left, useless := j.readAll(files)
+	left, useless, err := j.readAll(files)
+	if err != nil {
+		return Left{}, fmt.Errorf("read the journal: %w", err)
+	}
 	if left.Refused > 0 && left.Lease.Epoch != 0 {
 		// This is stored before the signs of the damage are removed, as the process may end at any time.
 		left.Lease.Epoch = 0
@@ -53,7 +58,7 @@ func (j *Journal) Load() (Left, error) {
 }
 
 // readAll reads the files, and returns the names of those that are to be removed.
-func (j *Journal) readAll(files []os.DirEntry) (left Left, useless []string) {
+func (j *Journal) readAll(files []os.DirEntry) (left Left, useless []string, _ error) {
 	valid := map[string]bool{} // has a key for each file so far
 	for _, f := range files {  // they are sorted, so a record comes before its marker
 		name := f.Name()
@@ -74,6 +79,9 @@ func (j *Journal) readAll(files []os.DirEntry) (left Left, useless []string) {
 		case strings.HasSuffix(name, atomicfile.Suffix):
 			useless = append(useless, name)
 		}
+		if saysNothingOfTheFile(err) {
+			return Left{}, nil, err
+		}
 		if valid[name] = err == nil; err != nil {
 			j.logDamage(name, err)
 			useless = append(useless, name)
@@ -82,7 +90,12 @@ func (j *Journal) readAll(files []os.DirEntry) (left Left, useless []string) {
 	if _, exists := valid[leaseName]; !exists && len(left.Records) > 0 {
 		j.logDamage(leaseName, os.ErrNotExist)
 	}
-	return left, useless
+	return left, useless, nil
+}
+
+// saysNothingOfTheFile reports whether an error comes from a lack of resources or rights.
+func saysNothingOfTheFile(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM) || errors.Is(err, os.ErrPermission)
 }
 
 func (j *Journal) logDamage(name string, cause error) {
