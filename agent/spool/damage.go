@@ -17,8 +17,7 @@ func (r *record) logDamage(suffix string, cause error) {
 	r.spool.log.Error("a file of the output spool is damaged", "task", string(r.tok.Task), "attempt", r.tok.Attempt, "file", r.path(suffix), "err", cause)
 }
 
-// markDamaged makes all later reads of the stream's file fail. A client whose answer broke off at
-// the damage then learns why with its next request, whichever range that asks for.
+// markDamaged notes that the stream's file is damaged, and logs that once. See refusesLocked.
 func (s *stream) markDamaged(cause error) {
 	s.mu.Lock()
 	known := s.mu.damaged
@@ -27,6 +26,15 @@ func (s *stream) markDamaged(cause error) {
 	if !known {
 		s.record.logDamage(s.suffix, cause)
 	}
+}
+
+// refusesLocked reports whether a reader gets ErrDamaged whichever block it asks for. That is so if
+// the checksums can't tell which blocks of a damaged file are intact. It is also so for an ended
+// stream, unless the reader follows it: a control node tries the last byte before it answers, and
+// can then still name the damage. The caller holds mu.
+func (s *stream) refusesLocked(follow bool) bool {
+	covered := s.mu.sums.from == 0 && s.mu.sums.end == s.mu.kept
+	return s.mu.damaged && (!covered || s.mu.ended && !follow)
 }
 
 // errOpen marks an error of opening a file that says nothing about the file, such as a lack of

@@ -107,7 +107,7 @@ func (r *reader) fromFile(n int64) ([]byte, error) {
 	}
 	s := r.from
 	s.mu.Lock()
-	if s.mu.damaged {
+	if s.refusesLocked(r.follow) {
 		s.mu.Unlock()
 		return nil, ErrDamaged
 	}
@@ -126,7 +126,7 @@ func (r *reader) fromFile(n int64) ([]byte, error) {
 	}
 }
 
-// errOverwritten means that the writer did not wait for the reader.
+// errOverwritten means that the reader gets a gap, usually because the writer did not wait for it.
 var errOverwritten = errors.New("the bytes are no longer in the window")
 
 // fromWindow returns the next bytes that are not kept.
@@ -157,6 +157,9 @@ func (r *reader) fromWindow(v view) ([]byte, error) {
 		return nil, err
 	}
 	s.window.dropDamaged(err)
+	if !v.ended {
+		return nil, errOverwritten // an error would cost the reader all later output, too
+	}
 	return nil, ErrDamaged
 }
 

@@ -47,7 +47,7 @@ type stream struct {
 		file        bool   // the file's size is reserved, and it contains everything that is kept
 		sums        sums   // of the kept bytes
 		sha256      []byte // of the kept bytes, once no more are kept; nil: writing.sum has it, or it is unknown
-		damaged     bool   // the file can't be read; see markDamaged
+		damaged     bool   // some of the file can't be read; see markDamaged
 		ended       bool
 		lost        bool          // dropped before its end
 		changed     chan struct{} // closed at the next change; nil: no reader waits

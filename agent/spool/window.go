@@ -181,8 +181,8 @@ func (w *window) drop() {
 	w.space = 0
 }
 
-// dropDamaged removes a window that can't be read. A reader that connects again gets a gap
-// in its place, and then the later output.
+// dropDamaged removes a window that can't be read. Readers get a gap in its place, and then
+// the later output.
 func (w *window) dropDamaged(cause error) {
 	w.of.record.logDamage(w.suffix(), cause)
 	w.of.writing.Lock()

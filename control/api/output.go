@@ -151,6 +151,8 @@ func (h *outputHandler) outputSoFar(w http.ResponseWriter, r *http.Request, t *t
 	case err == nil:
 		return nil
 	case begun:
+		// The client asks for the reason at the offset that it has reached, which must be that of the damage.
+		_ = http.NewResponseController(w).Flush()
 		panic(http.ErrAbortHandler)
 	case errors.As(err, new(*stream.Damaged)):
 		return &api.Problem{Code: api.CodeOutputLost, Task: string(t.ID), Detail: err.Error()}

@@ -2,6 +2,7 @@ package relay_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"ecs/proto/api"
+	"ecs/proto/api/attach"
 	"ecs/test/simulation"
 )
 
@@ -77,6 +79,46 @@ func TestClientLearnsThatOutputIsDamaged(t *testing.T) {
 		wantDamaged("a running task", simulation.Spewed(size), func() (*api.OutputReader, error) {
 			return client.Output(ctx, id, api.Stdout, api.OutputOptions{})
 		})
+		c.Settle(time.Minute)
+	})
+}
+
+func TestFollowersOfARunningTaskLearnOfDamageAtOnce(t *testing.T) {
+	simulation.Bubble(t, simulation.Options{}, func(c *simulation.Cluster) {
+		t, client := c.T, c.Client.API(c.Controls[0])
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		id, err := c.Client.Submit(ctx, "running", simulation.Script("spew", "300000", ";", "sleep", "40s"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Until(10*time.Second, "the program has written", func() bool {
+			r, err := client.Output(ctx, id, api.Stdout, api.OutputOptions{})
+			if err != nil {
+				return false
+			}
+			defer r.Close()
+			n, _ := io.Copy(io.Discard, r)
+			return n == 300_000
+		})
+		changeByte(t, filepath.Dir(t.TempDir()), id, ".stdout")
+		r, err := client.Output(ctx, id, api.Stdout, api.OutputOptions{Follow: true})
+		if err == nil {
+			_, err = io.ReadAll(r)
+			r.Close()
+		}
+		if !errors.Is(err, &api.Problem{Code: api.CodeOutputLost}) {
+			t.Errorf("got %v, want the damage while the task runs", err)
+		}
+		_, err = attach.New(client, id, attach.Start{}).Run(ctx, func(e attach.Event) error {
+			if e.Problem != nil {
+				return e.Problem
+			}
+			return nil
+		})
+		if !errors.Is(err, &api.Problem{Code: api.CodeOutputLost}) {
+			t.Errorf("attached: got %v, want the damage while the task runs", err)
+		}
 		c.Settle(time.Minute)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"sync"
@@ -99,6 +100,9 @@ func (a *attachment) write(ctx context.Context, pieces <-chan piece, ended <-cha
 			a.complete = a.complete && over == nil
 			if over != nil && !IsLost(over) && ctx.Err() == nil {
 				return a.fail(ctx, &api.Problem{Code: api.CodeUnreachable, Detail: over.Error()}, api.CloseLater)
+			}
+			if errors.As(over, new(*Damaged)) { // the task may run for long, and this stream stays silent
+				err = a.problem(ctx, &api.Problem{Code: api.CodeOutputLost, Task: string(t.ID), Detail: over.Error()})
 			}
 		case s := <-why:
 			err = a.send(ctx, &api.AttachMessage{State: &s})

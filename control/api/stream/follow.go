@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -15,6 +16,7 @@ import (
 
 // Follow calls send with the pieces of one output stream of a task, through all attempts,
 // until the task has finished. The error satisfies IsLost if some output no longer exists.
+// Damaged output ends it at once, with a *Damaged.
 func (r *Reader) Follow(ctx context.Context, id task.ID, name string, send func(attempt int, data []byte) error) error {
 	f := r.follower(id, name)
 	f.send = func(at position, data []byte) error { return send(at.attempt, data) }
@@ -143,6 +145,8 @@ func (f *follower) follow(ctx context.Context) error {
 				return ctx.Err()
 			case finished && f.complete(t):
 				return nil
+			case errors.As(err, new(*Damaged)): // another read would not mend it
+				return err
 			case finished && f.hasKept(t): // only an attached client still misses something
 				if f.failing.IsZero() {
 					f.failing = time.Now()
