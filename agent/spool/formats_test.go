@@ -47,7 +47,7 @@ func TestFilesHaveWhatEarlierVersionsRead(t *testing.T) {
 	if want := append(number(7), number(9)...); !bytes.HasPrefix(counts, want) {
 		t.Errorf("got the counts %x, want them to begin with %x", counts, want)
 	}
-	if header := new(sumsFrom(11, 64)).encode(nil); !bytes.HasPrefix(header, number(11)) {
+	if header := encodeWindowHeader(nil, 11, new(sumsFrom(20, 64))); !bytes.HasPrefix(header, number(11)) {
 		t.Errorf("got the header %x, want it to begin with the window's first offset", header)
 	}
 	text, err := meta{Task: "t", Stdout: metaStream{Bytes: 3, Kept: 2, Sums: []byte{1}}}.encode()
@@ -59,7 +59,7 @@ func TestFilesHaveWhatEarlierVersionsRead(t *testing.T) {
 
 func TestSumsOfAFullWindowFitIntoItsHeader(t *testing.T) {
 	s := sums{crcs: make([]uint32, windowBlocks+1)}
-	if n := len(s.encode(nil)); n > windowHeader {
+	if n := len(encodeWindowHeader(nil, 0, &s)); n > windowHeader {
 		t.Errorf("got %d bytes, want at most %d", n, windowHeader)
 	}
 }
@@ -78,19 +78,19 @@ func TestEveryChangedBitOfAMetaFileIsNoticed(t *testing.T) {
 	}
 }
 
-func FuzzDecodeSums(f *testing.F) {
+func FuzzDecodeWindowHeader(f *testing.F) {
 	good := sumsFrom(5, 4)
 	good.Write([]byte("0123456789"))
-	encoded := good.encode(nil)
+	encoded := encodeWindowHeader(nil, 3, &good)
 	f.Add(encoded[:len(encoded)-4])
-	f.Add(append(number(7), make([]byte, 20)...))
+	f.Add(append(number(7), make([]byte, 40)...))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		for _, b := range [][]byte{data, seal(bytes.Clone(data), 0)} {
-			s, err := decodeWindowHeader(b)
+		for _, b := range [][]byte{data, seal(bytes.Clone(data), min(len(data), 8))} {
+			_, s, err := decodeWindowHeader(b)
 			if err != nil || s.size == 0 {
 				continue
 			}
-			if !bytes.HasPrefix(b, s.encode(nil)) {
+			if !bytes.HasPrefix(b[16:], s.appendTo(nil)) {
 				t.Errorf("got %+v, which encodes differently", s)
 			}
 			s.Write([]byte("more"))

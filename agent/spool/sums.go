@@ -74,14 +74,17 @@ func (s *sums) blockAt(offset int64) block {
 const sumsHeader = 8 + 8 + 4
 
 // encode overwrites buffer, which may be nil.
-func (s *sums) encode(buffer []byte) []byte {
-	b := binary.LittleEndian.AppendUint64(buffer[:0], uint64(s.from))
+func (s *sums) encode(buffer []byte) []byte { return seal(s.appendTo(buffer[:0]), 0) }
+
+// appendTo appends the encoding without its checksum.
+func (s *sums) appendTo(b []byte) []byte {
+	b = binary.LittleEndian.AppendUint64(b, uint64(s.from))
 	b = binary.LittleEndian.AppendUint64(b, uint64(s.end))
 	b = binary.LittleEndian.AppendUint32(b, uint32(s.size))
 	for _, crc := range s.crcs {
 		b = binary.LittleEndian.AppendUint32(b, crc)
 	}
-	return seal(b, 0)
+	return b
 }
 
 // maxBlock and maxOffset limit decoded sums, so that a block fits into memory and offsets can't overflow.
@@ -91,10 +94,14 @@ const (
 )
 
 // decodeSums decodes the sums with which b begins.
-func decodeSums(b []byte) (sums, error) {
-	if len(b) < sumsHeader {
+func decodeSums(b []byte) (sums, error) { return decodeSumsAt(b, 0) }
+
+// decodeSumsAt decodes sums that begin at an index, and whose checksum covers the bytes before them, too.
+func decodeSumsAt(data []byte, at int) (sums, error) {
+	if len(data) < at+sumsHeader {
 		return sums{}, errChecksum
 	}
+	b := data[at:]
 	s := sums{from: int64(binary.LittleEndian.Uint64(b)), end: int64(binary.LittleEndian.Uint64(b[8:])), size: int64(binary.LittleEndian.Uint32(b[16:]))}
 	if s.from < 0 || s.end < s.from || s.end > maxOffset || s.size <= 0 || s.size > maxBlock {
 		return sums{}, errChecksum
@@ -103,7 +110,7 @@ func decodeSums(b []byte) (sums, error) {
 	if s.end > s.from {
 		blocks = (s.end-1)/s.size - s.from/s.size + 1
 	}
-	if blocks > int64(len(b)) || !sealed(b, sumsHeader+crc32.Size*int(blocks)) {
+	if blocks > int64(len(b)) || !sealed(data, at+sumsHeader+crc32.Size*int(blocks)) {
 		return sums{}, errChecksum
 	}
 	s.crcs = make([]uint32, blocks)

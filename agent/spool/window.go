@@ -16,8 +16,7 @@ const (
 	windowBytes = 32 << 20
 	// windowStep is how much space a window takes at once.
 	windowStep = 1 << 20
-	// windowHeader is the size of a window's header, which holds its encoded sums. They begin with
-	// the offset of its first byte, which is all that earlier versions write and read.
+	// windowHeader is the size of a window's header, see encodeWindowHeader.
 	windowHeader = 4 << 10
 	// windowBlocks is how many blocks a window has. Their checksums have to fit into its header.
 	windowBlocks = 512
@@ -136,7 +135,7 @@ func (w *window) grow(end int64) error {
 
 func (w *window) writeHeader() error {
 	w.of.mu.Lock()
-	w.of.writing.scratch = w.of.mu.live.sums.encode(w.of.writing.scratch)
+	w.of.writing.scratch = encodeWindowHeader(w.of.writing.scratch, w.of.mu.live.base, w.of.mu.live.sums)
 	w.of.mu.Unlock()
 	_, err := w.file.WriteAt(w.of.writing.scratch, 0)
 	return err
@@ -197,17 +196,17 @@ func (w *window) resume() {
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	header, stored := make([]byte, windowHeader), sums{}
+	header, from, stored := make([]byte, windowHeader), int64(0), sums{}
 	if err == nil {
 		_, err = f.ReadAt(header, 0)
 	}
 	if err == nil {
-		stored, err = decodeWindowHeader(header)
+		from, stored, err = decodeWindowHeader(header)
 	}
 	if err != nil {
 		w.of.record.logDamage(w.suffix(), err)
 	}
-	from, size := stored.from, w.of.record.spool.window
+	size := w.of.record.spool.window
 	if err != nil || from < w.of.mu.kept || from > w.of.mu.bytes {
 		_ = f.Close() // the file is removed
 		if err := w.of.record.remove(w.suffix()); err != nil {
@@ -222,17 +221,36 @@ func (w *window) resume() {
 	w.file, w.from, w.space = f, from, size
 	w.of.writing.full = true // a window begins where the keeping has ended
 	l := &w.of.mu.live
-	// The earlier process may have overwritten some more bytes than it has counted.
-	l.open, l.base, l.sums = true, max(from, w.of.mu.bytes-size/4*3), &stored
+	// The earlier process may have overwritten some more bytes than it has counted. The base has to
+	// begin a block, or write would overwrite a part of that block without moving the base.
+	intact := w.of.mu.bytes - size/4*3
+	l.open, l.base, l.sums = true, max(from, intact-intact%stored.size), &stored
 	l.awaited, l.until = l.base, time.Now().Add(returnTimeout)
 }
 
-// decodeWindowHeader returns the sums of a window. Of those of an earlier version, only from is set.
-func decodeWindowHeader(header []byte) (sums, error) {
-	if len(header) >= sumsHeader && bytes.Equal(header[8:sumsHeader], make([]byte, sumsHeader-8)) {
-		return sums{from: int64(binary.LittleEndian.Uint64(header))}, nil
+// encodeWindowHeader overwrites buffer, which may be nil. A header begins with the offset of the
+// window's first byte, which is all that earlier versions write and read. That offset follows again
+// with the sums, under one checksum. The sums begin later if an earlier version began the window.
+func encodeWindowHeader(buffer []byte, base int64, s *sums) []byte {
+	b := binary.LittleEndian.AppendUint64(buffer[:0], uint64(base))
+	b = binary.LittleEndian.AppendUint64(b, uint64(base))
+	return seal(s.appendTo(b), 8)
+}
+
+// decodeWindowHeader returns the offset of a window's first byte, and its sums. They are zero if
+// only an earlier version has written the header.
+func decodeWindowHeader(header []byte) (base int64, s sums, err error) {
+	const fixed = 8 + 8 + sumsHeader
+	if len(header) < fixed {
+		return 0, sums{}, errChecksum
 	}
-	return decodeSums(header)
+	base = int64(binary.LittleEndian.Uint64(header))
+	if bytes.Equal(header[8:fixed], make([]byte, fixed-8)) {
+		return base, sums{}, nil
+	}
+	s, err = decodeSumsAt(header[8:], 8)
+	// An earlier version may have raised the first offset. If damage has, that causes only a gap.
+	return max(base, int64(binary.LittleEndian.Uint64(header[8:]))), s, err
 }
 
 // canHold reports whether there is space for n more bytes once all finished records are evicted.
