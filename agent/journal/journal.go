@@ -32,7 +32,9 @@ const (
 	maxRecord  = 8 << 20
 
 	suffixRecord = ".attempt"
-	suffixMarker = ".begun" // follows the name of the record; earlier versions ignore such files
+	// suffixMarker follows the name of the record. Earlier versions take the marker for a temporary
+	// file and remove it, so that it does not outlast a record that they remove.
+	suffixMarker = ".begun" + atomicfile.Suffix
 	leaseName    = "lease"
 	probeName    = "probe" + atomicfile.Suffix
 )

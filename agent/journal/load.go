@@ -76,7 +76,7 @@ func (j *Journal) readAll(files []os.DirEntry) (left Left, useless []string, _ e
 				left.Refused++
 			}
 			useless = append(useless, name)
-		case strings.HasSuffix(name, atomicfile.Suffix):
+		case !isMarker && strings.HasSuffix(name, atomicfile.Suffix):
 			useless = append(useless, name)
 		}
 		if saysNothingOfTheFile(err) {

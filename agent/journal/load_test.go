@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"ecs/internal/atomicfile"
 )
 
 // loadUnprivileged calls Load without root's right to open every file.
@@ -44,5 +46,23 @@ func TestAFileThatMayNotBeOpenedIsNotDamaged(t *testing.T) {
 		if _, records, lease := load(t, dir); len(records) != 1 || lease.Epoch != 7 {
 			t.Errorf("%s: got %d records and epoch %d afterwards, want 1 and 7", name, len(records), lease.Epoch)
 		}
+	}
+}
+
+func TestARecordThatAnEarlierVersionRemovedIsNotMissed(t *testing.T) {
+	dir := t.TempDir()
+	j, _, _ := load(t, dir)
+	if err := j.Put(record(1)); err != nil {
+		t.Fatal(err)
+	}
+	// An earlier version removes the temporary files when it starts, and the record when its attempt ends.
+	temporary, _ := filepath.Glob(filepath.Join(dir, "*"+atomicfile.Suffix))
+	for _, path := range append(temporary, filepath.Join(dir, fileName(attemptID(1)))) {
+		if err := os.Remove(path); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if left, err := at(dir).Load(); err != nil || left.Refused != 0 {
+		t.Errorf("got %d records refused, %v, want none", left.Refused, err)
 	}
 }
