@@ -108,7 +108,24 @@ func (c *counts) load(r *record) [2]progress {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		r.logDamage(suffixCounts, err)
 	}
+	if err == nil && len(data) > plainCountsSize {
+		c.removeOutdatedWindows(r, data)
+	}
 	return c.streams
+}
+
+// removeOutdatedWindows removes the window of a stream whose plain count is not the checked one. An
+// earlier version may have continued that stream, and overwritten the window. Its count can't be
+// told from a damaged one, so it is not used, and an attached reader gets a gap.
+func (c *counts) removeOutdatedWindows(r *record, data []byte) {
+	for i, p := range c.streams {
+		if int64(binary.LittleEndian.Uint64(data[8*i:])) == p.bytes {
+			continue
+		}
+		if err := r.remove(r.streams[i].window.suffix()); err != nil {
+			r.warn("could not remove an output file", err)
+		}
+	}
 }
 
 // encodeCounts overwrites buffer, which may be nil.
