@@ -2,6 +2,7 @@ package runner
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"os"
 	"time"
@@ -49,7 +50,11 @@ func (l *launcher) verifyFiles() error {
 	if l.tar == "" {
 		return nil
 	}
-	if err := files.Verify(l.tar); err != nil {
+	err := files.Verify(l.life.work, l.tar)
+	if stopped := context.Cause(l.life.work); stopped != nil {
+		return stopped
+	}
+	if err != nil {
 		l.log.Error("the files that were sent are damaged", "file", l.tar, "err", err)
 		return errFilesDamaged
 	}

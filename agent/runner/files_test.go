@@ -1,0 +1,32 @@
+package runner
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"log/slog"
+	"testing"
+
+	"ecs/internal/task"
+)
+
+func TestAStopEndsTheCheckOfInputFiles(t *testing.T) {
+	var sent bytes.Buffer
+	w := tar.NewWriter(&sent)
+	if err := errors.Join(w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "f"}), w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	path, err := storeTar(t.TempDir(), sent.Bytes())
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := launcher{tar: path, log: slog.New(slog.DiscardHandler), life: newLifetime(t.Context(), task.AttemptID{}, nil)}
+	if err := l.verifyFiles(); err != nil {
+		t.Fatal(err)
+	}
+	why := &Stopped{Outcome: task.Cancelled}
+	l.life.stop(why)
+	if err := l.verifyFiles(); !errors.Is(err, why) {
+		t.Errorf("got %v, want the reason of the stop", err)
+	}
+}
