@@ -147,3 +147,23 @@ func TestAGapIsReportedThoughNoOutputFollows(t *testing.T) {
 		t.Errorf("got %d and %d bytes lost, want 69900 and 0", stdout.lost, stderr.lost)
 	}
 }
+
+// The next try begins at the same position as the one that failed.
+func TestAGapIsCountedOnceThoughAReconnectionFails(t *testing.T) {
+	var stdout skips
+	c := fakeContainer(t, fakeBackend{}, nil)
+	c.assign(runtime.StartRequest{Output: runtime.Sink{Stdout: &stdout, Stderr: &skips{}}}, nil)
+	c.link.input.mu.eof = true // so that there is input to send again
+	for _, broken := range []bool{true, false} {
+		ours, _ := connect(t)
+		l, have := newInitConn(ours), initwire.Position{Stdout: 100}
+		l.hello.Stdout, l.mu.closed = 70_000, broken
+		if err := c.link.resume(l, have, have); (err != nil) != broken {
+			t.Fatalf("got %v, while the connection is broken: %t", err, broken)
+		}
+		l.close()
+	}
+	if stdout.lost != 69_900 {
+		t.Errorf("got %d bytes lost, want 69900", stdout.lost)
+	}
+}

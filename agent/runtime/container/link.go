@@ -281,15 +281,16 @@ func (k *link) resume(l *initConn, have, acked initwire.Position) error {
 		return err
 	}
 	l.have = have
-	// No further output may come that would show a gap.
-	skipLost(k.sink.Stdout, &l.have.Stdout, l.hello.Stdout)
-	skipLost(k.sink.Stderr, &l.have.Stderr, l.hello.Stderr)
 	k.conn.Store(l)
 	l.renew(k.lease.end() - task.FenceAhead)
 	if err := k.input.resume(l, l.hello.Stdin); err != nil {
 		k.disconnect(l)
 		return err
 	}
+	// No further output may come that would show a gap. This comes last, because the next try
+	// after an error starts from the same position and would count the gap again.
+	skipLost(k.sink.Stdout, &l.have.Stdout, l.hello.Stdout)
+	skipLost(k.sink.Stderr, &l.have.Stderr, l.hello.Stderr)
 	return nil
 }
 
