@@ -78,7 +78,8 @@ func (c *counts) set(r *record, suffix string, p progress) {
 	}
 	if err != nil {
 		c.closed = true // log this only once
-		r.warn("the output can't be checked after a restart of the agent", err)
+		// What the file says may become wrong, and a later process would take that for damage.
+		r.warn("the output can't be checked after a restart of the agent", errors.Join(err, r.remove(suffixCounts)))
 	}
 }
 

@@ -1,6 +1,8 @@
 package spool
 
 import (
+	"errors"
+	"os"
 	"testing"
 )
 
@@ -16,4 +18,27 @@ func TestAWindowThatAnEarlierVersionContinuedIsNotDamaged(t *testing.T) {
 	s, e = restartLive(t, s)
 	e.Finish()
 	wantAttached(t, s, data)
+}
+
+func TestCountsThatCanNotBeWrittenDoNotOutliveTheirFile(t *testing.T) {
+	s := openLive(t, t.TempDir())
+	e := s.Create(liveAttemptID, fewKept)
+	e.Secure()
+	_, _ = e.Stdout().Write([]byte("head"))
+	for _, f := range []**os.File{&e.record.counts.file, &e.record.streams[0].writing.file} {
+		readOnly, err := os.Open((*f).Name()) // writes fail, as on a full disk
+		if err = errors.Join(err, (*f).Close()); err != nil {
+			t.Fatal(err)
+		}
+		*f = readOnly
+	}
+	_, _ = e.Stdout().Write([]byte("more"))
+	s, e = restartLive(t, s)
+	if taken, _ := e.record.streams[0].sizes(); taken != 0 {
+		t.Fatalf("got %d bytes taken, want none, so that the runtime sends them again", taken)
+	}
+	_, _ = e.Stdout().Write([]byte("headmore"))
+	if got := all(t, s, liveAttemptID, Stdout); string(got) != "headmore" {
+		t.Errorf("got %q, want all output", got)
+	}
 }
