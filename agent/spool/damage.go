@@ -28,6 +28,17 @@ func (s *stream) markDamaged(cause error) {
 	}
 }
 
+// damaged reports whether damage was found in the record's description, streams or tar.
+func (r *record) damaged() bool {
+	found := r.undescribed
+	for _, s := range r.parts() {
+		s.mu.Lock()
+		found = found || s.mu.damaged
+		s.mu.Unlock()
+	}
+	return found
+}
+
 // refusesLocked reports whether a reader gets ErrDamaged whichever block it asks for. That is so if
 // the checksums can't tell which blocks of a damaged file are intact. It is also so for an ended
 // stream, unless the reader follows it: a control node tries the last byte before it answers, and

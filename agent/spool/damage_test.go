@@ -246,3 +246,29 @@ func TestProgramDoesNotWaitForAReaderOfDamagedOutput(t *testing.T) {
 		t.Errorf("got %v, want no window for which the program would wait", windows)
 	}
 }
+
+// The node with the intact copy leaves once it hears that this one has the output.
+func TestADamagedCopyIsReceivedAgain(t *testing.T) {
+	for _, suffix := range []string{".stdout", ".meta"} {
+		dir, data := t.TempDir(), noise(1, 50_000)
+		receive := func(s *spool.Spool) {
+			in, err := s.Receive(attemptID(1), time.Now(), spool.Held{Bytes: 50_000, Kept: 50_000, SHA256: sha256.Sum256(data)}, spool.Held{}, spool.Held{})
+			if err != nil || in == nil {
+				t.Fatalf("%s: got %v, %v, want a transfer", suffix, in, err)
+			}
+			if err := errors.Join(in.Write(spool.Stdout, data), in.Keep()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		receive(open(t, dir, big))
+		files, _ := filepath.Glob(filepath.Join(dir, "*"+suffix))
+		damage(t, files[0], cut, rand.New(rand.NewPCG(1, 1)))
+		s := open(t, dir, big)
+		receive(s)
+		if got, _, err := read(s, attemptID(1), spool.Stdout, 0, 0, false); err != nil || !bytes.Equal(got, data) {
+			t.Errorf("%s: got %d bytes, %v, want the intact copy", suffix, len(got), err)
+		}
+		s.Release(attemptID(1))
+		wantEmpty(t, s, dir)
+	}
+}

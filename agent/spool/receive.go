@@ -59,7 +59,7 @@ func partNames() [3]string { return [3]string{Stdout, Stderr, Outputs} }
 // earlier, once everything was received. If that would not be enough, Receive returns
 // ErrFull. Until Keep, the output exceeds the spool's limit. Only one output at a time
 // may do so; others get ErrBusy. If Receive returns neither a Transfer nor an error, the
-// spool already has the output.
+// spool already has the output. A copy that is known to be damaged does not count, and is dropped.
 func (s *Spool) Receive(tok task.AttemptID, finished time.Time, stdout, stderr, outputs Held) (*Transfer, error) {
 	want := [3]Held{stdout, stderr, outputs}
 	size := int64(0)
@@ -72,6 +72,7 @@ func (s *Spool) Receive(tok task.AttemptID, finished time.Time, stdout, stderr, 
 	if now := time.Now(); finished.After(now) {
 		finished = now // another node's clock may be ahead
 	}
+	s.releaseDamaged(tok)
 	s.mu.Lock()
 	if old := s.mu.records[tok]; old != nil {
 		s.mu.Unlock()
@@ -89,6 +90,17 @@ func (s *Spool) Receive(tok task.AttemptID, finished time.Time, stdout, stderr, 
 		t.parts[i] = incomingPart{stream: st, want: want[i], sums: sumsFrom(0, ChunkBytes)}
 	}
 	return t, nil
+}
+
+// releaseDamaged drops an attempt's finished output if some of it is known to be damaged.
+func (s *Spool) releaseDamaged(tok task.AttemptID) {
+	s.mu.Lock()
+	r := s.mu.records[tok]
+	finished := r != nil && r.place != nil
+	s.mu.Unlock()
+	if finished && r.damaged() {
+		s.Release(tok)
+	}
 }
 
 // admitLocked reserves n bytes, or checks that Keep can make space for them.
