@@ -80,21 +80,23 @@ func (c *Client) Outputs(ctx context.Context, id string, offset int64) (*OutputR
 type OutputReader struct {
 	resp   *http.Response
 	offset int64
-	// request is nil once it has been asked why the answer broke off. It is a pointer, so that the
-	// type stays comparable.
+	asked  bool // why the answer broke off
+	// request is nil if there is no answer. It is a pointer, so that the type stays comparable.
 	request *outputRequest
 }
 
 // outputRequest is the request that an OutputReader reads the answer to.
 type outputRequest struct {
-	ctx    context.Context
+	ctx    context.Context // ends when the reader is closed
+	cancel context.CancelFunc
 	client *Client
 	call   call
 }
 
 // outputReader returns the reader of the answer to q, which begins at an offset.
 func (c *Client) outputReader(ctx context.Context, q call, resp *http.Response, offset int64) *OutputReader {
-	return &OutputReader{resp: resp, offset: offset, request: &outputRequest{ctx: ctx, client: c, call: q}}
+	ctx, cancel := context.WithCancel(ctx)
+	return &OutputReader{resp: resp, offset: offset, request: &outputRequest{ctx: ctx, cancel: cancel, client: c, call: q}}
 }
 
 // lostAt returns the problem if the output is lost at an offset, and otherwise nil. An answer that
@@ -124,8 +126,8 @@ func (q *outputRequest) lostAt(offset int64) error {
 func (r *OutputReader) Read(p []byte) (int, error) {
 	n, err := r.resp.Body.Read(p)
 	r.offset += int64(n)
-	if q := r.request; q != nil && err != nil && !errors.Is(err, io.EOF) {
-		r.request = nil
+	if q := r.request; q != nil && !r.asked && err != nil && !errors.Is(err, io.EOF) && q.ctx.Err() == nil {
+		r.asked = true
 		if lost := q.lostAt(r.offset); lost != nil {
 			err = fmt.Errorf("%w: %w", err, lost)
 		}
@@ -133,8 +135,13 @@ func (r *OutputReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close closes the stream.
-func (r *OutputReader) Close() error { return r.resp.Body.Close() }
+// Close closes the stream. It also ends a Read in another goroutine.
+func (r *OutputReader) Close() error {
+	if r.request != nil {
+		r.request.cancel() // first, so that Read does not ask why the answer broke off
+	}
+	return r.resp.Body.Close()
+}
 
 // Truncated reports whether the program wrote more than was kept. For a followed stream
 // it is valid only after Read has returned io.EOF.
