@@ -89,6 +89,9 @@ func (l *checkedLog) GetLog(index uint64, entry *raft.Log) error {
 	if err == nil || errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, wal.ErrClosed) {
 		return err
 	}
+	if first, _ := l.wal.FirstIndex(); index < first {
+		return raft.ErrLogNotFound // raft-wal still reads the deleted entries of its newest file
+	}
 	err = l.unreadable(index, err)
 	l.fail(err)
 	return err

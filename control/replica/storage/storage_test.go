@@ -97,6 +97,21 @@ func TestDamageThatLosesNothingIsDeleted(t *testing.T) {
 	}
 }
 
+func TestADeletedEntryIsMissingAndNotDamaged(t *testing.T) {
+	dir := fixture(t)
+	must(t, opened(t, dir, func(s *Stores) error {
+		snapshot(t, s.Snapshots, lastEntry+1)
+		return errors.Join(s.Log.StoreLog(entry(lastEntry+1)), s.Log.StoreLog(entry(lastEntry+2)))
+	}))
+	replaceText(t, dir, "wal/*.wal", "PAY-1101", "PAY-9101")
+	must(t, opened(t, dir, func(s *Stores) error {
+		if err := s.Log.GetLog(lastEntry+1, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
+			t.Errorf("got %v for an entry that was deleted at the start", err)
+		}
+		return nil
+	}))
+}
+
 func TestDamageIsNoticedOrLosesNothing(t *testing.T) {
 	original, noticed := fixture(t), 0
 	ways := []damage.Way{damage.Change, damage.Change, damage.Change, changeAnyByte, changeAnyByte, damage.Cut, damage.Delete}
