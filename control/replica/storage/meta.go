@@ -61,6 +61,9 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 		return state, err
 	}
 	err = unpanicked(func() error { state, err = m.db.Load(dir); return err })
+	if err == nil && !consistent(state) {
+		err = errMalformed
+	}
 	if err != nil {
 		return state, asDamage(m.path, err)
 	}
@@ -68,6 +71,21 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 		err = m.CommitState(state)
 	}
 	return state, err
+}
+
+// consistent reports whether the segments in the list follow each other. raft-wal reads all entries
+// despite some wrong numbers there, but would later delete a segment that is still needed.
+func consistent(state types.PersistentState) bool {
+	for i, s := range state.Segments {
+		wantMax := uint64(0) // the newest segment has no end yet
+		if i+1 < len(state.Segments) {
+			wantMax = state.Segments[i+1].BaseIndex - 1
+		}
+		if s.ID >= state.NextSegmentID || s.MinIndex < s.BaseIndex || s.MaxIndex != wantMax {
+			return false
+		}
+	}
+	return true
 }
 
 // CommitState implements types.MetaStore.

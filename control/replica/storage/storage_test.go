@@ -59,6 +59,8 @@ func TestDamageNamesTheFileAndDeletesNothing(t *testing.T) {
 		"a deleted database":       {func(dir string) string { return remove(filepath.Join(dir, "wal/wal-meta.db")) }, "missing"},
 		"a cut database":           {func(dir string) string { return cut(filepath.Join(dir, "wal/wal-meta.db"), 5000) }, ""},
 		"a forgotten term":         {func(dir string) string { return replaceText(t, dir, "wal/*.db", "CurrentTerm\x07", "CurrentTerm\x06") }, "the term 6"},
+		"a lost first index":       {func(dir string) string { return replaceText(t, dir, "wal/*.db", "MinIndex", "MinIndax") }, "malformed"},
+		"a lost last index":        {func(dir string) string { return replaceText(t, dir, "wal/*.db", "MaxIndex", "MaxIndax") }, "malformed"},
 		"another cluster":          {func(dir string) string { return replaceText(t, dir, "wal/*.db", "\x03one", "\x03two") }, "checksum"},
 		"a changed state":          {func(dir string) string { return replaceText(t, dir, "snapshots/*/state.bin", "at 50", "at 51") }, "CRC"},
 		"a changed member":         {func(dir string) string { return replaceText(t, dir, "snapshots/7-50-*/meta.json", `"c2"`, `"c3"`) }, "checksum"},

@@ -55,6 +55,9 @@ func (v *verifier) verify() (found length, err error) {
 	if err := errors.Join(errFirst, errLast); err != nil {
 		return found, err
 	}
+	if first > last {
+		return found, asDamage(v.meta.path, errMalformed)
+	}
 	found.LogIndex = last
 	if last > found.SnapshotIndex && first > found.SnapshotIndex+1 {
 		return found, v.lostSnapshot(fmt.Sprintf("the log begins with entry %d, and no snapshot has the entries before it", first))
