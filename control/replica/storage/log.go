@@ -57,6 +57,9 @@ func (l *checkedLog) StoreLogs(entries []*raft.Log) error {
 		}
 	}
 	if err := l.wal.StoreLogs(summed); err != nil {
+		if errors.Is(err, wal.ErrSealed) { // raft-wal would never try again, but the next start does
+			l.fail(fmt.Errorf("the log's next file could not be created in %s (runbook: A disk is full): %w", l.dir, err))
+		}
 		return err
 	}
 	last := entries[len(entries)-1]

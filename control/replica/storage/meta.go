@@ -67,7 +67,8 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 	if err != nil {
 		return state, asDamage(m.path, err)
 	}
-	if m.segments.completeRotation(&state) {
+	rotated, err := m.segments.completeRotation(&state)
+	if rotated {
 		err = m.CommitState(state)
 	}
 	return state, err

@@ -1,8 +1,10 @@
 package storage
 
 import (
+	"encoding/binary"
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -55,25 +57,48 @@ func (s *segmentFiles) RecoverTail(info types.SegmentInfo) (w types.SegmentWrite
 // completeRotation adds a new segment to the list if the last one is full, and reports whether it did.
 // raft-wal does that in the background after the write that fills a segment. If the process ends in
 // between, it opens the full segment as the newest one, and then refuses every write.
-func (s *segmentFiles) completeRotation(state *types.PersistentState) bool {
+func (s *segmentFiles) completeRotation(state *types.PersistentState) (bool, error) {
 	if len(state.Segments) == 0 || !state.Segments[len(state.Segments)-1].SealTime.IsZero() {
-		return false
+		return false, nil
 	}
 	tail := &state.Segments[len(state.Segments)-1]
 	w, err := s.RecoverTail(*tail)
 	if err != nil {
-		return false // raft-wal is about to meet the same error
+		return false, nil // raft-wal is about to meet the same error
 	}
 	defer w.Close()                   // it was only read
 	full, indexStart, _ := w.Sealed() // it never returns an error
-	if !full || w.LastIndex() == 0 {
-		return false
+	if !full {
+		return false, nil
+	}
+	entries := max(w.LastIndex()+1, tail.BaseIndex) - tail.BaseIndex
+	if torn, err := dropTornIndex(s.path(*tail), int64(indexStart), entries); torn || err != nil {
+		return false, asDamage(s.path(*tail), err)
 	}
 	tail.SealTime, tail.MaxIndex, tail.IndexStart = time.Now(), w.LastIndex(), indexStart
 	state.Segments = append(state.Segments, types.SegmentInfo{ID: state.NextSegmentID, BaseIndex: tail.MaxIndex + 1, MinIndex: tail.MaxIndex + 1,
 		SizeLimit: tail.SizeLimit, Codec: tail.Codec, CreateTime: tail.SealTime})
 	state.NextSegmentID++
-	return true
+	return true, nil
+}
+
+// dropTornIndex removes the index at the end of a full segment if the write that filled the segment
+// was incomplete, and reports whether it did. raft-wal drops the entries of such a write, but still
+// takes the segment for full. The index has 4 bytes for each entry, and follows a header of 8 bytes
+// that ends with its length.
+func dropTornIndex(path string, indexStart int64, entries uint64) (torn bool, err error) {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return false, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	header := make([]byte, 8)
+	if _, err := f.ReadAt(header, indexStart-8); err != nil || uint64(binary.LittleEndian.Uint32(header[4:])) == 4*entries {
+		return false, err
+	}
+	clear(header)
+	_, err = f.WriteAt(header, indexStart-8)
+	return true, errors.Join(err, f.Sync())
 }
 
 // Delete implements types.SegmentFiler.

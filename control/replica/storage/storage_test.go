@@ -277,21 +277,40 @@ func TestReplaceKeepsTheFilesAndNeverLooksLikeANewNode(t *testing.T) {
 	must(t, opened(t, aside.Dir, whole))
 }
 
-// The copy has the segment that the last write has filled, but the list of segments from before.
+// The copy has the segment that the last write has filled, but the list of segments and the length
+// from before. After a power failure, the end of that write is missing too.
 func TestACrashBeforeTheNextSegmentIsNoDamage(t *testing.T) {
-	dir := fixture(t)
-	crashed := copyOf(t, dir)
-	tail := files(t, dir, "wal/*.wal")
-	filling := entry(lastEntry + 1)
-	filling.Data = make([]byte, segmentSize)
-	must(t, opened(t, dir, func(s *Stores) error { return s.Log.StoreLog(filling) }))
-	full, err := os.ReadFile(tail[len(tail)-1])
-	must(t, errors.Join(err, os.WriteFile(filepath.Join(crashed, logDir, filepath.Base(tail[len(tail)-1])), full, 0o600)))
-	for index := uint64(lastEntry + 2); index < lastEntry+4; index++ {
-		must(t, opened(t, crashed, func(s *Stores) error {
-			return errors.Join(s.Log.GetLog(index-1, new(raft.Log)), s.Log.StoreLog(entry(index)))
-		}))
+	for next, missing := range map[uint64]int{lastEntry + 2: 0, lastEntry + 1: 16} {
+		dir := fixture(t)
+		crashed := copyOf(t, dir)
+		tail := files(t, dir, "wal/*.wal")
+		filling := entry(lastEntry + 1)
+		filling.Data = make([]byte, segmentSize)
+		must(t, opened(t, dir, func(s *Stores) error { return s.Log.StoreLog(filling) }))
+		full, err := os.ReadFile(tail[len(tail)-1])
+		must(t, err)
+		clear(full[len(full)-missing:])
+		must(t, os.WriteFile(filepath.Join(crashed, logDir, filepath.Base(tail[len(tail)-1])), full, 0o600))
+		for index := next; index < next+2; index++ {
+			must(t, opened(t, crashed, func(s *Stores) error {
+				return errors.Join(s.Log.GetLog(index-1, new(raft.Log)), s.Log.StoreLog(entry(index)))
+			}))
+		}
 	}
+}
+
+func TestALogThatCanNotStartItsNextSegmentStopsTheNode(t *testing.T) {
+	dir := t.TempDir()
+	d, failed := locked(t, dir)
+	s, err := d.Open()
+	must(t, err)
+	obstacle := filepath.Join(dir, logDir, "00000000000000000002-0000000000000001.wal")
+	must(t, errors.Join(os.Mkdir(obstacle, 0o700), s.Log.StoreLog(&raft.Log{Index: 1, Data: make([]byte, segmentSize)})))
+	if err := s.Log.StoreLog(entry(2)); err == nil || len(failed) == 0 {
+		t.Errorf("got %v, want the node stopped", err)
+	}
+	must(t, errors.Join(s.Close(), d.Unlock(), os.Remove(obstacle)))
+	must(t, opened(t, dir, func(s *Stores) error { return s.Log.StoreLog(entry(2)) }))
 }
 
 func TestAnEarlierReleaseMayShortenTheLog(t *testing.T) {
