@@ -86,10 +86,7 @@ func (a *parallelLog) unwritten() []*raft.Log {
 }
 
 // IsMonotonic implements raft.MonotonicLogStore for logs that do.
-func (a *parallelLog) IsMonotonic() bool {
-	m, ok := a.LogStore.(raft.MonotonicLogStore)
-	return ok && m.IsMonotonic()
-}
+func (a *parallelLog) IsMonotonic() bool { return isMonotonic(a.LogStore) }
 
 // StoreLog implements raft.LogStore.
 func (a *parallelLog) StoreLog(entry *raft.Log) error { return a.StoreLogs([]*raft.Log{entry}) }

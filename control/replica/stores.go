@@ -94,8 +94,11 @@ type guardedLog struct {
 }
 
 // IsMonotonic implements raft.MonotonicLogStore for logs that do.
-func (g *guardedLog) IsMonotonic() bool {
-	m, ok := g.LogStore.(raft.MonotonicLogStore)
+func (g *guardedLog) IsMonotonic() bool { return isMonotonic(g.LogStore) }
+
+// isMonotonic reports whether a log refuses gaps, so that Raft has to empty it after a snapshot.
+func isMonotonic(log raft.LogStore) bool {
+	m, ok := log.(raft.MonotonicLogStore)
 	return ok && m.IsMonotonic()
 }
 

@@ -28,6 +28,7 @@ const maxPool = 3
 //   - It sends the commit index to followers at once. Raft alone sends it with the next
 //     entry or after CommitTimeout, and a client that waits at a follower would wait for
 //     that.
+//   - It sends no snapshot twice, see InstallSnapshot.
 type transport struct {
 	*raft.NetworkTransport
 	leads func(term uint64) bool // whether this node currently leads in that term
@@ -41,9 +42,10 @@ type transport struct {
 	verifying     atomic.Int32
 	verifyStarted signal
 
-	requests  atomic.Uint64 // number of the last request to any follower
-	closing   chan struct{}
-	notifiers sync.WaitGroup
+	requests   atomic.Uint64 // number of the last request to any follower
+	closing    chan struct{}
+	notifiers  sync.WaitGroup
+	installing sync.Map // by follower: a channel that is full while a snapshot is sent to it
 
 	mu struct {
 		sync.Mutex

@@ -17,8 +17,9 @@ func TestRepeatedRequestsAfterASnapshotDoNoHarm(t *testing.T) {
 	follower := unbootstrapped(t, 1)[0]
 	l := listen(t)
 	stream := &gate{StreamLayer: NewTLSStream(l, l.Addr().String(), nil, follower.cert.DialFunc(pki.RoleControl)), store: state.NewStore(state.Limits{})}
-	leader := raft.NewNetworkTransportWithLogger(stream, 1, time.Minute, newHCLogger(logger(t, "leader")))
-	defer leader.Close()
+	leader := newTransport(stream, Timing{RPCTimeout: time.Minute}, newHCLogger(logger(t, "leader")), func(uint64) bool { return true })
+	leader.awaitDisk = func(uint64, <-chan struct{}) error { return nil }
+	defer leader.closeAll()
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("leader"), Addr: []byte(l.Addr().String())}
 	id, addr := raft.ServerID(follower.id), raft.ServerAddress(follower.addr)
 
@@ -47,8 +48,14 @@ func TestRepeatedRequestsAfterASnapshotDoNoHarm(t *testing.T) {
 	}
 	install()
 	send(snapshotAt+1, 0)
-	send(snapshotAt+1, 0)
+	send(snapshotAt+1, snapshotAt+1)
+	if err := follower.node.WaitApplied(t.Context(), snapshotAt+1); err != nil {
+		t.Fatal(err)
+	}
 	install()
+	if got := follower.store.Snapshot().Index(); got != snapshotAt+1 {
+		t.Errorf("the second snapshot has set the state back to entry %d", got)
+	}
 	send(snapshotAt+2, snapshotAt+2)
 	if err := follower.node.WaitApplied(t.Context(), snapshotAt+2); err != nil {
 		t.Error(err)

@@ -1,0 +1,68 @@
+package replica
+
+import (
+	"errors"
+	"io"
+
+	"github.com/hashicorp/raft"
+)
+
+// This file lets a follower survive requests that arrive twice after it has received a snapshot.
+// That happens when an answer is lost, and when a node heals: the leader removes and adds it, and
+// for a moment sends to it from two goroutines. With Raft alone, such a follower refuses all
+// further entries, and finally panics.
+
+// snapshotLog is a log that also knows the entry before its first one, if a snapshot ends there.
+type snapshotLog struct {
+	raft.LogStore
+	snapshots raft.SnapshotStore
+}
+
+// GetLog implements raft.LogStore. For a request that follows the snapshot, Raft looks for the
+// previous entry only in the log, unless the log is empty. So this returns an empty entry with the
+// snapshot's term for the entry right before the log.
+func (l *snapshotLog) GetLog(index uint64, entry *raft.Log) error {
+	err := l.LogStore.GetLog(index, entry)
+	if !errors.Is(err, raft.ErrLogNotFound) {
+		return err
+	}
+	if first, _ := l.FirstIndex(); first != index+1 {
+		return err
+	}
+	list, _ := l.snapshots.List() // after an error the entry remains missing
+	for _, meta := range list {
+		if meta.Index == index {
+			// A leader never sends it, because it lacks the entry before. Its checksum is wrong, so
+			// that no follower would store it either.
+			*entry = raft.Log{Index: index, Term: meta.Term, Type: raft.LogNoop, Extensions: []byte("snapshot")}
+			return nil
+		}
+	}
+	return err
+}
+
+// IsMonotonic implements raft.MonotonicLogStore for logs that do.
+func (l *snapshotLog) IsMonotonic() bool { return isMonotonic(l.LogStore) }
+
+// InstallSnapshot implements raft.Transport. It sends no snapshot to a follower that has its last
+// entry already. The follower would delete the entries after it, but still believe in them.
+func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
+	stored, _ := t.installing.LoadOrStore(id, make(chan struct{}, 1))
+	turn := stored.(chan struct{})
+	select {
+	case turn <- struct{}{}:
+		defer func() { <-turn }()
+	case <-t.closing:
+		return raft.ErrTransportShutdown
+	}
+	var has raft.AppendEntriesResponse
+	ask := &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm}
+	if err := t.AppendEntries(id, addr, ask, &has); err != nil {
+		return err
+	}
+	if has.Success {
+		*a = raft.InstallSnapshotResponse{RPCHeader: has.RPCHeader, Term: has.Term, Success: true}
+		return nil
+	}
+	return t.NetworkTransport.InstallSnapshot(id, addr, q, a, data)
+}
