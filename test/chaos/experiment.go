@@ -143,7 +143,7 @@ func (r *experiment) enough(m *nemesis, w *workload) (over func() bool) {
 	return func() bool {
 		took := time.Since(began)
 		faults, kinds := m.effective()
-		return took >= r.most || took >= r.last && w.accepted() >= r.floor.Tasks && faults >= r.floor.Faults && kinds >= r.floor.Kinds && r.foundEnough()
+		return took >= r.most || took >= r.last && w.accepted() >= r.floor.Tasks && faults >= r.floor.Faults && kinds >= r.floor.Kinds && r.foundEnough(m.ended())
 	}
 }
 

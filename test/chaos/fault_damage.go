@@ -36,9 +36,8 @@ var (
 	spoolFiles = store{name: "a spool", whileRunning: true, output: true, patterns: []string{"spool/*.stdout", "spool/*.stdout", "spool/*.meta"}}
 )
 
-// faults returns the faults that damage a file of the store. They last longer than an election:
-// a node can't notice that the last entries of its log are cut off, so it must not vote before the
-// others have agreed on them.
+// faults returns the faults that damage a file of the store. The shortest of them end during the
+// election that they may cause.
 func (s store) faults() []fault {
 	faults := []fault{
 		{kind: "change a byte in " + s.name, make: s.damage(damage.Change)},
@@ -46,7 +45,7 @@ func (s store) faults() []fault {
 		{kind: "delete a file of " + s.name, make: s.damage(damage.Delete)},
 	}
 	for i := range faults {
-		faults[i].low, faults[i].high = 3*second, 5*second
+		faults[i].low, faults[i].high = second/2, 5*second
 	}
 	return faults
 }

@@ -18,10 +18,12 @@ func (r *experiment) alarms(h *check.History) error {
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
+			offset := int64(0)
 			for line := range strings.Lines(string(text)) {
 				if kind := alarmOf(line, n.control); kind != "" {
-					h.Alarms = append(h.Alarms, check.Alarm{Kind: kind, Node: n.name, Line: strings.TrimSpace(line)})
+					h.Alarms = append(h.Alarms, check.Alarm{Kind: kind, Node: n.name, Line: strings.TrimSpace(line), Offset: offset})
 				}
+				offset += int64(len(line))
 			}
 		}
 	}
@@ -29,9 +31,18 @@ func (r *experiment) alarms(h *check.History) error {
 }
 
 // foundEnough reports whether the control nodes have found damage as often as the floor demands.
-func (r *experiment) foundEnough() bool {
-	var h check.History
+func (r *experiment) foundEnough(faults []check.Fault) bool {
+	h := check.History{Faults: faults}
 	return r.floor.Found == 0 || r.alarms(&h) == nil && check.Found(&h) >= r.floor.Found
+}
+
+// logSize returns the size of the daemon's log in bytes.
+func (n *node) logSize() int64 {
+	info, err := os.Stat(filepath.Join(n.dir, "daemon.log"))
+	if err != nil {
+		return 0 // the daemon has not logged yet
+	}
+	return info.Size()
 }
 
 // alarmOf returns the kind of alarm that a line of a node's log is, or "".
@@ -42,7 +53,7 @@ func alarmOf(line string, control bool) string {
 		return check.Panicked
 	case strings.Contains(line, "differs from that of the majority"):
 		return check.Differed
-	case control && strings.Contains(line, "is damaged"):
+	case control && strings.Contains(line, " is damaged: "):
 		return check.FoundDamage
 	}
 	return ""

@@ -88,7 +88,7 @@ func run(args []string) int {
 	flags.IntVar(&o.floor.Replaced, "replaced", 1, "minimum `NUMBER` of attempts on lost agents whose replacement could be checked")
 	flags.IntVar(&o.floor.Snapshots, "snapshots", 1, "minimum `NUMBER` of snapshots that each control node made or received")
 	flags.IntVar(&o.floor.Fetches, "fetches", 100, "minimum `NUMBER` of output streams that were read after the faults")
-	flags.IntVar(&o.floor.Found, "found", 0, "minimum `NUMBER` of times that a control node found damage")
+	flags.IntVar(&o.floor.Found, "found", 0, "minimum `NUMBER` of damages that a control node found")
 	_ = flags.Parse(args) // it exits on errors
 	if err := o.settle(); err != nil {
 		fmt.Fprintln(os.Stderr, "chaos:", err)

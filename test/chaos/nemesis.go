@@ -311,7 +311,7 @@ func (m *nemesis) one(ctx context.Context, f fault, n *node, last time.Duration,
 		defer m.mu.Unlock()
 		delete(m.busy, n)
 	}()
-	b := &blow{rng: details, note: check.Fault{Kind: f.kind, Target: n.name, Begin: daemon.Boottime(), Leader: n.control}}
+	b := &blow{rng: details, note: check.Fault{Kind: f.kind, Target: n.name, Begin: daemon.Boottime(), Leader: n.control, LogFrom: n.logSize()}}
 	note := &b.note
 	repair, err := f.make(ctx, b, n)
 	if err != nil {
@@ -323,7 +323,7 @@ func (m *nemesis) one(ctx context.Context, f fault, n *node, last time.Duration,
 	case <-ctx.Done():
 	}
 	note.Bit, err = repair()
-	note.End = daemon.Boottime()
+	note.End, note.LogTo = daemon.Boottime(), n.logSize()
 	m.say("%-48s %s for %5.1fs: %s%s", f.kind, n.name, (note.End - note.Begin).Seconds(), note.Bit, b.after)
 	if err != nil {
 		m.fail(fmt.Errorf("repair %s of %s: %w", f.kind, n.name, err))
@@ -331,6 +331,13 @@ func (m *nemesis) one(ctx context.Context, f fault, n *node, last time.Duration,
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.faults, m.fetches = append(m.faults, *note), append(m.fetches, b.fetches...)
+}
+
+// ended returns the faults that are repaired.
+func (m *nemesis) ended() []check.Fault {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Clone(m.faults)
 }
 
 // effective returns the number of faults that had an effect, and that of their kinds.

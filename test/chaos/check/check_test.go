@@ -217,6 +217,9 @@ func TestEachBrokenPromiseIsNoticed(t *testing.T) {
 		{"S17", "a process grew", func(h *History) { h.After["c1 fd"] = 500 }},
 		{"S16", "a comparison found a difference", func(h *History) { h.Alarms = []Alarm{{Kind: Differed, Node: "c1"}} }},
 		{"S18", "a panic", func(h *History) { h.Alarms = []Alarm{{Kind: Panicked, Node: "p1"}} }},
+		{"S19", "damage was found after the node had healed", func(h *History) {
+			h.Faults[1].Damages, h.Faults[1].LogTo, h.Alarms = true, 100, []Alarm{{Kind: FoundDamage, Node: "c1", Offset: 200}}
+		}},
 		{"S19", "damage was found on another node", func(h *History) {
 			h.Faults[1].Damages, h.Alarms = true, []Alarm{{Kind: FoundDamage, Node: "c2"}}
 		}},

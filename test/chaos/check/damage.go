@@ -17,7 +17,15 @@ const (
 )
 
 // Alarm is a line in the log of a node.
-type Alarm struct{ Kind, Node, Line string }
+type Alarm struct {
+	Kind, Node, Line string
+	Offset           int64 // of the line in the log, in bytes
+}
+
+// explains reports whether a node logged an alarm while the fault damaged its files.
+func (f Fault) explains(a Alarm) bool {
+	return a.Kind == FoundDamage && f.Damages && f.Target == a.Node && f.LogFrom <= a.Offset && a.Offset <= f.LogTo
+}
 
 // alarms checks S18, no process panics; S16, the leader's comparisons never find a difference;
 // and S19, a control node finds no damage where there is none.
@@ -28,16 +36,16 @@ func (r *report) alarms(h *History) {
 			r.add("S18", "a process of %s panicked: %s", a.Node, a.Line)
 		case a.Kind == Differed:
 			r.add("S16", "%s logged: %s", a.Node, a.Line)
-		case !slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.Damages && f.Target == a.Node }):
-			r.add("S19", "no file of %s was damaged, but it logged: %s", a.Node, a.Line)
+		case !slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.explains(a) }):
+			r.add("S19", "no file of %s was damaged at the time, but it logged: %s", a.Node, a.Line)
 		}
 	}
 }
 
-// Found returns how often control nodes have logged that they found damage.
+// Found returns how many of the damages a control node has found.
 func Found(h *History) (n int) {
-	for _, a := range h.Alarms {
-		if a.Kind == FoundDamage {
+	for _, f := range h.Faults {
+		if slices.ContainsFunc(h.Alarms, f.explains) {
 			n++
 		}
 	}

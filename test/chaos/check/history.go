@@ -122,6 +122,8 @@ type Fault struct {
 	// Damages: a file of the target was damaged. Spoils is the task whose output it held, if any.
 	Damages bool
 	Spoils  string
+	// LogFrom and LogTo are the sizes of the target's log in bytes when the fault began and ended.
+	LogFrom, LogTo int64
 	// LosesOutput: the target could not store output during the fault.
 	LosesOutput bool
 	// Stranded: the target, a control node, did not come back as a voter.
@@ -172,7 +174,7 @@ type Floor struct {
 	Replaced             int // attempts on lost agents that could be checked for L3
 	Snapshots            int // of each control node
 	Fetches              int
-	Found                int // times that a control node found damage
+	Found                int // damages that a control node found
 	Resumed              int // losses after which submissions were accepted again
 	Spared               int // programs that ran through the loss of a leader, for longer than a lease
 }
