@@ -43,7 +43,7 @@ func TestPartsOfARunTakeTheirPlaceAmongTheOthers(t *testing.T) {
 		t.Errorf("got %+v of a whole run", got)
 	}
 	for _, part := range parts { // all parts are covered
-		whole := &report{Rows: []row{{}}, WarmCost: &warmCost{}, Throughput: []throughput{{}}, Idle: []idle{{}}, ControlPlane: &controlPlane{}, Overload: []overload{{}}, Needs: &needs{}, Unauthenticated: &unauthenticated{},
+		whole := &report{Rows: []row{{}}, WarmCost: &warmCost{}, Throughput: []throughput{{}}, Idle: []idle{{}}, ControlPlane: &controlPlane{}, Hashing: &hashing{}, Overload: []overload{{}}, Needs: &needs{}, Unauthenticated: &unauthenticated{},
 			Operations: map[string]latency{"GET /x": {}}, Direct: []row{{}}, Bursts: []burst{{}}}
 		before, err := json.Marshal(whole)
 		if err != nil {
