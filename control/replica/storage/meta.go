@@ -185,6 +185,9 @@ func readDatabase(path string) (buckets, error) {
 			if bucket == nil {
 				return errMalformed
 			}
+			if err := checkRoot(path, db.Info().PageSize, uint64(bucket.Root())); err != nil {
+				return err
+			}
 			err := bucket.ForEach(func(key, value []byte) error {
 				if len(key) == 0 || len(key) > bbolt.MaxKeySize || len(value) > maxValue {
 					return errMalformed
@@ -198,6 +201,25 @@ func readDatabase(path string) (buckets, error) {
 		}
 		return nil
 	})
+}
+
+// checkRoot verifies that the root page of a bucket has the values themselves, which is always so
+// for buckets with as few keys as these. bbolt would take any other bytes for a branch of its tree,
+// and may follow them in a circle until the memory is exhausted. Root 0 means that the bucket is
+// stored inside its parent.
+func checkRoot(path string, pageSize int, root uint64) error {
+	if root == 0 {
+		return nil
+	}
+	file, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	const leaf = 2 // a page starts with 8 bytes for its number, and 2 for its kind
+	if root >= uint64(len(file)/pageSize) || binary.LittleEndian.Uint16(file[int(root)*pageSize+8:]) != leaf {
+		return fmt.Errorf("page %d is not a page with values", root)
+	}
+	return nil
 }
 
 func writeDatabase(path string, content buckets) error {

@@ -141,6 +141,15 @@ func TestDamageIsNoticedOrLosesNothing(t *testing.T) {
 	}
 }
 
+// Page 1 is one of bbolt's own, and page 17 is beyond the end of the file.
+func TestABucketThatNamesAWrongPageIsNotRead(t *testing.T) {
+	for _, page := range []string{"\x01", "\x11"} {
+		dir := fixture(t)
+		file := replaceText(t, dir, "wal/*.db", "wal-meta\x00", "wal-meta"+page)
+		wantDamage(t, opened(t, dir, whole), file, "is not a page with values")
+	}
+}
+
 // changeAnyByte also hits the zeros next to a byte in use, such as the high bytes of a length.
 func changeAnyByte(rng *rand.Rand, f *os.File, at int64, _ byte) (string, error) {
 	at += rng.Int64N(8)
