@@ -83,11 +83,7 @@ func (n *Node) LastContact() time.Duration {
 	if _, leading := up.leadership(); leading {
 		return 0
 	}
-	last := up.raft.LastContact()
-	if last.Before(up.started) {
-		last = up.started
-	}
-	return time.Since(last)
+	return min(time.Since(up.started), time.Since(up.raft.LastContact()), time.Since(*up.transport.inbox.lastBeat.Load()))
 }
 
 // Voters are the members of the newest configuration this node knows, by ID.

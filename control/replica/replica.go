@@ -154,6 +154,9 @@ func (n *Node) start(stores *Stores, log *parallelLog, admission *state.Incarnat
 	up.transport = newTransport(n.gate, n.cfg.Timing, logger, func(term uint64) bool {
 		up := n.up.Load()
 		return up != nil && up.leads(term)
+	}, func(term uint64) bool {
+		up := n.up.Load()
+		return up != nil && up.raft.State() == raft.Follower && up.raft.CurrentTerm() == term
 	})
 	up.transport.awaitDisk = log.awaitDisk
 	machine := &fsm{store: n.cfg.Store, gate: n.gate, transport: up.transport, changed: &n.applied, applied: n.cfg.Applied,

@@ -29,8 +29,10 @@ const maxPool = 3
 //     entry or after CommitTimeout, and a client that waits at a follower would wait for
 //     that.
 //   - It sends no snapshot twice, see InstallSnapshot.
+//   - It lets only Raft's main goroutine change the term, see inbox.
 type transport struct {
 	*raft.NetworkTransport
+	inbox *inbox
 	leads func(term uint64) bool // whether this node currently leads in that term
 	// awaitDisk waits for this node's own disk; see parallelLog.
 	awaitDisk func(index uint64, closing <-chan struct{}) error
@@ -44,7 +46,7 @@ type transport struct {
 
 	requests   atomic.Uint64 // number of the last request to any follower
 	closing    chan struct{}
-	notifiers  sync.WaitGroup
+	workers    sync.WaitGroup
 	installing sync.Map // by follower: a channel that is full while a snapshot is sent to it
 
 	mu struct {
@@ -68,7 +70,7 @@ type peer struct {
 	wake        chan struct{}             // for notifyCommits
 }
 
-func newTransport(stream StreamLayer, timing Timing, logger hclog.Logger, leads func(term uint64) bool) *transport {
+func newTransport(stream StreamLayer, timing Timing, logger hclog.Logger, leads, follows func(term uint64) bool) *transport {
 	t := &transport{leads: leads, closing: make(chan struct{}), beat: timing.HeartbeatTimeout / beatsPerTimeout, start: time.Now()}
 	t.mu.peers = make(map[raft.ServerID]*peer)
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -79,6 +81,8 @@ func newTransport(stream StreamLayer, timing Timing, logger hclog.Logger, leads 
 		Timeout:         timing.RPCTimeout,
 		Logger:          logger,
 	})
+	t.inbox = newInbox(follows, t.closing)
+	t.workers.Go(func() { t.inbox.forward(t.NetworkTransport.Consumer()) })
 	return t
 }
 
@@ -151,7 +155,7 @@ func (t *transport) answered(id raft.ServerID, addr raft.ServerAddress, q *raft.
 		p = &peer{wake: make(chan struct{}, 1)}
 		t.mu.peers[id] = p
 		wake := p.wake
-		t.notifiers.Go(func() { t.notifyCommits(id, p, wake) })
+		t.workers.Go(func() { t.notifyCommits(id, p, wake) })
 	}
 	switch {
 	case q.Term < p.term:
@@ -260,7 +264,7 @@ func (t *transport) commitMessage(p *peer) (q raft.AppendEntriesRequest, addr ra
 	return q, p.addr, true
 }
 
-// closeAll closes the transport and all connections, and waits for the notifiers.
+// closeAll closes the transport and all connections, and waits for the workers.
 func (t *transport) closeAll() {
 	t.mu.Lock()
 	closed := t.mu.closed
@@ -271,5 +275,5 @@ func (t *transport) closeAll() {
 	}
 	close(t.closing)
 	_ = t.NetworkTransport.Close() // never fails
-	t.notifiers.Wait()
+	t.workers.Wait()
 }
