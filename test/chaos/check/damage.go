@@ -6,8 +6,8 @@ import (
 )
 
 // RejoinWithin is the limit of L7. A damaged node asks for 30 s to be admitted, and may need a
-// second start.
-const RejoinWithin = 75 * time.Second
+// second start. Then up to two comparisons have to end, which take 25 s each late in a long run.
+const RejoinWithin = 120 * time.Second
 
 // Kinds of Alarm.
 const (
