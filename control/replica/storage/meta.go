@@ -1,20 +1,15 @@
 package storage
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/types"
-	"go.etcd.io/bbolt"
-
-	"ecs/internal/atomicfile"
 )
 
 // The keys under which Raft stores its term, and the last term in which it voted.
@@ -61,7 +56,8 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 		return state, err
 	}
 	err = unpanicked(func() error { state, err = m.db.Load(dir); return err })
-	if err == nil && !consistent(state) {
+	// raft-wal lists a segment before it creates the file, so an empty list means a new log.
+	if err == nil && (!consistent(state) || len(state.Segments) == 0 && hasSegments(dir)) {
 		err = errMalformed
 	}
 	if err != nil {
@@ -72,6 +68,12 @@ func (m *metaStore) Load(dir string) (state types.PersistentState, err error) {
 		err = m.CommitState(state)
 	}
 	return state, err
+}
+
+// hasSegments reports whether a directory contains files of the log.
+func hasSegments(dir string) bool {
+	files, _ := os.ReadDir(dir) // raft-wal is about to meet the same error
+	return slices.ContainsFunc(files, func(f os.DirEntry) bool { return filepath.Ext(f.Name()) == ".wal" })
 }
 
 // consistent reports whether the segments in the list follow each other. raft-wal reads all entries
@@ -135,121 +137,4 @@ func (m *metaStore) use(f func() error) error {
 	}
 	m.fail(err)
 	return err
-}
-
-// maxValue is far more than the list of segments of the longest log needs, in bytes.
-const maxValue = 16 << 20
-
-// rewriteDatabase replaces the database at path by a new one with the same keys and values. bbolt
-// has no checksums for its pages, and uses some of their fields only when it writes: a changed
-// byte there would make a later write overwrite other pages, or exhaust the memory.
-func rewriteDatabase(path string) error {
-	info, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		if segments, _ := filepath.Glob(filepath.Join(filepath.Dir(path), "*.wal")); len(segments) == 0 {
-			return nil // the log is new
-		}
-	}
-	if err == nil && info.Size() == 0 {
-		err = errors.New("the file is empty")
-	}
-	var content buckets
-	if err == nil {
-		err = unpanicked(func() error { content, err = readDatabase(path); return err })
-	}
-	if identity, ok := content[metadb.StableBucket][IdentityKey]; ok && err == nil {
-		err = checkIdentity(identity)
-	}
-	if err != nil {
-		return asDamage(path, err)
-	}
-	if err := writeDatabase(path, content); err != nil {
-		return fmt.Errorf("rewrite %s: %w", path, err)
-	}
-	return nil
-}
-
-// buckets are the values of a database by bucket and key.
-type buckets map[string]map[string][]byte
-
-func readDatabase(path string) (buckets, error) {
-	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true})
-	if err != nil {
-		return nil, err
-	}
-	defer db.Close() // it was only read
-	content := buckets{metadb.MetaBucket: {}, metadb.StableBucket: {}}
-	return content, db.View(func(tx *bbolt.Tx) error {
-		for name, values := range content {
-			bucket := tx.Bucket([]byte(name))
-			if bucket == nil {
-				return errMalformed
-			}
-			if err := checkRoot(path, db.Info().PageSize, uint64(bucket.Root())); err != nil {
-				return err
-			}
-			err := bucket.ForEach(func(key, value []byte) error {
-				if len(key) == 0 || len(key) > bbolt.MaxKeySize || len(value) > maxValue {
-					return errMalformed
-				}
-				values[string(key)] = bytes.Clone(value)
-				return nil
-			})
-			if err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
-// checkRoot verifies that the root page of a bucket has the values themselves, which is always so
-// for buckets with as few keys as these. bbolt would take any other bytes for a branch of its tree,
-// and may follow them in a circle until the memory is exhausted. Root 0 means that the bucket is
-// stored inside its parent.
-func checkRoot(path string, pageSize int, root uint64) error {
-	if root == 0 {
-		return nil
-	}
-	file, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	const leaf = 2 // a page starts with 8 bytes for its number, and 2 for its kind
-	if root >= uint64(len(file)/pageSize) || binary.LittleEndian.Uint16(file[int(root)*pageSize+8:]) != leaf {
-		return fmt.Errorf("page %d is not a page with values", root)
-	}
-	return nil
-}
-
-func writeDatabase(path string, content buckets) error {
-	temporary := path + ".tmp"
-	if err := os.RemoveAll(temporary); err != nil {
-		return err
-	}
-	db, err := bbolt.Open(temporary, 0o600, nil)
-	if err != nil {
-		return err
-	}
-	err = db.Update(func(tx *bbolt.Tx) error {
-		for name, values := range content {
-			bucket, err := tx.CreateBucket([]byte(name))
-			if err != nil {
-				return err
-			}
-			for key, value := range values {
-				if err := bucket.Put([]byte(key), value); err != nil {
-					return err
-				}
-			}
-		}
-		return nil
-	})
-	if err := errors.Join(err, db.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(temporary, path); err != nil {
-		return err
-	}
-	return atomicfile.SyncDir(filepath.Dir(path))
 }

@@ -141,13 +141,12 @@ func TestDamageIsNoticedOrLosesNothing(t *testing.T) {
 	}
 }
 
-// Page 1 is one of bbolt's own, and page 17 is beyond the end of the file.
-func TestABucketThatNamesAWrongPageIsNotRead(t *testing.T) {
-	for _, page := range []string{"\x01", "\x11"} {
-		dir := fixture(t)
-		file := replaceText(t, dir, "wal/*.db", "wal-meta\x00", "wal-meta"+page)
-		wantDamage(t, opened(t, dir, whole), file, "is not a page with values")
-	}
+// raft-wal would take the log for a new one, and fail to create its first segment again.
+func TestALostListOfSegmentsIsDamage(t *testing.T) {
+	dir := t.TempDir()
+	must(t, opened(t, dir, func(s *Stores) error { return s.Log.StoreLog(entry(1)) }))
+	file := replaceText(t, dir, "wal/*.db", `m{"NextSegmentID"`, `x{"NextSegmentID"`)
+	wantDamage(t, opened(t, dir, whole), file, "malformed")
 }
 
 // changeAnyByte also hits the zeros next to a byte in use, such as the high bytes of a length.
