@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -54,6 +55,33 @@ func TestOneSurvivorBecomesASeparateCluster(t *testing.T) {
 	survivor.start(t)
 	propose(t, alone, state.Submit{Task: &task.Task{ID: "later"}})
 	survivor.stop()
+}
+
+// This is the runbook's way for a last node whose log has lost its end.
+func TestRecoveryRefusesAShortLogUntilItsLengthIsDeleted(t *testing.T) {
+	alone := diskCluster(t, 1)
+	d, log := alone[0], logger(t, "recover")
+	propose(t, alone, state.Found{Cluster: "one"})
+	propose(t, alone, state.Submit{Task: &task.Task{ID: "kept"}})
+	propose(t, alone, state.Submit{Task: &task.Task{ID: "cut-off"}})
+	d.stop()
+	segment := filepath.Join(d.dir, "wal", "00000000000000000001-0000000000000000.wal")
+	content, err := os.ReadFile(segment)
+	if err == nil {
+		err = os.Truncate(segment, int64(bytes.Index(content, []byte("cut-off"))))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Recover(d.dir, d.id, log); err == nil || !strings.Contains(err.Error(), "the log ends with entry") {
+		t.Fatalf("got %v, want the damage reported", err)
+	}
+	if err := os.Remove(filepath.Join(d.dir, "length")); err != nil {
+		t.Fatal(err)
+	}
+	if r, err := Recover(d.dir, d.id, log); err != nil || r.Tasks != 1 {
+		t.Errorf("got %+v and %v, want the first task recovered", r, err)
+	}
 }
 
 // The other nodes return with logs but without snapshots, so that their state is empty
