@@ -44,25 +44,27 @@ func (l *snapshotLog) GetLog(index uint64, entry *raft.Log) error {
 // IsMonotonic implements raft.MonotonicLogStore for logs that do.
 func (l *snapshotLog) IsMonotonic() bool { return isMonotonic(l.LogStore) }
 
-// InstallSnapshot implements raft.Transport. It sends no snapshot to a follower that has its last
-// entry already. The follower would delete the entries after it, but still believe in them.
-func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
-	stored, _ := t.installing.LoadOrStore(id, make(chan struct{}, 1))
-	turn := stored.(chan struct{})
+// skipSnapshot answers a request with a snapshot whose last entry this node has already, and reports
+// whether it did. Raft would delete the entries after the snapshot, but still believe in them. Only
+// forward may call it, so that no entries arrive between the question and the snapshot.
+func (in *inbox) skipSnapshot(rpc raft.RPC) bool {
+	q, ok := rpc.Command.(*raft.InstallSnapshotRequest)
+	if !ok {
+		return false
+	}
+	answer := make(chan raft.RPCResponse, 1)
+	in.deliver(raft.RPC{RespChan: answer, Command: &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader,
+		Term: q.Term, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm}})
 	select {
-	case turn <- struct{}{}:
-		defer func() { <-turn }()
-	case <-t.closing:
-		return raft.ErrTransportShutdown
+	case <-in.closing:
+		return true
+	case a := <-answer:
+		has, ok := a.Response.(*raft.AppendEntriesResponse)
+		if !ok || !has.Success {
+			return false
+		}
+		_, err := io.Copy(io.Discard, rpc.Reader) // the next request on the connection follows the snapshot
+		rpc.Respond(&raft.InstallSnapshotResponse{RPCHeader: has.RPCHeader, Term: has.Term, Success: true}, err)
+		return true
 	}
-	var has raft.AppendEntriesResponse
-	ask := &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm}
-	if err := t.AppendEntries(id, addr, ask, &has); err != nil {
-		return err
-	}
-	if has.Success {
-		*a = raft.InstallSnapshotResponse{RPCHeader: has.RPCHeader, Term: has.Term, Success: true}
-		return nil
-	}
-	return t.NetworkTransport.InstallSnapshot(id, addr, q, a, data)
 }

@@ -32,7 +32,9 @@ func (in *inbox) forward(from <-chan raft.RPC) {
 	for {
 		select {
 		case rpc := <-from:
-			in.deliver(rpc)
+			if !in.skipSnapshot(rpc) {
+				in.deliver(rpc)
+			}
 		case <-in.closing:
 			return
 		}
@@ -57,7 +59,7 @@ func (in *inbox) heartbeat(rpc raft.RPC) {
 	in.lastBeat.Store(new(time.Now()))
 	select {
 	case in.requests <- raft.RPC{Command: q, RespChan: make(chan raft.RPCResponse, 1)}:
-	default: // Raft is busy with a write, and restarts its timer when that ends
+	default: // Raft is busy, and each waiting request that it accepts restarts its timer too
 	}
 	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: q.ProtocolVersion}, Term: q.Term, Success: true}, nil)
 }

@@ -28,8 +28,8 @@ const maxPool = 3
 //   - It sends the commit index to followers at once. Raft alone sends it with the next
 //     entry or after CommitTimeout, and a client that waits at a follower would wait for
 //     that.
-//   - It sends no snapshot twice, see InstallSnapshot.
-//   - It lets only Raft's main goroutine change the term, see inbox.
+//   - It lets only Raft's main goroutine change the term, and installs no snapshot
+//     twice, see inbox.
 type transport struct {
 	*raft.NetworkTransport
 	inbox *inbox
@@ -44,10 +44,9 @@ type transport struct {
 	verifying     atomic.Int32
 	verifyStarted signal
 
-	requests   atomic.Uint64 // number of the last request to any follower
-	closing    chan struct{}
-	workers    sync.WaitGroup
-	installing sync.Map // by follower: a channel that is full while a snapshot is sent to it
+	requests atomic.Uint64 // number of the last request to any follower
+	closing  chan struct{}
+	workers  sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
