@@ -45,8 +45,9 @@ func (l *snapshotLog) GetLog(index uint64, entry *raft.Log) error {
 func (l *snapshotLog) IsMonotonic() bool { return isMonotonic(l.LogStore) }
 
 // skipSnapshot answers a request with a snapshot whose last entry this node has already, and reports
-// whether it did. Raft would delete the entries after the snapshot, but still believe in them. Only
-// forward may call it, so that no entries arrive between the question and the snapshot.
+// whether it did. Raft would delete the entries after the snapshot, but still report them as stored.
+// skipSnapshot finds out whether the node has the entry by sending Raft an empty request that follows
+// it. Only inbox.forward may call it, so that no entries arrive between that request and the snapshot.
 func (in *inbox) skipSnapshot(rpc raft.RPC) bool {
 	q, ok := rpc.Command.(*raft.InstallSnapshotRequest)
 	if !ok {

@@ -59,7 +59,7 @@ func (in *inbox) heartbeat(rpc raft.RPC) {
 	in.lastBeat.Store(new(time.Now()))
 	select {
 	case in.requests <- raft.RPC{Command: q, RespChan: make(chan raft.RPCResponse, 1)}:
-	default: // Raft is busy, and each waiting request that it accepts restarts its timer too
+	default: // The queue is full. The requests in it restart the timer too, so the copy is dropped.
 	}
 	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: q.ProtocolVersion}, Term: q.Term, Success: true}, nil)
 }

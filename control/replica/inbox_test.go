@@ -42,7 +42,7 @@ func TestHeartbeatsAreAnsweredButChangeNothingWhileRaftIsBusy(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		synctest.Wait()
 		if got := follower.raft.CurrentTerm(); got != term {
-			t.Errorf("the term changed from %d to %d behind the back of Raft's main goroutine", term, got)
+			t.Errorf("the term changed from %d to %d while Raft's main goroutine was waiting for the disk", term, got)
 		}
 		eachFollower(func(log *slowLog) { log.release(nil) })
 		<-done // the task may fail, because the leader is about to learn of the newer term
