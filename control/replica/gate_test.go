@@ -83,8 +83,10 @@ func TestForeignPeersAreRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer conn.Close()
-			for _, part := range []string{"01234", "56789"} {
-				if n, err := conn.Write([]byte(part)); n != len(part) || err != nil {
+			for i, part := range []string{"01234", "56789"} {
+				// The first part carries the preface, so a refused caller may find the
+				// connection closed when it writes the second.
+				if n, err := conn.Write([]byte(part)); (n != len(part) || err != nil) && (tt.want || i == 0) {
 					t.Errorf("%s: wrote %d, %v, want %d", tt.name, n, err, len(part))
 				}
 			}
