@@ -66,66 +66,61 @@ func (w *world) complete(t *testing.T, metric string, every time.Duration, from,
 // Hours with an outage of each service, lost answers and a new leader leave no gap, and no
 // point twice.
 func TestEachPointIsCopiedOnce(t *testing.T) {
-	for _, version := range []int{2, 3} {
-		t.Run(fmt.Sprint(version), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(version)
-				began := time.Now()
-				s, stop := w.start(t)
-				defer stop()
-				pass(time.Hour)
-				w.SetFault(func(r *http.Request) pagefake.Fault {
-					if r.URL.Host == "status.test" {
-						return pagefake.Fault{Status: http.StatusBadGateway}
-					}
-					return pagefake.Fault{}
-				})
-				pass(time.Hour)
-				if said := w.heard(); !strings.Contains(said, "Cachet: GET https://status.test/api/") || strings.Count(said, "\n") > 3 {
-					t.Errorf("got %q, want the fault once", said)
-				}
-				w.SetFault(func(r *http.Request) pagefake.Fault {
-					if r.URL.Host == "api.pingdom.com" {
-						return pagefake.Fault{Delay: 40 * time.Second}
-					}
-					return pagefake.Fault{}
-				})
-				pass(time.Hour)
-				requests := 0
-				w.SetFault(func(r *http.Request) pagefake.Fault { // each tenth answer is lost
-					requests++
-					return pagefake.Fault{Lost: requests%10 == 0 && r.URL.Host == "status.test"}
-				})
-				pass(time.Hour)
-				w.SetFault(nil)
-				pass(30*time.Minute + 30*time.Second)
-				w.leader.Store("c2")
-				pass(time.Hour)
-				w.heard()
-				pass(time.Hour)
-				if said := w.heard(); said != "" {
-					t.Errorf("got %q without a fault", said)
-				}
-				end := time.Now().Add(-20 * time.Minute)
-				w.complete(t, s.Name+" API response time", time.Minute, began, end)
-				w.complete(t, s.Name+" cluster response time", 5*time.Minute, began, end)
-				w.complete(t, s.Name+" task time", 5*time.Minute, began, end)
-				// The change of the leader may cost the points of its last two minutes.
-				seen := map[time.Time]int{}
-				for _, p := range w.cachet.Points()[s.insideMetric()] {
-					seen[p.At] += p.Counter
-				}
-				if want := int(time.Since(began) / time.Minute); len(seen) < want-2 {
-					t.Errorf("the cluster's own times have %d points, want %d", len(seen), want)
-				}
-				for at, n := range seen {
-					if n != 1 {
-						t.Errorf("the point of %s was added %d times", at, n)
-					}
-				}
-			})
+	eachRelease(t, func(t *testing.T, w *world) {
+		began := time.Now()
+		s, stop := w.start(t)
+		defer stop()
+		pass(time.Hour)
+		w.SetFault(func(r *http.Request) pagefake.Fault {
+			if r.URL.Host == "status.test" {
+				return pagefake.Fault{Status: http.StatusBadGateway}
+			}
+			return pagefake.Fault{}
 		})
-	}
+		pass(time.Hour)
+		if said := w.heard(); !strings.Contains(said, "Cachet: GET https://status.test/api/") || strings.Count(said, "\n") > 3 {
+			t.Errorf("got %q, want the fault once", said)
+		}
+		w.SetFault(func(r *http.Request) pagefake.Fault {
+			if r.URL.Host == "api.pingdom.com" {
+				return pagefake.Fault{Delay: 40 * time.Second}
+			}
+			return pagefake.Fault{}
+		})
+		pass(time.Hour)
+		requests := 0
+		w.SetFault(func(r *http.Request) pagefake.Fault { // each tenth answer is lost
+			requests++
+			return pagefake.Fault{Lost: requests%10 == 0 && r.URL.Host == "status.test"}
+		})
+		pass(time.Hour)
+		w.SetFault(nil)
+		pass(30*time.Minute + 30*time.Second)
+		w.leader.Store("c2")
+		pass(time.Hour)
+		w.heard()
+		pass(time.Hour)
+		if said := w.heard(); said != "" {
+			t.Errorf("got %q without a fault", said)
+		}
+		end := time.Now().Add(-20 * time.Minute)
+		w.complete(t, s.Name+" API response time", time.Minute, began, end)
+		w.complete(t, s.Name+" cluster response time", 5*time.Minute, began, end)
+		w.complete(t, s.Name+" task time", 5*time.Minute, began, end)
+		// The change of the leader may cost the points of its last two minutes.
+		seen := map[time.Time]int{}
+		for _, p := range w.cachet.Points()[s.insideMetric()] {
+			seen[p.At] += p.Counter
+		}
+		if want := int(time.Since(began) / time.Minute); len(seen) < want-2 {
+			t.Errorf("the cluster's own times have %d points, want %d", len(seen), want)
+		}
+		for at, n := range seen {
+			if n != 1 {
+				t.Errorf("the point of %s was added %d times", at, n)
+			}
+		}
+	})
 }
 
 func TestComponentsFollowTheirChecksOnce(t *testing.T) {

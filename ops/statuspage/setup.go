@@ -128,7 +128,7 @@ func (s *Settings) setUpMetrics(ctx context.Context, page *cachet.Client, say fu
 		case !exists:
 			err = page.CreateMetric(ctx, want.name, "ms", want.about)
 		case m.Threshold != cachet.EachMinute:
-			err = page.AcceptEachMinute(ctx, m.ID)
+			err = page.AcceptEachMinute(ctx, m)
 		}
 		if err != nil {
 			return err

@@ -11,8 +11,7 @@ import (
 )
 
 func TestSetupTakesOverWhatExists(t *testing.T) {
-	for _, version := range []int{2, 3} {
-		w := newWorld(version)
+	eachRelease(t, func(t *testing.T, w *world) {
 		s := w.settings(t)
 		client := pingdom.New("", "pt", 0, w)
 		old := pingdom.HTTP{Name: "ECS Quick", Host: "ecs.test", Resolution: 5, URL: "/v1.0/_health?quick=true", Auth: "old:old", Encryption: true, Port: 443}
@@ -50,7 +49,7 @@ func TestSetupTakesOverWhatExists(t *testing.T) {
 				t.Errorf("got %v, %v, %v", w.pingdom.Checks(), w.cachet.Components(), w.cachet.Points())
 			}
 		}
-	}
+	})
 }
 
 func TestSetupLeavesOtherChecks(t *testing.T) {

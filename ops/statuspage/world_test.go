@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ecs/proto/api"
@@ -23,6 +24,24 @@ type world struct {
 
 	mu   sync.Mutex
 	said []string
+}
+
+// eachRelease runs a test in simulated time for each release of Cachet that behaves differently.
+func eachRelease(t *testing.T, test func(*testing.T, *world)) {
+	t.Helper()
+	for _, r := range []struct {
+		name    string
+		version int
+		early   bool
+	}{{"2.3", 2, true}, {"2.4", 2, false}, {"3 of June 2026", 3, true}, {"3", 3, false}} {
+		t.Run(r.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(r.version)
+				w.cachet.Early = r.early
+				test(t, w)
+			})
+		})
+	}
 }
 
 func newWorld(version int) *world {

@@ -1,6 +1,6 @@
 // Package cachet is a client for the components and metrics of Cachet, versions 2 and 3,
-// as their source describes them (https://github.com/cachethq/cachet, branch 2.4, and
-// https://github.com/cachethq/core).
+// as their source describes them (https://github.com/cachethq/cachet, tag v2.3.18 and
+// branch 2.4, and https://github.com/cachethq/core).
 package cachet
 
 import (
@@ -146,8 +146,9 @@ func (c *Client) CreateMetric(ctx context.Context, name, suffix, description str
 }
 
 // AcceptEachMinute sets a metric's threshold to EachMinute.
-func (c *Client) AcceptEachMinute(ctx context.Context, id int) error {
-	return c.api.Do(ctx, http.MethodPut, "/metrics/"+strconv.Itoa(id), nil, map[string]any{"threshold": EachMinute}, nil)
+func (c *Client) AcceptEachMinute(ctx context.Context, m Metric) error {
+	// Version 3 before July 2026 fails without the name.
+	return c.api.Do(ctx, http.MethodPut, "/metrics/"+strconv.Itoa(m.ID), nil, map[string]any{"name": m.Name, "threshold": EachMinute}, nil)
 }
 
 // DeleteMetric removes a metric with its points.
@@ -163,75 +164,14 @@ func (c *Client) remove(ctx context.Context, path string) error {
 	return err
 }
 
-// Latest returns the time of a metric's newest point; zero if it has none.
-func (c *Client) Latest(ctx context.Context, metric int) (time.Time, error) {
-	query := url.Values{"per_page": {"1"}}
-	for name, values := range c.dialect.newest {
-		query[name] = values
-	}
-	var answer page
-	path := fmt.Sprintf("/metrics/%d/points", metric)
-	if err := c.api.Do(ctx, http.MethodGet, path, query, nil, &answer); err != nil || len(answer.Data) == 0 {
-		return time.Time{}, err
-	}
-	point, err := c.dialect.item(answer.Data[0])
-	if err != nil {
-		return time.Time{}, fmt.Errorf("read the newest point of Cachet's metric %d: %w", metric, err)
-	}
-	return c.timeOf(point)
-}
-
-// timeOf returns when a point was measured.
-func (c *Client) timeOf(point item) (time.Time, error) {
-	text := point.CreatedAt
-	if text == "" {
-		text = point.Created.Text
-	}
-	at, err := time.ParseInLocation(time.DateTime, text, c.zone)
-	if err != nil {
-		return time.Time{}, fmt.Errorf("read the time of a point from Cachet: %w", err)
-	}
-	return at, nil
-}
-
-// ZoneError means that the configured time zone is not that of the status page.
-type ZoneError struct{ Sent, Shown string }
-
-// Error implements error.
-func (e *ZoneError) Error() string {
-	return fmt.Sprintf("Cachet shows a point of %s as %s: set cachet.timezone to the status page's APP_TIMEZONE", e.Sent, e.Shown)
-}
-
-// Add adds a point to a metric. Its time should be a full minute, because Cachet rounds it
-// to 30 s. The error is a *ZoneError if the point was added, but its time will not be
-// understood later.
-func (c *Client) Add(ctx context.Context, metric int, at time.Time, value float64) error {
-	var answer struct {
-		Data json.RawMessage `json:"data"`
-	}
-	err := c.api.Do(ctx, http.MethodPost, fmt.Sprintf("/metrics/%d/points", metric), nil,
-		map[string]any{"value": value, "timestamp": at.Unix()}, &answer)
-	if err != nil {
-		return err
-	}
-	point, err := c.dialect.item(answer.Data)
-	if err != nil {
-		return fmt.Errorf("read Cachet's answer to a new point: %w", err)
-	}
-	shown, err := c.timeOf(point)
-	if err != nil {
-		return err
-	}
-	// Time zones differ by 15 minutes or more. Less is a point that Cachet has merged.
-	if off := shown.Sub(at).Abs(); off >= 14*time.Minute {
-		return &ZoneError{at.In(c.zone).Format(time.DateTime), shown.Format(time.DateTime)}
-	}
-	return nil
-}
-
 // page is an answer with a list.
 type page struct {
 	Data []json.RawMessage `json:"data"`
+	Meta struct {
+		Pagination struct {
+			Total int `json:"total"`
+		} `json:"pagination"`
+	} `json:"meta"` // version 2
 }
 
 // list returns all items below a path.

@@ -12,7 +12,7 @@ type dialect struct {
 	header     func(token string) http.Header
 	remedy     func(status int) string
 	components []url.Values   // the lists that together have all components
-	newest     url.Values     // sorts points by their time, the newest first
+	newest     url.Values     // sorts points, the newest first
 	metric     map[string]any // further fields of a new metric
 	unknown    int            // the number of the status Unknown
 	utc        bool           // times are shown in UTC when the request asks for it
@@ -55,10 +55,11 @@ var dialects = map[int]dialect{
 		},
 		// Without a filter only enabled components are listed.
 		components: []url.Values{{"filter[enabled]": {"true"}}, {"filter[enabled]": {"false"}}},
-		newest:     url.Values{"sort": {"-created_at"}},
-		metric:     map[string]any{"display_chart": true},
-		unknown:    5,
-		wrapped:    true,
+		// Before July 2026 points can't be sorted by time. They are added in that order.
+		newest:  url.Values{"sort": {"-id"}},
+		metric:  map[string]any{"display_chart": true},
+		unknown: 5,
+		wrapped: true,
 	},
 }
 

@@ -11,17 +11,13 @@ import (
 	"time"
 )
 
-// Point is a point of a metric.
-type Point struct {
-	At      time.Time // as rounded by Cachet
-	Value   float64
-	Counter int // how many points were merged
-}
-
-// Cachet is a fake of the API of Cachet 2.4 or of the core of Cachet 3.
+// Cachet is a fake of the API of Cachet 2 or of the core of Cachet 3.
 type Cachet struct {
 	Version int
-	Token   string
+	// Early makes version 2 behave like 2.3.18 instead of 2.4, and version 3 like its core of
+	// June 2026 instead of August 2026.
+	Early bool
+	Token string
 	// Zone is the time zone of the status page; nil: UTC.
 	Zone *time.Location
 
@@ -128,7 +124,7 @@ func (c *Cachet) componentKinds(create bool) map[string]any {
 func (c *Cachet) metricKinds(create bool) map[string]any {
 	switch {
 	case !create:
-		return map[string]any{"threshold": 1}
+		return map[string]any{"name": "", "threshold": 1}
 	case c.Version == 2:
 		return map[string]any{"name!": "", "suffix!": "", "description": "", "default_value!": 1, "calc_type": 1,
 			"display_chart": 1, "places": 1, "default_view": 1, "threshold": 1, "visible": 1}
@@ -148,6 +144,10 @@ func (c *Cachet) put(w http.ResponseWriter, r *http.Request, list *map[int]objec
 	body, err := read(r, kinds)
 	if err != nil {
 		c.invalid(w, err.Error())
+		return
+	}
+	if c.Version == 3 && c.Early && list == &c.metrics && body["name"] == nil {
+		answer(w, http.StatusInternalServerError, object{"message": "Server Error"})
 		return
 	}
 	if minutes, is := body["threshold"].(float64); is && (minutes == 0 || math.Mod(60, minutes) != 0) {
@@ -204,81 +204,16 @@ func (c *Cachet) page(w http.ResponseWriter, r *http.Request, items []any) {
 	size, _ := strconv.Atoi(r.URL.Query().Get("per_page"))
 	number, _ := strconv.Atoi(r.URL.Query().Get("page"))
 	size, number = min(cmp.Or(size, 15), 100), cmp.Or(number, 1)
+	body := object{}
+	if c.Version == 2 {
+		body["meta"] = object{"pagination": object{"total": len(items)}}
+	}
 	items = items[min((number-1)*size, len(items)):]
 	items = items[:min(size, len(items))]
 	shown := []any{}
 	for _, i := range items {
 		shown = append(shown, c.shown(i.(object)))
 	}
-	answer(w, http.StatusOK, object{"data": shown})
-}
-
-func (c *Cachet) servePoints(w http.ResponseWriter, r *http.Request, metric int) {
-	zone := c.Zone
-	if zone == nil || c.Version == 2 && r.Header.Get("Time-Zone") == "UTC" {
-		zone = time.UTC
-	}
-	show := func(p Point) object {
-		text := p.At.In(zone).Format(time.DateTime)
-		if c.Version == 2 {
-			return object{"value": p.Value, "counter": p.Counter, "created_at": text}
-		}
-		return object{"value": p.Value, "counter": p.Counter, "created": object{"human": "before", "string": text}}
-	}
-	if r.Method == http.MethodGet {
-		points := slices.Clone(c.points[metric])
-		if c.Version == 2 || r.URL.Query().Get("sort") == "-created_at" {
-			slices.SortStableFunc(points, func(a, b Point) int { return b.At.Compare(a.At) })
-		}
-		items := []any{}
-		for _, p := range points {
-			items = append(items, show(p))
-		}
-		c.page(w, r, items)
-		return
-	}
-	body, err := read(r, map[string]any{"value!": 1.0, "timestamp": 1})
-	if err != nil {
-		c.invalid(w, err.Error())
-		return
-	}
-	at := time.Now()
-	if seconds, is := body["timestamp"].(float64); is {
-		at = time.Unix(int64(seconds), 0)
-	}
-	point := c.keep(metric, at, body["value"].(float64))
-	status := http.StatusOK
-	if c.Version == 3 {
-		status = http.StatusCreated
-	}
-	answer(w, status, object{"data": c.shown(show(point))})
-}
-
-// keep adds a point, or merges it with another one as the version does.
-func (c *Cachet) keep(metric int, at time.Time, value float64) Point {
-	threshold := time.Duration(c.metrics[metric]["threshold"].(float64)) * time.Minute
-	points := c.points[metric]
-	merged := -1
-	for i, p := range points {
-		if c.Version == 2 && p.Value == value && !p.At.Before(time.Now().Add(time.Minute-threshold).Truncate(time.Minute)) {
-			merged = i
-			break
-		}
-		if c.Version == 3 && (merged < 0 || points[merged].At.Before(p.At)) {
-			merged = i // the newest one
-		}
-	}
-	if c.Version == 3 && merged >= 0 && at.Truncate(time.Minute).Sub(points[merged].At.Truncate(time.Minute)).Abs() >= threshold {
-		merged = -1
-	}
-	if merged >= 0 {
-		points[merged].Counter++
-		return points[merged]
-	}
-	if c.points == nil {
-		c.points = make(map[int][]Point)
-	}
-	p := Point{At: at.Round(30 * time.Second), Value: value, Counter: 1}
-	c.points[metric] = append(points, p)
-	return p
+	body["data"] = shown
+	answer(w, http.StatusOK, body)
 }
