@@ -112,19 +112,17 @@ func (r *Runner) publish(ctx context.Context) {
 	if unknown == nil {
 		r.note(ctx, "components", r.showStatus(ctx, checks))
 	}
-	// The cluster's own times would be lost with this node.
-	feeds, due := []feed{r.insideFeed()}, unknown == nil && !now.Before(r.nextCopy)
-	if due {
-		feeds = append(feeds, r.checkFeeds(checks, now)...)
-	}
 	if time.Now().Before(r.resume) {
 		return
 	}
-	err = r.copyPoints(ctx, feeds, now)
-	r.note(ctx, "metrics", err)
-	if err == nil && due {
-		r.nextCopy = now.Add(copyEvery)
+	// The cluster's own times are copied each minute, because they would be lost with this node.
+	r.note(ctx, "metrics", r.copyPoints(ctx, []feed{r.insideFeed()}, now))
+	if unknown != nil || now.Before(r.nextCopy) || time.Now().Before(r.resume) {
+		return
 	}
+	// A copy that fails is not repeated sooner: a lasting fault would exceed Pingdom's limit.
+	r.nextCopy = now.Add(copyEvery)
+	r.note(ctx, "response times", r.copyPoints(ctx, r.checkFeeds(checks, now), now))
 }
 
 // note reports a fault, and has publish respect the pause that the service asked for.

@@ -157,6 +157,38 @@ func TestComponentsFollowTheirChecksOnce(t *testing.T) {
 	}
 }
 
+// A lasting fault of the status page does not use up the requests that Pingdom allows, and is
+// not reported as ended between two copies.
+func TestALastingFaultDoesNotMakePingdomBusy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(2)
+		s, stop := w.start(t)
+		defer stop()
+		began := time.Now()
+		pass(15 * time.Minute)
+		var asked atomic.Int64
+		w.SetFault(func(r *http.Request) pagefake.Fault {
+			if strings.Contains(r.URL.Path, "/results/") {
+				asked.Add(1)
+			}
+			if r.URL.Host == "status.test" && r.Method == http.MethodPost {
+				return pagefake.Fault{Status: http.StatusUnauthorized}
+			}
+			return pagefake.Fault{}
+		})
+		pass(time.Hour)
+		if n := asked.Load(); n > 3*6 {
+			t.Errorf("Pingdom was asked for results %d times in an hour, want 6 times for each of 3 checks", n)
+		}
+		if said := w.heard(); !strings.Contains(said, "cachet.token") || strings.Contains(said, "works again") {
+			t.Errorf("got %q", said)
+		}
+		w.SetFault(nil)
+		pass(copyEvery)
+		w.complete(t, s.Name+" API response time", time.Minute, began, time.Now().Add(-copyEvery))
+	})
+}
+
 // A service that asks for a pause gets it.
 func TestAPauseIsRespected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
