@@ -45,7 +45,7 @@ type Cachet struct {
 	URL      string `yaml:"url"`
 	Version  int    `yaml:"version"` // 2 or 3
 	Token    string `yaml:"token"`
-	Timezone string `yaml:"timezone"` // of version 3; default UTC
+	Timezone string `yaml:"timezone"` // see cachet.Config.Zone; default UTC
 }
 
 // Service is the cluster as its callers reach it.

@@ -20,6 +20,7 @@ type world struct {
 	*pagefake.Net
 	pingdom *pagefake.Pingdom
 	cachet  *pagefake.Cachet
+	zone    string       // the setting cachet.timezone
 	leader  atomic.Value // the name of a control node: c1 or c2
 
 	mu   sync.Mutex
@@ -70,8 +71,8 @@ func (w *world) settings(t *testing.T) *Settings {
 	t.Helper()
 	s, err := parse(fmt.Appendf(nil, `
 pingdom: {token: pt}
-cachet: {url: https://status.test, version: %d, token: ct}
-service: {url: https://ecs.test, key: k, secret: s}`, w.cachet.Version))
+cachet: {url: https://status.test, version: %d, token: ct, timezone: %q}
+service: {url: https://ecs.test, key: k, secret: s}`, w.cachet.Version, w.zone))
 	if err != nil {
 		t.Fatal(err)
 	}

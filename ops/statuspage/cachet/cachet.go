@@ -4,6 +4,7 @@
 package cachet
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -28,11 +29,11 @@ const (
 	Major
 )
 
-// Client calls the API of one status page.
+// Client calls the API of one status page. It must not be used concurrently.
 type Client struct {
 	api     rest.Client
 	dialect dialect
-	zone    *time.Location
+	clock   clock
 }
 
 // Config configures a Client.
@@ -40,8 +41,8 @@ type Config struct {
 	URL     string // of the status page
 	Version int    // 2 or 3
 	Token   string // of the API
-	// Zone is the time zone of a status page of version 3, its setting APP_TIMEZONE; nil is
-	// UTC.
+	// Zone is Cachet's setting APP_TIMEZONE; nil is UTC. It must be UTC for 2.3, and for
+	// version 3 from before 21 August 2026, whose points don't depend on that setting.
 	Zone      *time.Location
 	Timeout   time.Duration // see rest.Client
 	Transport http.RoundTripper
@@ -53,11 +54,8 @@ func New(c Config) (*Client, error) {
 	if !known {
 		return nil, fmt.Errorf("there is no client for Cachet %d, only for 2 and 3", c.Version)
 	}
-	zone := c.Zone
-	if zone == nil || d.utc {
-		zone = time.UTC
-	}
-	return &Client{dialect: d, zone: zone, api: rest.Client{
+	times := clock{zone: cmp.Or(c.Zone, time.UTC), shifted: d.shifted, added: make(map[int]reading)}
+	return &Client{dialect: d, clock: times, api: rest.Client{
 		Service: "Cachet", Base: strings.TrimRight(c.URL, "/") + d.prefix, Transport: c.Transport, Timeout: c.Timeout,
 		Header: d.header(c.Token), Reason: reason, Remedy: d.remedy,
 	}}, nil

@@ -103,3 +103,30 @@ func TestErrorsNameTheToken(t *testing.T) {
 		t.Error("version 1 was accepted")
 	}
 }
+
+// No answer makes the client panic, or take a time in the future for that of the newest point.
+func FuzzAnswers(f *testing.F) {
+	f.Add(`{"meta":{"pagination":{"total":2}},"data":[{"status":"3","created_at":"2026-03-29 02:30:00"}]}`)
+	f.Add(`{"data":[{"attributes":{"status":{"value":5},"created":{"string":"9999-01-01 00:00:00"}}}]}`)
+	f.Add(`{"data":{"created_at":"2026-03-29 02:30:00"}}`)
+	f.Fuzz(func(t *testing.T, body string) {
+		net := pagefake.NewNet(map[string]http.Handler{"status.test": http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasSuffix(r.URL.Path, "/components") && r.URL.Query().Get("page") != "1" {
+				fmt.Fprint(w, "{}") // the end of the list
+				return
+			}
+			fmt.Fprint(w, body)
+		})})
+		for _, version := range []int{2, 3} {
+			c, err := cachet.New(cachet.Config{URL: "https://status.test", Version: version, Zone: time.FixedZone("CEST", 7200), Transport: net})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if at, _ := c.Latest(t.Context(), 1); time.Until(at) > time.Hour {
+				t.Errorf("version %d: got %s", version, at)
+			}
+			_ = c.Add(t.Context(), 1, time.Now(), 1) // any error is right
+			_, _ = c.Components(t.Context())
+		}
+	})
+}

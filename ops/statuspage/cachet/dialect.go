@@ -1,6 +1,7 @@
 package cachet
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"net/url"
@@ -15,8 +16,13 @@ type dialect struct {
 	newest     url.Values     // sorts points, the newest first
 	metric     map[string]any // further fields of a new metric
 	unknown    int            // the number of the status Unknown
-	utc        bool           // times are shown in UTC when the request asks for it
 	wrapped    bool           // the fields of an item are in its member "attributes"
+	// shifted means that points are shown too early by the offset of APP_TIMEZONE: 2.4 writes
+	// their times in UTC, reads them in that zone, and converts them to the zone of the request.
+	shifted bool
+	// mergesEqual means that a point is dropped if a recent one has the same value, which then
+	// counts twice in the graph. West of UTC, the shift keeps a point recent for up to 12 hours.
+	mergesEqual bool
 }
 
 var dialects = map[int]dialect{
@@ -34,10 +40,11 @@ var dialects = map[int]dialect{
 			}
 			return ""
 		},
-		components: []url.Values{nil},
-		metric:     map[string]any{"default_value": 0, "default_view": 1, "visible": 1, "display_chart": 1},
-		unknown:    0,
-		utc:        true,
+		components:  []url.Values{nil},
+		metric:      map[string]any{"default_value": 0, "default_view": 1, "visible": 1, "display_chart": 1},
+		unknown:     0,
+		shifted:     true,
+		mergesEqual: true,
 	},
 	3: {
 		prefix: "/api",
@@ -74,6 +81,9 @@ type item struct {
 		Text string `json:"string"`
 	} `json:"created"` // version 3
 }
+
+// shownTime returns the time of a point as Cachet shows it.
+func (i item) shownTime() string { return cmp.Or(i.CreatedAt, i.Created.Text) }
 
 func (d dialect) item(raw json.RawMessage) (item, error) {
 	if d.wrapped {

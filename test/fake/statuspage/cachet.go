@@ -18,7 +18,7 @@ type Cachet struct {
 	// June 2026 instead of August 2026.
 	Early bool
 	Token string
-	// Zone is the time zone of the status page; nil: UTC.
+	// Zone is the setting APP_TIMEZONE; nil: UTC.
 	Zone *time.Location
 
 	mu                  sync.Mutex
