@@ -124,7 +124,7 @@ func available(tasks, noops []pingdom.Result, from, to time.Time, interval, thre
 
 // known reports whether a result says anything about the service.
 func known(r pingdom.Result) bool {
-	return r.Status == pingdom.Up || r.Status == pingdom.Down || r.Status == pingdom.Unconfirmed
+	return r.Status == pingdom.Up || r.Status == pingdom.Down
 }
 
 // why returns why the service was not available, or "".

@@ -72,6 +72,44 @@ func TestMeasure(t *testing.T) {
 	}
 }
 
+// A failure that the second probe does not see is neither an outage nor a time without results.
+// The API's reference spells its status in two ways.
+func TestOnlyConfirmedFailuresCount(t *testing.T) {
+	for _, status := range []string{"unconfirmed", "unconfirmed_down"} {
+		w := newWorld(2)
+		s := w.settings(t)
+		if err := Setup(t.Context(), s, w, w.say); err != nil {
+			t.Fatal(err)
+		}
+		from := time.Date(2026, 4, 1, 0, 0, 0, 0, time.UTC)
+		// For each minute in which the first probe fails, second has the result of the second probe.
+		results := func(second map[int]string) func(_, _ time.Time) []pagefake.Result {
+			return func(_, _ time.Time) []pagefake.Result {
+				var all []pagefake.Result
+				for minute := 0; minute <= 60; minute += 5 {
+					r := pagefake.Result{Time: from.Unix() + int64(60*minute), Status: "up", ResponseTime: 100}
+					if opinion, asked := second[minute]; asked {
+						all = append(all, pagefake.Result{Time: r.Time, Status: status, Description: "Timeout"})
+						r.Probe, r.Time, r.Status, r.Description = 1, r.Time+30, opinion, "HTTP Error 503"
+					}
+					all = append(all, r)
+				}
+				return all
+			}
+		}
+		w.pingdom.SetResults(s.taskCheck(), results(map[int]string{10: "up", 40: "down"}))
+		w.pingdom.SetResults(s.noopCheck(), results(map[int]string{20: "up"}))
+		a, err := Measure(t.Context(), s, w, from, from.Add(time.Hour))
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := []Outage{{from.Add(40*time.Minute + 30*time.Second), from.Add(45 * time.Minute), "a task failed: HTTP Error 503"}}
+		if !reflect.DeepEqual(a.Outages, want) || a.Measured != time.Hour {
+			t.Errorf("%s: got %v in %s, want %v in 1h", status, a.Outages, a.Measured, want)
+		}
+	}
+}
+
 func TestTimesWithoutResultsAreNotCounted(t *testing.T) {
 	from := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	a := available(nil, nil, from, from.Add(time.Hour), time.Minute, time.Second)

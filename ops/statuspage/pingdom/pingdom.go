@@ -21,12 +21,11 @@ import (
 // URL is the address of the API.
 const URL = "https://api.pingdom.com/api/3.1"
 
-// The states of a check and of a result. An unconfirmed failure is one that a second probe
-// has not seen.
+// The states of a check and of a result that say something about the service. Down is a
+// failure that a second probe has confirmed.
 const (
-	Up          = "up"
-	Down        = "down"
-	Unconfirmed = "unconfirmed_down"
+	Up   = "up"
+	Down = "down"
 )
 
 const (
@@ -92,7 +91,7 @@ type Check struct {
 	Type       string // http for those that New makes
 	Host       string
 	Resolution time.Duration // the interval
-	Status     string        // Up, Down, Unconfirmed, unknown or paused
+	Status     string        // Up, Down, unconfirmed_down, unknown or paused
 }
 
 // Checks returns all checks of the account.
@@ -169,7 +168,8 @@ type Result struct {
 }
 
 // Results returns the results from the first time up to, not including, the second one,
-// the oldest first.
+// the oldest first. Unconfirmed failures are left out: Pingdom repeats such a test from a
+// second probe, whose result decides.
 func (c *Client) Results(ctx context.Context, check int, from, to time.Time) ([]Result, error) {
 	var all []Result
 	for start := from; start.Before(to); start = start.Add(window) {
@@ -188,7 +188,10 @@ func (c *Client) Results(ctx context.Context, check int, from, to time.Time) ([]
 			}
 		}
 	}
-	all = slices.DeleteFunc(all, func(r Result) bool { return r.Time.Before(from) || !r.Time.Before(to) })
+	all = slices.DeleteFunc(all, func(r Result) bool {
+		// The reference has "unconfirmed" for a result, and "unconfirmed_down" for a check.
+		return r.Time.Before(from) || !r.Time.Before(to) || strings.HasPrefix(r.Status, "unconfirmed")
+	})
 	slices.SortFunc(all, func(a, b Result) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Probe, b.Probe)) })
 	// Results that arrive between two pages move others to the next page.
 	return slices.CompactFunc(all, func(a, b Result) bool { return a.Time.Equal(b.Time) && a.Probe == b.Probe }), nil
