@@ -41,7 +41,7 @@ func (r *Runner) showStatus(ctx context.Context, checks []pingdom.Check) error {
 		}
 		delete(changed, c.Name)
 		if next := statusAfter(c.Status, status); next != c.Status {
-			if err := r.page.SetStatus(ctx, c.ID, next); err != nil {
+			if err := r.page.SetStatus(ctx, c, next); err != nil {
 				return err
 			}
 		}

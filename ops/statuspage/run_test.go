@@ -2,7 +2,6 @@ package statuspage
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"strings"
 	"sync"
@@ -124,37 +123,46 @@ func TestEachPointIsCopiedOnce(t *testing.T) {
 }
 
 func TestComponentsFollowTheirChecksOnce(t *testing.T) {
-	for version, maintenance := range map[int]int{2: 3, 3: 6} {
-		t.Run(fmt.Sprint(version), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(version)
-				s, stop := w.start(t)
-				defer stop()
-				const operational, major = 1, 4
-				for i, step := range []struct {
-					do   func()
-					want int
-				}{
-					{func() {}, operational},
-					{func() { w.pingdom.SetStatus(s.taskCheck(), "unconfirmed_down") }, operational},
-					{func() { w.pingdom.SetStatus(s.taskCheck(), "down") }, major},
-					{func() { w.cachet.SetStatus("ECS tasks", 2) }, 2}, // an operator knows better
-					{func() { w.pingdom.SetStatus(s.taskCheck(), "up") }, 2},
-					{func() { w.cachet.SetStatus("ECS tasks", operational) }, operational},
-					{func() { w.pingdom.SetStatus(s.taskCheck(), "down") }, major},
-					{func() { w.leader.Store("nobody"); w.pingdom.SetStatus(s.taskCheck(), "up") }, major},
-					{func() { w.leader.Store("c2") }, operational}, // the change while nobody led
-					{func() { w.cachet.SetStatus("ECS tasks", maintenance) }, maintenance},
-				} {
-					step.do()
-					pass(3 * time.Minute)
-					if got := w.cachet.Components(); got["ECS tasks"] != step.want || got["ECS API"] != operational {
-						t.Errorf("step %d: got %v, want %d", i, got, step.want)
-					}
-				}
-			})
-		})
-	}
+	eachRelease(t, func(t *testing.T, w *world) {
+		maintenance := map[int]int{2: 3, 3: 6}[w.cachet.Version]
+		s, stop := w.start(t)
+		defer stop()
+		const operational, major = 1, 4
+		for i, step := range []struct {
+			do   func()
+			want int
+		}{
+			{func() {}, operational},
+			{func() { w.pingdom.SetStatus(s.taskCheck(), "unconfirmed_down") }, operational},
+			{func() { w.pingdom.SetStatus(s.taskCheck(), "down") }, major},
+			{func() { w.cachet.SetStatus("ECS tasks", 2) }, 2}, // an operator knows better
+			{func() { w.pingdom.SetStatus(s.taskCheck(), "up") }, 2},
+			{func() { w.cachet.SetStatus("ECS tasks", operational) }, operational},
+			{func() { w.pingdom.SetStatus(s.taskCheck(), "down") }, major},
+			{func() { w.leader.Store("nobody"); w.pingdom.SetStatus(s.taskCheck(), "up") }, major},
+			{func() { w.leader.Store("c2") }, operational}, // the change while nobody led
+			{func() { w.cachet.SetStatus("ECS tasks", maintenance) }, maintenance},
+		} {
+			step.do()
+			pass(3 * time.Minute)
+			if got := w.cachet.Components(); got["ECS tasks"] != step.want || got["ECS API"] != operational {
+				t.Errorf("step %d: got %v, want %d", i, got, step.want)
+			}
+		}
+	})
+}
+
+func TestADisabledComponentStaysHidden(t *testing.T) {
+	eachRelease(t, func(t *testing.T, w *world) {
+		s, stop := w.start(t)
+		defer stop()
+		w.cachet.Disable("ECS tasks")
+		w.pingdom.SetStatus(s.taskCheck(), "down")
+		pass(3 * time.Minute)
+		if status, shown := w.cachet.Components()["ECS tasks"], w.cachet.Enabled("ECS tasks"); status != 4 || shown {
+			t.Errorf("got the status %d and enabled %t, want 4 and false", status, shown)
+		}
+	})
 }
 
 // A lasting fault of the status page does not use up the requests that Pingdom allows, and is

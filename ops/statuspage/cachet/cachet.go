@@ -76,9 +76,10 @@ func reason(body []byte) string {
 
 // Component is a part of the service on the status page.
 type Component struct {
-	ID     int
-	Name   string
-	Status Status
+	ID      int
+	Name    string
+	Status  Status
+	Enabled bool // the page shows it
 }
 
 // Components returns all components, also those that are disabled.
@@ -90,7 +91,7 @@ func (c *Client) Components(ctx context.Context) ([]Component, error) {
 			return nil, err
 		}
 		for _, i := range items {
-			all = append(all, Component{i.ID, i.Name, c.dialect.status(i.Status)})
+			all = append(all, Component{i.ID, i.Name, c.dialect.status(i.Status), i.Enabled})
 		}
 	}
 	return all, nil
@@ -103,8 +104,10 @@ func (c *Client) CreateComponent(ctx context.Context, name, description string) 
 }
 
 // SetStatus changes the status of a component.
-func (c *Client) SetStatus(ctx context.Context, id int, s Status) error {
-	return c.api.Do(ctx, http.MethodPut, "/components/"+strconv.Itoa(id), nil, map[string]any{"status": c.dialect.number(s)}, nil)
+func (c *Client) SetStatus(ctx context.Context, of Component, s Status) error {
+	// Cachet 2.3 enables the component unless the request says otherwise.
+	return c.api.Do(ctx, http.MethodPut, "/components/"+strconv.Itoa(of.ID), nil,
+		map[string]any{"status": c.dialect.number(s), "enabled": of.Enabled}, nil)
 }
 
 // DeleteComponent removes a component.

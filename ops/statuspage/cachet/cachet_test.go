@@ -42,7 +42,7 @@ func TestBothVersions(t *testing.T) {
 				if err != nil || len(all) != 101 || all[100].Name != "part 100" || all[100].Status != cachet.Operational {
 					t.Fatalf("got %d components, %v", len(all), err)
 				}
-				if err := c.SetStatus(t.Context(), all[0].ID, cachet.Unknown); err != nil {
+				if err := c.SetStatus(t.Context(), all[0], cachet.Unknown); err != nil {
 					t.Fatal(err)
 				}
 				if got := s.Components()["part 0"]; got != map[int]int{2: 0, 3: 5}[version] {

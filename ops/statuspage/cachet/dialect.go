@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"strconv"
 )
 
 // dialect is what differs between the versions.
@@ -75,6 +76,7 @@ type item struct {
 	ID        int             `json:"id"`
 	Name      string          `json:"name"`
 	Status    json.RawMessage `json:"status"`
+	Enabled   bool            `json:"enabled"`
 	Threshold int             `json:"threshold"`
 	CreatedAt string          `json:"created_at"` // version 2
 	Created   struct {
@@ -99,18 +101,20 @@ func (d dialect) item(raw json.RawMessage) (item, error) {
 	return i, json.Unmarshal(raw, &i)
 }
 
-// status reads the status of a component: a number, in version 3 in an object.
+// status reads the status of a component: a number, which 2.3 may quote and version 3 has in
+// an object.
 func (d dialect) status(raw json.RawMessage) Status {
 	var object struct {
-		Value int `json:"value"`
+		Value json.Number `json:"value"`
 	}
 	if json.Unmarshal(raw, &object) != nil && json.Unmarshal(raw, &object.Value) != nil {
 		return Unknown
 	}
-	if object.Value == d.unknown {
+	number, err := strconv.Atoi(object.Value.String())
+	if err != nil || number == d.unknown {
 		return Unknown
 	}
-	return Status(object.Value)
+	return Status(number)
 }
 
 // number returns the number of a status.

@@ -2,6 +2,8 @@ package statuspage
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"math"
 	"net/http"
 	"slices"
@@ -42,11 +44,30 @@ func (c *Cachet) Components() map[string]int {
 func (c *Cachet) SetStatus(name string, status int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.component(name)["status"] = float64(status)
+}
+
+// Disable hides a component, as an operator does on the dashboard.
+func (c *Cachet) Disable(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.component(name)["enabled"] = false
+}
+
+// Enabled reports whether the page shows a component.
+func (c *Cachet) Enabled(name string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.component(name)["enabled"] == true
+}
+
+func (c *Cachet) component(name string) object {
 	for _, o := range c.components {
 		if o["name"] == name {
-			o["status"] = float64(status)
+			return o
 		}
 	}
+	return nil
 }
 
 // Points returns the points of each metric, by name, the oldest first.
@@ -118,7 +139,7 @@ func (c *Cachet) componentKinds(create bool) map[string]any {
 	if create {
 		return map[string]any{"name!": "", "description": "", "status!": 1, "enabled": true}
 	}
-	return map[string]any{"status": 1}
+	return map[string]any{"status": 1, "enabled": true}
 }
 
 func (c *Cachet) metricKinds(create bool) map[string]any {
@@ -165,6 +186,9 @@ func (c *Cachet) put(w http.ResponseWriter, r *http.Request, list *map[int]objec
 			status = http.StatusCreated
 		}
 	} else {
+		if c.Version == 2 && c.Early && list == &c.components && body["enabled"] == nil {
+			body["enabled"] = true
+		}
 		for name, value := range body {
 			(*list)[id][name] = value
 		}
@@ -174,12 +198,12 @@ func (c *Cachet) put(w http.ResponseWriter, r *http.Request, list *map[int]objec
 
 // shown returns an item as the version shows it.
 func (c *Cachet) shown(o object) any {
+	attributes := maps.Clone(o)
 	if c.Version == 2 {
-		return o
-	}
-	attributes := make(object)
-	for name, value := range o {
-		attributes[name] = value
+		if status, is := o["status"]; is && c.Early {
+			attributes["status"] = fmt.Sprint(status) // as some database drivers return it
+		}
+		return attributes
 	}
 	if status, is := o["status"]; is {
 		attributes["status"] = object{"human": "some", "value": status}
