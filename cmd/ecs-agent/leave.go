@@ -10,6 +10,7 @@ import (
 
 	"ecs/agent"
 	"ecs/internal/daemon/admin"
+	"ecs/internal/gce"
 	"ecs/internal/gossip"
 	"ecs/internal/node"
 	"ecs/internal/pki"
@@ -25,9 +26,10 @@ type leaving struct {
 	reason error // valid once begun is closed
 }
 
-// withLeaving returns a context that ends when the agent leaves for good.
+// withLeaving returns a context that ends when the agent leaves for good, or by awaitStop. It does
+// not end with ctx, because its cause must say how the agent leaves.
 func withLeaving(ctx context.Context) (context.Context, *leaving) {
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	return ctx, &leaving{cancel: cancel, begun: make(chan struct{}), done: make(chan struct{})}
 }
 
@@ -48,6 +50,20 @@ func (l *leaving) begin(reason error) (began bool) {
 func (l *leaving) notices() node.Notices {
 	nothing := func() {}
 	return node.Notices{Ends: func(within time.Duration) { l.begin(&agent.Preempt{Within: within}) }, Pauses: nothing, Over: nothing}
+}
+
+// awaitStop stops the agent when the process is told to stop, unless ctx ends before. Compute Engine
+// shuts a preempted machine down without waiting for its notice to arrive, so the signal can come first.
+func (l *leaving) awaitStop(ctx context.Context, stop <-chan struct{}, log *slog.Logger) {
+	select {
+	case <-stop:
+	case <-ctx.Done():
+		return
+	}
+	if gce.Preempted(ctx) && l.begin(&agent.Preempt{Within: gce.PreemptedWithin}) {
+		log.Warn("the agent is stopped because this instance is preempted")
+	}
+	l.cancel(nil)
 }
 
 func (l *leaving) ended(err error) {

@@ -136,6 +136,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 		return admin.Serve(life, admitted, &adminNode{o: o, about: about, agent: a, members: members, rings: rings, lookup: lookup, leaving: leaving})
 	})
 	services = append(services, func(ctx context.Context) error { leaving.notices().Watch(ctx, log); return nil })
+	services = append(services, func(ctx context.Context) error { leaving.awaitStop(ctx, process.Done(), log); return nil })
 	services = append(services, func(ctx context.Context) error { data.KeepPeers(ctx, members, log); return nil })
 	err = errors.Join(runUntilLeft(ctx, a, services), closeEngine(ctx, engine))
 	leaving.ended(err)

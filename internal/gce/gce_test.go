@@ -95,6 +95,9 @@ func TestOtherMachinesAreNoInstances(t *testing.T) {
 		if _, err := Zone(t.Context()); !errors.Is(err, ErrNoInstance) {
 			t.Errorf("%q: got %v", machine.name, err)
 		}
+		if Preempted(t.Context()) {
+			t.Errorf("%q: it is said to be preempted", machine.name)
+		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		Watch(ctx, "instance/preempted", func(string) { t.Error("got a value") })
 		if ctx.Err() != nil {
