@@ -27,7 +27,7 @@ import (
 func itoa(n int) string { return strconv.Itoa(n) }
 
 // TestNetworkSuitsTheHost covers what differs between hosts: the MTU, the location of
-// name servers, and other programs that change the firewall.
+// name servers, and other programs that change the firewall or turn forwarding off.
 func TestNetworkSuitsTheHost(t *testing.T) {
 	if !apart(t, "--installed", "--dns="+ownAddress, "--dns="+neighbour) {
 		return
@@ -97,6 +97,17 @@ func TestNetworkSuitsTheHost(t *testing.T) {
 	r = fresh()
 	offered(r)
 	closed(r)
+
+	sh(t, "echo 0 >/proc/sys/net/ipv4/ip_forward") // of this network namespace
+	const forward = "sysctl -w net.ipv4.ip_forward=1"
+	if _, err := r.Probe(t.Context()); err == nil || !strings.Contains(err.Error(), forward) {
+		t.Errorf("after forwarding was turned off: got %v, want an error with the remedy", err)
+	}
+	if e, err := fresh().Probe(t.Context()); err != nil || e.Egress || !strings.Contains(e.EgressWhy, forward) {
+		t.Errorf("a start without forwarding: got %+v, %v; want no egress, and the remedy", e, err)
+	}
+	sh(t, "echo 1 >/proc/sys/net/ipv4/ip_forward")
+	offered(r)
 
 	sh(t, "iptables -F")
 	if e, err := fresh().Probe(t.Context()); err != nil || e.Egress || !strings.Contains(e.EgressWhy, "systemctl restart docker") {

@@ -105,7 +105,7 @@ func sizedName(cluster string, mtu int) string {
 }
 
 // Ensure creates the network and its rules if they are missing and returns the network's
-// name.
+// name. It returns an error if tasks can't use the network.
 func (w *Network) Ensure(ctx context.Context) (string, error) {
 	select {
 	case w.lock <- struct{}{}:
@@ -113,21 +113,27 @@ func (w *Network) Ensure(ctx context.Context) (string, error) {
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
+	err := w.buildIfDue(ctx)
+	if err == nil {
+		err = checkForwarding() // this is cheap enough for every call
+	}
+	if err != nil {
+		return w.name, fmt.Errorf("network for tasks: %w", err)
+	}
+	w.offered.Store(true)
+	return w.name, nil
+}
+
+// buildIfDue calls build, or returns its last result if that is still valid. The caller holds the lock.
+func (w *Network) buildIfDue(ctx context.Context) error {
 	if !w.checked.IsZero() && time.Since(w.checked) < checkMaxAge {
-		return w.name, w.failed
+		return w.failed
 	}
 	err := withLock(ctx, networkName(w.cluster), func() error { return w.build(ctx) })
-	if err != nil {
-		err = fmt.Errorf("network for tasks: %w", err)
+	if ctx.Err() == nil { // otherwise the caller gave up, which says nothing about the network
+		w.checked, w.failed = time.Now(), err
 	}
-	if ctx.Err() != nil {
-		return w.name, err // the caller gave up, which says nothing about the network
-	}
-	w.checked, w.failed = time.Now(), err
-	if err == nil {
-		w.offered.Store(true)
-	}
-	return w.name, err
+	return err
 }
 
 // build makes our rules and then the network, and checks that the engine's own rules

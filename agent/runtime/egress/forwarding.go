@@ -3,6 +3,8 @@ package egress
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -18,7 +20,22 @@ var (
 		"apt-get install nftables")
 	errDropped = errors.New("the policy DROP of the iptables chain FORWARD, left by an engine that used iptables, drops the packets of tasks; run: " +
 		"iptables -P FORWARD ACCEPT")
+	errNoForwarding = errors.New("IPv4 forwarding is off, so the packets of tasks can't leave this machine; run `sysctl -w net.ipv4.ip_forward=1`, " +
+		"and remove the line that turns it off from /etc/sysctl.conf or /etc/sysctl.d, if there is one")
 )
+
+// checkForwarding returns an error if the kernel forwards no packets. The engine turns that on when it
+// starts, but does not notice if a reload of the kernel's settings turns it off again.
+func checkForwarding() error {
+	value, err := os.ReadFile("/proc/sys/net/ipv4/ip_forward")
+	if err != nil {
+		return fmt.Errorf("find out whether IPv4 forwarding is on: %w", err)
+	}
+	if strings.TrimSpace(string(value)) == "0" {
+		return errNoForwarding
+	}
+	return nil
+}
 
 // chains are the firewall rules of this machine as iptables -S lists them.
 type chains []string
