@@ -39,6 +39,17 @@ func TestUnfitEngineIsToldAtOnceAndHealed(t *testing.T) {
 	})
 }
 
+// Such a node registers, so that it keeps the tasks that it has adopted and its reason is shown.
+func TestAWorkingEngineCanMakeItsNodeUnfit(t *testing.T) {
+	const why = "its directory is hidden"
+	inBubbleAfter(t, func(c *cluster) { c.engine.engine.Unfit = why }, func(c *cluster) {
+		c.connected(5 * time.Second)
+		if got := c.agent.Status().Unfit; got != why {
+			t.Errorf("got %q, want %q", got, why)
+		}
+	})
+}
+
 // interrupt runs an attempt whose container can't be created.
 func (c *cluster) interrupt(id string) {
 	c.t.Helper()

@@ -26,7 +26,7 @@ type Disk struct {
 }
 
 // disksOf returns the file systems with the directories. Those that can't be examined are
-// left out, because the checks of the engine and the journal notice a broken disk.
+// left out, because the checks of the engine and the journal notice a broken disk or a hidden directory.
 func disksOf(dirs ...string) []Disk {
 	var all []Disk
 	for _, dir := range slices.Compact(slices.Sorted(slices.Values(dirs))) {

@@ -146,6 +146,10 @@ func (h *Monitor) SetEngine(engine runtime.Engine) {
 		wait.Notify(h.features)
 	}
 	h.mu.Unlock()
+	if before.Unfit != engine.Unfit {
+		h.cfg.Log.Warn("access to the container engine's files", "unfit", cmp.Or(engine.Unfit, "no longer"))
+		wait.Notify(h.changed)
+	}
 	h.setUnfit("")
 }
 
@@ -261,7 +265,7 @@ func (h *Monitor) State() State {
 	if outer == "" || h.mu.outer == "" {
 		h.mu.outer = outer // else keep the first reason
 	}
-	p := State{Unfit: cmp.Or(h.mu.unfit, h.mu.outer, h.mu.journal, h.mu.disk), Images: h.mu.images, Version: h.mu.version}
+	p := State{Unfit: cmp.Or(h.mu.unfit, h.mu.engine.Unfit, h.mu.outer, h.mu.journal, h.mu.disk), Images: h.mu.images, Version: h.mu.version}
 	if h.mu.leaving {
 		p.Unfit = "the node is leaving"
 	}

@@ -57,6 +57,7 @@ type Engine struct {
 	Memory      int64
 	Dir         string // where the engine stores images, containers and volumes; empty: unknown
 	Layers      string // where the containers' own files are, if not in Dir
+	Unfit       string // why the node should take no tasks although the engine works
 	Egress      bool   // tasks can have NetworkEgress, with the hosts blocked
 	EgressWhy   string // why Egress is false
 	GVisor      bool   // tasks can have IsolationGVisor

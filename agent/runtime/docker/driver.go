@@ -23,11 +23,12 @@ type Driver struct {
 	images *Images
 	dirs   *container.Dirs
 	egress *egress.Network
+	data   *dataDirs
 }
 
 // NewDriver makes a Driver without any I/O. network is nil if tasks can't have one.
 func NewDriver(engine *Engine, images *Images, dirs *container.Dirs, network *egress.Network) *Driver {
-	return &Driver{engine: engine, images: images, dirs: dirs, egress: network}
+	return &Driver{engine: engine, images: images, dirs: dirs, egress: network, data: &dataDirs{machine: machineRoot, log: engine.log}}
 }
 
 // Describe checks that the engine is on this machine and answers, and describes it.
@@ -56,8 +57,9 @@ func (d *Driver) Describe(ctx context.Context) (runtime.Engine, Facts, error) {
 		MilliCPU:   int64(f.NCPU) * 1000,
 		Memory:     f.MemTotal,
 		Dir:        f.DockerRootDir,
-		Layers:     layersDir(f.Info, containerdConfig),
+		Layers:     layersDir(f.Info, containerdConfig, machineRoot),
 	}
+	e.Unfit = d.data.unfit(e.Dir, e.Layers)
 	e.Description = fmt.Sprintf("Docker %s, %s, API %s, cgroup v%s", e.Version, imageStore(f.Info), e.APIVersion, f.CgroupVersion)
 	return e, f, nil
 }

@@ -74,7 +74,7 @@ func (f Facts) SetsQuota(want task.Resources) bool { return want.Disk != 0 && f.
 
 // DataDir returns the directory in which the engine has the files of its containers.
 func DataDir(engine system.Info) string {
-	return cmp.Or(layersDir(engine, containerdConfig), engine.DockerRootDir)
+	return cmp.Or(layersDir(engine, containerdConfig, machineRoot), engine.DockerRootDir)
 }
 
 // imageStore names the engine's image store: containerd's, as in new installations of
@@ -113,8 +113,8 @@ const containerdConfig = "/etc/containerd/config.toml"
 
 // layersDir returns the directory of the machine's containerd if the files of containers are
 // there. Otherwise they are below the engine's own directory, and it returns "".
-// config is the path of containerd's settings.
-func layersDir(engine system.Info, config string) string {
+// config is the path of containerd's settings, and machine is machineRoot.
+func layersDir(engine system.Info, config, machine string) string {
 	if c := engine.Containerd; c == nil || c.Address != "/run/containerd/containerd.sock" || !usesContainerd(engine) {
 		return ""
 	}
@@ -130,7 +130,7 @@ func layersDir(engine system.Info, config string) string {
 			root = strings.Trim(strings.TrimSpace(value), `"'`)
 		}
 	}
-	if _, err := os.Stat(root); err != nil {
+	if !visible(root) && !existsBelow(machine, root) {
 		return ""
 	}
 	return root

@@ -38,6 +38,10 @@ func TestTheEngineLimitsTheDiskOnXFSWithProjectQuotas(t *testing.T) {
 
 func TestFilesOfContainersAreWhereTheImageStoreHasThem(t *testing.T) {
 	dir := t.TempDir()
+	machine := t.TempDir()
+	if err := os.Mkdir(machine+"/hidden-by-the-unit", 0o700); err != nil {
+		t.Fatal(err)
+	}
 	config := filepath.Join(dir, "config.toml")
 	snapshotter := [][2]string{{"driver-type", "io.containerd.snapshotter.v1"}}
 	const machines = "/run/containerd/containerd.sock"
@@ -49,6 +53,7 @@ func TestFilesOfContainersAreWhereTheImageStoreHasThem(t *testing.T) {
 	}{
 		{machines, snapshotter, "version = 2\nroot = \"" + dir + "\" # large\n[plugins]\nroot = \"/\"\n", dir},
 		{machines, snapshotter, "root = '/no/such/directory'\n", ""},
+		{machines, snapshotter, "root = '/hidden-by-the-unit'\n", "/hidden-by-the-unit"},
 		{machines, nil, "root = '/'\n", ""},
 		{"/var/run/docker/containerd/containerd.sock", snapshotter, "root = '/'\n", ""},
 	} {
@@ -56,11 +61,11 @@ func TestFilesOfContainersAreWhereTheImageStoreHasThem(t *testing.T) {
 			t.Fatal(err)
 		}
 		info := system.Info{DockerRootDir: "/data", DriverStatus: tt.status, Containerd: &system.ContainerdInfo{Address: tt.containerd}}
-		if got := layersDir(info, config); got != tt.want {
+		if got := layersDir(info, config, machine); got != tt.want {
 			t.Errorf("%+v: got %q, want %q", tt, got, tt.want)
 		}
 	}
-	if got := layersDir(system.Info{DriverStatus: snapshotter}, config); got != "" {
+	if got := layersDir(system.Info{DriverStatus: snapshotter}, config, machine); got != "" {
 		t.Errorf("an engine that does not name its containerd: got %q, want none", got)
 	}
 }
