@@ -46,10 +46,13 @@ export ECS_KEY=${pair%%:*} ECS_SECRET=${pair#*:}
 )
 
 // TestUnits installs the packages on one machine, runs the three units as an operator
-// has them, and removes the packages.
+// has them, and removes the packages. The machine has the engine's data below /home, and turns
+// forwarding off as the images of Compute Engine do.
 func TestUnits(t *testing.T) {
 	packages := buildPackages(t, runtime.GOARCH) // while the machine is made
 	m := machine.Start(t, "m1")
+	moveEngineHome(m)
+	forbidForwarding(m)
 	install(t, m, packages())
 	loadBusybox(t, m)
 	if said := m.Run("systemd-analyze verify ecs-control.service ecs-agent.service ecs-fence.service ecs-scaler.service ecs-statuspage.service ecs-backup.service ecs-backup.timer"); said != "" {
@@ -66,6 +69,11 @@ func TestUnits(t *testing.T) {
 	}
 	runTask(t, m)
 	loadImages(t, m, packages())
+	// These use time in which the test would only wait for the first certificates to expire.
+	limitsDisk(t, m)
+	keepsForwarding(t, m)
+	needsForwarding(m)
+	needsTheEnginesDirectory(t, m)
 
 	// A fault that lasts longer than 5 starts in 10 s.
 	m.Run("mv /etc/ecs/seal.key /etc/ecs/away; systemctl restart ecs-control || true")
@@ -80,6 +88,7 @@ func TestUnits(t *testing.T) {
 	underTask(t, m, func() { upgrade(t, m) })
 	runTask(t, m)
 	startsDirectly(t, m)
+	isNoRouter(t, m)
 	if said := m.Run("ecs-agent --config /etc/ecs/agent.yaml --check-config"); strings.Contains(said, "warning") {
 		t.Errorf("got %s, want no warning of the certificate that was renewed", said)
 	}

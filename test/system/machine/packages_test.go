@@ -226,7 +226,7 @@ func purge(t *testing.T, m *machine.Machine) {
 	m.Run("apt-get purge --yes ecs-agent </dev/null")
 	m.Run("test -e /etc/ecs/ca.crt -a -e /etc/ecs/gossip.key -a -e /var/lib/ecs/control/node-id")
 	m.Run("rm /etc/ecs/away* || true; apt-get purge --yes ecs-control ecsctl </dev/null")
-	if left := m.Run("find /etc/ecs /var/lib/ecs /var/log/ecs /run/ecs /usr/bin/ecs* /etc/systemd/system -name '*ecs*' 2>/dev/null || true; systemctl list-units --all --plain --no-legend 'ecs*'"); left != "" {
+	if left := m.Run("find /etc/ecs /var/lib/ecs /var/log/ecs /run/ecs /usr/bin/ecs* /etc/systemd/system /run/sysctl.d -name '*ecs*' 2>/dev/null || true; systemctl list-units --all --plain --no-legend 'ecs*'"); left != "" {
 		t.Errorf("purged packages have left:\n%s", left)
 	}
 }

@@ -3,7 +3,6 @@
 package machine_test
 
 import (
-	"encoding/json"
 	"fmt"
 	"testing"
 
@@ -22,11 +21,7 @@ func underTask(t *testing.T, m *machine.Machine, do func()) {
 	container := m.Await(within, "docker ps --quiet --no-trunc --filter name="+id+" | grep .")
 	do()
 	m.Run("docker exec " + container + " touch /tmp/end")
-	var got api.Task
-	show := fmt.Sprintf(`%secsctl tasks show --json %s >/run/task; grep --quiet '"state": "finished"' /run/task; cat /run/task`, as, id)
-	if err := json.Unmarshal([]byte(m.Await(within, show)), &got); err != nil {
-		t.Fatal(err)
-	}
+	got := awaitFinished(t, m, id)
 	if got.Outcome != api.OutcomeExited || got.ExitCode == nil || *got.ExitCode != 7 || len(got.Attempts) != 1 || got.Stdout.Bytes != int64(len("up\ndown\n")) {
 		t.Errorf("the task ended %s (%s) after %d attempts and %d bytes, want exited with 7 after 1 and all bytes",
 			got.Outcome, got.Reason, len(got.Attempts), got.Stdout.Bytes)
