@@ -98,7 +98,13 @@ func TestNetworkSuitsTheHost(t *testing.T) {
 	offered(r)
 	closed(r)
 
-	sh(t, "echo 0 >/proc/sys/net/ipv4/ip_forward") // of this network namespace
+	setForwarding := func(value string) { // of this network namespace
+		t.Helper()
+		if err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte(value), 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	setForwarding("0")
 	const forward = "sysctl -w net.ipv4.ip_forward=1"
 	if _, err := r.Probe(t.Context()); err == nil || !strings.Contains(err.Error(), forward) {
 		t.Errorf("after forwarding was turned off: got %v, want an error with the remedy", err)
@@ -106,7 +112,7 @@ func TestNetworkSuitsTheHost(t *testing.T) {
 	if e, err := fresh().Probe(t.Context()); err != nil || e.Egress || !strings.Contains(e.EgressWhy, forward) {
 		t.Errorf("a start without forwarding: got %+v, %v; want no egress, and the remedy", e, err)
 	}
-	sh(t, "echo 1 >/proc/sys/net/ipv4/ip_forward")
+	setForwarding("1")
 	offered(r)
 
 	sh(t, "iptables -F")

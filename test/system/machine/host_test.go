@@ -70,8 +70,7 @@ func needsTheEnginesDirectory(t *testing.T, m *machine.Machine) {
 	if len(remedy) != 7 {
 		t.Fatalf("got %q, want a command and two settings", remedy)
 	}
-	m.Write(dir+"/override.conf", "[Service]\n"+remedy[3]+"\n"+remedy[5]+"\n")
-	m.Run("true" + restart)
+	m.Run(`printf '%s\n' '[Service]' ` + remedy[3] + " " + remedy[5] + " >" + dir + "/override.conf" + restart)
 	m.Await(within, fit)
 	m.Run("rm -r " + dir + "; systemctl daemon-reload")
 }
