@@ -7,10 +7,14 @@ import (
 	"strings"
 )
 
+// aiZone is meant for machines with accelerators. It lists the others too, but has no capacity
+// for them: github.com/openshift/release/pull/74093.
+const aiZone = "us-central1-ai1a"
+
 // regions are the regions with their zones. Some have no zone a.
 var regions = map[string][]string{
 	"europe-west1": {"europe-west1-b", "europe-west1-c", "europe-west1-d"},
-	"us-central1":  {"us-central1-a", "us-central1-b", "us-central1-c", "us-central1-f"},
+	"us-central1":  {"us-central1-a", aiZone, "us-central1-b", "us-central1-c", "us-central1-f"},
 	"us-east1":     {"us-east1-b", "us-east1-c", "us-east1-d"},
 }
 
@@ -23,11 +27,33 @@ var machineTypes = map[string][2]int{
 	"n4-standard-2": {2, 8192}, "n4-standard-4": {4, 16384}, "n4-standard-8": {8, 32768},
 	"n1-standard-1": {1, 3840}, "n1-standard-2": {2, 7680}, "n1-standard-4": {4, 15360},
 	"c3-standard-4": {4, 16384}, "c3-standard-8": {8, 32768}, "c4-standard-2": {2, 7168}, "c4-standard-4": {4, 15360},
+	"t2a-standard-2": {2, 8192}, "g2-standard-4": {4, 16384},
+}
+
+// rare are the series of machines that only some zones have.
+var rare = map[string][]string{"t2a": {"us-central1-a", "us-central1-b", "us-central1-f"}}
+
+// addMachineTypes adds those of a zone.
+func (s *Server) addMachineTypes(place string) {
+	for machineType, size := range machineTypes {
+		series, _, _ := strings.Cut(machineType, "-")
+		if zones := rare[series]; zones != nil && !slices.Contains(zones, name(place)) {
+			continue
+		}
+		body := map[string]any{"guestCpus": size[0], "memoryMb": size[1], "architecture": "X86_64"}
+		switch series {
+		case "t2a":
+			body["architecture"] = "ARM64"
+		case "g2":
+			body["accelerators"] = []any{map[string]any{"guestAcceleratorType": "nvidia-l4", "guestAcceleratorCount": 1}}
+		}
+		s.add(&record{path: place + "/machineTypes/" + machineType, body: body}, "MachineType")
+	}
 }
 
 // images are the families of public images by project, with the newest image of each.
 var images = map[string]map[string]string{
-	"debian-cloud":    {"debian-12": "debian-12-bookworm-v20261110", "debian-13": "debian-13-trixie-v20261110"},
+	"debian-cloud":    {"debian-12": "debian-12-bookworm-v20261110", "debian-13": "debian-13-trixie-v20261110", "debian-13-arm64": "debian-13-trixie-arm64-v20261110"},
 	"ubuntu-os-cloud": {"ubuntu-2404-lts-amd64": "ubuntu-2404-noble-amd64-v20261112"},
 }
 
@@ -36,9 +62,7 @@ func (s *Server) addCatalog() {
 	for _, zones := range regions {
 		for _, zone := range zones {
 			place := "projects/" + s.config.Project + "/zones/" + zone
-			for name, size := range machineTypes {
-				s.add(&record{path: place + "/machineTypes/" + name, body: map[string]any{"guestCpus": size[0], "memoryMb": size[1]}}, "MachineType")
-			}
+			s.addMachineTypes(place)
 			for _, name := range []string{"pd-standard", "pd-balanced", "pd-ssd", "hyperdisk-balanced"} {
 				s.add(&record{path: place + "/diskTypes/" + name, body: map[string]any{}}, "DiskType")
 			}
@@ -48,6 +72,9 @@ func (s *Server) addCatalog() {
 		place := "projects/" + project + "/global/images/"
 		for family, name := range families {
 			image := &record{path: place + name, body: map[string]any{"family": family, "status": "READY", "diskSizeGb": "10", "architecture": "X86_64"}}
+			if strings.HasSuffix(family, "-arm64") {
+				image.body["architecture"] = "ARM64"
+			}
 			s.add(image, "Image")
 			// The family is another path of the same image.
 			s.resources[place+"family/"+family] = image
@@ -70,7 +97,7 @@ func (s *Server) places(collection string) []string {
 		return places
 	}
 	zonal := slices.Contains([]string{"instances", "instanceGroups", "disks", "machineTypes", "diskTypes"}, collection)
-	regional := slices.Contains([]string{"subnetworks", "addresses", "forwardingRules", "backendServices", "healthChecks"}, collection)
+	regional := slices.Contains([]string{"subnetworks", "addresses", "forwardingRules", "backendServices", "healthChecks", "routers"}, collection)
 	return slices.DeleteFunc(places, func(place string) bool {
 		return zonal != strings.Contains(place, "/zones/") && (zonal || regional) || !zonal && strings.Contains(place, "/zones/")
 	})
@@ -108,7 +135,7 @@ func (s *Server) placeCall(c *call, kind, verb string) (any, *apiError) {
 	}
 	all[project] = placeBody("project", project, map[string]any{
 		"defaultServiceAccount": fmt.Sprintf("%d-compute@developer.gserviceaccount.com", s.config.ProjectNumber),
-		"quotas":                []any{},
+		"quotas":                s.quotas(""),
 	})
 	switch {
 	case verb == "list" && kind != "projects":

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"path"
 	"strings"
 	"unicode"
 )
@@ -50,6 +51,7 @@ func init() {
 		"networks":          {prepare: (*Server).prepareNetwork, lateUse: true},
 		"subnetworks":       {prepare: (*Server).prepareSubnetwork, removed: (*Server).forgetSubnetwork},
 		"firewalls":         {prepare: (*Server).prepareFirewall},
+		"routers":           {prepare: (*Server).prepareRouter},
 		"addresses":         {prepare: (*Server).prepareAddress},
 		"healthChecks":      {prepare: (*Server).prepareHealthCheck},
 		"backendServices":   {prepare: (*Server).prepareBackendService, fingerprint: true},
@@ -79,9 +81,9 @@ func (s *Server) compute(c *call) (any, *apiError) {
 		return s.operationCall(c, verb)
 	}
 	if special := specialCalls[kind+"."+verb]; special != nil {
-		r := s.resources[strings.TrimSuffix(c.path, "/"+verb)]
+		r := s.resources[path.Dir(c.path)]
 		if r == nil || r.hidden {
-			return nil, notFound(strings.TrimSuffix(c.path, "/"+verb))
+			return nil, notFound(path.Dir(c.path))
 		}
 		if r.changing && c.Method != http.MethodGet && verb != "getHealth" && verb != "listInstances" {
 			return nil, notReady(r.path)

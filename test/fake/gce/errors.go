@@ -15,6 +15,8 @@ type apiError struct {
 	Message string
 	// Status is the canonical name of the error. Only the newer APIs send it.
 	Status string
+	// Details are messages such as google.rpc.ErrorInfo.
+	Details []any
 }
 
 func (e *apiError) Error() string { return fmt.Sprintf("%d %s: %s", e.Code, e.Reason, e.Message) }
@@ -43,12 +45,14 @@ func (e *apiError) write(w http.ResponseWriter) {
 			Message string   `json:"message"`
 			Errors  []detail `json:"errors"`
 			Status  string   `json:"status,omitempty"`
+			Details []any    `json:"details,omitempty"`
 		} `json:"error"`
 	}
 	body.Error.Code = e.Code
 	body.Error.Message = e.Message
 	body.Error.Errors = []detail{{Message: e.Message, Domain: "global", Reason: e.Reason}}
 	body.Error.Status = e.Status
+	body.Error.Details = e.Details
 	w.Header().Set("Content-Type", "application/json; charset=UTF-8")
 	w.WriteHeader(e.Code)
 	json.NewEncoder(w).Encode(body)

@@ -74,7 +74,7 @@ func (s *Server) SetFull(zone string, full bool) {
 // answers of the real API.
 func (s *Server) checkCapacity(path string) *apiError {
 	place, _, _ := cutPlace(path)
-	if !s.full[name(place)] {
+	if !s.full[name(place)] && name(place) != aiZone {
 		return nil
 	}
 	return failf(http.StatusServiceUnavailable, "ZONE_RESOURCE_POOL_EXHAUSTED",

@@ -21,16 +21,16 @@ func (s *Server) iam(c *call) (any, *apiError) {
 	case "iam.projects.serviceAccounts.create":
 		return s.createAccount(c)
 	case "iam.projects.serviceAccounts.list":
-		emails := slices.Sorted(maps.Keys(s.accounts))
-		list := make([]any, len(emails))
-		for i, email := range emails {
-			list[i] = s.accounts[email]
-		}
-		return map[string]any{"accounts": list}, nil
+		return map[string]any{"accounts": s.listedAccounts()}, nil
 	}
 	email := s.accountEmail(c.vars["serviceAccountsId"])
-	if s.accounts[email] == nil {
+	if _, existed := s.changed[email]; !existed {
 		return nil, statusf(http.StatusNotFound, "NOT_FOUND", "Unknown service account")
+	}
+	if !s.isKnown(email) {
+		// An account that is new or deleted looks like one that the caller may not see:
+		// github.com/hashicorp/terraform-provider-google/issues/10227.
+		return nil, statusf(http.StatusForbidden, "PERMISSION_DENIED", "Permission '%s' denied on resource (or it may not exist).", s.needs("iam", c)[0].permission)
 	}
 	resource := "projects/" + s.config.Project + "/serviceAccounts/" + email
 	switch c.method.ID {
@@ -38,6 +38,7 @@ func (s *Server) iam(c *call) (any, *apiError) {
 		return s.accounts[email], nil
 	case "iam.projects.serviceAccounts.delete":
 		s.forgetMember(email)
+		s.deleted[email], s.changed[email] = s.accounts[email], s.handled
 		delete(s.accounts, email)
 		delete(s.policies, resource)
 		return map[string]any{}, nil
@@ -59,9 +60,22 @@ func (s *Server) accountEmail(id string) string {
 	return id
 }
 
-// isKnown says whether APIs other than IAM know a service account.
+// listedAccounts returns IAM's list of accounts, which lags behind the changes.
+func (s *Server) listedAccounts() (list []any) {
+	for _, email := range slices.Sorted(maps.Keys(s.changed)) {
+		noticed := s.handled >= s.changed[email]+s.config.AccountDelay/2
+		if account := s.accounts[email]; account != nil && noticed {
+			list = append(list, account)
+		} else if account == nil && !noticed {
+			list = append(list, s.deleted[email])
+		}
+	}
+	return list
+}
+
+// isKnown says whether requests can use a service account.
 func (s *Server) isKnown(email string) bool {
-	return s.accounts[email] != nil && s.handled >= s.known[email]
+	return s.accounts[email] != nil && s.handled >= s.changed[email]+s.config.AccountDelay
 }
 
 func (s *Server) createAccount(c *call) (any, *apiError) {
@@ -83,13 +97,13 @@ func (s *Server) createAccount(c *call) (any, *apiError) {
 		"email": email, "uniqueId": unique, "oauth2ClientId": unique,
 	})
 	s.accounts[email] = account
-	s.known[email] = s.handled + s.config.AccountDelay
+	s.changed[email] = s.handled
 	return account, nil
 }
 
 // projects serves the project and its IAM policy.
 func (s *Server) projects(c *call) (any, *apiError) {
-	id := c.vars["projectId"] + c.vars["resource"]
+	id := c.vars["projectId"] + c.vars["resource"] + c.vars["projectsId"]
 	if id != s.config.Project {
 		return nil, statusf(http.StatusForbidden, "PERMISSION_DENIED", "The caller does not have permission")
 	}
@@ -101,7 +115,10 @@ func (s *Server) projects(c *call) (any, *apiError) {
 	case "cloudresourcemanager.projects.setIamPolicy":
 		return s.setPolicy("projects/"+id, c.body["policy"])
 	case "cloudresourcemanager.projects.testIamPermissions":
-		return map[string]any{"permissions": c.body["permissions"]}, nil
+		asked, _ := c.body["permissions"].([]any)
+		return map[string]any{"permissions": slices.DeleteFunc(asked, func(p any) bool { return !s.may(c.member, need{permission: fmt.Sprint(p)}) })}, nil
+	case "cloudresourcemanager.projects.getEffectiveOrgPolicy":
+		return s.effectivePolicy(c)
 	}
 	return nil, notImplemented(c)
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"net/http"
+	"strconv"
 
 	"google.golang.org/api/compute/v1"
 )
@@ -21,6 +22,7 @@ func init() {
 		"addresses.setLabels":             (*Server).setLabels,
 		"instances.setMetadata":           (*Server).setMetadata,
 		"instances.setTags":               (*Server).setTags,
+		"instances.getSerialPortOutput":   (*Server).serialPort,
 		"instances.start":                 (*Server).startCall,
 		"instances.stop":                  (*Server).stopCall,
 		"instanceGroups.addInstances":     (*Server).addInstances,
@@ -148,4 +150,16 @@ func (s *Server) stopCall(c *call, r *record) (any, *apiError) {
 		}
 		return failed(err)
 	}), nil
+}
+
+// serialPort returns what a running instance has printed on its console.
+func (s *Server) serialPort(c *call, r *record) (any, *apiError) {
+	if r.body["status"] != "RUNNING" {
+		return nil, notReady(r.path)
+	}
+	instance := typed[compute.Instance](r.body)
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	text, err := s.machines.Console(c.Context(), instance)
+	return map[string]any{"kind": "compute#serialPortOutput", "contents": text, "start": "0", "next": strconv.Itoa(len(text))}, failed(err)
 }

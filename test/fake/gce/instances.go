@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 
 	"google.golang.org/api/compute/v1"
@@ -126,6 +127,12 @@ func (s *Server) prepareInstance(c *call, r *record) *apiError {
 			return fault
 		}
 	}
+	if fault := s.checkPolicy(r); fault != nil {
+		return fault
+	}
+	if scheduling, _ := r.body["scheduling"].(map[string]any); s.machineType(r).body["accelerators"] != nil && scheduling["onHostMaintenance"] != "TERMINATE" {
+		return failf(http.StatusBadRequest, "badRequest", "Instances with guest accelerators do not support live migration.")
+	}
 	c.refused = s.checkInstance(c, r)
 	for i, disk := range objects(r.body["disks"]) {
 		if fault := s.addDisk(r, i, disk); fault != nil {
@@ -171,16 +178,9 @@ func (s *Server) checkInstance(c *call, r *record) *apiError {
 	if fault := s.checkCapacity(r.path); fault != nil {
 		return fault
 	}
-	place := region(c.vars["zone"])
-	external := 0.0
-	for _, network := range interfaces(r.body) {
-		external += float64(len(objects(network["accessConfigs"])))
-	}
-	for _, quota := range []struct {
-		metric string
-		more   float64
-	}{{"IN_USE_ADDRESSES", external}, {"CPUS", s.cpus(r)}, {"INSTANCES", 1}} {
-		if fault := s.checkQuota(place, quota.metric, quota.more); fault != nil {
+	wanted := s.instanceUsage(r)
+	for _, metric := range slices.Sorted(maps.Keys(wanted)) {
+		if fault := s.checkQuota(region(c.vars["zone"]), metric, wanted[metric]); fault != nil {
 			fault.Reason = "QUOTA_EXCEEDED"
 			return fault
 		}

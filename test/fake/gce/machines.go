@@ -24,6 +24,9 @@ type Machines interface {
 	Preempt(ctx context.Context, instance *compute.Instance) error
 	// Update says that labels, tags or metadata of the instance have changed.
 	Update(ctx context.Context, instance *compute.Instance) error
+	// Console returns the output of a running machine's serial port. It is called during a
+	// request, at any time.
+	Console(ctx context.Context, instance *compute.Instance) (string, error)
 
 	// Balance makes or changes the load balancer of a forwarding rule. Calls never overlap.
 	Balance(ctx context.Context, balancer *Balancer) error
@@ -63,6 +66,11 @@ func (Records) Preempt(context.Context, *compute.Instance) error { return nil }
 
 // Update does nothing.
 func (Records) Update(context.Context, *compute.Instance) error { return nil }
+
+// Console returns a line as systemd prints it, with colors and a carriage return.
+func (Records) Console(_ context.Context, instance *compute.Instance) (string, error) {
+	return "[\x1b[0;32m  OK  \x1b[0m] " + instance.Name + " has booted.\r\n", nil
+}
 
 // Balance does nothing.
 func (Records) Balance(context.Context, *Balancer) error { return nil }

@@ -81,6 +81,19 @@ func (s *Server) prepareAddress(c *call, r *record) *apiError {
 	return nil
 }
 
+// prepareRouter checks the rules that the discovery document has for Cloud NAT.
+func (s *Server) prepareRouter(_ *call, r *record) *apiError {
+	for _, nat := range objects(r.body["nats"]) {
+		if fault := require(nat, "name", "natIpAllocateOption", "sourceSubnetworkIpRangesToNat"); fault != nil {
+			return fault
+		}
+		if nat["enableDynamicPortAllocation"] == true && nat["enableEndpointIndependentMapping"] == true {
+			return invalidf("resource.nats", "", "Dynamic port allocation can't be used with endpoint-independent mapping.")
+		}
+	}
+	return require(r.body, "network")
+}
+
 func (s *Server) prepareHealthCheck(_ *call, r *record) *apiError {
 	kind, _ := r.body["type"].(string)
 	if kind != "HTTP" {

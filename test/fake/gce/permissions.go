@@ -97,6 +97,12 @@ func (s *Server) needs(api string, c *call) []need {
 		account := "projects/" + s.config.Project + "/serviceAccounts/" + s.accountEmail(c.vars["serviceAccountsId"])
 		return []need{{permission: "iam." + kind + "." + verb, on: account, policies: []string{account}}}
 	}
+	switch verb {
+	case "testIamPermissions":
+		return nil
+	case "getEffectiveOrgPolicy":
+		return []need{{permission: "orgpolicy.policy.get"}}
+	}
 	return []need{{permission: "resourcemanager.projects." + verb, on: "//cloudresourcemanager.googleapis.com/projects/" + s.config.Project}}
 }
 

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -33,14 +34,15 @@ type Config struct {
 	// ExternalAddresses are the addresses that can be reserved, in the order in which they
 	// are given out. If it is empty, they are of 203.0.113.0/24.
 	ExternalAddresses []string
-	// Quotas replaces limits of each region, by metric: CPUS, INSTANCES, IN_USE_ADDRESSES,
-	// STATIC_ADDRESSES.
+	// Quotas replaces limits of the project and of each region, by metric, such as CPUS or
+	// SSD_TOTAL_GB.
 	Quotas map[string]float64
 	// Fault decides what goes wrong with a request; its argument is the method's ID, such as
 	// compute.instances.insert. It may be nil. See RandomFaults.
 	Fault func(method string) Fault
-	// AccountDelay is for how many requests a new service account is unknown to all APIs but
-	// IAM. With Google that can last a minute or more.
+	// AccountDelay is for how many requests a new service account is unknown. IAM's list of
+	// accounts notices a new or deleted one after half as many. With Google that can last a
+	// minute or more.
 	AccountDelay uint64
 	// After is called after each request, when its effect has happened and before its answer
 	// is sent. A test can end its client there. It may be nil.
@@ -71,13 +73,16 @@ type Server struct {
 	buckets    map[string]*bucket
 	uploads    map[string]*upload
 	accounts   map[string]map[string]any // service accounts by email
-	known      map[string]uint64         // the request with which each becomes known everywhere
+	changed    map[string]uint64         // the request that created or deleted each account
+	deleted    map[string]map[string]any // service accounts that existed, by email
 	handled    uint64                    // number of requests
 	policies   map[string]map[string]any // IAM policies by resource
 	violations []string
-	denied     []string        // permissions that nobody has
-	full       map[string]bool // zones without capacity
-	last       uint64          // the last number that was given to something
+	denied     []string           // permissions that nobody has
+	internal   bool               // the organization forbids external addresses on instances
+	full       map[string]bool    // zones without capacity
+	limits     map[string]float64 // quotas by metric
+	last       uint64             // the last number that was given to something
 }
 
 // New returns a server. Close must be called at the end.
@@ -105,11 +110,14 @@ func New(config Config) (*Server, error) {
 		buckets:    make(map[string]*bucket),
 		uploads:    make(map[string]*upload),
 		accounts:   make(map[string]map[string]any),
-		known:      make(map[string]uint64),
+		changed:    make(map[string]uint64),
+		deleted:    make(map[string]map[string]any),
 		policies:   make(map[string]map[string]any),
 		balancers:  make(map[string]string),
 		full:       make(map[string]bool),
+		limits:     maps.Clone(limits),
 	}
+	maps.Copy(s.limits, config.Quotas)
 	if s.machines == nil {
 		s.machines = Records{}
 	}
@@ -164,6 +172,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if s.config.Certs != nil {
 			answer = func(w http.ResponseWriter) { s.config.Certs.ServeHTTP(w, r) }
 		}
+	} else if r.URL.Path == "/token" {
+		answer = refreshLogin(r)
 	} else {
 		answer = s.serveAPI(r)
 	}
@@ -283,6 +293,9 @@ func (s *Server) handle(api string, c *call) (any, *apiError) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.handled++
+	if fault := s.checkQuotaProject(api, c); fault != nil {
+		return nil, fault
+	}
 	if fault := s.authorize(api, c); fault != nil {
 		return nil, fault
 	}

@@ -163,3 +163,12 @@ func (c *Cloud) Update(_ context.Context, i *compute.Instance) error {
 	one.guest.SetAttributes(attributes(i))
 	return nil
 }
+
+// Console returns the messages of the start-up script from the journal, because a container has no serial port.
+func (c *Cloud) Console(ctx context.Context, i *compute.Instance) (string, error) {
+	one, err := c.find(i)
+	if err != nil {
+		return "", err
+	}
+	return one.machine.Run(ctx, "journalctl --no-pager --boot --identifier google_metadata_script_runner")
+}
