@@ -22,6 +22,9 @@ func (s *Server) Info(context.Context) api.ClusterInfo { return s.health.Info() 
 // Health implements api.Cluster.
 func (s *Server) Health(context.Context) api.Health { return s.health.Health() }
 
+// SetScalerError sets the text that Info reports for the scaler; "" means that it works.
+func (s *Server) SetScalerError(text string) { s.health.SetScalerError(text) }
+
 // Drain implements api.Cluster.
 func (s *Server) Drain(ctx context.Context, id task.NodeID, drain bool) (*task.Node, error) {
 	return s.roster.Drain(ctx, id, drain)

@@ -49,6 +49,8 @@ type ClusterInfo struct {
 	Comparison *api.Comparison
 	// MoreAgents is how many more agents would empty the queue.
 	MoreAgents int
+	// ScalerError is why the scaler cannot add or remove machines; empty if it can, or if there is none.
+	ScalerError string
 	// Warnings are texts for operators about other nodes than this one.
 	Warnings []string
 }
@@ -116,7 +118,7 @@ func (h *clusterHandler) get(w http.ResponseWriter, r *http.Request) error {
 	}
 	v.GossipKey = renderRotation(info.Gossip)
 	v.Comparison = info.Comparison
-	v.Demand.Agents = info.MoreAgents
+	v.Demand = api.Demand{Agents: info.MoreAgents, ScalerError: info.ScalerError}
 	v.Health.Warnings = slices.Concat(v.Health.Warnings, info.Warnings)
 	return writeJSON(w, http.StatusOK, v)
 }

@@ -42,9 +42,10 @@ type Config struct {
 
 // Reporter describes this node and the cluster. Its methods may be called concurrently.
 type Reporter struct {
-	cfg      Config
-	started  time.Time
-	backedUp atomic.Int64 // Unix time of the last backup from this node
+	cfg         Config
+	started     time.Time
+	backedUp    atomic.Int64 // Unix time of the last backup from this node
+	scalerError atomic.Value // a string
 }
 
 // New returns a Reporter.
@@ -52,6 +53,9 @@ func New(cfg Config) *Reporter { return &Reporter{cfg: cfg, started: time.Now()}
 
 // BackedUp records that a backup of this node has just been completed.
 func (r *Reporter) BackedUp() { r.backedUp.Store(time.Now().Unix()) }
+
+// SetScalerError records what the scaler on this machine has reported; "" means that it works.
+func (r *Reporter) SetScalerError(text string) { r.scalerError.Store(text) }
 
 // Info describes the cluster as this node sees it.
 func (r *Reporter) Info() api.ClusterInfo {
@@ -67,6 +71,7 @@ func (r *Reporter) Info() api.ClusterInfo {
 			HTTPAddr: m.HTTPAddr, Draining: m.Draining, Problem: m.Problem})
 	}
 	info.Gossip, info.Comparison = r.cfg.Rotation(), r.cfg.Comparison()
+	info.ScalerError, _ = r.scalerError.Load().(string)
 	info.Warnings = append(r.othersEnding(members, time.Now()), r.othersDisks(members)...)
 	return info
 }

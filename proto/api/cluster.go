@@ -81,6 +81,9 @@ type Comparison struct {
 type Demand struct {
 	// Agents is how many more agents, as large as most present ones, would empty the queue.
 	Agents int `json:"agents"`
+	// ScalerError is why a cluster on Compute Engine cannot add or remove machines now. It is
+	// empty if the scaler's last step has succeeded, and in other clusters.
+	ScalerError string `json:"scaler_error,omitempty"`
 }
 
 // The steps of a rotation of the gossip key. A step is complete when every reachable node

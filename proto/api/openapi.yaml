@@ -1825,6 +1825,7 @@ components:
           required: [agents]
           properties:
             agents: {type: integer, description: 'How many more agents, as large as most present ones, would empty the queue'}
+            scaler_error: {type: string, description: 'Why a cluster on Compute Engine cannot add or remove machines now; absent if it can'}
         gossip_key: {$ref: '#/components/schemas/GossipKey'}
         comparison:
           type: object

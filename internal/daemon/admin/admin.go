@@ -42,6 +42,9 @@ type Control interface {
 	FoundCluster(ctx context.Context, say func(string)) error
 	// Invite creates a join token.
 	Invite(ctx context.Context, r api.TokenRequest) (token string, err error)
+	// SetScalerError sets the error that the node shows for the program that adds and removes
+	// the cluster's machines. "" means that there is none.
+	SetScalerError(text string)
 	// Operator returns a handler of the HTTP API under /v2/ that needs no key.
 	Operator() (http.Handler, error)
 }

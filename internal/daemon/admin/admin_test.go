@@ -127,9 +127,12 @@ func TestADaemonWaitsForItsCertificate(t *testing.T) {
 
 type controlNode struct {
 	node
-	founded bool
-	asked   api.TokenRequest
+	founded     bool
+	asked       api.TokenRequest
+	scalerError string
 }
+
+func (c *controlNode) SetScalerError(text string) { c.scalerError = text }
 
 func (c *controlNode) FoundCluster(_ context.Context, say func(string)) error {
 	c.founded = true
@@ -163,6 +166,9 @@ func TestOnlyAControlNodeFormsAClusterAndInvites(t *testing.T) {
 	n := &controlNode{}
 	c := serveNode(t, n)
 	var said []string
+	if err := c.SetScalerError(t.Context(), "no quota"); err != nil || n.scalerError != "no quota" {
+		t.Errorf("got %v and the scaler's error %q", err, n.scalerError)
+	}
 	if err := c.FoundCluster(t.Context(), func(s string) { said = append(said, s) }); err != nil || !n.founded || !slices.Equal(said, []string{"it forms"}) {
 		t.Errorf("got %v, %v, %t", said, err, n.founded)
 	}

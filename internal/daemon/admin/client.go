@@ -75,6 +75,15 @@ func (c *Client) Invite(ctx context.Context, r api.TokenRequest) (token string, 
 	return got.Token, json.NewDecoder(resp.Body).Decode(&got)
 }
 
+// SetScalerError tells a control node the scaler's error; see Control.
+func (c *Client) SetScalerError(ctx context.Context, text string) error {
+	resp, err := c.do(ctx, http.MethodPost, "/scaler", scalerReport{text})
+	if err != nil {
+		return err
+	}
+	return resp.Body.Close()
+}
+
 // API returns a client of a control node's HTTP API that needs no key.
 func (c *Client) API() (*api.Client, error) {
 	return api.New([]string{"http://daemon"}, "root", "none", api.WithTransport(c.http.Transport))

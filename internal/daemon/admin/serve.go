@@ -49,6 +49,11 @@ func handleControl(mux *http.ServeMux, c Control) {
 	mux.HandleFunc("POST /found", func(w http.ResponseWriter, r *http.Request) {
 		stream(w, func(say func(string)) error { return c.FoundCluster(r.Context(), say) })
 	})
+	mux.HandleFunc("POST /scaler", func(w http.ResponseWriter, r *http.Request) {
+		if req := new(scalerReport); read(w, r, req) {
+			c.SetScalerError(req.Error)
+		}
+	})
 	mux.HandleFunc("POST /invite", func(w http.ResponseWriter, r *http.Request) {
 		var req api.TokenRequest
 		if !read(w, r, &req) {
@@ -61,6 +66,10 @@ func handleControl(mux *http.ServeMux, c Control) {
 		}
 		_ = json.NewEncoder(w).Encode(invitation{token}) // who hung up asks again
 	})
+}
+
+type scalerReport struct {
+	Error string `json:"error"`
 }
 
 type invitation struct {

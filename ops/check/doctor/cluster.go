@@ -31,6 +31,13 @@ func Cluster(client *api.Client) []Check {
 			}
 			return agents(nodes)
 		}},
+		{"scaler", func(ctx context.Context) []Finding {
+			c, err := client.Cluster(ctx)
+			if err != nil {
+				return nil // the other checks report it
+			}
+			return scaler(c)
+		}},
 	}
 }
 
@@ -111,6 +118,14 @@ func certificates(c *api.Cluster) []Finding {
 		}
 	}
 	return or(found, "none expires soon")
+}
+
+// scaler judges the program that adds and removes the machines of a cluster on Compute Engine.
+func scaler(c *api.Cluster) []Finding {
+	if c.Demand.ScalerError == "" {
+		return nil // most clusters have none
+	}
+	return []Finding{warn("Remove the cause that the error names. The scaler tries again every minute.", "machines can't be added or removed: %s", c.Demand.ScalerError)}
 }
 
 func agents(nodes []api.Node) []Finding {

@@ -41,7 +41,7 @@ type Machine struct {
 	Disks []string
 }
 
-// Run runs the checks in order and returns their findings. Each check has at least one.
+// Run runs the checks in order and returns their findings. A check has none only if it does not apply.
 func Run(ctx context.Context, checks []Check) (all []Finding) {
 	for _, c := range checks {
 		for _, f := range c.run(ctx) {
