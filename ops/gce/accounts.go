@@ -2,9 +2,13 @@ package gce
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"net/http"
 	"slices"
 
 	"google.golang.org/api/cloudresourcemanager/v1"
+	"google.golang.org/api/googleapi"
 	"google.golang.org/api/iam/v1"
 )
 
@@ -31,7 +35,10 @@ func (bp *blueprint) serviceAccount(ctx context.Context, role string) *resource 
 	r := &resource{kind: "service account", name: name}
 	r.look = func(ctx context.Context) (*found, error) {
 		var have *iam.ServiceAccount
-		err := bp.project.request(ctx, "look for "+r.String(), func() (err error) { have, err = accounts.Get(path).Context(ctx).Do(); return err })
+		err := bp.project.request(ctx, "look for "+r.String(), func() (err error) {
+			have, err = accounts.Get(path).Context(ctx).Do()
+			return bp.aboutAccount(ctx, email, "get", err)
+		})
 		if missing(err) {
 			return nil, nil
 		}
@@ -48,9 +55,37 @@ func (bp *blueprint) serviceAccount(ctx context.Context, role string) *resource 
 		})
 	}
 	r.remove = func(ctx context.Context) error {
-		return bp.project.request(ctx, "remove "+r.String(), func() error { _, err := accounts.Delete(path).Context(ctx).Do(); return err })
+		return bp.project.request(ctx, "remove "+r.String(), func() error {
+			_, err := accounts.Delete(path).Context(ctx).Do()
+			return bp.aboutAccount(ctx, email, "delete", err)
+		})
 	}
 	return r
+}
+
+// aboutAccount finds out what the error of a request about a service account means. IAM answers
+// 403 if the caller lacks the permission, but also for a while after the account was created, and
+// after it was deleted. The result is a 404 if the account is not in the project's list, and a
+// temporary error if it is there and the caller has the permission for the method.
+func (bp *blueprint) aboutAccount(ctx context.Context, email, method string, refusal error) error {
+	if bad := new(googleapi.Error); !errors.As(refusal, &bad) || bad.Code != http.StatusForbidden {
+		return refusal
+	}
+	listed := false
+	err := bp.project.IAM.Projects.ServiceAccounts.List("projects/"+bp.d.Project).Pages(ctx, func(page *iam.ListServiceAccountsResponse) error {
+		listed = listed || slices.ContainsFunc(page.Accounts, func(a *iam.ServiceAccount) bool { return a.Email == email })
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if !listed {
+		return &googleapi.Error{Code: http.StatusNotFound, Message: "the service account " + email + " does not exist"}
+	}
+	if lacking, err := bp.project.lacks(ctx, "iam.serviceAccounts."+method); err != nil || len(lacking) > 0 {
+		return refusal
+	}
+	return fmt.Errorf("IAM has not finished creating or deleting the service account %s", email)
 }
 
 // permissions are the accounts' roles in the project's IAM policy, which also has other
@@ -91,12 +126,13 @@ func (bp *blueprint) permissions(ctx context.Context) *resource {
 // useOfAgents lets control instances create instances with the agents' account.
 func (bp *blueprint) useOfAgents(ctx context.Context) *resource {
 	accounts := bp.project.IAM.Projects.ServiceAccounts
-	path := "projects/" + bp.d.Project + "/serviceAccounts/" + bp.d.account(roleAgent)
+	email := bp.d.account(roleAgent)
+	path := "projects/" + bp.d.Project + "/serviceAccounts/" + email
 	var policy *iam.Policy
 	return bp.policy("permission to use account", bp.d.named(roleAgent), []grant{{userRole, member(bp.d.account(roleControl))}}, access{
 		get: func(ctx context.Context) (all []binding, err error) {
 			if policy, err = accounts.GetIamPolicy(path).OptionsRequestedPolicyVersion(3).Context(ctx).Do(); err != nil {
-				return nil, err
+				return nil, bp.aboutAccount(ctx, email, "getIamPolicy", err)
 			}
 			for _, b := range policy.Bindings {
 				all = append(all, binding{b.Role, &b.Members, b.Condition != nil})
@@ -110,7 +146,7 @@ func (bp *blueprint) useOfAgents(ctx context.Context) *resource {
 			policy.Version = 3
 			policy.Bindings = slices.DeleteFunc(policy.Bindings, func(b *iam.Binding) bool { return len(b.Members) == 0 })
 			_, err := accounts.SetIamPolicy(path, &iam.SetIamPolicyRequest{Policy: policy}).Context(ctx).Do()
-			return err
+			return bp.aboutAccount(ctx, email, "setIamPolicy", err)
 		},
 	})
 }

@@ -15,7 +15,13 @@ type blueprint struct {
 // foundation returns the resources that the instance templates need, in the order of
 // their creation.
 func (bp *blueprint) foundation(ctx context.Context) []*resource {
-	return slices.Concat(bp.accounts(ctx), bp.buckets(ctx), bp.network(ctx), bp.balancer(ctx))
+	return slices.Concat(bp.accounts(ctx), bp.buckets(ctx), bp.network(ctx), bp.nat(ctx), bp.balancer(ctx))
+}
+
+// adjustable returns the part of the foundation that depends on settings which an upgrade can
+// change: the zones, and whether machines have external addresses.
+func (bp *blueprint) adjustable(ctx context.Context) []*resource {
+	return slices.Concat(bp.nat(ctx), bp.balancer(ctx))
 }
 
 // all returns the foundation, followed by the instance templates that exist.

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"slices"
 
 	"golang.org/x/oauth2/google"
 	"google.golang.org/api/cloudresourcemanager/v1"
@@ -24,10 +26,30 @@ type Clients struct {
 	Storage  *storage.Service
 }
 
-// NewClients returns clients that use the application default credentials. If
+// NewClients returns clients that use the application default credentials for a project. If
 // gce.EndpointVariable is set, they use that endpoint with the instance's own credentials,
 // and on other machines with none.
-func NewClients(ctx context.Context) (*Clients, error) {
+func NewClients(ctx context.Context, project string) (*Clients, error) {
+	switch {
+	case os.Getenv(gce.EndpointVariable) == "":
+		options, err := login(project, "")
+		if err != nil {
+			return nil, err
+		}
+		return newClients(ctx, options...)
+	case gce.OnInstance():
+		return newClients(ctx, option.WithTokenSource(google.ComputeTokenSource("")))
+	}
+	return newClients(ctx, option.WithoutAuthentication())
+}
+
+func newClients(ctx context.Context, options ...option.ClientOption) (*Clients, error) {
+	at := func(path string) []option.ClientOption {
+		if url := gce.Endpoint(path); url != "" {
+			return append(slices.Clone(options), option.WithEndpoint(url))
+		}
+		return options
+	}
 	c := new(Clients)
 	var faults [4]error
 	c.Compute, faults[0] = compute.NewService(ctx, at("compute/v1")...)
@@ -38,15 +60,4 @@ func NewClients(ctx context.Context) (*Clients, error) {
 		return nil, fmt.Errorf("use Google Cloud: %w", err)
 	}
 	return c, nil
-}
-
-func at(path string) []option.ClientOption {
-	url := gce.Endpoint(path)
-	switch {
-	case url == "":
-		return nil
-	case gce.OnInstance():
-		return []option.ClientOption{option.WithEndpoint(url), option.WithTokenSource(google.ComputeTokenSource(""))}
-	}
-	return []option.ClientOption{option.WithEndpoint(url), option.WithoutAuthentication()}
 }

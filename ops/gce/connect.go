@@ -96,9 +96,13 @@ func (m *Manager) Endpoint(ctx context.Context) (Endpoint, error) {
 		}
 	}
 	if len(all) == 0 {
-		return Endpoint{}, fmt.Errorf("the project %s has no cluster %s: create it with `ecsctl dep create %s`", m.d.Project, m.d.Name, m.d.Path)
+		return Endpoint{}, m.d.noCluster()
 	}
 	return Endpoint{}, fmt.Errorf("%w. %s", errNotFormed, m.d.whereToLook(all))
+}
+
+func (d *Deployment) noCluster() error {
+	return fmt.Errorf("the project %s has no cluster %s: create it with `ecsctl dep create %s`", d.Project, d.Name, d.Path)
 }
 
 var errNotFormed = errors.New("the cluster has not formed yet: no control instance has a certificate")
@@ -111,11 +115,6 @@ func (d *Deployment) whereToLook(all []*Instance) string {
 	}
 	first := controls[max(0, slices.IndexFunc(controls, func(i *Instance) bool { return i.Founder }))]
 	return "The log of the first one: " + d.logOf(first)
-}
-
-// logOf returns the command that prints what an instance's start-up script says.
-func (d *Deployment) logOf(i *Instance) string {
-	return fmt.Sprintf("gcloud compute instances get-serial-port-output %s --zone %s --project %s", i.Name, i.Zone, d.Project)
 }
 
 // AwaitCluster waits until the cluster answers at its public address, and saves the

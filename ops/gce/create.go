@@ -2,16 +2,11 @@ package gce
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
-	"fmt"
-	"maps"
 	"os"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/api/compute/v1"
 
 	"ecs/internal/pki/clusterfiles"
 )
@@ -20,13 +15,7 @@ import (
 // by themselves. With dryRun it only says what it would do. It returns the public address;
 // "" if there is none yet.
 func (m *Manager) Create(ctx context.Context, p *Packages, dryRun bool) (address string, err error) {
-	if err := m.check(p); err != nil {
-		return "", err
-	}
-	if err := m.project.begin(ctx); err != nil {
-		return "", err
-	}
-	all, err := m.Instances(ctx)
+	all, err := m.checkCreate(ctx, p)
 	if err != nil {
 		return "", err
 	}
@@ -45,21 +34,32 @@ func (m *Manager) Create(ctx context.Context, p *Packages, dryRun bool) (address
 	if address, err = m.Address(ctx); err != nil {
 		return "", err
 	}
-	control, agent, err := m.prepare(ctx, p, address, first, dryRun)
+	r, err := newRelease(m.d, p, address, first)
 	if err != nil {
 		return "", err
 	}
-	return address, m.populate(ctx, all, control, agent, dryRun)
+	if err := m.prepare(ctx, r, dryRun); err != nil {
+		return "", err
+	}
+	return address, m.populate(ctx, all, r, dryRun)
 }
 
-// check reads all files before anything is made.
-func (m *Manager) check(p *Packages) error {
-	known := len(m.d.Warnings)
-	_, err := m.d.PublicFiles("")
-	for _, w := range m.d.Warnings[known:] {
-		m.project.say("warning: %s", w)
+// checkCreate returns every obstacle to Create, and the instances that exist.
+func (m *Manager) checkCreate(ctx context.Context, p *Packages) ([]*Instance, error) {
+	pf := m.preflight()
+	if err := pf.checkDeployment(ctx, p); err != nil {
+		return nil, err
 	}
-	return errors.Join(err, p.fit(m.d))
+	all, err := m.Instances(ctx)
+	if err != nil {
+		return nil, pf.stop(err)
+	}
+	others := pf.checkResources(ctx, m.blueprint.foundation(ctx))
+	scale, err := m.firstScale(ctx, "", true)
+	pf.add(err)
+	controls, agents := m.d.missing(all, scale)
+	pf.checkChanges(ctx, []change{{m.d.hardware(roleControl), controls}, {m.d.hardware(roleAgent), agents}}, others)
+	return all, pf.result(ctx)
 }
 
 // firstKey returns the first admin key. It draws one only for a new cluster.
@@ -68,43 +68,6 @@ func (m *Manager) firstKey(all []*Instance, dryRun bool) (clusterfiles.Credentia
 		return m.d.FirstKey()
 	}
 	return m.d.drawFirstKey()
-}
-
-// prepare uploads the packages and settings, and makes the instance templates.
-func (m *Manager) prepare(ctx context.Context, p *Packages, address string, first clusterfiles.Credentials, dryRun bool) (control, agent *compute.InstanceTemplate, err error) {
-	files, err := m.d.PublicFiles(address)
-	if err != nil {
-		return nil, nil, err
-	}
-	packages := m.d.packagesBucket() + "/" + p.folder
-	control, err = m.d.template(machine{role: roleControl, packages: packages, firstKey: firstKeyAttribute(first), settings: hashOf(files)})
-	if err != nil {
-		return nil, nil, err
-	}
-	if agent, err = m.d.template(machine{role: roleAgent, packages: packages}); err != nil {
-		return nil, nil, err
-	}
-	if !dryRun {
-		if err := errors.Join(m.store.upload(ctx, p), m.store.publish(ctx, files)); err != nil {
-			return nil, nil, err
-		}
-	}
-	for _, t := range []*compute.InstanceTemplate{control, agent} {
-		if err := m.project.ensure(ctx, m.blueprint.templateResource(ctx, t), dryRun); err != nil {
-			return nil, nil, err
-		}
-	}
-	return control, agent, nil
-}
-
-// hashOf returns a hash of the control nodes' files, so that changed ones are a reason to
-// replace the instances.
-func hashOf(files map[string][]byte) string {
-	sum := sha256.New()
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		fmt.Fprintf(sum, "%s %d\n%s", name, len(files[name]), files[name])
-	}
-	return hex.EncodeToString(sum.Sum(nil)[:8])
 }
 
 // Address returns the cluster's public address, or "" if there is none yet.
@@ -118,12 +81,13 @@ func (m *Manager) Address(ctx context.Context) (string, error) {
 
 // populate creates the instances that are missing, and puts the control instances behind
 // the load balancer.
-func (m *Manager) populate(ctx context.Context, all []*Instance, control, agent *compute.InstanceTemplate, dryRun bool) error {
+func (m *Manager) populate(ctx context.Context, all []*Instance, r *release, dryRun bool) error {
+	control, agent := r.control, r.agent
 	scale, err := m.firstScale(ctx, agent.Name, dryRun)
 	if err != nil {
 		return err
 	}
-	older := slices.DeleteFunc(slices.Clone(all), func(i *Instance) bool { return i.madeFrom(control) || i.madeFrom(agent) })
+	older := slices.DeleteFunc(slices.Clone(all), r.made)
 	if len(older) > 0 {
 		m.project.say("%d of %d machines have other packages or settings than these: `ecsctl dep upgrade %s` replaces them", len(older), len(all), m.d.Path)
 	}

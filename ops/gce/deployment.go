@@ -21,12 +21,15 @@ type Deployment struct {
 	Name         string // of the cluster
 	Project      string // id of the Google Cloud project
 	Region       string
-	Zones        []string // in which control nodes and agents run; empty: the region's, see Manager.zones
+	Zones        []string // in which control nodes and agents run; empty: those with the machine type
 	Nodes        int      // machines at first; `ecsctl dep scale` changes the number
 	ControlNodes int      // machines that also run a control node
 	MachineType  string
 	Image        string // of the machines' disks: an image or an image family
 	Spot         bool   // machines without a control node are Spot machines
+	// ExternalAddresses gives each machine a public address. Otherwise they share those of Cloud NAT.
+	ExternalAddresses bool
+	gpus              bool // the machine type has accelerators; see offer.complete
 
 	Public   Public
 	Warnings []string // about the file, for people
@@ -81,7 +84,7 @@ func Read(path string) (*Deployment, error) {
 // Parse parses the content of a deployment.json. Paths in it are relative to the folder
 // of path.
 func Parse(text []byte, path string) (*Deployment, error) {
-	d := &Deployment{Path: path}
+	d := &Deployment{Path: path, ExternalAddresses: true}
 	if err := d.decode(text); err != nil {
 		return nil, err
 	}
@@ -135,8 +138,8 @@ func (d *Deployment) architecture() string {
 	return "amd64"
 }
 
-func (d *Deployment) diskType() string {
-	if hyperdiskMachines.MatchString(d.MachineType) {
+func diskType(machineType string) string {
+	if hyperdiskMachines.MatchString(machineType) {
 		return "hyperdisk-balanced"
 	}
 	return "pd-balanced"

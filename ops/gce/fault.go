@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"cloud.google.com/go/auth"
 	"google.golang.org/api/compute/v1"
 	"google.golang.org/api/googleapi"
 )
@@ -20,6 +21,8 @@ type Fault struct {
 	Remedy string // may be empty
 	codes  []string
 	status int
+	// consumer is the project that Google has counted the request against, if the error says it.
+	consumer string
 }
 
 // Error implements error.
@@ -35,6 +38,21 @@ func (f *Fault) has(codes ...string) bool {
 	return slices.ContainsFunc(codes, func(c string) bool {
 		return slices.ContainsFunc(f.codes, func(own string) bool { return strings.EqualFold(own, c) })
 	})
+}
+
+// policyRefusal matches the messages with which an organization's policy refuses a request.
+var policyRefusal = regexp.MustCompile(`(?i)constraints/|org(anization)? ?polic(y|ies)|permitted customer`)
+
+// byPolicy reports whether the organization forbids the request. Only the message tells that
+// apart from a concurrent change, which has the same status and reason.
+func (f *Fault) byPolicy() bool { return policyRefusal.MatchString(f.Reason) }
+
+// remedyOf returns the remedy of a Fault, and "" for other errors.
+func remedyOf(err error) string {
+	if fault := new(Fault); errors.As(err, &fault) {
+		return fault.Remedy
+	}
+	return ""
 }
 
 // missing reports whether the resource does not exist.
@@ -58,7 +76,8 @@ func temporary(err error) bool {
 	if !errors.As(err, &fault) { // no answer, or an incomplete one
 		return !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded)
 	}
-	return fault.status >= 500 && !outOfCapacity(err) || fault.status == http.StatusTooManyRequests || fault.status == http.StatusPreconditionFailed ||
+	return fault.status >= 500 && !outOfCapacity(err) || fault.status == http.StatusTooManyRequests ||
+		fault.status == http.StatusPreconditionFailed && !fault.byPolicy() || // an outdated fingerprint or etag
 		fault.has("rateLimitExceeded", "userRateLimitExceeded", "resourceNotReady", "RESOURCE_NOT_READY",
 			"resourceInUseByAnotherResource", "RESOURCE_IN_USE_BY_ANOTHER_RESOURCE",
 			"INTERNAL_ERROR", "SERVICE_UNAVAILABLE", "RESOURCE_OPERATION_RATE_EXCEEDED", "OPERATION_CANCELED_BY_USER")
@@ -66,11 +85,13 @@ func temporary(err error) bool {
 
 // explain turns the error of a request into a Fault. Other errors keep what was tried.
 func (p *project) explain(what string, err error) error {
+	if refused := new(auth.Error); errors.As(err, &refused) && refused.Response != nil && refused.Response.StatusCode/100 == 4 && !refused.Temporary() {
+		f := &Fault{What: what, Reason: "Google does not accept the login any more: " + refused.Error(), status: http.StatusUnauthorized}
+		f.Remedy = p.remedy(f)
+		return f
+	}
 	bad := new(googleapi.Error)
 	if !errors.As(err, &bad) {
-		if strings.Contains(err.Error(), "could not find default credentials") {
-			return &Fault{What: what, Reason: "this machine has no credentials for Google Cloud", Remedy: "Run: gcloud auth application-default login", status: http.StatusUnauthorized}
-		}
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	f := &Fault{What: what, Reason: bad.Message, status: bad.Code}
@@ -84,6 +105,10 @@ func (p *project) explain(what string, err error) error {
 		if info, ok := detail.(map[string]any); ok {
 			if reason, ok := info["reason"].(string); ok { // google.rpc.ErrorInfo
 				f.codes = append(f.codes, reason)
+			}
+			about, _ := info["metadata"].(map[string]any)
+			if consumer, ok := about["consumer"].(string); ok {
+				f.consumer = last(consumer)
 			}
 		}
 	}
@@ -106,45 +131,3 @@ func (p *project) explainOperation(what string, op *compute.Operation) error {
 	f.Remedy = p.remedy(f)
 	return f
 }
-
-var (
-	// Google's messages name the permission: Required 'compute.networks.create' permission
-	// for 'projects/...'. Those of other services: Permission 'iam.serviceAccounts.create' denied.
-	permission = regexp.MustCompile(`\b([a-z]+\.[a-zA-Z]+\.[a-zA-Z]+)\b`)
-	// roles have the permissions whose names begin so; the first match counts.
-	roles = [][2]string{
-		{"iam.serviceAccounts.actAs", "roles/iam.serviceAccountUser"},
-		{"iam.", "roles/iam.serviceAccountAdmin"},
-		{"compute.", "roles/compute.admin"},
-		{"storage.", "roles/storage.admin"},
-		{"resourcemanager.", "roles/resourcemanager.projectIamAdmin"},
-	}
-)
-
-// remedy returns what a person can do, or "".
-func (p *project) remedy(f *Fault) string {
-	project := p.d.Project
-	switch {
-	case f.has("accessNotConfigured", "SERVICE_DISABLED"):
-		return fmt.Sprintf("Enable the APIs: gcloud services enable %s --project %s", requiredAPIs, project)
-	case f.has("quotaExceeded", "QUOTA_EXCEEDED", "limitExceeded"):
-		return fmt.Sprintf("Ask for a higher quota at https://console.cloud.google.com/iam-admin/quotas?project=%s, or use fewer or smaller machines", project)
-	case f.has("ZONE_RESOURCE_POOL_EXHAUSTED", "ZONE_RESOURCE_POOL_EXHAUSTED_WITH_DETAILS", "stockout"):
-		return "Google has no such machine free in this zone now: try later, or set other zones or another machine_type in deployment.json"
-	case f.has("BILLING_DISABLED", "accountDisabled"):
-		return fmt.Sprintf("Enable billing: https://console.cloud.google.com/billing/linkedaccount?project=%s", project)
-	case f.status == http.StatusUnauthorized:
-		return "Sign in again: gcloud auth application-default login"
-	case f.status == http.StatusForbidden:
-		for _, role := range roles {
-			if slices.ContainsFunc(permission.FindAllString(f.Reason, -1), func(name string) bool { return strings.HasPrefix(name, role[0]) }) {
-				return fmt.Sprintf("An owner of the project can permit it: gcloud projects add-iam-policy-binding %s --member user:YOU --role %s", project, role[1])
-			}
-		}
-		return fmt.Sprintf("Ask an owner of the project %s for the permission", project)
-	}
-	return ""
-}
-
-// requiredAPIs are the services that a deployment uses.
-const requiredAPIs = "compute.googleapis.com iam.googleapis.com cloudresourcemanager.googleapis.com storage.googleapis.com"

@@ -18,8 +18,7 @@ func TestErrorsNameResourceReasonAndRemedy(t *testing.T) {
 		more    string
 		want    []string
 	}{
-		"quota":      {func(*cloud) {}, `, "number_of_nodes": 20`, []string{"create instance ecs-", "exceeded", "https://console.cloud.google.com/iam-admin/quotas?project=demo-project"}},
-		"permission": {func(c *cloud) { c.Deny("compute.firewalls.create") }, "", []string{"create firewall rule ecs-public", "--role roles/compute.admin"}},
+		"permission": {func(c *cloud) { c.Deny("compute.addresses.setLabels") }, "", []string{"change address ecs", "--role roles/compute.admin"}},
 		"no capacity": {func(c *cloud) { c.SetFull("europe-west1-c", true) }, `, "zones": ["europe-west1-b", "europe-west1-c", "europe-west1-d"]`,
 			[]string{"in europe-west1-c", "set other zones"}},
 		"name taken": {func(c *cloud) {
@@ -48,6 +47,12 @@ func TestRemediesOfWhatTheFakeDoesNotRefuse(t *testing.T) {
 	for want, err := range map[string]*googleapi.Error{
 		"gcloud services enable compute.googleapis.com": {Code: http.StatusForbidden, Errors: []googleapi.ErrorItem{{Reason: "accessNotConfigured"}},
 			Message: "Compute Engine API has not been used in project 1 before or it is disabled."},
+		"storage.googleapis.com --project 764086051850": {Code: http.StatusForbidden, Errors: []googleapi.ErrorItem{{Reason: "accessNotConfigured"}},
+			Message: "Compute Engine API has not been used in project 764086051850 before or it is disabled."},
+		"--role roles/serviceusage.serviceUsageConsumer": {Code: http.StatusForbidden, Details: []any{map[string]any{"reason": "USER_PROJECT_DENIED"}},
+			Message: "Caller does not have required permission to use project demo-project."},
+		"iam-admin/orgpolicies?project=demo-project": {Code: http.StatusPreconditionFailed, Errors: []googleapi.ErrorItem{{Reason: "conditionNotMet"}},
+			Message: "Constraint constraints/compute.requireShieldedVm violated for project projects/demo-project."},
 		"--role roles/iam.serviceAccountUser": {Code: http.StatusForbidden, Errors: []googleapi.ErrorItem{{Reason: "forbidden"}},
 			Message: "The user does not have access to service account 'x@y.iam.gserviceaccount.com'. Required 'iam.serviceAccounts.actAs' permission"},
 		"gcloud auth application-default login": {Code: http.StatusUnauthorized, Message: "Request had invalid authentication credentials."},

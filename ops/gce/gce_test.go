@@ -32,7 +32,8 @@ func newCloud(t *testing.T, cfg gcefake.Config) *cloud {
 	t.Helper()
 	c := &cloud{t: t}
 	cfg.After = func(r *http.Request) {
-		reads := r.Method == http.MethodGet || strings.HasSuffix(r.URL.Path, "/wait") || strings.HasSuffix(r.URL.Path, "getIamPolicy") || strings.HasSuffix(r.URL.Path, "listInstances")
+		reads := r.Method == http.MethodGet || strings.HasSuffix(r.URL.Path, "/wait") || strings.HasSuffix(r.URL.Path, "getIamPolicy") ||
+			strings.HasSuffix(r.URL.Path, "listInstances") || strings.HasSuffix(r.URL.Path, "testIamPermissions") || strings.HasSuffix(r.URL.Path, "getEffectiveOrgPolicy")
 		if kill := c.changed.Load(); kill != nil && !reads {
 			(*kill)()
 		}
@@ -77,7 +78,7 @@ func (c *cloud) interrupted(d *Deployment, command func(context.Context, *Manage
 // manager returns a manager for the deployment, as a new process has it.
 func (c *cloud) manager(d *Deployment) *Manager {
 	c.t.Helper()
-	clients, err := NewClients(context.Background())
+	clients, err := NewClients(context.Background(), d.Project)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -117,8 +118,10 @@ func packages(t *testing.T, version string) *Packages {
 	t.Helper()
 	dir := t.TempDir()
 	for _, name := range packageNames {
-		if err := os.WriteFile(filepath.Join(dir, name+"_"+version+"_amd64.deb"), []byte(name+version), 0o600); err != nil {
-			t.Fatal(err)
+		for _, architecture := range []string{"amd64", "arm64"} {
+			if err := os.WriteFile(filepath.Join(dir, name+"_"+version+"_"+architecture+".deb"), []byte(name+version), 0o600); err != nil {
+				t.Fatal(err)
+			}
 		}
 	}
 	p, err := FindPackages(dir)

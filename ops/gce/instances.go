@@ -24,6 +24,8 @@ type Instance struct {
 	Authority  string // label of a control instance that has a certificate: the hash of the authority
 	Spot       bool
 	Leaving    bool // the Scaler chose it to be deleted
+	surplus    bool // it is leaving only because it was not needed, so it can be taken back
+	hardware   hardware
 }
 
 const (
@@ -33,6 +35,8 @@ const (
 	// labelLeaving marks an agent that the Scaler is about to remove, so that the next leader
 	// goes on with the same one.
 	labelLeaving = "ecs-leaving"
+	// The values of labelLeaving: see Instance.surplus.
+	forGood, asSurplus = "true", "surplus"
 )
 
 // ends reports whether the instance is being deleted or was stopped.
@@ -77,7 +81,8 @@ func instanceOf(i *compute.Instance) *Instance {
 	if i.Metadata != nil {
 		one.Founder = slices.ContainsFunc(i.Metadata.Items, func(item *compute.MetadataItems) bool { return item.Key == attributeFound })
 	}
-	one.Spot = i.Scheduling != nil && i.Scheduling.ProvisioningModel == "SPOT"
+	one.hardware = hardwareOf(i.MachineType, i.Scheduling, i.NetworkInterfaces)
+	one.Spot, one.surplus = one.hardware.spot, i.Labels[labelLeaving] == asSurplus
 	return one
 }
 
@@ -114,17 +119,23 @@ func outOfCapacity(err error) bool {
 	return errors.As(err, &fault) && fault.has("ZONE_RESOURCE_POOL_EXHAUSTED", "ZONE_RESOURCE_POOL_EXHAUSTED_WITH_DETAILS", "stockout")
 }
 
-// dismiss marks an instance that is to go.
-func (ms *machines) dismiss(ctx context.Context, i *Instance) error {
-	return ms.project.change(ctx, "label instance "+i.Name, func(id string) (*compute.Operation, error) {
+// setLeaving sets labelLeaving, or removes it if the value is "". The instance may be gone.
+func (ms *machines) setLeaving(ctx context.Context, i *Instance, value string) error {
+	err := ms.project.change(ctx, "label instance "+i.Name, func(id string) (*compute.Operation, error) {
 		have, err := ms.project.Compute.Instances.Get(ms.d.Project, i.Zone, i.Name).Context(ctx).Do()
 		if err != nil {
 			return nil, err
 		}
 		next := &compute.InstancesSetLabelsRequest{Labels: maps.Clone(have.Labels), LabelFingerprint: have.LabelFingerprint}
-		next.Labels[labelLeaving] = "true"
+		if next.Labels[labelLeaving] = value; value == "" {
+			delete(next.Labels, labelLeaving)
+		}
 		return ms.project.Compute.Instances.SetLabels(ms.d.Project, i.Zone, i.Name, next).RequestId(id).Context(ctx).Do()
 	})
+	if missing(err) {
+		return nil
+	}
+	return err
 }
 
 // deleteInstance deletes an instance, and returns without an error if it does not exist.

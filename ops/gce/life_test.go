@@ -45,7 +45,7 @@ func live(t *testing.T, seed uint64) {
 	settled := func(ctx context.Context, m *Manager, f Fleet) error { return m.AwaitAgents(ctx, f) }
 	scale := func(wanted Scale) {
 		t.Helper()
-		s.command("scale to "+wanted.String(), d, func(ctx context.Context, m *Manager, _ Fleet) error { return m.SetAgents(ctx, wanted) })
+		s.command("scale to "+wanted.String(), d, func(ctx context.Context, m *Manager, _ Fleet) error { return m.SetAgents(ctx, wanted, false) })
 		s.command("wait for the agents", d, settled)
 	}
 
@@ -190,8 +190,8 @@ func (s *simulation) process(requests int, bearer string) *process {
 func newSimulation(t *testing.T, seed uint64) *simulation {
 	t.Helper()
 	s := &simulation{t: t, random: rand.New(rand.NewPCG(seed, 2)), nodes: map[string]*simulated{}}
-	api, err := gcefake.New(gcefake.Config{Machines: s, Fault: gcefake.RandomFaults(seed, 0.05), AccountDelay: 5,
-		OperationTime: 4 * time.Second, Quotas: map[string]float64{"IN_USE_ADDRESSES": 20, "CPUS": 100}})
+	api, err := gcefake.New(gcefake.Config{Machines: s, Fault: gcefake.RandomFaults(seed, 0.05), AccountDelay: 6,
+		OperationTime: 4 * time.Second, Quotas: map[string]float64{"IN_USE_ADDRESSES": 20, "CPUS": 100, "SSD_TOTAL_GB": 1000}})
 	if err != nil {
 		t.Fatal(err)
 	}

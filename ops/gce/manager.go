@@ -12,6 +12,7 @@ type Manager struct {
 	d         *Deployment
 	project   *project
 	blueprint *blueprint
+	catalog   *catalog
 	store     *objectStore
 	machines  *machines
 	// lookEvery is the time between two checks of something that the manager waits for.
@@ -22,7 +23,7 @@ type Manager struct {
 func New(c *Clients, d *Deployment, tell func(string)) *Manager {
 	p := &project{Clients: c, d: d, tell: tell}
 	store := &objectStore{project: p, d: d}
-	return &Manager{d: d, project: p, store: store, lookEvery: 3 * time.Second,
+	return &Manager{d: d, project: p, store: store, lookEvery: 3 * time.Second, catalog: &catalog{project: p, d: d, offers: map[string]*offer{}},
 		blueprint: &blueprint{project: p, store: store, d: d}, machines: &machines{project: p, d: d}}
 }
 
@@ -31,6 +32,11 @@ func (m *Manager) Instances(ctx context.Context) ([]*Instance, error) { return m
 
 // Scale returns the wanted number of agents, or nil if it was never set.
 func (m *Manager) Scale(ctx context.Context) (*Scale, error) { return m.store.scale(ctx) }
+
+// ScalerError returns why the Scaler's last step has failed, or nil if it has not.
+func (m *Manager) ScalerError(ctx context.Context) (*ScalerError, error) {
+	return m.store.scalerError(ctx)
+}
 
 // Status is the state of one resource.
 type Status struct {
@@ -44,6 +50,11 @@ func (m *Manager) Inspect(ctx context.Context) (all []Status, err error) {
 	if err := m.project.begin(ctx); err != nil {
 		return nil, err
 	}
+	o, err := m.catalog.offer(ctx, m.d.MachineType)
+	if err != nil {
+		return nil, err
+	}
+	o.complete(m.d)
 	resources, err := m.blueprint.all(ctx)
 	if err != nil {
 		return nil, err

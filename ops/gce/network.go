@@ -75,3 +75,30 @@ func (bp *blueprint) firewall(ctx context.Context, want *compute.Firewall) *reso
 		},
 	})
 }
+
+// nat returns what machines need to reach the Internet: nothing if they have external addresses.
+func (bp *blueprint) nat(ctx context.Context) []*resource {
+	if bp.d.ExternalAddresses {
+		return nil
+	}
+	return []*resource{bp.router(ctx)}
+}
+
+// router is a Cloud Router whose only job is Cloud NAT. By default each machine would get 64 ports,
+// and so at most 64 connections to one server, which is too few for a crawler.
+func (bp *blueprint) router(ctx context.Context) *resource {
+	d, routers := bp.d, bp.project.Compute.Routers
+	want := &compute.Router{Name: d.Prefix(), Description: d.mark(), Network: d.global("networks", d.Prefix()),
+		Nats: []*compute.RouterNat{{Name: d.Prefix(), NatIpAllocateOption: "AUTO_ONLY", SourceSubnetworkIpRangesToNat: "ALL_SUBNETWORKS_ALL_IP_RANGES",
+			EnableDynamicPortAllocation: true, MinPortsPerVm: 1024,
+			ForceSendFields: []string{"EnableEndpointIndependentMapping"}}}} // dynamic allocation needs it to be false
+	// An operator may tune the NAT, for example to give it fixed addresses.
+	known := &compute.Router{Name: want.Name, Description: want.Description}
+	return computeResource(bp.project, "router", want.Name, known, calls[compute.Router]{
+		get:    routers.Get(d.Project, d.Region, want.Name).Context(ctx),
+		insert: func(id string) changer { return routers.Insert(d.Project, d.Region, want).RequestId(id).Context(ctx) },
+		delete: func(id string) changer {
+			return routers.Delete(d.Project, d.Region, want.Name).RequestId(id).Context(ctx)
+		},
+	})
+}

@@ -30,14 +30,22 @@ func (store *objectStore) empty(ctx context.Context, bucket string, unwanted fun
 		if !unwanted(name) {
 			continue
 		}
-		err := store.project.request(ctx, fmt.Sprintf("delete gs://%s/%s", bucket, name), func() error {
-			return store.project.Storage.Objects.Delete(bucket, name).Context(ctx).Do()
-		})
-		if err != nil && !missing(err) {
+		if err := store.remove(ctx, bucket, name); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// remove deletes an object, which need not exist.
+func (store *objectStore) remove(ctx context.Context, bucket, name string) error {
+	err := store.project.request(ctx, fmt.Sprintf("delete gs://%s/%s", bucket, name), func() error {
+		return store.project.Storage.Objects.Delete(bucket, name).Context(ctx).Do()
+	})
+	if missing(err) {
+		return nil
+	}
+	return err
 }
 
 func (store *objectStore) objects(ctx context.Context, bucket string) (names []string, err error) {

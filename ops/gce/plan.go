@@ -13,9 +13,9 @@ const (
 	// calmFor is how long fewer agents must have been enough before some are removed, if
 	// the number of agents follows the queue.
 	calmFor = 5 * time.Minute
-	// silentFor is how long an instance may run without a working agent before it is
+	// faultyFor is how long an instance's agent may be silent or unfit before the instance is
 	// replaced. A new instance installs its packages in less than that.
-	silentFor = 15 * time.Minute
+	faultyFor = 15 * time.Minute
 	// surgeShare limits how many agents are replaced at the same time: one in this many.
 	surgeShare = 4
 	// headroom is how much more capacity than their tasks need the agents have before some are
@@ -30,7 +30,7 @@ type agent struct {
 
 	// current reports whether it was made from the newest template.
 	current bool
-	heard   time.Time // when the cluster last knew it, at first when the instance was first seen
+	worked  time.Time // when it was last working, at first when the instance was first seen
 }
 
 // silent reports whether the cluster does not know the agent, or knows it no more.
@@ -38,11 +38,30 @@ func (a *agent) silent() bool {
 	return a.node == nil || a.node.Status == "lost" || a.node.Status == "left"
 }
 
-func (a *agent) ready() bool { return !a.silent() && a.node.Status == "ready" && a.node.Unfit == "" }
+// works reports whether the agent could run tasks. It may be drained.
+func (a *agent) works() bool { return !a.silent() && a.node.Unfit == "" }
+
+func (a *agent) ready() bool { return a.works() && a.node.Status == "ready" }
+
+func (a *agent) broken(now time.Time) bool { return !a.works() && now.Sub(a.worked) > faultyFor }
+
+// recallable reports whether a leaving agent can be taken back. A drained one without tasks may
+// have been told to leave the cluster already, which can't be undone.
+func (a *agent) recallable() bool {
+	return a.surplus && !a.ends() && a.works() && (!a.node.Drain || a.node.Attempts > 0)
+}
+
+func (a *agent) tasks() int {
+	if a.silent() {
+		return 0
+	}
+	return a.node.Attempts
+}
 
 // plan is what to do next.
 type plan struct {
 	create int      // new instances
+	recall []*agent // these were to go, and are needed again
 	choose []*agent // these are to go
 	drain  []*agent // no new tasks for them
 	leave  []*agent // they have no tasks any more
@@ -59,45 +78,60 @@ func staying(agents []*agent, now time.Time) (all []*agent) {
 	return all
 }
 
-func (a *agent) broken(now time.Time) bool { return a.silent() && now.Sub(a.heard) > silentFor }
-
 // decide compares the agents with the wanted number. It is called again and again, and
 // each plan assumes that the one before was carried out, perhaps only in part.
-func decide(agents []*agent, want int, now time.Time) plan {
+//
+// Every instance costs money, whatever its state, so all of them count against limit. Agents
+// that drain are therefore taken back before new ones are created.
+func decide(agents []*agent, want, limit int, now time.Time) plan {
 	var p plan
+	room, batch := max(0, limit-len(agents)), max(1, want/surgeShare)
+	present := staying(agents, now)
+	p.recall = recalled(agents, true, want-len(present))
+	// Those of an old template come back only if too many agents would be missing otherwise.
+	p.recall = append(p.recall, recalled(agents, false, want-batch-len(present)-len(p.recall)-room)...)
 	for _, a := range agents {
 		switch {
-		case a.Status == "STOPPING":
-			// It is being deleted.
-		case a.ends(), a.broken(now):
+		case a.Status == "STOPPING": // It is being deleted.
+		case slices.Contains(p.recall, a):
+		case a.ends(), a.broken(now) && a.silent():
 			p.delete = append(p.delete, a)
 		case a.Leaving:
 			p.dismiss(a)
+		case a.broken(now): // It is unfit, but may still have tasks and output.
+			p.choose = append(p.choose, a)
 		}
 	}
-	present := staying(agents, now)
-	outdated := 0
-	for _, a := range present {
-		if !a.current {
-			outdated++
-		}
-	}
-	surge := min(outdated, max(1, want/surgeShare))
-	p.create = max(0, want+surge-len(present))
+	outdated := count(present, func(a *agent) bool { return !a.current })
+	surge := min(outdated, batch)
+	p.create = min(room, max(0, want+surge-len(present)-len(p.recall)))
 	surplus := len(present) - want
 	if outdated > 0 { // only as many as new ones have taken over from
-		ready := 0
-		for _, a := range present {
-			if a.ready() {
-				ready++
-			}
-		}
+		ready := count(present, (*agent).ready)
 		surplus = max(ready-want, surplus-surge)
+		if want >= limit { // there is no room for new ones, so a batch of old ones goes first
+			surplus = max(surplus, min(outdated, ready-want+batch))
+		}
 	}
-	if surplus > 0 {
-		p.choose = leastNeeded(present)[:min(surplus, len(present))]
-	}
+	p.choose = append(p.choose, leastNeeded(present)[:min(max(0, surplus), len(present))]...)
 	return p
+}
+
+// recalled returns up to n of the agents that can be taken back, either of the newest template or
+// of older ones. Those with the most tasks are first, because the others will be gone sooner.
+func recalled(agents []*agent, current bool, n int) []*agent {
+	all := slices.DeleteFunc(slices.Clone(agents), func(a *agent) bool { return !a.recallable() || a.current != current })
+	slices.SortStableFunc(all, func(a, b *agent) int { return cmp.Compare(b.tasks(), a.tasks()) })
+	return all[:min(max(0, n), len(all))]
+}
+
+func count(agents []*agent, is func(*agent) bool) (n int) {
+	for _, a := range agents {
+		if is(a) {
+			n++
+		}
+	}
+	return n
 }
 
 // dismiss takes the next step with an agent that is to go: it gets no new tasks, finishes
@@ -135,16 +169,16 @@ func share[T ~int64](part, whole T) float64 { return float64(part) / float64(max
 // leastNeeded sorts agents: those of an old template first, then those that don't work,
 // then those with the fewest tasks.
 func leastNeeded(agents []*agent) []*agent {
-	rank := func(a *agent) int {
-		switch {
-		case !a.current:
-			return 0
-		case !a.ready():
-			return 1
+	rank := func(a *agent) (n int) {
+		if a.current {
+			n += 2
 		}
-		return 2 + a.node.Attempts
+		if a.ready() {
+			n++
+		}
+		return n
 	}
 	sorted := slices.Clone(agents)
-	slices.SortStableFunc(sorted, func(a, b *agent) int { return cmp.Compare(rank(a), rank(b)) })
+	slices.SortStableFunc(sorted, func(a, b *agent) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.tasks(), b.tasks())) })
 	return sorted
 }

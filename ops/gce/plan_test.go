@@ -3,6 +3,7 @@ package gce
 import (
 	"testing"
 	"time"
+	"unicode"
 
 	"ecs/proto/api"
 )
@@ -11,10 +12,11 @@ var now = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // agents returns agents of the newest template. Each letter is one: (b)usy, (h)alf busy,
 // (i)dle, (s)tarting, (d)ead for long, (l)eaving without tasks, (L)eaving with tasks, (o)f an
-// old template, (t)erminated.
+// old template, (t)erminated, (R)emoved as surplus with tasks, (r)emoved as surplus without, (O)ld
+// and removed as surplus with tasks, (u)nfit for long.
 func agents(states string) (all []*agent) {
 	for _, state := range states {
-		a := &agent{Instance: &Instance{Name: string(state), Status: "RUNNING"}, current: state != 'o', heard: now,
+		a := &agent{Instance: &Instance{Name: string(state), Status: "RUNNING"}, current: state != 'o' && state != 'O', worked: now,
 			node: &api.Node{Status: "ready", Capacity: api.Capacity{CPU: 2000, Memory: 8000}}}
 		switch state {
 		case 'b', 'o':
@@ -24,10 +26,12 @@ func agents(states string) (all []*agent) {
 		case 's':
 			a.node = nil
 		case 'd':
-			a.node.Status, a.heard = "lost", now.Add(-time.Hour)
-		case 'l', 'L':
-			a.Leaving, a.node.Drain, a.node.Status = true, true, "draining"
-			if state == 'L' {
+			a.node.Status, a.worked = "lost", now.Add(-time.Hour)
+		case 'u':
+			a.node.Unfit, a.worked = "no engine", now.Add(-time.Hour)
+		case 'l', 'L', 'r', 'R', 'O':
+			a.Leaving, a.node.Drain, a.node.Status, a.surplus = true, true, "draining", state != 'l' && state != 'L'
+			if unicode.IsUpper(state) {
 				a.node.Attempts = 1
 			}
 		case 't':
@@ -47,27 +51,38 @@ func named(agents []*agent) (names string) {
 
 func TestAgentsAreReplacedAndDismissedInOrder(t *testing.T) {
 	type want struct {
-		create                int
-		choose, delete, leave string
+		create                        int
+		recall, choose, delete, leave string
 	}
 	for _, c := range []struct {
-		about  string
-		agents string
-		number int
-		want   want
+		about         string
+		agents        string
+		number, limit int
+		want          want
 	}{
-		{"as many as wanted", "bii", 3, want{}},
-		{"too few", "b", 3, want{create: 2}},
-		{"too many: the idle ones go first", "bib", 1, want{choose: "ib"}},
-		{"none", "b", 0, want{choose: "b"}},
-		{"dead and terminated ones are replaced", "bdt", 3, want{create: 2, delete: "dt"}},
-		{"leaving ones do not count", "bLl", 2, want{create: 1, leave: "l"}},
-		{"an old one is replaced by a new one first", "oob", 3, want{create: 1}},
-		{"and goes when that is ready", "oobi", 3, want{choose: "o"}},
-		{"but not before", "oobs", 3, want{}},
+		{"as many as wanted", "bii", 3, 3, want{}},
+		{"too few", "b", 3, 3, want{create: 2}},
+		{"too many: the idle ones go first", "bib", 1, 9, want{choose: "ib"}},
+		{"none", "b", 0, 0, want{choose: "b"}},
+		{"dead and terminated ones are replaced", "bdt", 3, 9, want{create: 2, delete: "dt"}},
+		{"but count until they are gone", "bdt", 3, 3, want{delete: "dt"}},
+		{"an unfit one finishes its tasks first", "bu", 2, 9, want{create: 1, choose: "u"}},
+		{"those that leave for good are replaced", "bLl", 2, 9, want{create: 1, leave: "l"}},
+		{"but not beyond the maximum", "bLl", 3, 3, want{leave: "l"}},
+		{"draining ones are taken back first", "bRR", 4, 9, want{create: 1, recall: "RR"}},
+		{"as far as they are needed", "bRR", 2, 9, want{recall: "R"}},
+		{"unless they may have been told to leave", "br", 2, 9, want{create: 1, leave: "r"}},
+		{"an old one is replaced by a new one first", "oob", 3, 9, want{create: 1}},
+		{"and goes when that is ready", "oobi", 3, 9, want{choose: "o"}},
+		{"but not before", "oobs", 3, 9, want{}},
+		{"at the maximum an old one goes first", "oob", 3, 3, want{choose: "o"}},
+		{"is not taken back", "Oob", 3, 3, want{}},
+		{"and the next waits for its successor", "sob", 3, 3, want{}},
+		{"old ones come back if there is no room for new ones", "OOO", 3, 3, want{recall: "OO"}},
+		{"but only then", "OOO", 3, 9, want{create: 3}},
 	} {
-		p := decide(agents(c.agents), c.number, now)
-		if got := (want{p.create, named(p.choose), named(p.delete), named(p.leave)}); got != c.want {
+		p := decide(agents(c.agents), c.number, c.limit, now)
+		if got := (want{p.create, named(p.recall), named(p.choose), named(p.delete), named(p.leave)}); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", c.about, got, c.want)
 		}
 	}

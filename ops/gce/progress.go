@@ -2,26 +2,13 @@ package gce
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"ecs/internal/wait"
 	"ecs/proto/api"
 )
-
-// SetAgents writes the wanted number of agents. The Scaler on the leading control node
-// carries it out; AwaitAgents shows how it goes.
-func (m *Manager) SetAgents(ctx context.Context, wanted Scale) error {
-	if err := m.project.begin(ctx); err != nil {
-		return err
-	}
-	now, err := m.store.presentScale(ctx)
-	if err != nil {
-		return err
-	}
-	now.Min, now.Max, now.Zones = wanted.Min, wanted.Max, m.d.Zones
-	return m.store.setScale(ctx, *now)
-}
 
 // await calls check until it reports that it is done, and prints each new state that it
 // returns.
@@ -45,49 +32,99 @@ func (m *Manager) await(ctx context.Context, check func() (state string, done bo
 }
 
 // AwaitAgents waits until the number of agents is within the Scale, and all of them work
-// and have the newest version.
+// and have the newest version. It shows the Scaler's errors meanwhile, and returns one that needs
+// a person as soon as nothing else is under way. If ctx ends, the error is an *Unfinished.
 func (m *Manager) AwaitAgents(ctx context.Context, fleet Fleet) error {
-	return m.await(ctx, func() (string, bool, error) { return m.agentsState(ctx, fleet) })
+	// The cause of an error from before may have been mended since.
+	before, err := m.store.scalerError(ctx)
+	if err != nil {
+		return err
+	}
+	state := "the cluster has not answered"
+	err = m.await(ctx, func() (string, bool, error) {
+		c, err := m.countAgents(ctx, fleet)
+		if err != nil || c.done() {
+			return c.String(), true, err
+		}
+		failed, err := m.store.scalerError(ctx)
+		if state = c.String(); failed == nil || failed.String() == before.String() {
+			return state, false, err
+		}
+		state += ". The scaler has failed, and tries again every minute: " + failed.Text
+		if failed.Lasting && c.starting+c.leaving == 0 {
+			return "", false, errors.New(state)
+		}
+		return state, false, nil
+	})
+	if err != nil && ctx.Err() != nil {
+		return &Unfinished{State: state, cause: err}
+	}
+	return err
 }
 
-func (m *Manager) agentsState(ctx context.Context, fleet Fleet) (state string, done bool, err error) {
-	scale, err := m.store.presentScale(ctx)
-	if err != nil {
-		return "", false, err
-	}
-	agents, err := NewScaler(m, fleet).agents(ctx, scale)
-	if err != nil {
-		return "", false, err
-	}
-	ready, starting, leaving, outdated := 0, 0, 0, 0
-	for _, a := range agents {
-		switch {
-		case a.Leaving || a.ends():
-			leaving++
-		case !a.current:
-			outdated++
-		case a.ready():
-			ready++
-		default:
-			starting++
-		}
-	}
-	parts := []string{fmt.Sprintf("%s agents wanted beside the control nodes: %d ready", scale, ready)}
+// Unfinished is the error of a wait that was ended before the agents were as wanted.
+type Unfinished struct {
+	State string // how far the cluster was, and the Scaler's error if it had one
+	cause error
+}
+
+// Error implements error.
+func (u *Unfinished) Error() string { return u.State + ": " + u.cause.Error() }
+
+// Unwrap returns why the wait has ended.
+func (u *Unfinished) Unwrap() error { return u.cause }
+
+// census is how many agents are in each state.
+type census struct {
+	scale                                     Scale
+	ready, starting, unfit, leaving, outdated int
+}
+
+func (c census) done() bool {
+	return c.ready >= c.scale.Min && c.ready <= c.scale.Max && c.starting+c.unfit+c.leaving+c.outdated == 0
+}
+
+// String implements fmt.Stringer.
+func (c census) String() string {
+	parts := []string{fmt.Sprintf("%s agents wanted beside the control nodes: %d ready", c.scale, c.ready)}
 	for _, p := range []struct {
 		n    int
 		what string
-	}{{starting, "starting"}, {leaving, "leaving"}, {outdated, "to be replaced"}} {
+	}{{c.starting, "starting"}, {c.unfit, "unfit"}, {c.leaving, "leaving"}, {c.outdated, "to be replaced"}} {
 		if p.n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", p.n, p.what))
 		}
 	}
-	done = ready >= scale.Min && ready <= scale.Max && starting+leaving+outdated == 0
-	return strings.Join(parts, ", "), done, nil
+	return strings.Join(parts, ", ")
+}
+
+func (m *Manager) countAgents(ctx context.Context, fleet Fleet) (c census, err error) {
+	scale, err := m.store.presentScale(ctx)
+	if err != nil {
+		return c, err
+	}
+	c.scale = *scale
+	agents, err := NewScaler(m, fleet).agents(ctx, scale)
+	for _, a := range agents {
+		switch {
+		case a.Leaving || a.ends():
+			c.leaving++
+		case !a.current:
+			c.outdated++
+		case a.ready():
+			c.ready++
+		case !a.silent() && !a.works():
+			c.unfit++
+		default:
+			c.starting++
+		}
+	}
+	return c, err
 }
 
 // AwaitNodes waits until all control nodes vote and every machine runs tasks.
 func (m *Manager) AwaitNodes(ctx context.Context, fleet Fleet) error {
-	state := ""
+	state, hint := "", ""
 	err := m.await(ctx, func() (string, bool, error) {
 		all, err := m.Instances(ctx)
 		if err != nil {
@@ -101,6 +138,8 @@ func (m *Manager) AwaitNodes(ctx context.Context, fleet Fleet) error {
 		for _, i := range all {
 			if a := (&agent{Instance: i, node: view.agents[i.Name]}); a.ready() {
 				ready++
+			} else {
+				hint = fmt.Sprintf("; `%s` shows how one of the others has started", m.d.logOf(i))
 			}
 		}
 		if ready == len(all) && votes >= m.d.ControlNodes {
@@ -110,7 +149,7 @@ func (m *Manager) AwaitNodes(ctx context.Context, fleet Fleet) error {
 		return state, false, nil
 	})
 	if err != nil && ctx.Err() != nil && state != "" {
-		return fmt.Errorf("the cluster is not complete: %s; `journalctl` on the others has the reason: %w", state, err)
+		return fmt.Errorf("the cluster is not complete: %s%s: %w", state, hint, err)
 	}
 	return err
 }

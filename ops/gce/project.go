@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"google.golang.org/api/cloudresourcemanager/v1"
 	"google.golang.org/api/compute/v1"
 )
 
@@ -27,24 +28,13 @@ func (p *project) say(format string, args ...any) {
 	p.tell(fmt.Sprintf(format, args...))
 }
 
-// begin waits until changes that an interrupted command began have ended, checks that the
-// deployment is where deployment.json says, and chooses its zones.
+// begin checks that the deployment is where deployment.json says, and waits until changes that
+// an interrupted command began have ended.
 func (p *project) begin(ctx context.Context) error {
 	if err := p.checkRegion(ctx); err != nil {
 		return err
 	}
-	if err := p.settle(ctx); err != nil {
-		return err
-	}
-	if len(p.d.Zones) > 0 {
-		return nil
-	}
-	zones, err := p.regionZones(ctx)
-	if err != nil {
-		return err
-	}
-	p.d.Zones = zones
-	return p.d.checkSpread(zones)
+	return p.settle(ctx)
 }
 
 func (p *project) checkRegion(ctx context.Context) error {
@@ -80,8 +70,7 @@ func (p *project) projectMissing(err error) bool {
 	return true
 }
 
-func (p *project) regionZones(ctx context.Context) (zones []string, err error) {
-	var region *compute.Region
+func (p *project) region(ctx context.Context) (region *compute.Region, err error) {
 	err = p.request(ctx, "look up region "+p.d.Region, func() (err error) {
 		region, err = p.Compute.Regions.Get(p.d.Project, p.d.Region).Context(ctx).Do()
 		return err
@@ -89,6 +78,11 @@ func (p *project) regionZones(ctx context.Context) (zones []string, err error) {
 	if missing(err) {
 		return nil, fmt.Errorf("there is no region %s: `gcloud compute regions list` shows them", p.d.Region)
 	}
+	return region, err
+}
+
+func (p *project) regionZones(ctx context.Context) (zones []string, err error) {
+	region, err := p.region(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -136,4 +130,16 @@ func (p *project) projectNumber(ctx context.Context) (number uint64, err error) 
 		return err
 	})
 	return number, err
+}
+
+// lacks returns those of the permissions that the caller does not have in the project.
+func (p *project) lacks(ctx context.Context, permissions ...string) (lacking []string, err error) {
+	err = p.request(ctx, "check the permissions in project "+p.d.Project, func() error {
+		held, err := p.Projects.Projects.TestIamPermissions(p.d.Project, &cloudresourcemanager.TestIamPermissionsRequest{Permissions: permissions}).Context(ctx).Do()
+		if err == nil {
+			lacking = slices.DeleteFunc(slices.Clone(permissions), func(name string) bool { return slices.Contains(held.Permissions, name) })
+		}
+		return err
+	})
+	return lacking, err
 }

@@ -18,6 +18,7 @@ func (m *Manager) Remove(ctx context.Context, dryRun bool) error {
 		return err
 	}
 	m.d.Zones = zones
+	m.d.ExternalAddresses = false // and it may have asked for Cloud NAT
 	if err := m.machines.removeInstances(ctx, dryRun); err != nil {
 		return err
 	}

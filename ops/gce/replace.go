@@ -127,7 +127,7 @@ func (r *replacement) order(old []*Instance, view *fleetView) {
 // balancer has noticed.
 func (r *replacement) sendAway(ctx context.Context, i *Instance, view *fleetView) (waits string, err error) {
 	if !i.Leaving {
-		return "replacing " + i.Name, r.machines.dismiss(ctx, i)
+		return "replacing " + i.Name, r.machines.setLeaving(ctx, i, forGood)
 	}
 	a := &agent{Instance: i, node: view.agents[i.Name]}
 	id, _, reachable := view.control(i)

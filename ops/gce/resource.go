@@ -188,12 +188,10 @@ func (p *project) ensure(ctx context.Context, r *resource, dryRun bool) error {
 				return p.nameTaken(r, err)
 			}
 			// An earlier command may have begun to make it.
-		case f.foreign:
-			return p.nameTaken(r, &Fault{What: "create " + r.String(), Reason: "a resource with this name exists, and ecsctl has not made it", status: 409})
-		case len(f.differs) == 0:
-			return nil
-		case r.update == nil || updated && time.Now().After(end):
-			return fmt.Errorf("%s is not as it should be (%s), and it can't be changed: remove the cluster and create it again", r, strings.Join(f.differs, "; "))
+		case f.foreign, len(f.differs) == 0, r.update == nil:
+			return p.conflict(r, f)
+		case updated && time.Now().After(end):
+			return unchangeable(r, f)
 		case dryRun:
 			p.say("would change %s: %s", r, strings.Join(f.differs, "; "))
 			return nil
@@ -212,11 +210,26 @@ func (p *project) ensure(ctx context.Context, r *resource, dryRun bool) error {
 	}
 }
 
+// conflict returns why an existing resource can't be made as it is wanted, or nil.
+func (p *project) conflict(r *resource, f *found) error {
+	switch {
+	case f.foreign:
+		return p.nameTaken(r, &Fault{What: "create " + r.String(), Reason: "a resource with this name exists, and ecsctl has not made it", status: 409})
+	case len(f.differs) > 0 && r.update == nil:
+		return unchangeable(r, f)
+	}
+	return nil
+}
+
+func unchangeable(r *resource, f *found) error {
+	return fmt.Errorf("%s is not as it should be (%s), and it can't be changed: remove the cluster and create it again", r, strings.Join(f.differs, "; "))
+}
+
 // nameTaken adds what to do when somebody else has the name.
 func (p *project) nameTaken(r *resource, err error) error {
 	fault := new(Fault)
 	if errors.As(err, &fault) && taken(err) {
-		fault.Remedy = fmt.Sprintf("Set another name in %s (now %q), or remove that %s", p.d.Path, p.d.Name, r.kind)
+		fault.Remedy = fmt.Sprintf("Set another name in %s (now %q), or remove the %s", p.d.Path, p.d.Name, r)
 	}
 	return err
 }

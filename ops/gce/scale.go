@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -46,6 +47,66 @@ func (s Scale) String() string {
 		return strconv.Itoa(s.Min)
 	}
 	return fmt.Sprintf("%d..%d", s.Min, s.Max)
+}
+
+// SetAgents writes the wanted number of agents. The Scaler on the leading control node
+// carries it out; AwaitAgents shows how it goes. With dryRun it only says what it would do.
+func (m *Manager) SetAgents(ctx context.Context, wanted Scale, dryRun bool) error {
+	if err := m.project.begin(ctx); err != nil {
+		return err
+	}
+	old, err := m.store.presentScale(ctx)
+	if err != nil {
+		return err
+	}
+	wanted.Template, wanted.Zones = old.Template, old.Zones
+	if err := m.checkScale(ctx, &wanted); err != nil {
+		return err
+	}
+	if dryRun {
+		m.project.say("would change the number of agents from %s to %s", old, wanted)
+		return nil
+	}
+	return m.store.setScale(ctx, wanted)
+}
+
+// checkScale returns every obstacle to the minimum, warns of those to the maximum, and updates the
+// zones. The Scaler uses the template of the last upgrade, whatever deployment.json says now.
+func (m *Manager) checkScale(ctx context.Context, wanted *Scale) error {
+	all, err := m.Instances(ctx)
+	if err != nil {
+		return err
+	}
+	h, err := m.blueprint.templateHardware(ctx, wanted.Template)
+	if err != nil {
+		return err
+	}
+	o, err := m.catalog.offer(ctx, h.machineType)
+	if err != nil {
+		return err
+	}
+	badZones := o.serves(m.d, 1)
+	if badZones == nil {
+		o.complete(m.d)
+		wanted.Zones = m.d.Zones
+	}
+	have := len(ofRole(all, roleAgent))
+	obstaclesTo := func(agents int) obstacles {
+		pf := m.preflight()
+		if agents > have {
+			pf.add(errors.Join(badZones, pf.checkMachines(ctx, []change{{h, agents - have}}, nil)))
+		}
+		return pf.found
+	}
+	if found := obstaclesTo(wanted.Min); len(found) > 0 {
+		return found
+	}
+	if wanted.Max > wanted.Min {
+		for _, err := range obstaclesTo(wanted.Max) {
+			m.project.say("warning: the cluster can't grow to %d agents: %v", wanted.Max, err)
+		}
+	}
+	return nil
 }
 
 // scale returns the wanted number of agents, or nil if it was never set.

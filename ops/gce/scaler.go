@@ -23,14 +23,15 @@ type Fleet interface {
 	Leave(ctx context.Context, node string, force bool) (*api.Leaving, error)
 }
 
-// Scaler keeps the number of agents within the Scale, replaces lost ones and those of an
-// older template. One runs on each control instance, and only the leader's acts.
+// Scaler keeps the number of agents within the Scale, replaces lost and unfit ones and those
+// of an older template. One runs on each control instance, and only the leader's acts.
 type Scaler struct {
 	project  *project
 	store    *objectStore
 	machines *machines
 	fleet    Fleet
-	heard    map[string]time.Time // see agent.heard, by name of the instance
+	leads    bool                 // in the last step
+	worked   map[string]time.Time // see agent.worked, by name of the instance
 	recent   []sample             // of the last calmFor, since this control node leads
 }
 
@@ -42,7 +43,7 @@ type sample struct {
 
 // NewScaler returns a Scaler. fleet is the local control node.
 func NewScaler(m *Manager, fleet Fleet) *Scaler {
-	return &Scaler{project: m.project, store: m.store, machines: m.machines, fleet: fleet, heard: map[string]time.Time{}}
+	return &Scaler{project: m.project, store: m.store, machines: m.machines, fleet: fleet, worked: map[string]time.Time{}}
 }
 
 const (
@@ -52,11 +53,16 @@ const (
 	afterError = time.Minute
 )
 
-// Run acts until ctx ends.
-func (s *Scaler) Run(ctx context.Context) error {
+// Run acts until ctx ends. After each step it calls report with the error of the leading Scaler,
+// or with "" if that has none.
+func (s *Scaler) Run(ctx context.Context, report func(ctx context.Context, text string) error) error {
 	for {
 		pause := stepEvery
-		if err := s.Step(ctx); err != nil && ctx.Err() == nil {
+		err := s.Step(ctx)
+		if err == nil || s.leads {
+			err = errors.Join(err, s.share(ctx, scalerErrorOf(err), report))
+		}
+		if err != nil && ctx.Err() == nil {
 			s.project.say("%v; trying again in %s", err, afterError)
 			pause = afterError
 		}
@@ -66,20 +72,33 @@ func (s *Scaler) Run(ctx context.Context) error {
 	}
 }
 
+// share passes the result of the leader's step on through the bucket, so that every control node
+// can show it. own is this Scaler's result.
+func (s *Scaler) share(ctx context.Context, own *ScalerError, report func(context.Context, string) error) error {
+	if s.leads {
+		return errors.Join(report(ctx, own.String()), s.store.setScalerError(ctx, own))
+	}
+	leaders, err := s.store.scalerError(ctx)
+	if err != nil {
+		return err
+	}
+	return report(ctx, leaders.String())
+}
+
 // Step compares the agents with the Scale once and takes the next step with each. It does
 // nothing if the control node is not the leader.
 func (s *Scaler) Step(ctx context.Context) error {
 	scale, demand, agents, err := s.observe(ctx)
 	if err != nil || scale == nil {
 		// Nobody knows what the agents did meanwhile.
-		clear(s.heard)
+		clear(s.worked)
 		s.recent = nil
 		return err
 	}
 	s.machines.d.Zones = scale.Zones
 	now := time.Now()
 	want := s.wanted(staying(agents, now), *scale, demand, now)
-	return s.carryOut(ctx, decide(agents, want, now), scale, agents)
+	return s.carryOut(ctx, decide(agents, want, scale.Max, now), scale, agents)
 }
 
 // wanted returns the number of agents for the present tasks, within the scale. More are
@@ -100,10 +119,11 @@ func (s *Scaler) wanted(present []*agent, scale Scale, demand api.Demand, now ti
 // observe returns what a step depends on. scale is nil if there is nothing to do here.
 func (s *Scaler) observe(ctx context.Context) (scale *Scale, demand api.Demand, agents []*agent, err error) {
 	cluster, err := s.fleet.Cluster(ctx)
+	s.leads = err == nil && cluster.Leader == cluster.Node
 	if err != nil {
 		return nil, demand, nil, fmt.Errorf("ask the control node: %w", err)
 	}
-	if cluster.Leader != cluster.Node {
+	if !s.leads {
 		return nil, demand, nil, nil
 	}
 	scale, err = s.store.scale(ctx)
@@ -129,17 +149,17 @@ func (s *Scaler) agents(ctx context.Context, scale *Scale) ([]*agent, error) {
 		return nil, err
 	}
 	var all []*agent
-	heard := map[string]time.Time{}
+	worked := map[string]time.Time{}
 	for _, i := range ofRole(instances, roleAgent) {
 		a := &agent{Instance: i, node: byName[i.Name], current: strings.HasSuffix(scale.Template, "-"+i.Template)}
-		a.heard = s.heard[i.Name]
-		if a.heard.IsZero() || !a.silent() {
-			a.heard = time.Now()
+		a.worked = s.worked[i.Name]
+		if a.worked.IsZero() || a.works() {
+			a.worked = time.Now()
 		}
-		heard[i.Name] = a.heard
+		worked[i.Name] = a.worked
 		all = append(all, a)
 	}
-	s.heard = heard
+	s.worked = worked
 	return all, nil
 }
 
@@ -150,10 +170,8 @@ func (s *Scaler) carryOut(ctx context.Context, p plan, scale *Scale, agents []*a
 			acting.Go(func() error { return act(a) })
 		}
 	}
-	each(p.choose, func(a *agent) error {
-		s.project.say("removing agent %s", a.Name)
-		return s.machines.dismiss(ctx, a.Instance)
-	})
+	each(p.recall, func(a *agent) error { return s.recall(ctx, a) })
+	each(p.choose, func(a *agent) error { return s.choose(ctx, a) })
 	each(p.drain, func(a *agent) error { _, err := s.fleet.Drain(ctx, a.node.ID, true); return s.told(a, "drain", err) })
 	each(p.leave, func(a *agent) error { _, err := s.fleet.Leave(ctx, a.node.ID, false); return s.told(a, "leave", err) })
 	each(p.delete, func(a *agent) error { return s.machines.deleteInstance(ctx, a.Instance) })
@@ -168,6 +186,29 @@ func (s *Scaler) carryOut(ctx context.Context, p plan, scale *Scale, agents []*a
 		}
 	}
 	return acting.Wait()
+}
+
+// choose marks an agent that is to go. Only one that was taking tasks can be taken back, so that
+// an operator's drain is never undone.
+func (s *Scaler) choose(ctx context.Context, a *agent) error {
+	how, why := forGood, ""
+	if a.ready() {
+		how = asSurplus
+	} else if !a.silent() && a.node.Unfit != "" {
+		why = ", which is unfit: " + a.node.Unfit
+	}
+	s.project.say("removing agent %s%s", a.Name, why)
+	return s.machines.setLeaving(ctx, a.Instance, how)
+}
+
+// recall takes a leaving agent back. Its label goes last, because without the label the next step
+// would take the drain for an operator's.
+func (s *Scaler) recall(ctx context.Context, a *agent) error {
+	s.project.say("taking agent %s back", a.Name)
+	if _, err := s.fleet.Drain(ctx, a.node.ID, false); err != nil {
+		return s.told(a, "take tasks again", err)
+	}
+	return s.machines.setLeaving(ctx, a.Instance, "")
 }
 
 // told returns the error of a request to the cluster.

@@ -89,9 +89,9 @@ func settle(t *testing.T, c *cloud, d *Deployment, f *fleet) {
 		if err := s.Step(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if _, done, err := f.m.agentsState(t.Context(), f); err != nil {
+		if now, err := f.m.countAgents(t.Context(), f); err != nil {
 			t.Fatal(err)
-		} else if done {
+		} else if now.done() {
 			return
 		}
 	}
@@ -99,14 +99,14 @@ func settle(t *testing.T, c *cloud, d *Deployment, f *fleet) {
 }
 
 func TestAgentsComeAndGoAsWanted(t *testing.T) {
-	c := newCloud(t, gcefake.Config{Quotas: map[string]float64{"IN_USE_ADDRESSES": 20}})
+	c := newCloud(t, gcefake.Config{Quotas: map[string]float64{"IN_USE_ADDRESSES": 20, "SSD_TOTAL_GB": 1000}})
 	d := deployment(t, "")
 	if _, err := c.manager(d).Create(t.Context(), packages(t, "1.0"), false); err != nil {
 		t.Fatal(err)
 	}
 	f := newFleet(c.manager(d))
 	for _, n := range []int{2, 5, 1} {
-		if err := c.manager(d).SetAgents(t.Context(), Scale{Min: n, Max: n}); err != nil {
+		if err := c.manager(d).SetAgents(t.Context(), Scale{Min: n, Max: n}, false); err != nil {
 			t.Fatal(err)
 		}
 		settle(t, c, d, f)

@@ -47,7 +47,7 @@ func (s *simulation) submit(tasks int) {
 // work starts and ends tasks. An agent that is to leave does so after its last one.
 func (s *simulation) work() {
 	now := time.Now()
-	if s.random.IntN(15) == 0 {
+	if s.random.IntN(15) == 0 && !s.idle {
 		s.queue++
 	}
 	for _, n := range s.nodes {
@@ -68,7 +68,11 @@ func (s *simulation) work() {
 			return
 		}
 		s.queue--
-		emptiest.agent.tasks = append(emptiest.agent.tasks, now.Add(time.Duration(5+s.random.IntN(45))*time.Second))
+		takes := time.Duration(5+s.random.IntN(45)) * time.Second
+		if s.long > 0 && emptiest.Labels[labelRole] == roleAgent && s.random.IntN(10) == 0 {
+			takes += time.Duration(s.random.Int64N(int64(s.long)))
+		}
+		emptiest.agent.tasks = append(emptiest.agent.tasks, now.Add(takes))
 	}
 }
 
@@ -173,7 +177,7 @@ func (v *view) Nodes(context.Context) (all []api.Node, err error) {
 			case a.drain || a.leaving:
 				status = "draining"
 			}
-			all = append(all, api.Node{ID: "agent/" + n.Name, Name: n.Name, Status: status, Drain: a.drain, Attempts: len(a.tasks),
+			all = append(all, api.Node{ID: "agent/" + n.Name, Name: n.Name, Status: status, Drain: a.drain, Unfit: a.unfit, Attempts: len(a.tasks),
 				Capacity: api.Capacity{CPU: 1000 * slots}, Reserved: api.Capacity{CPU: api.CPU(1000 * len(a.tasks))}})
 		}
 		return nil

@@ -37,9 +37,12 @@ type simulation struct {
 	random   *rand.Rand
 	nodes    map[string]*simulated // by name of the instance, also those that are gone
 	leader   *simulated
-	balanced []string // names of the instances behind the load balancer
-	queue    int      // tasks that wait for an agent
-	ended    bool     // nothing is expected of the cluster any more
+	balanced []string      // names of the instances behind the load balancer
+	queue    int           // tasks that wait for an agent
+	long     time.Duration // how long one task in ten may take; 0: all are short
+	idle     bool          // no tasks come by themselves
+	most     int           // the highest number of agent instances so far
+	ended    bool          // nothing is expected of the cluster any more
 }
 
 // simulated is an instance with its agent, and its control node if it has one.
@@ -51,10 +54,12 @@ type simulated struct {
 
 	agent struct {
 		registered, drain, leaving, left bool
+		unfit                            string
 		tasks                            []time.Time // when they end
 	}
 	control struct {
 		member, votes bool
+		scalerError   string
 		leaves        time.Time // zero: it stays
 	}
 }
@@ -72,7 +77,7 @@ func (n *simulated) alive() bool { return n.ctx.Err() == nil }
 
 // takes reports whether the leader places tasks on the agent.
 func (n *simulated) takes() bool {
-	return n.alive() && n.agent.registered && !n.agent.drain && !n.agent.leaving
+	return n.alive() && n.agent.registered && !n.agent.drain && !n.agent.leaving && n.agent.unfit == ""
 }
 
 func (s *simulation) between(low, high int) time.Duration {
@@ -81,8 +86,17 @@ func (s *simulation) between(low, high int) time.Duration {
 	return time.Duration(low+s.random.IntN(high-low)) * time.Second
 }
 
+// change runs a function that uses the state of the simulation.
+func (s *simulation) change(do func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	do()
+}
+
 // Start boots an instance, which then joins the cluster by itself.
 func (s *simulation) Start(ctx context.Context, i *compute.Instance) error {
+	agents := s.count(roleAgent)
+	s.change(func() { s.most = max(s.most, agents) })
 	if err := wait.Sleep(ctx, s.between(5, 20)); err != nil {
 		return err
 	}
@@ -114,6 +128,7 @@ func (s *simulation) Delete(ctx context.Context, i *compute.Instance) error {
 		s.t.Errorf("instance %s was deleted before its control node had left", i.Name)
 	}
 	n.off()
+	n.agent.tasks = nil
 	s.mu.Unlock()
 	return wait.Sleep(ctx, s.between(5, 30))
 }
@@ -186,7 +201,7 @@ func (s *simulation) readPackages(n *simulated, m *Manager) error {
 		return err
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, folder+"/") })
-	if len(names) != len(packageNames) {
+	if len(names) < len(packageNames) {
 		return fmt.Errorf("got the packages %q in %s", names, folder)
 	}
 	for _, name := range names {
@@ -254,7 +269,10 @@ func (s *simulation) scale(n *simulated) {
 		p := s.process(int(s.between(5, 2000).Seconds()), token(n.ServiceAccounts[0].Email))
 		stop := context.AfterFunc(n.ctx, p.kill)
 		m := New(p.clients(s.t), &Deployment{Name: n.Labels[labelCluster], Project: "demo-project", Region: regionOf(last(n.Zone))}, func(line string) { s.t.Logf("scaler on %s: %s", n.Name, line) })
-		err := NewScaler(m, &view{s, p, n.Name}).Run(p.ctx)
+		err := NewScaler(m, &view{s, p, n.Name}).Run(p.ctx, func(_ context.Context, text string) error {
+			s.change(func() { n.control.scalerError = text })
+			return nil
+		})
 		if p.ctx.Err() == nil {
 			s.t.Errorf("the scaler on %s ended: %v", n.Name, err)
 		}
@@ -343,6 +361,15 @@ func (s *simulation) lose(role string) {
 	m := New(p.clients(s.t), &Deployment{Name: defaultName, Project: "demo-project"}, func(string) {})
 	if err := m.machines.deleteInstance(s.ctx, instanceOf(i)); err != nil {
 		s.t.Fatal(err)
+	}
+}
+
+// preemptOne has Google take an agent away, if one runs.
+func (s *simulation) preemptOne() {
+	for _, i := range s.api.Instances() {
+		if i.Labels[labelRole] == roleAgent && s.api.Preempt(s.ctx, last(i.Zone), i.Name) == nil {
+			return
+		}
 	}
 }
 

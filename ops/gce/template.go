@@ -36,13 +36,14 @@ func (d *Deployment) template(of machine) (*compute.InstanceTemplate, error) {
 		Description: d.mark(), MachineType: d.MachineType, Labels: labels,
 		Tags: &compute.Tags{Items: []string{d.Prefix(), d.named(of.role)}},
 		Disks: []*compute.AttachedDisk{{Boot: true, AutoDelete: true, InitializeParams: &compute.AttachedDiskInitializeParams{
-			SourceImage: d.Image, DiskSizeGb: diskGB, DiskType: d.diskType(), Labels: d.labels()}}},
-		// Images of tasks and Debian's packages come from the Internet.
-		NetworkInterfaces: []*compute.NetworkInterface{{Subnetwork: d.regional("subnetworks", d.named(d.Region)),
-			AccessConfigs: []*compute.AccessConfig{{Type: "ONE_TO_ONE_NAT", Name: "External NAT"}}}},
+			SourceImage: d.Image, DiskSizeGb: diskGB, DiskType: diskType(d.MachineType), Labels: d.labels()}}},
+		NetworkInterfaces:      []*compute.NetworkInterface{{Subnetwork: d.regional("subnetworks", d.named(d.Region))}},
 		ServiceAccounts:        []*compute.ServiceAccount{{Email: d.account(of.role), Scopes: []string{compute.CloudPlatformScope}}},
 		ShieldedInstanceConfig: &compute.ShieldedInstanceConfig{EnableSecureBoot: true, EnableVtpm: true, EnableIntegrityMonitoring: true},
 		Scheduling:             d.scheduling(of.role),
+	}
+	if d.ExternalAddresses { // images of tasks and Debian's packages come from the Internet
+		p.NetworkInterfaces[0].AccessConfigs = []*compute.AccessConfig{{Type: "ONE_TO_ONE_NAT", Name: "External NAT"}}
 	}
 	attributes := map[string]string{
 		"startup-script": startupScript, "block-project-ssh-keys": "TRUE",
@@ -71,8 +72,11 @@ func (d *Deployment) scheduling(role string) *compute.Scheduling {
 		no := false
 		return &compute.Scheduling{ProvisioningModel: "SPOT", InstanceTerminationAction: "DELETE", OnHostMaintenance: "TERMINATE", AutomaticRestart: &no}
 	}
-	yes := true
-	return &compute.Scheduling{ProvisioningModel: "STANDARD", OnHostMaintenance: "MIGRATE", AutomaticRestart: &yes}
+	yes, maintenance := true, "MIGRATE"
+	if d.gpus { // Google can't move these, and refuses the instance otherwise
+		maintenance = "TERMINATE"
+	}
+	return &compute.Scheduling{ProvisioningModel: "STANDARD", OnHostMaintenance: maintenance, AutomaticRestart: &yes}
 }
 
 func metadata(attributes map[string]string) *compute.Metadata {
@@ -93,6 +97,18 @@ func (bp *blueprint) templateResource(ctx context.Context, want *compute.Instanc
 		insert: func(id string) changer { return templates.Insert(project, want).RequestId(id).Context(ctx) },
 		delete: func(id string) changer { return templates.Delete(project, want.Name).RequestId(id).Context(ctx) },
 	})
+}
+
+// templateHardware returns the hardware of the instances that a template makes.
+func (bp *blueprint) templateHardware(ctx context.Context, name string) (h hardware, err error) {
+	err = bp.project.request(ctx, "read instance template "+name, func() error {
+		t, err := bp.project.Compute.InstanceTemplates.Get(bp.d.Project, name).Context(ctx).Do()
+		if err == nil {
+			h = hardwareOf(t.Properties.MachineType, t.Properties.Scheduling, t.Properties.NetworkInterfaces)
+		}
+		return err
+	})
+	return h, err
 }
 
 // templates returns all instance templates of the cluster.

@@ -13,36 +13,22 @@ import (
 // the agents. A machine is deleted when its tasks have ended. It can be interrupted and
 // run again, also with other packages.
 func (m *Manager) Upgrade(ctx context.Context, p *Packages, fleet Fleet, dryRun bool) error {
-	if err := m.check(p); err != nil {
+	next, err := m.checkUpgrade(ctx, p)
+	if err != nil {
 		return err
 	}
-	if err := m.project.begin(ctx); err != nil {
-		return err
-	}
-	if _, err := m.store.presentScale(ctx); err != nil {
-		return err
-	}
-	for _, r := range m.blueprint.balancer(ctx) { // deployment.json may name other zones
+	for _, r := range m.blueprint.adjustable(ctx) {
 		if err := m.project.ensure(ctx, r, dryRun); err != nil {
 			return err
 		}
 	}
-	address, err := m.Address(ctx)
-	if err != nil {
-		return err
-	}
-	first, err := m.d.FirstKey()
-	if err != nil {
-		return err
-	}
-	control, agent, err := m.prepare(ctx, p, address, first, dryRun)
-	if err != nil {
+	if err := m.prepare(ctx, next, dryRun); err != nil {
 		return err
 	}
 	if dryRun {
-		return m.wouldReplace(ctx, control, agent)
+		return m.wouldReplace(ctx, next)
 	}
-	r := &replacement{d: m.d, machines: m.machines, fleet: fleet, template: control}
+	r := &replacement{d: m.d, machines: m.machines, fleet: fleet, template: next.control}
 	err = m.await(ctx, func() (string, bool, error) {
 		waits, err := r.step(ctx)
 		return waits, waits == "", err
@@ -54,20 +40,69 @@ func (m *Manager) Upgrade(ctx context.Context, p *Packages, fleet Fleet, dryRun 
 	if err != nil {
 		return err
 	}
-	scale.Template, scale.Zones = agent.Name, m.d.Zones
+	scale.Template, scale.Zones = next.agent.Name, m.d.Zones
 	if err := m.store.setScale(ctx, *scale); err != nil {
 		return err
 	}
 	if err := m.AwaitAgents(ctx, fleet); err != nil {
 		return err
 	}
-	return m.tidy(ctx, p, control.Name, agent.Name)
+	return m.tidy(ctx, p, next.control.Name, next.agent.Name)
 }
 
-func (m *Manager) wouldReplace(ctx context.Context, templates ...*compute.InstanceTemplate) error {
+// checkUpgrade returns every obstacle to Upgrade, and what the new machines are made from.
+func (m *Manager) checkUpgrade(ctx context.Context, p *Packages) (*release, error) {
+	pf := m.preflight()
+	if err := pf.checkDeployment(ctx, p); err != nil {
+		return nil, err
+	}
+	scale, err := m.store.presentScale(ctx)
+	if err != nil {
+		return nil, pf.stop(err)
+	}
+	all, err := m.Instances(ctx)
+	if err != nil {
+		return nil, pf.stop(err)
+	}
+	address, err := m.Address(ctx)
+	pf.add(err)
+	first, err := m.d.FirstKey()
+	pf.add(err)
+	current := func(*Instance) bool { return false }
+	next, err := newRelease(m.d, p, address, first)
+	if pf.add(err); err == nil {
+		current = next.made
+	}
+	others := pf.checkResources(ctx, m.blueprint.adjustable(ctx))
+	pf.checkChanges(ctx, replacing(m.d, all, current, *scale), others)
+	return next, pf.result(ctx)
+}
+
+// replacing returns the changes that an upgrade can't do without, in their order. A control
+// instance is deleted only when its successor runs, whereas an agent may go first.
+func replacing(d *Deployment, all []*Instance, current func(*Instance) bool, scale Scale) []change {
+	controls, agents := ofRole(all, roleControl), ofRole(all, roleAgent)
+	// An interrupted upgrade may have left a successor.
+	ahead := len(controls) - d.ControlNodes
+	changes := []change{{d.hardware(roleControl), max(0, -ahead)}}
+	for n, old := range slices.DeleteFunc(controls, current) {
+		if n >= ahead {
+			changes = append(changes, change{d.hardware(roleControl), 1})
+		}
+		changes = append(changes, change{old.hardware, -1})
+	}
+	lacking := scale.Min - len(agents)
+	for _, old := range slices.DeleteFunc(agents, current) {
+		changes = append(changes, change{old.hardware, -1})
+		lacking++
+	}
+	return append(changes, change{d.hardware(roleAgent), max(0, lacking)})
+}
+
+func (m *Manager) wouldReplace(ctx context.Context, next *release) error {
 	all, err := m.Instances(ctx)
 	for _, i := range all {
-		if !slices.ContainsFunc(templates, i.madeFrom) {
+		if !next.made(i) {
 			m.project.say("would replace instance %s in %s", i.Name, i.Zone)
 		}
 	}
@@ -78,8 +113,13 @@ func (i *Instance) madeFrom(t *compute.InstanceTemplate) bool {
 	return i.Template == t.Properties.Labels[labelTemplate]
 }
 
-// tidy deletes the templates and packages that no machine uses any more.
+// tidy deletes the templates, the packages and the Cloud NAT that no machine uses any more.
 func (m *Manager) tidy(ctx context.Context, p *Packages, used ...string) error {
+	if m.d.ExternalAddresses {
+		if err := m.project.discard(ctx, m.blueprint.router(ctx), false); err != nil {
+			return err
+		}
+	}
 	templates, err := m.blueprint.templates(ctx)
 	if err != nil {
 		return err

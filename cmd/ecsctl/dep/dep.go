@@ -18,7 +18,7 @@ import (
 // commands are those of the earlier service.
 func Command(e *cli.Env) *cobra.Command {
 	c := cli.Group("dep", "Create and manage a cluster on Google Compute Engine",
-		depCreate(e), depInspect(e), depScale(e), depUpgrade(e), depRemove(e), depScaler(e), depJoin(e))
+		depCreate(e), depInspect(e), depLogs(e), depScale(e), depUpgrade(e), depRemove(e), depScaler(e), depJoin(e))
 	c.Long = "Create and manage a cluster on Google Compute Engine. A file describes the cluster; this is enough:\n\n" +
 		"    {\"project\": \"my-project-123456\", \"region\": \"europe-west1\"}\n\n" +
 		"The commands use the credentials of `gcloud auth application-default login`. If a command is\n" +
@@ -33,6 +33,11 @@ const deploymentFile = "the description of the cluster, such as deployment.json"
 
 // deployment reads the description, prints its warnings and returns a manager for it.
 func deployment(ctx context.Context, e *cli.Env, path string) (*gce.Deployment, *gce.Manager, error) {
+	return deploymentTelling(ctx, e, path, e.Progress)
+}
+
+// deploymentTelling is like deployment, with a manager that reports its progress to tell.
+func deploymentTelling(ctx context.Context, e *cli.Env, path string, tell func(string)) (*gce.Deployment, *gce.Manager, error) {
 	d, err := gce.Read(path)
 	if err != nil {
 		return nil, nil, cli.Usagef("%w", err)
@@ -40,11 +45,11 @@ func deployment(ctx context.Context, e *cli.Env, path string) (*gce.Deployment, 
 	for _, w := range d.Warnings {
 		e.Say("warning: %s: %s", path, w)
 	}
-	clients, err := gce.NewClients(ctx)
+	clients, err := gce.NewClients(ctx, d.Project)
 	if err != nil {
 		return nil, nil, err
 	}
-	return d, gce.New(clients, d, e.Progress), nil
+	return d, gce.New(clients, d, tell), nil
 }
 
 // fleet returns a client for the running cluster.
@@ -119,14 +124,20 @@ func printInstances(ctx context.Context, e *cli.Env, m *gce.Manager) error {
 	if err != nil || scale == nil {
 		return err
 	}
-	return e.Done(fmt.Sprintf("\nAgents wanted beside the control nodes: %s", scale))
+	text := fmt.Sprintf("\nAgents wanted beside the control nodes: %s", scale)
+	failed, err := m.ScalerError(ctx)
+	if failed != nil {
+		text += "\nThe scaler has failed: " + cli.Printable(failed.String())
+	}
+	return errors.Join(e.Done(text), err)
 }
 
 func depScale(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "scale FILE --agents N|MIN..MAX", Short: "Set the number of machines that run only an agent", Args: cli.ExactlyOne(deploymentFile),
 		Long: "Set the number of machines that run an agent but no control node. With a range, the number\n" +
 			"follows the queue: the cluster creates enough machines for all waiting tasks, and removes machines\n" +
-			"that it has not needed for 5 minutes. A machine is deleted only when its tasks have ended.\n\n" +
+			"that it has not needed for 5 minutes. A machine is deleted only when its tasks have ended, and\n" +
+			"counts against the maximum until then. The command first checks the project's quotas.\n\n" +
 			"The leading control node does the work, and this command shows the progress. The work continues\n" +
 			"if you interrupt the command.",
 		Example: "  ecsctl dep scale cluster.yaml --agents 2..10"}
@@ -153,9 +164,8 @@ func depScale(e *cli.Env) *cobra.Command {
 			if old == nil {
 				return e.Done("there is no cluster yet")
 			}
-			return e.Done(fmt.Sprintf("would change the number of agents from %s to %s", old, scale))
 		}
-		if err := m.SetAgents(c.Context(), scale); err != nil || *wait == 0 {
+		if err := m.SetAgents(c.Context(), scale, *dryRun); err != nil || *dryRun || *wait == 0 {
 			return err
 		}
 		client, err := fleet(c.Context(), e, d, m)
@@ -165,12 +175,12 @@ func depScale(e *cli.Env) *cobra.Command {
 		defer client.Close()
 		ctx, cancel := context.WithTimeout(c.Context(), *wait)
 		defer cancel()
-		if err := m.AwaitAgents(ctx, client); errors.Is(err, context.DeadlineExceeded) && c.Context().Err() == nil {
-			return fmt.Errorf("the number is not reached after %s. The cluster goes on; on the control instances, `journalctl -u ecs-scaler` has the reason", *wait)
-		} else if err != nil {
-			return err
+		err = m.AwaitAgents(ctx, client)
+		if waited := new(gce.Unfinished); errors.As(err, &waited) && c.Context().Err() == nil {
+			return fmt.Errorf("the number is not reached after %s: %s. The cluster goes on. `ecsctl dep inspect %s` lists its machines, "+
+				"and `ecsctl dep logs %[3]s MACHINE` shows why one has not joined", *wait, waited.State, d.Path)
 		}
-		return nil
+		return err
 	}
 	return c
 }
@@ -210,7 +220,7 @@ func packagesFlag(c *cobra.Command) *string {
 }
 
 func dryRunFlag(c *cobra.Command) *bool {
-	return c.Flags().Bool("dry-run", false, "only print what would be done")
+	return c.Flags().Bool("dry-run", false, "only check for obstacles and print what would be done")
 }
 
 func depRemove(e *cli.Env) *cobra.Command {
@@ -219,7 +229,7 @@ func depRemove(e *cli.Env) *cobra.Command {
 			"`ecsctl dep create` has made in the project. The command asks for the cluster's name first,\n" +
 			"unless --yes is given.",
 		Example: "  ecsctl dep remove cluster.yaml"}
-	yes, dryRun := c.Flags().Bool("yes", false, "don't ask"), dryRunFlag(c)
+	yes, dryRun := c.Flags().Bool("yes", false, "don't ask"), c.Flags().Bool("dry-run", false, "only print what would be done")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		d, m, err := deployment(c.Context(), e, args[0])
 		if err != nil {

@@ -54,7 +54,8 @@ func TestADeploymentsLife(t *testing.T) {
 		{"create --packages DIR --dry-run", []string{"would create network ecs", "would create 3 instances", "dh_parameter no longer applies"}},
 		{"create --packages DIR --wait 0", []string{"created network ecs", "api.example.com. A 203.0.113.", "export ECS_ENDPOINT=https://api.example.com"}},
 		{"inspect", []string{"forwarding rule", "203.0.113.", "ecs-control-", "RUNNING"}},
-		{"scale --agents 2..5 --dry-run", []string{"would change the number of agents from 0 to 2..5"}},
+		{"logs ecs-control-first", []string{"[  OK  ] ecs-control-first has booted.\n"}},
+		{"scale --agents 2..5 --dry-run", []string{"can't grow to 5 agents: the quota SSD_TOTAL_GB", "would change the number of agents from 0 to 2..5"}},
 		{"scale --agents 2..5 --wait 0", nil},
 		{"remove --yes", []string{"removed network ecs", "the cluster ecs is removed"}},
 	} {
@@ -74,6 +75,26 @@ func TestADeploymentsLife(t *testing.T) {
 	}
 	if files, _ := filepath.Glob(filepath.Join(dir, "ecs-admin-key*")); len(files) > 0 {
 		t.Errorf("left over: %v", files)
+	}
+}
+
+func TestInspectShowsTheScalersErrorAndLogsTheMachines(t *testing.T) {
+	cloud, dir := googleCloud(t), t.TempDir()
+	for _, name := range []string{"ecs-agent", "ecs-control", "ecsctl"} {
+		write(t, filepath.Join(dir, name+"_1.0_amd64.deb"), name)
+	}
+	file := write(t, filepath.Join(dir, "deployment.json"), `{"project": "demo-project", "region": "europe-west1"}`)
+	if status, out := dep(t, "create", file, "--packages", dir, "--wait", "0"); status != 0 {
+		t.Fatal(out)
+	}
+	stored := httptest.NewRecorder()
+	cloud.ServeHTTP(stored, httptest.NewRequest("POST", "/upload/storage/v1/b/demo-project-ecs-control/o?uploadType=media&name=scaler-error.json",
+		strings.NewReader(`{"time": "2027-01-01T00:00:00Z", "text": "no quota\u001b[2J"}`)))
+	if status, out := dep(t, "inspect", file); status != 0 || !strings.Contains(out, `The scaler has failed: no quota\x1b[2J (2027-01-01T00:00:00Z)`) {
+		t.Errorf("got status %d after storing the error (%s):\n%s", status, stored.Body, out)
+	}
+	if status, out := dep(t, "logs", file, "first"); status == 0 || !strings.Contains(out, "ecs-control-first") {
+		t.Errorf("got status %d, want the names of the machines:\n%s", status, out)
 	}
 }
 

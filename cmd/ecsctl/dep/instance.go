@@ -29,7 +29,7 @@ func depJoin(e *cli.Env) *cobra.Command {
 
 func depScaler(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "scaler", Short: "Create and remove machines of this cluster as needed (runs on control instances)", Args: cli.NoArgs,
-		Long: "Keep the number of machines that `ecsctl dep scale` has set, and replace lost ones. The unit\n" +
+		Long: "Keep the number of machines that `ecsctl dep scale` has set, and replace faulty ones. The unit\n" +
 			"ecs-scaler.service runs this command on each control instance on Google Compute Engine, as root.\n" +
 			"It acts only on the instance whose control node is the leader.",
 		Example: "  ecsctl dep scaler"}
@@ -38,15 +38,16 @@ func depScaler(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		clients, err := gce.NewClients(ctx)
+		clients, err := gce.NewClients(ctx, d.Project)
 		if err != nil {
 			return err
 		}
-		fleet, err := admin.NewClient(enroll.ControlDir).API()
+		control := admin.NewClient(enroll.ControlDir)
+		fleet, err := control.API()
 		if err != nil {
 			return err
 		}
 		defer fleet.Close()
-		return gce.NewScaler(gce.New(clients, d, e.Progress), fleet).Run(ctx)
+		return gce.NewScaler(gce.New(clients, d, e.Progress), fleet).Run(ctx, control.SetScalerError)
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/api/compute/v1"
 	"google.golang.org/api/option"
 
+	"ecs/internal/wait"
 	"ecs/test/images"
 )
 
@@ -100,6 +101,38 @@ func (s *stage) preempt(ctx context.Context) error {
 		return s.scale(ctx, 1)
 	}
 	return errors.New("there is no Spot machine")
+}
+
+// diagnose reads a machine's log. Then it takes a permission from the scaler, which no check of
+// ecsctl can notice, and wants the scaler's error in scale, inspect and doctor.
+func (s *stage) diagnose(ctx context.Context) error {
+	const permission = "compute.instances.create"
+	s.fake.Deny(permission)
+	if _, err := s.ecsctl(ctx, "dep", "scale", "--agents", "1", "--wait", "3m", s.deployment()); err == nil {
+		return errors.New("dep scale has succeeded although the scaler can't create machines")
+	}
+	for _, step := range []struct {
+		args []string
+		want string
+	}{
+		{[]string{"dep", "logs", s.deployment(), "ecs-control-first"}, "this machine is ready"},
+		{[]string{"dep", "inspect", s.deployment()}, permission},
+		{[]string{"doctor", "--cluster"}, permission},
+	} {
+		// A control node that is not the leader learns of the error a few seconds later.
+		for end := time.Now().Add(time.Minute); ; {
+			said, err := s.ecsctl(ctx, step.args...)
+			if err == nil && strings.Contains(said, step.want) {
+				break
+			}
+			if time.Now().After(end) || wait.Sleep(ctx, 2*time.Second) != nil {
+				return errors.Join(fmt.Errorf("ecsctl %s does not say %q", strings.Join(step.args, " "), step.want), err)
+			}
+		}
+	}
+	err := s.scale(ctx, 0)
+	s.fake.Deny()
+	return err
 }
 
 // upgrade replaces all machines by new ones with a newer package.

@@ -35,6 +35,7 @@ func TestLifeOfCluster(t *testing.T) {
 		}
 		return s.scale(ctx, 0)
 	}))
+	must(s.diagnose(ctx))
 	must(s.remove(ctx))
 }
 

@@ -55,6 +55,7 @@ func show(ctx context.Context, drains int) (err error) {
 				return nil
 			})
 		}},
+		{"A machine that the cluster is not allowed to create, and how to find that out", func() error { return s.diagnose(ctx) }},
 		{"Control nodes restart, while callers use the cluster", func() error {
 			return s.under(ctx, func() error { return s.drains(ctx, drains) })
 		}},

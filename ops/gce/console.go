@@ -1,0 +1,61 @@
+package gce
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"google.golang.org/api/compute/v1"
+)
+
+// terminalCodes matches the colors and carriage returns that the boot loader and systemd print.
+var terminalCodes = regexp.MustCompile("\x1b\\[[0-9;?=!]*[A-Za-z]|\r")
+
+// Console returns the last MB that a machine of the cluster has printed on its serial port,
+// without colors. The text can have other control characters.
+func (m *Manager) Console(ctx context.Context, machine string) (string, error) {
+	all, err := m.Instances(ctx)
+	if err != nil {
+		return "", err
+	}
+	if len(all) == 0 {
+		return "", m.d.noCluster()
+	}
+	at := slices.IndexFunc(all, func(i *Instance) bool { return i.Name == machine })
+	if at < 0 {
+		return "", fmt.Errorf("the cluster %s has no machine %q, but these: %s", m.d.Name, machine, namesOf(all))
+	}
+	i := all[at]
+	if i.Status != "RUNNING" {
+		return "", fmt.Errorf("the machine %s is %s, and Google shows the serial port only while a machine is RUNNING", i.Name, i.Status)
+	}
+	var output *compute.SerialPortOutput
+	err = m.project.request(ctx, "read the serial port of "+i.Name, func() (err error) {
+		output, err = m.project.Compute.Instances.GetSerialPortOutput(m.d.Project, i.Zone, i.Name).Context(ctx).Do()
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	return terminalCodes.ReplaceAllString(output.Contents, ""), nil
+}
+
+// namesOf lists the first instances for a message.
+func namesOf(all []*Instance) string {
+	const most = 10
+	var names []string
+	for _, i := range all[:min(most, len(all))] {
+		names = append(names, i.Name)
+	}
+	if len(all) > most {
+		names = append(names, fmt.Sprintf("and %d more", len(all)-most))
+	}
+	return strings.Join(names, ", ")
+}
+
+// logOf returns the command that prints what an instance's start-up script says.
+func (d *Deployment) logOf(i *Instance) string {
+	return fmt.Sprintf("ecsctl dep logs %s %s", d.Path, i.Name)
+}

@@ -1,0 +1,138 @@
+package gce
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"google.golang.org/api/compute/v1"
+)
+
+// hardware is what decides how much of the quotas a machine uses.
+type hardware struct {
+	machineType    string
+	spot, external bool
+}
+
+func (d *Deployment) hardware(role string) hardware {
+	return hardware{machineType: d.MachineType, spot: d.Spot && role == roleAgent, external: d.ExternalAddresses}
+}
+
+// hardwareOf describes an instance or a template by its fields.
+func hardwareOf(machineType string, s *compute.Scheduling, networks []*compute.NetworkInterface) hardware {
+	return hardware{machineType: last(machineType), spot: s != nil && s.ProvisioningModel == "SPOT",
+		external: len(networks) > 0 && len(networks[0].AccessConfigs) > 0}
+}
+
+// change is a number of machines that are created, or deleted if it is negative.
+type change struct {
+	hardware
+	count int
+}
+
+// amounts are parts of quotas, by metric.
+type amounts map[string]float64
+
+const addressMetric = "IN_USE_ADDRESSES"
+
+// resourceMetrics are the quotas that resources other than machines count against, by kind. They
+// are those that a project runs out of.
+var resourceMetrics = map[string]string{"network": "NETWORKS", "address": "STATIC_ADDRESSES", "forwarding rule": addressMetric}
+
+// quotas are the limits of the region and of the whole project, and their present use.
+type quotas struct {
+	project *project
+	catalog *catalog
+	of      map[string]*compute.Quota // by metric
+}
+
+func readQuotas(ctx context.Context, p *project, c *catalog) (*quotas, error) {
+	region, err := p.region(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var whole *compute.Project
+	err = p.request(ctx, "read the quotas of project "+p.d.Project, func() (err error) {
+		whole, err = p.Compute.Projects.Get(p.d.Project).Context(ctx).Do()
+		return err
+	})
+	q := &quotas{project: p, catalog: c, of: map[string]*compute.Quota{}}
+	if err == nil {
+		q.add(whole.Quotas)
+	}
+	q.add(region.Quotas) // the project's quotas with these names are for global resources
+	return q, nil
+}
+
+func (q *quotas) add(all []*compute.Quota) {
+	for _, quota := range all {
+		q.of[quota.Metric] = quota
+	}
+}
+
+// check returns an error for each quota that is too small at some time, if the changes happen in
+// their order and after others has been used.
+func (q *quotas) check(ctx context.Context, changes []change, others amounts) error {
+	now, peak := amounts{}, amounts{}
+	maps.Copy(now, others)
+	maps.Copy(peak, others)
+	for _, c := range changes {
+		o, err := q.catalog.offer(ctx, c.machineType)
+		if err != nil {
+			return err
+		}
+		for metric, each := range q.cost(c.hardware, o.machineType) {
+			now[metric] += each * float64(c.count)
+			peak[metric] = max(peak[metric], now[metric])
+		}
+	}
+	var faults []error
+	for _, metric := range slices.Sorted(maps.Keys(peak)) {
+		quota := q.of[metric]
+		if quota == nil || quota.Limit < 0 || peak[metric] == 0 || quota.Usage+peak[metric] <= quota.Limit {
+			continue
+		}
+		text := fmt.Sprintf("the quota %s is too small: the cluster needs another %.0f, but only %.0f of the limit of %.0f are free. %s",
+			metric, peak[metric], max(0, quota.Limit-quota.Usage), quota.Limit, q.project.howToGetQuota(metric))
+		faults = append(faults, errors.New(text))
+	}
+	return errors.Join(faults...)
+}
+
+// cost returns what one machine uses. t may be nil. The API does not list the CPU and GPU quotas of
+// the newest series, so these get names that no quota has.
+func (q *quotas) cost(h hardware, t *compute.MachineType) amounts {
+	used := amounts{"INSTANCES": 1, diskMetrics[diskType(h.machineType)]: diskGB}
+	if h.external {
+		used[addressMetric] = 1
+	}
+	if t == nil {
+		return used
+	}
+	// Spot machines have quotas of their own only in projects that have asked for them.
+	use := func(standard, spot, global string, amount int64) {
+		if quota := q.of[spot]; h.spot && quota != nil && quota.Limit > 0 {
+			used[spot] = float64(amount)
+			return
+		}
+		used[standard], used[global] = float64(amount), float64(amount)
+	}
+	if !t.IsSharedCpu { // those count as less than the CPUs that they show
+		metric := "CPUS"
+		if series, _, _ := strings.Cut(h.machineType, "-"); series != "e2" && series != "n1" {
+			metric = strings.ToUpper(series) + "_CPUS"
+		}
+		use(metric, "PREEMPTIBLE_CPUS", "CPUS_ALL_REGIONS", t.GuestCpus)
+	}
+	for _, a := range t.Accelerators { // nvidia-tesla-a100 counts against NVIDIA_A100_GPUS
+		metric := strings.ToUpper(strings.NewReplacer("tesla-", "", "-", "_").Replace(a.GuestAcceleratorType)) + "_GPUS"
+		use(metric, "PREEMPTIBLE_"+metric, "GPUS_ALL_REGIONS", a.GuestAcceleratorCount)
+	}
+	return used
+}
+
+// diskMetrics are the quotas of the disk types.
+var diskMetrics = map[string]string{"pd-balanced": "SSD_TOTAL_GB", "hyperdisk-balanced": "HDB_TOTAL_GB"}

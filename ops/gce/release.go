@@ -1,0 +1,65 @@
+package gce
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"google.golang.org/api/compute/v1"
+
+	"ecs/internal/pki/clusterfiles"
+)
+
+// release is everything that new machines are made from.
+type release struct {
+	packages       *Packages
+	files          map[string][]byte // certificates and settings of the control nodes
+	control, agent *compute.InstanceTemplate
+}
+
+// newRelease describes the machines of a cluster with this public address and first admin key.
+func newRelease(d *Deployment, p *Packages, address string, first clusterfiles.Credentials) (r *release, err error) {
+	r = &release{packages: p}
+	if r.files, err = d.PublicFiles(address); err != nil {
+		return nil, err
+	}
+	packages := d.packagesBucket() + "/" + p.folder
+	r.control, err = d.template(machine{role: roleControl, packages: packages, firstKey: firstKeyAttribute(first), settings: hashOf(r.files)})
+	if err != nil {
+		return nil, err
+	}
+	r.agent, err = d.template(machine{role: roleAgent, packages: packages})
+	return r, err
+}
+
+// made reports whether an instance was made from the release.
+func (r *release) made(i *Instance) bool { return i.madeFrom(r.control) || i.madeFrom(r.agent) }
+
+// prepare uploads the packages and settings, and makes the instance templates.
+func (m *Manager) prepare(ctx context.Context, r *release, dryRun bool) error {
+	if !dryRun {
+		if err := errors.Join(m.store.upload(ctx, r.packages), m.store.publish(ctx, r.files)); err != nil {
+			return err
+		}
+	}
+	for _, t := range []*compute.InstanceTemplate{r.control, r.agent} {
+		if err := m.project.ensure(ctx, m.blueprint.templateResource(ctx, t), dryRun); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hashOf returns a hash of the control nodes' files, so that changed ones are a reason to
+// replace the instances.
+func hashOf(files map[string][]byte) string {
+	sum := sha256.New()
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		fmt.Fprintf(sum, "%s %d\n%s", name, len(files[name]), files[name])
+	}
+	return hex.EncodeToString(sum.Sum(nil)[:8])
+}

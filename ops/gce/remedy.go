@@ -1,0 +1,95 @@
+package gce
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	// Google's messages name the permission: Required 'compute.networks.create' permission
+	// for 'projects/...'. Those of other services: Permission 'iam.serviceAccounts.create' denied.
+	permission = regexp.MustCompile(`\b([a-z]+\.[a-zA-Z]+\.[a-zA-Z]+)\b`)
+	// roles have the permissions whose names begin so; the first match counts.
+	roles = [][2]string{
+		{"iam.serviceAccounts.actAs", "roles/iam.serviceAccountUser"},
+		{"iam.", "roles/iam.serviceAccountAdmin"},
+		{"compute.", "roles/compute.admin"},
+		{"storage.", "roles/storage.admin"},
+		{"resourcemanager.", "roles/resourcemanager.projectIamAdmin"},
+	}
+	// An API "has not been used in project 123 before or it is disabled".
+	disabledIn  = regexp.MustCompile(`in project ([-a-z0-9.:]+) before`)
+	quotaMetric = regexp.MustCompile(`Quota '(\w+)'`)
+)
+
+// remedy returns what a person can do, or "".
+func (p *project) remedy(f *Fault) string {
+	project := p.d.Project
+	switch {
+	case f.has("accessNotConfigured", "SERVICE_DISABLED"):
+		// The project that lacks them need not be the deployment's: see login.
+		return fmt.Sprintf("Enable the APIs: gcloud services enable %s --project %s", requiredAPIs, cmp.Or(f.consumer, submatch(disabledIn, f.Reason), project))
+	case f.has("USER_PROJECT_DENIED"):
+		return fmt.Sprintf("Check that project in %s is an id that `gcloud projects list` shows. If it is, set %s to a project that you may use, or get a role. %s",
+			p.d.Path, quotaProjectVariable, p.howToGrant("roles/serviceusage.serviceUsageConsumer"))
+	case strings.Contains(f.Reason, externalAddressConstraint):
+		return p.withoutAddresses()
+	case f.byPolicy():
+		return "A policy of your organization forbids this. Its administrator can make an exception at https://console.cloud.google.com/iam-admin/orgpolicies?project=" + project
+	case f.has("quotaExceeded", "QUOTA_EXCEEDED", "limitExceeded"):
+		return p.howToGetQuota(submatch(quotaMetric, f.Reason))
+	case f.has("ZONE_RESOURCE_POOL_EXHAUSTED", "ZONE_RESOURCE_POOL_EXHAUSTED_WITH_DETAILS", "stockout"):
+		return "Google has no such machine free in this zone now: try later, or set other zones or another machine_type in deployment.json"
+	case f.has("BILLING_DISABLED", "accountDisabled"):
+		return fmt.Sprintf("Enable billing: https://console.cloud.google.com/billing/linkedaccount?project=%s", project)
+	case f.status == http.StatusUnauthorized:
+		return "Sign in again: " + signIn + ". If GOOGLE_APPLICATION_CREDENTIALS is set, replace the file that it names instead"
+	case f.status == http.StatusForbidden:
+		for _, role := range roles {
+			if slices.ContainsFunc(permission.FindAllString(f.Reason, -1), func(name string) bool { return strings.HasPrefix(name, role[0]) }) {
+				return p.howToGrant(role[1])
+			}
+		}
+		return fmt.Sprintf("Ask an owner of the project %s for the permission", project)
+	}
+	return ""
+}
+
+// submatch returns the text of a pattern's first group, or "".
+func submatch(pattern *regexp.Regexp, text string) string {
+	if parts := pattern.FindStringSubmatch(text); parts != nil {
+		return parts[1]
+	}
+	return ""
+}
+
+func (p *project) howToGrant(role string) string {
+	return fmt.Sprintf("An owner of the project can permit it: gcloud projects add-iam-policy-binding %s --member user:YOU --role %s", p.d.Project, role)
+}
+
+func (p *project) howToGetQuota(metric string) string {
+	text := fmt.Sprintf("Ask for a higher quota at https://console.cloud.google.com/iam-admin/quotas?project=%s, or use fewer or smaller machines", p.d.Project)
+	if metric == addressMetric {
+		text += ". Machines need no addresses of their own with " + noAddresses + " in " + p.file()
+	}
+	return text
+}
+
+const (
+	externalAddressConstraint = "constraints/compute.vmExternalIpAccess"
+	noAddresses               = `"external_addresses": false`
+)
+
+func (p *project) withoutAddresses() string {
+	return fmt.Sprintf("Set %s in %s, so that the machines reach the Internet through Cloud NAT. In a cluster that exists, `ecsctl dep upgrade` applies the setting", noAddresses, p.file())
+}
+
+// file names deployment.json in messages. The Scaler does not know its path.
+func (p *project) file() string { return cmp.Or(p.d.Path, "deployment.json") }
+
+// requiredAPIs are the services that a deployment uses.
+const requiredAPIs = "compute.googleapis.com iam.googleapis.com cloudresourcemanager.googleapis.com storage.googleapis.com"
