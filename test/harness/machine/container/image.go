@@ -59,6 +59,8 @@ func recipe(release Release) []string {
 	for _, path := range []string{"doc", "man", "locale", "info"} {
 		args = append(args, "--dpkgopt=path-exclude=/usr/share/"+path+"/*")
 	}
+	// Some of Debian's kernel settings, such as kernel.pid_max, would change the host at each boot.
+	args = append(args, "--dpkgopt=path-exclude=/usr/lib/sysctl.d/*")
 	return append(args, string(release))
 }
 
