@@ -11,10 +11,7 @@ import (
 )
 
 const (
-	// preemptedWithin is the time from the notice of a preemption until the machine is
-	// switched off: Scheduling.skipGuestOsShutdown in the description of the Compute API.
-	preemptedWithin = 30 * time.Second
-	// maintainedWithin is the same for host maintenance that ends the machine:
+	// maintainedWithin is the time from the notice of host maintenance until it ends the machine:
 	// https://cloud.google.com/compute/docs/metadata/getting-live-migration-notice
 	maintainedWithin = time.Minute
 )
@@ -70,7 +67,7 @@ func (n Notices) Watch(ctx context.Context, log *slog.Logger) {
 	watching.Go(func() {
 		gce.Watch(ctx, "instance/preempted", func(value string) {
 			if value == "TRUE" {
-				act("this instance is preempted", value, func() { n.Ends(preemptedWithin) })
+				act("this instance is preempted", value, func() { n.Ends(gce.PreemptedWithin) })
 			}
 		})
 	})
