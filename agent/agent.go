@@ -99,6 +99,10 @@ type Config struct {
 	// Unfit, optional, returns why the node can't take tasks now, or "". It is called for
 	// every heartbeat and must not block.
 	Unfit func() string
+	// Preempted, optional, returns the notice that the machine is being switched off, or nil. An
+	// agent that was only stopped calls it after its tasks have ended, because the notice can come
+	// later than the signal. It then hands its output over as if the notice had come first.
+	Preempted func() *Preempt
 	// NotReady, optional, is called with the reason why the node can't register yet, and
 	// with "" once it can. It must not block.
 	NotReady func(why string)

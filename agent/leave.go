@@ -66,6 +66,7 @@ func (p pace) left(now time.Time) time.Duration {
 // leave ends attempts and containers and tells the leader.
 func (a *Agent) leave(life context.Context, p pace, hangUp func(), offline <-chan struct{}) error {
 	a.cfg.Log.Info("leaving", "grace", p.grace)
+	began := time.Now()
 	a.health.Leave()
 	a.warm.Shut()
 	a.receiver.Leave()
@@ -77,6 +78,12 @@ func (a *Agent) leave(life context.Context, p pace, hangUp func(), offline <-cha
 	}
 	ended := a.within(life, endTimeout, hasEnded)
 	flushed := a.within(life, flushTimeout, isSettled)
+	if p.handOver == 0 && a.cfg.Preempted != nil {
+		if notice := a.cfg.Preempted(); notice != nil {
+			p.handOver = a.cfg.HandOver
+			p = p.preempted(notice.Within, began)
+		}
+	}
 	a.sender.Run(life, p.left(time.Now()))
 	if ended == nil {
 		a.session.Goodbye()

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -187,4 +188,29 @@ func TestAPreemptedNodeSaysGoodbyeInTime(t *testing.T) {
 			}
 		})
 	}, func(cfg *Config) { cfg.Grace = time.Minute })
+}
+
+// The notice can come after the signal that stops the agent. Nobody fetches the output here, so
+// the time until the goodbye shows that the agent has offered it.
+func TestALateNoticeOfPreemptionStillHandsOutputOver(t *testing.T) {
+	var notice atomic.Pointer[Preempt]
+	inBubble(t, func(c *cluster) {
+		old := c.spool.Create(task.AttemptID{Task: "old", Attempt: 1, Epoch: 3}, 16<<20)
+		if _, err := old.Stdout().Write(make([]byte, 100_000)); err != nil {
+			t.Fatal(err)
+		}
+		old.Finish()
+		c.assign("brief", command("sleep 5s"))
+		time.Sleep(time.Second)
+		began := c.now()
+		c.cancel()
+		time.Sleep(time.Second)
+		notice.Store(&Preempt{Within: 30 * time.Second})
+		<-c.ended
+		c.seen(func() {
+			if took := c.goodbye.Sub(began); c.goodbye.IsZero() || took < 15*time.Second || took > 27*time.Second {
+				t.Errorf("got the goodbye after %s, want it before 30 s and after some time for the output", took)
+			}
+		})
+	}, func(cfg *Config) { cfg.Preempted = notice.Load })
 }

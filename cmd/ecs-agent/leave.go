@@ -66,6 +66,16 @@ func (l *leaving) awaitStop(ctx context.Context, stop <-chan struct{}, log *slog
 	l.cancel(nil)
 }
 
+// notice returns the notice of preemption if one has come, also if the agent was stopped before.
+func (l *leaving) notice() (notice *agent.Preempt) {
+	select {
+	case <-l.begun:
+		errors.As(l.reason, &notice)
+	default:
+	}
+	return notice
+}
+
 func (l *leaving) ended(err error) {
 	l.err = err
 	l.cancel(nil)
@@ -84,7 +94,7 @@ func (l *leaving) left() bool {
 
 // preempted reports whether the agent has left because its machine is being switched off.
 // Call it after ended.
-func (l *leaving) preempted() bool { return l.left() && errors.As(l.reason, new(*agent.Preempt)) }
+func (l *leaving) preempted() bool { return l.left() && l.notice() != nil }
 
 // adminNode implements the operator's commands for an agent.
 type adminNode struct {

@@ -97,7 +97,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 		Now: daemon.Boottime, JournalDir: data.Path("journal"), FilesDir: files, Grace: grace(o.grace), Removals: o.starts, Log: log, Metrics: measured,
 		WarmCount: o.warmCount, WarmMemory: int64(o.warmMemory),
 		Unfit: func() string { return errorText(outer.Healthy()) },
-		Leave: func() { leaving.begin(agent.ErrForGood) }, GossipAddr: members.Addr,
+		Leave: func() { leaving.begin(agent.ErrForGood) }, Preempted: leaving.notice, GossipAddr: members.Addr,
 	})
 	o.running.Store(&runningAgent{a, leaving})
 	log.Info("serving", "node", id.ID, "name", o.Name, "cluster", id.Cluster, "zone", o.Zone, "output", outputAddr,

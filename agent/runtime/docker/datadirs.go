@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+
+	"golang.org/x/sys/unix"
 )
 
 // machineRoot is the root directory as the machine's first process has it, without what the
@@ -26,10 +28,10 @@ type dataDirs struct {
 func (d *dataDirs) unfit(dirs ...string) string {
 	for _, dir := range dirs {
 		switch {
-		case dir == "" || visible(dir):
-		case existsBelow(d.machine, dir):
+		case dir == "" || visible(dir) && unix.Access(dir, unix.R_OK|unix.X_OK) == nil:
+		case !visible(dir) && existsBelow(d.machine, dir):
 			return fmt.Sprintf("the agent's unit hides the engine's directory %s, so the agent can't enforce disk limits or keep that disk from filling up; "+
-				"run `systemctl edit ecs-agent`, set `ProtectHome=read-only` and an empty `InaccessiblePaths=` below [Service], and restart the agent", dir)
+				"run `systemctl edit ecs-agent`, set `ProtectHome=no` and an empty `InaccessiblePaths=` below [Service], and restart the agent", dir)
 		default:
 			d.warned.Do(func() {
 				d.log.Warn("the agent can't see the engine's directory, so it can't enforce disk limits or keep that disk from filling up; "+

@@ -65,6 +65,9 @@ func needsTheEnginesDirectory(t *testing.T, m *machine.Machine) {
 		dir     = "/run/systemd/system/ecs-agent.service.d"
 		restart = "; systemctl daemon-reload; systemctl restart ecs-agent"
 	)
+	// The package's own unit lets the agent only read /home, and hides /root.
+	inUnit := "nsenter --mount --target $(systemctl show --property MainPID --value ecs-agent) "
+	m.Run("touch /root/secret; " + inUnit + "sh -c 'test -d /home/docker && ! test -w /home && ! test -e /root/secret'; rm /root/secret")
 	m.Run("mkdir " + dir + `; printf '[Service]\nProtectHome=yes\nInaccessiblePaths=/home\n' >` + dir + "/hide.conf" + restart)
 	remedy := strings.Split(awaitUnfit(m, "/home/docker"), "`")
 	if len(remedy) != 7 {
