@@ -2,6 +2,7 @@ package gce
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/api/compute/v1"
 )
@@ -20,7 +21,7 @@ const (
 func (bp *blueprint) balancer(ctx context.Context) []*resource {
 	all := []*resource{bp.address(ctx), bp.healthCheck(ctx)}
 	var backends []*compute.Backend
-	for _, zone := range bp.d.Zones {
+	for _, zone := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(bp.d.Zones, bp.occupied)))) {
 		group := bp.instanceGroup(ctx, zone)
 		all = append(all, group)
 		// CONNECTION is the only mode of passthrough load balancers.

@@ -10,6 +10,17 @@ type blueprint struct {
 	project *project
 	store   *objectStore
 	d       *Deployment
+	// occupied are the zones of the control instances that exist. The load balancer must keep
+	// them, also if the deployment has other zones now, until those instances are replaced.
+	occupied []string
+}
+
+// keepZonesOf sets occupied.
+func (bp *blueprint) keepZonesOf(all []*Instance) {
+	bp.occupied = nil
+	for _, i := range ofRole(all, roleControl) {
+		bp.occupied = append(bp.occupied, i.Zone)
+	}
 }
 
 // foundation returns the resources that the instance templates need, in the order of

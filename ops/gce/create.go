@@ -54,6 +54,7 @@ func (m *Manager) checkCreate(ctx context.Context, p *Packages) ([]*Instance, er
 	if err != nil {
 		return nil, pf.stop(err)
 	}
+	m.blueprint.keepZonesOf(all)
 	others := pf.checkResources(ctx, m.blueprint.foundation(ctx))
 	scale, err := m.firstScale(ctx, "", true)
 	pf.add(err)

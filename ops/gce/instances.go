@@ -48,6 +48,8 @@ func (i *Instance) ends() bool {
 type machines struct {
 	project *project
 	d       *Deployment
+	// beforeInsert is called before each request for a new instance, also a repeated one. It may be nil.
+	beforeInsert func()
 }
 
 // list returns the machines of the cluster by zone and name. Others may have its label,
@@ -103,6 +105,9 @@ func (ms *machines) newInstance(ctx context.Context, t *compute.InstanceTemplate
 		want.Metadata = &compute.Metadata{Items: append(slices.Clone(t.Properties.Metadata.Items), &compute.MetadataItems{Key: attributeFound, Value: &yes})}
 	}
 	err := ms.project.change(ctx, fmt.Sprintf("create instance %s in %s", name, zone), func(id string) (*compute.Operation, error) {
+		if ms.beforeInsert != nil {
+			ms.beforeInsert()
+		}
 		return ms.project.Compute.Instances.Insert(ms.d.Project, zone, want).
 			SourceInstanceTemplate(ms.d.global("instanceTemplates", t.Name)).RequestId(id).Context(ctx).Do()
 	})

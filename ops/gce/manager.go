@@ -55,6 +55,11 @@ func (m *Manager) Inspect(ctx context.Context) (all []Status, err error) {
 		return nil, err
 	}
 	o.complete(m.d)
+	instances, err := m.Instances(ctx)
+	if err != nil {
+		return nil, err
+	}
+	m.blueprint.keepZonesOf(instances)
 	resources, err := m.blueprint.all(ctx)
 	if err != nil {
 		return nil, err

@@ -16,6 +16,9 @@ const (
 	// faultyFor is how long an instance's agent may be silent or unfit before the instance is
 	// replaced. A new instance installs its packages in less than that.
 	faultyFor = 15 * time.Minute
+	// hopelessAfter is how long an unfit agent may keep its tasks. Some of them never end, because
+	// the agent can't ask a dead engine whether their containers are gone.
+	hopelessAfter = time.Hour
 	// surgeShare limits how many agents are replaced at the same time: one in this many.
 	surgeShare = 4
 	// headroom is how much more capacity than their tasks need the agents have before some are
@@ -64,7 +67,7 @@ type plan struct {
 	recall []*agent // these were to go, and are needed again
 	choose []*agent // these are to go
 	drain  []*agent // no new tasks for them
-	leave  []*agent // they have no tasks any more
+	leave  []*agent // they have no tasks any more, or none that will end
 	delete []*agent // nothing runs on them any more
 }
 
@@ -90,6 +93,8 @@ func decide(agents []*agent, want, limit int, now time.Time) plan {
 	p.recall = recalled(agents, true, want-len(present))
 	// Those of an old template come back only if too many agents would be missing otherwise.
 	p.recall = append(p.recall, recalled(agents, false, want-batch-len(present)-len(p.recall)-room)...)
+	// If all agents are unfit for one reason, some must stay and take the output of the others.
+	repairs := count(agents, func(a *agent) bool { return a.Leaving && !a.works() })
 	for _, a := range agents {
 		switch {
 		case a.Status == "STOPPING": // It is being deleted.
@@ -97,9 +102,10 @@ func decide(agents []*agent, want, limit int, now time.Time) plan {
 		case a.ends(), a.broken(now) && a.silent():
 			p.delete = append(p.delete, a)
 		case a.Leaving:
-			p.dismiss(a)
-		case a.broken(now): // It is unfit, but may still have tasks and output.
+			p.dismiss(a, now)
+		case a.broken(now) && repairs < batch: // It is unfit, but may still have tasks and output.
 			p.choose = append(p.choose, a)
+			repairs++
 		}
 	}
 	outdated := count(present, func(a *agent) bool { return !a.current })
@@ -112,6 +118,8 @@ func decide(agents []*agent, want, limit int, now time.Time) plan {
 		if want >= limit { // there is no room for new ones, so a batch of old ones goes first
 			surplus = max(surplus, min(outdated, ready-want+batch))
 		}
+		// Nobody has to take over from one that an operator has drained.
+		surplus = max(surplus, count(present, func(a *agent) bool { return !a.current && a.works() && !a.ready() }))
 	}
 	p.choose = append(p.choose, leastNeeded(present)[:min(max(0, surplus), len(present))]...)
 	return p
@@ -136,13 +144,13 @@ func count(agents []*agent, is func(*agent) bool) (n int) {
 
 // dismiss takes the next step with an agent that is to go: it gets no new tasks, finishes
 // its own, leaves the cluster, and its instance is deleted.
-func (p *plan) dismiss(a *agent) {
+func (p *plan) dismiss(a *agent, now time.Time) {
 	switch {
 	case a.silent():
 		p.delete = append(p.delete, a)
 	case !a.node.Drain:
 		p.drain = append(p.drain, a)
-	case a.node.Attempts == 0:
+	case a.node.Attempts == 0, now.Sub(a.worked) > hopelessAfter:
 		p.leave = append(p.leave, a)
 	}
 }

@@ -13,10 +13,11 @@ var now = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 // agents returns agents of the newest template. Each letter is one: (b)usy, (h)alf busy,
 // (i)dle, (s)tarting, (d)ead for long, (l)eaving without tasks, (L)eaving with tasks, (o)f an
 // old template, (t)erminated, (R)emoved as surplus with tasks, (r)emoved as surplus without, (O)ld
-// and removed as surplus with tasks, (u)nfit for long.
+// and removed as surplus with tasks, (u)nfit for long, (U)nfit for hours and leaving with tasks,
+// (p)aused by an operator and of an old template.
 func agents(states string) (all []*agent) {
 	for _, state := range states {
-		a := &agent{Instance: &Instance{Name: string(state), Status: "RUNNING"}, current: state != 'o' && state != 'O', worked: now,
+		a := &agent{Instance: &Instance{Name: string(state), Status: "RUNNING"}, current: state != 'o' && state != 'O' && state != 'p', worked: now,
 			node: &api.Node{Status: "ready", Capacity: api.Capacity{CPU: 2000, Memory: 8000}}}
 		switch state {
 		case 'b', 'o':
@@ -29,6 +30,10 @@ func agents(states string) (all []*agent) {
 			a.node.Status, a.worked = "lost", now.Add(-time.Hour)
 		case 'u':
 			a.node.Unfit, a.worked = "no engine", now.Add(-time.Hour)
+		case 'U':
+			a.Leaving, a.node.Drain, a.node.Attempts, a.node.Unfit, a.worked = true, true, 1, "no engine", now.Add(-2*time.Hour)
+		case 'p':
+			a.node.Drain, a.node.Status = true, "draining"
 		case 'l', 'L', 'r', 'R', 'O':
 			a.Leaving, a.node.Drain, a.node.Status, a.surplus = true, true, "draining", state != 'l' && state != 'L'
 			if unicode.IsUpper(state) {
@@ -67,6 +72,10 @@ func TestAgentsAreReplacedAndDismissedInOrder(t *testing.T) {
 		{"dead and terminated ones are replaced", "bdt", 3, 9, want{create: 2, delete: "dt"}},
 		{"but count until they are gone", "bdt", 3, 3, want{delete: "dt"}},
 		{"an unfit one finishes its tasks first", "bu", 2, 9, want{create: 1, choose: "u"}},
+		{"but not for ever", "bU", 2, 2, want{leave: "U"}},
+		{"unfit ones go a quarter at a time", "uuuuuuuu", 8, 8, want{choose: "uu"}},
+		{"and wait for those that leave", "Uu", 2, 2, want{leave: "U"}},
+		{"an old one that an operator has drained goes at once", "opo", 3, 3, want{choose: "p"}},
 		{"those that leave for good are replaced", "bLl", 2, 9, want{create: 1, leave: "l"}},
 		{"but not beyond the maximum", "bLl", 3, 3, want{leave: "l"}},
 		{"draining ones are taken back first", "bRR", 4, 9, want{create: 1, recall: "RR"}},

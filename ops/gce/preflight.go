@@ -152,8 +152,7 @@ func (pf *preflight) checkPermissions(ctx context.Context) {
 	if len(pf.needs) == 0 {
 		return
 	}
-	lacking, err := pf.project.lacks(ctx, pf.needs...)
-	pf.add(err)
+	lacking, _ := pf.project.lacks(ctx, pf.needs...) // without an answer, nothing is certain
 	for _, role := range roles {
 		others := slices.DeleteFunc(slices.Clone(lacking), func(name string) bool { return strings.HasPrefix(name, role[0]) })
 		if ofRole := slices.DeleteFunc(lacking, func(name string) bool { return slices.Contains(others, name) }); len(ofRole) > 0 {

@@ -38,7 +38,7 @@ func TestObstaclesAreFoundBeforeAnythingIsCreated(t *testing.T) {
 		"a series":     {nil, `, "machine_type": "n2-standard-4"`, []string{"N2_CPUS"}},
 		"all regions":  {func(c *cloud) { c.SetQuota("CPUS_ALL_REGIONS", 4) }, "", []string{"CPUS_ALL_REGIONS"}},
 		"Spot":         {func(c *cloud) { c.SetQuota("PREEMPTIBLE_CPUS", 2) }, `, "number_of_nodes": 5, "spot": true`, []string{"PREEMPTIBLE_CPUS"}},
-		"GPUs":         {nil, `, "machine_type": "g2-standard-4"`, []string{"GPUS_ALL_REGIONS", "NVIDIA_L4_GPUS"}},
+		"GPUs":         {nil, `, "machine_type": "g2-standard-4"`, []string{"GPUS_ALL_REGIONS"}},
 		"no such type": {nil, `, "machine_type": "e2-standart-2"`, []string{"no zone of europe-west1 has the machine type e2-standart-2", "gcloud compute machine-types list"}},
 		"no such zone": {nil, `, "zones": ["europe-west1-a", "europe-west1-b", "europe-west1-c"]`, []string{"has no zone europe-west1-a", "europe-west1-d"}},
 		"no image":     {nil, `, "image": "projects/debian-cloud/global/images/family/debian-31"`, []string{"debian-31", "gcloud compute images list"}},
@@ -94,8 +94,27 @@ func TestZonesAreThoseWithTheMachineType(t *testing.T) {
 	wantError(t, err, "us-central1-c has no machine type t2a-standard-2", "us-central1-f")
 }
 
+// us-central1-c has no machines of the new type, but an old control node that still gets requests.
+func TestTheLoadBalancerKeepsAZoneUntilItsControlNodeIsReplaced(t *testing.T) {
+	c, d := newCloud(t, gcefake.Config{}), deployment(t, "")
+	d.Region = "us-central1"
+	c.create(d)
+	d.MachineType, d.Image = "t2a-standard-2", defaultImage+"-arm64"
+	c.create(d)
+	if said := c.output(); strings.Contains(said, "changed backend service") {
+		t.Errorf("the load balancer has lost a control node:\n%s", said)
+	}
+	if err := c.manager(d).Upgrade(t.Context(), packages(t, "1.0"), newFleet(c.manager(d)), false); err != nil {
+		t.Fatal(err)
+	}
+	said := c.output()
+	if changed := strings.Index(said, "changed backend service"); changed < strings.LastIndex(said, "deleted instance") {
+		t.Errorf("want the load balancer to change after the last old machine is gone:\n%s", said)
+	}
+}
+
 func TestMachinesWithGPUsAreNotMigrated(t *testing.T) {
-	c := newCloud(t, gcefake.Config{Quotas: map[string]float64{"GPUS_ALL_REGIONS": 3, "NVIDIA_L4_GPUS": 3}})
+	c := newCloud(t, gcefake.Config{Quotas: map[string]float64{"GPUS_ALL_REGIONS": 3, "NVIDIA_L4_GPUS": 3, "CPUS_ALL_REGIONS": 0}})
 	c.create(deployment(t, `, "machine_type": "g2-standard-4"`))
 	if s := c.Instances()[0].Scheduling; s.OnHostMaintenance != "TERMINATE" || !*s.AutomaticRestart {
 		t.Errorf("got %+v, want a machine that stops for maintenance and starts again", s)

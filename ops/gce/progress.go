@@ -41,6 +41,8 @@ func (m *Manager) AwaitAgents(ctx context.Context, fleet Fleet) error {
 		return err
 	}
 	state := "the cluster has not answered"
+	var first *ScalerError // the first error since the census became as it is now
+	var then census
 	err = m.await(ctx, func() (string, bool, error) {
 		c, err := m.countAgents(ctx, fleet)
 		if err != nil || c.done() {
@@ -51,7 +53,12 @@ func (m *Manager) AwaitAgents(ctx context.Context, fleet Fleet) error {
 			return state, false, err
 		}
 		state += ". The scaler has failed, and tries again every minute: " + failed.Text
-		if failed.Lasting && c.starting+c.leaving == 0 {
+		if first == nil || c.String() != then.String() {
+			first, then = failed, c
+		}
+		// An upgrade gets on with fewer new machines than it has asked for, so it is stuck only if
+		// a further step has changed nothing.
+		if failed.Lasting && c.starting+c.leaving == 0 && (c.outdated == 0 || !failed.Time.Equal(first.Time)) {
 			return "", false, errors.New(state)
 		}
 		return state, false, nil
@@ -76,12 +83,12 @@ func (u *Unfinished) Unwrap() error { return u.cause }
 
 // census is how many agents are in each state.
 type census struct {
-	scale                                     Scale
-	ready, starting, unfit, leaving, outdated int
+	scale                                              Scale
+	ready, drained, starting, unfit, leaving, outdated int
 }
 
 func (c census) done() bool {
-	return c.ready >= c.scale.Min && c.ready <= c.scale.Max && c.starting+c.unfit+c.leaving+c.outdated == 0
+	return c.ready+c.drained >= c.scale.Min && c.ready+c.drained <= c.scale.Max && c.starting+c.unfit+c.leaving+c.outdated == 0
 }
 
 // String implements fmt.Stringer.
@@ -90,7 +97,7 @@ func (c census) String() string {
 	for _, p := range []struct {
 		n    int
 		what string
-	}{{c.starting, "starting"}, {c.unfit, "unfit"}, {c.leaving, "leaving"}, {c.outdated, "to be replaced"}} {
+	}{{c.drained, "drained by an operator"}, {c.starting, "starting"}, {c.unfit, "unfit"}, {c.leaving, "leaving"}, {c.outdated, "to be replaced"}} {
 		if p.n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", p.n, p.what))
 		}
@@ -113,7 +120,9 @@ func (m *Manager) countAgents(ctx context.Context, fleet Fleet) (c census, err e
 			c.outdated++
 		case a.ready():
 			c.ready++
-		case !a.silent() && !a.works():
+		case a.works():
+			c.drained++
+		case !a.silent():
 			c.unfit++
 		default:
 			c.starting++

@@ -102,34 +102,29 @@ func (q *quotas) check(ctx context.Context, changes []change, others amounts) er
 	return errors.Join(faults...)
 }
 
-// cost returns what one machine uses. t may be nil. The API does not list the CPU and GPU quotas of
-// the newest series, so these get names that no quota has.
+// cost returns what one machine uses; see https://cloud.google.com/compute/resource-usage. t may
+// be nil. The API does not list the CPU quotas of the newest series, so these get names that no
+// quota has.
 func (q *quotas) cost(h hardware, t *compute.MachineType) amounts {
 	used := amounts{"INSTANCES": 1, diskMetrics[diskType(h.machineType)]: diskGB}
 	if h.external {
 		used[addressMetric] = 1
 	}
-	if t == nil {
-		return used
-	}
-	// Spot machines have quotas of their own only in projects that have asked for them.
-	use := func(standard, spot, global string, amount int64) {
-		if quota := q.of[spot]; h.spot && quota != nil && quota.Limit > 0 {
-			used[spot] = float64(amount)
-			return
+	spot := q.of["PREEMPTIBLE_CPUS"]
+	switch {
+	case t == nil, t.IsSharedCpu: // those count as less than the CPUs that they show
+	case len(t.Accelerators) > 0: // these need no CPU quota
+		for _, a := range t.Accelerators {
+			used["GPUS_ALL_REGIONS"] += float64(a.GuestAcceleratorCount)
 		}
-		used[standard], used[global] = float64(amount), float64(amount)
-	}
-	if !t.IsSharedCpu { // those count as less than the CPUs that they show
+	case h.spot && spot != nil && spot.Limit > 0: // only projects that have asked for it have this quota
+		used[spot.Metric] = float64(t.GuestCpus)
+	default:
 		metric := "CPUS"
 		if series, _, _ := strings.Cut(h.machineType, "-"); series != "e2" && series != "n1" {
 			metric = strings.ToUpper(series) + "_CPUS"
 		}
-		use(metric, "PREEMPTIBLE_CPUS", "CPUS_ALL_REGIONS", t.GuestCpus)
-	}
-	for _, a := range t.Accelerators { // nvidia-tesla-a100 counts against NVIDIA_A100_GPUS
-		metric := strings.ToUpper(strings.NewReplacer("tesla-", "", "-", "_").Replace(a.GuestAcceleratorType)) + "_GPUS"
-		use(metric, "PREEMPTIBLE_"+metric, "GPUS_ALL_REGIONS", a.GuestAcceleratorCount)
+		used[metric], used["CPUS_ALL_REGIONS"] = float64(t.GuestCpus), float64(t.GuestCpus)
 	}
 	return used
 }

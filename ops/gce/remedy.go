@@ -68,7 +68,11 @@ func submatch(pattern *regexp.Regexp, text string) string {
 }
 
 func (p *project) howToGrant(role string) string {
-	return fmt.Sprintf("An owner of the project can permit it: gcloud projects add-iam-policy-binding %s --member user:YOU --role %s", p.d.Project, role)
+	who := "user:YOU"
+	if p.d.Path == "" { // this is the Scaler, which has no deployment.json
+		who = member(p.d.account(roleControl))
+	}
+	return fmt.Sprintf("An owner of the project can permit it: gcloud projects add-iam-policy-binding %s --member %s --role %s", p.d.Project, who, role)
 }
 
 func (p *project) howToGetQuota(metric string) string {

@@ -31,6 +31,7 @@ type Scaler struct {
 	machines *machines
 	fleet    Fleet
 	leads    bool                 // in the last step
+	term     uint64               // of Raft, in the last step in which it led
 	worked   map[string]time.Time // see agent.worked, by name of the instance
 	recent   []sample             // of the last calmFor, since this control node leads
 }
@@ -126,6 +127,7 @@ func (s *Scaler) observe(ctx context.Context) (scale *Scale, demand api.Demand, 
 	if !s.leads {
 		return nil, demand, nil, nil
 	}
+	s.term = cluster.Term
 	scale, err = s.store.scale(ctx)
 	if err != nil || scale == nil { // `ecsctl dep create` has not come so far
 		return nil, demand, nil, err
@@ -175,17 +177,34 @@ func (s *Scaler) carryOut(ctx context.Context, p plan, scale *Scale, agents []*a
 	each(p.drain, func(a *agent) error { _, err := s.fleet.Drain(ctx, a.node.ID, true); return s.told(a, "drain", err) })
 	each(p.leave, func(a *agent) error { _, err := s.fleet.Leave(ctx, a.node.ID, false); return s.told(a, "leave", err) })
 	each(p.delete, func(a *agent) error { return s.machines.deleteInstance(ctx, a.Instance) })
-	if p.create > 0 {
-		c := &crowd{machines: s.machines}
-		for _, a := range agents {
-			c.present = append(c.present, a.Instance)
-		}
-		t := &compute.InstanceTemplate{Name: scale.Template, Properties: &compute.InstanceProperties{Labels: map[string]string{labelRole: roleAgent}}}
-		for range p.create {
-			acting.Go(func() error { return c.add(ctx, t, false) })
+	acting.Go(func() error { return s.create(ctx, p.create, scale.Template, agents) })
+	return acting.Wait()
+}
+
+// create adds n instances. A request that Google refuses is repeated for minutes, in which another
+// control node may become the leader and fill the same room. So each attempt asks who leads.
+func (s *Scaler) create(ctx context.Context, n int, template string, agents []*agent) error {
+	leading, deposed := context.WithCancel(ctx)
+	defer deposed()
+	ms := *s.machines
+	ms.beforeInsert = func() {
+		if c, err := s.fleet.Cluster(leading); err != nil || c.Leader != c.Node || c.Term != s.term {
+			deposed()
 		}
 	}
-	return acting.Wait()
+	c := &crowd{machines: &ms}
+	for _, a := range agents {
+		c.present = append(c.present, a.Instance)
+	}
+	t := &compute.InstanceTemplate{Name: template, Properties: &compute.InstanceProperties{Labels: map[string]string{labelRole: roleAgent}}}
+	var making errgroup.Group
+	for range n {
+		making.Go(func() error { return c.add(leading, t, false) })
+	}
+	if err := making.Wait(); leading.Err() == nil {
+		return err
+	}
+	return ctx.Err()
 }
 
 // choose marks an agent that is to go. Only one that was taking tasks can be taken back, so that

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"ecs/proto/api"
@@ -20,6 +21,7 @@ type fleet struct {
 	drained map[string]bool
 	tasks   map[string]int // by name of the instance
 	demand  int
+	term    atomic.Uint64
 }
 
 func newFleet(m *Manager) *fleet {
@@ -30,7 +32,7 @@ func (f *fleet) Cluster(ctx context.Context) (*api.Cluster, error) {
 	all, err := f.m.Instances(ctx)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	c := &api.Cluster{Demand: api.Demand{Agents: f.demand}}
+	c := &api.Cluster{Term: f.term.Load(), Demand: api.Demand{Agents: f.demand}}
 	for _, i := range ofRole(all, roleControl) {
 		if id := "control of " + i.Name; !f.left[id] {
 			c.Members = append(c.Members, api.Member{ID: id, Name: i.Name, Role: api.NodeControl})
@@ -120,4 +122,24 @@ func TestAgentsComeAndGoAsWanted(t *testing.T) {
 		t.Fatal(err)
 	}
 	settle(t, c, d, f)
+}
+
+// The new leader's Scaler sees no operation of a refused request, and creates the machine itself.
+func TestAScalerThatWasDeposedRepeatsNoRequest(t *testing.T) {
+	var overloaded atomic.Pointer[fleet]
+	c := newCloud(t, gcefake.Config{Fault: func(method string) gcefake.Fault {
+		if f := overloaded.Load(); f != nil && method == "compute.instances.insert" && f.term.CompareAndSwap(0, 2) {
+			return gcefake.Fault{Code: 503}
+		}
+		return gcefake.Fault{}
+	}})
+	d := deployment(t, "")
+	c.create(d)
+	if err := c.manager(d).SetAgents(t.Context(), Scale{Min: 1, Max: 1}, false); err != nil {
+		t.Fatal(err)
+	}
+	overloaded.Store(newFleet(c.manager(d)))
+	if err := NewScaler(c.manager(d), overloaded.Load()).Step(t.Context()); err != nil || len(c.Instances()) != 3 {
+		t.Errorf("got %v and %d instances, want only the 3 control instances", err, len(c.Instances()))
+	}
 }

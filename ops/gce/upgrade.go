@@ -73,6 +73,7 @@ func (m *Manager) checkUpgrade(ctx context.Context, p *Packages) (*release, erro
 	if pf.add(err); err == nil {
 		current = next.made
 	}
+	m.blueprint.keepZonesOf(all)
 	others := pf.checkResources(ctx, m.blueprint.adjustable(ctx))
 	pf.checkChanges(ctx, replacing(m.d, all, current, *scale), others)
 	return next, pf.result(ctx)
@@ -113,8 +114,19 @@ func (i *Instance) madeFrom(t *compute.InstanceTemplate) bool {
 	return i.Template == t.Properties.Labels[labelTemplate]
 }
 
-// tidy deletes the templates, the packages and the Cloud NAT that no machine uses any more.
+// tidy deletes the templates, the packages and the Cloud NAT that no machine uses any more,
+// and takes the zones that the control nodes have left out of the load balancer.
 func (m *Manager) tidy(ctx context.Context, p *Packages, used ...string) error {
+	all, err := m.Instances(ctx)
+	if err != nil {
+		return err
+	}
+	m.blueprint.keepZonesOf(all)
+	for _, r := range m.blueprint.balancer(ctx) {
+		if err := m.project.ensure(ctx, r, false); err != nil {
+			return err
+		}
+	}
 	if m.d.ExternalAddresses {
 		if err := m.project.discard(ctx, m.blueprint.router(ctx), false); err != nil {
 			return err

@@ -2,6 +2,7 @@ package dep
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +31,7 @@ func depLogs(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		_, err = fmt.Fprint(e.Stdout, cli.Printable(text))
+		_, err = fmt.Fprintln(e.Stdout, cli.Printable(strings.TrimSuffix(text, "\n")))
 		return err
 	}
 	return c

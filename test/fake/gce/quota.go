@@ -80,6 +80,9 @@ func (s *Server) instanceUsage(r *record) map[string]float64 {
 		metric = "N2_CPUS"
 	}
 	cpus, gpus := number(machineType.body["guestCpus"]), float64(len(objects(machineType.body["accelerators"])))
+	if gpus > 0 { // these series need no CPU quota
+		cpus = 0
+	}
 	used[metric], used["CPUS"+allRegions], used["NVIDIA_L4_GPUS"], used["GPUS"+allRegions] = cpus, cpus, gpus, gpus
 	return used
 }
