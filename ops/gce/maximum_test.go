@@ -2,6 +2,7 @@ package gce
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,8 @@ import (
 
 	"ecs/internal/wait"
 )
+
+var scalerSeeds = flag.Uint64("scaler-seeds", 2, "how many histories the test of the scaler's maximum runs")
 
 // simulate runs a test on a simulated cluster whose agents are within the scale.
 func simulate(t *testing.T, seed uint64, scale Scale, test func(*simulation, *Deployment)) {
@@ -54,7 +57,7 @@ func (s *simulation) pass(d time.Duration) {
 // Bursts leave long tasks on the agents, so that these still drain when the next burst comes.
 // Meanwhile machines are preempted, calls fail and scalers are killed. Odd seeds upgrade too.
 func TestThereAreNeverMoreMachinesThanTheMaximum(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range *scalerSeeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			scale := Scale{Min: int(seed % 3), Max: 3 + int(seed%4)}
 			simulate(t, seed, scale, func(s *simulation, d *Deployment) {

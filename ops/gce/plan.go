@@ -146,6 +146,7 @@ func count(agents []*agent, is func(*agent) bool) (n int) {
 // its own, leaves the cluster, and its instance is deleted.
 func (p *plan) dismiss(a *agent, now time.Time) {
 	switch {
+	case a.node == nil: // It is starting, and could register and get tasks while it is being deleted.
 	case a.silent():
 		p.delete = append(p.delete, a)
 	case !a.node.Drain:

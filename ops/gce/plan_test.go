@@ -14,7 +14,7 @@ var now = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 // (i)dle, (s)tarting, (d)ead for long, (l)eaving without tasks, (L)eaving with tasks, (o)f an
 // old template, (t)erminated, (R)emoved as surplus with tasks, (r)emoved as surplus without, (O)ld
 // and removed as surplus with tasks, (u)nfit for long, (U)nfit for hours and leaving with tasks,
-// (p)aused by an operator and of an old template.
+// (p)aused by an operator and of an old template, (S)tarting and leaving.
 func agents(states string) (all []*agent) {
 	for _, state := range states {
 		a := &agent{Instance: &Instance{Name: string(state), Status: "RUNNING"}, current: state != 'o' && state != 'O' && state != 'p', worked: now,
@@ -24,8 +24,8 @@ func agents(states string) (all []*agent) {
 			a.node.Attempts, a.node.Reserved = 2, api.Capacity{CPU: 2000, Memory: 100}
 		case 'h':
 			a.node.Attempts, a.node.Reserved = 1, api.Capacity{CPU: 100, Memory: 4000}
-		case 's':
-			a.node = nil
+		case 's', 'S':
+			a.node, a.Leaving = nil, state == 'S'
 		case 'd':
 			a.node.Status, a.worked = "lost", now.Add(-time.Hour)
 		case 'u':
@@ -68,6 +68,7 @@ func TestAgentsAreReplacedAndDismissedInOrder(t *testing.T) {
 		{"as many as wanted", "bii", 3, 3, want{}},
 		{"too few", "b", 3, 3, want{create: 2}},
 		{"too many: the idle ones go first", "bib", 1, 9, want{choose: "ib"}},
+		{"one that is starting may register at any moment", "bS", 1, 9, want{}},
 		{"none", "b", 0, 0, want{choose: "b"}},
 		{"dead and terminated ones are replaced", "bdt", 3, 9, want{create: 2, delete: "dt"}},
 		{"but count until they are gone", "bdt", 3, 3, want{delete: "dt"}},

@@ -207,11 +207,11 @@ func (s *Scaler) create(ctx context.Context, n int, template string, agents []*a
 	return ctx.Err()
 }
 
-// choose marks an agent that is to go. Only one that was taking tasks can be taken back, so that
+// choose marks an agent that is to go. Only one that was starting or taking tasks can be taken back, so that
 // an operator's drain is never undone.
 func (s *Scaler) choose(ctx context.Context, a *agent) error {
 	how, why := forGood, ""
-	if a.ready() {
+	if a.ready() || a.node == nil {
 		how = asSurplus
 	} else if !a.silent() && a.node.Unfit != "" {
 		why = ", which is unfit: " + a.node.Unfit
