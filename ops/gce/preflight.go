@@ -37,7 +37,7 @@ func (all obstacles) Error() string {
 	return text
 }
 
-// Unwrap lets errors.As find each of them.
+// Unwrap lets errors.As find each obstacle.
 func (all obstacles) Unwrap() []error { return all }
 
 func (m *Manager) preflight() *preflight {

@@ -13,7 +13,7 @@ var (
 	// Google's messages name the permission: Required 'compute.networks.create' permission
 	// for 'projects/...'. Those of other services: Permission 'iam.serviceAccounts.create' denied.
 	permission = regexp.MustCompile(`\b([a-z]+\.[a-zA-Z]+\.[a-zA-Z]+)\b`)
-	// roles have the permissions whose names begin so; the first match counts.
+	// roles pairs the prefix of a permission with a role that grants it. The first match counts.
 	roles = [][2]string{
 		{"iam.serviceAccounts.actAs", "roles/iam.serviceAccountUser"},
 		{"iam.", "roles/iam.serviceAccountAdmin"},
@@ -21,7 +21,7 @@ var (
 		{"storage.", "roles/storage.admin"},
 		{"resourcemanager.", "roles/resourcemanager.projectIamAdmin"},
 	}
-	// An API "has not been used in project 123 before or it is disabled".
+	// disabledIn finds the project in the message "API has not been used in project 123 before".
 	disabledIn  = regexp.MustCompile(`in project ([-a-z0-9.:]+) before`)
 	quotaMetric = regexp.MustCompile(`Quota '(\w+)'`)
 )
