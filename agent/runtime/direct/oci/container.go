@@ -22,12 +22,11 @@ import (
 )
 
 const (
-	// cgroupParent holds the cgroups of all containers, unless the engine has the setting
-	// cgroup-parent. In that case parentFile stores the parent of each container.
-	cgroupParent = "/ecs"
-	parentFile   = "cgroup-parent"
-	pidFile      = "pid"
-	logFile      = "log"
+	// plainParent holds the cgroup of a container, unless its parentFile names another parent.
+	plainParent = "/ecs"
+	parentFile  = "cgroup-parent"
+	pidFile     = "pid"
+	logFile     = "log"
 	// kernelSlack is the timer slack of ordinary processes, in nanoseconds. The agent's is much larger.
 	kernelSlack = 50_000
 	// finishWithin is how long the OCI runtime may continue when its start is cancelled.
@@ -38,7 +37,7 @@ const (
 // during Start.
 type Container struct {
 	dir      string
-	parent   string    // of its cgroup; empty: cgroupParent
+	parent   string    // of its cgroup; empty: plainParent
 	template *Template // nil unless this process has created it
 
 	mu   sync.Mutex
@@ -56,6 +55,12 @@ type Init struct {
 // other container of the machine may have.
 func (t *Template) Create(dir string, in Init) (*Container, error) {
 	c := &Container{dir: dir, template: t, parent: t.config.Load().parent}
+	if c.parent == "" {
+		var err error
+		if c.parent, err = cgroupParent(); err != nil {
+			return nil, err
+		}
+	}
 	config, err := t.config.Load().copyFor(c, in)
 	if err != nil {
 		return nil, err
@@ -71,7 +76,7 @@ func (t *Template) Create(dir string, in Init) (*Container, error) {
 	err = errors.Join(os.Mkdir(c.path(rootDir), 0o700), os.Mkdir(c.path(workDir), 0o700), os.Mkdir(upper, 0o700),
 		os.Chown(upper, int(t.root.Uid), int(t.root.Gid)), unix.Chmod(upper, t.root.Mode&0o7777),
 		os.WriteFile(c.path(configFile), config, 0o600), os.WriteFile(c.path(layersFile), layers, 0o600))
-	if err == nil && c.parent != "" {
+	if err == nil && c.parent != plainParent {
 		err = os.WriteFile(c.path(parentFile), []byte(c.parent), 0o600)
 	}
 	if err != nil {
@@ -105,7 +110,7 @@ func (c *Container) Exists() bool {
 }
 
 func (c *Container) path(name string) string { return filepath.Join(c.dir, name) }
-func (c *Container) cgroupPath() string      { return filepath.Join(cmp.Or(c.parent, cgroupParent), c.ID()) }
+func (c *Container) cgroupPath() string      { return filepath.Join(cmp.Or(c.parent, plainParent), c.ID()) }
 func (c *Container) state() string           { return filepath.Join(filepath.Dir(c.dir), stateDir) }
 
 // Start starts the first process with one execution of the OCI runtime. After an error, processes may remain
