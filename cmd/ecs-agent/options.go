@@ -79,7 +79,7 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.Var(&o.labels, "labels", "`NAME=VALUE,...` by which the constraints of tasks choose nodes")
 	fs.StringVar(&o.team, "team", "", "reserve this node for the tasks of the team with this `NAME`")
 	fs.StringVar(&o.dockerHost, "docker-host", "", "`ADDRESS` of the engine (default: DOCKER_HOST, or the local socket)")
-	fs.Var(&o.runtime, "runtime", "`docker|direct|auto`: what starts tasks without network: the engine; the agent itself with crun or runc, which is several times as fast; or the agent where that works")
+	fs.Var(&o.runtime, "runtime", "`docker|direct|auto`: what starts containers: the engine; the agent itself with crun or runc, which is several times as fast; or the agent where that works")
 	fs.BoolVar(&o.egress, "egress", true, "offer tasks a network for outgoing connections")
 	fs.StringVar(&o.defaultRegistry, "default-registry", "", "`REGISTRY` for images whose name has none (default docker.io)")
 	fs.Var(&o.egressDeny, "egress-deny", "IPv4 `NETWORKS` that tasks with egress can't reach (default: the private subnets that this machine is connected to). Set the cluster's networks if machines have /32 addresses, as on GCE")

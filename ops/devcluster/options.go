@@ -36,7 +36,8 @@ type Options struct {
 	AgentMemory api.Size
 	// WarmCount is the maximum number of warm containers of each agent. Default: none.
 	WarmCount int
-	// Runtime is how the agents start containers: docker (the default), direct or auto.
+	// Runtime is how the agents start containers: docker, direct or auto. Default: docker, which agents
+	// of all releases have.
 	Runtime string
 	// DefaultRegistry and InsecureRegistries are passed to the agents.
 	DefaultRegistry    string
@@ -59,6 +60,12 @@ type Options struct {
 	// Progress, if not nil, receives progress messages.
 	Progress io.Writer
 }
+
+// DefaultRuntime and DefaultWarmCount are the settings that the agents of a new installation get.
+const (
+	DefaultRuntime   = "auto"
+	DefaultWarmCount = 8
+)
 
 // NoAgents, as the number of agents, starts only control nodes.
 const NoAgents = -1

@@ -20,7 +20,7 @@ import (
 	"ecs/internal/task"
 )
 
-// Mode says what starts the containers of tasks without network.
+// Mode says what starts the containers of tasks.
 type Mode string
 
 // The modes. In each of them, the containers of an earlier process are adopted however they were started.
@@ -60,14 +60,14 @@ func (c *choice) program() string {
 func (c *choice) wanted() bool { return c.mode == ModeDirect || c.mode == ModeAuto }
 
 // startsDirectly reports whether a container is started without the engine. Only the engine can
-// give a container a network, a disk quota or gVisor. If no probe has a result yet,
+// give a container a disk quota or gVisor. If no probe has a result yet,
 // startsDirectly waits for one, and the next describe reports it.
 func (c *choice) startsDirectly(ctx context.Context, s task.Shape, engine docker.Facts) bool {
 	if c.wanted() && c.probe.Last() == nil && c.trying.Load() != s.Image {
 		c.choose(ctx, engine.Info)
 	}
 	return (c.on.Load() || c.trying.Load() == s.Image) && hasPlainRuntime(engine.Info) &&
-		s.Network != task.NetworkEgress && s.Isolation == "" && !engine.SetsQuota(s.Resources)
+		s.Isolation == "" && !engine.SetsQuota(s.Resources)
 }
 
 // startFailed passes the error of a failed start to the prober, except while this choice's own

@@ -19,6 +19,7 @@ import (
 	"ecs/agent/runtime/container/initwire"
 	"ecs/agent/runtime/direct/oci"
 	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/egress"
 	"ecs/internal/cgroup"
 	"ecs/internal/task"
 )
@@ -84,7 +85,9 @@ func (d *driver) build(ctx context.Context, p container.Plan, dir string) (conta
 		d.templates.release(id)
 		return nil, err
 	}
-	return d.backendOf(made, container.Record{Container: id, Direct: made.Dir(), Template: string(from.attemptID.Task), StopSignal: from.stopSignal}), nil
+	b := d.backendOf(made, container.Record{Container: id, Direct: made.Dir(), Template: string(from.attemptID.Task), StopSignal: from.stopSignal})
+	b.connector = from.connector
+	return b, nil
 }
 
 func (d *driver) backendOf(c *oci.Container, r container.Record) *backend {
@@ -160,16 +163,29 @@ type backend struct {
 	record  container.Record
 	program func() string // returns the path of the OCI runtime
 	remove  func(context.Context, *oci.Container) error
+
+	connector *connector // nil without network, and if an earlier process has started the container
+	port      atomic.Pointer[egress.Port]
 }
 
 func (b *backend) Record() container.Record { return b.record }
 
-func (b *backend) Remove(ctx context.Context) error { return b.remove(ctx, b.Container) }
+func (b *backend) Remove(ctx context.Context) error {
+	if port := b.port.Swap(nil); port != nil {
+		defer b.connector.disconnect(*port)
+	}
+	return b.remove(ctx, b.Container)
+}
 
 func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
-	return true, b.Start(ctx, b.program())
+	if err := b.Start(ctx, b.program()); err != nil || b.connector == nil {
+		return true, err
+	}
+	port, err := b.connector.connect(b.Container)
+	b.port.Store(&port)
+	return true, err
 }
 
 func (b *backend) State(ctx context.Context) (container.State, error) {

@@ -1,6 +1,6 @@
 // Package direct is the runtime that the agent uses. Depending on its Mode, it starts the
-// containers of tasks without network directly, with crun or runc. It uses package docker for
-// their templates, for images and for all other containers.
+// containers of tasks directly, with crun or runc. It uses package docker for their templates,
+// for images and for the containers that only the engine can start.
 //
 // In every mode it adopts and removes containers of both kinds, because an earlier process of the
 // agent may have had another mode.
@@ -47,7 +47,7 @@ type Config struct {
 	// connected to, where the cluster's other nodes are. Set it if the machine's address
 	// does not show its subnet (some clouds assign a /32). Empty: none.
 	EgressDeny []string
-	// Mode says what starts the containers of tasks without network.
+	// Mode says what starts the containers of tasks.
 	Mode Mode
 	// InitBinary is the path of ecs-init, which is PID 1 of every container.
 	InitBinary string
@@ -101,7 +101,7 @@ func New(cfg Config) *Runtime {
 	r.Images = docker.NewImages(engine, r.life)
 	r.viaEngine = docker.NewDriver(engine, r.Images, r.dirs, network)
 	r.templates = &templates{engine: engine, driver: r.viaEngine, images: r.Images, dirs: r.dirs, starts: starts,
-		dirName: name, life: r.life, log: cfg.Log, usedBy: map[string]*template{}}
+		network: network, dirName: name, life: r.life, log: cfg.Log, usedBy: map[string]*template{}}
 	r.prober = docker.NewProber(engine, r.life, r.StartWarm, r.templates.dropImage)
 	r.choice = &choice{mode: cfg.Mode, engine: engine, prober: r.prober, templates: r.templates, life: r.life, log: cfg.Log}
 	r.driver = &driver{engine: engine, fallback: r.viaEngine, templates: r.templates, choice: r.choice, dirName: name}

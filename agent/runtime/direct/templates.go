@@ -13,6 +13,7 @@ import (
 	"ecs/agent/runtime/container"
 	"ecs/agent/runtime/direct/oci"
 	"ecs/agent/runtime/docker"
+	"ecs/agent/runtime/egress"
 	"ecs/internal/task"
 )
 
@@ -25,9 +26,10 @@ const (
 
 // template is a container of the engine in which no program runs. Containers of its shape that are started
 // directly copy its configuration and use its layers. It keeps running, because `docker system prune` removes
-// stopped containers and then their images.
+// stopped containers, and then their images and networks.
 type template struct {
 	shape     task.Shape
+	attached  attachment
 	attemptID task.AttemptID
 	ready     chan struct{} // closed when the next fields are set
 
@@ -36,6 +38,7 @@ type template struct {
 	dir        container.Dir
 	watch      *container.Lifetime // of the goroutine that waits for its end
 	stopSignal string              // of the image
+	connector  *connector          // nil without network
 	err        error
 
 	// templates.mu guards these fields.
@@ -49,6 +52,7 @@ type templates struct {
 	engine  *docker.Engine
 	driver  *docker.Driver
 	images  *docker.Images
+	network *egress.Network // nil if tasks can't have one
 	dirs    *container.Dirs
 	starts  *container.StartQueue
 	dirName string // of the directory in which the copies will be
@@ -62,13 +66,13 @@ type templates struct {
 
 // use makes the container with that id a user of the shape's template. If the template is new,
 // the caller has to make it. Meanwhile the template counts as a user of itself, so that it is not removed.
-func (ts *templates) use(s task.Shape, id string) (t *template, isNew bool) {
+func (ts *templates) use(s task.Shape, to attachment, id string) (t *template, isNew bool) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	if i := slices.IndexFunc(ts.all, func(t *template) bool { return t.shape == s && !t.retired }); i >= 0 {
+	if i := slices.IndexFunc(ts.all, func(t *template) bool { return t.shape == s && t.attached == to && !t.retired }); i >= 0 {
 		t = ts.all[i]
 	} else {
-		t, isNew = &template{shape: s, attemptID: docker.NewTemplateID(), ready: make(chan struct{}), users: 1}, true
+		t, isNew = &template{shape: s, attached: to, attemptID: docker.NewTemplateID(), ready: make(chan struct{}), users: 1}, true
 		ts.all, ts.usedBy[string(t.attemptID.Task)] = append(ts.all, t), t
 	}
 	t.users++
@@ -123,12 +127,16 @@ func (ts *templates) takeUnused(also func(*template) bool) (taken []*template) {
 // acquire returns the template of a shape, and makes it if necessary. release must follow unless
 // there is an error.
 func (ts *templates) acquire(ctx context.Context, s task.Shape, id string) (*template, error) {
-	t, isNew := ts.use(s, id)
+	to, err := attachmentFor(ctx, ts.network, s)
+	if err != nil {
+		return nil, err
+	}
+	t, isNew := ts.use(s, to, id)
 	if isNew { // others may wait for it too, so it does not end with ctx
 		ts.life.Go(func() {
 			t.err = ts.make(ts.life, t)
 			if errors.As(t.err, new(oci.Unsupported)) {
-				ts.log.Info("containers of this image can't be started directly, so the engine starts them", "image", s.Image, "why", t.err)
+				ts.log.Info("containers of this kind can't be started directly, so the engine starts them", "image", s.Image, "network", s.Network, "why", t.err)
 			} else if t.err != nil {
 				ts.retire(t)
 			}
@@ -137,7 +145,6 @@ func (ts *templates) acquire(ctx context.Context, s task.Shape, id string) (*tem
 			ts.drop(ts.life, nil)
 		})
 	}
-	var err error
 	select {
 	case <-t.ready:
 		err = t.err
@@ -153,6 +160,9 @@ func (ts *templates) acquire(ctx context.Context, s task.Shape, id string) (*tem
 
 // make has the engine start a template, and reads its configuration.
 func (ts *templates) make(ctx context.Context, t *template) error {
+	if t.attached.network != "" && t.attached.nameServers == "" {
+		return oci.Unsupported("the machine has no name server with an IPv4 address, or one on a loopback address, which only the engine can reach for a task")
+	}
 	engine, err := ts.engine.Facts(ctx)
 	if err != nil {
 		return err
@@ -184,6 +194,9 @@ func (ts *templates) make(ctx context.Context, t *template) error {
 	t.Template, err = oci.Learn(state.PID, filepath.Join(engine.DockerRootDir, engine.Driver))
 	if err == nil && !t.Fits(filepath.Join(docker.DataDir(engine.Info), ts.dirName, filepath.Base(t.dir.Path))) {
 		return oci.Unsupported("the image has too many layers")
+	}
+	if err == nil && t.attached.network != "" {
+		t.connector, err = newConnector(t.Template, t.attached, ts.life, ts.log)
 	}
 	return err
 }

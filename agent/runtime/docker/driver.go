@@ -135,6 +135,9 @@ func (d *Driver) create(ctx context.Context, p container.Plan, engine Facts, gvi
 	}
 	if IsTemplate(p.AttemptID) {
 		config.Cmd, config.StopSignal = []string{initwire.Hold}, "SIGKILL"
+		// An engine that restarts then starts the template before it answers any call. Otherwise a prune
+		// could remove it, and with it the layers and the network of containers that still run.
+		host.RestartPolicy.Name = engineapi.RestartPolicyAlways
 	}
 	id, err := d.engine.create(ctx, container.Name(p.AttemptID, p.Shape.Network), config, host)
 	if errors.Is(err, runtime.ErrNoImage) {
@@ -151,7 +154,8 @@ func (d *Driver) network(ctx context.Context, want task.Network) (string, error)
 	if d.egress == nil {
 		return "", fmt.Errorf("this node offers no network to tasks")
 	}
-	return d.egress.Ensure(ctx)
+	offer, err := d.egress.Ensure(ctx)
+	return offer.Name, err
 }
 
 // Find implements container.Driver.

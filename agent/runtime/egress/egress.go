@@ -63,6 +63,7 @@ type Network struct {
 	log     *slog.Logger
 	lock    chan struct{} // one slot; guards the next fields
 	name    string        // of the network and of its bridge
+	servers []netip.Addr  // the name servers that the rules let tasks reach
 	checked time.Time     // zero: not yet
 	failed  error         // the result of the last check
 
@@ -104,24 +105,30 @@ func sizedName(cluster string, mtu int) string {
 	return name + strconv.FormatInt(int64(min(mtu, maxMTU)), 36)
 }
 
-// Ensure creates the network and its rules if they are missing and returns the network's
-// name. It returns an error if tasks can't use the network.
-func (w *Network) Ensure(ctx context.Context) (string, error) {
+// Offer describes a network that is ready for tasks.
+type Offer struct {
+	Name        string // of the engine's network and of its bridge
+	NameServers []netip.Addr
+}
+
+// Ensure creates the network and its rules if they are missing. It returns an error if tasks can't
+// use the network.
+func (w *Network) Ensure(ctx context.Context) (Offer, error) {
 	select {
 	case w.lock <- struct{}{}:
 		defer func() { <-w.lock }()
 	case <-ctx.Done():
-		return "", ctx.Err()
+		return Offer{}, ctx.Err()
 	}
 	err := w.buildIfDue(ctx)
 	if err == nil {
 		err = checkForwarding() // this is cheap enough for every call
 	}
 	if err != nil {
-		return w.name, fmt.Errorf("network for tasks: %w", err)
+		return Offer{}, fmt.Errorf("network for tasks: %w", err)
 	}
 	w.offered.Store(true)
-	return w.name, nil
+	return Offer{w.name, w.servers}, nil
 }
 
 // buildIfDue calls build, or returns its last result if that is still valid. The caller holds the lock.
@@ -152,6 +159,7 @@ func (w *Network) build(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.servers = f.servers
 	guards := checkEngineRules
 	if nftables {
 		f.forward, guards = chainForward, checkNFTRules

@@ -184,7 +184,7 @@ func Own(t *testing.T, flags ...string) *Cluster {
 
 // devUp starts a cluster whose control nodes serve HTTP from a port upwards.
 func devUp(dir string, port int, flags ...string) (*Cluster, error) {
-	args := append([]string{"dev", "up", "--json", "--dir", dir, "--http-port", strconv.Itoa(port), "--runtime", os.Getenv("ECS_TEST_RUNTIME")}, flags...)
+	args := append([]string{"dev", "up", "--json", "--dir", dir, "--http-port", strconv.Itoa(port), "--runtime", os.Getenv("ECS_TEST_RUNTIME"), "--warm-count", "0"}, flags...)
 	cmd := exec.Command(filepath.Join(Binaries, "ecsctl"), args...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

@@ -76,6 +76,10 @@ func (t *Template) Create(dir string, in Init) (*Container, error) {
 	err = errors.Join(os.Mkdir(c.path(rootDir), 0o700), os.Mkdir(c.path(workDir), 0o700), os.Mkdir(upper, 0o700),
 		os.Chown(upper, int(t.root.Uid), int(t.root.Gid)), unix.Chmod(upper, t.root.Mode&0o7777),
 		os.WriteFile(c.path(configFile), config, 0o600), os.WriteFile(c.path(layersFile), layers, 0o600))
+	for name, text := range t.Files {
+		// Every user of the container reads them, whatever the agent's umask is.
+		err = errors.Join(err, c.WriteFile(name, text), os.Chmod(c.path(filepath.Base(name)), 0o644))
+	}
 	if err == nil && c.parent != plainParent {
 		err = os.WriteFile(c.path(parentFile), []byte(c.parent), 0o600)
 	}
@@ -102,6 +106,21 @@ func (c *Container) Dir() string { return c.dir }
 
 // Cgroup returns the directory of the container's cgroup.
 func (c *Container) Cgroup() string { return cgroup.At(c.cgroupPath()) }
+
+// PID returns the id of the container's first process, or 0 if it is not known.
+func (c *Container) PID() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.init == nil {
+		return 0
+	}
+	return c.init.pid
+}
+
+// WriteFile replaces the content of the container's copy of one of Template.Files.
+func (c *Container) WriteFile(name, text string) error {
+	return os.WriteFile(c.path(filepath.Base(name)), []byte(text), 0o644)
+}
 
 // Exists reports whether the container was not removed.
 func (c *Container) Exists() bool {

@@ -27,13 +27,15 @@ type layers struct {
 	Base string `json:"base"`
 	// Lower are relative to Base, the top one first. The options of a mount must fit into a page.
 	Lower   []string `json:"lower"`
-	Options []string `json:"options"` // the others that the engine uses
+	Options []string `json:"options"` // the other options of the mount
 }
 
 // layersOf returns the layers below a container's own, or none if the mount is no overlay. Both image stores
 // have each layer two levels below one directory, and name them relative to it if there are many.
 func layersOf(m mountinfo.Mount, driverDir string) layers {
-	l := layers{Base: driverDir}
+	// With redirect_dir, a directory of the image can be renamed. Programs count on that in the image's volumes,
+	// which the engine copies out of the image.
+	l := layers{Base: driverDir, Options: []string{"redirect_dir=on"}}
 	if upper := m.Option("upperdir"); filepath.IsAbs(upper) {
 		l.Base = filepath.Dir(filepath.Dir(upper))
 	}
@@ -43,7 +45,7 @@ func layersOf(m mountinfo.Mount, driverDir string) layers {
 			for dir := range strings.SplitSeq(mountinfo.Unescape(value), ":") {
 				l.Lower = append(l.Lower, strings.TrimPrefix(dir, l.Base+"/"))
 			}
-		case "index", "metacopy", "redirect_dir", "userxattr", "xino":
+		case "index", "metacopy", "userxattr", "xino":
 			l.Options = append(l.Options, option)
 		}
 	}

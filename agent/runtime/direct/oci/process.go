@@ -16,6 +16,7 @@ const Unknown = -1
 // process refers to a process by a descriptor, so that another one with the same id is never taken for it.
 // Waiting needs no thread.
 type process struct {
+	pid  int
 	file *os.File
 	done chan struct{} // closed when the next fields are set
 	code int
@@ -27,7 +28,7 @@ func watchProcess(pid int) (*process, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open process %d: %w", pid, err)
 	}
-	p := &process{file: os.NewFile(uintptr(fd), "pidfd"), done: make(chan struct{}), code: Unknown}
+	p := &process{pid: pid, file: os.NewFile(uintptr(fd), "pidfd"), done: make(chan struct{}), code: Unknown}
 	go func() { // close waits for it
 		defer close(p.done)
 		raw, err := p.file.SyscallConn()

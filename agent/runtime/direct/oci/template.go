@@ -22,9 +22,24 @@ import (
 
 const configFile = "config.json"
 
+// The files that the engine writes for each container with a network.
+const (
+	Hosts      = "/etc/hosts"
+	ResolvConf = "/etc/resolv.conf"
+	hostname   = "/etc/hostname"
+)
+
+// networkHook is the program with which Engine 20.10 to 27 gives a container its network (moby, daemon/oci_linux.go).
+// Copies get theirs from the agent.
+const networkHook = "libnetwork-setkey"
+
 // Template is the configuration and the layers that containers copy from one that the engine runs.
 // It is safe for concurrent use.
 type Template struct {
+	// Files has the content of Hosts, ResolvConf and the like if the template has a network. Every container gets
+	// copies that it may change. The map may be changed before the first container is made.
+	Files map[string]string
+
 	config     atomic.Pointer[config]
 	filterOnce sync.Once
 	layers     layers
@@ -60,7 +75,8 @@ type config struct {
 	mounts                    []object
 	env                       []string
 	rlimits                   []rlimit
-	parent                    string // the cgroup-parent that the operator has chosen, or ""
+	files                     map[string]string // the engine's paths of Template.Files
+	parent                    string            // the cgroup-parent that the operator has chosen, or ""
 }
 
 // Learn reads the template from the first process of a running container. driverDir is the directory of the
@@ -76,12 +92,19 @@ func Learn(pid int, driverDir string) (*Template, error) {
 		return nil, Unsupported("containers would inherit the restrictions of the agent's unit: run `install -D -m 644 " +
 			"/usr/share/ecs/direct.conf /etc/systemd/system/ecs-agent.service.d/direct.conf && systemctl daemon-reload && systemctl restart ecs-agent`")
 	}
-	t := new(Template)
+	t := &Template{Files: map[string]string{}}
 	config, err := parseConfig(text)
 	if err != nil {
 		return nil, err
 	}
 	t.config.Store(config)
+	for name, source := range config.files {
+		text, err := os.ReadFile(source)
+		if err != nil {
+			return nil, fmt.Errorf("read %s of a container: %w", name, err)
+		}
+		t.Files[name] = string(text)
+	}
 	mounts, err := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", pid))
 	if err = errors.Join(err, unix.Stat(fmt.Sprintf("/proc/%d/root", pid), &t.root), config.inheritLimits(pid)); err != nil {
 		return nil, fmt.Errorf("look at process %d of a container: %w", pid, err)
@@ -89,7 +112,7 @@ func Learn(pid int, driverDir string) (*Template, error) {
 	for _, m := range mountinfo.Parse(string(mounts)) {
 		if top, _, _ := strings.Cut(m.Point[1:], "/"); m.Point == "/" {
 			t.layers = layersOf(m, driverDir)
-		} else if m.Writable && top != "proc" && top != "dev" && top != "sys" {
+		} else if m.Writable && top != "proc" && top != "dev" && top != "sys" && isDir(fmt.Sprintf("/proc/%d/root%s", pid, m.Point)) {
 			t.volumes = append(t.volumes, m.Point)
 		}
 	}
@@ -97,6 +120,11 @@ func Learn(pid int, driverDir string) (*Template, error) {
 		return nil, Unsupported("the engine's image store does not use overlay mounts")
 	}
 	return t, nil
+}
+
+func isDir(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.IsDir()
 }
 
 // statusNumber returns a number of /proc/PID/status, or 0.
@@ -110,7 +138,7 @@ func statusNumber(pid int, name string) int {
 
 // parseConfig leaves out the container's volumes, which its copies must not share.
 func parseConfig(text []byte) (*config, error) {
-	var c config
+	c := config{files: map[string]string{}}
 	var parts struct {
 		Process, Linux, Root object
 		Mounts               []object
@@ -127,6 +155,8 @@ func parseConfig(text []byte) (*config, error) {
 		switch bind := m.text("type") == "bind" || has("bind") || has("rbind"); {
 		case !bind || has("ro") || has("rro"):
 			c.mounts = append(c.mounts, m)
+		case slices.Contains([]string{Hosts, ResolvConf, hostname}, m.text("destination")) && path.Base(m.text("source")) == path.Base(m.text("destination")):
+			c.mounts, c.files[m.text("destination")] = append(c.mounts, m), m.text("source")
 		case slices.Contains([]string{"dev", "proc", "sys"}, strings.Split(path.Clean("/"+m.text("destination")), "/")[1]):
 			return nil, Unsupported("the image has a volume at " + m.text("destination"))
 		}
@@ -139,12 +169,13 @@ func parseConfig(text []byte) (*config, error) {
 	default:
 		return nil, Unsupported("the engine has a cgroup-parent that is a slice of systemd or a relative path")
 	}
+	delete(c.all, "hooks") // check allows none that copies need
 	return &c, known.check()
 }
 
 // knownParts are the members of a configuration whose meaning matters here.
 type knownParts struct {
-	Hooks   map[string][]any
+	Hooks   map[string][]struct{ Args []string }
 	Process struct {
 		Env          []string
 		Rlimits      []rlimit
@@ -156,8 +187,10 @@ type knownParts struct {
 // check refuses a configuration with parts that copies of the container could not share.
 func (k *knownParts) check() error {
 	for _, hooks := range k.Hooks {
-		if len(hooks) > 0 {
-			return Unsupported("the engine runs hooks for its containers")
+		for _, hook := range hooks {
+			if len(hook.Args) == 0 || hook.Args[0] != networkHook {
+				return Unsupported("the engine runs hooks for its containers")
+			}
 		}
 	}
 	for _, n := range k.Linux.Namespaces {
@@ -178,8 +211,10 @@ func (k *knownParts) check() error {
 func (c *config) copyFor(to *Container, in Init) ([]byte, error) {
 	mounts, env := slices.Clone(c.mounts), slices.Clone(c.env)
 	for i, m := range mounts {
-		if m.text("destination") == initwire.Dir {
+		if at := m.text("destination"); at == initwire.Dir {
 			mounts[i] = m.with("source", in.Dir)
+		} else if c.files[at] != "" {
+			mounts[i] = m.with("source", to.path(path.Base(at)))
 		}
 	}
 	for i, e := range env {

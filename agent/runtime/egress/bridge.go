@@ -1,0 +1,199 @@
+package egress
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"os"
+	"runtime"
+	"sync/atomic"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// portPrefix begins the name of a port, and the container's address follows in hexadecimal. So the
+	// kernel refuses a second container with that address, whichever agent or process has made the first.
+	// NetworkManager and systemd-networkd leave links alone whose names begin with "veth".
+	portPrefix = "vethecs"
+	// innerName is the name of the link in the container.
+	innerName = "eth0"
+	// maxPorts is the kernel's limit for one bridge (BR_MAX_PORTS).
+	maxPorts = 1 << 10
+	// maxPrefix is the longest prefix with which each half of a subnet has an address for every port.
+	maxPrefix = 21
+)
+
+// Bridge connects containers that the engine does not know to the bridge of a Network. The firewall rules name
+// only the bridge, so they hold for these containers too.
+//
+// The containers get addresses from the upper half of the subnet. The engine assigns the lowest free one, and
+// runs out of ports before it gets there. It is safe for concurrent use.
+type Bridge struct {
+	index, mtu int
+	gateway    netip.Prefix  // the bridge's own address, with the length of the subnet's prefix
+	turn       atomic.Uint32 // addresses are used in turn, so that late packets do not reach the next task
+}
+
+// OpenBridge returns the bridge of the network with that name, after it has connected an empty namespace as a
+// test. The caller must keep the engine from removing the network, by running one of its containers there.
+func OpenBridge(name string) (*Bridge, error) {
+	link, err := netlink.LinkByName(name)
+	if err != nil {
+		return nil, fmt.Errorf("find the bridge %s: %w", name, err)
+	}
+	own, err := netlink.AddrList(link, unix.AF_INET)
+	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) || len(own) == 0 {
+		return nil, errors.Join(fmt.Errorf("the bridge %s has no IPv4 address", name), err)
+	}
+	b := &Bridge{index: link.Attrs().Index, mtu: link.Attrs().MTU}
+	if b.gateway, err = netip.ParsePrefix(own[0].IPNet.String()); err != nil {
+		return nil, err
+	}
+	if b.gateway.Bits() > maxPrefix {
+		return nil, fmt.Errorf(`the subnet %s is too small to share with the engine; give "default-address-pools" in /etc/docker/daemon.json a size of %d or less`,
+			b.gateway.Masked(), maxPrefix)
+	}
+	b.turn.Store(rand.Uint32())
+	var empty netns.NsHandle
+	if err := elsewhere(func() (err error) { empty, err = netns.New(); return err }); err != nil {
+		return nil, fmt.Errorf("make a network namespace: %w", err)
+	}
+	defer empty.Close()
+	port, err := b.connect(empty)
+	return b, errors.Join(err, port.Remove())
+}
+
+// Port is the machine's end of a container's link. The kernel removes it with the container's network namespace.
+type Port struct {
+	Address       netip.Addr // of the container
+	index, bridge int
+}
+
+// Connect gives the network namespace of a process a link, an address and a default route. The namespace must
+// be new, and no program of a task may run in it yet.
+func (b *Bridge) Connect(pid int) (Port, error) {
+	inside, err := netns.GetFromPid(pid)
+	if err != nil {
+		return Port{}, fmt.Errorf("open the container's network namespace: %w", err)
+	}
+	defer inside.Close()
+	return b.connect(inside)
+}
+
+func (b *Bridge) connect(inside netns.NsHandle) (Port, error) {
+	host, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+	if err != nil {
+		return Port{}, fmt.Errorf("open a netlink socket: %w", err)
+	}
+	defer host.Close()
+	pair, address, err := b.addPair(host, inside)
+	if err != nil {
+		return Port{}, fmt.Errorf("add a port to the bridge: %w", err)
+	}
+	// The port is isolated from the other containers before it can carry a packet.
+	if err = errors.Join(host.LinkSetIsolated(pair, true), disableIPv6(pair.Name)); err == nil {
+		err = host.LinkSetUp(pair)
+	}
+	if err == nil {
+		err = elsewhere(func() error { return b.configure(inside, address) })
+	}
+	if err != nil {
+		err = fmt.Errorf("set up the link %s: %w", pair.Name, err)
+	}
+	return Port{address, pair.Index, b.index}, err
+}
+
+// addPair adds a pair of links, both down, from the bridge into a namespace. It takes the next free address.
+func (b *Bridge) addPair(host *netlink.Handle, inside netns.NsHandle) (pair *netlink.Veth, address netip.Addr, err error) {
+	for range maxPorts {
+		address = upperAddress(b.gateway, b.turn.Add(1))
+		attrs := netlink.NewLinkAttrs()
+		attrs.Name, attrs.MTU, attrs.MasterIndex = fmt.Sprintf("%s%x", portPrefix, address.AsSlice()), b.mtu, b.index
+		attrs.NumTxQueues, attrs.NumRxQueues = 1, 1 // by default the kernel allocates one for each CPU
+		pair = netlink.NewVeth(attrs)
+		// The hardware address follows from the address, so an old entry in the machine's ARP cache is still right.
+		pair.PeerName, pair.PeerNamespace, pair.PeerHardwareAddr = innerName, netlink.NsFd(inside), append([]byte{0x02, 0x42}, address.AsSlice()...)
+		if err = host.LinkAdd(pair); !errors.Is(err, unix.EEXIST) {
+			break
+		}
+	}
+	return pair, address, err
+}
+
+// upperAddress returns one of the addresses in the upper half of an IPv4 subnet, without the broadcast address.
+func upperAddress(subnet netip.Prefix, turn uint32) netip.Addr {
+	half := uint32(1) << (31 - subnet.Bits())
+	address := subnet.Masked().Addr().As4()
+	binary.BigEndian.PutUint32(address[:], binary.BigEndian.Uint32(address[:])+half+turn%(half-1))
+	return netip.AddrFrom4(address)
+}
+
+// configure enters a namespace and sets up the link there. It must be called in elsewhere.
+func (b *Bridge) configure(inside netns.NsHandle, address netip.Addr) error {
+	if err := netns.Set(inside); err != nil {
+		return err
+	}
+	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+	if err != nil {
+		return err
+	}
+	defer h.Close()
+	link, err := h.LinkByName(innerName)
+	if err != nil {
+		return err
+	}
+	return errors.Join(disableIPv6(innerName),
+		h.AddrAdd(link, &netlink.Addr{IPNet: &net.IPNet{IP: address.AsSlice(), Mask: net.CIDRMask(b.gateway.Bits(), 32)}}),
+		h.LinkSetUp(link),
+		h.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: b.gateway.Addr().AsSlice()}))
+}
+
+// disableIPv6 switches IPv6 off for a link in the namespace of the calling thread.
+func disableIPv6(link string) error {
+	err := os.WriteFile("/proc/sys/net/ipv6/conf/"+link+"/disable_ipv6", []byte("1"), 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // the kernel has no IPv6
+	}
+	return err
+}
+
+// elsewhere calls do on a thread that do may move to another network namespace.
+func elsewhere(do func() error) error {
+	done := make(chan error, 1)
+	go func() {
+		runtime.LockOSThread()
+		home, err := netns.Get()
+		if err == nil {
+			err = do()
+			if netns.Set(home) == nil { // otherwise the thread ends with this goroutine
+				runtime.UnlockOSThread()
+			}
+			home.Close()
+		}
+		done <- err
+	}()
+	return <-done
+}
+
+// Remove removes what the kernel still has of the port of a container that has ended. A connection that was not
+// closed in order keeps the namespace for minutes, and the ARP cache has room for only 1,024 addresses.
+// Removing a link takes tens of milliseconds, so it is best called when the kernel has had time to do that.
+func (p Port) Remove() error {
+	if p.index == 0 {
+		return nil
+	}
+	// The kernel counts indexes upwards, so the index is not that of a later port.
+	errLink := netlink.LinkDel(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Index: p.index}})
+	_ = netlink.NeighDel(&netlink.Neigh{LinkIndex: p.bridge, IP: p.Address.AsSlice()}) // it exists only if the task has used its network
+	if errLink != nil && !errors.Is(errLink, unix.ENODEV) {
+		return fmt.Errorf("remove the link of %s: %w", p.Address, errLink)
+	}
+	return nil
+}
