@@ -155,7 +155,7 @@ func New(cfg Config) *Agent {
 	}
 	cfg.Log = cfg.Log.With("node", cfg.ID)
 	a := &Agent{cfg: cfg, journal: journal.New(cfg.JournalDir, cfg.Log), reporter: session.NewReporter()}
-	a.warm = warm.New(warm.Config{Runtime: cfg.Runtime, Count: cfg.WarmCount, Memory: cfg.WarmMemory,
+	a.warm = warm.New(warm.Config{Runtime: cfg.Runtime, Count: cfg.WarmCount, Memory: cfg.WarmMemory, NodeMemory: cfg.Capacity.Memory,
 		Removals: cfg.Removals, Now: cfg.Now, Log: cfg.Log, Metrics: cfg.Metrics})
 	a.prewarmer = warm.NewPrewarmer(cfg.Images, a.warm, cfg.Log)
 	a.lease = lease.New(cfg.Now, a.warm, a.journal, cfg.Log)

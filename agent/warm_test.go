@@ -18,7 +18,7 @@ import (
 // warmed gives the agent a pool of warm containers.
 func warmed(cfg *Config) { cfg.WarmCount, cfg.WarmMemory = 4, 1<<30 }
 
-// learn makes the pool treat the shape of a command as requested repeatedly.
+// learn gives the shape of a command the demand of two requests.
 func learn(c *cluster) {
 	for range 2 {
 		learned++
@@ -28,13 +28,13 @@ func learn(c *cluster) {
 
 var learned int
 
-func TestThirdTaskIsWarm(t *testing.T) {
+func TestSecondTaskIsWarm(t *testing.T) {
 	inRestarts(t, func(c *cluster, engine *fake.Engine) {
 		if got := c.helloNumber(1, 5*time.Second).node.Attributes[task.AttributeWarmSlots]; got != "4" {
 			t.Errorf("got %q warm slots at the registration, want 4", got)
 		}
 		engine.Slow(10*time.Millisecond, 150*time.Millisecond)
-		for i, want := range []string{warm.First, warm.First, warm.Hit, warm.Hit} {
+		for i, want := range []string{warm.First, warm.Hit, warm.Hit, warm.Hit} {
 			tok := c.assign(string(rune('a'+i)), command("print x; exit 3"))
 			r := c.result(tok, 5*time.Second)
 			if r.result.ExitCode != 3 || string(r.result.Stdout.Head) != "x" || r.timings.Warm != want {

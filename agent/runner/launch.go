@@ -41,6 +41,7 @@ type launcher struct {
 	arrival       *files.Arrival
 	sink          runtime.Sink
 	endPreemption func()
+	reserveMemory func() // makes warm containers give way to this attempt
 
 	image        runtime.Image
 	tar          string // the path of the task's files, if it has any
@@ -200,6 +201,7 @@ func (l *launcher) checkStart() error {
 // loses some time. An error is a *runtime.Failure.
 func (l *launcher) takeWarm() (taken bool, err error) {
 	ready, why := l.cfg.Warm.Take(&l.Spec, l.image.ID)
+	l.reserveMemory()
 	l.times.Warm = why
 	if ready == nil {
 		return false, nil

@@ -173,11 +173,15 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 // *Stopped, errLeaving, an exceeded limit, a *runtime.Failure, the reason for an abandonment, or
 // an error of the engine.
 func (r *Runner) execute() (runtime.Exit, error) {
-	begin := r.launch
+	release := func() {}
+	defer func() { release() }()
+	reserve := sync.OnceFunc(func() { release = r.cfg.Warm.Reserve(r.assigned.Spec.Resources.Memory) })
+	begin := func() error { return r.launch(reserve) }
 	if r.left == nil {
 		r.entry = r.cfg.Spool.Create(r.assigned.ID, r.assigned.Spec.MaxOutput)
 	} else {
 		r.endPreemption()
+		reserve()
 		stdout, stderr := r.reopen()
 		begin = func() error { return r.adopt(stdout, stderr) }
 	}
@@ -189,9 +193,9 @@ func (r *Runner) execute() (runtime.Exit, error) {
 	return r.wait()
 }
 
-func (r *Runner) launch() error {
+func (r *Runner) launch(reserveMemory func()) error {
 	l := launcher{Assignment: r.assigned, cfg: r.cfg, log: r.log, life: r.life, container: &r.container, record: &r.record,
-		times: &r.times, starts: r.starts, arrival: r.arrival, sink: r.sink(), endPreemption: r.endPreemption}
+		times: &r.times, starts: r.starts, arrival: r.arrival, sink: r.sink(), endPreemption: r.endPreemption, reserveMemory: reserveMemory}
 	defer l.dropFiles()
 	if err := l.launch(); err != nil {
 		return err

@@ -70,7 +70,7 @@ func (p *Pool) next(now time.Time) job {
 	p.measureLocked()
 	if n := len(p.mu.unwanted); n > 0 {
 		few := 1 // one at a time, to leave the engine to tasks
-		if p.mu.shut {
+		if p.mu.shut || p.slotsLocked() < p.slots {
 			few = min(n, p.cfg.Removals)
 		}
 		j := job{remove: slices.Clone(p.mu.unwanted[n-few:])}
@@ -182,11 +182,7 @@ func (p *Pool) deadline() time.Duration {
 }
 
 func (p *Pool) measureLocked() {
-	n := 0
-	for _, s := range p.mu.shapes {
-		n += len(s.ready)
-	}
-	p.cfg.Metrics.SetGauge([]string{"warm", metricWarm}, float32(n))
+	p.cfg.Metrics.SetGauge([]string{"warm", metricWarm}, float32(p.readyLocked()))
 }
 
 func (p *Pool) measureTake(result string) {

@@ -28,7 +28,6 @@ type shapePool struct {
 	asked     time.Time
 	target    int
 	ready     []*warmContainer // in the order of their start
-	repeated  bool             // it was requested more than once, which is required for warm containers
 	requested int              // how many were requested by prewarm requests
 	key       uint64           // the shape's hash
 	ref       string           // the image's reference in the last request
@@ -66,12 +65,8 @@ func (s *shapePool) demandAt(at time.Time) float64 {
 // addDemand counts one request.
 func (s *shapePool) addDemand(at time.Time) { s.demand, s.asked = s.demandAt(at)+1, at }
 
-// targetAt returns how many warm containers are wanted. Many shapes are requested only
-// once, so a single request creates none.
+// targetAt returns how many warm containers are wanted.
 func (s *shapePool) targetAt(at time.Time) float64 {
-	if !s.repeated {
-		return float64(s.requested)
-	}
 	return max(s.demandAt(at), float64(s.requested))
 }
 
@@ -124,7 +119,7 @@ func (p *Pool) retargetLocked(now time.Time) (task.Shape, *shapePool) {
 	for i, shape := range shapes {
 		demands[i] = p.mu.shapes[shape].targetAt(now)
 	}
-	targets := plan(demands, p.slots)
+	targets := plan(demands, p.slotsLocked())
 	var lacks task.Shape
 	var least *shapePool
 	for i, shape := range shapes {

@@ -2,9 +2,9 @@
 // task only (runtime.WarmContainer).
 //
 // The demand for each shape decides how many there are, within a budget of number and
-// memory. Demand decays over time. They are started one at a time in the background, when
-// no attempt is urgent. Their lease is that of the node's registration, so they end by
-// themselves if the agent does.
+// memory, and within the memory that no attempt has reserved. Demand decays over time.
+// They are started one at a time in the background, when no attempt is urgent. Their lease
+// is that of the node's registration, so they end by themselves if the agent does.
 package warm
 
 import (
@@ -25,9 +25,8 @@ import (
 const (
 	// warmMemory is the maximum memory that one warm container uses, including its init
 	// and the engine's shim. The budget counts this instead of the container's memory
-	// limit, which it can't reach before its task starts. The memory of a task is
-	// reserved by placement, with or without a warm container. So nothing is reserved
-	// twice: warm containers use the memory that the node keeps from tasks (--reserve).
+	// limit, which it can't reach before its task starts. Placement does not
+	// count it, because warm containers give way to tasks.
 	warmMemory = 12 << 20
 	// renewStep is the minimum extension of a lease that is sent to warm containers, as
 	// each renewal wakes a process.
@@ -56,9 +55,9 @@ const MaxCount = 256
 const (
 	Hit      = "hit"
 	Off      = ""         // the node has no warm containers
-	First    = "first"    // at most one task requested this shape recently
+	First    = "first"    // no task requested this shape recently
 	Empty    = "empty"    // all of them are in use
-	Budget   = "budget"   // the budget allows no container of this shape
+	Budget   = "budget"   // the budget or the free memory allows no container of this shape
 	Draining = "draining" // the node accepts no more tasks
 	Ended    = "ended"    // the container ended before its task started
 )
@@ -69,7 +68,9 @@ type Config struct {
 	// Count and Memory are the budget. With a Count of 0 there are no warm containers.
 	Count  int
 	Memory int64
-	// Removals is how many containers are removed at once by Shut. Default 1.
+	// NodeMemory is the node's memory for tasks, in bytes; see Reserve.
+	NodeMemory int64
+	// Removals is how many containers are removed at once after Shut, or when tasks need their memory. Default 1.
 	Removals int
 	// Now reads the clock of leases.
 	Now     func() time.Duration
@@ -101,6 +102,7 @@ type Pool struct {
 		shut     bool
 		version  uint64 // changes when Hints has to be sent again
 		urgent   int
+		reserved int64              // bytes of memory, by attempts
 		wanted   time.Time          // since when a shape needs a container; zero: none does
 		abort    context.CancelFunc // cancels the start in progress; or nil
 	}
@@ -143,16 +145,11 @@ func (p *Pool) take(spec *task.Spec, image string) (runtime.WarmContainer, strin
 	p.mu.version++
 	s, why := p.mu.shapes[shape], Empty
 	if s == nil {
-		s, why = &shapePool{pauses: wait.Backoff{First: firstPause, Longest: mostPause}, key: shape.Hash()}, First
+		s, why = &shapePool{pauses: wait.Backoff{First: firstPause, Longest: mostPause}, key: shape.Hash(), target: 1}, First
 		p.limitShapesLocked()
 		p.mu.shapes[shape] = s
-	} else if !s.repeated && s.requested == 0 {
-		s.repeated, s.target, why = true, 1, First
-	} else {
-		s.repeated = s.repeated || s.demand > 0 // with a prewarm request, from the second task on
-		if s.target == 0 {
-			why = Budget
-		}
+	} else if s.target == 0 {
+		why = Budget
 	}
 	now := time.Now()
 	s.addDemand(now)

@@ -36,7 +36,7 @@ func inBubble(t *testing.T, slots int, test func(b *bench)) {
 	synctest.Test(t, func(t *testing.T) {
 		engine := fake.NewEngine()
 		engine.Slow(10*time.Millisecond, 150*time.Millisecond)
-		b := &bench{T: t, engine: engine, Pool: warm.New(warm.Config{Runtime: engine.For(node), Count: slots, Memory: 1 << 30,
+		b := &bench{T: t, engine: engine, Pool: warm.New(warm.Config{Runtime: engine.For(node), Count: slots, Memory: 1 << 30, NodeMemory: 1 << 30,
 			Now: engine.Now, Log: slog.New(slog.DiscardHandler), Metrics: telemetry.Discard()})}
 		ctx, cancel := context.WithCancel(t.Context())
 		var all sync.WaitGroup
@@ -113,11 +113,11 @@ func (b *bench) expect(s *task.Spec, want string) {
 	}
 }
 
-// learn makes the pool treat a shape as one with repeated requests.
+// learn gives a shape the demand of two requests.
 func (b *bench) learn(s *task.Spec) {
 	b.Helper()
 	b.expect(s, warm.First)
-	b.expect(s, warm.First)
+	b.expect(s, warm.Empty)
 }
 
 // TestPrewarmRequestsAreKept: prewarm requests create containers without demand, within the
@@ -184,21 +184,48 @@ func TestDemandDecides(t *testing.T) {
 	})
 }
 
-// Shapes that are requested once cost nothing, however many there are.
-func TestOneRequestStartsNoWarmContainer(t *testing.T) {
+func TestOneRequestIsEnough(t *testing.T) {
+	inBubble(t, 8, func(b *bench) {
+		b.expect(spec(64<<20), warm.First)
+		time.Sleep(2 * time.Minute)
+		b.wantWarm(1)
+		b.expect(spec(64<<20), warm.Hit)
+	})
+}
+
+// Shapes that are requested once do not drive out one that is in demand, however many there are.
+func TestSingleRequestsGiveWay(t *testing.T) {
 	inBubble(t, 8, func(b *bench) {
 		b.learn(spec(64 << 20))
 		time.Sleep(time.Second)
 		for i := range int64(300) {
 			b.expect(spec(65<<20+i), warm.First)
 			time.Sleep(10 * time.Millisecond)
-			b.wantWarm(2)
 		}
 		b.expect(spec(64<<20), warm.Hit)
-		time.Sleep(5 * time.Minute)
-		b.expect(spec(65<<20), warm.First) // long after the first
+	})
+}
+
+func TestTasksGetTheMemory(t *testing.T) {
+	inBubble(t, 8, func(b *bench) {
+		for range 8 {
+			b.run(spec(64 << 20))
+		}
+		time.Sleep(3 * time.Second)
+		b.wantWarm(8)
+		releaseMost := b.Reserve(1<<30 - 40<<20)
+		time.Sleep(time.Second)
+		b.wantWarm(3)
+		b.expect(spec(64<<20), warm.Hit)
+		time.Sleep(100 * time.Millisecond) // its replacement is being started
+		releaseRest := b.Reserve(40 << 20)
 		time.Sleep(time.Second)
 		b.wantWarm(0)
+		b.expect(spec(64<<20), warm.Budget)
+		releaseMost()
+		releaseRest()
+		time.Sleep(3 * time.Second)
+		b.wantWarm(8)
 	})
 }
 

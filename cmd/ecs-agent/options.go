@@ -90,7 +90,7 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.DurationVar(&o.spoolAge, "spool-age", spool.MaxAge, "`DURATION` after which the output of a finished task is removed, if it was not removed at the end of the task's retention")
 	fs.IntVar(&o.starts, "starts", direct.DefaultStarts, "how many containers `N` are started at the same time, and how many are removed; agents that share an engine should divide this number")
 	fs.IntVar(&o.warmCount, "warm-count", 0, "maximum number `N` of warm containers, started in advance for tasks like the recent ones; 0: none")
-	fs.Var(&o.warmMemory, "warm-memory", "`SIZE` of memory for warm containers, at 12MiB each; it is part of what --reserve keeps from tasks")
+	fs.Var(&o.warmMemory, "warm-memory", "maximum `SIZE` of memory for warm containers, at 12MiB each; they use only memory that no task has reserved")
 	fs.DurationVar(&o.grace, "grace", agent.DefaultGrace, "`DURATION` for which running tasks may continue when the agent is stopped")
 	fs.DurationVar(&o.handOver, "hand-over", agent.DefaultHandOver, "`DURATION` that other agents have to fetch this agent's output when it leaves for good; 0: they don't fetch it")
 	fs.StringVar(&o.fenceSocket, "fence-socket", "/run/ecs/fence.sock", "`PATH` of the socket of ecs-fence; empty: no fence")

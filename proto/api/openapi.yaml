@@ -1513,11 +1513,11 @@ components:
           enum: [hit, first, empty, budget, draining, ended]
           description: >-
             `hit` if the task ran in a warm container. Otherwise the reason why it did not:
-            there were not yet two recent tasks of the same kind before it (`first`), all
-            matching containers were in use (`empty`), the node's budget had no room
+            there was no recent task of the same kind before it (`first`), all
+            matching containers were in use (`empty`), the node's budget or free memory had no room
             (`budget`), the node was draining (`draining`), or the container had ended
             before the program started (`ended`). Absent if the node starts no warm
-            containers, which is the default of `--warm-count`.
+            containers, because its `--warm-count` is 0.
         not_before: {type: string, format: date-time, description: 'The earliest time at which a `pending` task whose program failed may be placed again.'}
         waiting_because: {type: string}
         queue_position: {type: integer, minimum: 1, description: 'Position among the waiting tasks of its key; absent while the task waits for `not_before`.'}

@@ -103,22 +103,20 @@ func TestPrewarmRequestsStartContainers(t *testing.T) {
 	harness.Within(t, 60*time.Second, "there are fewer warm containers", func() bool { return len(c.warmContainers(t)) < 4 })
 }
 
-// TestThirdTaskIsWarm also kills the agent: its warm containers are removed after it
+// TestSecondTaskIsWarm also kills the agent: its warm containers are removed after it
 // returns.
-func TestThirdTaskIsWarm(t *testing.T) {
+func TestSecondTaskIsWarm(t *testing.T) {
 	t.Parallel()
 	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--warm-count", "4")
 	req := api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("echo $0; exit 4")}
-	for range 2 { // a single task does not cause warm containers
-		if got := c.Run(t, 0, req); got.Warm != "first" || harness.CodeOf(got) != "4" {
-			t.Errorf("first: got %s, code %s", got.Warm, harness.CodeOf(got))
-		}
+	if got := c.Run(t, 0, req); got.Warm != "first" || harness.CodeOf(got) != "4" {
+		t.Errorf("first: got %s, code %s", got.Warm, harness.CodeOf(got))
 	}
-	harness.Within(t, 30*time.Second, "there are two warm containers", func() bool { return len(c.warmContainers(t)) == 2 && c.InUse(t) == 0 })
+	harness.Within(t, 30*time.Second, "there is a warm container", func() bool { return len(c.warmContainers(t)) == 1 && c.InUse(t) == 0 })
 	before := fmt.Sprint(c.warmContainers(t))
 	time.Sleep(time.Second) // it may have been listed a moment before it was ready
 	if got := c.Run(t, 0, req); got.Warm != "hit" || harness.CodeOf(got) != "4" {
-		t.Errorf("third: got %s, code %s", got.Warm, harness.CodeOf(got))
+		t.Errorf("second: got %s, code %s", got.Warm, harness.CodeOf(got))
 	}
 	harness.Within(t, 30*time.Second, "there is another warm container", func() bool {
 		return slices.ContainsFunc(c.warmContainers(t), func(id string) bool { return !strings.Contains(before, id) })
