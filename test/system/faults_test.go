@@ -148,6 +148,7 @@ func (c *cluster) victimOf(t *testing.T, i int, req api.TaskRequest) victim {
 	v := victim{agent: c.Agents()[i]}
 	none := 0
 	req.Image, req.Retry, req.Placement = harness.Busybox, api.Retry{Infrastructure: &none}, api.Placement{Zones: []string{v.agent.Zone}}
+	req.Network = os.Getenv("ECS_TEST_NETWORK")
 	task := c.Start(t, 0, req)
 	v.task = task.ID
 	harness.Within(t, 30*time.Second, "the program runs on "+v.agent.Name, func() bool { return c.Task(0, task.ID).State == api.StateRunning })

@@ -56,15 +56,17 @@ func directDirs(t testing.TB, c *client.Client, cluster, prefix string) (found [
 
 func TestDirectConformance(t *testing.T) {
 	c := rootEngine(t)
-	tried := directRuntime(t, c, newCluster(t, c))
+	tried := directRuntime(t, c, newCluster(t, c), false)
 	runtimetest.Run(t, func(t *testing.T) runtimetest.Harness {
 		cluster := newCluster(t, c)
+		network := task.Network(os.Getenv("ECS_TEST_NETWORK"))
 		h := harness(t, c, cluster, func(t testing.TB, cfg direct.Config) *direct.Runtime {
-			cfg.Mode = direct.ModeDirect
+			cfg.Mode, cfg.Egress = direct.ModeDirect, network == task.NetworkEgress
 			r := runtimeWith(t, cfg)
 			r.SkipDirectProbe(tried)
 			return r
 		})
+		h.Network = network
 		each := func(t *testing.T, prefix string, do func(*oci.Container, context.Context) error) {
 			for _, dir := range directDirs(t, c, cluster, prefix) {
 				box := oci.At(dir)
@@ -124,9 +126,10 @@ func (w *waiting) finish(t *testing.T) (runtime.Exit, string) {
 	return exit, w.out.String()
 }
 
-func directRuntime(t *testing.T, c *client.Client, cluster string) *direct.Runtime {
+func directRuntime(t *testing.T, c *client.Client, cluster string, egress bool) *direct.Runtime {
 	t.Helper()
-	r := runtimeWith(t, direct.Config{Client: c, Cluster: cluster, Node: "n1", Mode: direct.ModeDirect, StateDir: stateDir(t)})
+	r := runtimeWith(t, direct.Config{Client: c, Cluster: cluster, Node: "n1", Mode: direct.ModeDirect, StateDir: stateDir(t),
+		Egress: egress, EgressDeny: []string{denied}})
 	e, err := r.Probe(t.Context())
 	if err != nil || e.Direct == "" {
 		t.Fatalf("probe: got %+v, %v; want direct starts", e, err)
@@ -146,6 +149,7 @@ func ociConfig(t *testing.T, dir string) (config map[string]any) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	delete(config, "hooks") // the engine's hook for its network
 	delete(config["root"].(map[string]any), "path")
 	delete(config["linux"].(map[string]any), "cgroupsPath")
 	mounts := map[any]any{} // the engine does not keep their order
@@ -162,17 +166,25 @@ func ociConfig(t *testing.T, dir string) (config map[string]any) {
 }
 
 func TestDirectIsolationIsTheEngines(t *testing.T) {
-	c := rootEngine(t)
+	isolationIsTheEngines(t, task.NetworkNone)
+	isolationIsTheEngines(t, task.NetworkEgress)
+}
+
+func isolationIsTheEngines(t *testing.T, network task.Network) {
+	c, egress := rootEngine(t), network == task.NetworkEgress
 	cluster, busybox := newCluster(t, c), imageOf(t, c, images.Busybox)
-	s := task.Spec{CapAdd: []string{"MKNOD"}, Ulimits: []task.Ulimit{{Name: "nofile", Soft: 1500, Hard: 2000}},
+	s := task.Spec{Network: network, CapAdd: []string{"MKNOD"}, Ulimits: []task.Ulimit{{Name: "nofile", Soft: 1500, Hard: 2000}},
 		Resources: task.Resources{Memory: 48 << 20, Shm: 8 << 20, Pids: 77, MilliCPULimit: 700}}
 	const view = `grep -E '^(Cap|Seccomp|NoNewPrivs|Umask|[UG]id|Groups|SigIgn)' /proc/self/status
-		cat /proc/self/limits /proc/self/attr/current /proc/self/oom_score_adj /etc/hosts; env | sort; hostname; ls /sys/class/net; stat -c %a:%u /
+		cat /proc/self/limits /proc/self/attr/current /proc/self/oom_score_adj /etc/hostname; env | sort; hostname; ls /sys/class/net
+		stat -c %a:%u / /etc/hosts /etc/hostname /etc/resolv.conf; grep -E '^(search|options)' /etc/resolv.conf; ip link set eth0 down
+		cat /proc/sys/net/ipv4/ip_unprivileged_port_start /proc/sys/net/ipv4/ping_group_range /sys/class/net/eth0/mtu /proc/sys/net/ipv6/conf/eth0/disable_ipv6
+		ip route | cat - /etc/hosts | sed "s/$(hostname -i | grep -v :)/OWN/; s/ *$//"
 		awk '$2 !~ "^/sys/fs/cgroup/" && $3 != "devtmpfs" && ($3 != "tmpfs" || $2 !~ "^/proc/") { print $2, substr($4, 1, 2) }' /proc/mounts | sort
 		head -c 9 /proc/kcore /proc/keys /proc/timer_list; ls /sys/firmware; unshare -U true; mknod /loop b 7 250 && head -c 1 /loop
 		cd /sys/fs/cgroup; cat memory.max pids.max cpu.max memory/memory.limit_in_bytes pids/pids.max cpu/cpu.cfs_quota_us; touch -c pids.max pids/pids.max`
-	r := directRuntime(t, c, cluster)
-	theirs, ours := startWaiting(t, newRuntime(t, c, cluster, "n2", false), busybox, s, view), startWaiting(t, r, busybox, s, view)
+	r := directRuntime(t, c, cluster, egress)
+	theirs, ours := startWaiting(t, newRuntime(t, c, cluster, "n2", egress), busybox, s, view), startWaiting(t, r, busybox, s, view)
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", inspect(t, c, theirs.request.AttemptID).State.Pid))
 	if err != nil {
 		t.Fatal(err)
@@ -194,7 +206,7 @@ func TestDirectIsolationIsTheEngines(t *testing.T) {
 func TestDirectTasksDoNotNeedTheEngine(t *testing.T) {
 	d := newDaemon(t)
 	c := clientAt(t, d.host())
-	r, busybox := directRuntime(t, c, newCluster(t, c)), imageOf(t, c, images.Busybox)
+	r, busybox := directRuntime(t, c, newCluster(t, c), false), imageOf(t, c, images.Busybox)
 	for _, how := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		t.Run(how.String(), func(t *testing.T) {
 			var all []*waiting
@@ -217,6 +229,25 @@ func TestDirectTasksDoNotNeedTheEngine(t *testing.T) {
 	}
 }
 
+func TestPruneAfterARestartSparesTheLayers(t *testing.T) {
+	d := newDaemon(t)
+	c := clientAt(t, d.host())
+	w := startWaiting(t, directRuntime(t, c, newCluster(t, c), false), imageOf(t, c, images.Busybox), task.Spec{}, "grep -c ^root: /etc/passwd")
+	for _, how := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+		d.stop(how)
+		d.start()
+		_, err1 := c.ContainersPrune(t.Context(), filters.NewArgs())
+		_, err2 := c.ImagesPrune(t.Context(), filters.NewArgs(filters.Arg("dangling", "false")))
+		_, err3 := c.ImageInspect(t.Context(), w.request.Image.ID)
+		if err := errors.Join(err1, err2, err3); err != nil {
+			t.Errorf("after the engine was %s: %v", how, err)
+		}
+	}
+	if exit, out := w.finish(t); exit.Code != 0 || out != "1\n" {
+		t.Errorf("got %+v and %q, want the image's file", exit, out)
+	}
+}
+
 // listOut returns the names and sizes of what is copied from a path.
 func listOut(t *testing.T, c runtime.Container, path string) (list string) {
 	t.Helper()
@@ -236,11 +267,22 @@ func listOut(t *testing.T, c runtime.Container, path string) (list string) {
 
 func TestDirectFilesStayInTheirContainer(t *testing.T) {
 	c := rootEngine(t)
-	made, err := c.ContainerCreate(t.Context(), &container.Config{Image: images.Busybox, Cmd: []string{"true"}}, nil, nil, nil, "")
+	made, err := c.ContainerCreate(t.Context(), &container.Config{Image: images.Busybox, NetworkDisabled: true,
+		Cmd: []string{"sh", "-c", "mkdir -p /db/old && echo 1 >/db/old/table"}}, nil, nil, nil, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	withVolume, err := c.ContainerCommit(t.Context(), made.ID, container.CommitOptions{Changes: []string{"VOLUME /data/v"}})
+	ended, failed := c.ContainerWait(t.Context(), made.ID, container.WaitConditionNextExit)
+	if err := c.ContainerStart(t.Context(), made.ID, container.StartOptions{}); err != nil {
+		t.Error(err)
+	} else {
+		select {
+		case <-ended:
+		case err := <-failed:
+			t.Error(err)
+		}
+	}
+	withVolume, err := c.ContainerCommit(t.Context(), made.ID, container.CommitOptions{Changes: []string{"VOLUME /data/v /db"}})
 	if err = errors.Join(err, c.ContainerRemove(t.Context(), made.ID, container.RemoveOptions{})); err != nil {
 		t.Fatal(err)
 	}
@@ -249,15 +291,17 @@ func TestDirectFilesStayInTheirContainer(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	r, outside := directRuntime(t, c, newCluster(t, c)), t.TempDir()
+	r, outside := directRuntime(t, c, newCluster(t, c), false), t.TempDir()
 	for range 2 { // the second finds nothing of the first
 		w := startWaiting(t, r, runtime.Image{ID: withVolume.ID}, task.Spec{},
-			"cd /data/v && ls; echo hi >a; ln a b; mkfifo c; ln -s / /abs; ln -s ../../../../../../../.. /rel")
-		if exit, out := w.finish(t); exit.Code != 0 || out != "" {
-			t.Errorf("got %+v and %q, want an empty volume", exit, out)
+			"cd /data/v && ls; echo hi >a; ln a b; mkfifo c; ln -s / /abs; ln -s ../../../../../../../.. /rel; "+
+				// mv would copy the directory if it could not be renamed, and the file would then be another one.
+				"exec 3</db/old/table; mv /db/old /db/new; readlink /proc/self/fd/3")
+		if exit, out := w.finish(t); exit.Code != 0 || out != "/db/new/table\n" {
+			t.Errorf("got %+v and %q, want an empty volume, and a directory of the image that was renamed", exit, out)
 		}
 		for path, want := range map[string]string{
-			"/abs/rel/data/v": "v/:0 v/a:3 v/b:0v/a v/c:0 ", "/abs": "abs:0/ ",
+			"/abs/rel/data/v": "v/:0 v/a:3 v/b:0v/a v/c:0 ", "/abs": "abs:0/ ", "/db": "db/:0 db/new/:0 db/new/table:2 ",
 			"/abs" + outside: runtime.ErrNoPath.Error(), "/rel" + outside: runtime.ErrNoPath.Error(),
 		} {
 			if got := listOut(t, w, path); got != want {

@@ -32,12 +32,26 @@ func TestNetworkSuitsTheHost(t *testing.T) {
 	if !apart(t, "--installed", "--dns="+ownAddress, "--dns="+neighbour) {
 		return
 	}
+	networkSuitsTheHost(t, direct.ModeDocker)
+}
+
+func TestDirectNetworkSuitsTheHost(t *testing.T) {
+	flags := []string{"--installed", "--dns=" + ownAddress, "--dns=" + neighbour}
+	if os.Getenv("ECS_TEST_ENGINE") == "current" {
+		flags = flags[1:]
+	}
+	if apart(t, flags...) {
+		networkSuitsTheHost(t, direct.ModeDirect)
+	}
+}
+
+func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	c := clientAt(t, os.Getenv("DOCKER_HOST"))
 	lan(t)
 	cluster := newCluster(t, c)
 	host := c.DaemonHost()
 	fresh := func() *direct.Runtime { // one without cached results
-		return runtimeWith(t, direct.Config{Host: host, Cluster: cluster, Node: "n1", Egress: true, StateDir: stateDir(t)})
+		return runtimeWith(t, direct.Config{Host: host, Cluster: cluster, Node: "n1", Mode: mode, Egress: true, StateDir: stateDir(t)})
 	}
 	offered := func(r *direct.Runtime) runtime.Engine {
 		t.Helper()
@@ -69,6 +83,9 @@ func TestNetworkSuitsTheHost(t *testing.T) {
 	offered(r)
 	if got := run(r, imageOf(t, c, images.Busybox), "cat", "/sys/class/net/eth0/mtu"); got != itoa(uplinkSize) {
 		t.Errorf("MTU: got %s, want the uplink's %d", got, uplinkSize)
+	}
+	if got := run(r, imageOf(t, c, images.Busybox), "cat", "/etc/resolv.conf"); strings.Contains(got, "nameserver 127.0.0.11") != (mode == direct.ModeDocker) {
+		t.Errorf("got %q, want the engine's name server only in a container of the engine", got)
 	}
 	if out, err := exec.Command("docker", "inspect", "-f", "{{.State.Running}}", "old").CombinedOutput(); err != nil || strings.TrimSpace(string(out)) != "true" {
 		t.Errorf("the task on the earlier network: got %s, %v; want it to run on", out, err)
@@ -132,6 +149,19 @@ func TestNetworkSuitsTheHost(t *testing.T) {
 	sh(t, "iptables -F FORWARD")
 	if got := run(r, prog, "prog", "connect", neighbour+":80"); got != "connected" {
 		t.Errorf("the neighbour without our rules: got %q, want connected, or the test proves nothing", got)
+	}
+}
+
+// The engine starts the containers whose network only it can provide.
+func TestEngineStepsInForTheNetwork(t *testing.T) {
+	if !apart(t, "--installed", "--dns="+ownAddress, "--default-address-pool=base=10.88.0.0/16,size=24") {
+		return
+	}
+	c := engine(t)
+	cluster := newCluster(t, c)
+	w := startWaiting(t, directRuntime(t, c, cluster, true), imageOf(t, c, images.Busybox), task.Spec{Network: task.NetworkEgress}, "hostname -i")
+	if _, out := w.finish(t); !strings.HasPrefix(out, "10.88.") || len(directDirs(t, c, cluster, "")) != 0 {
+		t.Errorf("with a small subnet: got %q, want an address in it, and a container of the engine", out)
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 // mounts, filled it after some hundred tasks.
 func TestDirectLeavesNothingUnderTheMountsOfCgroups(t *testing.T) {
 	c := rootEngine(t)
-	w := startWaiting(t, directRuntime(t, c, newCluster(t, c)), imageOf(t, c, images.Busybox), task.Spec{}, "true")
+	w := startWaiting(t, directRuntime(t, c, newCluster(t, c), false), imageOf(t, c, images.Busybox), task.Spec{}, "true")
 	w.finish(t)
 	if err := w.Remove(t.Context()); err != nil {
 		t.Fatal(err)

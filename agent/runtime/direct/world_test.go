@@ -3,17 +3,26 @@
 package direct_test
 
 import (
+	"bufio"
+	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"regexp"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/direct"
+	"ecs/agent/runtime/direct/oci"
 	"ecs/internal/task"
-	"ecs/test/harness/lock"
 	"ecs/test/images"
 )
 
@@ -21,11 +30,6 @@ import (
 // that the result does not depend on the network of the machine.
 func world(t *testing.T) {
 	t.Helper()
-	unlock, err := lock.Take(t.Context(), "world") // the addresses are the same in every process
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(unlock)
 	ns := fmt.Sprintf("ecsworld%d", os.Getpid())
 	veth := fmt.Sprintf("ecsw%d", os.Getpid()%100000)
 	sh(t, "ip netns add "+ns)
@@ -76,18 +80,50 @@ func sh(t *testing.T, command string) {
 	}
 }
 
+// onTheHost reports whether this process has the machine's own network namespace.
+func onTheHost() bool {
+	own, _ := os.Readlink("/proc/self/ns/net")
+	first, _ := os.Readlink("/proc/1/ns/net")
+	return own == first
+}
+
+// listener starts a task that listens on port 80, and returns its address.
+func listener(t *testing.T, r *direct.Runtime, prog runtime.Image) (task.AttemptID, netip.Prefix) {
+	t.Helper()
+	o := requestOf(prog, task.Spec{Command: []string{"prog", "addrs", ";", "listen", ":80"}, Network: task.NetworkEgress})
+	from, to := io.Pipe()
+	o.Output = runtime.Sink{Stdout: to, Stderr: to}
+	made, err := r.Create(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := errors.Join(from.Close(), made.Remove(context.Background())); err != nil {
+			t.Error(err)
+		}
+	})
+	if err := made.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	var own netip.Prefix
+	for lines := bufio.NewScanner(from); lines.Scan() && lines.Text() != "listening"; {
+		if p := netip.MustParsePrefix(lines.Text()); !p.Addr().IsLoopback() {
+			own = p
+		}
+	}
+	return o.AttemptID, own
+}
+
+// TestEgressReachesTheWorldAndNothingOfOurs has tasks of both runtimes on one bridge. Connecting is the first
+// thing that each program does.
 func TestEgressReachesTheWorldAndNothingOfOurs(t *testing.T) {
-	c := engine(t)
-	cluster := newCluster(t, c)
-	r := newRuntime(t, c, cluster, "n1", true)
-	if os.Geteuid() != 0 {
-		wantNoRights(t, r)
+	if onTheHost() && !apart(t, "--installed", "--dns="+outside) {
 		return
 	}
+	c := engine(t)
+	cluster, prog, busybox := newCluster(t, c), imageOf(t, c, images.Prog), imageOf(t, c, images.Busybox)
 	world(t)
-	if e, err := r.Probe(t.Context()); err != nil || !e.Egress {
-		t.Fatalf("probe: got %+v, %v; want egress", e, err)
-	}
+	viaEngine, directly := newRuntime(t, c, cluster, "n2", true), directRuntime(t, c, cluster, true)
 	host, err := net.Listen("tcp", ":0")
 	if err != nil {
 		t.Fatal(err)
@@ -95,49 +131,78 @@ func TestEgressReachesTheWorldAndNothingOfOurs(t *testing.T) {
 	defer host.Close()
 	port := host.Addr().(*net.TCPAddr).Port
 	reachable(t, fmt.Sprintf("127.0.0.1:%d", port))
-
-	neighbour := requestOf(imageOf(t, c, images.Prog), task.Spec{Command: []string{"prog", "listen", ":80"}, Network: task.NetworkEgress,
-		CapAdd: []string{"NET_BIND_SERVICE"}})
-	listening := started(t, r, neighbour)
-	at := inspect(t, c, neighbour.AttemptID).NetworkSettings.Networks
-	var ip, gateway string
-	for _, n := range at {
-		ip, gateway = n.IPAddress, n.Gateway
+	engineTask, ofEngine := listener(t, viaEngine, prog)
+	directTask, ofDirect := listener(t, directly, prog)
+	if len(directDirs(t, c, cluster, string(directTask.Task))) != 1 {
+		t.Fatal("the task with a network was not started directly")
 	}
-
-	connect := func(net task.Network, addr string) string {
-		return runRequest(t, r, requestOf(imageOf(t, c, images.Prog), task.Spec{Command: []string{"prog", "connect", addr}, Network: net})).stdout
-	}
-	for _, tt := range []struct {
-		name    string
-		network task.Network
-		addr    string
-		want    string
-	}{
-		{"the world", task.NetworkEgress, outside + ":80", "connected"},
-		{"the metadata server", task.NetworkEgress, metadata + ":80", "refused"},
-		{"another node", task.NetworkEgress, sibling + ":80", "refused"},
-		{"the host by its bridge", task.NetworkEgress, fmt.Sprintf("%s:%d", gateway, port), "refused"},
-		{"the host by another address", task.NetworkEgress, fmt.Sprintf("198.51.100.1:%d", port), "refused"},
-		{"another task", task.NetworkEgress, ip + ":80", "refused"},
-		{"the world without network", task.NetworkNone, outside + ":80", "refused"},
-	} {
-		if got := connect(tt.network, tt.addr); !strings.HasPrefix(got, tt.want) {
-			t.Errorf("%s: got %q, want %s", tt.name, got, tt.want)
+	want := func(r *direct.Runtime, what string, net task.Network, addr, want string) {
+		res := runRequest(t, r, requestOf(prog, task.Spec{Command: []string{"prog", "connect", addr}, Network: net}))
+		if !strings.HasPrefix(res.stdout, want) {
+			t.Errorf("%s: got %+v, want %s", what, res, want)
 		}
 	}
-	asked := runRequest(t, r, requestOf(imageOf(t, c, images.Busybox), task.Spec{Network: task.NetworkEgress, Command: []string{"nslookup", ip}}))
-	if !strings.Contains(asked.stdout, "name = ") || strings.Contains(asked.stdout, string(neighbour.AttemptID.Task)) {
+	var all sync.WaitGroup
+	for name, r := range map[string]*direct.Runtime{"docker": viaEngine, "direct": directly} {
+		want(r, name+", the world", task.NetworkEgress, outside+":80", "connected")
+		want(r, name+", the world without network", task.NetworkNone, outside+":80", "refused")
+		for what, addr := range map[string]string{
+			"the metadata server":              metadata + ":80",
+			"another node":                     sibling + ":80",
+			"the host by its bridge":           fmt.Sprintf("%s:%d", ofEngine.Masked().Addr().Next(), port),
+			"the host by another address":      fmt.Sprintf("198.51.100.1:%d", port),
+			"a task of the engine":             ofEngine.Addr().String() + ":80",
+			"a task that was started directly": ofDirect.Addr().String() + ":80",
+		} {
+			all.Go(func() { want(r, name+", "+what, task.NetworkEgress, addr, "refused") })
+		}
+		// The program can't change its network. Engines from 26 on leave ::1 on the loopback interface.
+		inside := runRequest(t, r, requestOf(busybox, task.Spec{Network: task.NetworkEgress,
+			Command: []string{"sh", "-c", "ip link set eth0 down; sed '/ lo$/d' /proc/net/if_inet6; ip -o -4 addr show eth0"}}))
+		if !strings.Contains(inside.stderr, "not permitted") || !regexp.MustCompile(`^\d+: eth0 .*\n$`).MatchString(inside.stdout) {
+			t.Errorf("%s, inside: got %q %q, want no right to change the network, and no IPv6", name, inside.stdout, inside.stderr)
+		}
+	}
+	all.Wait()
+	asked := runRequest(t, viaEngine, requestOf(busybox, task.Spec{Network: task.NetworkEgress, Command: []string{"nslookup", ofEngine.Addr().String()}}))
+	if !strings.Contains(asked.stdout, "name = ") || strings.Contains(asked.stdout, string(engineTask.Task)) {
 		t.Errorf("the name of another task's address: got %q, want one without its id", asked.stdout)
 	}
-	// The program can't change its network. Engines from 26 on leave ::1 on the loopback
-	// interface.
-	inside := runRequest(t, r, requestOf(imageOf(t, c, images.Busybox), task.Spec{Network: task.NetworkEgress,
-		Command: []string{"sh", "-c", "ip link set eth0 down; sed '/ lo$/d' /proc/net/if_inet6; ip -o -4 addr show eth0"}}))
-	if !strings.Contains(inside.stderr, "not permitted") || !regexp.MustCompile(`^\d+: eth0 .*\n$`).MatchString(inside.stdout) {
-		t.Errorf("inside: got %q %q, want no right to change the network, and no IPv6", inside.stdout, inside.stderr)
+
+	// The bridge itself separates the tasks that were started directly. The setting is this namespace's own.
+	const filtered = "/proc/sys/net/bridge/bridge-nf-call-iptables"
+	if err := os.WriteFile(filtered, []byte("0"), 0); err != nil {
+		t.Fatal(err)
 	}
-	if err := listening.Remove(t.Context()); err != nil {
-		t.Error(err)
+	want(directly, "without the firewall, a task that was started directly", task.NetworkEgress, ofDirect.Addr().String()+":80", "refused")
+	want(directly, "without the firewall, a task of the engine", task.NetworkEgress, ofEngine.Addr().String()+":80", "connected")
+	want(viaEngine, "without the firewall, from the engine", task.NetworkEgress, ofDirect.Addr().String()+":80", "connected")
+	if err := os.WriteFile(filtered, []byte("1"), 0); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A namespace that something still holds, as a connection does that was not closed in order, loses its link.
+func TestLinkIsRemovedWhileItsNamespaceStays(t *testing.T) {
+	c := rootEngine(t)
+	cluster := newCluster(t, c)
+	r := directRuntime(t, c, cluster, true)
+	w := startWaiting(t, r, imageOf(t, c, images.Busybox), task.Spec{Network: task.NetworkEgress}, "cat /sys/class/net/eth0/iflink")
+	box := oci.At(directDirs(t, c, cluster, "")[0])
+	held, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", box.PID()))
+	if box.Close(); err != nil {
+		t.Fatal(err)
+	}
+	defer held.Close()
+	_, out := w.finish(t)
+	index, _ := strconv.Atoi(strings.TrimSpace(out))
+	if _, err := net.InterfaceByIndex(index); err != nil {
+		t.Fatalf("the machine's end of link %q: %v", out, err)
+	}
+	if err := errors.Join(w.Remove(t.Context()), r.Close(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	if link, err := net.InterfaceByIndex(index); err == nil {
+		t.Errorf("%s is left", link.Name)
 	}
 }

@@ -5,6 +5,7 @@ package runtimetest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -35,6 +36,8 @@ type Harness struct {
 	// lines, spew, cat, exit, sleep, burn, alloc, signal, trap and oom, separated by ";" (see
 	// test/images/prog).
 	Image runtime.Image
+	// Network is given to every container, unless it is empty.
+	Network task.Network
 	// Program returns the command that runs a script.
 	Program func(script ...string) []string
 	// Leave returns an image and a command that writes files with their directories,
@@ -186,6 +189,7 @@ func prepare(t *testing.T, h Harness) *attempt {
 
 // create makes the container, with stdout going to the given writer.
 func (a *attempt) create(s task.Spec, stdout io.Writer) error {
+	s.Network = cmp.Or(a.h.Network, s.Network)
 	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
 	c, err := a.h.Runtime.Create(ctx, runtime.StartRequest{AttemptID: a.tok, CID: "conformance", Spec: s, Image: a.h.Image, Tar: a.tar,

@@ -1,6 +1,7 @@
 package runtimetest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -17,6 +18,7 @@ func startWarm(t *testing.T, h Harness, s task.Spec, lease time.Duration) runtim
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
+	s.Network = cmp.Or(h.Network, s.Network)
 	shape := s.Shape()
 	shape.Image = h.Image.ID
 	p, err := h.Runtime.StartWarm(ctx, runtime.WarmSpec{Shape: shape, Deadline: func() time.Duration { return h.Now() + lease }})
@@ -37,6 +39,7 @@ func bind(t *testing.T, h Harness, p runtime.WarmContainer, s task.Spec) *attemp
 }
 
 func (a *attempt) bind(p runtime.WarmContainer, s task.Spec) error {
+	s.Network = cmp.Or(a.h.Network, s.Network)
 	ctx, cancel := context.WithTimeout(a.ctx, timeout)
 	defer cancel()
 	c, err := p.Bind(ctx, runtime.StartRequest{AttemptID: a.tok, CID: "conformance", Spec: s, Image: a.h.Image, Tar: a.tar,
