@@ -85,7 +85,7 @@ BENCH ?= -json docs/bench.json -svg docs/bench.svg
 bench: build ## measure ECS beside the raw engine and its peers (BENCH='-quick -only ...', PEER_NOMAD=path)
 	@test/scripts/setup/engine.sh up
 	@test/scripts/setup/busybox.sh
-	@test/scripts/setup/tools.sh crun
+	@test/scripts/setup/tools.sh crun bwrap
 	$(GO) build -o bin/tools/ ./test/bench/load
 	bin/tools/load $(BENCH) $(if $(PEER_NOMAD),-nomad $(PEER_NOMAD))
 	$(GO) run ./test/bench/load/describe docs/bench.json proto/api/openapi.yaml

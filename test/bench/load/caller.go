@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,6 +28,8 @@ import (
 type caller struct {
 	endpoints []*endpoint
 	next      atomic.Uint64
+	// read decodes a response, and reports whether the program has printed "hi" and ended.
+	read func(*http.Response, []byte) (answer, bool)
 
 	mu struct {
 		sync.Mutex
@@ -51,15 +54,26 @@ type connection struct {
 const fakeTask = `{"image":"fake:1","command":["echo","hi"],"resources":{"memory":"64MiB"}}`
 
 func newCaller(endpoints []string, key, secret, body string) *caller {
-	c := &caller{}
+	c := &caller{read: readV2}
+	c.post(endpoints, "/v2/tasks?wait=60s", key+":"+secret, body)
+	return c
+}
+
+func newV1Caller(endpoints []string, key, secret, body string) *caller {
+	c := &caller{read: readV1}
+	c.post(endpoints, "/v1.1/tasks", key+":"+secret, body)
+	return c
+}
+
+// post sets the request that is sent for every task.
+func (c *caller) post(endpoints []string, route, credentials, body string) {
 	for _, e := range endpoints {
 		addr := strings.TrimPrefix(e, "http://")
 		c.endpoints = append(c.endpoints, &endpoint{addr: addr, idle: make(chan *connection, mostOpen),
-			request: fmt.Appendf(nil, "POST /v2/tasks?wait=60s HTTP/1.1\r\nHost: %s\r\nAuthorization: Basic %s\r\n"+
+			request: fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: %s\r\nAuthorization: Basic %s\r\n"+
 				"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
-				addr, base64.StdEncoding.EncodeToString([]byte(key+":"+secret)), len(body), body)})
+				route, addr, base64.StdEncoding.EncodeToString([]byte(credentials)), len(body), body)})
 	}
-	return c
 }
 
 // close closes the connections.
@@ -71,6 +85,7 @@ func (c *caller) close() {
 
 // answer is the part of a task that is used.
 type answer struct {
+	ID      string `json:"id"`
 	Outcome string `json:"outcome"`
 	Stdout  struct {
 		Data string `json:"data"`
@@ -78,6 +93,27 @@ type answer struct {
 	Warm       string             `json:"warm"`
 	OverheadMS float64            `json:"overhead_ms"`
 	Times      map[string]float64 `json:"times"`
+}
+
+func readV2(resp *http.Response, body []byte) (a answer, ok bool) {
+	err := json.Unmarshal(body, &a)
+	return a, err == nil && resp.StatusCode == http.StatusOK && a.Outcome == api.OutcomeExited && a.Stdout.Data == "hi\n"
+}
+
+// readV1 takes the task's id and the durations of its steps from the headers, because the body has neither.
+func readV1(resp *http.Response, body []byte) (answer, bool) {
+	a := answer{ID: path.Base(resp.Header.Get("Location")), Times: map[string]float64{}}
+	for step := range strings.SplitSeq(resp.Header.Get("Server-Timing"), ", ") {
+		name, ms, _ := strings.Cut(step, ";dur=")
+		a.Times[name+"_ms"], _ = strconv.ParseFloat(ms, 64) // a refusal has no steps
+	}
+	a.OverheadMS = a.Times["total_ms"] - a.Times["run_ms"]
+	var result struct {
+		ExitCode int
+		Stdout   []byte
+	}
+	err := json.Unmarshal(body, &result)
+	return a, err == nil && resp.StatusCode == http.StatusCreated && result.ExitCode == 0 && string(result.Stdout) == "hi\n"
 }
 
 // timings returns the average duration of each step since the last call, in milliseconds.
@@ -123,8 +159,8 @@ func (c *caller) ask(ctx context.Context) (answer, error) {
 	if after, _ := strconv.Atoi(resp.Header.Get("Retry-After")); after > 0 {
 		return answer{}, &refused{time.Duration(after) * time.Second, string(text)}
 	}
-	var a answer
-	if err := json.Unmarshal(text, &a); err != nil || resp.StatusCode != http.StatusOK || a.Outcome != api.OutcomeExited || a.Stdout.Data != "hi\n" {
+	a, ok := c.read(resp, text)
+	if !ok {
 		return a, fmt.Errorf("status %d: %s", resp.StatusCode, text)
 	}
 	c.add(a.Times)

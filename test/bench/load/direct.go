@@ -1,20 +1,74 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/docker/docker/client"
 
 	"ecs/agent/runtime/direct"
-	"ecs/internal/cgroup"
+	"ecs/internal/task"
 	"ecs/ops/devcluster"
+	"ecs/test/images"
 )
+
+// directLevels are the concurrencies of the part direct. The targets apply to the first.
+var directLevels = []int{8, 32}
+
+// fasterBy is how many times as many tasks ECS and bubblewrap run as the engine, so that they run about as long.
+const fasterBy = 10
+
+// variant is a kind of task, with the ratios that ECS is meant to reach for it.
+type variant struct {
+	name       string
+	v1, egress bool
+	mostTime   float64 // of a task in a new container, relative to the raw engine
+	leastRate  float64 // relative to the raw engine
+}
+
+// mostWarmTime is the target for a task whose image ran before, relative to bubblewrap.
+const mostWarmTime = 3
+
+var variants = []variant{
+	{name: "ECS without network", mostTime: 0.1, leastRate: 10},
+	{name: "ECS with egress", egress: true, mostTime: 0.15, leastRate: 6},
+	{name: "ECS by API v1", v1: true, egress: true, mostTime: 0.15, leastRate: 6},
+}
+
+// These end the names of a variant's rows.
+const newContainer, imageRanBefore = ", new container", ", image ran before"
+
+// raw returns the name of the raw engine with the same kind of network.
+func (v variant) raw() string {
+	if v.egress {
+		return bridgedName
+	}
+	return rawName
+}
+
+// caller returns a caller that submits the variant's task to these endpoints.
+func (v variant) caller(c *cluster, endpoints ...string) *caller {
+	switch {
+	case v.v1:
+		return newV1Caller(endpoints, c.Key, c.Secret, `{"docker_image":"`+images.Busybox+`","cmd":["echo","hi"]}`)
+	case v.egress:
+		return newCaller(endpoints, c.Key, c.Secret, `{"image":"`+images.Busybox+`","command":["echo","hi"],"network":"egress"}`)
+	}
+	return busybox(c.Status, endpoints...)
+}
+
+// ratios are the results of a variant for which there are targets.
+type ratios struct {
+	Name             string  `json:"name"`
+	Runtime          string  `json:"runtime"` // that the agent has chosen
+	NewToRaw         float64 `json:"new_container_to_raw"`
+	RateToRaw        float64 `json:"per_second_to_raw"`
+	WarmToBubblewrap float64 `json:"image_ran_before_to_bubblewrap"`
+	Hits             float64 `json:"hits"`
+}
 
 // withAgent calls do with a cluster that has one agent, as a machine does.
 func withAgent(ctx context.Context, o options, engine *client.Client, mode direct.Mode, warm int, do func(*cluster) error) error {
@@ -31,62 +85,122 @@ func withAgent(ctx context.Context, o options, engine *client.Client, mode direc
 	return do(c)
 }
 
-// measureDirect compares the engine with an agent that starts containers itself.
+// measureDirect compares a new installation with the raw engine and with bubblewrap. The time for a new
+// container comes from a second cluster, which differs only in having no warm containers.
 func measureDirect(ctx context.Context, o options, rep *report, engine *client.Client) error {
-	return withAgent(ctx, o, engine, direct.ModeDirect, 0, func(c *cluster) (err error) {
-		const name = "ECS direct"
-		raw := newRaw(engine).way()
-		if rep.Direct, err = oneAtATime(ctx, []way{raw, c.leader.way(name, c.removed(ctx))}, o.warmups, o.rounds); err != nil {
+	return withAgent(ctx, o, engine, devcluster.DefaultRuntime, devcluster.DefaultWarmCount, func(installed *cluster) error {
+		o.port += len(installed.Endpoints)
+		err := withAgent(ctx, o, engine, devcluster.DefaultRuntime, 0, func(cold *cluster) (err error) {
+			rep.Direct, err = directTimes(ctx, o, cold, installed)
+			return err
+		})
+		if err != nil {
 			return err
 		}
-		rep.DirectThroughput, err = saturate(ctx, []way{raw, {name: name, do: c.all.one, wait: c.removed(ctx)}}, o.batch)
+		if rep.DirectThroughput, err = directRates(ctx, o, installed); err != nil {
+			return err
+		}
+		runtime, err := installed.runtime(ctx)
+		rep.DirectRatios = ratiosOf(runtime, rep.Direct, rep.DirectThroughput)
 		return err
 	})
 }
 
-// lookDirect is look for containers that were started directly.
-func (c *cluster) lookDirect() (warm map[string]bool, others int, err error) {
-	dirs, err := direct.Containers(*c.direct, c.Cluster, "*")
-	warm = map[string]bool{}
-	for _, dir := range dirs {
-		if _, err := os.Stat(filepath.Join(dir, "pid")); err == nil && strings.HasPrefix(filepath.Base(dir), "parked-") {
-			warm[dir] = true
-		} else {
-			others++
+// directTimes measures one task at a time. The rounds for warming up make the templates.
+func directTimes(ctx context.Context, o options, cold, installed *cluster) ([]row, error) {
+	ways := []way{{name: bubblewrapName, do: bubblewrap}, newRaw(cold.engine).way(), newBridgedRaw(cold.engine).way()}
+	for _, on := range []struct {
+		*cluster
+		ending string
+	}{{cold, newContainer}, {installed, imageRanBefore}} {
+		for _, v := range variants {
+			calls := v.caller(on.cluster, on.leader.endpoints[0].addr)
+			defer calls.close()
+			w := calls.way(v.name+on.ending, nil)
+			if w.raw = v.raw(); v.v1 {
+				w.told = on.withWarm(ctx, w.told)
+			}
+			ways = append(ways, w)
 		}
 	}
-	return warm, others, err
+	return oneAtATime(ctx, ways, o.warmups, o.rounds)
 }
 
-// leftDirect returns an error if the machine has more mounts, cgroups, processes or files of containers than
-// those of the cluster's warm ones. No other cluster may start containers directly meanwhile.
-func (c *cluster) leftDirect() error {
-	dirs, err := direct.Containers(*c.direct, c.Cluster, "*")
-	if err != nil {
-		return err
+// directRates measures containers per second.
+func directRates(ctx context.Context, o options, c *cluster) ([]throughput, error) {
+	ways := []way{{name: bubblewrapName, do: bubblewrap, batches: fasterBy}, newRaw(c.engine).way(), newBridgedRaw(c.engine).way()}
+	for _, v := range variants {
+		calls := v.caller(c, c.Endpoints...)
+		defer calls.close()
+		ways = append(ways, c.sustained(ctx, v.name, calls))
 	}
-	var left []string
-	homes := filepath.Join(c.direct.DockerRootDir, "ecs-direct@"+c.Cluster+"@*")
-	for _, pattern := range []string{cgroup.Root + "/ecs/*", cgroup.Root + "/*/ecs/*", homes + "/*", homes + "/.state/*", c.Dir + "/*/data/containers/*"} {
-		found, _ := filepath.Glob(pattern + ".*.[0-9]*") // the patterns are valid
-		left = append(left, slices.DeleteFunc(found, func(path string) bool {
-			id := strings.TrimSuffix(filepath.Base(path), ".json")
-			return strings.HasPrefix(id, "template-") || slices.ContainsFunc(dirs, func(dir string) bool { return filepath.Base(dir) == id })
-		})...)
-	}
-	children := 0 // each warm container has one; zombies count too
-	for _, n := range c.Nodes {
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", n.PID))
-		for _, thread := range threads {
-			list, _ := os.ReadFile(thread + "/children") // it may have ended
-			children += len(bytes.Fields(list))
-			if mounts, _ := os.ReadFile(thread + "/mountinfo"); bytes.Contains(mounts, []byte("ecs-direct@")) {
-				left = append(left, "a mount of "+thread)
+	return saturate(ctx, ways, directLevels, o.batch)
+}
+
+// sustained returns a way for measuring a rate. Its template exists before the clock starts, and the clock runs
+// until there are as many warm containers as before, so that the agent makes one container for each task.
+func (c *cluster) sustained(ctx context.Context, name string, calls *caller) way {
+	warm := 0
+	return way{name: name, do: calls.one, batches: fasterBy,
+		ready: func(ctx context.Context) (err error) {
+			calls.close() // the control nodes close connections that were idle while other ways ran
+			if _, err = together(ctx, way{do: calls.one}, directLevels[0], 2*directLevels[0]); err == nil {
+				warm, err = c.tidy(ctx, 0)
 			}
+			return err
+		},
+		wait: func() { c.removed(ctx, warm)() },
+	}
+}
+
+// withWarm adds to the answers of API v1 whether the task had a warm container, which only API v2 tells.
+func (c *cluster) withWarm(ctx context.Context, told func() answer) func() answer {
+	return func() answer {
+		a := told()
+		t, err := c.api.Get(ctx, a.ID)
+		if err != nil {
+			warn("read task %s, which therefore counts as no hit: %v", a.ID, err)
+			return a
 		}
+		a.Warm = t.Warm
+		return a
 	}
-	if len(left) > 0 || children != len(dirs) {
-		return fmt.Errorf("%d warm containers have %d processes, and these are left of others: %.2000s", len(dirs), children, strings.Join(left, " "))
+}
+
+// runtime returns what starts the containers of the cluster's first agent.
+func (c *cluster) runtime(ctx context.Context) (string, error) {
+	nodes, err := c.api.Nodes(ctx)
+	if err != nil || len(nodes) == 0 || nodes[0].Attributes[task.AttributeDirect] == "" {
+		return "docker", err
 	}
-	return nil
+	return "direct/" + nodes[0].Attributes[task.AttributeDirect], nil
+}
+
+// ratiosOf returns the ratios of all variants, in their order.
+func ratiosOf(runtime string, rows []row, rates []throughput) (all []ratios) {
+	times := func(name string) row {
+		return rows[slices.IndexFunc(rows, func(r row) bool { return r.Name == name })]
+	}
+	rate := func(name string) float64 {
+		return rates[slices.IndexFunc(rates, func(t throughput) bool { return t.Name == name && t.InFlight == directLevels[0] })].PerSec
+	}
+	for _, v := range variants {
+		warm := times(v.name + imageRanBefore)
+		all = append(all, ratios{Name: v.name, Runtime: runtime,
+			NewToRaw:         times(v.name+newContainer).P50 / times(v.raw()).P50,
+			RateToRaw:        rate(v.name) / rate(v.raw()),
+			WarmToBubblewrap: warm.P50 / times(bubblewrapName).P50, Hits: *warm.Hits})
+	}
+	return all
+}
+
+func printRatios(w *strings.Builder, all []ratios) {
+	fmt.Fprintf(w, "a new installation, relative to the raw engine with the same kind of network and to bubblewrap\n\n")
+	t := newTable(w, "", "runtime", "new container to raw", "at most", fmt.Sprintf("a second to raw, %d in flight", directLevels[0]), "at least",
+		"image ran before to bubblewrap", "at most", "hits")
+	for i, r := range all {
+		t.row("%s\t%s\t%.3f\t%g\t%.1f\t%g\t%.2f\t%d\t%.0f %%", r.Name, r.Runtime, r.NewToRaw, variants[i].mostTime,
+			r.RateToRaw, variants[i].leastRate, r.WarmToBubblewrap, mostWarmTime, 100*r.Hits)
+	}
+	t.end()
 }

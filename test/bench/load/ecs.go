@@ -5,14 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"time"
 
-	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/client"
 
-	"ecs/agent/runtime/direct"
 	"ecs/ops/devcluster"
+	"ecs/proto/api"
 	"ecs/test/images"
 )
 
@@ -24,7 +22,8 @@ type cluster struct {
 	leader, follower *caller
 	all              *caller
 	pool             pool
-	direct           *system.Info // of the engine, if the agents start containers themselves
+	api              *api.Client // for calls that are not measured
+	info             system.Info // of the engine
 }
 
 func up(ctx context.Context, dir string, engine *client.Client, o devcluster.Options) (*cluster, error) {
@@ -32,19 +31,15 @@ func up(ctx context.Context, dir string, engine *client.Client, o devcluster.Opt
 		return nil, err
 	}
 	o.Dir = filepath.Join(dir, "dev")
-	var directInfo *system.Info
-	if o.Runtime == string(direct.ModeDirect) {
-		info, err := engine.Info(ctx)
-		if err != nil {
-			return nil, err
-		}
-		directInfo = &info
+	info, err := engine.Info(ctx)
+	if err != nil {
+		return nil, err
 	}
 	status, err := devcluster.Up(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{Status: status, engine: engine, direct: directInfo, all: busybox(status, status.Endpoints...)}
+	c := &cluster{Status: status, engine: engine, info: info, all: busybox(status, status.Endpoints...)}
 	for _, n := range status.Nodes {
 		switch {
 		case n.Role == "control" && n.Leader:
@@ -56,6 +51,10 @@ func up(ctx context.Context, dir string, engine *client.Client, o devcluster.Opt
 	if c.leader == nil || c.follower == nil {
 		c.down(ctx)
 		return nil, fmt.Errorf("no leader or no follower in %+v", status.Nodes)
+	}
+	if c.api, err = status.Client(); err != nil {
+		c.down(ctx)
+		return nil, err
 	}
 	return c, nil
 }
@@ -70,6 +69,9 @@ func (c *cluster) down(ctx context.Context) {
 			calls.close()
 		}
 	}
+	if c.api != nil {
+		c.api.Close()
+	}
 	if err := devcluster.Down(context.WithoutCancel(ctx), c.Dir); err != nil {
 		warn("end the cluster: %v", err)
 	}
@@ -77,7 +79,7 @@ func (c *cluster) down(ctx context.Context) {
 
 // ways returns the ways to run a task with ECS. Each is a row of every table.
 func (c *cluster) ways(ctx context.Context) []way {
-	wait := c.removed(ctx)
+	wait := c.removed(ctx, 0)
 	return []way{
 		c.leader.way("ECS cold, through the leader", wait),
 		c.follower.way("ECS cold, through a follower", wait),
@@ -93,22 +95,11 @@ func (c *caller) way(name string, wait func()) way {
 	}}
 }
 
-// removed returns a function that waits until the agents have no containers left.
-func (c *cluster) removed(ctx context.Context) func() {
+// removed returns a function that waits for tidy.
+func (c *cluster) removed(ctx context.Context, wantWarm int) func() {
 	return func() {
-		ctx, cancel := context.WithTimeout(ctx, time.Minute)
-		defer cancel()
-		for {
-			warm, others, err := c.look(ctx)
-			if err == nil && len(warm)+others == 0 || ctx.Err() != nil {
-				return
-			}
-			time.Sleep(20 * time.Millisecond)
+		if _, err := c.tidy(ctx, wantWarm); err != nil {
+			warn("wait for the removal of containers: %v", err)
 		}
 	}
-}
-
-// ours selects the agents' containers.
-func (c *cluster) ours() filters.Args {
-	return filters.NewArgs(filters.Arg("label", "ecs.cluster="+c.Cluster))
 }

@@ -39,7 +39,7 @@ type options struct {
 	repeats  int
 	span     time.Duration // of each repeat
 	warmup   time.Duration
-	batch    int // maximum number of tasks in one throughput run
+	batch    int // number of tasks in one throughput run of the engine
 	profiles string
 	quick    bool
 	bound    string // selects the overloads

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
 
@@ -20,6 +21,8 @@ import (
 type raw struct {
 	engine   *client.Client
 	bare     bool // without a network from the engine, as for ECS tasks without network
+	name     string
+	network  container.NetworkMode
 	removing sync.WaitGroup
 	slots    chan struct{}
 }
@@ -28,22 +31,22 @@ type raw struct {
 const removalsAtOnce = 4
 
 func newRaw(engine *client.Client) *raw {
-	return &raw{engine: engine, slots: make(chan struct{}, removalsAtOnce)}
+	return &raw{engine: engine, name: rawName, network: network.NetworkNone, slots: make(chan struct{}, removalsAtOnce)}
 }
 
 func newBareRaw(engine *client.Client) *raw {
 	r := newRaw(engine)
-	r.bare = true
+	r.name, r.bare = rawName+", NetworkDisabled", true
 	return r
 }
 
-func (r *raw) way() way {
-	w := way{name: rawName, do: r.run, wait: r.removing.Wait}
-	if r.bare {
-		w.name += ", NetworkDisabled"
-	}
-	return w
+func newBridgedRaw(engine *client.Client) *raw {
+	r := newRaw(engine)
+	r.name, r.network = bridgedName, network.NetworkBridge
+	return r
 }
+
+func (r *raw) way() way { return way{name: r.name, do: r.run, wait: r.removing.Wait} }
 
 // run does what is necessary for one task, with the limits of a task: create, attach,
 // start, and wait for the exit and the complete output.
@@ -51,7 +54,7 @@ func (r *raw) run(ctx context.Context) error {
 	made, err := r.engine.ContainerCreate(ctx,
 		&container.Config{Image: images.Busybox, Cmd: []string{"echo", "hi"}, AttachStdout: true, AttachStderr: true,
 			NetworkDisabled: r.bare},
-		rawHost(), nil, nil, "")
+		rawHost(r.network), nil, nil, "")
 	if err != nil {
 		return fmt.Errorf("create: %w", err)
 	}
@@ -81,9 +84,9 @@ func (r *raw) run(ctx context.Context) error {
 }
 
 // rawHost returns the isolation settings that ECS uses by default.
-func rawHost() *container.HostConfig {
+func rawHost(mode container.NetworkMode) *container.HostConfig {
 	pids := int64(256)
-	return &container.HostConfig{NetworkMode: "none", LogConfig: container.LogConfig{Type: "none"},
+	return &container.HostConfig{NetworkMode: mode, LogConfig: container.LogConfig{Type: "none"},
 		CapDrop: []string{"ALL"}, SecurityOpt: []string{"no-new-privileges"},
 		Resources: container.Resources{NanoCPUs: 1e9, Memory: 256 << 20, MemorySwap: 256 << 20, PidsLimit: &pids}}
 }
@@ -99,9 +102,20 @@ func (r *raw) remove(ctx context.Context, id string) {
 // dockerRun runs the docker client, which also waits until the container is removed. It
 // uses the default network.
 func dockerRun(ctx context.Context) error {
-	out, err := exec.CommandContext(ctx, "docker", "run", "--rm", images.Busybox, "echo", "hi").Output()
+	return saysHi(ctx, "docker", "run", "--rm", images.Busybox, "echo", "hi")
+}
+
+// bubblewrap runs the program of images.Busybox in new namespaces of all kinds. It makes no cgroup, overlay or
+// system call filter, so no container can start faster.
+func bubblewrap(ctx context.Context) error {
+	const program = "/bin/busybox"
+	return saysHi(ctx, "bwrap", "--unshare-all", "--ro-bind", program, program, "--proc", "/proc", "--dev", "/dev", program, "echo", "hi")
+}
+
+func saysHi(ctx context.Context, program string, args ...string) error {
+	out, err := exec.CommandContext(ctx, program, args...).Output()
 	if err != nil || string(out) != "hi\n" {
-		return fmt.Errorf("docker run: %q: %w", out, err)
+		return fmt.Errorf("%s printed %q: %w", program, out, err)
 	}
 	return nil
 }

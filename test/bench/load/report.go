@@ -37,9 +37,10 @@ type report struct {
 	// Operations are the latencies of each operation of the API, by method and path, as
 	// in openapi.yaml.
 	Operations map[string]latency `json:"operations,omitempty"`
-	// Direct compares the engine with agents that start containers themselves.
+	// Direct compares a new installation with the raw engine and with bubblewrap.
 	Direct           []row        `json:"direct,omitempty"`
 	DirectThroughput []throughput `json:"direct_throughput,omitempty"`
+	DirectRatios     []ratios     `json:"direct_ratios,omitempty"`
 	Bursts           []burst      `json:"bursts,omitempty"`
 	// Parts has the origin of parts that were measured in a separate run, by name.
 	Parts map[string]origin `json:"parts,omitempty"`
@@ -123,7 +124,7 @@ func (r *report) replace(part string, by *report) {
 	case "idle":
 		r.Idle = by.Idle
 	case "direct":
-		r.Direct, r.DirectThroughput = by.Direct, by.DirectThroughput
+		r.Direct, r.DirectThroughput, r.DirectRatios = by.Direct, by.DirectThroughput, by.DirectRatios
 	case "burst":
 		r.Bursts = by.Bursts
 	case "controlplane":
@@ -157,6 +158,7 @@ func (r *report) text() string {
 	if len(r.Direct) > 0 {
 		printRows(w, r.Direct)
 		printThroughput(w, r.DirectThroughput)
+		printRatios(w, r.DirectRatios)
 	}
 	if len(r.Bursts) > 0 {
 		printBursts(w, r.Bursts)

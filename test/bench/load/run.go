@@ -135,8 +135,8 @@ func measureECS(ctx context.Context, o options, rep *report, engine *client.Clie
 		}
 	}
 	if o.wants("throughput") {
-		ways := []way{byHand, {name: "ECS cold", do: c.all.one, wait: c.removed(ctx)}}
-		if rep.Throughput, err = saturate(ctx, ways, o.batch); err != nil {
+		ways := []way{byHand, {name: "ECS cold", do: c.all.one, wait: c.removed(ctx, 0)}}
+		if rep.Throughput, err = saturate(ctx, ways, []int{1, 4, 8, 32}, o.batch); err != nil {
 			return err
 		}
 	}

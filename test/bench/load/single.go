@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,11 +21,16 @@ type way struct {
 	ready func(context.Context) error
 	// told returns the last answer with its durations; nil: there is none.
 	told func() answer
+	// raw names the way with which this one is compared; empty: rawName.
+	raw string
+	// batches is how many batches of tasks are needed for a stable rate; 0: one.
+	batches int
 }
 
 // row is the result of one way, in milliseconds.
 type row struct {
 	Name     string  `json:"name"`
+	Raw      string  `json:"raw,omitempty"` // as in way
 	P50      float64 `json:"p50_ms"`
 	P90      float64 `json:"p90_ms"`
 	P99      float64 `json:"p99_ms"`
@@ -38,8 +44,12 @@ type row struct {
 	Timings     map[string]float64 `json:"bill_p50_ms,omitempty"`
 }
 
-// rawName is the row with which the others are compared.
-const rawName = "raw Engine sequence"
+// These are the rows with which the others are compared.
+const (
+	rawName        = "raw Engine sequence"
+	bridgedName    = rawName + ", bridge"
+	bubblewrapName = "bubblewrap"
+)
 
 // restBefore is a pause before each measured do. After their answer, engine and kernel
 // are still busy with removing the last container or starting a warm one.
@@ -71,20 +81,25 @@ func oneAtATime(ctx context.Context, ways []way, warmups, rounds int) ([]row, er
 			w.wait()
 		}
 		slices.Sort(took[i])
-		rows[i] = row{Name: w.name, P50: at(took[i], 0.5), P90: at(took[i], 0.9), P99: at(took[i], 0.99), Rounds: rounds}
+		rows[i] = row{Name: w.name, Raw: w.raw, P50: at(took[i], 0.5), P90: at(took[i], 0.9), P99: at(took[i], 0.99), Rounds: rounds}
 		rows[i].hear(answers[i])
 	}
 	return rows, nil
 }
 
-// once returns the duration of one do in milliseconds.
-func (w way) once(ctx context.Context) (float64, error) {
+// rest returns once the way is ready and the machine is idle.
+func (w way) rest(ctx context.Context) error {
 	if w.ready != nil {
 		if err := w.ready(ctx); err != nil {
-			return 0, err
+			return err
 		}
 	}
-	if err := pause(ctx, restBefore); err != nil {
+	return pause(ctx, restBefore)
+}
+
+// once returns the duration of one do in milliseconds.
+func (w way) once(ctx context.Context) (float64, error) {
+	if err := w.rest(ctx); err != nil {
 		return 0, err
 	}
 	start := time.Now()
@@ -121,8 +136,8 @@ func (r *row) hear(answers []answer) {
 
 // setAgainstRaw computes the ratios.
 func setAgainstRaw(rows []row) {
-	raw := slices.IndexFunc(rows, func(r row) bool { return r.Name == rawName })
 	for i := range rows {
+		raw := slices.IndexFunc(rows, func(r row) bool { return r.Name == cmp.Or(rows[i].Raw, rawName) })
 		if raw >= 0 {
 			rows[i].P50ToRaw = rows[i].P50 / rows[raw].P50
 			rows[i].P99ToRaw = rows[i].P99 / rows[raw].P99

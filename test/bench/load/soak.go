@@ -35,6 +35,7 @@ type soak struct {
 	span     time.Duration
 	parallel int
 	odd      int
+	direct   bool
 
 	began time.Time
 	next  atomic.Int64
@@ -57,6 +58,7 @@ func runSoak(ctx context.Context, args []string) error {
 	if s.tasks < 10*soakParts || s.span <= 0 || s.parallel < 1 {
 		return fmt.Errorf("-tasks %d -span %s -parallel %d: want at least %d tasks, a duration and a concurrency of 1", s.tasks, s.span, s.parallel, 10*soakParts)
 	}
+	s.direct = *mode == "direct"
 	where, err := filepath.Abs(*bin)
 	if err != nil {
 		return err
@@ -187,7 +189,7 @@ func (s *soak) settled(ctx context.Context) ([]process, error) {
 		if err != nil {
 			return nil, err
 		}
-		if others == 0 && s.cluster.direct != nil {
+		if others == 0 && s.direct {
 			err = s.cluster.leftDirect()
 		}
 		if others == 0 && err == nil {

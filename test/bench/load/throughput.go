@@ -18,18 +18,18 @@ type throughput struct {
 	Tasks    int     `json:"tasks"`
 }
 
-// levels are the concurrencies for which the throughput is measured.
-var levels = []int{1, 4, 8, 32}
-
 // saturate measures every way with every level in turn. The time includes the removal of
 // the last container.
-func saturate(ctx context.Context, ways []way, batch int) ([]throughput, error) {
+func saturate(ctx context.Context, ways []way, levels []int, batch int) ([]throughput, error) {
 	var all []throughput
 	for _, level := range levels {
 		for _, w := range ways {
-			tasks := max(batch, 2*level)
+			tasks := max(batch*max(w.batches, 1), 2*level)
 			if level == 1 {
 				tasks = batch / 2
+			}
+			if err := w.rest(ctx); err != nil {
+				return nil, fmt.Errorf("%s: %w", w.name, err)
 			}
 			took, err := together(ctx, w, level, tasks)
 			if err != nil {
@@ -64,8 +64,10 @@ func together(ctx context.Context, w way, level, tasks int) (time.Duration, erro
 func printThroughput(w *strings.Builder, all []throughput) {
 	fmt.Fprintf(w, "containers a second, run and removed\n\n")
 	columns := []string{"in flight"}
-	for _, level := range levels {
-		columns = append(columns, fmt.Sprint(level))
+	for _, p := range all {
+		if p.Name == all[0].Name {
+			columns = append(columns, fmt.Sprint(p.InFlight))
+		}
 	}
 	t := newTable(w, columns...)
 	var names []string

@@ -6,8 +6,6 @@ import (
 	"maps"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
-
 	"ecs/test/images"
 )
 
@@ -37,12 +35,7 @@ func (c *cluster) primeWith(ctx context.Context, image string, each int) error {
 			c.pool.size += each
 		}
 	}
-	calls, err := c.Client()
-	if err != nil {
-		return err
-	}
-	defer calls.Close()
-	if _, err := calls.Warm(ctx, image, c.pool.size); err != nil {
+	if _, err := c.api.Warm(ctx, image, c.pool.size); err != nil {
 		return fmt.Errorf("wait for warm containers: %w", err)
 	}
 	return c.full(ctx)
@@ -69,27 +62,6 @@ func (c *cluster) filled(ctx context.Context, within time.Duration) error {
 			return fmt.Errorf("there are %d warm containers and %d others; want %d and no others: %w", len(now), others, c.pool.size, err)
 		}
 	}
-}
-
-// look returns the warm containers, including those that have already run a task and are
-// not removed yet, and the number of other containers.
-func (c *cluster) look(ctx context.Context) (warm map[string]bool, others int, err error) {
-	if c.direct != nil {
-		return c.lookDirect()
-	}
-	list, err := c.engine.ContainerList(ctx, container.ListOptions{All: true, Filters: c.ours()})
-	if err != nil {
-		return nil, 0, fmt.Errorf("list warm containers: %w", err)
-	}
-	warm = map[string]bool{}
-	for _, found := range list {
-		if found.Labels["ecs.parked"] != "" && found.State == container.StateRunning {
-			warm[found.ID] = true
-		} else {
-			others++
-		}
-	}
-	return warm, others, nil
 }
 
 // warmWays returns the ways that find a warm container each time.

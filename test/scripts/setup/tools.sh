@@ -10,6 +10,7 @@ packages=()
 for program; do
 	if command -v "$program" >/dev/null; then continue; fi
 	case $program in
+	bwrap) packages+=(bubblewrap) ;;
 	chromium) command -v google-chrome >/dev/null || packages+=(chromium fonts-dejavu-core) ;;
 	ip) packages+=(iproute2) ;;
 	mkfs.ext4) packages+=(e2fsprogs) ;;
