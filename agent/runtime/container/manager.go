@@ -179,7 +179,7 @@ func (m *Manager) removeUnrecorded(ctx context.Context, t task.AttemptID) error 
 // (moby, libnetwork, Network.ResolveIP).
 func Name(t task.AttemptID, on task.Network) string {
 	name := fmt.Sprintf("%s-%d", t.Task, t.Attempt)
-	if on == task.NetworkEgress {
+	if on == task.NetworkEgress && t.Attempt != 0 { // templates and warm containers are named after no task
 		sum := sha256.Sum256([]byte(name))
 		name = hex.EncodeToString(sum[:16])
 	}
