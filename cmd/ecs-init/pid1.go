@@ -71,6 +71,8 @@ func newPID1(nonce string) (*pid1, error) {
 	if err := keepOnlyKill(); err != nil {
 		return nil, err
 	}
+	// Not earlier, because each change of privileges has to interrupt every thread. The second stage starts meanwhile.
+	makeThreads(spareThreads)
 	if p.reaper, err = newReaper(pid); err != nil {
 		return nil, err
 	}

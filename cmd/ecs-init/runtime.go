@@ -15,13 +15,12 @@ import (
 // thread that it needs, it ends the process.
 const spareThreads = 6
 
-// tuneRuntime reduces the Go runtime's memory and creates its threads.
+// tuneRuntime reduces the Go runtime's memory.
 func tuneRuntime() {
 	runtime.GOMAXPROCS(1)
 	// The heap is tiny, and the collector's minimum shrinks with it, to 0.8 MiB. With
 	// half of that, collections were observed at the end of short programs.
 	debug.SetGCPercent(20)
-	makeThreads(spareThreads)
 }
 
 // makeThreads creates n threads, by blocking n goroutines in a system call at the same

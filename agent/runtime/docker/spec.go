@@ -21,8 +21,9 @@ import (
 )
 
 // initEnv removes variables that control Go programs, such as PID 1, from an image's
-// environment. A name without "=" removes the variable.
-var initEnv = []string{"GODEBUG", "GOGC", "GOMAXPROCS", "GOMEMLIMIT", "GORACE", "GOTRACEBACK"}
+// environment. A name without "=" removes the variable. With one processor from the beginning, Go
+// starts fewer threads.
+var initEnv = []string{"GODEBUG", "GOGC", "GOMAXPROCS=1", "GOMEMLIMIT", "GORACE", "GOTRACEBACK"}
 
 // containerConfig describes PID 1. Everything about the program itself is in init's
 // start request.
