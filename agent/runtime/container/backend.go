@@ -27,6 +27,8 @@ type Backend interface {
 	Wait(ctx context.Context) (code int, err error)
 	// State returns ErrNotFound if the container was removed.
 	State(ctx context.Context) (State, error)
+	// Outdated reports whether a new container would differ from this one, because the machine's settings have changed.
+	Outdated() bool
 	// Kill is called when the container could not be killed through its cgroup.
 	Kill(ctx context.Context) error
 	// KilledFromOutside returns the signal that someone else has sent and that explains the exit code, or 0.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -30,6 +31,14 @@ type Record struct {
 	Direct     string `json:"direct,omitempty"`
 	Template   string `json:"template,omitempty"`
 	StopSignal string `json:"stop_signal,omitempty"`
+	Port       Port   `json:"port,omitzero"` // only if it has a network
+}
+
+// Port is the record of an egress.Port.
+type Port struct {
+	Address netip.Addr `json:"address"`
+	Index   int        `json:"index"`
+	Bridge  int        `json:"bridge"`
 }
 
 // owners returns the attempts of containers by container id, as recorded. A damaged record counts

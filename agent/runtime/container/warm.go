@@ -189,7 +189,7 @@ func (p warmContainer) Bind(ctx context.Context, o runtime.StartRequest) (runtim
 		return nil, f
 	}
 	usable, first := b.claim()
-	if err == nil && !usable {
+	if err == nil && (!usable || c.backend.Outdated()) {
 		err = runtime.ErrWarmGone
 	}
 	var moved Dir

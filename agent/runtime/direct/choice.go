@@ -136,6 +136,9 @@ func (c *choice) try(ctx context.Context, engine system.Info) error {
 		for i, program := range programs {
 			c.index.Store(int32(i))
 			if err = c.prober.StartAndRemove(ctx, s); err == nil {
+				err = c.prober.StartAndRemove(ctx, s) // with the seccomp filter that crun has compiled for the first
+			}
+			if err == nil {
 				break
 			}
 			c.log.Warn("an OCI runtime starts no container", "runtime", program, "err", err)

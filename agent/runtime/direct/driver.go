@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -44,6 +45,7 @@ type driver struct {
 	fallback  *docker.Driver
 	templates *templates
 	choice    *choice
+	ports     *portRemover
 	dirName   string
 	used      atomic.Pointer[string] // the directory of the containers, once there were some
 }
@@ -85,13 +87,8 @@ func (d *driver) build(ctx context.Context, p container.Plan, dir string) (conta
 		d.templates.release(id)
 		return nil, err
 	}
-	b := d.backendOf(made, container.Record{Container: id, Direct: made.Dir(), Template: string(from.attemptID.Task), StopSignal: from.stopSignal})
-	b.connector = from.connector
-	return b, nil
-}
-
-func (d *driver) backendOf(c *oci.Container, r container.Record) *backend {
-	return &backend{Container: c, record: r, program: d.choice.program, remove: d.remove}
+	return &backend{Container: made, driver: d, template: from,
+		record: container.Record{Container: id, Direct: made.Dir(), Template: string(from.attemptID.Task), StopSignal: from.stopSignal}}, nil
 }
 
 func (d *driver) Find(ctx context.Context, r container.Record) (container.Backend, task.AttemptID, error) {
@@ -102,7 +99,7 @@ func (d *driver) Find(ctx context.Context, r container.Record) (container.Backen
 	if _, err := os.Stat(r.Direct); !ok || errors.Is(err, fs.ErrNotExist) {
 		return nil, t, runtime.ErrGone
 	}
-	return d.backendOf(oci.At(r.Direct), r), t, nil
+	return &backend{Container: oci.At(r.Direct), driver: d, record: r}, t, nil
 }
 
 // List returns this agent's containers, however they were started, and its templates.
@@ -160,30 +157,39 @@ func (d *driver) removeEmptyDir(ctx context.Context) {
 // backend implements container.Backend for a container that is started directly.
 type backend struct {
 	*oci.Container
-	record  container.Record
-	program func() string // returns the path of the OCI runtime
-	remove  func(context.Context, *oci.Container) error
-
-	connector *connector // nil without network, and if an earlier process has started the container
-	port      atomic.Pointer[egress.Port]
+	driver   *driver
+	template *template // nil if an earlier process has started the container
+	record   container.Record
+	port     atomic.Pointer[egress.Port] // set by Launch; nil without network
+	removed  sync.Once
 }
 
-func (b *backend) Record() container.Record { return b.record }
+func (b *backend) Record() container.Record {
+	r := b.record
+	if port := b.port.Load(); port != nil {
+		r.Port = container.Port(*port)
+	}
+	return r
+}
+
+func (b *backend) Outdated() bool {
+	return b.template == nil || b.driver.templates.outdated(b.template)
+}
 
 func (b *backend) Remove(ctx context.Context) error {
-	if port := b.port.Swap(nil); port != nil {
-		defer b.connector.disconnect(*port)
+	if port := b.Record().Port; port.Index != 0 {
+		defer b.removed.Do(func() { b.driver.ports.add(egress.Port(port)) })
 	}
-	return b.remove(ctx, b.Container)
+	return b.driver.remove(ctx, b.Container)
 }
 
 func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
-	if err := b.Start(ctx, b.program()); err != nil || b.connector == nil {
+	if err := b.Start(ctx, b.driver.choice.program()); err != nil || b.template.bridge == nil {
 		return true, err
 	}
-	port, err := b.connector.connect(b.Container)
+	port, err := connect(b.Container, b.template.bridge)
 	b.port.Store(&port)
 	return true, err
 }

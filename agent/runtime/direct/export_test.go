@@ -14,3 +14,12 @@ func (r *Runtime) SkipDirectProbe(tried *Runtime) {
 	r.choice.probe.Run(r.life, r.life, func(context.Context) *docker.ProbeResult { return tried.choice.probe.Last() })
 	r.choice.on.Store(tried.choice.on.Load())
 }
+
+// RetireTemplates does what the end of the engine does to the templates.
+func (r *Runtime) RetireTemplates() {
+	r.templates.mu.Lock()
+	defer r.templates.mu.Unlock()
+	for _, t := range r.templates.all {
+		t.retired = true
+	}
+}

@@ -4,6 +4,7 @@ package direct_test
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/netip"
 	"os"
@@ -149,6 +150,25 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	sh(t, "iptables -F FORWARD")
 	if got := run(r, prog, "prog", "connect", neighbour+":80"); got != "connected" {
 		t.Errorf("the neighbour without our rules: got %q, want connected, or the test proves nothing", got)
+	}
+}
+
+// A warm container whose template has ended may have lost its bridge, or have other limits than a new one.
+func TestWarmContainerOfAnEndedTemplateIsNotUsed(t *testing.T) {
+	c := rootEngine(t)
+	cluster := newCluster(t, c)
+	r := directRuntime(t, c, cluster, false)
+	o := requestOf(imageOf(t, c, images.Busybox), task.Spec{Command: []string{"true"}})
+	shape := o.Spec.Shape()
+	shape.Image = o.Image.ID
+	warm, err := r.StartWarm(t.Context(), runtime.WarmSpec{Shape: shape})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer warm.Remove(t.Context())
+	r.RetireTemplates()
+	if _, err := warm.Bind(t.Context(), o); !errors.Is(err, runtime.ErrWarmGone) {
+		t.Errorf("got %v, want %v", err, runtime.ErrWarmGone)
 	}
 }
 

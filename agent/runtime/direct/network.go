@@ -3,27 +3,26 @@ package direct
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"strings"
-	"time"
 
 	"ecs/agent/runtime/container"
 	"ecs/agent/runtime/direct/oci"
+	"ecs/agent/runtime/docker"
 	"ecs/agent/runtime/egress"
 	"ecs/internal/task"
-	"ecs/internal/wait"
 )
-
-// portLinger is how long the port of a removed container may stay. Its last packets leave meanwhile, and the
-// kernel removes most ports by itself, many at once.
-const portLinger = 2 * time.Second
 
 // attachment is the part of the machine's network settings that a template is made for. It is zero for a
 // template without network. When the settings change, new containers get another template.
 type attachment struct {
 	network     string // the name of the engine's network and of its bridge
 	nameServers string // as lines of resolv.conf
+	resolver    string // see docker.ResolverSettings
+}
+
+func attachmentOf(offer egress.Offer) attachment {
+	return attachment{offer.Name, nameServerLines(offer.NameServers), docker.ResolverSettings()}
 }
 
 // attachmentFor checks the network and its firewall rules, if the shape needs them. network is nil if
@@ -36,7 +35,7 @@ func attachmentFor(ctx context.Context, network *egress.Network, s task.Shape) (
 		return attachment{}, oci.Unsupported("this node offers no network to tasks")
 	}
 	offer, err := network.Ensure(ctx)
-	return attachment{offer.Name, nameServerLines(offer.NameServers)}, err
+	return attachmentOf(offer), err
 }
 
 // nameServerLines returns the lines of resolv.conf with which programs ask the servers themselves, or "" if they
@@ -53,17 +52,9 @@ func nameServerLines(servers []netip.Addr) (lines string) {
 	return lines
 }
 
-// connector connects the copies of one template to its network.
-type connector struct {
-	bridge *egress.Bridge
-	hosts  string // the template's /etc/hosts without the line that has its address
-	life   *container.Lifetime
-	log    *slog.Logger
-}
-
-// newConnector also changes the template's resolv.conf, because its copies lack the engine's name server.
-// The error is an oci.Unsupported.
-func newConnector(t *oci.Template, to attachment, life *container.Lifetime, log *slog.Logger) (*connector, error) {
+// openBridge returns the bridge for the copies of a template. It also changes the template's files, because the
+// copies lack the engine's name server and have other addresses. The error is an oci.Unsupported.
+func openBridge(t *oci.Template, to attachment) (*egress.Bridge, error) {
 	bridge, err := egress.OpenBridge(to.network)
 	if err != nil {
 		return nil, oci.Unsupported(err.Error())
@@ -71,9 +62,8 @@ func newConnector(t *oci.Template, to attachment, life *container.Lifetime, log 
 	t.Files[oci.ResolvConf] = to.nameServers + withoutLines(t.Files[oci.ResolvConf], func(words []string) bool {
 		return words[0] == "nameserver" || strings.HasPrefix(words[0], "#")
 	})
-	hosts := withoutLines(t.Files[oci.Hosts], func(words []string) bool { return words[len(words)-1] == container.Hostname })
-	t.Files[oci.Hosts] = "" // connect writes it
-	return &connector{bridge: bridge, hosts: hosts, life: life, log: log}, nil
+	t.Files[oci.Hosts] = withoutLines(t.Files[oci.Hosts], func(words []string) bool { return words[len(words)-1] == container.Hostname })
+	return bridge, nil
 }
 
 // withoutLines removes empty lines, and those for whose words drop returns true.
@@ -88,20 +78,10 @@ func withoutLines(text string, drop func(words []string) bool) string {
 }
 
 // connect connects a container that has started, and whose init waits for its program.
-func (n *connector) connect(c *oci.Container) (egress.Port, error) {
-	port, err := n.bridge.Connect(c.PID())
+func connect(c *oci.Container, to *egress.Bridge) (egress.Port, error) {
+	port, err := to.Connect(c.PID())
 	if err == nil {
-		err = c.WriteFile(oci.Hosts, fmt.Sprintf("%s%s\t%s\n", n.hosts, port.Address, container.Hostname))
+		err = c.AppendTo(oci.Hosts, fmt.Sprintf("%s\t%s\n", port.Address, container.Hostname))
 	}
 	return port, err
-}
-
-// disconnect removes the port of a removed container after portLinger, or when the agent ends.
-func (n *connector) disconnect(port egress.Port) {
-	n.life.Go(func() {
-		_ = wait.Sleep(n.life, portLinger)
-		if err := port.Remove(); err != nil {
-			n.log.Warn("a container's link stays until its connections have timed out", "err", err)
-		}
-	})
 }

@@ -104,7 +104,8 @@ func New(cfg Config) *Runtime {
 		network: network, dirName: name, life: r.life, log: cfg.Log, usedBy: map[string]*template{}}
 	r.prober = docker.NewProber(engine, r.life, r.StartWarm, r.templates.dropImage)
 	r.choice = &choice{mode: cfg.Mode, engine: engine, prober: r.prober, templates: r.templates, life: r.life, log: cfg.Log}
-	r.driver = &driver{engine: engine, fallback: r.viaEngine, templates: r.templates, choice: r.choice, dirName: name}
+	r.driver = &driver{engine: engine, fallback: r.viaEngine, templates: r.templates, choice: r.choice, dirName: name,
+		ports: &portRemover{life: r.life, log: cfg.Log}}
 	r.containers = container.NewManager(container.Config{Driver: r.driver, Image: r.Images.Config, Dirs: r.dirs,
 		Starts: starts, Fence: cfg.Fence, StartFailed: r.choice.startFailed, Life: r.life, Log: cfg.Log})
 	return r

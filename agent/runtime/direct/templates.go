@@ -38,7 +38,7 @@ type template struct {
 	dir        container.Dir
 	watch      *container.Lifetime // of the goroutine that waits for its end
 	stopSignal string              // of the image
-	connector  *connector          // nil without network
+	bridge     *egress.Bridge      // nil without network
 	err        error
 
 	// templates.mu guards these fields.
@@ -94,6 +94,16 @@ func (ts *templates) retire(t *template) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	t.retired = true
+}
+
+// outdated reports whether new containers of a template's shape would get another template.
+func (ts *templates) outdated(t *template) bool {
+	if t.bridge != nil && t.attached != attachmentOf(ts.network.LastOffer()) {
+		return true
+	}
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	return t.retired
 }
 
 // has reports whether this process has the template with that attempt ID.
@@ -161,7 +171,8 @@ func (ts *templates) acquire(ctx context.Context, s task.Shape, id string) (*tem
 // make has the engine start a template, and reads its configuration.
 func (ts *templates) make(ctx context.Context, t *template) error {
 	if t.attached.network != "" && t.attached.nameServers == "" {
-		return oci.Unsupported("the machine has no name server with an IPv4 address, or one on a loopback address, which only the engine can reach for a task")
+		return oci.Unsupported("only the engine can resolve names as this machine does: it has a name server on a loopback address, none with an IPv4 address, " +
+			"or a systemd-resolved with routing domains or DNS over TLS")
 	}
 	engine, err := ts.engine.Facts(ctx)
 	if err != nil {
@@ -196,7 +207,7 @@ func (ts *templates) make(ctx context.Context, t *template) error {
 		return oci.Unsupported("the image has too many layers")
 	}
 	if err == nil && t.attached.network != "" {
-		t.connector, err = newConnector(t.Template, t.attached, ts.life, ts.log)
+		t.bridge, err = openBridge(t.Template, t.attached)
 	}
 	return err
 }

@@ -13,11 +13,14 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/vishvananda/netlink"
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/direct"
@@ -180,26 +183,49 @@ func TestEgressReachesTheWorldAndNothingOfOurs(t *testing.T) {
 	if err := os.WriteFile(filtered, []byte("1"), 0); err != nil {
 		t.Fatal(err)
 	}
+
+	// No later task with the same address may inherit a connection.
+	w := startWaiting(t, directly, busybox, task.Spec{Network: task.NetworkEgress}, "nc "+outside+" 80; hostname -i")
+	_, own := w.finish(t)
+	tracked := func() bool {
+		flows, err := netlink.ConntrackTableList(netlink.ConntrackTable, netlink.FAMILY_V4)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return slices.ContainsFunc(flows, func(f *netlink.ConntrackFlow) bool { return f.Forward.SrcIP.String() == strings.TrimSpace(own) })
+	}
+	before := tracked()
+	if err := errors.Join(w.Remove(t.Context()), directly.Close(t.Context())); err != nil || !before || tracked() {
+		t.Errorf("the connection of %q: tracked before its removal %t, and after it %t (%v)", own, before, tracked(), err)
+	}
 }
 
-// A namespace that something still holds, as a connection does that was not closed in order, loses its link.
+// A namespace that something still holds, as a connection does that was not closed in order, loses its link, also
+// if an earlier process of the agent has started its container.
 func TestLinkIsRemovedWhileItsNamespaceStays(t *testing.T) {
 	c := rootEngine(t)
-	cluster := newCluster(t, c)
-	r := directRuntime(t, c, cluster, true)
-	w := startWaiting(t, r, imageOf(t, c, images.Busybox), task.Spec{Network: task.NetworkEgress}, "cat /sys/class/net/eth0/iflink")
-	box := oci.At(directDirs(t, c, cluster, "")[0])
+	cfg := direct.Config{Client: c, Cluster: newCluster(t, c), Node: "n1", Mode: direct.ModeDirect, Egress: true, StateDir: stateDir(t)}
+	first := runtimeWith(t, cfg)
+	w := startWaiting(t, first, imageOf(t, c, images.Busybox), task.Spec{Network: task.NetworkEgress}, "cat /sys/class/net/eth0/iflink")
+	box := oci.At(directDirs(t, c, cfg.Cluster, "")[0])
 	held, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", box.PID()))
 	if box.Close(); err != nil {
 		t.Fatal(err)
 	}
 	defer held.Close()
+	err = first.Close(t.Context())
+	next := runtimeWith(t, cfg)
+	adopted, failed := next.Adopt(t.Context(), runtime.Adoption{AttemptID: w.request.AttemptID, Spec: w.request.Spec, Output: w.request.Output})
+	if err != nil || failed != nil {
+		t.Fatal(err, failed)
+	}
+	w.Container = adopted
 	_, out := w.finish(t)
 	index, _ := strconv.Atoi(strings.TrimSpace(out))
 	if _, err := net.InterfaceByIndex(index); err != nil {
 		t.Fatalf("the machine's end of link %q: %v", out, err)
 	}
-	if err := errors.Join(w.Remove(t.Context()), r.Close(t.Context())); err != nil {
+	if err := errors.Join(w.Remove(t.Context()), next.Close(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	if link, err := net.InterfaceByIndex(index); err == nil {

@@ -44,6 +44,9 @@ func (b *backend) Remove(ctx context.Context) error { return b.engine.remove(ctx
 
 func (b *backend) Close() {}
 
+// Outdated is never true, because the engine keeps its containers up to date or ends them.
+func (b *backend) Outdated() bool { return false }
+
 // Launch replaces the container if its network was removed since it was made.
 func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 	if mayRun, err = b.start(ctx); b.recreate == nil || !networkGone(err) {

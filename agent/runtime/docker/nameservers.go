@@ -24,9 +24,12 @@ const (
 
 // NameServers returns the servers that tasks' queries are sent to. On a network like ours
 // a container asks the engine's resolver, which forwards queries from the container's
-// network namespace, so they pass our firewall rules (libnetwork, Resolver.dialExtDNS, in
-// Engine 20.10 to 29). Only if the machine's resolv.conf has a loopback address does it
-// forward them from the machine's own namespace.
+// network namespace, so they pass our firewall rules (libnetwork, Resolver.dialExtDNS). It
+// forwards them from the machine's own namespace if the server has a loopback address, and
+// since Engine 28 also if the server is one of the machine's resolv.conf.
+//
+// The stub of systemd-resolved is replaced by the servers behind it. It stays in the list,
+// as the last one, if it does more than forward queries to them.
 func (e *Engine) NameServers(ctx context.Context) ([]netip.Addr, error) {
 	pid, err := e.pid(ctx)
 	if err != nil {
@@ -40,9 +43,19 @@ func (e *Engine) NameServers(ctx context.Context) ([]netip.Addr, error) {
 	if len(servers) == 1 && servers[0].String() == resolvedStub {
 		if text, err := os.ReadFile(resolvedConf); err == nil {
 			servers = parseResolvConf(string(text)) // as libnetwork, resolvconf.Path
+			if resolvedDoesMore("/") {
+				servers = append(servers, netip.MustParseAddr(resolvedStub))
+			}
 		}
 	}
 	return servers, nil
+}
+
+// ResolverSettings returns the machine's resolv.conf, from which the engine takes the search domains and
+// options of a new container.
+func ResolverSettings() string {
+	text, _ := os.ReadFile(resolvConf) // it need not exist
+	return string(text)
 }
 
 func parseResolvConf(text string) []netip.Addr {

@@ -11,6 +11,7 @@ import (
 	"os"
 	"runtime"
 	"sync/atomic"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
@@ -18,16 +19,14 @@ import (
 )
 
 const (
-	// portPrefix begins the name of a port, and the container's address follows in hexadecimal. So the
-	// kernel refuses a second container with that address, whichever agent or process has made the first.
-	// NetworkManager and systemd-networkd leave links alone whose names begin with "veth".
-	portPrefix = "vethecs"
 	// innerName is the name of the link in the container.
 	innerName = "eth0"
 	// maxPorts is the kernel's limit for one bridge (BR_MAX_PORTS).
 	maxPorts = 1 << 10
 	// maxPrefix is the longest prefix with which each half of a subnet has an address for every port.
 	maxPrefix = 21
+	// forwardWithin is how long the kernel may take to let a port carry packets.
+	forwardWithin = 10 * time.Second
 )
 
 // Bridge connects containers that the engine does not know to the bridge of a Network. The firewall rules name
@@ -37,9 +36,15 @@ const (
 // runs out of ports before it gets there. It is safe for concurrent use.
 type Bridge struct {
 	index, mtu int
-	gateway    netip.Prefix  // the bridge's own address, with the length of the subnet's prefix
-	turn       atomic.Uint32 // addresses are used in turn, so that late packets do not reach the next task
+	gateway    netip.Prefix // the bridge's own address, with the length of the subnet's prefix
 }
+
+// Addresses are used in turn, so that RemovePorts is done with one before it is used again. Agents that share
+// a bridge begin at different ones.
+var (
+	firstTurn = rand.Uint32()
+	turns     atomic.Uint32
+)
 
 // OpenBridge returns the bridge of the network with that name, after it has connected an empty namespace as a
 // test. The caller must keep the engine from removing the network, by running one of its containers there.
@@ -60,20 +65,13 @@ func OpenBridge(name string) (*Bridge, error) {
 		return nil, fmt.Errorf(`the subnet %s is too small to share with the engine; give "default-address-pools" in /etc/docker/daemon.json a size of %d or less`,
 			b.gateway.Masked(), maxPrefix)
 	}
-	b.turn.Store(rand.Uint32())
 	var empty netns.NsHandle
 	if err := elsewhere(func() (err error) { empty, err = netns.New(); return err }); err != nil {
 		return nil, fmt.Errorf("make a network namespace: %w", err)
 	}
 	defer empty.Close()
-	port, err := b.connect(empty)
-	return b, errors.Join(err, port.Remove())
-}
-
-// Port is the machine's end of a container's link. The kernel removes it with the container's network namespace.
-type Port struct {
-	Address       netip.Addr // of the container
-	index, bridge int
+	_, err = b.connect(empty) // the link ends with the namespace
+	return b, err
 }
 
 // Connect gives the network namespace of a process a link, an address and a default route. The namespace must
@@ -104,6 +102,9 @@ func (b *Bridge) connect(inside netns.NsHandle) (Port, error) {
 	if err == nil {
 		err = elsewhere(func() error { return b.configure(inside, address) })
 	}
+	if err == nil {
+		err = awaitForwarding(host, pair.Index)
+	}
 	if err != nil {
 		err = fmt.Errorf("set up the link %s: %w", pair.Name, err)
 	}
@@ -113,9 +114,9 @@ func (b *Bridge) connect(inside netns.NsHandle) (Port, error) {
 // addPair adds a pair of links, both down, from the bridge into a namespace. It takes the next free address.
 func (b *Bridge) addPair(host *netlink.Handle, inside netns.NsHandle) (pair *netlink.Veth, address netip.Addr, err error) {
 	for range maxPorts {
-		address = upperAddress(b.gateway, b.turn.Add(1))
+		address = upperAddress(b.gateway, firstTurn+turns.Add(1))
 		attrs := netlink.NewLinkAttrs()
-		attrs.Name, attrs.MTU, attrs.MasterIndex = fmt.Sprintf("%s%x", portPrefix, address.AsSlice()), b.mtu, b.index
+		attrs.Name, attrs.MTU, attrs.MasterIndex = portName(address), b.mtu, b.index
 		attrs.NumTxQueues, attrs.NumRxQueues = 1, 1 // by default the kernel allocates one for each CPU
 		pair = netlink.NewVeth(attrs)
 		// The hardware address follows from the address, so an old entry in the machine's ARP cache is still right.
@@ -155,6 +156,18 @@ func (b *Bridge) configure(inside netns.NsHandle, address netip.Addr) error {
 		h.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: b.gateway.Addr().AsSlice()}))
 }
 
+// awaitForwarding waits until a port whose peer is up carries packets. The kernel enables it in the background, and
+// a program whose first packet is lost waits for a second. Current kernels do it at once when they are asked.
+func awaitForwarding(host *netlink.Handle, port int) error {
+	for end := time.Now().Add(forwardWithin); time.Now().Before(end); time.Sleep(time.Millisecond / 2) {
+		link, err := host.LinkByIndex(port)
+		if err != nil || link.Attrs().OperState == netlink.OperUp {
+			return err
+		}
+	}
+	return fmt.Errorf("it was not up after %s", forwardWithin)
+}
+
 // disableIPv6 switches IPv6 off for a link in the namespace of the calling thread.
 func disableIPv6(link string) error {
 	err := os.WriteFile("/proc/sys/net/ipv6/conf/"+link+"/disable_ipv6", []byte("1"), 0)
@@ -180,20 +193,4 @@ func elsewhere(do func() error) error {
 		done <- err
 	}()
 	return <-done
-}
-
-// Remove removes what the kernel still has of the port of a container that has ended. A connection that was not
-// closed in order keeps the namespace for minutes, and the ARP cache has room for only 1,024 addresses.
-// Removing a link takes tens of milliseconds, so it is best called when the kernel has had time to do that.
-func (p Port) Remove() error {
-	if p.index == 0 {
-		return nil
-	}
-	// The kernel counts indexes upwards, so the index is not that of a later port.
-	errLink := netlink.LinkDel(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Index: p.index}})
-	_ = netlink.NeighDel(&netlink.Neigh{LinkIndex: p.bridge, IP: p.Address.AsSlice()}) // it exists only if the task has used its network
-	if errLink != nil && !errors.Is(errLink, unix.ENODEV) {
-		return fmt.Errorf("remove the link of %s: %w", p.Address, errLink)
-	}
-	return nil
 }

@@ -3,6 +3,7 @@
 package egress
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -67,7 +68,7 @@ type Network struct {
 	checked time.Time     // zero: not yet
 	failed  error         // the result of the last check
 
-	offered atomic.Bool // the network was ready at least once
+	offered atomic.Pointer[Offer] // nil: the network was never ready
 }
 
 // New returns a cluster's network without any I/O. deny lists the IPv4 networks that tasks must
@@ -77,7 +78,10 @@ func New(c *client.Client, engine Engine, cluster string, deny []string, log *sl
 }
 
 // WasReady reports whether Ensure has ever succeeded.
-func (w *Network) WasReady() bool { return w.offered.Load() }
+func (w *Network) WasReady() bool { return w.offered.Load() != nil }
+
+// LastOffer returns what Ensure has returned when it last succeeded, without waiting for a check.
+func (w *Network) LastOffer() Offer { return *cmp.Or(w.offered.Load(), &Offer{}) }
 
 // bridgePrefix is the prefix of the names of clusters' bridges.
 const bridgePrefix = "ecs-"
@@ -127,8 +131,9 @@ func (w *Network) Ensure(ctx context.Context) (Offer, error) {
 	if err != nil {
 		return Offer{}, fmt.Errorf("network for tasks: %w", err)
 	}
-	w.offered.Store(true)
-	return Offer{w.name, w.servers}, nil
+	offer := Offer{w.name, w.servers}
+	w.offered.Store(&offer)
+	return offer, nil
 }
 
 // buildIfDue calls build, or returns its last result if that is still valid. The caller holds the lock.

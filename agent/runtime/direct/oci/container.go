@@ -8,16 +8,11 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
-	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 
-	"ecs/agent/runtime/container"
 	"ecs/internal/cgroup"
 )
 
@@ -26,11 +21,6 @@ const (
 	plainParent = "/ecs"
 	parentFile  = "cgroup-parent"
 	pidFile     = "pid"
-	logFile     = "log"
-	// kernelSlack is the timer slack of ordinary processes, in nanoseconds. The agent's is much larger.
-	kernelSlack = 50_000
-	// finishWithin is how long the OCI runtime may continue when its start is cancelled.
-	finishWithin = 3 * time.Second
 )
 
 // Container is one container. Its methods are safe for concurrent use, but Remove must not be called
@@ -39,6 +29,7 @@ type Container struct {
 	dir      string
 	parent   string    // of its cgroup; empty: plainParent
 	template *Template // nil unless this process has created it
+	settings Init      // the same
 
 	mu   sync.Mutex
 	root *os.File // its root file system; nil: not mounted by this process
@@ -54,16 +45,12 @@ type Init struct {
 // Create makes a container without starting it. The last element of dir, a new directory, is its id, which no
 // other container of the machine may have.
 func (t *Template) Create(dir string, in Init) (*Container, error) {
-	c := &Container{dir: dir, template: t, parent: t.config.Load().parent}
+	c := &Container{dir: dir, template: t, settings: in, parent: t.config.parent}
 	if c.parent == "" {
 		var err error
 		if c.parent, err = cgroupParent(); err != nil {
 			return nil, err
 		}
-	}
-	config, err := t.config.Load().copyFor(c, in)
-	if err != nil {
-		return nil, err
 	}
 	layers, err := json.Marshal(t.layers)
 	if err != nil {
@@ -75,10 +62,9 @@ func (t *Template) Create(dir string, in Init) (*Container, error) {
 	upper := c.path(upperDir)
 	err = errors.Join(os.Mkdir(c.path(rootDir), 0o700), os.Mkdir(c.path(workDir), 0o700), os.Mkdir(upper, 0o700),
 		os.Chown(upper, int(t.root.Uid), int(t.root.Gid)), unix.Chmod(upper, t.root.Mode&0o7777),
-		os.WriteFile(c.path(configFile), config, 0o600), os.WriteFile(c.path(layersFile), layers, 0o600))
+		os.WriteFile(c.path(layersFile), layers, 0o600))
 	for name, text := range t.Files {
-		// Every user of the container reads them, whatever the agent's umask is.
-		err = errors.Join(err, c.WriteFile(name, text), os.Chmod(c.path(filepath.Base(name)), 0o644))
+		err = errors.Join(err, c.AppendTo(name, text))
 	}
 	if err == nil && c.parent != plainParent {
 		err = os.WriteFile(c.path(parentFile), []byte(c.parent), 0o600)
@@ -117,9 +103,14 @@ func (c *Container) PID() int {
 	return c.init.pid
 }
 
-// WriteFile replaces the content of the container's copy of one of Template.Files.
-func (c *Container) WriteFile(name, text string) error {
-	return os.WriteFile(c.path(filepath.Base(name)), []byte(text), 0o644)
+// AppendTo adds text to the container's copy of one of Template.Files.
+func (c *Container) AppendTo(name, text string) error {
+	f, err := os.OpenFile(c.path(filepath.Base(name)), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text)
+	return errors.Join(err, f.Chmod(0o644), f.Close()) // every user of the container reads it, whatever the agent's umask is
 }
 
 // Exists reports whether the container was not removed.
@@ -131,70 +122,6 @@ func (c *Container) Exists() bool {
 func (c *Container) path(name string) string { return filepath.Join(c.dir, name) }
 func (c *Container) cgroupPath() string      { return filepath.Join(cmp.Or(c.parent, plainParent), c.ID()) }
 func (c *Container) state() string           { return filepath.Join(filepath.Dir(c.dir), stateDir) }
-
-// Start starts the first process with one execution of the OCI runtime. After an error, processes may remain
-// until Remove is called. The error is a container.Refused unless ctx has ended.
-func (c *Container) Start(ctx context.Context, program string) error {
-	err := isolated(func() error {
-		unix.Umask(0o022) // of this thread alone
-		root, err := c.template.layers.mount(c.dir, true)
-		if err != nil {
-			return err
-		}
-		c.mu.Lock()
-		c.root = root
-		c.mu.Unlock()
-		if err := c.template.makeVolumes(c.path(rootDir)); err != nil {
-			return err
-		}
-		return c.run(ctx, program)
-	})
-	switch {
-	case err != nil && ctx.Err() != nil:
-		return context.Cause(ctx)
-	case err != nil:
-		return container.Refused{Err: err}
-	}
-	c.template.keepFilter(c)
-	init, err := openProcess(c.path(pidFile)) // a child keeps its id until it is waited for
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.init = init
-	return err
-}
-
-// run executes the OCI runtime. It changes settings of the calling thread, which the container inherits.
-func (c *Container) run(ctx context.Context, program string) error {
-	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, kernelSlack, 0, 0, 0)
-	_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_NORMAL}, 0)
-	if filepath.Base(program) == "crun" {
-		prepareForCrun()
-	}
-	// A runtime that is killed leaves children that nobody knows and waits for, so it may finish first.
-	late, kill := context.WithCancel(context.WithoutCancel(ctx))
-	defer kill()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(finishWithin, kill) })()
-	// Init inherits the standard streams, so they are /dev/null, and errors go to a file.
-	cmd := exec.CommandContext(late, program, "--root", c.state(), "--log", c.path(logFile), "--log-format", "json",
-		"run", "--detach", "--pid-file", c.path(pidFile), "--bundle", c.dir, c.ID())
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
-	// If the agent is killed, no container may appear after its next process has looked for them.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("%s: %w: %s", filepath.Base(program), err, lastMessage(c.path(logFile)))
-	}
-	return nil
-}
-
-// lastMessage returns the last message in the log of an OCI runtime.
-func lastMessage(file string) string {
-	text, _ := os.ReadFile(file) // it may have ended before it made one
-	last := struct{ Msg string }{"no message"}
-	for line := range strings.Lines(string(text)) {
-		_ = json.Unmarshal([]byte(line), &last)
-	}
-	return last.Msg
-}
 
 // Wait waits for the end of the first process, and returns its exit code. That is 128 plus the signal's number
 // after a signal, and Unknown if another process started it. Wait fails if ctx ends or the container is closed.
@@ -236,7 +163,7 @@ func (c *Container) Remove(ctx context.Context) error {
 	}
 	if err == nil {
 		c.Close()
-		err = os.RemoveAll(filepath.Join(c.state(), c.ID()))
+		err = os.RemoveAll(filepath.Join(c.state(), c.ID())) // on disk if an earlier release has started it
 	}
 	if err == nil {
 		err = removeTree(ctx, c.dir)

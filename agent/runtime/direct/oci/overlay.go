@@ -33,9 +33,7 @@ type layers struct {
 // layersOf returns the layers below a container's own, or none if the mount is no overlay. Both image stores
 // have each layer two levels below one directory, and name them relative to it if there are many.
 func layersOf(m mountinfo.Mount, driverDir string) layers {
-	// With redirect_dir, a directory of the image can be renamed. Programs count on that in the image's volumes,
-	// which the engine copies out of the image.
-	l := layers{Base: driverDir, Options: []string{"redirect_dir=on"}}
+	l := layers{Base: driverDir}
 	if upper := m.Option("upperdir"); filepath.IsAbs(upper) {
 		l.Base = filepath.Dir(filepath.Dir(upper))
 	}
@@ -48,6 +46,11 @@ func layersOf(m mountinfo.Mount, driverDir string) layers {
 		case "index", "metacopy", "userxattr", "xino":
 			l.Options = append(l.Options, option)
 		}
+	}
+	// With redirect_dir, a directory of the image can be renamed. Programs count on that in the image's volumes,
+	// which the engine copies out of the image. The kernel refuses it to an engine in a user namespace.
+	if !slices.Contains(l.Options, "userxattr") {
+		l.Options = append(l.Options, "redirect_dir=on")
 	}
 	return l
 }

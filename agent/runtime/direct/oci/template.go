@@ -40,7 +40,8 @@ type Template struct {
 	// copies that it may change. The map may be changed before the first container is made.
 	Files map[string]string
 
-	config     atomic.Pointer[config]
+	config     *config
+	compiled   atomic.Pointer[config] // for crun, see keepFilter; nil: there is none
 	filterOnce sync.Once
 	layers     layers
 	root       unix.Stat_t // of the root directory
@@ -97,7 +98,7 @@ func Learn(pid int, driverDir string) (*Template, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.config.Store(config)
+	t.config = config
 	for name, source := range config.files {
 		text, err := os.ReadFile(source)
 		if err != nil {
@@ -228,22 +229,27 @@ func (c *config) copyFor(to *Container, in Init) ([]byte, error) {
 		with("process", c.process.with("args", []string{initwire.Path}).with("env", env).with("rlimits", c.rlimits)))
 }
 
-// filterAnnotation gives crun a compiled seccomp filter (crun(1), "Extensions to OCI"). The profile stays in the
-// configuration for runtimes that don't know the annotation.
+// filterAnnotation gives crun a compiled seccomp filter (crun(1), "Extensions to OCI").
 const filterAnnotation = "run.oci.seccomp_bpf_data"
 
 // keepFilter lets later containers use the filter that crun has compiled for this one, which has started. That
-// is a fifth of the processor time of a short task. Some builds of crun have a cache of their own for it.
+// is a fifth of the processor time of a short task. It must be called in the mount namespace of that start.
 func (t *Template) keepFilter(c *Container) {
 	t.filterOnce.Do(func() {
 		filter, err := os.ReadFile(filepath.Join(c.state(), c.ID(), "seccomp.bpf"))
-		if _, noCache := os.Stat(filepath.Join(c.state(), ".cache")); err != nil || len(filter) == 0 || noCache == nil {
+		var profile, annotations object
+		if err != nil || len(filter) == 0 || json.Unmarshal(t.config.linux["seccomp"], &profile) != nil {
 			return
 		}
-		next := *t.config.Load()
-		var annotations object
+		next := *t.config
+		// The rules are half of the text that crun parses. Without them, a profile that denies by default would deny
+		// everything if crun ever ignored the filter.
+		if profile.text("defaultAction") == "SCMP_ACT_ERRNO" {
+			delete(profile, "syscalls")
+			next.linux = next.linux.with("seccomp", profile)
+		}
 		_ = json.Unmarshal(next.all["annotations"], &annotations)                           // there need not be any
 		next.all = next.all.with("annotations", annotations.with(filterAnnotation, filter)) // JSON has bytes in base64
-		t.config.Store(&next)
+		t.compiled.Store(&next)
 	})
 }

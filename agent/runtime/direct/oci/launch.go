@@ -1,0 +1,127 @@
+package oci
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime/container"
+)
+
+const (
+	logFile = "log"
+	// kernelSlack is the timer slack of ordinary processes, in nanoseconds. The agent's is much larger.
+	kernelSlack = 50_000
+	// finishWithin is how long the OCI runtime may continue when its start is cancelled.
+	finishWithin = 3 * time.Second
+)
+
+// Start starts the first process with one execution of the OCI runtime. After an error, processes may remain
+// until Remove is called. The error is a container.Refused unless ctx has ended.
+func (c *Container) Start(ctx context.Context, program string) error {
+	err := isolated(func() error {
+		unix.Umask(0o022) // of this thread alone
+		isCrun := filepath.Base(program) == "crun"
+		if err := c.prepare(isCrun); err != nil {
+			return err
+		}
+		if isCrun {
+			prepareForCrun()
+			protect(program)
+		}
+		if err := c.run(ctx, program); err != nil {
+			return err
+		}
+		c.template.keepFilter(c)
+		return nil
+	})
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return context.Cause(ctx)
+	case err != nil:
+		return container.Refused{Err: err}
+	}
+	init, err := openProcess(c.path(pidFile)) // a child keeps its id until it is waited for
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.init = init
+	return err
+}
+
+// prepare writes the configuration and makes the mounts that the OCI runtime needs. It must be called in isolated.
+func (c *Container) prepare(forCrun bool) error {
+	config := c.template.config
+	if compiled := c.template.compiled.Load(); forCrun && compiled != nil {
+		config = compiled
+	}
+	text, err := config.copyFor(c, c.settings)
+	if err == nil {
+		err = os.WriteFile(c.path(configFile), text, 0o600)
+	}
+	if err != nil {
+		return err
+	}
+	root, err := c.template.layers.mount(c.dir, true)
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	c.root = root
+	c.mu.Unlock()
+	// The OCI runtime is never asked about the container again, so its files can end with this namespace.
+	if err = os.MkdirAll(c.state(), 0o700); err == nil {
+		err = unix.Mount("tmpfs", c.state(), "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=700")
+	}
+	if err != nil {
+		return fmt.Errorf("mount a file system at %s: %w", c.state(), err)
+	}
+	return c.template.makeVolumes(c.path(rootDir))
+}
+
+// protect makes crun's file read-only in the thread's mount namespace. crun must not run from a file that a
+// container could overwrite (CVE-2019-5736). If it does, it makes such a mount or a copy itself and executes itself
+// again, which takes a sixth of its time (src/libcrun/cloned_binary.c). So a failure here costs only that time.
+func protect(program string) {
+	if unix.Mount(program, program, "", unix.MS_BIND, "") == nil {
+		_ = unix.Mount("", program, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, "")
+	}
+}
+
+// run executes the OCI runtime. It changes settings of the calling thread, which the container inherits.
+func (c *Container) run(ctx context.Context, program string) error {
+	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, kernelSlack, 0, 0, 0)
+	_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_NORMAL}, 0)
+	// A runtime that is killed leaves children that nobody knows and waits for, so it may finish first.
+	late, kill := context.WithCancel(context.WithoutCancel(ctx))
+	defer kill()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(finishWithin, kill) })()
+	log := filepath.Join(c.state(), logFile)
+	// Init inherits the standard streams, so they are /dev/null, and errors go to a file.
+	cmd := exec.CommandContext(late, program, "--root", c.state(), "--log", log, "--log-format", "json",
+		"run", "--detach", "--pid-file", c.path(pidFile), "--bundle", c.dir, c.ID())
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
+	// If the agent is killed, no container may appear after its next process has looked for them.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("%s: %w: %s", filepath.Base(program), err, lastMessage(log))
+	}
+	return nil
+}
+
+// lastMessage returns the last message in the log of an OCI runtime.
+func lastMessage(file string) string {
+	text, _ := os.ReadFile(file) // it may have ended before it made one
+	last := struct{ Msg string }{"no message"}
+	for line := range strings.Lines(string(text)) {
+		_ = json.Unmarshal([]byte(line), &last)
+	}
+	return last.Msg
+}
