@@ -178,6 +178,7 @@ func (c *container) Renew(time.Duration)                          {}
 func (c *container) Input(context.Context, []byte, bool) error    { return runtime.ErrNoInput }
 func (c *container) Resize(context.Context, uint16, uint16) error { return nil }
 func (c *container) Signal(context.Context, syscall.Signal) error { return nil }
+func (c *container) Stats(context.Context) runtime.Stats          { return runtime.Stats{} }
 
 func (c *container) Stop(ctx context.Context) error {
 	if err := c.engine.enter(ctx, "stop"); err != nil {

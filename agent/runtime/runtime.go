@@ -164,6 +164,9 @@ type Container interface {
 	// volumes and with deleted files that it has open. It reads all directories that the
 	// program has changed. With an error the bytes are those that were found until then.
 	Written(ctx context.Context) (int64, error)
+	// Stats returns what the container uses now. It is called after Start has returned nil, or
+	// after Adopt. What it can't find out before ctx ends is 0.
+	Stats(ctx context.Context) Stats
 	// CopyOut returns a tar of the file or directory at an absolute and clean path. It is
 	// called after Wait or Kill. Names begin with the path's last element. Symbolic links
 	// on the way are followed inside the container; one at the end of the path is not.
@@ -175,6 +178,14 @@ type Container interface {
 	// Remove removes the container in any state, with its volumes and everything made for
 	// it. It is idempotent.
 	Remove(ctx context.Context) error
+}
+
+// Stats describes a running container. Only its ID is left once it was removed.
+type Stats struct {
+	ID     string        // the last part of its cgroup's name contains it
+	PID    int           // on the host: of its init, or of gVisor's sandbox
+	CPU    time.Duration // processor time since the program's start
+	Memory int64         // bytes, as `docker stats` counts them
 }
 
 // Exit is how a program ended.

@@ -38,6 +38,21 @@ func CPUTime(dir string) time.Duration {
 	return time.Duration(number(sibling(dir, "cpuacct"), "cpuacct.usage"))
 }
 
+// Memory returns how many bytes the cgroup's processes use now, or 0 if that is unknown. As in
+// `docker stats`, cached files that were not used lately don't count, because the kernel drops
+// them before it runs out of memory.
+func Memory(dir string) int64 {
+	all, inactive := "memory.current", "inactive_file"
+	if !unified(dir) {
+		dir, all, inactive = sibling(dir, "memory"), "memory.usage_in_bytes", "total_inactive_file"
+	}
+	used := number(dir, all)
+	if cached := named(dir, "memory.stat", inactive); cached < used { // the two are not read at the same moment
+		used -= cached
+	}
+	return used
+}
+
 // number returns the number in a file of a cgroup, or 0.
 func number(dir, file string) int64 {
 	n, _ := strconv.ParseInt(string(bytes.TrimSpace(read(dir, file))), 10, 64)

@@ -86,6 +86,7 @@ func Run(t *testing.T, fresh func(*testing.T) Harness) {
 		{"StalledReaderLosesNothing", stalledReader},
 		{"TimesAreTheProgramsOwn", times},
 		{"UsageIsReported", usage},
+		{"StatsOfWarmAndAdoptedContainers", stats},
 		{"KillEndsAndIsIdempotent", killIsIdempotent},
 		{"KilledBeforeStart", killedBeforeStart},
 		{"StartAsksWhetherItMay", startAsks},

@@ -214,6 +214,9 @@ func (c *container) Resize(context.Context, uint16, uint16) error { return nil }
 // Written implements runtime.Container; the programs write next to nothing.
 func (c *container) Written(context.Context) (int64, error) { return 0, nil }
 
+// Stats implements runtime.Container; the programs have no cgroup.
+func (c *container) Stats(context.Context) runtime.Stats { return runtime.Stats{} }
+
 // Stop implements runtime.Container. Its program does not handle signals.
 func (c *container) Stop(ctx context.Context) error { return c.Kill(ctx) }
 
