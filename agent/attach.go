@@ -52,6 +52,18 @@ func (a *Agent) SendFiles(ctx context.Context, id task.AttemptID, begin func() e
 	return r.Arrival().Receive(ctx, a.cfg.FilesDir, begin, next)
 }
 
+// Programs returns the attempts whose program runs. It fails when the agent has stopped.
+func (a *Agent) Programs() (map[task.AttemptID]output.Program, error) {
+	all := map[task.AttemptID]output.Program{}
+	return all, a.supervisor.do(func() {
+		for id, m := range a.supervisor.attempts {
+			if c := m.Container(); c != nil && !m.ended {
+				all[id] = output.Program{Spec: m.spec, Container: c}
+			}
+		}
+	})
+}
+
 // MayRead implements output.Grants.
 func (a *Agent) MayRead(ctx context.Context, node string, id task.AttemptID) error {
 	return a.sender.MayRead(ctx, node, id)

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"ecs/agent/output"
-	"ecs/agent/spool"
 	"ecs/internal/pki"
-	"ecs/internal/telemetry"
 )
 
 // shown returns the configuration of a client with a certificate of that authority.
@@ -50,10 +50,6 @@ func TestTheOutputPortLetsInControlNodesAndAgents(t *testing.T) {
 	if o.node, err = pki.NewNode(ca.CertPEM(), cert, key); err != nil {
 		t.Fatal(err)
 	}
-	kept, err := spool.Open(t.TempDir(), 1<<20, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +58,7 @@ func TestTheOutputPortLetsInControlNodesAndAgents(t *testing.T) {
 	served := make(chan error, 1)
 	guard := &output.Guard{Peer: pki.FromContext}
 	go func() {
-		served <- o.serveOutput(ctx, listener, guard, output.New(kept, guard), output.NewAttach(nil), telemetry.NewLogServer(nil, nil))
+		served <- o.serveOutput(ctx, listener, guard, func(grpc.ServiceRegistrar) {})
 	}()
 	defer func() {
 		cancel()

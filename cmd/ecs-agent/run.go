@@ -105,7 +105,12 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	services := []service{members.Run, outer.Run,
 		func(ctx context.Context) error {
 			guard := &output.Guard{Peer: pki.FromContext, Grants: a}
-			return o.serveOutput(ctx, listener, guard, output.New(outputs, guard), output.NewAttach(a), telemetry.NewLogServer(ring, nil))
+			return o.serveOutput(ctx, listener, guard, func(server grpc.ServiceRegistrar) {
+				rpc.RegisterOutputServer(server, output.New(outputs, guard))
+				rpc.RegisterAttachServer(server, output.NewAttach(a))
+				rpc.RegisterContainersServer(server, output.NewContainers(a.Programs))
+				rpc.RegisterLogsServer(server, telemetry.NewLogServer(ring, nil))
+			})
 		}}
 	renewal := node.Renewal{Node: o.node, Name: o.Name, File: data.RenewedCert(), Dial: dial, Log: log,
 		Renewed:  func(end time.Time) { members.Update(func(m *gossip.Member) { m.CertificateEnds = end.Unix() }) },
@@ -254,14 +259,12 @@ func grace(d time.Duration) time.Duration {
 	return d
 }
 
-func (o *options) serveOutput(ctx context.Context, listener net.Listener, guard *output.Guard, outputs rpc.OutputServer, attach rpc.AttachServer, logs rpc.LogsServer) error {
+func (o *options) serveOutput(ctx context.Context, listener net.Listener, guard *output.Guard, register func(grpc.ServiceRegistrar)) error {
 	server := grpc.NewServer(append(rpc.ServerOptions(),
 		grpc.Creds(credentials.NewTLS(o.node.ServerTLS(pki.RoleControl, pki.RoleAgent))),
 		grpc.ChainUnaryInterceptor(guard.Unary()),
 		grpc.ChainStreamInterceptor(guard.Stream(), telemetry.StreamServerCID()))...)
-	rpc.RegisterOutputServer(server, outputs)
-	rpc.RegisterAttachServer(server, attach)
-	rpc.RegisterLogsServer(server, logs)
+	register(server)
 	stopped := context.AfterFunc(ctx, server.Stop)
 	defer stopped()
 	if err := server.Serve(listener); err != nil {

@@ -17,6 +17,7 @@ func TestTabOffersValuesAndNodes(t *testing.T) {
 		{"keys create --role ", "run\noperate\nadmin\nbackup\n"},
 		{"ca token --role ", "control\nagent\n"},
 		{"nodes drain ", "node-name"},
+		{"nodes ps ", "node-name"},
 	} {
 		i := invoke(clitest.NewService(t))
 		words := strings.Split(tt.typed, " ")

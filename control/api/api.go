@@ -38,6 +38,7 @@ type Config struct {
 	Cluster   Cluster
 	Images    ImageStore
 	Logs      Logs
+	Agents    Containers
 	Keys      Keys
 	Authority Authority
 	Sealer    Sealer
@@ -109,6 +110,7 @@ func New(cfg Config) *Handler {
 		output:      &outputHandler{state: view, output: output, agents: cfg.Outputs, log: log},
 		input:       &inputHandler{state: view, files: cfg.Inputs, attachments: attachments, audit: audit, log: log},
 		nodes:       &nodeHandler{cluster: cfg.Cluster, state: view},
+		containers:  &containerHandler{agents: cfg.Agents, state: view},
 		images:      &imageHandler{images: cfg.Images, state: view, registries: cfg.Registries, log: log},
 		cluster:     &clusterHandler{cluster: cfg.Cluster, state: view, backedUp: cfg.BackedUp, log: log},
 		keys:        &keyHandler{keys: cfg.Keys, state: view, allowedCaps: cfg.CapAdd, log: log},

@@ -38,7 +38,7 @@ func allowedCallers() map[string]string {
 
 		"GET /metrics": operators, "GET /v2/nodes": operators, "GET /v2/nodes/:id": operators, "POST /v2/nodes/:id/drain": operators,
 		"POST /v2/nodes/:id/undrain": operators, "GET /v2/images": operators, "POST /v2/images/warm": operators,
-		"GET /v2/cluster": operators, "GET /v2/cluster/upgrade": operators,
+		"GET /v2/containers": operators, "GET /v2/cluster": operators, "GET /v2/cluster/upgrade": operators,
 
 		"POST /v2/cluster/snapshot": savers,
 

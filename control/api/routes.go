@@ -30,6 +30,7 @@ type resources struct {
 	output      *outputHandler
 	input       *inputHandler
 	nodes       *nodeHandler
+	containers  *containerHandler
 	images      *imageHandler
 	cluster     *clusterHandler
 	keys        *keyHandler
@@ -63,6 +64,7 @@ func (h resources) routes() []route {
 		{post, "/v2/nodes/:id/drain", noBody(h.nodes.drain(true)), false},
 		{post, "/v2/nodes/:id/undrain", noBody(h.nodes.drain(false)), false},
 		{post, "/v2/nodes/:id/leave", noBody(h.nodes.leave), false},
+		{get, "/v2/containers", h.containers.list, false},
 		{get, "/v2/images", h.images.list, false},
 		{post, "/v2/images/warm", noQuery(h.images.warm), false},
 		{get, "/v2/cluster", noQuery(h.cluster.get), false},
@@ -106,7 +108,7 @@ func roleFor(rt route) access.Role {
 	switch {
 	case under("/v2/tasks"), under("/v1.0"), under("/v1.1"), under("/v2/logs"):
 		return access.Run
-	case under("/v2/nodes") && !strings.HasSuffix(rt.path, "/leave"), under("/v2/images"), under("/metrics"), under("/v2/cluster") && read:
+	case under("/v2/nodes") && !strings.HasSuffix(rt.path, "/leave"), under("/v2/containers"), under("/v2/images"), under("/metrics"), under("/v2/cluster") && read:
 		return access.Operate
 	case rt.path == "/v2/cluster/snapshot":
 		return access.Backup

@@ -1,6 +1,6 @@
 // Package relay carries data between callers and other nodes, without storing it in Raft's log.
-// It fetches the output of tasks from agents, sends them input and files, and searches the log
-// lines of all nodes.
+// It fetches the output of tasks from agents, sends them input and files, lists their running
+// containers, and searches the log lines of all nodes.
 package relay
 
 import (

@@ -15,7 +15,7 @@ const (
 	MaxLogLines     = 5000
 )
 
-// gatherWithin is how long the service may search for log lines.
+// gatherWithin is how long the service may take to collect the answers of all nodes.
 const gatherWithin = 10 * time.Second
 
 // LogList is the recent log lines of a cluster's nodes about one request.

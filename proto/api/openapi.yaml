@@ -458,6 +458,32 @@ paths:
       summary: Allow new tasks on a node again
       responses: *nodeChanged
 
+  /v2/containers:
+    get:
+      tags: [cluster]
+      operationId: listContainers
+      summary: List the running containers, with their use of CPU and memory
+      description: |
+        Needs the role operate, because it shows the tasks of all keys. The agents measure for one
+        second. An agent that does not answer within 5 s, or whose release does not have this
+        operation, is listed in `unlisted`. Nodes that are lost or have left run no tasks, and are
+        asked only if `node` names them. Warm containers that have no task yet are not listed.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+        - {name: node, in: query, description: 'Only the containers of this node, by id or name', schema: {type: string}}
+      responses:
+        '200':
+          description: The containers
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ContainerList'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Later'}
+
   /v2/images:
     get:
       tags: [cluster]
@@ -1718,6 +1744,41 @@ components:
       properties:
         nodes: {type: array, items: {$ref: '#/components/schemas/Node'}}
 
+    ContainerList:
+      type: object
+      additionalProperties: false
+      required: [containers, unlisted]
+      properties:
+        containers: {type: array, description: 'By the name of the node, then by task', items: {$ref: '#/components/schemas/Container'}}
+        unlisted:
+          type: array
+          description: Nodes whose containers are missing. The list is complete if there are none.
+          items:
+            type: object
+            additionalProperties: false
+            required: [node, node_name, detail]
+            properties:
+              node: {type: string}
+              node_name: {type: string}
+              detail: {type: string, description: 'Why, for people'}
+    Container:
+      type: object
+      additionalProperties: false
+      required: [id, node, node_name, task, attempt, image, pid, cpu, cpu_time, memory, memory_limit]
+      description: The container of a running attempt. A number that its agent can't find out is 0.
+      properties:
+        id: {type: string, description: 'Docker Engine''s id, or the agent''s if it started the container directly. The name of the cgroup contains it.'}
+        node: {type: string}
+        node_name: {type: string}
+        task: {type: string}
+        attempt: {type: integer}
+        image: {type: string}
+        pid: {type: integer, description: 'The process id on the node of the container''s init, or of the sandbox for a task in gVisor'}
+        cpu: {type: number, description: Cores in use during the last second}
+        cpu_time: {$ref: '#/components/schemas/Duration', description: Processor time since the program's start}
+        memory: {type: integer, description: 'Bytes in use, without cached files that were not used lately, as in `docker stats`'}
+        memory_limit: {type: integer, description: Bytes}
+        started_at: {type: string, format: date-time, description: Absent until the cluster has heard of the start}
     ImageList:
       type: object
       additionalProperties: false

@@ -17,3 +17,5 @@ func (c *cluster) drain(t *testing.T, id string, on bool) {
 		t.Errorf("%s %s: got %d %s", verb, id, status, body)
 	}
 }
+
+func TestNodesPSAgreesWithTheHost(t *testing.T) { sharedCluster(t).CheckPS(t) }

@@ -298,6 +298,7 @@ func (a *Agent) Start() {
 		server := grpc.NewServer(append(rpc.ServerOptions(), grpc.ChainUnaryInterceptor(guard.Unary()), grpc.ChainStreamInterceptor(guard.Stream()))...)
 		rpc.RegisterOutputServer(server, output.New(files, guard))
 		rpc.RegisterAttachServer(server, output.NewAttach(a.agent))
+		rpc.RegisterContainersServer(server, output.NewContainers(a.agent.Programs))
 		rpc.RegisterLogsServer(server, telemetry.NewLogServer(recent, nil))
 		served := make(chan struct{})
 		go func() { defer close(served); _ = server.Serve(l) }()
@@ -346,15 +347,23 @@ func (a *Agent) Revive() {
 	a.Start()
 }
 
-// anyone accepts every key with the role run; the key is the owner's name.
+// Operator is the only key that has the role operate.
+const Operator = "operator"
+
+// anyone accepts every key, and all but Operator with the role run. The key is the owner's name.
 type anyone struct{}
 
 func (anyone) Remembered(key, _ string) (access.Principal, bool) {
-	return access.Principal{Key: key, Owner: key, Role: access.Run}, key != ""
+	who := access.Principal{Key: key, Owner: key, Role: access.Run}
+	if key == Operator {
+		who.Role = access.Operate
+	}
+	return who, key != ""
 }
 
-func (anyone) Holder(key string) (access.Principal, string, bool) {
-	return access.Principal{Key: key, Owner: key, Role: access.Run}, "", key != ""
+func (a anyone) Holder(key string) (access.Principal, string, bool) {
+	who, ok := a.Remembered(key, "")
+	return who, "", ok
 }
 
 func (anyone) Authenticate(context.Context, auth.Attempt) (access.Principal, error) {

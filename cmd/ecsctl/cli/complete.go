@@ -35,7 +35,7 @@ func addCompletions(e *Env, c *cobra.Command) {
 			_ = c.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 		}
 	})
-	if c.ValidArgsFunction == nil && strings.Contains(c.Use, " NODE") {
+	if c.ValidArgsFunction == nil && (strings.Contains(c.Use, " NODE") || strings.Contains(c.Use, " [NODE]")) {
 		c.ValidArgsFunction = completeNodes(e)
 	}
 }

@@ -1,4 +1,4 @@
-// Package nodes is `ecsctl nodes`, which lists and drains agents.
+// Package nodes is `ecsctl nodes`, which lists agents and their containers, and drains agents.
 package nodes
 
 import (
@@ -23,7 +23,7 @@ import (
 // Command is `ecsctl nodes`.
 func Command(e *cli.Env) *cobra.Command {
 	return cli.Group("nodes", "List the nodes that run tasks, and drain them",
-		nodesList(e), nodesShow(e), nodesDrain(e, "drain", "Stop placing new tasks on nodes; running tasks continue", true),
+		nodesList(e), nodesShow(e), nodesPS(e), nodesDrain(e, "drain", "Stop placing new tasks on nodes; running tasks continue", true),
 		nodesDrain(e, "undrain", "Allow new tasks on drained nodes again", false))
 }
 

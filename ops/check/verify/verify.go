@@ -101,6 +101,7 @@ func checksOf(t Target) []Check {
 		Check{"cancelTask", "cancel a running task", tasks.cancel},
 		Check{"listNodes", "list nodes", nodes.nodes},
 		Check{"getNode", "return a node", nodes.getNode},
+		Check{"listContainers", "list the running containers", nodes.containers},
 		Check{"drainNode", "drain a node", nodes.drain},
 		Check{"undrainNode", "undrain a node", nodes.undrain},
 		Check{"getCluster", "return the cluster", cluster.cluster},

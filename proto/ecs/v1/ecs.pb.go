@@ -9180,6 +9180,189 @@ func (*ComparedAnswer) Descriptor() ([]byte, []int) {
 	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
+// ContainersRequest asks an agent for the containers in which programs run.
+type ContainersRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ContainersRequest) Reset() {
+	*x = ContainersRequest{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ContainersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ContainersRequest) ProtoMessage() {}
+
+func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
+func (*ContainersRequest) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+}
+
+type ContainersAnswer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Containers    []*RunningContainer    `protobuf:"bytes,1,rep,name=containers,proto3" json:"containers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ContainersAnswer) Reset() {
+	*x = ContainersAnswer{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ContainersAnswer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ContainersAnswer) ProtoMessage() {}
+
+func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
+func (*ContainersAnswer) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+}
+
+func (x *ContainersAnswer) GetContainers() []*RunningContainer {
+	if x != nil {
+		return x.Containers
+	}
+	return nil
+}
+
+// RunningContainer is the container of a running attempt. A number that the agent can't
+// find out is 0.
+type RunningContainer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Image         string                 `protobuf:"bytes,3,opt,name=image,proto3" json:"image,omitempty"`                                 // as the task names it
+	Pid           int32                  `protobuf:"varint,4,opt,name=pid,proto3" json:"pid,omitempty"`                                    // on the host
+	MilliCpu      int64                  `protobuf:"varint,5,opt,name=milli_cpu,json=milliCpu,proto3" json:"milli_cpu,omitempty"`          // used while the agent measured
+	CpuTime       int64                  `protobuf:"varint,6,opt,name=cpu_time,json=cpuTime,proto3" json:"cpu_time,omitempty"`             // nanoseconds since the program's start
+	Memory        int64                  `protobuf:"varint,7,opt,name=memory,proto3" json:"memory,omitempty"`                              // bytes
+	MemoryLimit   int64                  `protobuf:"varint,8,opt,name=memory_limit,json=memoryLimit,proto3" json:"memory_limit,omitempty"` // bytes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunningContainer) Reset() {
+	*x = RunningContainer{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunningContainer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunningContainer) ProtoMessage() {}
+
+func (x *RunningContainer) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
+func (*RunningContainer) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+}
+
+func (x *RunningContainer) GetToken() *Token {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+func (x *RunningContainer) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RunningContainer) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+func (x *RunningContainer) GetPid() int32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+func (x *RunningContainer) GetMilliCpu() int64 {
+	if x != nil {
+		return x.MilliCpu
+	}
+	return 0
+}
+
+func (x *RunningContainer) GetCpuTime() int64 {
+	if x != nil {
+		return x.CpuTime
+	}
+	return 0
+}
+
+func (x *RunningContainer) GetMemory() int64 {
+	if x != nil {
+		return x.Memory
+	}
+	return 0
+}
+
+func (x *RunningContainer) GetMemoryLimit() int64 {
+	if x != nil {
+		return x.MemoryLimit
+	}
+	return 0
+}
+
 // LogRequest asks a node for its recent log lines of one correlation id.
 type LogRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9193,7 +9376,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9205,7 +9388,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9218,7 +9401,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -9260,7 +9443,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9272,7 +9455,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9285,7 +9468,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -9319,7 +9502,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9331,7 +9514,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9344,7 +9527,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -9364,7 +9547,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9376,7 +9559,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9389,7 +9572,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -9415,7 +9598,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9427,7 +9610,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9440,7 +9623,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -9456,7 +9639,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9468,7 +9651,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9481,7 +9664,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -9516,7 +9699,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9528,7 +9711,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9541,7 +9724,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -9564,7 +9747,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9576,7 +9759,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9589,7 +9772,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -10370,7 +10553,21 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\tdifferent\x18\x04 \x03(\tR\tdifferent\x12\x1c\n" +
 	"\tundecided\x18\x05 \x03(\tR\tundecided\x12\x18\n" +
 	"\askipped\x18\x06 \x03(\tR\askipped\"\x10\n" +
-	"\x0eComparedAnswer\"`\n" +
+	"\x0eComparedAnswer\"\x13\n" +
+	"\x11ContainersRequest\"L\n" +
+	"\x10ContainersAnswer\x128\n" +
+	"\n" +
+	"containers\x18\x01 \x03(\v2\x18.ecs.v1.RunningContainerR\n" +
+	"containers\"\xe2\x01\n" +
+	"\x10RunningContainer\x12#\n" +
+	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
+	"\x05image\x18\x03 \x01(\tR\x05image\x12\x10\n" +
+	"\x03pid\x18\x04 \x01(\x05R\x03pid\x12\x1b\n" +
+	"\tmilli_cpu\x18\x05 \x01(\x03R\bmilliCpu\x12\x19\n" +
+	"\bcpu_time\x18\x06 \x01(\x03R\acpuTime\x12\x16\n" +
+	"\x06memory\x18\a \x01(\x03R\x06memory\x12!\n" +
+	"\fmemory_limit\x18\b \x01(\x03R\vmemoryLimit\"`\n" +
 	"\n" +
 	"LogRequest\x12\x10\n" +
 	"\x03cid\x18\x01 \x01(\tR\x03cid\x12\x14\n" +
@@ -10412,7 +10609,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 124)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 127)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                // 0: ecs.v1.Task
 	(*Spec)(nil),                // 1: ecs.v1.Spec
@@ -10528,23 +10725,26 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*HashAnswer)(nil),          // 111: ecs.v1.HashAnswer
 	(*Comparison)(nil),          // 112: ecs.v1.Comparison
 	(*ComparedAnswer)(nil),      // 113: ecs.v1.ComparedAnswer
-	(*LogRequest)(nil),          // 114: ecs.v1.LogRequest
-	(*LogAnswer)(nil),           // 115: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),        // 116: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),         // 117: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),        // 118: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil), // 119: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),          // 120: ecs.v1.GossipHeld
-	(*GossipRing)(nil),          // 121: ecs.v1.GossipRing
-	nil,                         // 122: ecs.v1.Spec.LabelsEntry
-	nil,                         // 123: ecs.v1.Node.AttributesEntry
+	(*ContainersRequest)(nil),   // 114: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),    // 115: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),    // 116: ecs.v1.RunningContainer
+	(*LogRequest)(nil),          // 117: ecs.v1.LogRequest
+	(*LogAnswer)(nil),           // 118: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),        // 119: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),         // 120: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),        // 121: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil), // 122: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),          // 123: ecs.v1.GossipHeld
+	(*GossipRing)(nil),          // 124: ecs.v1.GossipRing
+	nil,                         // 125: ecs.v1.Spec.LabelsEntry
+	nil,                         // 126: ecs.v1.Node.AttributesEntry
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
 	6,   // 1: ecs.v1.Task.attempts:type_name -> ecs.v1.Attempt
 	7,   // 2: ecs.v1.Task.result:type_name -> ecs.v1.Result
 	12,  // 3: ecs.v1.Task.bill:type_name -> ecs.v1.Bill
-	122, // 4: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	125, // 4: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	4,   // 5: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	3,   // 6: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
 	87,  // 7: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
@@ -10554,7 +10754,7 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	9,   // 11: ecs.v1.Result.outputs:type_name -> ecs.v1.Outputs
 	8,   // 12: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	10,  // 13: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	123, // 14: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	126, // 14: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	15,  // 15: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	17,  // 16: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
 	18,  // 17: ecs.v1.Command.register:type_name -> ecs.v1.Register
@@ -10677,14 +10877,16 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	94,  // 134: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
 	94,  // 135: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
 	94,  // 136: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	94,  // 137: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	55,  // 138: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	94,  // 139: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	140, // [140:140] is the sub-list for method output_type
-	140, // [140:140] is the sub-list for method input_type
-	140, // [140:140] is the sub-list for extension type_name
-	140, // [140:140] is the sub-list for extension extendee
-	0,   // [0:140] is the sub-list for field type_name
+	116, // 137: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	19,  // 138: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	94,  // 139: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	55,  // 140: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	94,  // 141: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	142, // [142:142] is the sub-list for method output_type
+	142, // [142:142] is the sub-list for method input_type
+	142, // [142:142] is the sub-list for extension type_name
+	142, // [142:142] is the sub-list for extension extendee
+	0,   // [0:142] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -10765,7 +10967,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   124,
+			NumMessages:   127,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -49,7 +49,10 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 	"\x06Attach\x12\x13.ecs.v1.AttachInput\x1a\x11.ecs.v1.AttachAck(\x010\x01\x126\n" +
 	"\tSendFiles\x12\x12.ecs.v1.FilesPiece\x1a\x13.ecs.v1.FilesStored(\x0125\n" +
 	"\x04Logs\x12-\n" +
-	"\x04Find\x12\x12.ecs.v1.LogRequest\x1a\x11.ecs.v1.LogAnswer2\x82\x01\n" +
+	"\x04Find\x12\x12.ecs.v1.LogRequest\x1a\x11.ecs.v1.LogAnswer2I\n" +
+	"\n" +
+	"Containers\x12;\n" +
+	"\x04List\x12\x19.ecs.v1.ContainersRequest\x1a\x18.ecs.v1.ContainersAnswer2\x82\x01\n" +
 	"\fCertificates\x122\n" +
 	"\x05Renew\x12\x14.ecs.v1.RenewRequest\x1a\x13.ecs.v1.RenewAnswer\x12>\n" +
 	"\aRevoked\x12\x14.ecs.v1.WatchRevoked\x1a\x1b.ecs.v1.RevokedCertificates0\x012<\n" +
@@ -73,27 +76,29 @@ var file_ecs_v1_rpc_rpc_proto_goTypes = []any{
 	(*v1.AttachInput)(nil),         // 12: ecs.v1.AttachInput
 	(*v1.FilesPiece)(nil),          // 13: ecs.v1.FilesPiece
 	(*v1.LogRequest)(nil),          // 14: ecs.v1.LogRequest
-	(*v1.RenewRequest)(nil),        // 15: ecs.v1.RenewRequest
-	(*v1.WatchRevoked)(nil),        // 16: ecs.v1.WatchRevoked
-	(*v1.GossipHeld)(nil),          // 17: ecs.v1.GossipHeld
-	(*v1.ControlMessage)(nil),      // 18: ecs.v1.ControlMessage
-	(*v1.ForwardAnswer)(nil),       // 19: ecs.v1.ForwardAnswer
-	(*v1.ReadIndexAnswer)(nil),     // 20: ecs.v1.ReadIndexAnswer
-	(*v1.ExplainAnswer)(nil),       // 21: ecs.v1.ExplainAnswer
-	(*v1.ImagesAnswer)(nil),        // 22: ecs.v1.ImagesAnswer
-	(*v1.JoinAnswer)(nil),          // 23: ecs.v1.JoinAnswer
-	(*v1.LeaveAnswer)(nil),         // 24: ecs.v1.LeaveAnswer
-	(*v1.UpgradeAnswer)(nil),       // 25: ecs.v1.UpgradeAnswer
-	(*v1.GoAnswer)(nil),            // 26: ecs.v1.GoAnswer
-	(*v1.HashAnswer)(nil),          // 27: ecs.v1.HashAnswer
-	(*v1.ComparedAnswer)(nil),      // 28: ecs.v1.ComparedAnswer
-	(*v1.OutputChunk)(nil),         // 29: ecs.v1.OutputChunk
-	(*v1.AttachAck)(nil),           // 30: ecs.v1.AttachAck
-	(*v1.FilesStored)(nil),         // 31: ecs.v1.FilesStored
-	(*v1.LogAnswer)(nil),           // 32: ecs.v1.LogAnswer
-	(*v1.RenewAnswer)(nil),         // 33: ecs.v1.RenewAnswer
-	(*v1.RevokedCertificates)(nil), // 34: ecs.v1.RevokedCertificates
-	(*v1.GossipRing)(nil),          // 35: ecs.v1.GossipRing
+	(*v1.ContainersRequest)(nil),   // 15: ecs.v1.ContainersRequest
+	(*v1.RenewRequest)(nil),        // 16: ecs.v1.RenewRequest
+	(*v1.WatchRevoked)(nil),        // 17: ecs.v1.WatchRevoked
+	(*v1.GossipHeld)(nil),          // 18: ecs.v1.GossipHeld
+	(*v1.ControlMessage)(nil),      // 19: ecs.v1.ControlMessage
+	(*v1.ForwardAnswer)(nil),       // 20: ecs.v1.ForwardAnswer
+	(*v1.ReadIndexAnswer)(nil),     // 21: ecs.v1.ReadIndexAnswer
+	(*v1.ExplainAnswer)(nil),       // 22: ecs.v1.ExplainAnswer
+	(*v1.ImagesAnswer)(nil),        // 23: ecs.v1.ImagesAnswer
+	(*v1.JoinAnswer)(nil),          // 24: ecs.v1.JoinAnswer
+	(*v1.LeaveAnswer)(nil),         // 25: ecs.v1.LeaveAnswer
+	(*v1.UpgradeAnswer)(nil),       // 26: ecs.v1.UpgradeAnswer
+	(*v1.GoAnswer)(nil),            // 27: ecs.v1.GoAnswer
+	(*v1.HashAnswer)(nil),          // 28: ecs.v1.HashAnswer
+	(*v1.ComparedAnswer)(nil),      // 29: ecs.v1.ComparedAnswer
+	(*v1.OutputChunk)(nil),         // 30: ecs.v1.OutputChunk
+	(*v1.AttachAck)(nil),           // 31: ecs.v1.AttachAck
+	(*v1.FilesStored)(nil),         // 32: ecs.v1.FilesStored
+	(*v1.LogAnswer)(nil),           // 33: ecs.v1.LogAnswer
+	(*v1.ContainersAnswer)(nil),    // 34: ecs.v1.ContainersAnswer
+	(*v1.RenewAnswer)(nil),         // 35: ecs.v1.RenewAnswer
+	(*v1.RevokedCertificates)(nil), // 36: ecs.v1.RevokedCertificates
+	(*v1.GossipRing)(nil),          // 37: ecs.v1.GossipRing
 }
 var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	0,  // 0: ecs.v1.rpc.Sessions.Session:input_type -> ecs.v1.AgentMessage
@@ -111,29 +116,31 @@ var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	12, // 12: ecs.v1.rpc.Attach.Attach:input_type -> ecs.v1.AttachInput
 	13, // 13: ecs.v1.rpc.Attach.SendFiles:input_type -> ecs.v1.FilesPiece
 	14, // 14: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
-	15, // 15: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
-	16, // 16: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
-	17, // 17: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
-	18, // 18: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
-	19, // 19: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
-	20, // 20: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
-	21, // 21: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
-	22, // 22: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
-	23, // 23: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
-	24, // 24: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
-	25, // 25: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
-	26, // 26: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
-	27, // 27: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
-	28, // 28: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
-	29, // 29: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
-	30, // 30: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
-	31, // 31: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
-	32, // 32: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
-	33, // 33: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
-	34, // 34: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
-	35, // 35: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
-	18, // [18:36] is the sub-list for method output_type
-	0,  // [0:18] is the sub-list for method input_type
+	15, // 15: ecs.v1.rpc.Containers.List:input_type -> ecs.v1.ContainersRequest
+	16, // 16: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
+	17, // 17: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
+	18, // 18: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
+	19, // 19: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
+	20, // 20: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
+	21, // 21: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
+	22, // 22: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
+	23, // 23: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
+	24, // 24: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
+	25, // 25: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
+	26, // 26: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
+	27, // 27: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
+	28, // 28: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
+	29, // 29: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
+	30, // 30: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
+	31, // 31: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
+	32, // 32: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
+	33, // 33: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
+	34, // 34: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
+	35, // 35: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
+	36, // 36: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
+	37, // 37: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
+	19, // [19:38] is the sub-list for method output_type
+	0,  // [0:19] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -152,7 +159,7 @@ func file_ecs_v1_rpc_rpc_proto_init() {
 			NumEnums:      0,
 			NumMessages:   0,
 			NumExtensions: 0,
-			NumServices:   7,
+			NumServices:   8,
 		},
 		GoTypes:           file_ecs_v1_rpc_rpc_proto_goTypes,
 		DependencyIndexes: file_ecs_v1_rpc_rpc_proto_depIdxs,

@@ -1,0 +1,50 @@
+package output_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ecs/agent/output"
+	"ecs/agent/runtime"
+	"ecs/internal/task"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+// busy is a container that has used some cores since its start.
+type busy struct {
+	runtime.Container
+	cores   float64
+	started time.Time
+}
+
+func (b busy) Stats(context.Context) runtime.Stats {
+	return runtime.Stats{CPU: time.Duration(b.cores * float64(time.Since(b.started)))}
+}
+
+func TestCPUIsWhatWasUsedInTheLastSecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		asked := time.Now()
+		server := output.NewContainers(func() (map[task.AttemptID]output.Program, error) {
+			program := func(cores float64, started time.Duration) output.Program {
+				return output.Program{Spec: new(task.Spec), Container: busy{cores: cores, started: asked.Add(started)}}
+			}
+			all := map[task.AttemptID]output.Program{{Task: "old"}: program(1.5, -time.Hour)}
+			if time.Since(asked) == 0 {
+				all[task.AttemptID{Task: "ended"}] = program(1, -time.Hour)
+			} else {
+				all[task.AttemptID{Task: "new"}] = program(1, 750*time.Millisecond)
+			}
+			return all, nil
+		})
+		answer, err := server.List(t.Context(), new(ecsv1.ContainersRequest))
+		got := map[string]int64{}
+		for _, c := range answer.GetContainers() {
+			got[c.GetToken().GetTask()] = c.GetMilliCpu()
+		}
+		if err != nil || len(got) != 2 || got["old"] != 1500 || got["new"] != 250 {
+			t.Errorf("got %v and %v, want 1500 for the old one and 250 for the new one", got, err)
+		}
+	})
+}

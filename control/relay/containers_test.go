@@ -1,0 +1,25 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"ecs/internal/task"
+)
+
+// The agent of this test serves only Attach, like one of an earlier release.
+func TestAnOldAgentIsToldFromAnUnreachableOne(t *testing.T) {
+	r, _ := overAgent(t, new(attachAgent))
+	list := r.Containers(t.Context(), slices.Collect(r.peers.Snapshot().Nodes()))
+	if len(list.Containers) != 0 || len(list.Unlisted) != 1 || !strings.Contains(list.Unlisted[0].Detail, "upgrade it") {
+		t.Errorf("got %+v, want the advice to upgrade the agent", list)
+	}
+	ended, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	list = r.Containers(ended, []*task.Node{r.peers.Snapshot().Node("n")})
+	if len(list.Unlisted) != 1 || !strings.Contains(list.Unlisted[0].Detail, "at n:1 did not answer") {
+		t.Errorf("got %+v, want that the agent did not answer", list)
+	}
+}
