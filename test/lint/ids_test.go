@@ -8,6 +8,10 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"ecs/agent/runtime/container"
+	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/task"
 )
 
 // auditd ignores a rule for a program that does not exist, so a renamed program would no
@@ -44,5 +48,31 @@ func TestDetectionRulesNameInstalledPrograms(t *testing.T) {
 	}
 	if err != nil {
 		t.Error(err)
+	}
+}
+
+// Falco uses RE2 with the syntax of POSIX and matches the whole value, which Go can do as well.
+func TestFalcoRecognizesTheCgroupsOfDirectContainers(t *testing.T) {
+	text, err := os.ReadFile("../../ops/monitoring/ids/ecs-falco.yaml")
+	found := regexp.MustCompile(`thread\.cgroup\.memory regex "(.*)"`).FindSubmatch(text)
+	if found == nil {
+		t.Fatal("the rules have no pattern for cgroups", err)
+	}
+	if !strings.Contains(string(text), `proc.aexepath = "`+initwire.Path+`"`) {
+		t.Errorf("the rules do not look for the init %s", initwire.Path)
+	}
+	pattern := regexp.MustCompilePOSIX("^(" + string(found[1]) + ")$")
+	for _, parent := range []string{"/system.slice/ecs-tasks.service/", "/ecs/", "/limited/batch/"} {
+		for _, id := range []task.AttemptID{{Task: "01kfx3v9q8m2n4p6r7s5t0w1yz", Attempt: 12, Epoch: 345}, {Task: "parked-abcdefghijklmnopqrstuvw234"}} {
+			if path := parent + container.DirPrefix(id) + "4294967295"; !pattern.MatchString(path) {
+				t.Errorf("%s is not taken for a task", path)
+			}
+		}
+	}
+	for _, path := range []string{"/", "/ecs", "/system.slice/ecs-agent.service", "/system.slice/ecs-tasks.service",
+		"/system.slice/system-sshd.slice/sshd@1-10.0.0.1:22-10.0.0.2:4711.service", "/docker/" + strings.Repeat("0a", 32)} {
+		if pattern.MatchString(path) {
+			t.Errorf("%s is taken for a task", path)
+		}
 	}
 }
