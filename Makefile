@@ -97,7 +97,7 @@ SOAK ?= -tasks 20000 -span 1h
 soak: build ## run warm and cold tasks mixed for an hour and look for leaks (SOAK='-tasks 300 -span 1m')
 	@test/scripts/setup/engine.sh up
 	@test/scripts/setup/busybox.sh
-	@test/scripts/setup/tools.sh crun
+	@test/scripts/setup/tools.sh crun ip
 	$(GO) build -o bin/tools/ ./test/bench/load
 	bin/tools/load soak $(SOAK)
 

@@ -11,6 +11,7 @@ import (
 
 	"ecs/ops/devcluster"
 	"ecs/proto/api"
+	"ecs/test/harness/leftovers"
 	"ecs/test/images"
 )
 
@@ -24,6 +25,7 @@ type cluster struct {
 	pool             pool
 	api              *api.Client // for calls that are not measured
 	info             system.Info // of the engine
+	machine          *leftovers.Machine
 }
 
 func up(ctx context.Context, dir string, engine *client.Client, o devcluster.Options) (*cluster, error) {
@@ -52,7 +54,11 @@ func up(ctx context.Context, dir string, engine *client.Client, o devcluster.Opt
 		c.down(ctx)
 		return nil, fmt.Errorf("no leader or no follower in %+v", status.Nodes)
 	}
-	if c.api, err = status.Client(); err != nil {
+	c.machine = &leftovers.Machine{Cluster: c.Cluster, CgroupParent: "ecs", DataDirs: filepath.Join(c.Dir, "*", "data")}
+	if c.api, err = status.Client(); err == nil {
+		err = c.machine.Begin(ctx, engine)
+	}
+	if err != nil {
 		c.down(ctx)
 		return nil, err
 	}

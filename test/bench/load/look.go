@@ -1,9 +1,9 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,13 +12,15 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
-	"github.com/docker/docker/api/types/network"
 
 	"ecs/agent/runtime/direct"
-	"ecs/internal/cgroup"
+	"ecs/test/harness/leftovers"
 )
 
-// ours selects the agents' containers and networks.
+// removedWithin is how long the removal of containers may take.
+const removedWithin = time.Minute
+
+// ours selects the agents' containers.
 func (c *cluster) ours() filters.Args {
 	return filters.NewArgs(filters.Arg("label", "ecs.cluster="+c.Cluster))
 }
@@ -61,73 +63,46 @@ func (c *cluster) isWarm(dir string) bool {
 	return strings.HasPrefix(id, "parked-") && len(records) > 0 && err == nil
 }
 
-// spareLinks returns the number of links that the agents have made and that belong to no warm container.
-func (c *cluster) spareLinks(ctx context.Context, warm map[string]bool) (int, error) {
-	networks, err := c.engine.NetworkList(ctx, network.ListOptions{Filters: c.ours()})
-	spare := 0
-	for _, n := range networks {
-		ports, _ := filepath.Glob("/sys/class/net/" + n.Name + "/brif/vethecs*") // the pattern is valid
-		spare += len(ports)
-	}
-	for dir := range warm {
-		pid, _ := os.ReadFile(filepath.Join(dir, "pid")) // the engine's containers have none
-		if links, _ := os.ReadFile("/proc/" + string(pid) + "/net/dev"); len(pid) > 0 && bytes.Contains(links, []byte("eth0:")) {
-			spare--
-		}
-	}
-	return spare, err
-}
-
 // tidy waits until the containers of all tasks are removed, and returns the number of warm containers, which
 // is then at least wantWarm. The kernel removes the links of a container some time after its end, so tidy
 // waits for that too.
 func (c *cluster) tidy(ctx context.Context, wantWarm int) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, removedWithin)
 	defer cancel()
 	for {
 		warm, others, err := c.look(ctx)
 		if err != nil {
 			return 0, err
 		}
-		links, err := c.spareLinks(ctx, warm)
-		if err != nil || others == 0 && links <= 0 && len(warm) >= wantWarm {
+		links, err := c.machine.Links(slices.Collect(maps.Keys(warm)))
+		if err != nil || others == 0 && len(links) == 0 && len(warm) >= wantWarm {
 			return len(warm), err
 		}
 		if err := pause(ctx, 2*lookAgain); err != nil {
-			return 0, fmt.Errorf("%d containers and %d links of tasks are left, and %d of %d warm containers are ready: %w", others, links, len(warm), wantWarm, err)
+			return 0, fmt.Errorf("%d containers and %d links of tasks are left, and %d warm containers are ready; want none left and at least %d ready: %w", others, len(links), len(warm), wantWarm, err)
 		}
 	}
 }
 
-// leftDirect returns an error if the machine has more mounts, cgroups, processes or files of containers than
-// those of the cluster's warm ones. No other cluster may start containers directly meanwhile.
-func (c *cluster) leftDirect() error {
-	dirs, err := direct.Containers(c.info, c.Cluster, "*")
-	if err != nil {
-		return err
-	}
-	var left []string
-	homes := filepath.Join(c.info.DockerRootDir, "ecs-direct@"+c.Cluster+"@*")
-	for _, pattern := range []string{cgroup.Root + "/ecs/*", cgroup.Root + "/*/ecs/*", homes + "/*", homes + "/.state/*", c.Dir + "/*/data/containers/*"} {
-		found, _ := filepath.Glob(pattern + ".*.[0-9]*") // the patterns are valid
-		left = append(left, slices.DeleteFunc(found, func(path string) bool {
-			id := strings.TrimSuffix(filepath.Base(path), ".json")
-			return strings.HasPrefix(id, "template-") || slices.ContainsFunc(dirs, func(dir string) bool { return filepath.Base(dir) == id })
-		})...)
-	}
-	children := 0 // each warm container has one; zombies count too
+// leftovers returns an error if directly started containers other than the warm ones have left anything.
+func (c *cluster) leftovers(ctx context.Context) error {
+	var agents []int
 	for _, n := range c.Nodes {
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", n.PID))
-		for _, thread := range threads {
-			list, _ := os.ReadFile(thread + "/children") // it may have ended
-			children += len(bytes.Fields(list))
-			if mounts, _ := os.ReadFile(thread + "/mountinfo"); bytes.Contains(mounts, []byte("ecs-direct@")) {
-				left = append(left, "a mount of "+thread)
-			}
+		if n.Role == "agent" {
+			agents = append(agents, n.PID)
 		}
 	}
-	if len(left) > 0 || children != len(dirs) {
-		return fmt.Errorf("%d warm containers have %d processes, and these are left of others: %.2000s", len(dirs), children, strings.Join(left, " "))
+	within, cancel := context.WithTimeout(ctx, removedWithin)
+	defer cancel()
+	left, err := leftovers.Lasting(within, func() ([]string, error) {
+		warm, _, err := c.look(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return c.machine.Find(agents, slices.Collect(maps.Keys(warm)))
+	})
+	if err == nil && len(left) > 0 {
+		return fmt.Errorf("containers have left %d things behind:\n%.4000s", len(left), strings.Join(left, "\n"))
 	}
-	return nil
+	return err
 }

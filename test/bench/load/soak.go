@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"ecs/ops/devcluster"
+	"ecs/test/harness/leftovers"
 	"ecs/test/images"
 )
 
@@ -25,7 +26,7 @@ const soakCommand = "soak"
 const (
 	soakParts = 10 // in each of them some tasks must use warm containers
 	// soakMark fails if an earlier program has used the same root file system.
-	soakMark = "test ! -e /marker || exit 9; echo used >/marker; echo hi"
+	soakMark = "test ! -e /marker || exit 9; echo used >/marker; "
 )
 
 // soak is one run.
@@ -36,6 +37,7 @@ type soak struct {
 	parallel int
 	odd      int
 	direct   bool
+	egress   bool
 
 	began time.Time
 	next  atomic.Int64
@@ -52,6 +54,7 @@ func runSoak(ctx context.Context, args []string) error {
 	f.IntVar(&s.tasks, "tasks", 20_000, "total `NUMBER` of tasks")
 	f.IntVar(&s.odd, "odd", 6, "every `N`th task has a different shape")
 	mode := f.String("runtime", "docker", "`RUNTIME` of the agents: docker or direct")
+	f.BoolVar(&s.egress, "egress", false, "give the tasks a network, from which each fetches a file from a server on this machine")
 	f.DurationVar(&s.span, "span", time.Hour, "`DURATION` of the run, if the machine is fast enough")
 	f.IntVar(&s.parallel, "parallel", 4, "maximum `NUMBER` of concurrent tasks")
 	_ = f.Parse(args) // it exits on errors
@@ -80,13 +83,32 @@ func runSoak(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	err = s.run(ctx)
+	if s.egress {
+		err = withOutside(ctx, filepath.Join(dir, "outside"), func() error { return s.run(ctx) })
+	} else {
+		err = s.run(ctx)
+	}
 	s.cluster.down(ctx)
 	warm, others, lookErr := s.cluster.look(context.WithoutCancel(ctx))
 	if left := len(warm) + others; left > 0 {
 		err = errors.Join(err, fmt.Errorf("%d containers are left of the cluster", left))
 	}
+	if err == nil && s.direct {
+		err = s.cluster.leftovers(ctx)
+	}
 	return errors.Join(err, lookErr)
+}
+
+// program returns the shell command of the tasks and their network.
+func (s *soak) program() (command, network string) {
+	command = soakMark
+	if s.direct { // the agent would leave a task that it can't start to the engine
+		command += leftovers.InsideDirect + " || { echo started by the engine >&2; exit 8; }; "
+	}
+	if s.egress {
+		return command + fetchHi, "egress"
+	}
+	return command + "echo hi", "none"
 }
 
 // run runs the tasks and compares the processes after a tenth of them with the processes
@@ -154,7 +176,8 @@ func (s *soak) one(ctx context.Context, n int) error {
 	if s.odd > 0 && (n+1)%s.odd == 0 {
 		memory += 1 + n%50_000
 	}
-	body := fmt.Sprintf(`{"image":%q,"command":["sh","-c",%q],"resources":{"cpu":0.1,"memory":"%dKiB"}}`, images.Busybox, soakMark, memory)
+	command, network := s.program()
+	body := fmt.Sprintf(`{"image":%q,"command":["sh","-c",%q],"network":%q,"resources":{"cpu":0.1,"memory":"%dKiB"}}`, images.Busybox, command, network, memory)
 	at := s.cluster.Endpoints[n%len(s.cluster.Endpoints)]
 	c := newCaller([]string{at}, s.cluster.Key, s.cluster.Secret, body)
 	defer c.close()
@@ -182,22 +205,12 @@ type process struct {
 
 // settled measures the processes once only warm containers are left.
 func (s *soak) settled(ctx context.Context) ([]process, error) {
-	limited, cancel := context.WithTimeout(ctx, fullWithin)
-	defer cancel()
-	for {
-		_, others, err := s.cluster.look(limited)
-		if err != nil {
-			return nil, err
-		}
-		if others == 0 && s.direct {
-			err = s.cluster.leftDirect()
-		}
-		if others == 0 && err == nil {
-			break
-		}
-		if late := pause(limited, lookAgain); late != nil {
-			return nil, fmt.Errorf("%d containers of tasks that have ended are still there: %w", others, errors.Join(late, err))
-		}
+	_, err := s.cluster.tidy(ctx, 0)
+	if s.direct {
+		err = errors.Join(err, s.cluster.leftovers(ctx))
+	}
+	if err != nil {
+		return nil, err
 	}
 	var all []process
 	for _, n := range s.cluster.Nodes {
