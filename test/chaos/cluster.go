@@ -17,6 +17,7 @@ import (
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/proto/api"
+	"ecs/test/harness/leftovers"
 )
 
 // All namespaces use the same ports.
@@ -30,7 +31,9 @@ var (
 	controlZones   = []string{"a", "b", "c"}
 	processZones   = []string{"a", "b", "c", "a"}
 	containerZones = []string{"d", "e"}
-	// engineZone is the zone whose agent has its own engine, which may be killed.
+	// engineZone is the zone whose agent has its own engine, which may be killed. With -direct
+	// the other agent has one too, because tasks can only have a network if the engine makes its bridge in
+	// the agent's namespace.
 	engineZone = "e"
 )
 
@@ -41,7 +44,7 @@ type cluster struct {
 	net                         *network
 	nodes                       []*node
 	snapshotEntries             int  // a few hundred, so that there are snapshots and truncated logs
-	direct                      bool // agents start containers themselves
+	direct                      bool // agents start containers themselves, and give them a network
 }
 
 // node is one process and, for an agent with containers, its fence.
@@ -54,7 +57,8 @@ type node struct {
 	process, fence, daemon   *exec.Cmd
 	processEnded, fenceEnded chan struct{}
 	daemonEnded              chan struct{}
-	engine                   *engine // nil: the machine's engine, or none
+	engine                   *engine            // nil: the machine's engine, or none
+	machine                  *leftovers.Machine // nil unless it starts containers itself
 	endedByItself            error
 	expected                 bool // the test ends the process
 	failing                  bool // the process may end with the status gaveUp
@@ -101,7 +105,7 @@ func (c *cluster) write(credentials clusterfiles.Credentials) error {
 	}
 	for _, n := range c.nodes {
 		n.dir = filepath.Join(c.dir, n.name)
-		if n.containers && n.zone == engineZone {
+		if n.containers && (n.zone == engineZone || c.direct) {
 			if n.engine, err = newEngine(n, c.name); err != nil {
 				return err
 			}
@@ -160,9 +164,9 @@ func (n *node) write() error {
 	case n.containers:
 		delete(more, "witness")
 		delete(more, "attempts")
-		more["cpus"], more["memory"], more["egress"], more["grace"], more["starts"] = "0.75", "1GiB", false, "1s", 2
+		more["cpus"], more["memory"], more["egress"], more["grace"], more["starts"] = "0.75", "1GiB", n.c.direct, "1s", 2
 		if n.c.direct {
-			more["runtime"] = "direct"
+			more["runtime"], more["egress_deny"] = "direct", []string{nodesSubnet}
 		}
 		more["fence_socket"] = filepath.Join(n.dir, "fence.sock")
 		if err := writeYAML(filepath.Join(n.dir, "fence.yaml"), map[string]any{"socket": more["fence_socket"],

@@ -14,8 +14,8 @@ import (
 )
 
 // engine is a separate container engine of one node, so that it can be killed. All its
-// files are in one directory, it creates no network, and it is independent of the
-// machine's engine.
+// files are in one directory, its networks and firewall rules are in the node's namespace,
+// and it is independent of the machine's engine.
 type engine struct {
 	n      *node
 	dir    string
@@ -57,7 +57,7 @@ func (e *engine) start(ctx context.Context) (err error) {
 	}
 	e.n.daemon, e.n.daemonEnded, err = e.n.launch("engine.log", "dockerd", "--host", e.host(), "--data-root", in("data"), "--exec-root", in("run"),
 		"--pidfile", in("pid"), "--config-file", in("config.json"), "--cgroup-parent", "/"+e.group, "--exec-opt", "native.cgroupdriver=cgroupfs",
-		"--storage-driver", "overlay2", "--bridge", "none", "--iptables=false", "--ip-masq=false")
+		"--storage-driver", "overlay2", "--bridge", "none", fmt.Sprint("--iptables=", e.n.c.direct), fmt.Sprint("--ip-masq=", e.n.c.direct))
 	if err != nil {
 		return err
 	}

@@ -52,6 +52,11 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 			}
 		}
 	}
+	if r.direct {
+		if err := r.c.startOutside(); err != nil {
+			return nil, err
+		}
+	}
 	for _, n := range r.c.nodes {
 		if err := n.start(); err != nil {
 			return nil, err
@@ -60,6 +65,9 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 	starting, cancel := context.WithTimeout(ctx, readyWithin)
 	defer cancel()
 	if err := r.c.ready(starting); err != nil {
+		return nil, err
+	}
+	if err := r.c.beginLeftovers(ctx); err != nil {
 		return nil, err
 	}
 	r.say("%d nodes are ready", len(r.c.nodes))
@@ -75,7 +83,7 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 	watching, stopWatch := context.WithCancel(ctx)
 	defer func() { stopWatch(); side.Wait() }()
 	var seen witnesses
-	if r.containers {
+	if r.containers && !r.direct {
 		seen = append(seen, newContainerWitness(r.engine, r.c.name, false))
 	}
 	for _, n := range r.c.nodes {
@@ -239,8 +247,9 @@ func (r *experiment) left(ctx context.Context, h *check.History, seen witnesses)
 		}
 		h.Left = append(h.Left, r.programs()...)
 		containers, err := seen.left(ctx)
-		failed = errors.Join(failed, err)
-		h.Left = append(h.Left, containers...)
+		rest, unknown := r.c.leftovers()
+		failed = errors.Join(failed, err, unknown)
+		h.Left = slices.Concat(h.Left, containers, rest)
 		return failed == nil && len(h.Left) == 0
 	})
 	return failed

@@ -78,7 +78,7 @@ func run(args []string) int {
 	flags.StringVar(&o.drill, "drill", "", "repeat and measure one `KIND` of loss: leaders or zones, isolated without a reset of their connections")
 	flags.IntVar(&o.rounds, "rounds", 30, "how `often`, with -drill")
 	flags.BoolVar(&o.containers, "containers", true, "run a part of the tasks in real containers")
-	flags.BoolVar(&o.direct, "direct", false, "let the agents start those containers without the engine")
+	flags.BoolVar(&o.direct, "direct", false, "let the agents start those containers without the engine, and give them a network")
 	flags.StringVar(&o.mistake, "mistake", "", "build the daemons with a deliberate `MISTAKE` that the checks must find: margin, once, key or token")
 	flags.BoolVar(&o.keep, "keep", false, "keep the directory of the run even if no check fails")
 	flags.BoolVar(&o.again, "again", false, "repeat the run with the next seed if only time limits or the minimum amount of work were missed")

@@ -41,12 +41,18 @@ func newNetwork(tag string) (*network, error) {
 
 func (n *network) bridge() string               { return n.tag + "br" }
 func (n *network) namespace(node string) string { return n.tag + node }
+func (n *network) file(node string) string      { return "/run/netns/" + n.namespace(node) }
 
 // add creates the namespace of a node and returns its address.
 func (n *network) add(node string) (string, error) {
-	ns, outer := n.namespace(node), n.tag+node
 	addr := subnet + strconv.Itoa(10+len(n.nodes))
 	n.nodes[node] = addr
+	return addr, n.connect(node, addr)
+}
+
+// connect creates a namespace with that address on the bridge.
+func (n *network) connect(name, addr string) error {
+	ns, outer := n.namespace(name), n.tag+name
 	for _, step := range [][]string{
 		{"ip", "netns", "add", ns},
 		{"ip", "link", "add", outer, "type", "veth", "peer", "name", "eth0", "netns", ns},
@@ -56,16 +62,16 @@ func (n *network) add(node string) (string, error) {
 		{"ip", "-n", ns, "link", "set", "lo", "up"},
 	} {
 		if err := command(step...); err != nil {
-			return "", err
+			return err
 		}
 	}
-	return addr, nil
+	return nil
 }
 
 // inside returns the command line that runs args in a node's namespace. `ip netns exec`
 // can't be used, because it mounts another /sys, in which an agent finds no cgroup.
 func (n *network) inside(node string, args ...string) []string {
-	return append([]string{"nsenter", "--net=/run/netns/" + n.namespace(node)}, args...)
+	return append([]string{"nsenter", "--net=" + n.file(node)}, args...)
 }
 
 // rule is a firewall rule in a node's namespace.

@@ -85,7 +85,7 @@ func (w *workload) run(ctx context.Context, seed uint64, withContainers bool) {
 func (w *workload) task(ctx context.Context, rng *rand.Rand, client int, key string, contained bool) {
 	j := &job{key: key}
 	var want check.Task
-	j.request, want = draw(rng, key, contained, w.lasting)
+	j.request, want = draw(rng, key, contained, w.c.direct, w.lasting)
 	w.mu.Lock()
 	w.tasks[key], w.asked[key] = want, j.request
 	w.mu.Unlock()
@@ -149,7 +149,7 @@ var longestOutput = procs.Output(20_000)
 
 // draw chooses a random task. One in lasting runs for so long that its lease may end
 // first.
-func draw(rng *rand.Rand, key string, contained bool, lasting int) (api.TaskRequest, check.Task) {
+func draw(rng *rand.Rand, key string, contained, direct bool, lasting int) (api.TaskRequest, check.Task) {
 	length := time.Duration(100+rng.IntN(1900)) * time.Millisecond
 	if rng.IntN(lasting) == 0 {
 		length = time.Duration(5+rng.IntN(15)) * time.Second
@@ -181,9 +181,12 @@ func draw(rng *rand.Rand, key string, contained bool, lasting int) (api.TaskRequ
 		want.Start = 15 * time.Second                           // the engine starts only a few at a time
 		length = min(max(length, 4*time.Second), 8*time.Second) // so that its heartbeat file is found even on a busy machine
 		want.Stdout = fmt.Appendln(nil, key)
-		script := fmt.Sprintf("i=0; while [ $i -lt %d ]; do read up idle </proc/uptime; echo $up >>%s; usleep 50000; i=$((i+1)); done; echo %s; exit %d",
-			length/(60*time.Millisecond), beatFile, key, want.Exit)
-		r.Command = []string{"sh", "-c", script}
+		script := fmt.Sprintf("i=0; while [ $i -lt %d ]; do read up idle </proc/uptime; echo $up >>%s; usleep 50000; i=$((i+1)); done; ",
+			length/(60*time.Millisecond), beatFile)
+		if direct { // at the end, because the network has to outlast the faults
+			r.Network, script = "egress", script+directChecks
+		}
+		r.Command = []string{"sh", "-c", fmt.Sprintf("%secho %s; exit %d", script, key, want.Exit)}
 	} else {
 		size := rng.IntN(len(longestOutput))
 		want.Start = time.Second // for a process, on a busy machine that starts many
