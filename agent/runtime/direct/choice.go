@@ -87,7 +87,10 @@ func hasPlainRuntime(engine system.Info) bool {
 // describe records in e whether containers are started directly. It returns an error if they must be
 // and can't. It waits for a probe until ctx ends.
 func (c *choice) describe(ctx context.Context, engine system.Info, e *runtime.Engine) error {
-	oci.CollectOrphans()                                              // a removal does that too, but a container may run for long
+	oci.CollectOrphans() // a removal does that too, but a container may run for long
+	if err := oci.CheckParent(); err != nil {
+		return c.explain(err, e)
+	}
 	if c.probe.Needed() || c.on.Load() && c.prober.Verdict() != nil { // for example after an upgrade of the engine
 		c.choose(ctx, engine)
 	}
@@ -95,17 +98,27 @@ func (c *choice) describe(ctx context.Context, engine system.Info, e *runtime.En
 	case found == nil: // see startsDirectly
 	case found.Err == nil:
 		e.Direct = filepath.Base(c.program())
-	case found.Final:
-		e.DirectWhy = docker.RemedyFor(found.Err)
 	default:
-		return fmt.Errorf("containers can't be started directly: %s; or set the agent's runtime to auto", docker.RemedyFor(found.Err))
+		return c.explain(found.Err, e)
 	}
+	return nil
+}
+
+// explain records in e why containers are not started directly, or returns it if they must be.
+func (c *choice) explain(why error, e *runtime.Engine) error {
+	if c.mode == ModeDirect {
+		return fmt.Errorf("containers can't be started directly: %s; or set the agent's runtime to auto", docker.RemedyFor(why))
+	}
+	e.DirectWhy = docker.RemedyFor(why)
 	return nil
 }
 
 // choose runs the probe that decides whether containers are started directly. It waits for it until ctx ends.
 func (c *choice) choose(ctx context.Context, engine system.Info) {
 	c.probe.Run(ctx, c.life, func(ctx context.Context) *docker.ProbeResult {
+		if oci.CheckParent() != nil { // the engine would start the probe's container
+			return nil
+		}
 		err := c.try(ctx, engine)
 		c.on.Store(err == nil)
 		if err != nil && (ctx.Err() != nil || c.engine.Away(ctx)) {
@@ -124,6 +137,9 @@ func (c *choice) try(ctx context.Context, engine system.Info) error {
 	}
 	if !hasPlainRuntime(engine) {
 		return errors.New("the engine's default runtime is " + engine.DefaultRuntime)
+	}
+	if err := oci.CheckWritable(docker.DataDir(engine)); err != nil {
+		return err
 	}
 	return c.prober.WithEmptyImage(ctx, func(s task.Shape) (err error) {
 		// The image can't be removed while its template is being made, so this wait ends only with c.life.

@@ -9,11 +9,11 @@ section: admin
 description: |-
   agent of ECS, the Ephemeral Container Service
   ECS runs short-lived commands in fresh containers somewhere in a cluster and answers
-  with their exit code and output. An agent runs tasks on its machine through Docker
-  Engine.
+  with their exit code and output. An agent runs tasks on its machine, from images that
+  Docker Engine stores.
 depends: [docker.io | docker-ce | moby-engine, iptables, ecsctl]
-recommends: [ca-certificates]
-suggests: [crun, runsc]
+recommends: [ca-certificates, crun (>= 1.8.1)]
+suggests: [runsc]
 scripts: {postinstall: deb/postinst, preremove: deb/prerm, postremove: deb/postrm}
 contents:
   - {src: usr/bin/ecs-agent, dst: /usr/bin/ecs-agent}
@@ -21,8 +21,9 @@ contents:
   - {src: usr/bin/ecs-init, dst: /usr/bin/ecs-init}
   - {src: usr/lib/systemd/system/ecs-agent.service, dst: /usr/lib/systemd/system/ecs-agent.service}
   - {src: usr/lib/systemd/system/ecs-fence.service, dst: /usr/lib/systemd/system/ecs-fence.service}
+  - {src: usr/lib/systemd/system/ecs-tasks.service, dst: /usr/lib/systemd/system/ecs-tasks.service}
   - {src: usr/lib/systemd/system/ecsfence.slice, dst: /usr/lib/systemd/system/ecsfence.slice}
-  - {src: usr/share/ecs/direct.conf, dst: /usr/share/ecs/direct.conf}
+  - {src: etc/needrestart/conf.d/ecs.conf, dst: /etc/needrestart/conf.d/ecs.conf, type: config}
   # A machine may have both packages, and only one may own a file.
   - {src: etc/ecs/agent.yaml, dst: /etc/ecs/agent.yaml, type: config}
   - {src: usr/share/man/man8/ecs-agent.8.gz, dst: /usr/share/man/man8/ecs-agent.8.gz}

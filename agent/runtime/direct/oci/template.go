@@ -90,8 +90,7 @@ func Learn(pid int, driverDir string) (*Template, error) {
 		return nil, fmt.Errorf("read the engine's configuration of a container: %w", err)
 	}
 	if statusNumber(os.Getpid(), "Seccomp_filters") > statusNumber(shim, "Seccomp_filters") {
-		return nil, Unsupported("containers would inherit the restrictions of the agent's unit: run `install -D -m 644 " +
-			"/usr/share/ecs/direct.conf /etc/systemd/system/ecs-agent.service.d/direct.conf && systemctl daemon-reload && systemctl restart ecs-agent`")
+		return nil, Unsupported("containers would inherit the agent's system call filters: remove the settings that make them from its unit (`systemctl cat ecs-agent`)")
 	}
 	t := &Template{Files: map[string]string{}}
 	config, err := parseConfig(text)
