@@ -150,6 +150,10 @@ func (c *choice) try(ctx context.Context, engine system.Info) error {
 		c.trying.Store(s.Image)
 		defer c.trying.Store("")
 		for i, program := range programs {
+			if err = oci.CheckVersion(ctx, program); err != nil {
+				c.log.Warn("an OCI runtime is not used", "runtime", program, "why", err)
+				continue
+			}
 			c.index.Store(int32(i))
 			if err = c.prober.StartAndRemove(ctx, s); err == nil {
 				err = c.prober.StartAndRemove(ctx, s) // with the seccomp filter that crun has compiled for the first

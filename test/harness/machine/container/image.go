@@ -25,7 +25,7 @@ const (
 
 // packages are what a machine has beside Debian's essential ones and apt.
 func (r Release) packages() string {
-	list := "systemd,systemd-sysv,dbus,iproute2,iptables,procps,ca-certificates,curl,docker.io"
+	list := "systemd,systemd-sysv,dbus,iproute2,iptables,procps,ca-certificates,curl,docker.io,crun"
 	if r == Bookworm {
 		return list
 	}
