@@ -25,12 +25,13 @@
 # How much disk the images may take that the agent pulls; none is removed without it.
 #image_cache: 20GiB
 
-# auto starts tasks without network several times as fast, without Docker Engine. `docker ps`
-# does not show them. `ecsctl nodes ls` says what else the machine needs for it.
-#runtime: docker
+# With auto, the agent starts containers itself where it can, which is several times as fast as
+# through Docker Engine. `docker ps` does not show them, but `ecsctl nodes ps` does. With docker,
+# or without this line, Docker Engine starts them.
+runtime: auto
 
 # How many containers may be started ahead of tasks, so that tasks start sooner.
-#warm_count: 10
+warm_count: 8
 
 # `ecsctl join` writes these files. A control node on the same machine has its own
 # certificate.
