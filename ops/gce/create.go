@@ -34,7 +34,7 @@ func (m *Manager) Create(ctx context.Context, p *Packages, dryRun bool) (address
 	if address, err = m.Address(ctx); err != nil {
 		return "", err
 	}
-	r, err := newRelease(m.d, p, address, first)
+	r, err := newRelease(m.d, p, all, address, first)
 	if err != nil {
 		return "", err
 	}

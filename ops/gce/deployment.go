@@ -27,6 +27,7 @@ type Deployment struct {
 	MachineType  string
 	Image        string // of the machines' disks: an image or an image family
 	Spot         bool   // machines without a control node are Spot machines
+	Runtime      string // the agents' setting; empty: see runtimeFor
 	// ExternalAddresses gives each machine a public address. Otherwise they share those of Cloud NAT.
 	ExternalAddresses bool
 	gpus              bool // the machine type has accelerators; see offer.complete
@@ -174,6 +175,9 @@ func (d *Deployment) checkNames() error {
 	}
 	if !machinePattern.MatchString(d.MachineType) {
 		faults = append(faults, fmt.Errorf("machine_type %q: want a name such as %s; `gcloud compute machine-types list` shows them", d.MachineType, defaultMachineType))
+	}
+	if !slices.Contains([]string{"", runtimeAuto, runtimeDocker}, d.Runtime) {
+		faults = append(faults, fmt.Errorf("runtime %q: want %s or %s", d.Runtime, runtimeAuto, runtimeDocker))
 	}
 	return errors.Join(faults...)
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"google.golang.org/api/compute/v1"
 )
 
 const least = `"project": "demo-project", "region": "europe-west1"`
@@ -42,6 +44,7 @@ func TestFaultsOfADescriptionNameLineAndCause(t *testing.T) {
 		`{` + least + `, "zones": ["europe-west1-b", "europe-west1-c"]}`:               "need three zones",
 		`{` + least + `, "zones": ["us-east1-b"]}`:                                     "us-east1-b is not in the region europe-west1",
 		`{` + least + `, "zones": "europe-west1-b,europe-west1-b,europe-west1-c"}`:     "given twice",
+		`{` + least + `, "runtime": "crun"}`:                                           "want auto or docker",
 		`{` + least + `, "name": "My cluster"}`:                                        "lower-case",
 		`{` + least + `, "api_key": "-----BEGIN PRIVATE KEY-----"}`:                    "one of them has a file's content",
 		`{` + least + `, "name": {"a": 1}}`:                                            "want a plain value",
@@ -51,6 +54,26 @@ func TestFaultsOfADescriptionNameLineAndCause(t *testing.T) {
 	} {
 		if _, err := Parse([]byte(text), "deployment.json"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestAClusterKeepsItsRuntimeUnlessTheDescriptionNamesOne(t *testing.T) {
+	earlier, auto, docker := instanceOf(&compute.Instance{}), instanceOf(&compute.Instance{Metadata: metadata(map[string]string{attributeRuntime: "auto"})}), &Instance{runtime: "docker"}
+	for what, c := range map[string]struct {
+		named string
+		all   []*Instance
+		want  string
+	}{
+		"a new cluster":                 {"", nil, "auto"},
+		"a new cluster with docker":     {"docker", nil, "docker"},
+		"a cluster with auto":           {"", []*Instance{auto, auto}, "auto"},
+		"one of an earlier release":     {"", []*Instance{earlier}, "docker"},
+		"one that was upgraded before":  {"", []*Instance{docker}, "docker"},
+		"one whose operator wants auto": {"auto", []*Instance{earlier, auto}, "auto"},
+	} {
+		if got := (&Deployment{Runtime: c.named}).runtimeFor(c.all); got != c.want {
+			t.Errorf("%s: got %s, want %s", what, got, c.want)
 		}
 	}
 }

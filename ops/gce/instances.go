@@ -26,10 +26,12 @@ type Instance struct {
 	Leaving    bool // the Scaler chose it to be deleted
 	surplus    bool // it is leaving only because it was not needed, so it can be taken back
 	hardware   hardware
+	runtime    string // of its agent; empty if an earlier release has made it
 }
 
 const (
-	attributeFound = "ecs-found"
+	attributeFound   = "ecs-found"
+	attributeRuntime = "ecs-runtime"
 	// labelAuthority is set by a control instance once it has its certificate.
 	labelAuthority = "ecs-authority"
 	// labelLeaving marks an agent that the Scaler is about to remove, so that the next leader
@@ -80,8 +82,13 @@ func instanceOf(i *compute.Instance) *Instance {
 	if len(i.NetworkInterfaces) > 0 {
 		one.Address = i.NetworkInterfaces[0].NetworkIP
 	}
-	if i.Metadata != nil {
-		one.Founder = slices.ContainsFunc(i.Metadata.Items, func(item *compute.MetadataItems) bool { return item.Key == attributeFound })
+	for _, item := range cmp.Or(i.Metadata, new(compute.Metadata)).Items {
+		switch {
+		case item.Key == attributeFound:
+			one.Founder = true
+		case item.Key == attributeRuntime && item.Value != nil:
+			one.runtime = *item.Value
+		}
 	}
 	one.hardware = hardwareOf(i.MachineType, i.Scheduling, i.NetworkInterfaces)
 	one.Spot, one.surplus = one.hardware.spot, i.Labels[labelLeaving] == asSurplus

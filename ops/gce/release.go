@@ -1,6 +1,7 @@
 package gce
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -21,18 +22,30 @@ type release struct {
 	control, agent *compute.InstanceTemplate
 }
 
-// newRelease describes the machines of a cluster with this public address and first admin key.
-func newRelease(d *Deployment, p *Packages, address string, first clusterfiles.Credentials) (r *release, err error) {
+// The values of Deployment.Runtime.
+const runtimeAuto, runtimeDocker = "auto", "docker"
+
+// runtimeFor returns the runtime for new machines of a cluster with these instances. Unless the deployment
+// names one, a new cluster gets auto, and an upgrade does not change how a cluster runs its tasks.
+func (d *Deployment) runtimeFor(all []*Instance) string {
+	if slices.ContainsFunc(all, func(i *Instance) bool { return i.runtime != runtimeAuto }) {
+		return cmp.Or(d.Runtime, runtimeDocker)
+	}
+	return cmp.Or(d.Runtime, runtimeAuto)
+}
+
+// newRelease describes the machines of a cluster with these instances, this public address and this first admin key.
+func newRelease(d *Deployment, p *Packages, all []*Instance, address string, first clusterfiles.Credentials) (r *release, err error) {
 	r = &release{packages: p}
 	if r.files, err = d.PublicFiles(address); err != nil {
 		return nil, err
 	}
-	packages := d.packagesBucket() + "/" + p.folder
-	r.control, err = d.template(machine{role: roleControl, packages: packages, firstKey: firstKeyAttribute(first), settings: hashOf(r.files)})
+	packages, runtime := d.packagesBucket()+"/"+p.folder, d.runtimeFor(all)
+	r.control, err = d.template(machine{role: roleControl, packages: packages, runtime: runtime, firstKey: firstKeyAttribute(first), settings: hashOf(r.files)})
 	if err != nil {
 		return nil, err
 	}
-	r.agent, err = d.template(machine{role: roleAgent, packages: packages})
+	r.agent, err = d.template(machine{role: roleAgent, packages: packages, runtime: runtime})
 	return r, err
 }
 

@@ -35,8 +35,9 @@ download() {
 
 apt() { apt-get --quiet --yes -o DPkg::Lock::Timeout=600 "$@"; }
 
-# install PACKAGE...: also after a boot that ended in the middle of it.
-install() { dpkg --configure -a && apt update && apt install "$@"; }
+# install PACKAGE...: also after a boot that ended in the middle of it. The agent recommends crun, and
+# an image may have turned recommendations off.
+install() { dpkg --configure -a && apt update && apt install --install-recommends "$@"; }
 
 if ! command -v curl >/dev/null; then again "install curl" install curl ca-certificates; fi
 

@@ -23,6 +23,7 @@ const diskGB = 50
 type machine struct {
 	role     string
 	packages string // bucket and folder of the packages
+	runtime  string // the agent's setting
 	firstKey string // the first admin key and the hash of its secret
 	settings string // a hash of the control nodes' settings and certificates
 }
@@ -47,7 +48,7 @@ func (d *Deployment) template(of machine) (*compute.InstanceTemplate, error) {
 	}
 	attributes := map[string]string{
 		"startup-script": startupScript, "block-project-ssh-keys": "TRUE",
-		"ecs-cluster": d.Name, "ecs-role": of.role, "ecs-packages": of.packages,
+		"ecs-cluster": d.Name, "ecs-role": of.role, "ecs-packages": of.packages, attributeRuntime: of.runtime,
 	}
 	if of.role == roleControl {
 		attributes["ecs-control-bucket"], attributes["ecs-first-key"] = d.controlBucket(), of.firstKey

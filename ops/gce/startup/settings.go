@@ -36,6 +36,9 @@ var bucketFiles = []string{"tls.crt", "tls.key", "docs.crt", "docs.key", "htpass
 // disk is nearly full takes no tasks, and nobody cleans up these machines by hand.
 const imageCache = "20GiB"
 
+// warmCount is the same as in the sample settings of the package.
+const warmCount = 8
+
 // privateNetworks are closed to tasks. They have to be listed because an instance has a /32
 // address, from which the agent cannot derive the cluster's network.
 var privateNetworks = []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"}
@@ -52,6 +55,9 @@ func (in *instance) writeAgent() (changed bool, err error) {
 	settings["gossip_addr"] = ":7947" // a control node on the same machine uses 7946
 	settings["egress_deny"] = privateNetworks
 	settings["image_cache"] = imageCache
+	if in.runtime == "auto" { // otherwise the agent's defaults apply
+		settings["runtime"], settings["warm_count"] = in.runtime, warmCount
+	}
 	return in.writeSettings("agent.yaml", settings)
 }
 

@@ -37,6 +37,7 @@ type instance struct {
 	role     string
 	bucket   string // holds the settings and files of control nodes; empty for agents
 	firstKey string // KEY:HASH
+	runtime  string // the agent's setting; empty: its default
 	founder  bool   // this instance creates the cluster if no other one has
 	joining  bool   // this instance's control node is not a member yet, so it cannot admit nodes
 }
@@ -82,7 +83,8 @@ func (in *instance) read(ctx context.Context) (err error) {
 		return err
 	}
 	founds := ""
-	for name, value := range map[string]*string{gce.LabelCluster: &in.cluster, gce.LabelRole: &in.role, "ecs-control-bucket": &in.bucket, "ecs-first-key": &in.firstKey, "ecs-found": &founds} {
+	for name, value := range map[string]*string{gce.LabelCluster: &in.cluster, gce.LabelRole: &in.role, "ecs-control-bucket": &in.bucket, "ecs-first-key": &in.firstKey,
+		"ecs-runtime": &in.runtime, "ecs-found": &founds} {
 		if *value, err = gce.Attribute(ctx, name); err != nil {
 			return err
 		}

@@ -93,6 +93,16 @@ func TestAnInstanceWritesItsSettings(t *testing.T) {
 	if join, _ := agent["join"].([]any); !slices.Equal(join, []any{"gce:prod"}) || agent["gossip_addr"] != ":7947" || agent["image_cache"] != "20GiB" || agent["gce_project"] != nil {
 		t.Errorf("got %v", agent)
 	}
+	if agent["runtime"] != nil || agent["warm_count"] != nil {
+		t.Errorf("got %v, want the defaults for an instance without the attribute ecs-runtime", agent)
+	}
+	in = onInstance(t, map[string]string{"ecs-cluster": "prod", "ecs-role": "agent", "ecs-runtime": "auto"}, nil, nil)
+	if _, err := in.writeAgent(); err != nil {
+		t.Fatal(err)
+	}
+	if agent := read("agent.yaml"); agent["runtime"] != "auto" || agent["warm_count"] != 8 {
+		t.Errorf("got %v, want the runtime auto and 8 warm containers", agent)
+	}
 }
 
 // Only one instance creates the cluster, and only if there is none.

@@ -33,7 +33,13 @@ func (s *stage) create(ctx context.Context) error {
 	if all := s.fake.Instances(); len(all) != 3 || len(zones) != 3 {
 		return fmt.Errorf("there are %d instances in %d zones, want 3 in 3", len(all), len(zones))
 	}
-	return s.task(ctx)
+	if err := s.task(ctx); err != nil {
+		return err
+	}
+	if said, err = s.ecsctl(ctx, "nodes", "ls"); err == nil && !strings.Contains(said, " direct/crun ") {
+		err = errors.New("no agent starts containers directly with crun")
+	}
+	return err
 }
 
 // export does what a person does with the lines that begin with export.
