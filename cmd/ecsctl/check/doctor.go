@@ -26,7 +26,7 @@ func Doctor(e *cli.Env) *cobra.Command {
 			"versions, certificates, agents). Nothing is changed. Checking the machine needs Linux.\n\n" +
 			"Root needs no API key on the machine of a control node. Everywhere else, the check of the cluster\n" +
 			"needs a key with the role operate, from a context or from ECS_ENDPOINT, ECS_KEY and ECS_SECRET.\n\n" +
-			"The exit status is 1 if there is a fault, and 0 if there are only warnings.",
+			"The exit status is 1 if there is a fault, and 0 if there are only warnings and advice.",
 		Example: "  ecsctl doctor"}
 	machine := c.Flags().Bool("machine", false, "check only this machine")
 	cluster := c.Flags().Bool("cluster", false, "check only the cluster")

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -29,7 +30,7 @@ func Cluster(client *api.Client) []Check {
 			if err != nil {
 				return []Finding{fault("Look at the control nodes first.", "the agents can't be listed: %v", err)}
 			}
-			return agents(nodes)
+			return append(agents(nodes), runtimes(nodes)...)
 		}},
 		{"scaler", func(ctx context.Context) []Finding {
 			c, err := client.Cluster(ctx)
@@ -145,4 +146,27 @@ func agents(nodes []api.Node) []Finding {
 		found = append(found, fault("Add an agent: `ecsctl cluster init` on a control node prints the command.", "no agent takes tasks"))
 	}
 	return or(found, "%d take tasks", ready)
+}
+
+// runtimes recommends direct starts for the agents that have not tried them. An agent that has tried
+// and failed gives a reason, which `ecsctl nodes ls` shows.
+func runtimes(nodes []api.Node) []Finding {
+	const mostNames = 5
+	var names []string
+	for _, n := range nodes {
+		if n.Status == "ready" && n.Unfit == "" && n.Attributes[task.AttributeDirect] == "" && n.Attributes[task.AttributeDirectWhy] == "" {
+			names = append(names, n.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	list := strings.Join(names[:min(len(names), mostNames)], ", ")
+	if len(names) > mostNames {
+		list += fmt.Sprintf(" and %d more", len(names)-mostNames)
+	}
+	return []Finding{{Severity: Advice, Detail: "tasks would start several times as fast on " + list + " without Docker Engine",
+		Remedy: "Install crun, set `runtime: auto` and `warm_count: 8` in /etc/ecs/agent.yaml, and restart the agent (docs/direct.md). " +
+			"For a cluster of `ecsctl dep create`, add `\"runtime\": \"auto\"` to deployment.json and run `ecsctl dep upgrade`."}}
 }

@@ -13,6 +13,7 @@ type Severity string
 // The severities.
 const (
 	OK      Severity = "ok"
+	Advice  Severity = "advice"  // nothing is wrong, but it could work better
 	Warning Severity = "warning" // this will cause trouble later, or under load
 	Fault   Severity = "fault"   // something does not work, or anyone can take over the machine
 )

@@ -102,3 +102,19 @@ func TestClusterChecks(t *testing.T) {
 	want(t, "scaler", scaler(&api.Cluster{Demand: api.Demand{ScalerError: "no quota"}}), Warning, "no quota")
 	want(t, "no agents", agents(nil), Fault, "no agent")
 }
+
+func TestDirectStartsAreRecommended(t *testing.T) {
+	nodes := []api.Node{
+		{Name: "direct", Status: "ready", Attributes: map[string]string{"direct": "crun"}},
+		{Name: "cannot", Status: "ready", Attributes: map[string]string{"direct_why": "the engine has userns-remap"}},
+		{Name: "lost", Status: "lost"},
+		{Name: "unfit", Status: "ready", Unfit: "the disk is full"},
+	}
+	if found := runtimes(nodes); found != nil {
+		t.Errorf("got %v, want no advice", found)
+	}
+	for _, name := range strings.Fields("g f e d c b a") {
+		nodes = append(nodes, api.Node{Name: name, Status: "ready"})
+	}
+	want(t, "docker", runtimes(nodes), Advice, " on a, b, c, d, e and 2 more ")
+}
