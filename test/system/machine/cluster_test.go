@@ -20,8 +20,17 @@ const quickStop = `[Service]
 Environment=ECS_CONTROL_DRAIN=0s ECS_CONTROL_AUDIT_LOG=/var/log/ecs/audit.log
 `
 
+// earlierAgent installs a package that has the agent's settings as the earlier releases had them: in a
+// conffile that names no runtime.
+const earlierAgent = `cd $(mktemp -d)
+mkdir -p earlier/DEBIAN earlier/etc/ecs
+printf '%s\n' 'Package: ecs-agent' 'Version: 0' 'Architecture: all' 'Maintainer: nobody' 'Description: an earlier release' >earlier/DEBIAN/control
+echo /etc/ecs/agent.yaml >earlier/DEBIAN/conffiles
+printf '%s\n' 'cert: /etc/ecs/agent.crt' 'key: /etc/ecs/agent.key' 'gossip_addr: ":7947"' >earlier/etc/ecs/agent.yaml
+dpkg-deb --build earlier && dpkg --install earlier.deb`
+
 // TestThreeMachines runs the commands of docs/first-cluster.md, switches all machines off and
-// on, and runs the runbooks.
+// on, and runs the runbooks. On m2, the agent's package is an upgrade.
 func TestThreeMachines(t *testing.T) {
 	packages := buildPackages(t, runtime.GOARCH) // while the machines are made
 	machines := machine.NewNetwork(t).Start(container.Trixie, container.Trixie, container.Bookworm)
@@ -42,6 +51,7 @@ func TestThreeMachines(t *testing.T) {
 	c := &threeMachines{t: t, machines: machines}
 	r := c.reader(t)
 	all(t, machines, "docker load --input /root/busybox.tar")
+	machines[1].Run(earlierAgent)
 	all(t, machines[1:], "apt-get install --yes /root/*.deb")
 	r.Run("first-cluster.md", "1. Install")
 	installed := time.Now()
@@ -52,6 +62,7 @@ func TestThreeMachines(t *testing.T) {
 	c.use = strings.Join(lines(machines[0].Run("ecsctl cluster init"), "export "), "\n") + "\n"
 	c.ready()
 	c.runOnEach()
+	c.onlyNewAgentsStartDirectly()
 	t.Logf("installed after %s, tasks run on all machines after %s", installed.Sub(began).Round(time.Second), time.Since(began).Round(time.Second))
 	if err := machine.Each(machines, func(_ int, m *machine.Machine) error { return m.Reboot() }); err != nil {
 		t.Fatal(err)
@@ -98,6 +109,14 @@ echo "$status"
 echo "$status" | grep -q 'Health: *ready'
 test "$(echo "$status" | awk '$2 == "control" && ($4 == "yes" || $4 == "leader")' | wc -l)" = 3
 test "$(ecsctl nodes ls | grep -c ' ready ')" = 3`)
+}
+
+// onlyNewAgentsStartDirectly wants the upgraded agent to keep its runtime, and advice to change it.
+func (c *threeMachines) onlyNewAgentsStartDirectly() {
+	c.t.Helper()
+	c.machines[0].Await(within, c.use+`ecsctl nodes ls | tee /run/nodes
+test "$(grep -cE '^m[13] .* direct/crun |^m2 .* docker ' /run/nodes)" = 3
+ecsctl doctor --cluster | grep '^advice .* on m2 '`)
 }
 
 // runOnEach runs a task on every machine. No machine has room for two of them.

@@ -75,7 +75,7 @@ func needsTheEnginesDirectory(t *testing.T, m *machine.Machine) {
 	}
 	m.Run(`printf '%s\n' '[Service]' ` + remedy[3] + " " + remedy[5] + " >" + dir + "/override.conf" + restart)
 	m.Await(within, fit)
-	m.Run("rm -r " + dir + "; systemctl daemon-reload")
+	m.Run("rm -r " + dir + restart)
 }
 
 // forbidForwarding gives a machine the setting that the images of Compute Engine have. The other

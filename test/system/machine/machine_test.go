@@ -33,6 +33,8 @@ key: /etc/ecs/agent.key
 gossip_addr: :7947
 join: 127.0.0.1:7946
 grace: 1s
+runtime: auto
+warm_count: 8
 `
 	// firstCertificates is how long they are good: as long as a slow machine takes to
 	// start the services and get the next ones.
@@ -45,9 +47,9 @@ export ECS_KEY=${pair%%:*} ECS_SECRET=${pair#*:}
 `
 )
 
-// TestUnits installs the packages on one machine, runs the three units as an operator
-// has them, and removes the packages. The machine has the engine's data below /home, and turns
-// forwarding off as the images of Compute Engine do.
+// TestUnits installs the packages on one machine, runs their units as an operator has them, and
+// removes the packages. The machine turns forwarding off as the images of Compute Engine do. It has
+// the engine's data below /home, so the engine starts its containers until allowDirectStarts.
 func TestUnits(t *testing.T) {
 	packages := buildPackages(t, runtime.GOARCH) // while the machine is made
 	m := machine.Start(t, "m1")
@@ -55,7 +57,7 @@ func TestUnits(t *testing.T) {
 	forbidForwarding(m)
 	install(t, m, packages())
 	loadBusybox(t, m)
-	if said := m.Run("systemd-analyze verify ecs-control.service ecs-agent.service ecs-fence.service ecs-scaler.service ecs-statuspage.service ecs-backup.service ecs-backup.timer"); said != "" {
+	if said := m.Run("systemd-analyze verify ecs-control.service ecs-agent.service ecs-fence.service ecs-tasks.service ecs-scaler.service ecs-statuspage.service ecs-backup.service ecs-backup.timer"); said != "" {
 		t.Errorf("systemd-analyze verify complains:\n%s", said)
 	}
 	m.Write("/etc/ecs/control.yaml", controlSettings)
@@ -85,8 +87,11 @@ func TestUnits(t *testing.T) {
 	m.Run("mv /etc/ecs/away /etc/ecs/seal.key")
 	m.Await(within, "systemctl is-active ecs-control")
 
-	underTask(t, m, func() { upgrade(t, m) })
-	runTask(t, m)
+	underTask(t, m, viaEngine, func() {
+		allowDirectStarts(m)
+		underTask(t, m, directly, func() { upgrade(t, m) })
+	})
+	needsItsCgroup(t, m)
 	startsDirectly(t, m)
 	isNoRouter(t, m)
 	if said := m.Run("ecs-agent --config /etc/ecs/agent.yaml --check-config"); strings.Contains(said, "warning") {

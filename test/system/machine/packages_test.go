@@ -211,9 +211,12 @@ func upgrade(t *testing.T, m *machine.Machine) {
 // removeAgent removes the agent's package while a task runs.
 func removeAgent(t *testing.T, m *machine.Machine) {
 	t.Helper()
-	m.Run(as + "ecsctl run --detach " + images.Busybox + " sleep 300")
-	m.Await(within, "docker ps --quiet | grep .")
+	m.Run(as + "ecsctl run --detach --network egress " + images.Busybox + " sleep 300")
+	m.Await(within, "grep "+tasksCgroup+" /proc/$(pgrep --full '^sleep 300')/cgroup")
 	m.Run("apt-get remove --yes ecs-agent </dev/null")
+	if left := m.Run("ls -d /var/lib/docker/ecs-* /sys/fs/cgroup/*" + systemSlice + "/ecs-tasks.service 2>/dev/null || true; ip -oneline link | grep -E ': (ecs|veth)' || true"); left != "" {
+		t.Errorf("the removed agent has left these directories, cgroups or links:\n%s", left)
+	}
 	if left := m.Run("docker ps --all --quiet; docker network ls --quiet --filter label=ecs.cluster; pgrep --list-full 'ecs-(agent|fence|init)' || true; iptables-save | grep ecs || true"); left != "" {
 		t.Errorf("the removed agent has left this running or in the engine:\n%s", left)
 	}
@@ -225,8 +228,8 @@ func purge(t *testing.T, m *machine.Machine) {
 	t.Helper()
 	m.Run("apt-get purge --yes ecs-agent </dev/null")
 	m.Run("test -e /etc/ecs/ca.crt -a -e /etc/ecs/gossip.key -a -e /var/lib/ecs/control/node-id")
-	m.Run("rm /etc/ecs/away* || true; apt-get purge --yes ecs-control ecsctl </dev/null")
-	if left := m.Run("find /etc/ecs /var/lib/ecs /var/log/ecs /run/ecs /usr/bin/ecs* /etc/systemd/system /run/sysctl.d -name '*ecs*' 2>/dev/null || true; systemctl list-units --all --plain --no-legend 'ecs*'"); left != "" {
+	m.Run("rm -rf /etc/ecs/away* /etc/systemd/system/ecs-agent.service.d; apt-get purge --yes ecs-control ecsctl </dev/null")
+	if left := m.Run("find /etc/ecs /var/lib/ecs /var/log/ecs /run/ecs* /usr/bin/ecs* /usr/share/ecs /etc/needrestart /etc/systemd/system /run/sysctl.d -name '*ecs*' 2>/dev/null || true; systemctl list-units --all --plain --no-legend 'ecs*'"); left != "" {
 		t.Errorf("purged packages have left:\n%s", left)
 	}
 }

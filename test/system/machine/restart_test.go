@@ -3,24 +3,41 @@
 package machine_test
 
 import (
+	"crypto/rand"
 	"fmt"
+	"strings"
 	"testing"
+	"time"
 
 	"ecs/proto/api"
 	"ecs/test/harness/machine"
 	"ecs/test/images"
 )
 
+const (
+	// tasksCgroup is a part of the cgroup of every container that the agent starts directly.
+	tasksCgroup = "/system.slice/ecs-tasks.service/"
+	// systemSlice gives a script the cgroup of the machine's services. Its hierarchies are the host's.
+	systemSlice = "$(systemctl show --property ControlGroup --value system.slice)"
+
+	// These tell underTask how its task must be started.
+	viaEngine, directly = false, true
+)
+
 // underTask does something while a task runs that must not be run twice: the task has to
 // end in its first attempt, with all of its output.
-func underTask(t *testing.T, m *machine.Machine, do func()) {
+func underTask(t *testing.T, m *machine.Machine, direct bool, do func()) {
 	t.Helper()
 	m.Await(within, as+"ecsctl nodes ls | grep ' ready '")
 	// It ends when it finds the file, however long it takes to do something.
-	id := m.Run(fmt.Sprintf("%secsctl run --detach --at-most-once %s sh -c 'echo up; until [ -e /tmp/end ]; do sleep 0.1; done; echo down; exit 7'", as, images.Busybox))
-	container := m.Await(within, "docker ps --quiet --no-trunc --filter name="+id+" | grep .")
+	file := "/tmp/" + rand.Text()
+	id := m.Run(fmt.Sprintf("%secsctl run --detach --at-most-once %s sh -c 'echo up; until [ -e %s ]; do sleep 0.1; done; echo down; exit 7'", as, images.Busybox, file))
+	process := "/proc/" + m.Await(within, "pgrep --oldest --full '^sh -c echo up.*"+file+"'")
+	if got := m.Run("cat " + process + "/cgroup"); strings.Contains(got, tasksCgroup) != direct {
+		t.Errorf("the task has the cgroups\n%s\nwant them below %s: %v", got, tasksCgroup, direct)
+	}
 	do()
-	m.Run("docker exec " + container + " touch /tmp/end")
+	m.Run("touch " + process + "/root" + file)
 	got := awaitFinished(t, m, id)
 	if got.Outcome != api.OutcomeExited || got.ExitCode == nil || *got.ExitCode != 7 || len(got.Attempts) != 1 || got.Stdout.Bytes != int64(len("up\ndown\n")) {
 		t.Errorf("the task ended %s (%s) after %d attempts and %d bytes, want exited with 7 after 1 and all bytes",
@@ -28,13 +45,42 @@ func underTask(t *testing.T, m *machine.Machine, do func()) {
 	}
 }
 
-// startsDirectly changes the agent's runtime as `ecsctl nodes ls` says. A task then survives restarts of the engine
-// and the agent, and nothing of one is left after a reboot.
+// awaitDirect waits until the agent starts containers directly.
+func awaitDirect(m *machine.Machine) {
+	m.Await(within, as+"ecsctl nodes ls | grep ' ready .* direct/crun'")
+}
+
+// awaitRemedy waits until `ecsctl nodes ls` has a reason against direct starts with these words, and
+// returns the commands and settings that it quotes.
+func awaitRemedy(m *machine.Machine, words string) []string {
+	return strings.Split(m.Await(within, as+"ecsctl nodes ls | grep '^No direct starts.*"+words+"' | grep -o '`[^`]*`' | tr -d '`' | grep ."), "\n")
+}
+
+// allowDirectStarts lets the agent write below /home, as `ecsctl nodes ls` says.
+func allowDirectStarts(m *machine.Machine) {
+	const dir = "/etc/systemd/system/ecs-agent.service.d"
+	setting := awaitRemedy(m, "ReadWritePaths")[1]
+	m.Run("mkdir " + dir + `; printf '%s\n' '[Service]' ` + setting + " >" + dir + "/override.conf; systemctl daemon-reload; systemctl restart ecs-agent")
+	awaitDirect(m)
+}
+
+// needsItsCgroup stops the unit that holds the cgroups of tasks. The engine must then start their containers.
+func needsItsCgroup(t *testing.T, m *machine.Machine) {
+	t.Helper()
+	m.Run("systemctl stop ecs-tasks")
+	// No warm container has these limits.
+	if got := m.Run(as + "ecsctl run --memory 77MiB " + images.Busybox + " echo it runs; find /sys/fs/cgroup/pids" + systemSlice + " /sys/fs/cgroup" + systemSlice +
+		" -name ecs-tasks.service 2>/dev/null || true"); got != "it runs" {
+		t.Errorf("got %q, want the task's output and no cgroup of the stopped unit", got)
+	}
+	m.Run(awaitRemedy(m, "ecs-tasks")[0])
+	awaitDirect(m)
+}
+
+// startsDirectly wants a task to survive restarts of the engine and the agent. One that the agent has
+// abandoned must not delay a reboot, and nothing of it may be left afterwards.
 func startsDirectly(t *testing.T, m *machine.Machine) {
 	t.Helper()
-	m.Run("echo runtime: auto >>/etc/ecs/agent.yaml; systemctl restart ecs-agent")
-	m.Run(m.Await(within, as+"ecsctl nodes ls | grep '^No direct starts' | cut -d '`' -f 2 | grep ."))
-	m.Await(within, as+"ecsctl nodes ls | grep ' ready .* direct/'")
 	const dirs = "/var/lib/docker/ecs-direct@*/"
 	start := func() string {
 		id := m.Run(as + "ecsctl run --detach --at-most-once " + images.Busybox +
@@ -50,10 +96,13 @@ func startsDirectly(t *testing.T, m *machine.Machine) {
 	id = start()
 	m.Run("systemctl kill --kill-whom main --signal STOP ecs-agent; systemctl stop --no-block ecs-agent; systemctl kill --kill-whom main --signal KILL ecs-agent || true") // it removes nothing
 	m.Run("ls " + dirs + id + ".*")
+	began := time.Now()
 	if err := m.Reboot(); err != nil {
 		t.Fatal(err)
 	}
+	if took := time.Since(began); took > 90*time.Second {
+		t.Errorf("the reboot took %s, want it to end before systemd's timeout", took)
+	}
 	m.Await(within, "! ls "+dirs+id+".* && ! find /sys/fs/cgroup -name '"+id+".*' | grep .")
 	runTask(t, m)
-	m.Run("rm -r /etc/systemd/system/ecs-agent.service.d; systemctl daemon-reload")
 }
