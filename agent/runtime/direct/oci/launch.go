@@ -8,12 +8,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime/container"
+	"ecs/internal/cgroup"
 )
 
 const (
@@ -27,6 +29,9 @@ const (
 // Start starts the first process with one execution of the OCI runtime. After an error, processes may remain
 // until Remove is called. The error is a container.Refused unless ctx has ended.
 func (c *Container) Start(ctx context.Context, program string) error {
+	var expecting sync.WaitGroup
+	defer expecting.Wait()
+	expecting.Go(cgroup.ExpectMove)
 	err := isolated(func() error {
 		unix.Umask(0o022) // of this thread alone
 		isCrun := filepath.Base(program) == "crun"
