@@ -167,6 +167,6 @@ func runtimes(nodes []api.Node) []Finding {
 		list += fmt.Sprintf(" and %d more", len(names)-mostNames)
 	}
 	return []Finding{{Severity: Advice, Detail: "tasks would start several times as fast on " + list + " without Docker Engine",
-		Remedy: "Install crun, set `runtime: auto` and `warm_count: 8` in /etc/ecs/agent.yaml, and restart the agent (docs/direct.md). " +
+		Remedy: "Upgrade the agent if it is older than ecsctl. Then install crun, set `runtime: auto` and `warm_count: 8` in /etc/ecs/agent.yaml, and restart the agent (docs/direct.md). " +
 			"For a cluster of `ecsctl dep create`, add `\"runtime\": \"auto\"` to deployment.json and run `ecsctl dep upgrade`."}}
 }

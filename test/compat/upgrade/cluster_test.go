@@ -109,7 +109,12 @@ func start(t *testing.T, p programs) *cluster {
 	})
 	for try := 0; ; try++ {
 		port := ports.For(t)
-		out, said, err := p.ecsctl(life, nil, "dev", "up", "--json", "--dir", dir, "--agents", "2", "--http-port", strconv.Itoa(port))
+		// The witness counts runs by the engine's events, which name no task for direct and warm containers.
+		args := []string{"dev", "up", "--json", "--dir", dir, "--agents", "2", "--http-port", strconv.Itoa(port), "--warm-count", "0"}
+		if help, _, _ := p.ecsctl(life, nil, "dev", "up", "--help"); strings.Contains(string(help), "--runtime") {
+			args = append(args, "--runtime", "docker")
+		}
+		out, said, err := p.ecsctl(life, nil, args...)
 		if err != nil && strings.Contains(said, "in use") && try < 5 {
 			continue
 		}

@@ -145,12 +145,15 @@ up() {
 	printf '%s\n' "DOCKER_HOST=unix://$dir/docker.sock" "$dir/enter"
 }
 
+# containers: the ids of the engine's containers, and of those that agents have started directly.
+containers() { { ls "$dir/lib/containers"; find "$dir"/*/ecs-direct@* -mindepth 1 -maxdepth 1 ! -name '.*' -printf '%f\n'; } 2>/dev/null || true; }
+
 # members: the processes in the namespace, the shims of the engine, and what runs
 # in its containers.
 members() {
 	local namespace ids
 	namespace=$(stat -L -c %d:%i "$dir/net" 2>/dev/null) || true
-	ids=$(ls "$dir/lib/containers" 2>/dev/null) || true
+	ids=$(containers)
 	{
 		stat -L -c '%d:%i %n' /proc/[0-9]*/ns/net | sed -n "s/^${namespace:-none} //p"
 		grep -lzxF "$dir/containerd.sock" /proc/[0-9]*/cmdline
@@ -172,7 +175,7 @@ down() {
 	done
 	# A shim's socket is outside, at a path that is written here.
 	sockets=$(grep -rhoE '/run/containerd/s/[0-9a-f]+' "$dir/tasks" --include=address --include=bootstrap.json 2>/dev/null) || true
-	for id in $(ls "$dir/lib/containers" 2>/dev/null); do
+	for id in $(containers); do
 		find /sys/fs/cgroup -depth -type d -path "*$id*" -exec rmdir {} + 2>/dev/null || true
 	done
 	awk -v dir="$dir/" 'index($5, dir) == 1 { print $5 }' /proc/self/mountinfo | tac | xargs -r umount -l
