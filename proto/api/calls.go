@@ -90,6 +90,12 @@ type ListOptions struct {
 
 // List returns one page of tasks, newest first.
 func (c *Client) List(ctx context.Context, o ListOptions) (*TaskList, error) {
+	list := new(TaskList)
+	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/tasks", query: o.query(), into: list})
+	return list, err
+}
+
+func (o ListOptions) query() url.Values {
 	query := url.Values{}
 	for _, s := range o.States {
 		query.Add("state", s)
@@ -106,9 +112,7 @@ func (c *Client) List(ctx context.Context, o ListOptions) (*TaskList, error) {
 	if o.Owner != "" {
 		query.Set("owner", o.Owner)
 	}
-	list := new(TaskList)
-	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/tasks", query: query, into: list})
-	return list, err
+	return query
 }
 
 // Nodes returns every node that the cluster knows.

@@ -300,7 +300,7 @@ func (c *Client) send(ctx context.Context, endpoint string, q call) (*http.Respo
 	for name, values := range q.header {
 		req.Header[name] = values
 	}
-	if q.body != nil {
+	if q.body != nil && req.Header.Get("Content-Type") == "" {
 		req.Header.Set("Content-Type", "application/json")
 	}
 	c.mark(ctx, req)

@@ -43,6 +43,8 @@ const (
 	CodeNotReady      Code = "not_ready"
 	CodeNoLeader      Code = "no_leader"
 	CodeUnknown       Code = "outcome_unknown"
+
+	CodeNothingToRetry Code = "nothing_to_retry"
 )
 
 // CodeInfo describes a code and its HTTP status.
@@ -88,6 +90,8 @@ func Codes() []CodeInfo {
 			"The task requested none, or its program never ran."},
 		{CodeNotFinished, http.StatusConflict, "The task has not finished", false,
 			"This is available once the task has finished. Wait for that with GET /v2/tasks/{id}?wait."},
+		{CodeNothingToRetry, http.StatusConflict, "The batch can't be retried", false,
+			"The batch has not finished, or all of its items have succeeded; the detail says which."},
 		{CodeNotAllowed, http.StatusMethodNotAllowed, "Method not allowed", false,
 			"The path does not support this method; the Allow header lists the methods that it supports."},
 		{CodeKeyConflict, http.StatusConflict, "The idempotency key was used before", false,

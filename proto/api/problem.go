@@ -25,6 +25,8 @@ type Problem struct {
 	Limit string `json:"limit,omitempty"`
 	// Task is the task that the error is about, where there is one.
 	Task string `json:"task,omitempty"`
+	// Batch is the batch that the error is about, where there is one.
+	Batch string `json:"batch,omitempty"`
 	// Lost describes the output that is gone (CodeOutputLost).
 	Lost *LostOutput `json:"lost,omitempty"`
 

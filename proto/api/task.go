@@ -203,6 +203,7 @@ type Task struct {
 	CID            string `json:"cid"`                    // correlation id of the request that made it
 	TraceID        string `json:"trace_id,omitempty"`     // W3C, of that request
 	IdempotencyKey string `json:"idempotency_key,omitempty"`
+	Batch          string `json:"batch,omitempty"` // the batch of which the task is an item
 	State          string `json:"state"`
 	Outcome        string `json:"outcome,omitempty"` // set once finished
 	ExitCode       *int   `json:"exit_code,omitempty"`

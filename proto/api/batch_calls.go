@@ -1,0 +1,138 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+)
+
+// storeWithin is how long it may take to send the largest batch, and for the cluster to store it.
+const storeWithin = 10 * time.Minute
+
+// SubmitBatch submits a batch, and returns when the cluster has stored all of it. The batch then
+// goes on without the caller. key is the idempotency key; if it is empty, the client generates one.
+// Arguments and variables must be valid UTF-8.
+func (c *Client) SubmitBatch(ctx context.Context, r BatchRequest, items []BatchItem, key string) (*Batch, error) {
+	if len(items) > MaxBatchItems {
+		return nil, fmt.Errorf("a batch may have at most %d items, not %d: split it", MaxBatchItems, len(items))
+	}
+	var body bytes.Buffer
+	lines := json.NewEncoder(&body)
+	lines.SetEscapeHTML(false)
+	err := lines.Encode(r)
+	for i := 0; i < len(items) && err == nil; i++ {
+		err = lines.Encode(&items[i])
+	}
+	if err != nil {
+		return nil, fmt.Errorf("encode batch: %w", err)
+	}
+	header := http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}, "Content-Type": {BatchType}}
+	return c.batch(ctx, call{method: http.MethodPost, path: "/v2/batches", header: header, body: body.Bytes(), wait: storeWithin})
+}
+
+// Batch returns the current state of a batch. With wait, the service answers when the batch has
+// finished, or after that time at the latest.
+func (c *Client) Batch(ctx context.Context, id string, wait time.Duration) (*Batch, error) {
+	return c.batch(ctx, call{method: http.MethodGet, path: batchPath(id), query: waiting(wait), wait: wait})
+}
+
+// BatchListOptions select batches. Zero: the newest of the caller.
+type BatchListOptions struct {
+	Limit  int    // at most MaxList; 0: DefaultList
+	Cursor string // BatchList.Next of the previous page
+	Owner  string // a key, or "*" for all; batches of other keys require RoleOperate
+}
+
+// Batches returns one page of batches, newest first.
+func (c *Client) Batches(ctx context.Context, o BatchListOptions) (*BatchList, error) {
+	list := new(BatchList)
+	query := ListOptions{Limit: o.Limit, Cursor: o.Cursor, Owner: o.Owner}.query()
+	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/batches", query: query, into: list})
+	return list, err
+}
+
+// CancelBatch cancels all unfinished items of a batch. Running programs get their grace period, so
+// the batch may finish later. Cancelling a finished batch changes nothing.
+func (c *Client) CancelBatch(ctx context.Context, id string) (*Batch, error) {
+	return c.batch(ctx, call{method: http.MethodPost, path: batchPath(id) + "/cancel"})
+}
+
+// RetryBatch submits the items of a finished batch that did not succeed as a new batch. key is as for
+// SubmitBatch. If the batch has not finished, or all its items succeeded, the error is a *Problem
+// with the code CodeNothingToRetry.
+func (c *Client) RetryBatch(ctx context.Context, id, key string) (*Batch, error) {
+	header := http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}}
+	return c.batch(ctx, call{method: http.MethodPost, path: batchPath(id) + "/retry", header: header, wait: storeWithin})
+}
+
+// ResultOptions select the results of a batch.
+type ResultOptions struct {
+	After        int           // only those after this position; 0: from the first
+	Unsuccessful bool          // only those of items that failed or were cancelled
+	Wait         time.Duration // how long the service may wait for the next result
+	// MaxInline is how many bytes of each stream a result contains at most. Nil: DefaultInline.
+	MaxInline *Size
+}
+
+// BatchResults returns one page of results. It may be empty although more follow.
+func (c *Client) BatchResults(ctx context.Context, id string, o ResultOptions) (*BatchResults, error) {
+	query := url.Values{"after": {strconv.Itoa(o.After)}}
+	if o.Unsuccessful {
+		query.Set("unsuccessful", "true")
+	}
+	if o.Wait > 0 {
+		query.Set("wait", Duration(o.Wait).String())
+	}
+	if o.MaxInline != nil {
+		query.Set("max_inline", o.MaxInline.String())
+	}
+	var page *BatchResults
+	// An answer that breaks off leaves a part of its results behind, so each try needs a new page.
+	err := c.repeat(ctx, c.timeout, func(endpoint string) error {
+		page = new(BatchResults)
+		_, err := c.once(ctx, endpoint, call{method: http.MethodGet, path: batchPath(id) + "/results", query: query, wait: o.Wait, into: page})
+		return err
+	})
+	return page, err
+}
+
+// FollowBatch iterates over the results of a batch as its items end, until the batch has finished. An
+// error ends the iteration; to continue later, set After to the Position of the last result.
+func (c *Client) FollowBatch(ctx context.Context, id string, o ResultOptions) iter.Seq2[*BatchResult, error] {
+	return func(yield func(*BatchResult, error) bool) {
+		o.Wait = cmp.Or(o.Wait, DefaultWait)
+		for {
+			page, err := c.BatchResults(ctx, id, o)
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for i := range page.Results {
+				if !yield(&page.Results[i], nil) {
+					return
+				}
+			}
+			if o.After = page.Next; page.Next >= page.Counts.Items {
+				return
+			}
+		}
+	}
+}
+
+func (c *Client) batch(ctx context.Context, q call) (*Batch, error) {
+	b := new(Batch)
+	q.into = b
+	if _, err := c.do(ctx, q); err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+func batchPath(id string) string { return "/v2/batches/" + url.PathEscape(id) }
