@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/control/auth"
+	"ecs/control/batch"
 	"ecs/control/ca"
 	"ecs/control/compare"
 	"ecs/control/dispatch"
@@ -51,6 +52,7 @@ type Server struct {
 	sessions  *dispatch.Server
 	intake    *intake.Intake
 	scheduler *scheduler.Scheduler
+	batches   *batch.Service
 	tasklog   *tasklog.Logger
 
 	keyring   *auth.Keyring // nil if Config.Auth is set
@@ -74,6 +76,7 @@ func New(cfg Config) (*Server, error) {
 		Peer: cfg.Peer, OpenSecrets: s.openSecrets, Now: cfg.Now, Logger: cfg.Log, Metrics: cfg.Metrics})
 	s.intake = intake.New(s.peers, s.replica, s.store, cfg.Log)
 	s.scheduler = scheduler.New(s.peers, s.sessions, cfg.Log, cfg.Metrics)
+	s.batches = batch.New(s.peers, cfg.Seal, cfg.Log)
 	s.tasklog = tasklog.New(cfg.Log, cfg.Audit, cfg.Traces)
 
 	if cfg.Auth == nil {

@@ -162,7 +162,7 @@ func (h *taskWriter) writeFinished(w http.ResponseWriter, r *http.Request, t *ta
 	defer h.budget.Release(need)
 
 	v := codec.RenderTask(t, h.state.Snapshot())
-	stdout, stderr, err := h.inline(r.Context(), t, maxInline, &v)
+	stdout, stderr, err := h.inline(r.Context(), t, maxInline, &v.OutputIncomplete)
 	if err != nil {
 		return err
 	}
@@ -193,8 +193,8 @@ func (h *taskWriter) reportTimes(w http.ResponseWriter, t *task.Task, own *codec
 }
 
 // inline returns the part of both streams that the answer contains. If output can't be
-// fetched, only its first bytes are returned, and v.OutputIncomplete is set.
-func (h *taskWriter) inline(ctx context.Context, t *task.Task, maxInline int64, v *api.Task) (stdout, stderr []byte, err error) {
+// fetched, only its first bytes are returned, and *incomplete is set.
+func (h *taskWriter) inline(ctx context.Context, t *task.Task, maxInline int64, incomplete *bool) (stdout, stderr []byte, err error) {
 	if stream.Missing(&t.Result.Stdout, maxInline)+stream.Missing(&t.Result.Stderr, maxInline) > 0 { // rare, because most output is short
 		within, cancel := context.WithTimeout(ctx, stream.FetchTimeout)
 		defer cancel()
@@ -212,7 +212,7 @@ func (h *taskWriter) inline(ctx context.Context, t *task.Task, maxInline int64, 
 				return nil, nil, err
 			default:
 				h.log.WarnContext(ctx, "cannot fetch output; the answer has only its beginning", "task", t.ID, "stream", name, "err", err)
-				v.OutputIncomplete = true
+				*incomplete = true
 			}
 		}
 		if name == api.Stdout {

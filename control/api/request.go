@@ -107,28 +107,33 @@ const (
 // readBody reads a body of at most limit bytes. Afterwards the request has no read
 // deadline, so that its handler may take longer.
 func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
+	in, err := openBody(w, r, limit, readTimeout)
+	if err != nil {
+		return nil, err
+	}
+	body, err := io.ReadAll(in)
+	if err != nil {
+		return nil, err
+	}
+	return inUTF8(body)
+}
+
+// openBody returns a reader of a body that may have limit bytes and take the time within. Its
+// errors are refusals.
+func openBody(w http.ResponseWriter, r *http.Request, limit int64, within time.Duration) (io.Reader, error) {
 	if e := r.Header.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "identity") {
 		return nil, refusal(api.CodeMediaType, "send the body without Content-Encoding")
 	}
-	tooLarge := func() error {
-		return refusal(api.CodeTooLarge, fmt.Sprintf("the body may have at most %s", api.Size(limit)))
-	}
 	if r.ContentLength > limit {
-		return nil, tooLarge()
+		return nil, bodyTooLarge(limit)
 	}
-	in := newBodyReader(w, http.MaxBytesReader(w, r.Body, limit))
-	body, err := io.ReadAll(in)
-	if err == nil {
-		return inUTF8(body)
-	}
-	var beyond *http.MaxBytesError
-	switch {
-	case errors.As(err, &beyond):
-		return nil, tooLarge()
-	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, in.tooSlow()
-	}
-	return nil, refusal(api.CodeBadRequest, "cannot read the body: "+err.Error())
+	s := &bodyReader{from: http.MaxBytesReader(w, r.Body, limit), control: http.NewResponseController(w), began: time.Now(), within: within}
+	s.extend()
+	return s, nil
+}
+
+func bodyTooLarge(limit int64) error {
+	return refusal(api.CodeTooLarge, fmt.Sprintf("the body may have at most %s", api.Size(limit)))
 }
 
 // inUTF8 removes the byte-order mark that editors and shells of Windows write. JSON between
@@ -172,32 +177,34 @@ type bodyReader struct {
 	from     io.Reader
 	control  *http.ResponseController
 	began    time.Time
+	within   time.Duration // the longest that it may take
 	due      time.Time
 	received int64
 }
 
-func newBodyReader(w http.ResponseWriter, from io.Reader) *bodyReader {
-	s := &bodyReader{from: from, control: http.NewResponseController(w), began: time.Now()}
-	s.extend()
-	return s
-}
-
-// Read implements io.Reader. If the body is too slow, it returns os.ErrDeadlineExceeded.
+// Read implements io.Reader.
 func (s *bodyReader) Read(p []byte) (int, error) {
 	n, err := s.from.Read(p)
 	s.received += int64(n)
+	var beyond *http.MaxBytesError
 	switch {
 	case errors.Is(err, io.EOF):
 		s.deadline(time.Time{})
 	case err == nil:
 		s.extend()
+	case errors.As(err, &beyond):
+		err = bodyTooLarge(beyond.Limit)
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		err = s.tooSlow()
+	default:
+		err = refusal(api.CodeBadRequest, "cannot read the body: "+err.Error())
 	}
 	return n, err
 }
 
 // extend moves the deadline if it changes by a second or more.
 func (s *bodyReader) extend() {
-	within := min(bodyGrace+time.Duration(s.received)*time.Second/bodyRate, readTimeout)
+	within := min(bodyGrace+time.Duration(s.received)*time.Second/bodyRate, s.within)
 	if due := s.began.Add(within); due.Sub(s.due) >= time.Second {
 		s.due = due
 		s.deadline(due)
@@ -211,7 +218,7 @@ func (s *bodyReader) deadline(t time.Time) {
 func (s *bodyReader) tooSlow() error {
 	return &api.Problem{Code: api.CodeTooSlow, Limit: "body_rate",
 		Detail: fmt.Sprintf("only %d bytes of the body arrived in %s; a body may take %s, one more second for every KiB received, and at most %s",
-			s.received, time.Since(s.began).Round(time.Second), bodyGrace, readTimeout)}
+			s.received, time.Since(s.began).Round(time.Second), bodyGrace, s.within)}
 }
 
 // discarder limits how many bodies of refused requests are read at the same time.

@@ -26,6 +26,7 @@ type route struct {
 type resources struct {
 	status      *statusHandler
 	tasks       *taskHandler
+	batches     *batchHandler
 	v1          *v1Handler
 	output      *outputHandler
 	input       *inputHandler
@@ -58,6 +59,13 @@ func (h resources) routes() []route {
 		{get, "/v2/tasks/:id/events", noQuery(h.output.events), false},
 		{get, "/v2/tasks/:id/attach", h.input.attach, false},
 		{http.MethodPut, "/v2/tasks/:id/files", noQuery(h.input.sendFiles), false},
+
+		{post, "/v2/batches", noQuery(h.batches.submit), false},
+		{get, "/v2/batches", h.batches.list, false},
+		{get, "/v2/batches/:id", h.batches.get, false},
+		{get, "/v2/batches/:id/results", h.batches.results, false},
+		{post, "/v2/batches/:id/cancel", noBody(noQuery(h.batches.cancel)), false},
+		{post, "/v2/batches/:id/retry", noBody(noQuery(h.batches.retry)), false},
 
 		{get, "/v2/nodes", noQuery(h.nodes.list), false},
 		{get, "/v2/nodes/:id", h.nodes.get, false},
@@ -106,7 +114,7 @@ func roleFor(rt route) access.Role {
 		return rt.path == prefix || strings.HasPrefix(rt.path, prefix+"/")
 	}
 	switch {
-	case under("/v2/tasks"), under("/v1.0"), under("/v1.1"), under("/v2/logs"):
+	case under("/v2/tasks"), under("/v2/batches"), under("/v1.0"), under("/v1.1"), under("/v2/logs"):
 		return access.Run
 	case under("/v2/nodes") && !strings.HasSuffix(rt.path, "/leave"), under("/v2/containers"), under("/v2/images"), under("/metrics"), under("/v2/cluster") && read:
 		return access.Operate

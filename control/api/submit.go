@@ -87,17 +87,12 @@ func (s *submitter) refuseEarly(w http.ResponseWriter, r *http.Request) error {
 // accept submits the task of a request. The second value has the times on this node; it
 // is nil if an earlier request had already submitted the task.
 func (s *submitter) accept(r *http.Request, req codec.Request, waiting bool) (*task.Task, *codec.NodeTimes, error) {
-	key, err := keyOf(r)
+	t, err := s.newTask(r, req)
 	if err != nil {
 		return nil, nil, err
 	}
 	x := exchangeOf(r)
-	t := task.Task{ID: s.newID(), CID: telemetry.CID(r.Context()), Trace: x.trace.parent, Owner: x.owner, Key: key,
-		API: req.API, Repository: s.registries.RepositoryOf(req.Spec.Image)}
-	if x.principal.Key != x.owner {
-		t.SubmittedBy = x.principal.Key
-	}
-	if key != "" {
+	if t.Key != "" {
 		t.BodyMAC = s.sealer.MAC(req.Canonical())
 	}
 	committed, own, err := s.propose(r, t, req, waiting)
@@ -122,24 +117,41 @@ func (s *submitter) accept(r *http.Request, req codec.Request, waiting bool) (*t
 	return committed, own, nil
 }
 
-// propose gives t the spec of the request and submits it, unless the ceilings that this node
-// knows forbid it. Its results are those of accept.
-func (s *submitter) propose(r *http.Request, t task.Task, req codec.Request, waiting bool) (*task.Task, *codec.NodeTimes, error) {
+// newTask returns a task with a new ID that belongs to the caller. It has no spec yet.
+func (s *submitter) newTask(r *http.Request, req codec.Request) (task.Task, error) {
+	key, err := keyOf(r)
+	x := exchangeOf(r)
+	t := task.Task{ID: s.newID(), CID: telemetry.CID(r.Context()), Trace: x.trace.parent, Owner: x.owner, Key: key,
+		API: req.API, Repository: s.registries.RepositoryOf(req.Spec.Image)}
+	if x.principal.Key != x.owner {
+		t.SubmittedBy = x.principal.Key
+	}
+	return t, err
+}
+
+// specify gives t the spec and the secrets of the request, unless the ceilings that this node
+// knows forbid that.
+func (s *submitter) specify(r *http.Request, t *task.Task, req codec.Request, waiting bool) error {
 	x, sn := exchangeOf(r), s.state.Snapshot()
 	ceilings := sn.CeilingsOf(t.Owner)
 	fitDefaults(&req.Spec, req.API, ceilings)
 	t.Spec = req.Spec.WithDefaults(req.API, waiting)
 	x.auditAttrs = s.audit.taskAttrs(&t.Spec)
-	if err := permit(s.registries, ceilings, &t); err != nil {
-		return nil, nil, err
+	if err := permit(s.registries, ceilings, t); err != nil {
+		return err
 	}
 	if sn.LogVersion() >= 5 { // earlier ones would lose it
 		t.Spec.HideInput(&req.Secrets)
 	}
-	if err := s.seal(&t, req.Secrets); err != nil {
+	return s.seal(t, req.Secrets)
+}
+
+// propose specifies t and submits it. Its results are those of accept.
+func (s *submitter) propose(r *http.Request, t task.Task, req codec.Request, waiting bool) (*task.Task, *codec.NodeTimes, error) {
+	if err := s.specify(r, &t, req, waiting); err != nil {
 		return nil, nil, err
 	}
-	proposed := s.now()
+	x, proposed := exchangeOf(r), s.now()
 	t.Timings.Accepted = proposed.Sub(x.start)
 	committed, existed, err := s.tasks.Submit(r.Context(), &t, s.callers.Quota(x.principal))
 	if err != nil || existed {

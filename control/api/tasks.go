@@ -117,6 +117,7 @@ func graceOf(r *http.Request) (time.Duration, error) {
 	return cmp.Or(d, task.NoGrace), nil
 }
 
+// cancelledBy returns the reason for cancelling a task, or the batch whose template t is.
 func cancelledBy(r *http.Request, t *task.Task) string {
 	x := exchangeOf(r)
 	switch {
@@ -178,15 +179,23 @@ func (h *taskHandler) list(w http.ResponseWriter, r *http.Request) error {
 // allOwners selects the tasks of all keys.
 const allOwners = "*"
 
+// listedOwner returns whose tasks or batches a list shows, given the parameter ?owner.
+func listedOwner(r *http.Request, owner, what string) (string, error) {
+	own := exchangeOf(r).owner
+	if owner != "" && owner != own && !isOperator(r) {
+		return "", refusal(api.CodeForbidden, fmt.Sprintf("listing the %s of other keys needs the role %s", what, access.Operate))
+	}
+	return cmp.Or(owner, own), nil
+}
+
 // tasksOf returns the tasks of an owner, newest first. The owner "" is the caller. If
 // that is cheap, it leaves out tasks that the filter excludes.
 func (h *taskHandler) tasksOf(r *http.Request, owner string, f filter) (iter.Seq[*task.Task], error) {
-	own := exchangeOf(r).owner
-	if owner != "" && owner != own && !isOperator(r) {
-		return nil, refusal(api.CodeForbidden, fmt.Sprintf("listing the tasks of other keys needs the role %s", access.Operate))
+	owner, err := listedOwner(r, owner, "tasks")
+	if err != nil {
+		return nil, err
 	}
 	sn := h.state.Snapshot()
-	owner = cmp.Or(owner, own)
 	n := sn.Counts()
 	few := n.Pending+n.BackingOff+n.Live <= maxScanned // of all owners
 	switch {

@@ -13,18 +13,18 @@ import (
 
 // assignment returns the message that assigns an attempt to the session's agent. If there can be
 // none, it returns the result with which the attempt ends instead.
-func (s *session) assignment(t *task.Task, attempt task.AttemptID) (*ecsv1.ControlMessage, *task.Result) {
+func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.AttemptID) (*ecsv1.ControlMessage, *task.Result) {
 	spec := t.Spec
 	a := &ecsv1.Assignment{Token: wire.FromAttemptID(attempt), Cid: t.CID, Owner: t.Owner, Trace: t.Trace}
-	if len(spec.Secrets) > 0 {
-		secrets, err := s.cfg.OpenSecrets(t.ID, spec.Secrets)
-		if err != nil {
-			s.cfg.Logger.Error("can't decrypt a task's secrets: check that all control nodes have the same seal key",
-				"task", t.ID, "attempt", attempt.Attempt, "cid", t.CID, "owner", t.Owner, "err", err)
-			return nil, &task.Result{Outcome: task.StartFailed, Reason: "its secrets, input or files could not be decrypted: the control nodes need the seal key with which it was submitted"}
-		}
-		spec.ShowInput(&secrets)
-		a.Secrets = wire.FromSecrets(&secrets)
+	secrets, err := s.secretsOf(sn, t)
+	if err != nil {
+		s.cfg.Logger.Error("can't decrypt a task's secrets: check that all control nodes have the same seal key",
+			"task", t.ID, "attempt", attempt.Attempt, "cid", t.CID, "owner", t.Owner, "err", err)
+		return nil, &task.Result{Outcome: task.StartFailed, Reason: "its secrets, input or files could not be decrypted: the control nodes need the seal key with which it was submitted"}
+	}
+	if secrets != nil {
+		spec.ShowInput(secrets)
+		a.Secrets = wire.FromSecrets(secrets)
 		spec.Secrets = nil
 	}
 	if s.logVersion < state.LogVersionFilesTar && spec.FilesTarSize > 0 {
@@ -35,6 +35,25 @@ func (s *session) assignment(t *task.Task, attempt task.AttemptID) (*ecsv1.Contr
 	}
 	a.Spec = wire.FromSpec(spec)
 	return &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Assignment{Assignment: a}}, nil
+}
+
+// secretsOf decrypts the secrets of a task, or returns nil if it has none. An item has those of its
+// batch, and at most an input of its own.
+func (s *session) secretsOf(sn *state.Snapshot, t *task.Task) (shared *task.Secrets, err error) {
+	if b := sn.Batch(t.Batch); b != nil {
+		if shared, err = s.secretsOf(sn, b.Template); err != nil {
+			return nil, err
+		}
+	}
+	if len(t.Spec.Secrets) == 0 {
+		return shared, nil
+	}
+	own, err := s.cfg.OpenSecrets(t.ID, t.Spec.Secrets)
+	if shared == nil {
+		return &own, err
+	}
+	shared.Stdin = own.Stdin
+	return shared, err
 }
 
 // sync sends every assignment and stop that the agent does not know yet. stopped has the
@@ -49,7 +68,7 @@ func (s *session) sync(sn *state.Snapshot, stopped map[task.AttemptID]time.Durat
 			if attempt.Epoch != s.epoch {
 				continue // it belongs to an older registration, and its loss is being committed
 			}
-			assignment, failure := s.assignment(t, attempt)
+			assignment, failure := s.assignment(sn, t, attempt)
 			if failure != nil {
 				s.sent[attempt], failed[attempt] = true, *failure
 				continue

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -29,7 +30,8 @@ const DefaultMaxFinished = 100_000
 
 // Reap acts on the deadlines of tasks until ctx ends: it ends tasks at their queue
 // or total limit, puts tasks back into the queue after their backoff, and removes
-// finished tasks that are too old, or beyond the number maxFinished.
+// finished tasks that are too old, or beyond the number maxFinished. Items of batches have
+// that number for themselves, so that they never displace other tasks.
 func (s *Scheduler) Reap(ctx context.Context, maxFinished int) error {
 	var pauses []backoff
 	var listed time.Time // when pauses was last completed
@@ -52,7 +54,11 @@ func (s *Scheduler) Reap(ctx context.Context, maxFinished int) error {
 		if err != nil {
 			return err
 		}
-		if more || next == 0 {
+		moreItems, err := s.limitItems(ctx, sn, maxFinished)
+		if err != nil {
+			return err
+		}
+		if more || moreItems || next == 0 {
 			continue // one command in each interval might not keep up with the tasks that finish
 		}
 		select {
@@ -196,6 +202,10 @@ func queueHasSpace(sn *state.Snapshot, added int) bool {
 // whether one command was not enough.
 func (s *Scheduler) limitFinished(ctx context.Context, sn *state.Snapshot, most int) (more bool, err error) {
 	counts := sn.Counts()
+	for items := range sn.ItemRecords() {
+		counts.Finished -= items.Count
+		counts.FinishedBytes -= items.Bytes
+	}
 	var old []task.ID
 	for t := range sn.Ended() {
 		if counts.Finished <= most && counts.FinishedBytes <= int64(most)*finishedBytes || len(old) == maxReaped {
@@ -210,4 +220,37 @@ func (s *Scheduler) limitFinished(ctx context.Context, sn *state.Snapshot, most 
 	}
 	_, err = s.state.Propose(ctx, state.Forget{Tasks: old}, "remove the oldest finished tasks")
 	return len(old) == maxReaped, err
+}
+
+// limitItems removes records of finished items if there are too many. It removes the oldest of the
+// owner who has the most, so that an owner keeps at least an equal share. It reports whether it has
+// removed some but not enough.
+func (s *Scheduler) limitItems(ctx context.Context, sn *state.Snapshot, most int) (more bool, err error) {
+	owners := slices.Collect(sn.ItemRecords())
+	var all state.ItemRecords
+	for _, r := range owners {
+		all.Count, all.Bytes = all.Count+r.Count, all.Bytes+r.Bytes
+	}
+	// used measures records in the unit of the limit that they are closest to.
+	used, limit := func(r state.ItemRecords) int64 { return r.Bytes }, int64(most)*finishedBytes
+	if int64(all.Count)*finishedBytes > all.Bytes {
+		used = func(r state.ItemRecords) int64 { return int64(r.Count) * finishedBytes }
+	}
+	if used(all) <= limit {
+		return false, nil
+	}
+	largest := slices.MaxFunc(owners, func(a, b state.ItemRecords) int { return cmp.Compare(used(a), used(b)) })
+	excess := used(all) - limit
+	enough := min(excess, used(largest)-limit/int64(len(owners)))
+	var old []task.ID
+	var removed state.ItemRecords
+	for id, size := range sn.EndedItems(largest.Owner) {
+		old = append(old, id)
+		removed.Count, removed.Bytes = removed.Count+1, removed.Bytes+size
+		if used(removed) >= enough || len(old) == maxReaped {
+			break
+		}
+	}
+	_, err = s.state.Propose(ctx, state.Forget{Tasks: old}, "remove the oldest finished items")
+	return used(removed) < excess, err
 }

@@ -33,7 +33,7 @@ func (cmd Submit) apply(c *change) Outcome {
 	t.State = task.Pending
 	t.SubmittedAt = c.now
 	t.StopAs, t.StopReason, t.StopGrace, t.BackingOff, t.Attempts, t.Result = "", "", 0, false, nil, nil
-	t.FinishedAt, t.Repository = time.Time{}, ""
+	t.FinishedAt, t.Repository, t.Batch = time.Time{}, "", ""
 	queue := c.occupied(t.Owner)
 	if err := queue.refuseRetries(cmd.Quota); err != nil {
 		return Outcome{Err: err}

@@ -23,6 +23,7 @@ type change struct {
 	limits       Limits
 	index        uint64
 	ordinal      uint64 // of the command that is being applied
+	spare        int    // how many ordinals the commands leave for the items of batches
 	now          time.Time
 	logVersion   uint32 // of that command
 	counts       Counts
@@ -44,6 +45,7 @@ type change struct {
 	prewarms []Prewarm
 	access   accessChange
 	gossip   gossipChange
+	batches  batchChange
 	*indexes
 }
 
@@ -69,6 +71,7 @@ func newChange(before *Snapshot, x *indexes, lim Limits, index uint64) *change {
 		prewarms: before.prewarms,
 		access:   before.accessRecord.change(),
 		gossip:   before.gossipRecord.change(),
+		batches:  batchChange{tree: tracked(before.batches)},
 		indexes:  x,
 	}
 }
@@ -100,6 +103,7 @@ func (c *change) commit() (*Snapshot, func()) {
 		tasks:    c.tasks.CommitOnly(),
 		on:       c.on.CommitOnly(),
 		prewarms: c.prewarms,
+		batches:  c.batches.tree.CommitOnly(),
 
 		accessRecord: c.access.commit(),
 		gossipRecord: c.gossip.commit(),
@@ -115,6 +119,7 @@ func (c *change) commit() (*Snapshot, func()) {
 		wakeNodes()
 		c.access.notify()
 		c.gossip.notify()
+		c.batches.tree.Notify()
 	}
 }
 
@@ -231,6 +236,7 @@ func (c *change) removeTask(t *task.Task) {
 
 // addToIndexes adds a task to the counts and indexes of its state.
 func (c *change) addToIndexes(t *task.Task) {
+	c.countItem(t, 1)
 	switch {
 	case t.BackingOff:
 		c.counts.BackingOff++
@@ -245,7 +251,9 @@ func (c *change) addToIndexes(t *task.Task) {
 		c.counts.Finished++
 		c.counts.FinishedBytes += Size(t)
 		at := timeEntry{at: wire.FromTime(t.FinishedAt), seq: t.Seq}
-		c.ended.insert(at)
+		if t.Batch == "" {
+			c.ended.insert(at)
+		}
 		if t.Result.OutputAddr != "" {
 			c.spooled.insert(at)
 		}
@@ -263,6 +271,7 @@ func (c *change) addToIndexes(t *task.Task) {
 
 // removeFromIndexes is the inverse of addToIndexes.
 func (c *change) removeFromIndexes(t *task.Task) {
+	c.countItem(t, -1)
 	switch {
 	case t.BackingOff:
 		c.counts.BackingOff--
@@ -277,7 +286,9 @@ func (c *change) removeFromIndexes(t *task.Task) {
 		c.counts.Finished--
 		c.counts.FinishedBytes -= Size(t)
 		at := timeEntry{at: wire.FromTime(t.FinishedAt), seq: t.Seq}
-		c.ended.remove(at)
+		if t.Batch == "" {
+			c.ended.remove(at)
+		}
 		if t.Result.OutputAddr != "" {
 			c.spooled.remove(at)
 		}

@@ -110,6 +110,7 @@ func (c *change) finish(t *task.Task, r task.Result) {
 	t.Spec = t.Spec.Wiped()
 	t.Timings.LeaderTotal = max(0, c.now.Sub(t.SubmittedAt)) // two leaders' clocks may differ
 	c.justFinished = append(c.justFinished, t)
+	c.endItem(t)
 }
 
 func stopReason(t *task.Task, o task.Outcome) string {

@@ -87,7 +87,7 @@ type indexes struct {
 	accepted index[seqEntry]           // by Seq
 	owners   index[ownerEntry]         // by owner and Seq
 	keys     index[keyEntry]           // by owner and idempotency key
-	ended    index[timeEntry]          // finished tasks by FinishedAt
+	ended    index[timeEntry]          // finished tasks by FinishedAt, without the items of batches
 	spooled  index[timeEntry]          // finished tasks with output on an agent, by FinishedAt
 	due      index[timeEntry]          // by Deadline
 	pending  index[pendingEntry]       // waiting tasks by Seq
@@ -97,6 +97,9 @@ type indexes struct {
 	nodes    index[nodeEntry]          // by ID; gets new reservations only in commit
 	nodeByID map[task.NodeID]nodeEntry // the same, for quicker reading
 	waiting  index[waitingEntry]       // records of the owners with unfinished tasks, by name
+
+	endedItems  index[itemEntry]   // finished items of batches by owner and FinishedAt
+	itemRecords index[ItemRecords] // their totals, by owner
 }
 
 func newIndexes() *indexes {
@@ -115,6 +118,9 @@ func newIndexes() *indexes {
 		nodes:    newIndexOf(smallDegree, nodeEntry.less),
 		nodeByID: make(map[task.NodeID]nodeEntry),
 		waiting:  newIndex(waitingEntry.less),
+
+		endedItems:  newIndex(itemEntry.less),
+		itemRecords: newIndex(ItemRecords.less),
 	}
 }
 

@@ -32,6 +32,9 @@ const LogVersionLabels = 6
 // LogVersionFilesTar is the first log version in which a task has a tar of files and a pull policy.
 const LogVersionFilesTar = 7
 
+// LogVersionBatches is the first log version with batches.
+const LogVersionBatches = 7
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {

@@ -37,8 +37,8 @@ func (sn *Snapshot) format() uint32 {
 	return formatWithoutLogVersion
 }
 
-// Write writes the whole state: a header, the nodes by ID, the tasks by Seq, the prewarm
-// requests by image, then keys, tokens, revoked certificates, and the gossip key ring
+// Write writes the whole state: a header, the nodes by ID, the batches by ID, the tasks by Seq, the
+// prewarm requests by image, then keys, tokens, revoked certificates, and the gossip key ring
 // with the nodes that confirmed it. Equal states give equal bytes. Write may run
 // concurrently with Apply.
 func (sn *Snapshot) Write(w io.Writer) error {
@@ -64,11 +64,16 @@ func (sn *Snapshot) Write(w io.Writer) error {
 
 		Rules:        sn.inUse.logVersion,
 		RulesVersion: sn.inUse.version,
+
+		BatchRecords: sn.countBatchRecords(),
 	}
 	records := recordWriter{out: out}
 	records.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Header{Header: header}})
 	for n := range sn.Nodes() {
 		records.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Node{Node: wire.FromNode(n)}})
+	}
+	for b := range sn.Batches() {
+		b.write(&records)
 	}
 	for a := range sn.accepted.Scan {
 		if records.err != nil {
@@ -145,6 +150,7 @@ func (s *Store) Restore(r io.Reader) error {
 	// Delete within the old trees, instead of creating new ones, to wake their watchers.
 	c.tasks.DeletePrefix(nil)
 	c.on.DeletePrefix(nil)
+	c.batches.tree.DeletePrefix(nil)
 	c.access.clear()
 	c.gossip.clear()
 	if err := c.read(bufio.NewReaderSize(r, 64<<10)); err != nil {
@@ -183,6 +189,7 @@ func (c *change) read(r *bufio.Reader) error {
 		take  func(*ecsv1.SnapshotRecord) error
 	}{
 		{header.GetNodes(), "node", c.readNode},
+		{header.GetBatchRecords(), "record of a batch", c.batches.reader()},
 		{header.GetTasks(), "task", c.readTask},
 		{header.GetWishes(), "prewarm request", c.readPrewarm},
 		{header.GetKeys(), "key", c.readKey},
@@ -276,6 +283,8 @@ func (c *change) validate(t *task.Task) error {
 		return fmt.Errorf("it is in state %s and backs off, but has no time for its retry", t.State)
 	case (t.State == task.Finished) != (t.Result != nil):
 		return fmt.Errorf("state %s, has a result: %v", t.State, t.Result != nil)
+	case t.Batch != "" && t.State != task.Finished && !c.batches.get(t.Batch).hasStarted(t.ID):
+		return fmt.Errorf("it is not an item that its batch %s has started", t.Batch)
 	case t.State != task.Assigned && t.State != task.Running:
 		return nil
 	}

@@ -29,6 +29,7 @@ type Snapshot struct {
 	tasks    *iradix.Tree[*task.Task] // unfinished tasks by ID
 	on       *iradix.Tree[*task.Task] // live tasks by node, zero byte, task ID; nil at every node's prefix
 	prewarms []Prewarm                // prewarm requests by image; immutable
+	batches  *iradix.Tree[*Batch]     // by ID
 
 	packed   *btree.BTreeG[packedTask]
 	accepted *btree.BTreeG[seqEntry]
@@ -41,6 +42,9 @@ type Snapshot struct {
 	nodes    *btree.BTreeG[nodeEntry]
 	touched  *btree.BTreeG[nodeEntry]
 	waiting  *btree.BTreeG[waitingEntry]
+
+	endedItems  *btree.BTreeG[itemEntry]
+	itemRecords *btree.BTreeG[ItemRecords]
 
 	queues queues
 	accessRecord
@@ -61,6 +65,7 @@ func emptySnapshot(x *indexes) *Snapshot {
 	sn := &Snapshot{
 		tasks:        iradix.New[*task.Task](),
 		on:           iradix.New[*task.Task](),
+		batches:      iradix.New[*Batch](),
 		accessRecord: emptyAccess(),
 		gossipRecord: emptyGossip(),
 
@@ -83,6 +88,8 @@ func (sn *Snapshot) publish(x *indexes) {
 	sn.nodes = x.nodes.publish()
 	sn.waiting = x.waiting.publish()
 	sn.touched = x.touched.publish()
+	sn.endedItems = x.endedItems.publish()
+	sn.itemRecords = x.itemRecords.publish()
 	sn.queues.byNeed = x.byNeed.publish()
 	sn.queues.lines = x.lines.publish()
 }
@@ -224,7 +231,7 @@ func (sn *Snapshot) Pending() iter.Seq[*task.Task] {
 // WatchPending returns a channel that closes when the set of pending tasks changes.
 func (sn *Snapshot) WatchPending() <-chan struct{} { return sn.pendingChanged }
 
-// Ended iterates over the finished tasks, first finished first.
+// Ended iterates over the finished tasks that are not items of a batch, first finished first.
 func (sn *Snapshot) Ended() iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
 		sn.ended.Scan(func(p timeEntry) bool { return yield(sn.bySeq(p.seq)) })
@@ -290,8 +297,13 @@ func (sn *Snapshot) WatchOn(node task.NodeID) <-chan struct{} {
 
 // values iterates over the values under a prefix of a tree, in the order of their keys.
 func values[T any](tree *iradix.Tree[T], prefix []byte) iter.Seq[T] {
+	return valuesBelow(tree.Root(), prefix)
+}
+
+// valuesBelow is values for the root of a tree or of a transaction.
+func valuesBelow[T any](root *iradix.Node[T], prefix []byte) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		it := tree.Root().Iterator()
+		it := root.Iterator()
 		it.SeekPrefix(prefix)
 		for _, v, ok := it.Next(); ok; _, v, ok = it.Next() {
 			if !yield(v) {

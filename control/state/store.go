@@ -80,10 +80,12 @@ func (s *Store) Apply(index uint64, entry []byte) ([]Outcome, error) {
 	}
 	c := newChange(before, s.indexes, s.limits, index)
 	outcomes := make([]Outcome, len(commands))
+	c.spare = MaxCommands - len(commands)
 	for i, cmd := range commands {
-		c.now, c.logVersion, c.ordinal = cmd.now, cmd.logVersion, uint64(i)
+		c.now, c.logVersion = cmd.now, cmd.logVersion
 		outcomes[i] = cmd.Command.apply(c)
 		outcomes[i].Index = index
+		c.ordinal++
 	}
 	after, notify := c.commit()
 	s.latest.Store(after)

@@ -84,6 +84,7 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 	default:
 		accessToWire(c, m)
 		gossipKeysToWire(c, m)
+		batchToWire(c, m)
 	}
 	return m
 }
@@ -177,6 +178,9 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 		return c, now, nil
 	}
 	if c := gossipKeysFromWire(m); c != nil {
+		return c, now, nil
+	}
+	if c := batchFromWire(m); c != nil {
 		return c, now, nil
 	}
 	return nil, now, fmt.Errorf("unknown command %T: it needs a later version of ECS", m.GetKind())

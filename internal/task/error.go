@@ -30,6 +30,8 @@ const (
 	CodeUpgrade       Code = "upgrade_pending"    // needs rules that are not in use, or that a control node does not know
 	CodeBusy          Code = "busy"               // this node has too much to do; retry later or elsewhere
 	CodeRotation      Code = "rotation_refused"   // the gossip key can't be rotated now, for example during another rotation
+
+	CodeNothingToRetry Code = "nothing_to_retry" // the batch has not finished, or has no unsuccessful item
 )
 
 // Fault is one error in a request.

@@ -141,6 +141,9 @@ type Task struct {
 	// name with its default registry. The log compares it with the owner's ceilings, and does not
 	// keep it in the accepted task.
 	Repository string
+	// Batch is the batch of which the task is an item, or empty. The batch has the secrets that its
+	// items share.
+	Batch ID
 
 	// Seq orders tasks by acceptance across the whole cluster.
 	Seq   uint64

@@ -14,5 +14,6 @@ package version
 //	5  tasks have more options, results keep the end of the output and the usage, and process
 //	   ids are reserved
 //	6  constraints, reserved nodes and gVisor; an agent that restarts can change its labels
-//	7  tasks have a pull policy and a tar of files; the log decides on the ceilings of a new task
+//	7  tasks have a pull policy and a tar of files; the log decides on the ceilings of a new task;
+//	   batches
 const Log = 7

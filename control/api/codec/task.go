@@ -15,7 +15,8 @@ import (
 // names of its nodes come from sn.
 func RenderTask(t *task.Task, sn *state.Snapshot) api.Task {
 	v := api.Task{
-		ID: string(t.ID), Owner: t.Owner, SubmittedBy: t.SubmittedBy, CID: t.CID, TraceID: telemetry.TraceID(t.Trace), IdempotencyKey: t.Key, State: t.State.String(),
+		ID: string(t.ID), Owner: t.Owner, SubmittedBy: t.SubmittedBy, CID: t.CID, TraceID: telemetry.TraceID(t.Trace), IdempotencyKey: t.Key,
+		Batch: string(t.Batch), State: t.State.String(),
 		Attempts: make([]api.Attempt, 0, len(t.Attempts)), SubmittedAt: t.SubmittedAt, FinishedAt: t.FinishedAt, NotBefore: t.RetryAt(),
 		Spec: renderSpec(&t.Spec),
 	}

@@ -43,6 +43,7 @@ func FromTask(t *task.Task) *ecsv1.Task {
 		Trace:       t.Trace,
 		SubmittedBy: t.SubmittedBy,
 		Repository:  t.Repository,
+		Batch:       string(t.Batch),
 	}
 }
 
@@ -73,6 +74,7 @@ func ToTask(m *ecsv1.Task) *task.Task {
 		Trace:       m.GetTrace(),
 		SubmittedBy: m.GetSubmittedBy(),
 		Repository:  m.GetRepository(),
+		Batch:       task.ID(m.GetBatch()),
 	}
 }
 

@@ -50,6 +50,7 @@ type Task struct {
 	StopGrace     int64                  `protobuf:"varint,19,opt,name=stop_grace,json=stopGrace,proto3" json:"stop_grace,omitempty"`      // since rules 5, for this stop: 0: the spec's grace, -1: none
 	SubmittedBy   string                 `protobuf:"bytes,80,opt,name=submitted_by,json=submittedBy,proto3" json:"submitted_by,omitempty"` // since rules 5, the API key, if the owner is a team
 	Repository    string                 `protobuf:"bytes,81,opt,name=repository,proto3" json:"repository,omitempty"`                      // since rules 7, only in Submit: registry and path of the image
+	Batch         string                 `protobuf:"bytes,110,opt,name=batch,proto3" json:"batch,omitempty"`                               // since rules 7, the batch of which the task is an item
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -227,6 +228,13 @@ func (x *Task) GetSubmittedBy() string {
 func (x *Task) GetRepository() string {
 	if x != nil {
 		return x.Repository
+	}
+	return ""
+}
+
+func (x *Task) GetBatch() string {
+	if x != nil {
+		return x.Batch
 	}
 	return ""
 }
@@ -1972,6 +1980,10 @@ type Command struct {
 	//	*Command_AdvanceGossipKey
 	//	*Command_UseRules
 	//	*Command_UpdateKey
+	//	*Command_StoreBatch
+	//	*Command_StartItems
+	//	*Command_StopBatch
+	//	*Command_ForgetBatches
 	Kind isCommand_Kind `protobuf_oneof:"kind"`
 	// The version of the rules with which the command is applied, so that old entries keep
 	// their original effect. Package version lists the rules.
@@ -2258,6 +2270,42 @@ func (x *Command) GetUpdateKey() *UpdateKey {
 	return nil
 }
 
+func (x *Command) GetStoreBatch() *StoreBatch {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_StoreBatch); ok {
+			return x.StoreBatch
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetStartItems() *StartItems {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_StartItems); ok {
+			return x.StartItems
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetStopBatch() *StopBatch {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_StopBatch); ok {
+			return x.StopBatch
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetForgetBatches() *ForgetBatches {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ForgetBatches); ok {
+			return x.ForgetBatches
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetRules() uint32 {
 	if x != nil {
 		return x.Rules
@@ -2373,6 +2421,22 @@ type Command_UpdateKey struct {
 	UpdateKey *UpdateKey `protobuf:"bytes,80,opt,name=update_key,json=updateKey,proto3,oneof"`
 }
 
+type Command_StoreBatch struct {
+	StoreBatch *StoreBatch `protobuf:"bytes,110,opt,name=store_batch,json=storeBatch,proto3,oneof"`
+}
+
+type Command_StartItems struct {
+	StartItems *StartItems `protobuf:"bytes,111,opt,name=start_items,json=startItems,proto3,oneof"`
+}
+
+type Command_StopBatch struct {
+	StopBatch *StopBatch `protobuf:"bytes,112,opt,name=stop_batch,json=stopBatch,proto3,oneof"`
+}
+
+type Command_ForgetBatches struct {
+	ForgetBatches *ForgetBatches `protobuf:"bytes,113,opt,name=forget_batches,json=forgetBatches,proto3,oneof"`
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Register) isCommand_Kind() {}
@@ -2424,6 +2488,14 @@ func (*Command_AdvanceGossipKey) isCommand_Kind() {}
 func (*Command_UseRules) isCommand_Kind() {}
 
 func (*Command_UpdateKey) isCommand_Kind() {}
+
+func (*Command_StoreBatch) isCommand_Kind() {}
+
+func (*Command_StartItems) isCommand_Kind() {}
+
+func (*Command_StopBatch) isCommand_Kind() {}
+
+func (*Command_ForgetBatches) isCommand_Kind() {}
 
 // UseRules switches the cluster to newer rules, which every control node must know. After
 // this entry, entries, snapshots and messages may use the features of these rules.
@@ -3378,6 +3450,655 @@ func (x *Wish) GetOwner() string {
 	return ""
 }
 
+// Batches exist since rules 7. Package state describes their fields.
+type Batch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Template      *Task                  `protobuf:"bytes,1,opt,name=template,proto3" json:"template,omitempty"`
+	Items         uint32                 `protobuf:"varint,2,opt,name=items,proto3" json:"items,omitempty"`
+	Parallel      uint32                 `protobuf:"varint,3,opt,name=parallel,proto3" json:"parallel,omitempty"`
+	Quota         int64                  `protobuf:"varint,4,opt,name=quota,proto3" json:"quota,omitempty"`
+	RetryOf       string                 `protobuf:"bytes,5,opt,name=retry_of,json=retryOf,proto3" json:"retry_of,omitempty"`
+	PieceCount    uint32                 `protobuf:"varint,6,opt,name=piece_count,json=pieceCount,proto3" json:"piece_count,omitempty"`
+	PieceBytes    int64                  `protobuf:"varint,7,opt,name=piece_bytes,json=pieceBytes,proto3" json:"piece_bytes,omitempty"`
+	Started       uint32                 `protobuf:"varint,8,opt,name=started,proto3" json:"started,omitempty"`
+	StopAs        string                 `protobuf:"bytes,9,opt,name=stop_as,json=stopAs,proto3" json:"stop_as,omitempty"`
+	StopReason    string                 `protobuf:"bytes,10,opt,name=stop_reason,json=stopReason,proto3" json:"stop_reason,omitempty"`
+	StoredAt      int64                  `protobuf:"varint,11,opt,name=stored_at,json=storedAt,proto3" json:"stored_at,omitempty"`
+	FinishedAt    int64                  `protobuf:"varint,12,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Batch) Reset() {
+	*x = Batch{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Batch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Batch) ProtoMessage() {}
+
+func (x *Batch) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Batch.ProtoReflect.Descriptor instead.
+func (*Batch) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *Batch) GetTemplate() *Task {
+	if x != nil {
+		return x.Template
+	}
+	return nil
+}
+
+func (x *Batch) GetItems() uint32 {
+	if x != nil {
+		return x.Items
+	}
+	return 0
+}
+
+func (x *Batch) GetParallel() uint32 {
+	if x != nil {
+		return x.Parallel
+	}
+	return 0
+}
+
+func (x *Batch) GetQuota() int64 {
+	if x != nil {
+		return x.Quota
+	}
+	return 0
+}
+
+func (x *Batch) GetRetryOf() string {
+	if x != nil {
+		return x.RetryOf
+	}
+	return ""
+}
+
+func (x *Batch) GetPieceCount() uint32 {
+	if x != nil {
+		return x.PieceCount
+	}
+	return 0
+}
+
+func (x *Batch) GetPieceBytes() int64 {
+	if x != nil {
+		return x.PieceBytes
+	}
+	return 0
+}
+
+func (x *Batch) GetStarted() uint32 {
+	if x != nil {
+		return x.Started
+	}
+	return 0
+}
+
+func (x *Batch) GetStopAs() string {
+	if x != nil {
+		return x.StopAs
+	}
+	return ""
+}
+
+func (x *Batch) GetStopReason() string {
+	if x != nil {
+		return x.StopReason
+	}
+	return ""
+}
+
+func (x *Batch) GetStoredAt() int64 {
+	if x != nil {
+		return x.StoredAt
+	}
+	return 0
+}
+
+func (x *Batch) GetFinishedAt() int64 {
+	if x != nil {
+		return x.FinishedAt
+	}
+	return 0
+}
+
+type BatchPiece struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         uint32                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Sealed        []byte                 `protobuf:"bytes,2,opt,name=sealed,proto3" json:"sealed,omitempty"` // BatchItems, compressed with DEFLATE, or a part of the batch's tar
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BatchPiece) Reset() {
+	*x = BatchPiece{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BatchPiece) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BatchPiece) ProtoMessage() {}
+
+func (x *BatchPiece) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BatchPiece.ProtoReflect.Descriptor instead.
+func (*BatchPiece) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *BatchPiece) GetFirst() uint32 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *BatchPiece) GetSealed() []byte {
+	if x != nil {
+		return x.Sealed
+	}
+	return nil
+}
+
+type BatchItems struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Items         []*BatchItem           `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BatchItems) Reset() {
+	*x = BatchItems{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BatchItems) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BatchItems) ProtoMessage() {}
+
+func (x *BatchItems) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BatchItems.ProtoReflect.Descriptor instead.
+func (*BatchItems) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *BatchItems) GetItems() []*BatchItem {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+type BatchItem struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Args          []string               `protobuf:"bytes,1,rep,name=args,proto3" json:"args,omitempty"`
+	Env           []string               `protobuf:"bytes,2,rep,name=env,proto3" json:"env,omitempty"`
+	HasStdin      bool                   `protobuf:"varint,3,opt,name=has_stdin,json=hasStdin,proto3" json:"has_stdin,omitempty"`
+	Stdin         []byte                 `protobuf:"bytes,4,opt,name=stdin,proto3" json:"stdin,omitempty"`
+	Skipped       uint32                 `protobuf:"varint,5,opt,name=skipped,proto3" json:"skipped,omitempty"` // its index in the first of a series of retried batches, less its own
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BatchItem) Reset() {
+	*x = BatchItem{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BatchItem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BatchItem) ProtoMessage() {}
+
+func (x *BatchItem) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BatchItem.ProtoReflect.Descriptor instead.
+func (*BatchItem) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *BatchItem) GetArgs() []string {
+	if x != nil {
+		return x.Args
+	}
+	return nil
+}
+
+func (x *BatchItem) GetEnv() []string {
+	if x != nil {
+		return x.Env
+	}
+	return nil
+}
+
+func (x *BatchItem) GetHasStdin() bool {
+	if x != nil {
+		return x.HasStdin
+	}
+	return false
+}
+
+func (x *BatchItem) GetStdin() []byte {
+	if x != nil {
+		return x.Stdin
+	}
+	return nil
+}
+
+func (x *BatchItem) GetSkipped() uint32 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+type BatchEnds struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ends          []uint64               `protobuf:"fixed64,1,rep,packed,name=ends,proto3" json:"ends,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BatchEnds) Reset() {
+	*x = BatchEnds{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BatchEnds) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BatchEnds) ProtoMessage() {}
+
+func (x *BatchEnds) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BatchEnds.ProtoReflect.Descriptor instead.
+func (*BatchEnds) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *BatchEnds) GetEnds() []uint64 {
+	if x != nil {
+		return x.Ends
+	}
+	return nil
+}
+
+type StoreBatch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Begin         *Batch                 `protobuf:"bytes,2,opt,name=begin,proto3" json:"begin,omitempty"`
+	First         uint32                 `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`
+	Pieces        []*BatchPiece          `protobuf:"bytes,4,rep,name=pieces,proto3" json:"pieces,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoreBatch) Reset() {
+	*x = StoreBatch{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoreBatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoreBatch) ProtoMessage() {}
+
+func (x *StoreBatch) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoreBatch.ProtoReflect.Descriptor instead.
+func (*StoreBatch) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *StoreBatch) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *StoreBatch) GetBegin() *Batch {
+	if x != nil {
+		return x.Begin
+	}
+	return nil
+}
+
+func (x *StoreBatch) GetFirst() uint32 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *StoreBatch) GetPieces() []*BatchPiece {
+	if x != nil {
+		return x.Pieces
+	}
+	return nil
+}
+
+type StartItems struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Batch         string                 `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
+	First         uint32                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
+	Items         []*StartedItem         `protobuf:"bytes,3,rep,name=items,proto3" json:"items,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartItems) Reset() {
+	*x = StartItems{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartItems) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartItems) ProtoMessage() {}
+
+func (x *StartItems) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartItems.ProtoReflect.Descriptor instead.
+func (*StartItems) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *StartItems) GetBatch() string {
+	if x != nil {
+		return x.Batch
+	}
+	return ""
+}
+
+func (x *StartItems) GetFirst() uint32 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *StartItems) GetItems() []*StartedItem {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+type StartedItem struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Args          []string               `protobuf:"bytes,1,rep,name=args,proto3" json:"args,omitempty"`
+	Env           []string               `protobuf:"bytes,2,rep,name=env,proto3" json:"env,omitempty"`
+	Secrets       []byte                 `protobuf:"bytes,3,opt,name=secrets,proto3" json:"secrets,omitempty"` // encrypted Secrets with stdin
+	StdinSize     int64                  `protobuf:"varint,4,opt,name=stdin_size,json=stdinSize,proto3" json:"stdin_size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartedItem) Reset() {
+	*x = StartedItem{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartedItem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartedItem) ProtoMessage() {}
+
+func (x *StartedItem) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartedItem.ProtoReflect.Descriptor instead.
+func (*StartedItem) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *StartedItem) GetArgs() []string {
+	if x != nil {
+		return x.Args
+	}
+	return nil
+}
+
+func (x *StartedItem) GetEnv() []string {
+	if x != nil {
+		return x.Env
+	}
+	return nil
+}
+
+func (x *StartedItem) GetSecrets() []byte {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
+func (x *StartedItem) GetStdinSize() int64 {
+	if x != nil {
+		return x.StdinSize
+	}
+	return 0
+}
+
+type StopBatch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Batch         string                 `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
+	Outcome       string                 `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StopBatch) Reset() {
+	*x = StopBatch{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StopBatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StopBatch) ProtoMessage() {}
+
+func (x *StopBatch) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StopBatch.ProtoReflect.Descriptor instead.
+func (*StopBatch) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *StopBatch) GetBatch() string {
+	if x != nil {
+		return x.Batch
+	}
+	return ""
+}
+
+func (x *StopBatch) GetOutcome() string {
+	if x != nil {
+		return x.Outcome
+	}
+	return ""
+}
+
+func (x *StopBatch) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+type ForgetBatches struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Batches       []string               `protobuf:"bytes,1,rep,name=batches,proto3" json:"batches,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForgetBatches) Reset() {
+	*x = ForgetBatches{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForgetBatches) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForgetBatches) ProtoMessage() {}
+
+func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForgetBatches.ProtoReflect.Descriptor instead.
+func (*ForgetBatches) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *ForgetBatches) GetBatches() []string {
+	if x != nil {
+		return x.Batches
+	}
+	return nil
+}
+
 // Resume puts tasks whose backoff is over back into the queue. Those in `tasks` are
 // checked against their retry_at. Those in `waited` are not, because the leader itself
 // has measured their whole backoff.
@@ -3391,7 +4112,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3403,7 +4124,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3416,7 +4137,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{31}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Resume) GetTasks() []string {
@@ -3444,7 +4165,7 @@ type Waited struct {
 
 func (x *Waited) Reset() {
 	*x = Waited{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3456,7 +4177,7 @@ func (x *Waited) String() string {
 func (*Waited) ProtoMessage() {}
 
 func (x *Waited) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3469,7 +4190,7 @@ func (x *Waited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waited.ProtoReflect.Descriptor instead.
 func (*Waited) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{32}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Waited) GetTask() string {
@@ -3496,7 +4217,7 @@ type Found struct {
 
 func (x *Found) Reset() {
 	*x = Found{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3508,7 +4229,7 @@ func (x *Found) String() string {
 func (*Found) ProtoMessage() {}
 
 func (x *Found) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3521,7 +4242,7 @@ func (x *Found) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Found.ProtoReflect.Descriptor instead.
 func (*Found) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{33}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Found) GetCluster() string {
@@ -3542,7 +4263,7 @@ type ForgetNodes struct {
 
 func (x *ForgetNodes) Reset() {
 	*x = ForgetNodes{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3554,7 +4275,7 @@ func (x *ForgetNodes) String() string {
 func (*ForgetNodes) ProtoMessage() {}
 
 func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3567,7 +4288,7 @@ func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNodes.ProtoReflect.Descriptor instead.
 func (*ForgetNodes) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{34}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ForgetNodes) GetNodes() []*GoneNode {
@@ -3587,7 +4308,7 @@ type GoneNode struct {
 
 func (x *GoneNode) Reset() {
 	*x = GoneNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3599,7 +4320,7 @@ func (x *GoneNode) String() string {
 func (*GoneNode) ProtoMessage() {}
 
 func (x *GoneNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3612,7 +4333,7 @@ func (x *GoneNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoneNode.ProtoReflect.Descriptor instead.
 func (*GoneNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{35}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GoneNode) GetNode() string {
@@ -3640,7 +4361,7 @@ type MoveOutputs struct {
 
 func (x *MoveOutputs) Reset() {
 	*x = MoveOutputs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3652,7 +4373,7 @@ func (x *MoveOutputs) String() string {
 func (*MoveOutputs) ProtoMessage() {}
 
 func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3665,7 +4386,7 @@ func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveOutputs.ProtoReflect.Descriptor instead.
 func (*MoveOutputs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{36}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *MoveOutputs) GetMoves() []*MovedOutput {
@@ -3688,7 +4409,7 @@ type MovedOutput struct {
 
 func (x *MovedOutput) Reset() {
 	*x = MovedOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3700,7 +4421,7 @@ func (x *MovedOutput) String() string {
 func (*MovedOutput) ProtoMessage() {}
 
 func (x *MovedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3713,7 +4434,7 @@ func (x *MovedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedOutput.ProtoReflect.Descriptor instead.
 func (*MovedOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{37}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *MovedOutput) GetTask() string {
@@ -3762,7 +4483,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3774,7 +4495,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3787,7 +4508,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{38}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PutKey) GetKey() *APIKey {
@@ -3815,7 +4536,7 @@ type RevokeKey struct {
 
 func (x *RevokeKey) Reset() {
 	*x = RevokeKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3827,7 +4548,7 @@ func (x *RevokeKey) String() string {
 func (*RevokeKey) ProtoMessage() {}
 
 func (x *RevokeKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3840,7 +4561,7 @@ func (x *RevokeKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKey.ProtoReflect.Descriptor instead.
 func (*RevokeKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{39}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RevokeKey) GetId() string {
@@ -3868,7 +4589,7 @@ type UpdateKey struct {
 
 func (x *UpdateKey) Reset() {
 	*x = UpdateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3880,7 +4601,7 @@ func (x *UpdateKey) String() string {
 func (*UpdateKey) ProtoMessage() {}
 
 func (x *UpdateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3893,7 +4614,7 @@ func (x *UpdateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKey.ProtoReflect.Descriptor instead.
 func (*UpdateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{40}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *UpdateKey) GetKey() *APIKey {
@@ -3921,7 +4642,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3933,7 +4654,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3946,7 +4667,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{41}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PutToken) GetToken() *JoinToken {
@@ -3977,7 +4698,7 @@ type SpendToken struct {
 
 func (x *SpendToken) Reset() {
 	*x = SpendToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3989,7 +4710,7 @@ func (x *SpendToken) String() string {
 func (*SpendToken) ProtoMessage() {}
 
 func (x *SpendToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4002,7 +4723,7 @@ func (x *SpendToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpendToken.ProtoReflect.Descriptor instead.
 func (*SpendToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{42}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SpendToken) GetHash() []byte {
@@ -4044,7 +4765,7 @@ type RevokeCertificate struct {
 
 func (x *RevokeCertificate) Reset() {
 	*x = RevokeCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4056,7 +4777,7 @@ func (x *RevokeCertificate) String() string {
 func (*RevokeCertificate) ProtoMessage() {}
 
 func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4069,7 +4790,7 @@ func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificate.ProtoReflect.Descriptor instead.
 func (*RevokeCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{43}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RevokeCertificate) GetCertificate() *RevokedCertificate {
@@ -4094,7 +4815,7 @@ type RotateGossipKey struct {
 
 func (x *RotateGossipKey) Reset() {
 	*x = RotateGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4106,7 +4827,7 @@ func (x *RotateGossipKey) String() string {
 func (*RotateGossipKey) ProtoMessage() {}
 
 func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4119,7 +4840,7 @@ func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKey.ProtoReflect.Descriptor instead.
 func (*RotateGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{44}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RotateGossipKey) GetOld() *GossipKey {
@@ -4162,7 +4883,7 @@ type ConfirmGossipKey struct {
 
 func (x *ConfirmGossipKey) Reset() {
 	*x = ConfirmGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4174,7 +4895,7 @@ func (x *ConfirmGossipKey) String() string {
 func (*ConfirmGossipKey) ProtoMessage() {}
 
 func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4187,7 +4908,7 @@ func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmGossipKey.ProtoReflect.Descriptor instead.
 func (*ConfirmGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{45}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ConfirmGossipKey) GetNode() string {
@@ -4217,7 +4938,7 @@ type AdvanceGossipKey struct {
 
 func (x *AdvanceGossipKey) Reset() {
 	*x = AdvanceGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4229,7 +4950,7 @@ func (x *AdvanceGossipKey) String() string {
 func (*AdvanceGossipKey) ProtoMessage() {}
 
 func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4242,7 +4963,7 @@ func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceGossipKey.ProtoReflect.Descriptor instead.
 func (*AdvanceGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{46}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *AdvanceGossipKey) GetVersion() uint64 {
@@ -4277,7 +4998,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4289,7 +5010,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4302,7 +5023,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{47}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GossipKey) GetId() string {
@@ -4335,7 +5056,7 @@ type GossipKeys struct {
 
 func (x *GossipKeys) Reset() {
 	*x = GossipKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4347,7 +5068,7 @@ func (x *GossipKeys) String() string {
 func (*GossipKeys) ProtoMessage() {}
 
 func (x *GossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4360,7 +5081,7 @@ func (x *GossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeys.ProtoReflect.Descriptor instead.
 func (*GossipKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{48}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GossipKeys) GetVersion() uint64 {
@@ -4423,7 +5144,7 @@ type GossipHolder struct {
 
 func (x *GossipHolder) Reset() {
 	*x = GossipHolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4435,7 +5156,7 @@ func (x *GossipHolder) String() string {
 func (*GossipHolder) ProtoMessage() {}
 
 func (x *GossipHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4448,7 +5169,7 @@ func (x *GossipHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHolder.ProtoReflect.Descriptor instead.
 func (*GossipHolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{49}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GossipHolder) GetNode() string {
@@ -4487,7 +5208,7 @@ type APIKey struct {
 
 func (x *APIKey) Reset() {
 	*x = APIKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4499,7 +5220,7 @@ func (x *APIKey) String() string {
 func (*APIKey) ProtoMessage() {}
 
 func (x *APIKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4512,7 +5233,7 @@ func (x *APIKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APIKey.ProtoReflect.Descriptor instead.
 func (*APIKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{50}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *APIKey) GetId() string {
@@ -4623,7 +5344,7 @@ type Ceilings struct {
 
 func (x *Ceilings) Reset() {
 	*x = Ceilings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4635,7 +5356,7 @@ func (x *Ceilings) String() string {
 func (*Ceilings) ProtoMessage() {}
 
 func (x *Ceilings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4648,7 +5369,7 @@ func (x *Ceilings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ceilings.ProtoReflect.Descriptor instead.
 func (*Ceilings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{51}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Ceilings) GetRunning() int64 {
@@ -4717,7 +5438,7 @@ type Names struct {
 
 func (x *Names) Reset() {
 	*x = Names{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4729,7 +5450,7 @@ func (x *Names) String() string {
 func (*Names) ProtoMessage() {}
 
 func (x *Names) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4742,7 +5463,7 @@ func (x *Names) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Names.ProtoReflect.Descriptor instead.
 func (*Names) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{52}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Names) GetNames() []string {
@@ -4773,7 +5494,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4785,7 +5506,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4798,7 +5519,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{53}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -4883,7 +5604,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4895,7 +5616,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4908,7 +5629,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *TokenUse) GetNode() string {
@@ -4946,7 +5667,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4958,7 +5679,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4971,7 +5692,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RevokedCertificate) GetSerial() string {
@@ -5025,6 +5746,9 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Revoked
 	//	*SnapshotRecord_GossipKeys
 	//	*SnapshotRecord_GossipHolder
+	//	*SnapshotRecord_Batch
+	//	*SnapshotRecord_BatchPiece
+	//	*SnapshotRecord_BatchEnds
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5032,7 +5756,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5044,7 +5768,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5057,7 +5781,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -5148,6 +5872,33 @@ func (x *SnapshotRecord) GetGossipHolder() *GossipHolder {
 	return nil
 }
 
+func (x *SnapshotRecord) GetBatch() *Batch {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_Batch); ok {
+			return x.Batch
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotRecord) GetBatchPiece() *BatchPiece {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_BatchPiece); ok {
+			return x.BatchPiece
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotRecord) GetBatchEnds() *BatchEnds {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_BatchEnds); ok {
+			return x.BatchEnds
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -5188,6 +5939,18 @@ type SnapshotRecord_GossipHolder struct {
 	GossipHolder *GossipHolder `protobuf:"bytes,41,opt,name=gossip_holder,json=gossipHolder,proto3,oneof"`
 }
 
+type SnapshotRecord_Batch struct {
+	Batch *Batch `protobuf:"bytes,110,opt,name=batch,proto3,oneof"`
+}
+
+type SnapshotRecord_BatchPiece struct {
+	BatchPiece *BatchPiece `protobuf:"bytes,111,opt,name=batch_piece,json=batchPiece,proto3,oneof"` // of the batch before it
+}
+
+type SnapshotRecord_BatchEnds struct {
+	BatchEnds *BatchEnds `protobuf:"bytes,112,opt,name=batch_ends,json=batchEnds,proto3,oneof"` // of the batch before it
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Node) isSnapshotRecord_Kind() {}
@@ -5205,6 +5968,12 @@ func (*SnapshotRecord_Revoked) isSnapshotRecord_Kind() {}
 func (*SnapshotRecord_GossipKeys) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_GossipHolder) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_Batch) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_BatchPiece) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_BatchEnds) isSnapshotRecord_Kind() {}
 
 type SnapshotHeader struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5224,14 +5993,15 @@ type SnapshotHeader struct {
 	GossipHolders uint64                 `protobuf:"varint,41,opt,name=gossip_holders,json=gossipHolders,proto3" json:"gossip_holders,omitempty"`
 	// The rules in use, with format 2. A snapshot of format 1 uses rules 2 or older.
 	Rules         uint32 `protobuf:"varint,50,opt,name=rules,proto3" json:"rules,omitempty"`
-	RulesVersion  string `protobuf:"bytes,51,opt,name=rules_version,json=rulesVersion,proto3" json:"rules_version,omitempty"` // see UseRules
+	RulesVersion  string `protobuf:"bytes,51,opt,name=rules_version,json=rulesVersion,proto3" json:"rules_version,omitempty"`   // see UseRules
+	BatchRecords  uint64 `protobuf:"varint,110,opt,name=batch_records,json=batchRecords,proto3" json:"batch_records,omitempty"` // since rules 7: batches, their pieces and their ends
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5243,7 +6013,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5256,7 +6026,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -5371,6 +6141,13 @@ func (x *SnapshotHeader) GetRulesVersion() string {
 	return ""
 }
 
+func (x *SnapshotHeader) GetBatchRecords() uint64 {
+	if x != nil {
+		return x.BatchRecords
+	}
+	return 0
+}
+
 // Member is a node's gossip metadata, at most 512 bytes encoded.
 type Member struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -5401,7 +6178,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5413,7 +6190,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5426,7 +6203,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Member) GetId() string {
@@ -5594,7 +6371,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5606,7 +6383,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5619,7 +6396,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *AgentMessage) GetKind() isAgentMessage_Kind {
@@ -5738,7 +6515,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5750,7 +6527,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5763,7 +6540,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Hello) GetNode() *Node {
@@ -5813,7 +6590,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5825,7 +6602,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5838,7 +6615,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Heartbeat) GetNumber() uint64 {
@@ -5908,7 +6685,7 @@ type Parked struct {
 
 func (x *Parked) Reset() {
 	*x = Parked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5920,7 +6697,7 @@ func (x *Parked) String() string {
 func (*Parked) ProtoMessage() {}
 
 func (x *Parked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5933,7 +6710,7 @@ func (x *Parked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parked.ProtoReflect.Descriptor instead.
 func (*Parked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Parked) GetShape() uint64 {
@@ -5963,7 +6740,7 @@ type AttemptStatus struct {
 
 func (x *AttemptStatus) Reset() {
 	*x = AttemptStatus{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5975,7 +6752,7 @@ func (x *AttemptStatus) String() string {
 func (*AttemptStatus) ProtoMessage() {}
 
 func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5988,7 +6765,7 @@ func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptStatus.ProtoReflect.Descriptor instead.
 func (*AttemptStatus) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *AttemptStatus) GetToken() *Token {
@@ -6029,7 +6806,7 @@ type HandOn struct {
 
 func (x *HandOn) Reset() {
 	*x = HandOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6041,7 +6818,7 @@ func (x *HandOn) String() string {
 func (*HandOn) ProtoMessage() {}
 
 func (x *HandOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6054,7 +6831,7 @@ func (x *HandOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOn.ProtoReflect.Descriptor instead.
 func (*HandOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
 }
 
 // Taken answers a Take. Without a problem, all of the output is stored on this node and
@@ -6073,7 +6850,7 @@ type Taken struct {
 
 func (x *Taken) Reset() {
 	*x = Taken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6085,7 +6862,7 @@ func (x *Taken) String() string {
 func (*Taken) ProtoMessage() {}
 
 func (x *Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6098,7 +6875,7 @@ func (x *Taken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taken.ProtoReflect.Descriptor instead.
 func (*Taken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Taken) GetToken() *Token {
@@ -6152,7 +6929,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6164,7 +6941,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6177,7 +6954,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
 }
 
 // ControlMessage is a message from the leader in a session.
@@ -6206,7 +6983,7 @@ type ControlMessage struct {
 
 func (x *ControlMessage) Reset() {
 	*x = ControlMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6218,7 +6995,7 @@ func (x *ControlMessage) String() string {
 func (*ControlMessage) ProtoMessage() {}
 
 func (x *ControlMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6231,7 +7008,7 @@ func (x *ControlMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlMessage.ProtoReflect.Descriptor instead.
 func (*ControlMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ControlMessage) GetTerm() uint64 {
@@ -6451,7 +7228,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6463,7 +7240,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6476,7 +7253,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Grant) GetToken() *Token {
@@ -6509,7 +7286,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6521,7 +7298,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6534,7 +7311,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Take) GetToken() *Token {
@@ -6590,7 +7367,7 @@ type CallOff struct {
 
 func (x *CallOff) Reset() {
 	*x = CallOff{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6602,7 +7379,7 @@ func (x *CallOff) String() string {
 func (*CallOff) ProtoMessage() {}
 
 func (x *CallOff) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6615,7 +7392,7 @@ func (x *CallOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallOff.ProtoReflect.Descriptor instead.
 func (*CallOff) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *CallOff) GetToken() *Token {
@@ -6637,7 +7414,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6649,7 +7426,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6662,7 +7439,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Held) GetBytes() int64 {
@@ -6701,7 +7478,7 @@ type HandedOn struct {
 
 func (x *HandedOn) Reset() {
 	*x = HandedOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6713,7 +7490,7 @@ func (x *HandedOn) String() string {
 func (*HandedOn) ProtoMessage() {}
 
 func (x *HandedOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6726,7 +7503,7 @@ func (x *HandedOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandedOn.ProtoReflect.Descriptor instead.
 func (*HandedOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *HandedOn) GetTotal() uint32 {
@@ -6780,7 +7557,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6792,7 +7569,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6805,7 +7582,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
 }
 
 // Welcome answers Hello. Attempts in `forget` do not (or no longer) belong to the agent:
@@ -6820,7 +7597,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6832,7 +7609,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6845,7 +7622,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Welcome) GetForget() []*Token {
@@ -6873,7 +7650,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6885,7 +7662,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6898,7 +7675,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *HeartbeatAnswer) GetNumber() uint64 {
@@ -6937,7 +7714,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6949,7 +7726,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6962,7 +7739,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Assignment) GetToken() *Token {
@@ -7020,7 +7797,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7032,7 +7809,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7045,7 +7822,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -7089,7 +7866,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7101,7 +7878,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7114,7 +7891,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -7149,7 +7926,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7161,7 +7938,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7174,7 +7951,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Redirect) GetId() string {
@@ -7203,7 +7980,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7215,7 +7992,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7228,7 +8005,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -7259,7 +8036,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7271,7 +8048,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7284,7 +8061,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -7342,7 +8119,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7354,7 +8131,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7367,7 +8144,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -7416,7 +8193,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7428,7 +8205,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7441,7 +8218,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -7466,7 +8243,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7478,7 +8255,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7491,7 +8268,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
 }
 
 // AttachInput is what a control node forwards to a running attempt. Messages of the same
@@ -7515,7 +8292,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7527,7 +8304,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7540,7 +8317,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -7626,7 +8403,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7638,7 +8415,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7651,7 +8428,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -7685,7 +8462,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7697,7 +8474,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7710,7 +8487,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -7739,7 +8516,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7751,7 +8528,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7764,7 +8541,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -7792,7 +8569,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7804,7 +8581,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7817,7 +8594,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -7836,7 +8613,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7848,7 +8625,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7861,7 +8638,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -7886,7 +8663,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7898,7 +8675,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7911,7 +8688,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -7973,7 +8750,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7985,7 +8762,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7998,7 +8775,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -8022,7 +8799,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8034,7 +8811,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8047,7 +8824,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -8103,7 +8880,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8115,7 +8892,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8128,7 +8905,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Refusal) GetCode() string {
@@ -8153,7 +8930,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8165,7 +8942,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8178,7 +8955,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
 }
 
 type ReadIndexAnswer struct {
@@ -8191,7 +8968,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8203,7 +8980,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8216,7 +8993,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -8243,7 +9020,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8255,7 +9032,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8268,7 +9045,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -8289,7 +9066,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8301,7 +9078,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8314,7 +9091,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -8348,7 +9125,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8360,7 +9137,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8373,7 +9150,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -8394,7 +9171,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8406,7 +9183,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8419,7 +9196,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -8456,7 +9233,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8468,7 +9245,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8481,7 +9258,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -8522,7 +9299,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8534,7 +9311,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8547,7 +9324,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -8611,7 +9388,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8623,7 +9400,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8636,7 +9413,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -8683,7 +9460,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8695,7 +9472,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8708,7 +9485,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -8749,7 +9526,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8761,7 +9538,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8774,7 +9551,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -8801,7 +9578,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8813,7 +9590,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8826,7 +9603,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 type UpgradeAnswer struct {
@@ -8839,7 +9616,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8851,7 +9628,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8864,7 +9641,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -8890,7 +9667,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8902,7 +9679,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8915,7 +9692,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 type GoAnswer struct {
@@ -8927,7 +9704,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8939,7 +9716,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8952,7 +9729,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -8973,7 +9750,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8985,7 +9762,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8998,7 +9775,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -9024,7 +9801,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9036,7 +9813,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9049,7 +9826,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -9074,7 +9851,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9086,7 +9863,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9099,7 +9876,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -9152,7 +9929,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9164,7 +9941,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9177,7 +9954,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 // ContainersRequest asks an agent for the containers in which programs run.
@@ -9189,7 +9966,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9201,7 +9978,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9214,7 +9991,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 type ContainersAnswer struct {
@@ -9226,7 +10003,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9238,7 +10015,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9251,7 +10028,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -9279,7 +10056,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9291,7 +10068,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9304,7 +10081,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -9376,7 +10153,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9388,7 +10165,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9401,7 +10178,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -9443,7 +10220,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9455,7 +10232,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9468,7 +10245,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -9502,7 +10279,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9514,7 +10291,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9527,7 +10304,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -9547,7 +10324,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9559,7 +10336,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9572,7 +10349,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -9598,7 +10375,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9610,7 +10387,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9623,7 +10400,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -9639,7 +10416,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9651,7 +10428,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9664,7 +10441,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -9699,7 +10476,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9711,7 +10488,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9724,7 +10501,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -9747,7 +10524,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9759,7 +10536,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9772,7 +10549,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -9800,7 +10577,7 @@ var File_ecs_v1_ecs_proto protoreflect.FileDescriptor
 
 const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
-	"\x10ecs/v1/ecs.proto\x12\x06ecs.v1\"\xd5\x04\n" +
+	"\x10ecs/v1/ecs.proto\x12\x06ecs.v1\"\xeb\x04\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03cid\x18\x02 \x01(\tR\x03cid\x12\x14\n" +
@@ -9829,7 +10606,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\fsubmitted_by\x18P \x01(\tR\vsubmittedBy\x12\x1e\n" +
 	"\n" +
 	"repository\x18Q \x01(\tR\n" +
-	"repository\"\x8f\r\n" +
+	"repository\x12\x14\n" +
+	"\x05batch\x18n \x01(\tR\x05batch\"\x8f\r\n" +
 	"\x04Spec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x1e\n" +
@@ -10022,8 +10800,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"4\n" +
 	"\x05Entry\x12+\n" +
-	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xe1\n" +
-	"\n" +
+	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xc3\f\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12(\n" +
 	"\x06submit\x18\x02 \x01(\v2\x0e.ecs.v1.SubmitH\x00R\x06submit\x12.\n" +
@@ -10055,7 +10832,14 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x12advance_gossip_key\x18* \x01(\v2\x18.ecs.v1.AdvanceGossipKeyH\x00R\x10advanceGossipKey\x12/\n" +
 	"\tuse_rules\x182 \x01(\v2\x10.ecs.v1.UseRulesH\x00R\buseRules\x122\n" +
 	"\n" +
-	"update_key\x18P \x01(\v2\x11.ecs.v1.UpdateKeyH\x00R\tupdateKey\x12\x14\n" +
+	"update_key\x18P \x01(\v2\x11.ecs.v1.UpdateKeyH\x00R\tupdateKey\x125\n" +
+	"\vstore_batch\x18n \x01(\v2\x12.ecs.v1.StoreBatchH\x00R\n" +
+	"storeBatch\x125\n" +
+	"\vstart_items\x18o \x01(\v2\x12.ecs.v1.StartItemsH\x00R\n" +
+	"startItems\x122\n" +
+	"\n" +
+	"stop_batch\x18p \x01(\v2\x11.ecs.v1.StopBatchH\x00R\tstopBatch\x12>\n" +
+	"\x0eforget_batches\x18q \x01(\v2\x15.ecs.v1.ForgetBatchesH\x00R\rforgetBatches\x12\x14\n" +
 	"\x05rules\x18\x16 \x01(\rR\x05rulesB\x06\n" +
 	"\x04kind\":\n" +
 	"\bUseRules\x12\x14\n" +
@@ -10124,7 +10908,63 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04Wish\x12 \n" +
 	"\x04spec\x18\x01 \x01(\v2\f.ecs.v1.SpecR\x04spec\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
-	"\x05owner\x18\x03 \x01(\tR\x05owner\"F\n" +
+	"\x05owner\x18\x03 \x01(\tR\x05owner\"\xe8\x02\n" +
+	"\x05Batch\x12(\n" +
+	"\btemplate\x18\x01 \x01(\v2\f.ecs.v1.TaskR\btemplate\x12\x14\n" +
+	"\x05items\x18\x02 \x01(\rR\x05items\x12\x1a\n" +
+	"\bparallel\x18\x03 \x01(\rR\bparallel\x12\x14\n" +
+	"\x05quota\x18\x04 \x01(\x03R\x05quota\x12\x19\n" +
+	"\bretry_of\x18\x05 \x01(\tR\aretryOf\x12\x1f\n" +
+	"\vpiece_count\x18\x06 \x01(\rR\n" +
+	"pieceCount\x12\x1f\n" +
+	"\vpiece_bytes\x18\a \x01(\x03R\n" +
+	"pieceBytes\x12\x18\n" +
+	"\astarted\x18\b \x01(\rR\astarted\x12\x17\n" +
+	"\astop_as\x18\t \x01(\tR\x06stopAs\x12\x1f\n" +
+	"\vstop_reason\x18\n" +
+	" \x01(\tR\n" +
+	"stopReason\x12\x1b\n" +
+	"\tstored_at\x18\v \x01(\x03R\bstoredAt\x12\x1f\n" +
+	"\vfinished_at\x18\f \x01(\x03R\n" +
+	"finishedAt\":\n" +
+	"\n" +
+	"BatchPiece\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\rR\x05first\x12\x16\n" +
+	"\x06sealed\x18\x02 \x01(\fR\x06sealed\"5\n" +
+	"\n" +
+	"BatchItems\x12'\n" +
+	"\x05items\x18\x01 \x03(\v2\x11.ecs.v1.BatchItemR\x05items\"~\n" +
+	"\tBatchItem\x12\x12\n" +
+	"\x04args\x18\x01 \x03(\tR\x04args\x12\x10\n" +
+	"\x03env\x18\x02 \x03(\tR\x03env\x12\x1b\n" +
+	"\thas_stdin\x18\x03 \x01(\bR\bhasStdin\x12\x14\n" +
+	"\x05stdin\x18\x04 \x01(\fR\x05stdin\x12\x18\n" +
+	"\askipped\x18\x05 \x01(\rR\askipped\"\x1f\n" +
+	"\tBatchEnds\x12\x12\n" +
+	"\x04ends\x18\x01 \x03(\x06R\x04ends\"\x83\x01\n" +
+	"\n" +
+	"StoreBatch\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
+	"\x05begin\x18\x02 \x01(\v2\r.ecs.v1.BatchR\x05begin\x12\x14\n" +
+	"\x05first\x18\x03 \x01(\rR\x05first\x12*\n" +
+	"\x06pieces\x18\x04 \x03(\v2\x12.ecs.v1.BatchPieceR\x06pieces\"c\n" +
+	"\n" +
+	"StartItems\x12\x14\n" +
+	"\x05batch\x18\x01 \x01(\tR\x05batch\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\rR\x05first\x12)\n" +
+	"\x05items\x18\x03 \x03(\v2\x13.ecs.v1.StartedItemR\x05items\"l\n" +
+	"\vStartedItem\x12\x12\n" +
+	"\x04args\x18\x01 \x03(\tR\x04args\x12\x10\n" +
+	"\x03env\x18\x02 \x03(\tR\x03env\x12\x18\n" +
+	"\asecrets\x18\x03 \x01(\fR\asecrets\x12\x1d\n" +
+	"\n" +
+	"stdin_size\x18\x04 \x01(\x03R\tstdinSize\"S\n" +
+	"\tStopBatch\x12\x14\n" +
+	"\x05batch\x18\x01 \x01(\tR\x05batch\x12\x18\n" +
+	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\")\n" +
+	"\rForgetBatches\x12\x18\n" +
+	"\abatches\x18\x01 \x03(\tR\abatches\"F\n" +
 	"\x06Resume\x12\x14\n" +
 	"\x05tasks\x18\x01 \x03(\tR\x05tasks\x12&\n" +
 	"\x06waited\x18\x02 \x03(\v2\x0e.ecs.v1.WaitedR\x06waited\"6\n" +
@@ -10254,7 +11094,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"revoked_by\x18\x04 \x01(\tR\trevokedBy\x12\x1d\n" +
 	"\n" +
-	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\xb1\x03\n" +
+	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\xc3\x04\n" +
 	"\x0eSnapshotRecord\x120\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.ecs.v1.SnapshotHeaderH\x00R\x06header\x12\"\n" +
 	"\x04node\x18\x02 \x01(\v2\f.ecs.v1.NodeH\x00R\x04node\x12\"\n" +
@@ -10266,8 +11106,13 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\arevoked\x18\f \x01(\v2\x1a.ecs.v1.RevokedCertificateH\x00R\arevoked\x125\n" +
 	"\vgossip_keys\x18( \x01(\v2\x12.ecs.v1.GossipKeysH\x00R\n" +
 	"gossipKeys\x12;\n" +
-	"\rgossip_holder\x18) \x01(\v2\x14.ecs.v1.GossipHolderH\x00R\fgossipHolderB\x06\n" +
-	"\x04kind\"\xc6\x03\n" +
+	"\rgossip_holder\x18) \x01(\v2\x14.ecs.v1.GossipHolderH\x00R\fgossipHolder\x12%\n" +
+	"\x05batch\x18n \x01(\v2\r.ecs.v1.BatchH\x00R\x05batch\x125\n" +
+	"\vbatch_piece\x18o \x01(\v2\x12.ecs.v1.BatchPieceH\x00R\n" +
+	"batchPiece\x122\n" +
+	"\n" +
+	"batch_ends\x18p \x01(\v2\x11.ecs.v1.BatchEndsH\x00R\tbatchEndsB\x06\n" +
+	"\x04kind\"\xeb\x03\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x14\n" +
@@ -10286,7 +11131,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"gossipKeys\x12%\n" +
 	"\x0egossip_holders\x18) \x01(\x04R\rgossipHolders\x12\x14\n" +
 	"\x05rules\x182 \x01(\rR\x05rules\x12#\n" +
-	"\rrules_version\x183 \x01(\tR\frulesVersion\"\xba\x04\n" +
+	"\rrules_version\x183 \x01(\tR\frulesVersion\x12#\n" +
+	"\rbatch_records\x18n \x01(\x04R\fbatchRecords\"\xba\x04\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -10609,7 +11455,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 127)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 137)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                // 0: ecs.v1.Task
 	(*Spec)(nil),                // 1: ecs.v1.Spec
@@ -10642,119 +11488,129 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Expire)(nil),              // 28: ecs.v1.Expire
 	(*Forget)(nil),              // 29: ecs.v1.Forget
 	(*Wish)(nil),                // 30: ecs.v1.Wish
-	(*Resume)(nil),              // 31: ecs.v1.Resume
-	(*Waited)(nil),              // 32: ecs.v1.Waited
-	(*Found)(nil),               // 33: ecs.v1.Found
-	(*ForgetNodes)(nil),         // 34: ecs.v1.ForgetNodes
-	(*GoneNode)(nil),            // 35: ecs.v1.GoneNode
-	(*MoveOutputs)(nil),         // 36: ecs.v1.MoveOutputs
-	(*MovedOutput)(nil),         // 37: ecs.v1.MovedOutput
-	(*PutKey)(nil),              // 38: ecs.v1.PutKey
-	(*RevokeKey)(nil),           // 39: ecs.v1.RevokeKey
-	(*UpdateKey)(nil),           // 40: ecs.v1.UpdateKey
-	(*PutToken)(nil),            // 41: ecs.v1.PutToken
-	(*SpendToken)(nil),          // 42: ecs.v1.SpendToken
-	(*RevokeCertificate)(nil),   // 43: ecs.v1.RevokeCertificate
-	(*RotateGossipKey)(nil),     // 44: ecs.v1.RotateGossipKey
-	(*ConfirmGossipKey)(nil),    // 45: ecs.v1.ConfirmGossipKey
-	(*AdvanceGossipKey)(nil),    // 46: ecs.v1.AdvanceGossipKey
-	(*GossipKey)(nil),           // 47: ecs.v1.GossipKey
-	(*GossipKeys)(nil),          // 48: ecs.v1.GossipKeys
-	(*GossipHolder)(nil),        // 49: ecs.v1.GossipHolder
-	(*APIKey)(nil),              // 50: ecs.v1.APIKey
-	(*Ceilings)(nil),            // 51: ecs.v1.Ceilings
-	(*Names)(nil),               // 52: ecs.v1.Names
-	(*JoinToken)(nil),           // 53: ecs.v1.JoinToken
-	(*TokenUse)(nil),            // 54: ecs.v1.TokenUse
-	(*RevokedCertificate)(nil),  // 55: ecs.v1.RevokedCertificate
-	(*SnapshotRecord)(nil),      // 56: ecs.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),      // 57: ecs.v1.SnapshotHeader
-	(*Member)(nil),              // 58: ecs.v1.Member
-	(*AgentMessage)(nil),        // 59: ecs.v1.AgentMessage
-	(*Hello)(nil),               // 60: ecs.v1.Hello
-	(*Heartbeat)(nil),           // 61: ecs.v1.Heartbeat
-	(*Parked)(nil),              // 62: ecs.v1.Parked
-	(*AttemptStatus)(nil),       // 63: ecs.v1.AttemptStatus
-	(*HandOn)(nil),              // 64: ecs.v1.HandOn
-	(*Taken)(nil),               // 65: ecs.v1.Taken
-	(*Goodbye)(nil),             // 66: ecs.v1.Goodbye
-	(*ControlMessage)(nil),      // 67: ecs.v1.ControlMessage
-	(*Grant)(nil),               // 68: ecs.v1.Grant
-	(*Take)(nil),                // 69: ecs.v1.Take
-	(*CallOff)(nil),             // 70: ecs.v1.CallOff
-	(*Held)(nil),                // 71: ecs.v1.Held
-	(*HandedOn)(nil),            // 72: ecs.v1.HandedOn
-	(*Leave)(nil),               // 73: ecs.v1.Leave
-	(*Welcome)(nil),             // 74: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),     // 75: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),          // 76: ecs.v1.Assignment
-	(*StopAttempt)(nil),         // 77: ecs.v1.StopAttempt
-	(*StatusAnswer)(nil),        // 78: ecs.v1.StatusAnswer
-	(*Redirect)(nil),            // 79: ecs.v1.Redirect
-	(*Refused)(nil),             // 80: ecs.v1.Refused
-	(*OutputRequest)(nil),       // 81: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),         // 82: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),          // 83: ecs.v1.FilesPiece
-	(*FilesStored)(nil),         // 84: ecs.v1.FilesStored
-	(*AttachInput)(nil),         // 85: ecs.v1.AttachInput
-	(*InputData)(nil),           // 86: ecs.v1.InputData
-	(*WindowSize)(nil),          // 87: ecs.v1.WindowSize
-	(*AttachAck)(nil),           // 88: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),      // 89: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),       // 90: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),           // 91: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),      // 92: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),       // 93: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),             // 94: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),    // 95: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),     // 96: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),      // 97: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),       // 98: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),       // 99: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),        // 100: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),          // 101: ecs.v1.ImageCount
-	(*JoinRequest)(nil),         // 102: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),          // 103: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),        // 104: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),         // 105: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),      // 106: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),       // 107: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),           // 108: ecs.v1.GoRequest
-	(*GoAnswer)(nil),            // 109: ecs.v1.GoAnswer
-	(*HashRequest)(nil),         // 110: ecs.v1.HashRequest
-	(*HashAnswer)(nil),          // 111: ecs.v1.HashAnswer
-	(*Comparison)(nil),          // 112: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),      // 113: ecs.v1.ComparedAnswer
-	(*ContainersRequest)(nil),   // 114: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),    // 115: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),    // 116: ecs.v1.RunningContainer
-	(*LogRequest)(nil),          // 117: ecs.v1.LogRequest
-	(*LogAnswer)(nil),           // 118: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),        // 119: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),         // 120: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),        // 121: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil), // 122: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),          // 123: ecs.v1.GossipHeld
-	(*GossipRing)(nil),          // 124: ecs.v1.GossipRing
-	nil,                         // 125: ecs.v1.Spec.LabelsEntry
-	nil,                         // 126: ecs.v1.Node.AttributesEntry
+	(*Batch)(nil),               // 31: ecs.v1.Batch
+	(*BatchPiece)(nil),          // 32: ecs.v1.BatchPiece
+	(*BatchItems)(nil),          // 33: ecs.v1.BatchItems
+	(*BatchItem)(nil),           // 34: ecs.v1.BatchItem
+	(*BatchEnds)(nil),           // 35: ecs.v1.BatchEnds
+	(*StoreBatch)(nil),          // 36: ecs.v1.StoreBatch
+	(*StartItems)(nil),          // 37: ecs.v1.StartItems
+	(*StartedItem)(nil),         // 38: ecs.v1.StartedItem
+	(*StopBatch)(nil),           // 39: ecs.v1.StopBatch
+	(*ForgetBatches)(nil),       // 40: ecs.v1.ForgetBatches
+	(*Resume)(nil),              // 41: ecs.v1.Resume
+	(*Waited)(nil),              // 42: ecs.v1.Waited
+	(*Found)(nil),               // 43: ecs.v1.Found
+	(*ForgetNodes)(nil),         // 44: ecs.v1.ForgetNodes
+	(*GoneNode)(nil),            // 45: ecs.v1.GoneNode
+	(*MoveOutputs)(nil),         // 46: ecs.v1.MoveOutputs
+	(*MovedOutput)(nil),         // 47: ecs.v1.MovedOutput
+	(*PutKey)(nil),              // 48: ecs.v1.PutKey
+	(*RevokeKey)(nil),           // 49: ecs.v1.RevokeKey
+	(*UpdateKey)(nil),           // 50: ecs.v1.UpdateKey
+	(*PutToken)(nil),            // 51: ecs.v1.PutToken
+	(*SpendToken)(nil),          // 52: ecs.v1.SpendToken
+	(*RevokeCertificate)(nil),   // 53: ecs.v1.RevokeCertificate
+	(*RotateGossipKey)(nil),     // 54: ecs.v1.RotateGossipKey
+	(*ConfirmGossipKey)(nil),    // 55: ecs.v1.ConfirmGossipKey
+	(*AdvanceGossipKey)(nil),    // 56: ecs.v1.AdvanceGossipKey
+	(*GossipKey)(nil),           // 57: ecs.v1.GossipKey
+	(*GossipKeys)(nil),          // 58: ecs.v1.GossipKeys
+	(*GossipHolder)(nil),        // 59: ecs.v1.GossipHolder
+	(*APIKey)(nil),              // 60: ecs.v1.APIKey
+	(*Ceilings)(nil),            // 61: ecs.v1.Ceilings
+	(*Names)(nil),               // 62: ecs.v1.Names
+	(*JoinToken)(nil),           // 63: ecs.v1.JoinToken
+	(*TokenUse)(nil),            // 64: ecs.v1.TokenUse
+	(*RevokedCertificate)(nil),  // 65: ecs.v1.RevokedCertificate
+	(*SnapshotRecord)(nil),      // 66: ecs.v1.SnapshotRecord
+	(*SnapshotHeader)(nil),      // 67: ecs.v1.SnapshotHeader
+	(*Member)(nil),              // 68: ecs.v1.Member
+	(*AgentMessage)(nil),        // 69: ecs.v1.AgentMessage
+	(*Hello)(nil),               // 70: ecs.v1.Hello
+	(*Heartbeat)(nil),           // 71: ecs.v1.Heartbeat
+	(*Parked)(nil),              // 72: ecs.v1.Parked
+	(*AttemptStatus)(nil),       // 73: ecs.v1.AttemptStatus
+	(*HandOn)(nil),              // 74: ecs.v1.HandOn
+	(*Taken)(nil),               // 75: ecs.v1.Taken
+	(*Goodbye)(nil),             // 76: ecs.v1.Goodbye
+	(*ControlMessage)(nil),      // 77: ecs.v1.ControlMessage
+	(*Grant)(nil),               // 78: ecs.v1.Grant
+	(*Take)(nil),                // 79: ecs.v1.Take
+	(*CallOff)(nil),             // 80: ecs.v1.CallOff
+	(*Held)(nil),                // 81: ecs.v1.Held
+	(*HandedOn)(nil),            // 82: ecs.v1.HandedOn
+	(*Leave)(nil),               // 83: ecs.v1.Leave
+	(*Welcome)(nil),             // 84: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),     // 85: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),          // 86: ecs.v1.Assignment
+	(*StopAttempt)(nil),         // 87: ecs.v1.StopAttempt
+	(*StatusAnswer)(nil),        // 88: ecs.v1.StatusAnswer
+	(*Redirect)(nil),            // 89: ecs.v1.Redirect
+	(*Refused)(nil),             // 90: ecs.v1.Refused
+	(*OutputRequest)(nil),       // 91: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),         // 92: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),          // 93: ecs.v1.FilesPiece
+	(*FilesStored)(nil),         // 94: ecs.v1.FilesStored
+	(*AttachInput)(nil),         // 95: ecs.v1.AttachInput
+	(*InputData)(nil),           // 96: ecs.v1.InputData
+	(*WindowSize)(nil),          // 97: ecs.v1.WindowSize
+	(*AttachAck)(nil),           // 98: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),      // 99: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),       // 100: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),           // 101: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),      // 102: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),       // 103: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),             // 104: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),    // 105: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),     // 106: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),      // 107: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),       // 108: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),       // 109: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),        // 110: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),          // 111: ecs.v1.ImageCount
+	(*JoinRequest)(nil),         // 112: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),          // 113: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),        // 114: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),         // 115: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),      // 116: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),       // 117: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),           // 118: ecs.v1.GoRequest
+	(*GoAnswer)(nil),            // 119: ecs.v1.GoAnswer
+	(*HashRequest)(nil),         // 120: ecs.v1.HashRequest
+	(*HashAnswer)(nil),          // 121: ecs.v1.HashAnswer
+	(*Comparison)(nil),          // 122: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),      // 123: ecs.v1.ComparedAnswer
+	(*ContainersRequest)(nil),   // 124: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),    // 125: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),    // 126: ecs.v1.RunningContainer
+	(*LogRequest)(nil),          // 127: ecs.v1.LogRequest
+	(*LogAnswer)(nil),           // 128: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),        // 129: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),         // 130: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),        // 131: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil), // 132: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),          // 133: ecs.v1.GossipHeld
+	(*GossipRing)(nil),          // 134: ecs.v1.GossipRing
+	nil,                         // 135: ecs.v1.Spec.LabelsEntry
+	nil,                         // 136: ecs.v1.Node.AttributesEntry
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
 	6,   // 1: ecs.v1.Task.attempts:type_name -> ecs.v1.Attempt
 	7,   // 2: ecs.v1.Task.result:type_name -> ecs.v1.Result
 	12,  // 3: ecs.v1.Task.bill:type_name -> ecs.v1.Bill
-	125, // 4: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	135, // 4: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	4,   // 5: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	3,   // 6: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	87,  // 7: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	97,  // 7: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	2,   // 8: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	11,  // 9: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
 	11,  // 10: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
 	9,   // 11: ecs.v1.Result.outputs:type_name -> ecs.v1.Outputs
 	8,   // 12: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	10,  // 13: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	126, // 14: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	136, // 14: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	15,  // 15: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	17,  // 16: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
 	18,  // 17: ecs.v1.Command.register:type_name -> ecs.v1.Register
@@ -10768,125 +11624,137 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	28,  // 25: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
 	29,  // 26: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
 	30,  // 27: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
-	31,  // 28: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
-	33,  // 29: ecs.v1.Command.found:type_name -> ecs.v1.Found
-	34,  // 30: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
-	38,  // 31: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
-	39,  // 32: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
-	41,  // 33: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
-	42,  // 34: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
-	43,  // 35: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
-	36,  // 36: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
-	44,  // 37: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
-	45,  // 38: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
-	46,  // 39: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
+	41,  // 28: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
+	43,  // 29: ecs.v1.Command.found:type_name -> ecs.v1.Found
+	44,  // 30: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
+	48,  // 31: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
+	49,  // 32: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
+	51,  // 33: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
+	52,  // 34: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
+	53,  // 35: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
+	46,  // 36: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
+	54,  // 37: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
+	55,  // 38: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
+	56,  // 39: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
 	16,  // 40: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
-	40,  // 41: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
-	0,   // 42: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	13,  // 43: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	19,  // 44: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	21,  // 45: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	19,  // 46: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	19,  // 47: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	7,   // 48: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	12,  // 49: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	19,  // 50: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	13,  // 51: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	1,   // 52: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	32,  // 53: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	35,  // 54: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	37,  // 55: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	50,  // 56: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	50,  // 57: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	53,  // 58: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	55,  // 59: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	47,  // 60: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	47,  // 61: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	47,  // 62: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	51,  // 63: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	52,  // 64: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	52,  // 65: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	52,  // 66: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	54,  // 67: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	57,  // 68: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	13,  // 69: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 70: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	30,  // 71: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	50,  // 72: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	53,  // 73: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	55,  // 74: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	48,  // 75: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	49,  // 76: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	60,  // 77: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	61,  // 78: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	63,  // 79: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	66,  // 80: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	64,  // 81: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	65,  // 82: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	13,  // 83: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	19,  // 84: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	62,  // 85: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	19,  // 86: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	7,   // 87: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	12,  // 88: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	19,  // 89: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	74,  // 90: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	75,  // 91: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	76,  // 92: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	77,  // 93: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	78,  // 94: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	79,  // 95: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	80,  // 96: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	73,  // 97: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	68,  // 98: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	69,  // 99: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	72,  // 100: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	70,  // 101: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	19,  // 102: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	19,  // 103: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	71,  // 104: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	71,  // 105: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	71,  // 106: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	19,  // 107: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	19,  // 108: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	30,  // 109: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	19,  // 110: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	1,   // 111: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	5,   // 112: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	19,  // 113: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	19,  // 114: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	19,  // 115: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	19,  // 116: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	19,  // 117: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	86,  // 118: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	87,  // 119: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	15,  // 120: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	91,  // 121: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 122: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	13,  // 123: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	94,  // 124: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	15,  // 125: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 126: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	13,  // 127: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	94,  // 128: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	94,  // 129: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	94,  // 130: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	101, // 131: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	94,  // 132: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	94,  // 133: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	94,  // 134: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	94,  // 135: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	94,  // 136: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	116, // 137: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	19,  // 138: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	94,  // 139: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	55,  // 140: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	94,  // 141: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	142, // [142:142] is the sub-list for method output_type
-	142, // [142:142] is the sub-list for method input_type
-	142, // [142:142] is the sub-list for extension type_name
-	142, // [142:142] is the sub-list for extension extendee
-	0,   // [0:142] is the sub-list for field type_name
+	50,  // 41: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
+	36,  // 42: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
+	37,  // 43: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
+	39,  // 44: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
+	40,  // 45: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
+	0,   // 46: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	13,  // 47: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	19,  // 48: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	21,  // 49: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	19,  // 50: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	19,  // 51: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	7,   // 52: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	12,  // 53: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	19,  // 54: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	13,  // 55: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	1,   // 56: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	0,   // 57: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	34,  // 58: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	31,  // 59: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	32,  // 60: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	38,  // 61: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	42,  // 62: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	45,  // 63: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	47,  // 64: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	60,  // 65: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	60,  // 66: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	63,  // 67: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	65,  // 68: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	57,  // 69: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	57,  // 70: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	57,  // 71: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	61,  // 72: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	62,  // 73: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	62,  // 74: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	62,  // 75: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	64,  // 76: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	67,  // 77: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	13,  // 78: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 79: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	30,  // 80: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	60,  // 81: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	63,  // 82: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	65,  // 83: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	58,  // 84: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	59,  // 85: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	31,  // 86: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	32,  // 87: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	35,  // 88: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	70,  // 89: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	71,  // 90: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	73,  // 91: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	76,  // 92: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	74,  // 93: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	75,  // 94: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	13,  // 95: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	19,  // 96: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	72,  // 97: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	19,  // 98: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	7,   // 99: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	12,  // 100: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	19,  // 101: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	84,  // 102: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	85,  // 103: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	86,  // 104: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	87,  // 105: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	88,  // 106: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	89,  // 107: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	90,  // 108: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	83,  // 109: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	78,  // 110: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	79,  // 111: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	82,  // 112: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	80,  // 113: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	19,  // 114: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	19,  // 115: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	81,  // 116: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	81,  // 117: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	81,  // 118: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	19,  // 119: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	19,  // 120: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	30,  // 121: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	19,  // 122: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	1,   // 123: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	5,   // 124: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	19,  // 125: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	19,  // 126: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	19,  // 127: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	19,  // 128: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	19,  // 129: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	96,  // 130: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	97,  // 131: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	15,  // 132: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	101, // 133: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 134: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	13,  // 135: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	104, // 136: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	15,  // 137: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 138: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	13,  // 139: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	104, // 140: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	104, // 141: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	104, // 142: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	111, // 143: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	104, // 144: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	104, // 145: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	104, // 146: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	104, // 147: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	104, // 148: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	126, // 149: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	19,  // 150: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	104, // 151: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	65,  // 152: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	104, // 153: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	154, // [154:154] is the sub-list for method output_type
+	154, // [154:154] is the sub-list for method input_type
+	154, // [154:154] is the sub-list for extension type_name
+	154, // [154:154] is the sub-list for extension extendee
+	0,   // [0:154] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -10922,8 +11790,12 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_AdvanceGossipKey)(nil),
 		(*Command_UseRules)(nil),
 		(*Command_UpdateKey)(nil),
+		(*Command_StoreBatch)(nil),
+		(*Command_StartItems)(nil),
+		(*Command_StopBatch)(nil),
+		(*Command_ForgetBatches)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[56].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[66].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Task)(nil),
@@ -10933,8 +11805,11 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_Revoked)(nil),
 		(*SnapshotRecord_GossipKeys)(nil),
 		(*SnapshotRecord_GossipHolder)(nil),
+		(*SnapshotRecord_Batch)(nil),
+		(*SnapshotRecord_BatchPiece)(nil),
+		(*SnapshotRecord_BatchEnds)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[59].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[69].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
@@ -10942,7 +11817,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[67].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[77].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
 		(*ControlMessage_Assignment)(nil),
@@ -10956,7 +11831,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_HandedOn)(nil),
 		(*ControlMessage_CallOff)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[85].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[95].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -10967,7 +11842,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   127,
+			NumMessages:   137,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,139 @@
+package codec
+
+import (
+	"encoding/base64"
+	"slices"
+
+	"ecs/control/api/codec/strictjson"
+	"ecs/control/batch"
+	"ecs/control/state"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// MaxBatchHead is the longest first line of a batch in bytes: a task, and its files_tar in base64.
+var MaxBatchHead = api.MaxBodyV2 + base64.StdEncoding.EncodedLen(api.MaxBatchFiles)
+
+// BatchHead is the parsed first line of a request that submits a batch. Its Canonical covers the whole line.
+type BatchHead struct {
+	Request
+	Parallel int
+}
+
+// ParseBatchHead parses the first line of the body of POST /v2/batches. allowedCaps are as for ParseTask.
+func ParseBatchHead(line []byte, allowedCaps []string) (*BatchHead, error) {
+	h := &BatchHead{Request: Request{API: task.V2}, Parallel: api.MaxBatchParallel}
+	err := strictjson.Parse(line, func(o *strictjson.Fields) {
+		o.Guesses = guesses
+		if n, ok := o.Count("parallel", 1, api.MaxBatchParallel); ok {
+			h.Parallel = int(n)
+		}
+		if o.Member("task") == nil {
+			o.Faults.Add(o.At("task"), "", `is missing; the first line must be like {"task":{"image":"busybox"}}, and each further line is an item`)
+		}
+		t := o.Object("task")
+		if t == nil {
+			return
+		}
+		parseSpec(t, &h.Request, allowedCaps)
+		t.Done()
+		checkTemplate(t, &h.Spec)
+		ofTask, rest := h.Canonical, without(o.Value, "task")
+		h.Canonical = func() []byte { return slices.Concat(ofTask(), strictjson.Canonical("batch", rest)) }
+	})
+	return h, err
+}
+
+// checkTemplate refuses what the task of a batch can't have.
+func checkTemplate(t *strictjson.Fields, s *task.Spec) {
+	if s.OpenStdin {
+		t.Faults.Add(t.At("open_stdin"), "", "is not possible in a batch; give each item its stdin")
+	}
+	if s.AwaitFiles {
+		t.Faults.Add(t.At("await_files"), "", "is not possible in a batch; send the files as files_tar, which may have %s", api.Size(api.MaxBatchFiles))
+	}
+	if t.Member("max_inline") != nil {
+		t.Faults.Add(t.At("max_inline"), "", "has no effect in a batch; ask for its results with ?max_inline")
+	}
+	if s.FilesTarSize > api.MaxBatchFiles {
+		t.Faults.Add(t.At("files_tar"), task.CodeTooLarge, "may have at most %s; put larger files into the image", api.Size(api.MaxBatchFiles))
+	}
+	if len(strictjson.Canonical("", without(t.Value, "files_tar"))) > api.MaxBodyV2 {
+		t.Faults.Add(t.Pointer, task.CodeTooLarge, "may have at most %s without its files_tar", api.Size(api.MaxBodyV2))
+	}
+}
+
+// ParseItem parses a further line of the body of POST /v2/batches.
+func (h *BatchHead) ParseItem(line []byte) (item batch.Item, err error) {
+	err = strictjson.Parse(line, func(o *strictjson.Fields) {
+		item.Args, item.Env = o.Texts("args"), variables(o, "env")
+		checkArguments(o.Faults, "/args", item.Args)
+		checkEnv(o.Faults, "/env", item.Env)
+		if len(item.Args) > 0 && item.Args[0] == "" && len(h.Spec.Command)+len(h.Spec.Entrypoint) == 0 {
+			o.Faults.Add("/args/0", "", "must not be empty, because the task has no command")
+		}
+		v := o.Take("stdin")
+		if v == nil {
+			return
+		}
+		if h.Spec.TTY {
+			o.Faults.Add(v.Pointer, "", "cannot be combined with the task's tty")
+		}
+		data, _ := content(*v, o.Faults)
+		item.Stdin = append([]byte{}, data...)
+	})
+	return item, err
+}
+
+// RenderBatch returns a batch as the API shows it.
+func RenderBatch(b *state.Batch) api.Batch {
+	t := b.Template
+	v := api.Batch{ID: string(t.ID), Owner: t.Owner, SubmittedBy: t.SubmittedBy, CID: t.CID, IdempotencyKey: t.Key,
+		State: api.BatchRunning, Cancelled: b.StopAs == task.Cancelled, Counts: RenderCounts(b), Parallel: b.Parallel,
+		RetryOf: string(b.RetryOf), SubmittedAt: t.SubmittedAt, FinishedAt: b.FinishedAt, Spec: renderSpec(&t.Spec)}
+	switch {
+	case b.Finished():
+		v.State = api.BatchFinished
+	case b.Uploading():
+		v.State = api.BatchUploading
+	}
+	return v
+}
+
+// RenderCounts returns how far a batch is.
+func RenderCounts(b *state.Batch) api.BatchCounts {
+	ended := len(b.Ends)
+	return api.BatchCounts{Items: b.Items, Waiting: b.Items - ended - b.Running, Running: b.Running,
+		Succeeded: b.Succeeded, Failed: ended - b.Succeeded - b.Cancelled, Cancelled: b.Cancelled}
+}
+
+// RenderEnd returns the part of a result that the batch itself has. position counts from 1.
+func RenderEnd(b *state.Batch, position int) api.BatchResult {
+	e := b.Ends[position-1]
+	v := api.BatchResult{Position: position, Index: e.Index(), OriginalIndex: e.Index(), Outcome: string(e.Outcome())}
+	if code, known := e.ExitCode(); known {
+		v.ExitCode = &code
+	}
+	if v.Index < b.Started {
+		v.Task = string(b.ItemID(v.Index))
+	} else {
+		v.Reason = b.StopReason
+	}
+	return v
+}
+
+// AddRecord adds to a result what the record of its task has, with the given parts of its output.
+func AddRecord(to *api.BatchResult, t *task.Task, stdout, stderr []byte, tails bool) {
+	var v api.Task
+	renderResult(&v, t)
+	v.Stdout.Encoding, v.Stdout.Data = EncodeData(stdout)
+	v.Stderr.Encoding, v.Stderr.Data = EncodeData(stderr)
+	if tails {
+		AddTails(&v, t)
+	}
+	if !to.Succeeded() {
+		v.Spec = renderSpec(&t.Spec)
+		AddHint(&v, t, stderr)
+	}
+	to.Signal, to.Reason, to.Hint, to.Stdout, to.Stderr, to.Outputs = v.Signal, v.Reason, v.Hint, v.Stdout, v.Stderr, v.Outputs
+}

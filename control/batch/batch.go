@@ -1,0 +1,159 @@
+// Package batch stores batches and runs them. Any control node packs the items of a request into
+// pieces and commits them. The leader turns the items into ordinary tasks, a few at a time, and sends
+// each attempt the batch's files.
+package batch
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"ecs/control/place"
+	"ecs/control/state"
+	"ecs/internal/pki/seal"
+	"ecs/internal/task"
+)
+
+// commandBytes is the size beyond which a command gets no further piece or item. With one more of
+// the largest size, it still fits into a log entry.
+const commandBytes = 64 << 10
+
+// Log is the replicated log; see peer.Client.
+type Log interface {
+	Snapshot() *state.Snapshot
+	Change(ctx context.Context, cmd state.Command, what string) error
+	Propose(ctx context.Context, cmd state.Command, what string) (state.Outcome, error)
+}
+
+// Service has the work of a control node for batches. The leader runs Feed and SendFiles; the other
+// methods work on every node, and may be called concurrently.
+type Service struct {
+	log     Log
+	box     *seal.Box
+	logger  *slog.Logger
+	uploads uploads
+}
+
+// New returns a Service.
+func New(log Log, box *seal.Box, logger *slog.Logger) *Service {
+	return &Service{log: log, box: box, logger: logger}
+}
+
+// ID makes the ID of a batch from that of a new task. It keeps the time at the beginning, by which
+// batches are ordered, and the end, in which IDs of the same millisecond differ.
+func ID(of task.ID) task.ID {
+	const timeLength = 10
+	id := fmt.Sprintf("%0*s", state.BatchIDLength, of)
+	return task.ID(id[:timeLength] + id[len(id)-(state.BatchIDLength-timeLength):])
+}
+
+// Submit commits the batch b with the content of the draft, and returns it. If an earlier request had
+// the same idempotency key and body, it returns that batch instead. b needs Template, Parallel, Quota
+// and perhaps RetryOf. Errors that a caller can act on are *task.Error.
+func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.Batch, error) {
+	t := b.Template
+	if s.log.Snapshot().LogVersion() < state.LogVersionBatches {
+		return nil, state.ErrLogVersionPending("a batch")
+	}
+	if ok, because := place.Possible(s.log.Snapshot(), t); !ok {
+		return nil, &task.Error{Code: task.CodeUnschedulable, Message: because}
+	}
+	b.Items, b.PieceCount, b.PieceBytes = d.items, len(d.pieces), d.bytes
+	// The template may be large, so it shares a command only with the pieces of a small batch.
+	cmd, size := state.StoreBatch{ID: t.ID, Begin: &b}, int(state.Size(t))
+	for next := 0; ; {
+		for ; next < len(d.pieces) && size < commandBytes; next++ {
+			p := d.pieces[next]
+			sealed, err := s.box.Seal(p.plain, boundTo(t.ID, next))
+			if err != nil {
+				return nil, fmt.Errorf("seal batch %s: %w", t.ID, err)
+			}
+			cmd.Pieces, size = append(cmd.Pieces, state.Piece{First: p.first, Sealed: sealed}), size+len(sealed)
+		}
+		if err := s.log.Change(ctx, cmd, "store batch "+string(t.ID)); err != nil {
+			return nil, err
+		}
+		sn := s.log.Snapshot()
+		stored := sn.Batch(t.ID)
+		if stored == nil {
+			stored = sn.BatchByKey(t.Owner, t.Key)
+		}
+		switch {
+		case stored != nil && !stored.Uploading():
+			return stored, nil
+		case stored == nil || stored.ID() != t.ID:
+			return nil, state.ErrBatchReplaced
+		}
+		cmd, size = state.StoreBatch{ID: t.ID, First: next}, 0
+	}
+}
+
+// Cancel cancels the unfinished items of a batch. reason is for people.
+func (s *Service) Cancel(ctx context.Context, id task.ID, reason string) error {
+	return s.log.Change(ctx, state.StopBatch{Batch: id, Outcome: task.Cancelled, Reason: reason}, "cancel batch "+string(id))
+}
+
+// Retry submits the unsuccessful items of a finished batch as a new one, like Submit. t is the new
+// template, with the spec of the old one.
+func (s *Service) Retry(ctx context.Context, old *state.Batch, t *task.Task, quota int) (*state.Batch, error) {
+	nothing := func(why string) (*state.Batch, error) {
+		return nil, &task.Error{Code: task.CodeNothingToRetry, Message: why}
+	}
+	switch {
+	case !old.Finished():
+		return nothing("the batch has not finished: wait for it, or cancel it first")
+	case !old.Stored():
+		return nothing("the batch was cancelled before all its items had arrived: submit it again")
+	case old.Succeeded == old.Items:
+		return nothing("all items of the batch have succeeded")
+	}
+	d := s.NewDraft(t.Owner)
+	defer d.Close()
+	err := s.copyUnsuccessful(old, d)
+	if err == nil {
+		t.Spec.Secrets, err = s.reseal(t.Spec.Secrets, old.ID(), t.ID)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.Submit(ctx, state.Batch{Template: t, Parallel: old.Parallel, Quota: quota, RetryOf: old.ID()}, d)
+}
+
+// copyUnsuccessful fills a draft with the items of a batch that did not succeed, and with its files.
+func (s *Service) copyUnsuccessful(old *state.Batch, d *Draft) error {
+	var again []int
+	for _, e := range old.Ends {
+		if !e.Succeeded() {
+			again = append(again, e.Index())
+		}
+	}
+	slices.Sort(again)
+	items := s.Items(old)
+	for _, index := range again {
+		item, err := items.Get(index)
+		if err == nil {
+			err = d.Add(item)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	tar, err := s.tarOf(old)
+	if err != nil {
+		return err
+	}
+	return d.Complete(tar)
+}
+
+// reseal encrypts the secrets of one batch for another.
+func (s *Service) reseal(sealed []byte, from, to task.ID) ([]byte, error) {
+	if len(sealed) == 0 {
+		return nil, nil
+	}
+	plain, err := s.box.Open(sealed, []byte(from))
+	if err != nil {
+		return nil, fmt.Errorf("open the secrets of batch %s: %w", from, err)
+	}
+	return s.box.Seal(plain, []byte(to))
+}

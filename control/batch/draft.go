@@ -1,0 +1,173 @@
+package batch
+
+import (
+	"bytes"
+	"compress/flate"
+	"crypto/sha256"
+	"fmt"
+	"hash"
+	"slices"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	"ecs/control/state"
+	"ecs/internal/task"
+	"ecs/proto/api"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+const (
+	// A piece is complete when it has pieceItems items or pieceBytes bytes, so that reading one
+	// item takes less than a millisecond.
+	pieceItems = 1024
+	pieceBytes = 128 << 10
+
+	// ownUploads limits the memory for the drafts of one owner on this node, and allUploads that for all.
+	ownUploads = 256 << 20
+	allUploads = 512 << 20
+	// draftBytes is what a draft needs besides its pieces, mostly for compressing them.
+	draftBytes = 2 << 20
+)
+
+// Item is what one task of a batch has of its own.
+type Item struct {
+	Args, Env []string
+	Stdin     []byte // nil: that of the batch
+	// Original is the item's index in the batch that a caller submitted. A retry keeps it.
+	Original int
+}
+
+// Draft collects a batch in memory, so that nothing of a faulty request reaches the log. It must not
+// be used concurrently.
+type Draft struct {
+	uploads  *uploads
+	owner    string
+	reserved int64
+
+	items  int
+	pieces []piece
+	bytes  int64 // of pieces
+	sum    hash.Hash
+
+	open       ecsv1.BatchItems // the items that are in no piece yet
+	openBytes  int
+	compressor *flate.Writer
+}
+
+// piece is a state.Piece before it is encrypted.
+type piece struct {
+	first int
+	plain []byte
+}
+
+// NewDraft returns an empty draft, which the caller must close. Its methods fail with task.CodeBusy
+// if too many batches are being submitted to this node.
+func (s *Service) NewDraft(owner string) *Draft {
+	return &Draft{uploads: &s.uploads, owner: owner, sum: sha256.New()}
+}
+
+// Reserve counts n bytes of memory that the draft's request needs, until the draft is closed.
+func (d *Draft) Reserve(n int) error {
+	if !d.uploads.add(d.owner, int64(n)) {
+		return &task.Error{Code: task.CodeBusy, Message: "this node is receiving too many batches at once; try again, or use another node"}
+	}
+	d.reserved += int64(n)
+	return nil
+}
+
+// Close releases the memory that the draft has reserved.
+func (d *Draft) Close() { d.uploads.add(d.owner, -d.reserved) }
+
+// Items returns how many items the draft has.
+func (d *Draft) Items() int { return d.items }
+
+// Add adds an item. It fails with task.CodeTooLarge at the limits of a batch.
+func (d *Draft) Add(item Item) error {
+	if d.items == api.MaxBatchItems {
+		return &task.Error{Code: task.CodeTooLarge, Message: fmt.Sprintf("a batch may have at most %d items: split it", api.MaxBatchItems)}
+	}
+	if d.items == 0 {
+		if err := d.Reserve(draftBytes); err != nil {
+			return err
+		}
+	}
+	m := &ecsv1.BatchItem{Args: item.Args, Env: item.Env, HasStdin: item.Stdin != nil, Stdin: item.Stdin, Skipped: uint32(item.Original - d.items)}
+	d.open.Items, d.openBytes = append(d.open.Items, m), d.openBytes+proto.Size(m)
+	d.items++
+	if len(d.open.Items) < pieceItems && d.openBytes < pieceBytes {
+		return nil
+	}
+	return d.cut()
+}
+
+// cut makes a piece of the items that are in none.
+func (d *Draft) cut() error {
+	if len(d.open.Items) == 0 {
+		return nil
+	}
+	plain, err := proto.Marshal(&d.open)
+	if err != nil {
+		return fmt.Errorf("encode the items of a batch: %w", err)
+	}
+	d.sum.Write(plain)
+	if d.compressor == nil {
+		d.compressor, _ = flate.NewWriter(nil, flate.BestSpeed) // fails only for an unknown level
+	}
+	var packed bytes.Buffer
+	d.compressor.Reset(&packed)
+	_, _ = d.compressor.Write(plain) // writing to a buffer does not fail
+	_ = d.compressor.Close()
+	first := d.items - len(d.open.Items)
+	d.open.Items, d.openBytes = nil, 0
+	return d.add(piece{first: first, plain: bytes.Clone(packed.Bytes())})
+}
+
+func (d *Draft) add(p piece) error {
+	if d.bytes += int64(len(p.plain)); d.bytes > state.MaxOwnBatchBytes {
+		return state.ErrBatchTooLarge
+	}
+	d.pieces = append(d.pieces, p)
+	return d.Reserve(len(p.plain))
+}
+
+// Complete ends the draft with the tar of files that every item gets, which may be empty.
+func (d *Draft) Complete(tar []byte) error {
+	if err := d.cut(); err != nil {
+		return err
+	}
+	for part := range slices.Chunk(tar, pieceBytes) {
+		if err := d.add(piece{first: d.items, plain: part}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Sum returns a hash of the items of a complete draft.
+func (d *Draft) Sum() []byte { return d.sum.Sum(nil) }
+
+// uploads counts the memory of the drafts on this node. The zero value is ready for use.
+type uploads struct {
+	mu      sync.Mutex
+	all     int64
+	byOwner map[string]int64
+}
+
+// add counts n more bytes, or fewer if n is negative. It returns false if they exceed a limit.
+func (u *uploads) add(owner string, n int64) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	own := u.byOwner[owner] + n
+	if own > ownUploads || u.all+n > allUploads {
+		return false
+	}
+	if u.byOwner == nil {
+		u.byOwner = make(map[string]int64)
+	}
+	u.all += n
+	if u.byOwner[owner] = own; own == 0 {
+		delete(u.byOwner, owner)
+	}
+	return true
+}

@@ -1,0 +1,168 @@
+package batch
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/proto"
+
+	"ecs/control/state"
+	"ecs/internal/task"
+	"ecs/internal/task/wire"
+	"ecs/internal/wait"
+)
+
+const (
+	// A batch keeps twice as many items in the queue as it has running, and at least minQueued. That
+	// lets it fill a cluster quickly, while the other tasks of its key wait for only a few of its items.
+	minQueued = 64
+	// maxStarted limits the items of one command.
+	maxStarted = 1000
+	// maxProposals is how many commands the feeder proposes at once.
+	maxProposals = 256
+	// lookEvery is how often the feeder looks at batches that have not changed, because their
+	// deadlines may have passed, or the queue may have room again.
+	lookEvery = time.Second
+	// restFactor limits the time that a loop spends looking at batches. After each look, it rests
+	// for that many times as long as the look took.
+	restFactor = 9
+)
+
+// Feed turns the items of batches into tasks and removes old batches, until ctx ends. full is
+// state.Store.Full.
+func (s *Service) Feed(ctx context.Context, full func(t *task.Task, quota int) error) error {
+	f := &feeder{Service: s, full: full, began: time.Now()}
+	for {
+		sn, looked := s.log.Snapshot(), time.Now()
+		changed := sn.WatchBatches()
+		commands, some := f.plan(sn, looked)
+		rest := restFactor * time.Since(looked)
+		var g errgroup.Group
+		g.SetLimit(maxProposals)
+		for _, cmd := range commands {
+			g.Go(func() error {
+				_, err := s.log.Propose(ctx, cmd, "go on with a batch")
+				return err
+			})
+		}
+		err := g.Wait()
+		switch {
+		case err != nil:
+		case !some:
+			err = wait.Signal(ctx, changed)
+		case len(commands) == 0:
+			_ = wait.Sleep(ctx, rest) // ctx is checked next
+			fallthrough
+		default:
+			err = wait.Either(ctx, lookEvery, changed, nil)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// feeder decides what the batches need next.
+type feeder struct {
+	*Service
+	full    func(t *task.Task, quota int) error
+	began   time.Time          // when this node began to lead
+	readers map[task.ID]*Items // of the batches that have items to start
+}
+
+// plan returns the commands that are due, and whether there is any batch.
+func (f *feeder) plan(sn *state.Snapshot, now time.Time) (commands []state.Command, some bool) {
+	var old []task.ID
+	readers, planned := make(map[task.ID]*Items), make(map[string]int)
+	for b := range sn.Batches() {
+		some = true
+		if at, limited := b.Deadline(); limited && !now.Before(at) {
+			old = append(old, b.ID())
+		}
+		if !b.Stored() || b.StopAs != "" || b.Started == b.Items {
+			continue
+		}
+		t := b.Template
+		if readers[t.ID] = f.readers[t.ID]; readers[t.ID] == nil {
+			readers[t.ID] = f.Items(b)
+		}
+		// Control nodes that were lost before a recovery may have started more items than this state shows.
+		if state.AcceptedAt(t) < sn.RecoveredAt() {
+			if now.Sub(f.began) < t.Spec.Lease+task.LeaseMargin {
+				continue
+			}
+			if t.Spec.Delivery == task.AtMostOnce {
+				commands = append(commands, state.StopBatch{Batch: t.ID, Outcome: task.NodeLost, Reason: "the cluster was recovered; it may have run"})
+				continue
+			}
+		}
+		if n := f.wanted(sn, b, planned[t.Owner]); n > 0 {
+			planned[t.Owner] += n
+			commands = append(commands, f.start(b, readers[t.ID], n))
+		}
+	}
+	if f.readers = readers; len(old) > 0 {
+		commands = append(commands, state.ForgetBatches{Batches: old})
+	}
+	return commands, some
+}
+
+// wanted returns how many items of a batch should enter the queue now. planned is how many of its
+// owner's other batches are about to.
+func (f *feeder) wanted(sn *state.Snapshot, b *state.Batch, planned int) int {
+	target := max(minQueued, 2*b.Running)
+	if b.Queued > target/2 {
+		return 0 // fewer and larger commands cost less
+	}
+	n := min(target-b.Queued, b.Startable(), maxStarted)
+	if b.Quota > 0 { // half of it stays free for the owner's other tasks
+		n = min(n, (b.Quota+1)/2-sn.WaitingOf(b.Template.Owner).Tasks-planned)
+	}
+	if n <= 0 || sn.Counts().Pending >= state.DefaultMaxPending || f.full(b.Template, b.Quota) != nil {
+		return 0
+	}
+	return n
+}
+
+// start returns the command that starts up to n items. If they can't be read, it returns one that
+// ends the batch.
+func (f *feeder) start(b *state.Batch, items *Items, n int) state.Command {
+	cmd := state.StartItems{Batch: b.ID(), First: b.Started}
+	for size := 0; len(cmd.Items) < n && size < commandBytes; {
+		item, err := f.started(b, items, b.Started+len(cmd.Items))
+		if err != nil {
+			return f.unreadable(b, err)
+		}
+		cmd.Items, size = append(cmd.Items, item), size+len(item.Secrets)
+		for _, list := range [][]string{item.Args, item.Env} {
+			for _, text := range list {
+				size += len(text) + 2
+			}
+		}
+	}
+	return cmd
+}
+
+// started returns an item as the log has it, with its input encrypted for its task.
+func (f *feeder) started(b *state.Batch, items *Items, index int) (state.StartedItem, error) {
+	item, err := items.Get(index)
+	started := state.StartedItem{Args: item.Args, Env: item.Env, StdinSize: int64(len(item.Stdin))}
+	if err != nil || item.Stdin == nil {
+		return started, err
+	}
+	plain, err := proto.Marshal(wire.FromSecrets(&task.Secrets{Stdin: item.Stdin}))
+	if err != nil {
+		return started, fmt.Errorf("encode the input of item %d: %w", index, err)
+	}
+	started.Secrets, err = f.box.Seal(plain, []byte(b.ItemID(index)))
+	return started, err
+}
+
+// unreadable returns the command that ends a batch whose pieces this node can't decrypt.
+func (s *Service) unreadable(b *state.Batch, err error) state.Command {
+	s.logger.Error("can't decrypt a batch: check that all control nodes have the same seal key", "batch", b.ID(), "owner", b.Template.Owner, "err", err)
+	return state.StopBatch{Batch: b.ID(), Outcome: task.Cancelled,
+		Reason: "the batch could not be decrypted: the control nodes need the seal key with which it was submitted"}
+}

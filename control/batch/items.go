@@ -1,0 +1,89 @@
+package batch
+
+import (
+	"bytes"
+	"compress/flate"
+	"fmt"
+	"io"
+	"sort"
+
+	"google.golang.org/protobuf/proto"
+
+	"ecs/control/state"
+	"ecs/internal/pki/seal"
+	"ecs/internal/task"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+// boundTo returns what a piece is encrypted for, so that it can't stand for another one.
+func boundTo(id task.ID, number int) []byte { return fmt.Appendf(nil, "%s piece %d", id, number) }
+
+// Items reads the items of a batch whose pieces are all stored. It keeps the last piece that it has
+// opened, so reading items in order is quick. It must not be used concurrently.
+type Items struct {
+	box    *seal.Box
+	id     task.ID
+	pieces []state.Piece
+
+	first int // the index of the first of open
+	open  []*ecsv1.BatchItem
+}
+
+// Items returns a reader of the items of a batch.
+func (s *Service) Items(b *state.Batch) *Items {
+	return &Items{box: s.box, id: b.ID(), pieces: b.Pieces}
+}
+
+// Get returns an item. It fails if this node has another seal key than the one that stored the batch.
+func (r *Items) Get(index int) (Item, error) {
+	if index < r.first || index >= r.first+len(r.open) {
+		if err := r.openPieceOf(index); err != nil {
+			return Item{}, fmt.Errorf("read item %d of batch %s: %w", index, r.id, err)
+		}
+	}
+	m := r.open[index-r.first]
+	item := Item{Args: m.GetArgs(), Env: m.GetEnv(), Original: index + int(m.GetSkipped())}
+	if m.GetHasStdin() {
+		item.Stdin = append([]byte{}, m.GetStdin()...)
+	}
+	return item, nil
+}
+
+func (r *Items) openPieceOf(index int) error {
+	number := sort.Search(len(r.pieces), func(i int) bool { return r.pieces[i].First > index }) - 1
+	if number < 0 {
+		return io.ErrUnexpectedEOF
+	}
+	p := r.pieces[number]
+	packed, err := r.box.Open(p.Sealed, boundTo(r.id, number))
+	if err != nil {
+		return err
+	}
+	plain, err := io.ReadAll(flate.NewReader(bytes.NewReader(packed)))
+	if err != nil {
+		return err
+	}
+	var m ecsv1.BatchItems
+	if err := proto.Unmarshal(plain, &m); err != nil {
+		return err
+	}
+	if r.first, r.open = p.First, m.GetItems(); index >= r.first+len(r.open) {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+
+// tarOf returns the tar of a batch's files, or nil if it has none.
+func (s *Service) tarOf(b *state.Batch) (tar []byte, err error) {
+	for number, p := range b.Pieces {
+		if p.First < b.Items {
+			continue
+		}
+		part, err := s.box.Open(p.Sealed, boundTo(b.ID(), number))
+		if err != nil {
+			return nil, fmt.Errorf("read the files of batch %s: %w", b.ID(), err)
+		}
+		tar = append(tar, part...)
+	}
+	return tar, nil
+}

@@ -1,0 +1,256 @@
+package state
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
+	iradix "github.com/hashicorp/go-immutable-radix/v2"
+
+	"ecs/internal/task"
+)
+
+// StoreBatch stores pieces of a batch. A batch can be larger than a log entry, so it may take
+// several of these commands, and only the first has Begin. Its items start after the last.
+//
+// If an earlier batch has the idempotency key and the body of Begin, nothing is stored, unless that
+// batch is incomplete. Its request has failed then, and the new batch replaces it.
+type StoreBatch struct {
+	ID     task.ID
+	Begin  *Batch // only the fields up to PieceBytes count
+	First  int    // how many pieces come before these
+	Pieces []Piece
+}
+
+// ErrBatchReplaced refuses the pieces of a batch that has been replaced while they were stored.
+var ErrBatchReplaced = &task.Error{Code: task.CodeUnknown, Message: "another request with the same Idempotency-Key is storing the batch; repeat this one to get it"}
+
+// StartItems turns the next items of a batch into waiting tasks, as many of them as the batch and
+// the queue allow. The same change counts them as started, so no leader skips or repeats one.
+type StartItems struct {
+	Batch task.ID
+	First int // the index of the first of Items
+	Items []StartedItem
+}
+
+// StartedItem is what the task of an item has of its own.
+type StartedItem struct {
+	Args, Env []string
+	Secrets   []byte // its encrypted input; nil: that of the batch
+	StdinSize int64
+}
+
+// StopBatch ends the items of a batch that have not started, with the given outcome. With
+// task.Cancelled it also cancels those that have.
+type StopBatch struct {
+	Batch   task.ID
+	Outcome task.Outcome
+	Reason  string // for people
+}
+
+// ForgetBatches removes batches that have finished or are incomplete. Their tasks stay.
+type ForgetBatches struct {
+	Batches []task.ID
+}
+
+// batchChange collects the changes of batches in one log entry.
+type batchChange struct {
+	tree   *iradix.Txn[*Batch]
+	copies map[task.ID]*Batch // the batches that no snapshot shares yet
+}
+
+func (x *batchChange) get(id task.ID) *Batch {
+	b, _ := x.tree.Get([]byte(id))
+	return b
+}
+
+// put stores a batch that the caller may go on changing until the end of the log entry.
+func (x *batchChange) put(b *Batch) {
+	if x.copies == nil {
+		x.copies = make(map[task.ID]*Batch)
+	}
+	x.copies[b.ID()] = b
+	x.tree.Insert([]byte(b.ID()), b)
+}
+
+// change returns a batch that the caller may change, or nil.
+func (x *batchChange) change(id task.ID) *Batch {
+	if b := x.copies[id]; b != nil {
+		return b
+	}
+	shared := x.get(id)
+	if shared == nil {
+		return nil
+	}
+	b := *shared
+	x.put(&b)
+	return &b
+}
+
+func (x *batchChange) remove(id task.ID) {
+	delete(x.copies, id)
+	x.tree.Delete([]byte(id))
+}
+
+func (cmd StoreBatch) apply(c *change) Outcome {
+	if cmd.Begin != nil && c.batches.get(cmd.ID) == nil {
+		if out := c.beginBatch(cmd.ID, cmd.Begin); out.Err != nil || out.Existed {
+			return out
+		}
+	}
+	b := c.batches.get(cmd.ID)
+	switch {
+	case b == nil:
+		return Outcome{Err: ErrBatchReplaced}
+	case cmd.First < len(b.Pieces) || b.StopAs != "":
+		return Outcome{Existed: true}
+	case cmd.First > len(b.Pieces) || cmd.First+len(cmd.Pieces) > b.PieceCount:
+		return refuse(task.CodeBadRequest, "the pieces are not the next ones of their batch")
+	}
+	b = c.batches.change(cmd.ID)
+	b.Pieces, b.StoredAt = append(b.Pieces, cmd.Pieces...), c.now
+	return Outcome{}
+}
+
+// beginBatch adds a batch without pieces.
+func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
+	if c.logVersion < LogVersionBatches {
+		return Outcome{Err: ErrLogVersionPending("a batch")}
+	}
+	if err := asked.validate(); err != nil || asked.ID() != id {
+		return refuse(task.CodeBadRequest, "the batch is malformed")
+	}
+	t := *asked.Template
+	known := batchByKey(c.batches.tree.Root(), t.Owner, t.Key)
+	switch {
+	case known == nil:
+	case !bytes.Equal(known.Template.BodyMAC, t.BodyMAC):
+		return Outcome{Err: known.KeyConflict()}
+	case !known.Uploading():
+		return Outcome{Existed: true}
+	default:
+		c.batches.remove(known.ID())
+	}
+	if err := c.refuseForbidden(&t); err != nil {
+		return Outcome{Err: err}
+	}
+	t.Seq, t.SubmittedAt, t.Repository = c.nextSeq(), c.now, ""
+	b := &Batch{Template: &t, Items: asked.Items, Parallel: asked.Parallel, Quota: asked.Quota, RetryOf: asked.RetryOf,
+		PieceCount: asked.PieceCount, PieceBytes: asked.PieceBytes, StoredAt: c.now}
+	if err := c.batches.makeRoom(b); err != nil {
+		return Outcome{Err: err}
+	}
+	c.batches.put(b)
+	return Outcome{}
+}
+
+func (cmd StartItems) apply(c *change) Outcome {
+	if b := c.batches.get(cmd.Batch); b == nil || b.Started != cmd.First {
+		return Outcome{Existed: true}
+	}
+	for _, item := range cmd.Items {
+		b := c.batches.get(cmd.Batch)
+		t := b.taskOf(b.Started, item)
+		queue := c.occupied(t.Owner)
+		if b.Startable() <= 0 || c.spare == 0 || c.task(t.ID) != nil || queue.refuseRetries(b.Quota) != nil || queue.refuseWaiting(t, b.Quota) != nil {
+			break
+		}
+		t.Seq, t.SubmittedAt = c.nextSeq(), c.now
+		c.ordinal, c.spare = c.ordinal+1, c.spare-1 // each task needs a Seq of its own
+		c.batches.change(cmd.Batch).Started++
+		c.add(t)
+	}
+	return Outcome{}
+}
+
+// taskOf returns the new task of an item.
+func (b *Batch) taskOf(index int, item StartedItem) *task.Task {
+	from := b.Template
+	t := &task.Task{ID: b.ItemID(index), Batch: b.ID(), CID: from.CID, Trace: from.Trace, Owner: from.Owner, SubmittedBy: from.SubmittedBy,
+		API: from.API, Spec: from.Spec, State: task.Pending}
+	s := &t.Spec
+	s.Command = slices.Concat(s.Command, item.Args)
+	if len(item.Env) > 0 {
+		own := make(map[string]bool, len(item.Env))
+		for _, v := range item.Env {
+			own[variableName(v)] = true
+		}
+		s.Env = append(slices.DeleteFunc(slices.Clone(s.Env), func(v string) bool { return own[variableName(v)] }), item.Env...)
+	}
+	if s.Secrets = item.Secrets; item.Secrets != nil {
+		s.StdinSize = item.StdinSize
+	}
+	// The leader sends the batch's tar to each attempt, as a caller would.
+	s.AwaitFiles, s.FilesTarSize = s.FilesTarSize > 0, 0
+	return t
+}
+
+func variableName(variable string) string {
+	name, _, _ := strings.Cut(variable, "=")
+	return name
+}
+
+func (cmd StopBatch) apply(c *change) Outcome {
+	b := c.batches.get(cmd.Batch)
+	switch {
+	case !slices.Contains(allOutcomes, cmd.Outcome):
+		return refuse(task.CodeBadRequest, fmt.Sprintf("%q is not an outcome", cmd.Outcome))
+	case b == nil:
+		return refuse(task.CodeNotFound, "there is no such batch")
+	case b.Finished():
+		return Outcome{Existed: true}
+	}
+	if b = c.batches.change(cmd.Batch); b.StopAs == "" {
+		b.StopAs, b.StopReason = cmd.Outcome, cmd.Reason
+		unstarted := newEnd(0, &task.Result{Outcome: cmd.Outcome})
+		for index := b.Started; index < b.Items; index++ {
+			c.addEnd(b, unstarted|End(index))
+		}
+	}
+	if cmd.Outcome == task.Cancelled {
+		for _, t := range slices.Collect(openItems(c.tasks.Root(), b)) {
+			Stop{Task: t.ID, Outcome: task.Cancelled, Reason: cmd.Reason}.apply(c)
+		}
+	}
+	return Outcome{}
+}
+
+// endItem records the end of a task in its batch, if it has one.
+func (c *change) endItem(t *task.Task) {
+	if t.Batch == "" {
+		return
+	}
+	b := c.batches.change(t.Batch)
+	index, _ := b.indexOf(t.ID)
+	c.addEnd(b, newEnd(index, t.Result))
+}
+
+// addEnd records the end of an item, and finishes the batch with its last.
+func (c *change) addEnd(b *Batch, e End) {
+	if b.addEnd(e); b.Finished() {
+		b.FinishedAt = c.now
+	}
+}
+
+// countItem counts a task of a batch that enters (sign 1) or leaves (sign -1) its state.
+func (c *change) countItem(t *task.Task, sign int) {
+	switch {
+	case t.Batch == "" || t.BackingOff:
+	case t.State == task.Finished:
+		c.countItemRecord(t, sign)
+	case t.State == task.Pending:
+		c.batches.change(t.Batch).Queued += sign
+	default:
+		c.batches.change(t.Batch).Running += sign
+	}
+}
+
+func (cmd ForgetBatches) apply(c *change) Outcome {
+	for _, id := range cmd.Batches {
+		if b := c.batches.get(id); b != nil && (b.Finished() || b.Uploading()) {
+			c.batches.remove(id)
+		}
+	}
+	return Outcome{}
+}

@@ -1,0 +1,203 @@
+package state
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	iradix "github.com/hashicorp/go-immutable-radix/v2"
+
+	"ecs/internal/task"
+)
+
+// BatchIDLength is the length of a batch's ID. The ID of an item's task is then as long as that
+// of any other task, so that the state can find all items of a batch by their prefix.
+const BatchIDLength = len(fixedID{}) - len("-000000")
+
+// maxItems is how many items the IDs can number.
+const maxItems = 1_000_000
+
+// Batch is many tasks that differ only in their arguments, variables and input. The leader turns
+// its items into tasks a few at a time. A Batch in a snapshot never changes.
+type Batch struct {
+	// Template has the batch's ID, owner, idempotency key, Seq and time of submission, and the spec
+	// that its items share. It is not one of the cluster's tasks.
+	Template *task.Task
+	Items    int
+	Parallel int     // how many items may be unfinished tasks at once
+	Quota    int     // as in Submit
+	RetryOf  task.ID // the batch whose unsuccessful items this one repeats, or empty
+
+	// PieceCount and PieceBytes announce the number and the total size of Pieces.
+	PieceCount int
+	PieceBytes int64
+	// Pieces are the items in order, and then the tar of files. They are kept for a retry until the
+	// batch is forgotten.
+	Pieces   []Piece
+	StoredAt time.Time // when the last of Pieces was stored
+
+	// Started is how many items have become tasks. They are the first ones.
+	Started int
+	// StopAs, if set, is the outcome that the other items have ended with.
+	StopAs     task.Outcome
+	StopReason string
+	// Ends has one entry for each item that has ended, in that order. Snapshots share the array behind
+	// it, like that behind Pieces: only the newest one appends, beyond the length that the others see.
+	Ends       []End
+	FinishedAt time.Time
+
+	// These follow from the tasks and from Ends.
+	Queued, Running      int
+	Succeeded, Cancelled int
+}
+
+// Piece is an encrypted part of a batch. Package batch knows its format.
+type Piece struct {
+	First  int // the index of its first item; Batch.Items for a part of the tar
+	Sealed []byte
+}
+
+// ID returns the batch's ID.
+func (b *Batch) ID() task.ID { return b.Template.ID }
+
+// Stored reports whether all pieces have arrived. No item starts before that.
+func (b *Batch) Stored() bool { return len(b.Pieces) == b.PieceCount }
+
+// Uploading reports whether the batch waits for more pieces.
+func (b *Batch) Uploading() bool { return !b.Stored() && !b.Finished() }
+
+// KeyConflict returns the refusal of another request with the idempotency key of this batch.
+func (b *Batch) KeyConflict() error {
+	return &task.Error{Code: task.CodeKeyConflict, Message: fmt.Sprintf("this idempotency key was used for another batch, %s", b.ID())}
+}
+
+// Finished reports whether all items have ended.
+func (b *Batch) Finished() bool { return len(b.Ends) == b.Items }
+
+// Startable returns how many more items may become tasks now.
+func (b *Batch) Startable() int {
+	if !b.Stored() || b.StopAs != "" {
+		return 0
+	}
+	return min(b.Items-b.Started, b.Parallel-(b.Started-len(b.Ends)))
+}
+
+// ItemID returns the ID of the task of an item.
+func (b *Batch) ItemID(index int) task.ID { return task.ID(fmt.Sprintf("%s-%06d", b.ID(), index)) }
+
+// indexOf is the inverse of ItemID. It returns false for an ID that is not of this batch.
+func (b *Batch) indexOf(id task.ID) (int, bool) {
+	digits, ok := strings.CutPrefix(string(id), string(b.ID())+"-")
+	index, err := strconv.ParseUint(digits, 10, 31)
+	return int(index), ok && err == nil
+}
+
+// hasStarted reports whether the ID is that of an item that has become a task. b may be nil.
+func (b *Batch) hasStarted(id task.ID) bool {
+	if b == nil {
+		return false
+	}
+	index, ok := b.indexOf(id)
+	return ok && index < b.Started && id == b.ItemID(index)
+}
+
+// abandonedAfter is how long a batch whose pieces have stopped arriving is kept.
+const abandonedAfter = 10 * time.Minute
+
+// Deadline returns when the batch may be forgotten, if it has finished or is incomplete.
+func (b *Batch) Deadline() (time.Time, bool) {
+	if b.Finished() {
+		return b.FinishedAt.Add(b.Template.Spec.Retention), true
+	}
+	return b.StoredAt.Add(abandonedAfter), !b.Stored()
+}
+
+// addEnd records the end of an item.
+func (b *Batch) addEnd(e End) {
+	b.Ends = append(b.Ends, e)
+	switch {
+	case e.Succeeded():
+		b.Succeeded++
+	case e.Outcome() == task.Cancelled:
+		b.Cancelled++
+	}
+}
+
+// End is what a batch keeps of an item that has ended, even after the record of its task is
+// deleted. From the lowest bit on, it has the item's index (32 bits), the position of its outcome in
+// task.Outcomes (8 bits), and its exit code plus one, or zero if it has none.
+type End uint64
+
+var allOutcomes = task.Outcomes()
+
+func newEnd(index int, r *task.Result) End {
+	e := End(index) | End(slices.Index(allOutcomes, r.Outcome))<<32
+	switch {
+	case !r.HasExit:
+		return e
+	case r.ExitCode < 0 || r.ExitCode > 255: // no process has such a code, but an agent may report anything
+		return e | (255+1)<<40
+	}
+	return e | End(r.ExitCode+1)<<40
+}
+
+// Index returns the index of the item.
+func (e End) Index() int { return int(uint32(e)) }
+
+// Outcome returns the outcome of the item's task.
+func (e End) Outcome() task.Outcome { return allOutcomes[uint8(e>>32)] }
+
+// ExitCode returns the exit code of the item's program, if it has one.
+func (e End) ExitCode() (code int, known bool) { return int(e>>40) - 1, e>>40 != 0 }
+
+// Succeeded reports whether the item's program exited with 0.
+func (e End) Succeeded() bool {
+	code, _ := e.ExitCode()
+	return code == 0 && e.Outcome() == task.Exited
+}
+
+// Batch finds a batch, or returns nil.
+func (sn *Snapshot) Batch(id task.ID) *Batch {
+	b, _ := sn.batches.Get([]byte(id))
+	return b
+}
+
+// WatchBatch returns a batch or nil, and a channel that closes when it changes.
+func (sn *Snapshot) WatchBatch(id task.ID) (*Batch, <-chan struct{}) {
+	changed, b, _ := sn.batches.Root().GetWatch([]byte(id))
+	return b, changed
+}
+
+// WatchBatches returns a channel that closes when any batch changes, or when one of its items is
+// queued, placed or finished.
+func (sn *Snapshot) WatchBatches() <-chan struct{} { return watchPrefix(sn.batches, nil) }
+
+// Batches iterates over all batches by ID, which is the order of their submission.
+func (sn *Snapshot) Batches() iter.Seq[*Batch] { return values(sn.batches, nil) }
+
+// BatchByKey finds an owner's batch by its idempotency key, or returns nil.
+func (sn *Snapshot) BatchByKey(owner, key string) *Batch {
+	return batchByKey(sn.batches.Root(), owner, key)
+}
+
+func batchByKey(in *iradix.Node[*Batch], owner, key string) *Batch {
+	if key == "" {
+		return nil
+	}
+	for b := range valuesBelow(in, nil) {
+		if b.Template.Key == key && b.Template.Owner == owner {
+			return b
+		}
+	}
+	return nil
+}
+
+// OpenItems iterates over the unfinished tasks of a batch, by index.
+func (sn *Snapshot) OpenItems(b *Batch) iter.Seq[*task.Task] { return openItems(sn.tasks.Root(), b) }
+
+func openItems(in *iradix.Node[*task.Task], b *Batch) iter.Seq[*task.Task] {
+	return valuesBelow(in, []byte(b.ID()+"-"))
+}

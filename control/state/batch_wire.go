@@ -1,0 +1,150 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"ecs/internal/task"
+	"ecs/internal/task/wire"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+// batchToWire sets the kind of m if c is a command for batches.
+func batchToWire(c Command, m *ecsv1.Command) {
+	switch c := c.(type) {
+	case StoreBatch:
+		store := &ecsv1.StoreBatch{Id: string(c.ID), Begin: fromBatch(c.Begin), First: uint32(c.First)}
+		for _, p := range c.Pieces {
+			store.Pieces = append(store.Pieces, fromPiece(p))
+		}
+		m.Kind = &ecsv1.Command_StoreBatch{StoreBatch: store}
+	case StartItems:
+		start := &ecsv1.StartItems{Batch: string(c.Batch), First: uint32(c.First)}
+		for _, item := range c.Items {
+			start.Items = append(start.Items, &ecsv1.StartedItem{Args: item.Args, Env: item.Env, Secrets: item.Secrets, StdinSize: item.StdinSize})
+		}
+		m.Kind = &ecsv1.Command_StartItems{StartItems: start}
+	case StopBatch:
+		m.Kind = &ecsv1.Command_StopBatch{StopBatch: &ecsv1.StopBatch{Batch: string(c.Batch), Outcome: string(c.Outcome), Reason: c.Reason}}
+	case ForgetBatches:
+		m.Kind = &ecsv1.Command_ForgetBatches{ForgetBatches: &ecsv1.ForgetBatches{Batches: toStrings(c.Batches)}}
+	}
+}
+
+// batchFromWire is the inverse of batchToWire. It returns nil for other commands.
+func batchFromWire(m *ecsv1.Command) Command {
+	switch k := m.GetKind().(type) {
+	case *ecsv1.Command_StoreBatch:
+		c := StoreBatch{ID: task.ID(k.StoreBatch.GetId()), Begin: toBatch(k.StoreBatch.GetBegin()), First: int(k.StoreBatch.GetFirst())}
+		for _, p := range k.StoreBatch.GetPieces() {
+			c.Pieces = append(c.Pieces, toPiece(p))
+		}
+		return c
+	case *ecsv1.Command_StartItems:
+		c := StartItems{Batch: task.ID(k.StartItems.GetBatch()), First: int(k.StartItems.GetFirst())}
+		for _, item := range k.StartItems.GetItems() {
+			c.Items = append(c.Items, StartedItem{Args: item.GetArgs(), Env: item.GetEnv(), Secrets: item.GetSecrets(), StdinSize: item.GetStdinSize()})
+		}
+		return c
+	case *ecsv1.Command_StopBatch:
+		return StopBatch{Batch: task.ID(k.StopBatch.GetBatch()), Outcome: task.Outcome(k.StopBatch.GetOutcome()), Reason: k.StopBatch.GetReason()}
+	case *ecsv1.Command_ForgetBatches:
+		return ForgetBatches{Batches: toIDs(k.ForgetBatches.GetBatches())}
+	}
+	return nil
+}
+
+// fromBatch returns the message of a batch, without its pieces and ends.
+func fromBatch(b *Batch) *ecsv1.Batch {
+	if b == nil {
+		return nil
+	}
+	return &ecsv1.Batch{Template: wire.FromTask(b.Template), Items: uint32(b.Items), Parallel: uint32(b.Parallel), Quota: int64(b.Quota),
+		RetryOf: string(b.RetryOf), PieceCount: uint32(b.PieceCount), PieceBytes: b.PieceBytes, StoredAt: wire.FromTime(b.StoredAt),
+		Started: uint32(b.Started), StopAs: string(b.StopAs), StopReason: b.StopReason, FinishedAt: wire.FromTime(b.FinishedAt)}
+}
+
+func toBatch(m *ecsv1.Batch) *Batch {
+	if m == nil {
+		return nil
+	}
+	return &Batch{Template: wire.ToTask(m.GetTemplate()), Items: int(m.GetItems()), Parallel: int(m.GetParallel()), Quota: int(m.GetQuota()),
+		RetryOf: task.ID(m.GetRetryOf()), PieceCount: int(m.GetPieceCount()), PieceBytes: m.GetPieceBytes(), StoredAt: wire.ToTime(m.GetStoredAt()),
+		Started: int(m.GetStarted()), StopAs: task.Outcome(m.GetStopAs()), StopReason: m.GetStopReason(), FinishedAt: wire.ToTime(m.GetFinishedAt())}
+}
+
+func fromPiece(p Piece) *ecsv1.BatchPiece {
+	return &ecsv1.BatchPiece{First: uint32(p.First), Sealed: p.Sealed}
+}
+
+func toPiece(m *ecsv1.BatchPiece) Piece {
+	return Piece{First: int(m.GetFirst()), Sealed: m.GetSealed()}
+}
+
+// validate checks what the rest of this package relies on.
+func (b *Batch) validate() error {
+	switch {
+	case b.Template == nil || len(b.ID()) != BatchIDLength:
+		return errors.New("a batch has no valid id")
+	case b.Items < 1 || b.Items > maxItems || b.Started > b.Items || b.Parallel < 1 || b.PieceCount < 1 || b.PieceBytes < 0:
+		return fmt.Errorf("batch %s has impossible numbers", b.ID())
+	}
+	return nil
+}
+
+// endsPerRecord keeps the records of a snapshot far below the size that its reader accepts.
+const endsPerRecord = 1 << 16
+
+// countBatchRecords returns how many records Batch.write writes for all batches.
+func (sn *Snapshot) countBatchRecords() (n uint64) {
+	for b := range sn.Batches() {
+		n += uint64(1 + len(b.Pieces) + (len(b.Ends)+endsPerRecord-1)/endsPerRecord)
+	}
+	return n
+}
+
+// write writes the records of a batch into a snapshot.
+func (b *Batch) write(w *recordWriter) {
+	w.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Batch{Batch: fromBatch(b)}})
+	for _, p := range b.Pieces {
+		w.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_BatchPiece{BatchPiece: fromPiece(p)}})
+	}
+	for ends := range slices.Chunk(b.Ends, endsPerRecord) {
+		m := &ecsv1.BatchEnds{Ends: make([]uint64, len(ends))}
+		for i, e := range ends {
+			m.Ends[i] = uint64(e)
+		}
+		w.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_BatchEnds{BatchEnds: m}})
+	}
+}
+
+// reader returns a function that takes the records that Batch.write has written, one at a time.
+func (x *batchChange) reader() func(*ecsv1.SnapshotRecord) error {
+	var b *Batch
+	return func(m *ecsv1.SnapshotRecord) error {
+		switch {
+		case m.GetBatch() != nil:
+			b = toBatch(m.GetBatch())
+			if err := b.validate(); err != nil {
+				return err
+			}
+			if x.get(b.ID()) != nil {
+				return fmt.Errorf("batch %s appears twice", b.ID())
+			}
+			x.put(b)
+		case b != nil && m.GetBatchPiece() != nil && !b.Stored():
+			b.Pieces = append(b.Pieces, toPiece(m.GetBatchPiece()))
+		case b != nil && m.GetBatchEnds() != nil:
+			for _, e := range m.GetBatchEnds().GetEnds() {
+				if b.Finished() || End(e).Index() >= b.Items || int(uint8(e>>32)) >= len(allOutcomes) {
+					return fmt.Errorf("batch %s has an impossible end", b.ID())
+				}
+				b.addEnd(End(e))
+			}
+		default:
+			return fmt.Errorf("unexpected record %T", m.GetKind())
+		}
+		return nil
+	}
+}
