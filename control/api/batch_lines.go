@@ -35,7 +35,7 @@ func (l *batchLines) first(draft *batch.Draft) (line []byte, err error) {
 		}
 		switch line = append(line, part...); {
 		case errors.Is(err, bufio.ErrBufferFull):
-		case err == nil && len(bytes.TrimSpace(line)) == 0:
+		case err == nil && len(bytes.Trim(line, "\ufeff \t\r\n")) == 0:
 			line, l.number = line[:0], l.number+1
 		case err == nil || errors.Is(err, io.EOF):
 			return inUTF8(line)

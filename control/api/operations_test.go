@@ -17,7 +17,9 @@ import (
 	"github.com/coder/websocket"
 	"go.yaml.in/yaml/v3"
 
+	"ecs/control/state"
 	"ecs/internal/task"
+	"ecs/internal/version"
 	"ecs/proto/api"
 )
 
@@ -30,7 +32,22 @@ func callsOf(w *world) map[string]func() int {
 		return func() int { return w.do(method, path, body).status }
 	}
 	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
+	w.apply(state.UseLogVersion{LogVersion: version.Log})
+	onBatch := func(method, rest string) func() int {
+		return func() int {
+			path := "/v2/batches/" + w.batch(w.do(post, "/v2/batches", batchOf(2))).ID
+			w.do(post, path+"/cancel", "")
+			return w.do(method, path+rest, "").status
+		}
+	}
 	calls := map[string]func() int{
+		"POST /v2/batches":             call(post, "/v2/batches", batchOf(2)),
+		"GET /v2/batches":              call(get, "/v2/batches", ""),
+		"GET /v2/batches/{id}":         onBatch(get, ""),
+		"GET /v2/batches/{id}/results": onBatch(get, "/results"),
+		"POST /v2/batches/{id}/cancel": onBatch(post, "/cancel"),
+		"POST /v2/batches/{id}/retry":  onBatch(post, "/retry"),
+
 		"POST /v2/tasks":             call(post, "/v2/tasks", `{"image":"busybox:1"}`),
 		"GET /v2/tasks":              call(get, "/v2/tasks", ""),
 		"GET /v2/tasks/{id}":         call(get, "/v2/tasks/"+finished, ""),

@@ -36,6 +36,9 @@ func allowedCallers() map[string]string {
 		"GET /v2/tasks/:id/outputs": runners, "GET /v2/tasks/:id/events": runners, "POST /v2/tasks/:id/cancel": runners,
 		"GET /v2/tasks/:id/attach": runners, "PUT /v2/tasks/:id/files": runners, "GET /v2/logs": runners,
 
+		"POST /v2/batches": runners, "GET /v2/batches": runners, "GET /v2/batches/:id": runners, "GET /v2/batches/:id/results": runners,
+		"POST /v2/batches/:id/cancel": runners, "POST /v2/batches/:id/retry": runners,
+
 		"GET /metrics": operators, "GET /v2/nodes": operators, "GET /v2/nodes/:id": operators, "POST /v2/nodes/:id/drain": operators,
 		"POST /v2/nodes/:id/undrain": operators, "GET /v2/images": operators, "POST /v2/images/warm": operators,
 		"GET /v2/containers": operators, "GET /v2/cluster": operators, "GET /v2/cluster/upgrade": operators,

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/control/auth"
+	"ecs/control/batch"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
@@ -33,6 +34,7 @@ type world struct {
 	t       *testing.T
 	url     string
 	handler *Handler
+	batches *batch.Service
 
 	mu     sync.Mutex
 	store  *state.Store
@@ -123,6 +125,7 @@ func newWorldOn(t *testing.T, server func(*http.Server), changes ...func(*Config
 		Auth:    pairs{alice: "a-secret", bob: "b-secret", olga: "o-secret", root: "r-secret"},
 		Metrics: http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) { io.WriteString(rw, "ecs_up 1\n") }),
 		Log:     slog.New(slog.NewTextHandler(t.Output(), nil)), NewID: w.newID, Version: "1.2.3", Stats: telemetry.Discard()}
+	cfg.Batches = w.newBatches(cfg.Log)
 	for _, change := range changes {
 		change(&cfg)
 	}

@@ -68,6 +68,9 @@ func writeReplay(t *testing.T, name string) string {
 		m.step()
 	}
 	addTasksAtCeilings(m.w)
+	for range 150 {
+		m.w.all(m.batchCommand(), m.batchCommand(), m.command())
+	}
 	var log bytes.Buffer
 	for _, e := range m.w.log {
 		log.Write(binary.AppendUvarint(nil, uint64(len(e))))

@@ -20,6 +20,7 @@ servers: [{url: /, description: The control node or load balancer that serves th
 security: [{basic: []}]
 tags:
   - {name: tasks, description: Run and watch tasks}
+  - {name: batches, description: Run one task for each of many items}
   - {name: cluster, description: Nodes and control nodes}
   - {name: v1, description: 'The API of the first ECS, for existing clients'}
   - {name: service, description: About the service itself}
@@ -402,6 +403,159 @@ paths:
               schema: {type: string}
         '404': {$ref: '#/components/responses/Problem'}
         '426': {description: The request is not a WebSocket handshake}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/batches:
+    post:
+      tags: [batches]
+      operationId: submitBatch
+      summary: Run one task for each of many items
+      description: |
+        The body has one JSON object on each line: first a `BatchRequest`, then a `BatchItem` for each
+        of up to 1,000,000 items. Empty lines are skipped. A line may have 256 KiB, not counting the
+        task's `files_tar` of up to 32 MiB, and the body 1 GiB.
+
+        The answer comes when the cluster has stored the whole batch, which then goes on without the
+        caller. If a line is faulty, no item runs; the pointers of its faults begin with `/items/INDEX`.
+        A request that breaks off can be repeated with the same `Idempotency-Key`.
+      parameters:
+        - $ref: '#/components/parameters/idempotencyKey'
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        content:
+          application/x-ndjson:
+            schema:
+              type: string
+              description: 'A `BatchRequest` on the first line, and a `BatchItem` on each further line'
+              x-first-line: {$ref: '#/components/schemas/BatchRequest'}
+              x-further-lines: {$ref: '#/components/schemas/BatchItem'}
+            examples:
+              hello:
+                summary: Greet two people
+                value: |
+                  {"task":{"image":"ecs-demo/busybox:1","command":["echo","hello"]}}
+                  {"args":["Ada"]}
+                  {"args":["Grace"]}
+      responses:
+        '202': {$ref: '#/components/responses/Batch'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '408': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+    get:
+      tags: [batches]
+      operationId: listBatches
+      summary: 'List batches, newest first'
+      parameters:
+        - {name: owner, in: query, description: 'A key, or `*` for all. Batches of other keys require the role `operate`.', schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: cursor, in: query, description: '`next_cursor` of the previous page.', schema: {type: string}}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: One page
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/BatchList'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/batches/{id}:
+    parameters: [{$ref: '#/components/parameters/batchID'}]
+    get:
+      tags: [batches]
+      operationId: getBatch
+      summary: 'Get a batch and its counts, optionally wait until it has finished'
+      parameters:
+        - $ref: '#/components/parameters/wait'
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {$ref: '#/components/responses/Batch'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/batches/{id}/results:
+    parameters: [{$ref: '#/components/parameters/batchID'}]
+    get:
+      tags: [batches]
+      operationId: getBatchResults
+      summary: Get the results of a batch as its items end
+      description: |
+        Each item has exactly one result. Results are numbered from 1 in the order of their ends, and
+        these positions are the same on every control node. To get all, repeat the request with `after`
+        set to `next` of the previous answer, until `next` equals `counts.items`. With `wait`, the
+        answer waits until another item has ended. A page may be empty although more results follow.
+      parameters:
+        - {name: after, in: query, description: Only results after this position, schema: {type: integer, minimum: 0, default: 0}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}
+        - {name: unsuccessful, in: query, description: Only results of items that failed or were cancelled, schema: {type: boolean, default: false}}
+        - {name: max_inline, in: query, description: 'How much of each stream a result holds; by default 1MiB, at most 64MiB.', schema: {$ref: '#/components/schemas/Size'}}
+        - $ref: '#/components/parameters/wait'
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: One page
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/BatchResults'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/batches/{id}/cancel:
+    parameters: [{$ref: '#/components/parameters/batchID'}]
+    post:
+      tags: [batches]
+      operationId: cancelBatch
+      summary: Cancel all unfinished items of a batch
+      description: 'Running programs get their stop signal, and the batch finishes when they have ended. Cancelling a finished batch changes nothing.'
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {$ref: '#/components/responses/Batch'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/batches/{id}/retry:
+    parameters: [{$ref: '#/components/parameters/batchID'}]
+    post:
+      tags: [batches]
+      operationId: retryBatch
+      summary: Submit the items that failed or were cancelled as a new batch
+      description: 'The answer is 409 `nothing_to_retry` if the batch has not finished, or all its items have succeeded. Only the owner of a batch may retry it.'
+      parameters:
+        - $ref: '#/components/parameters/idempotencyKey'
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '202': {$ref: '#/components/responses/Batch'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
   /v2/nodes:
@@ -1132,6 +1286,7 @@ components:
 
   parameters:
     taskID: {name: id, in: path, required: true, schema: {type: string}}
+    batchID: {name: id, in: path, required: true, schema: {type: string}}
     nodeID: {name: id, in: path, required: true, description: 'The node''s id or name.', schema: {type: string}}
     wait:
       name: wait
@@ -1179,6 +1334,11 @@ components:
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Task'}
+    Batch:
+      description: The batch
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Batch'}
     Node:
       description: The node
       content:
@@ -1501,6 +1661,7 @@ components:
         cid: {type: string, description: Correlation id of the request that created it}
         trace_id: {type: string, pattern: '^[0-9a-f]{32}$', description: W3C trace id of that request}
         idempotency_key: {type: string}
+        batch: {type: string, description: The batch of which the task is an item}
         state: {$ref: '#/components/schemas/State'}
         outcome: {$ref: '#/components/schemas/Outcome'}
         exit_code: {type: integer}
@@ -1691,6 +1852,93 @@ components:
       properties:
         tasks: {type: array, items: {$ref: '#/components/schemas/Task'}}
         next_cursor: {type: string}
+
+    BatchRequest:
+      type: object
+      additionalProperties: false
+      required: [task]
+      properties:
+        task: {$ref: '#/components/schemas/TaskRequest', description: 'What all items have in common. It can''t have `open_stdin`, `await_files` or `max_inline`.'}
+        parallel: {type: integer, minimum: 1, maximum: 10000, default: 10000, description: How many items may be unfinished tasks at once}
+
+    BatchItem:
+      type: object
+      additionalProperties: false
+      properties:
+        args: {type: array, items: {type: string}, description: 'Appended to the task''s `command`'}
+        env: {type: array, items: {type: string}, description: '`KEY=value`; replaces the variable of that name in the task''s `env`'}
+        stdin: {$ref: '#/components/schemas/Content', description: 'Replaces the task''s `stdin`'}
+
+    Batch:
+      type: object
+      additionalProperties: false
+      required: [id, owner, cid, state, counts, parallel, submitted_at, spec]
+      properties:
+        id: {type: string}
+        owner: {type: string, description: 'The key it belongs to, or `team:NAME`'}
+        submitted_by: {type: string, description: The key that submitted the batch of a team}
+        cid: {type: string, description: Correlation id of the request that created it}
+        idempotency_key: {type: string}
+        state: {enum: [uploading, running, finished], description: 'No item runs while the batch is `uploading`. It is `finished` when every item has its result.'}
+        cancelled: {type: boolean}
+        counts: {$ref: '#/components/schemas/BatchCounts'}
+        parallel: {type: integer}
+        retry_of: {type: string, description: The batch whose unsuccessful items this one repeats}
+        waiting_because: {type: string, description: 'Why the next item waits, while none is running'}
+        submitted_at: {type: string, format: date-time}
+        finished_at: {type: string, format: date-time}
+        spec: {$ref: '#/components/schemas/Spec'}
+
+    BatchCounts:
+      type: object
+      additionalProperties: false
+      description: 'The other numbers add up to `items`.'
+      required: [items, waiting, running, succeeded, failed, cancelled]
+      properties:
+        items: {type: integer}
+        waiting: {type: integer, description: 'For their turn, for a node or for a retry'}
+        running: {type: integer, description: 'Assigned to a node, or running there'}
+        succeeded: {type: integer, description: Exited with 0}
+        failed: {type: integer, description: Neither succeeded nor were cancelled}
+        cancelled: {type: integer}
+
+    BatchList:
+      type: object
+      additionalProperties: false
+      required: [batches]
+      properties:
+        batches: {type: array, items: {$ref: '#/components/schemas/Batch'}}
+        next_cursor: {type: string}
+
+    BatchResults:
+      type: object
+      additionalProperties: false
+      required: [results, next, counts]
+      properties:
+        results: {type: array, items: {$ref: '#/components/schemas/BatchResult'}}
+        next: {type: integer, description: 'The value of `after` for the next page'}
+        counts: {$ref: '#/components/schemas/BatchCounts'}
+
+    BatchResult:
+      type: object
+      additionalProperties: false
+      required: [position, index, original_index, outcome]
+      properties:
+        position: {type: integer, minimum: 1, description: Counts the results in the order of their ends}
+        index: {type: integer, minimum: 0, description: Counts the items in the order of the request}
+        original_index: {type: integer, minimum: 0, description: 'The item''s index in the batch that was submitted, before any retry'}
+        args: {type: array, items: {type: string}}
+        task: {type: string, description: 'The id of the item''s task. Absent if the batch ended before the item''s turn.'}
+        outcome: {$ref: '#/components/schemas/Outcome'}
+        exit_code: {type: integer}
+        forgotten: {type: boolean, description: 'The record of the task was deleted, and with it the following members.'}
+        signal: {type: string}
+        reason: {type: string}
+        hint: {type: string}
+        stdout: {$ref: '#/components/schemas/Stream'}
+        stderr: {$ref: '#/components/schemas/Stream'}
+        output_incomplete: {type: boolean, description: 'Some output could not be fetched for this answer. Ask the task for it.'}
+        outputs: {$ref: '#/components/schemas/Outputs'}
 
     OutputEvent:
       type: object
@@ -2139,6 +2387,7 @@ components:
               detail: {type: string}
         limit: {enum: [key_rate, key_concurrency, key_quota, address_rate, address_concurrency, docs_rate, docs_concurrency, logs_concurrency, guesses], description: The limit that was reached}
         task: {type: string, description: The task that the error is about}
+        batch: {type: string, description: The batch that the error is about}
         lost:
           type: object
           required: [stream, bytes, kept, sha256]

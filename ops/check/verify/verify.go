@@ -86,6 +86,7 @@ func Run(ctx context.Context, t Target, tell func(Result)) error {
 func checksOf(t Target) []Check {
 	c, mark := caller{t}, "verify-"+strings.ToLower(rand.Text()[:12])
 	tasks, keys := &taskChecks{caller: c, mark: mark}, &keyChecks{caller: c, mark: mark}
+	batches := &batchChecks{caller: c}
 	v1, nodes, cluster := &v1Checks{c}, &nodeChecks{caller: c}, &clusterChecks{c}
 	return append(v1.all(),
 		Check{"submitTask", "run a task and wait for its result", tasks.submit},
@@ -99,6 +100,12 @@ func checksOf(t Target) []Check {
 		Check{"watchTask", "follow a task's events", tasks.watch},
 		Check{"attachTask", "send input to a program", tasks.attach},
 		Check{"cancelTask", "cancel a running task", tasks.cancel},
+		Check{"submitBatch", "submit a batch", batches.submit},
+		Check{"getBatch", "wait for that batch", batches.get},
+		Check{"getBatchResults", "return its results", batches.results},
+		Check{"listBatches", "list batches", batches.list},
+		Check{"retryBatch", "submit its failed item again", batches.retry},
+		Check{"cancelBatch", "cancel that batch", batches.cancel},
 		Check{"listNodes", "list nodes", nodes.nodes},
 		Check{"getNode", "return a node", nodes.getNode},
 		Check{"listContainers", "list the running containers", nodes.containers},

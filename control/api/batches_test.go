@@ -1,0 +1,296 @@
+package api
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"ecs/control/api/codec"
+	"ecs/control/batch"
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/pki/seal"
+	"ecs/internal/task"
+	"ecs/internal/version"
+	"ecs/proto/api"
+)
+
+func (w *world) newBatches(log *slog.Logger) *batch.Service {
+	box, err := seal.NewBox(make([]byte, seal.KeySize))
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.batches = batch.New(w, box, log)
+	return w.batches
+}
+
+func (w *world) Change(_ context.Context, cmd state.Command, _ string) error { return w.apply(cmd).Err }
+
+func (w *world) Propose(_ context.Context, cmd state.Command, _ string) (state.Outcome, error) {
+	return w.apply(cmd), nil
+}
+
+// batchWorld is a world whose leader turns items into tasks.
+func batchWorld(t *testing.T, changes ...func(*Config)) *world {
+	w := newWorld(t, changes...)
+	w.apply(state.UseLogVersion{LogVersion: version.Log})
+	var feeding sync.WaitGroup
+	feeding.Go(func() { _ = w.batches.Feed(t.Context(), w.store.Full) })
+	t.Cleanup(feeding.Wait)
+	return w
+}
+
+const batchHead = `{"task":{"image":"busybox:1","command":["echo"]}}` + "\n"
+
+func batchOf(n int) string {
+	var b strings.Builder
+	b.WriteString(batchHead)
+	for i := range n {
+		fmt.Fprintf(&b, `{"args":["%d"]}`+"\n", i)
+	}
+	return b.String()
+}
+
+func (w *world) batch(a answer) api.Batch {
+	w.t.Helper()
+	if a.status != http.StatusOK && a.status != http.StatusAccepted {
+		w.t.Fatalf("got %d %s, want a batch", a.status, a.body)
+	}
+	return decodeAs[api.Batch](w.t, a)
+}
+
+func (w *world) results(b api.Batch, query string) api.BatchResults {
+	w.t.Helper()
+	return decodeAs[api.BatchResults](w.t, w.do(http.MethodGet, "/v2/batches/"+b.ID+"/results"+query, ""))
+}
+
+// item waits until an item is a task, and returns that.
+func (w *world) item(b api.Batch, index int) *task.Task {
+	w.t.Helper()
+	id := task.ID(fmt.Sprintf("%s-%06d", b.ID, index))
+	eventually(w.t, "task "+string(id), func() bool { return w.Snapshot().Task(id) != nil })
+	return w.Snapshot().Task(id)
+}
+
+// endItem runs an item on the node, and has it print its last argument.
+func (w *world) endItem(b api.Batch, index, code int) {
+	w.t.Helper()
+	t, epoch := w.item(b, index), w.Snapshot().Node("a1").Epoch
+	w.apply(state.Place{Decisions: []state.Decision{{Task: t.ID, Attempt: 1, Node: "a1", Epoch: epoch}}})
+	out := []byte(t.Spec.Command[len(t.Spec.Command)-1])
+	result := task.Result{Outcome: task.Exited, HasExit: true, ExitCode: code, Stdout: task.Stream{Head: out, Bytes: int64(len(out)), Kept: int64(len(out))}}
+	if err := w.apply(state.Finish{AttemptID: task.AttemptID{Task: t.ID, Attempt: 1, Epoch: epoch}, Result: result}).Err; err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func indexes(page api.BatchResults) (list []int) {
+	for _, r := range page.Results {
+		list = append(list, r.OriginalIndex)
+	}
+	return list
+}
+
+func TestResultsComeInTheOrderOfTheirEnds(t *testing.T) {
+	w := batchWorld(t)
+	b := w.batch(w.do(http.MethodPost, "/v2/batches", batchOf(4)))
+	w.problem(w.do(http.MethodPost, "/v2/batches/"+b.ID+"/retry", ""), http.StatusConflict, api.CodeNothingToRetry)
+	w.endItem(b, 2, 0)
+	w.endItem(b, 3, 7)
+	w.endItem(b, 0, 1)
+	if page := w.results(b, "?limit=2"); !slices.Equal(indexes(page), []int{2, 3}) || page.Next != 2 || page.Results[1].Stdout.Data != "3" || *page.Results[1].ExitCode != 7 {
+		t.Errorf("the first page: got %+v", page)
+	}
+	if page := w.results(b, "?unsuccessful=true"); !slices.Equal(indexes(page), []int{3, 0}) || page.Counts != (api.BatchCounts{Items: 4, Waiting: 1, Succeeded: 1, Failed: 2}) {
+		t.Errorf("the failures: got %+v", page)
+	}
+	if page := w.results(b, "?after=3&wait=1ms"); len(page.Results) != 0 || page.Next != 3 {
+		t.Errorf("after the last: got %+v", page)
+	}
+	w.problem(w.do(http.MethodGet, "/v2/batches/"+b.ID+"/results?after=4", ""), http.StatusBadRequest, api.CodeBadRequest)
+	if got := w.batch(w.do(http.MethodGet, "/v2/batches/"+b.ID, "")); got.WaitingBecause == "" {
+		t.Errorf("got %+v, want the reason why item 1 waits", got)
+	}
+
+	var ending sync.WaitGroup
+	ending.Go(func() { w.endItem(b, 1, 0) })
+	if page := w.results(b, "?after=3&wait=1m"); !slices.Equal(indexes(page), []int{1}) || page.Next != 4 {
+		t.Errorf("waiting for the last: got %+v", page)
+	}
+	ending.Wait()
+
+	w.apply(state.Forget{Tasks: []task.ID{w.item(b, 3).ID}})
+	if r := w.results(b, "").Results[1]; !r.Forgotten || *r.ExitCode != 7 || r.Stdout != nil || !slices.Equal(r.Args, []string{"3"}) {
+		t.Errorf("without its record: got %+v", r)
+	}
+}
+
+func TestARetryHasTheUnsuccessfulItemsAndTheirFirstIndexes(t *testing.T) {
+	w := batchWorld(t)
+	b := w.batch(w.do(http.MethodPost, "/v2/batches", batchOf(3000)))
+	w.endItem(b, 0, 0)
+	w.endItem(b, 1, 1)
+	w.endItem(b, 2, 0)
+	if got := w.batch(w.do(http.MethodPost, "/v2/batches/"+b.ID+"/cancel", "")); !got.Finished() || got.Counts != (api.BatchCounts{Items: 3000, Succeeded: 2, Failed: 1, Cancelled: 2997}) {
+		t.Fatalf("cancelled: got %+v", got)
+	}
+	w.problem(w.do(http.MethodPost, "/v2/batches/"+b.ID+"/retry", "", "Authorization", basic(olga, "o-secret")), http.StatusForbidden, api.CodeForbidden)
+	again := w.batch(w.do(http.MethodPost, "/v2/batches/"+b.ID+"/retry", "", api.HeaderIdempotencyKey, "r"))
+	if same := w.batch(w.do(http.MethodPost, "/v2/batches/"+b.ID+"/retry", "", api.HeaderIdempotencyKey, "r")); same.ID != again.ID || again.RetryOf != b.ID || again.Counts.Items != 2998 {
+		t.Fatalf("got %+v, and then %s", again, same.ID)
+	}
+	w.endItem(again, 0, 0)
+	w.do(http.MethodPost, "/v2/batches/"+again.ID+"/cancel", "")
+	third := w.batch(w.do(http.MethodPost, "/v2/batches/"+again.ID+"/retry", ""))
+	w.endItem(third, 1, 0)
+	if r := w.results(third, "").Results[0]; r.Index != 1 || r.OriginalIndex != 4 || r.Stdout.Data != "4" {
+		t.Errorf("got %+v, want item 4 of the first batch", r)
+	}
+}
+
+func TestAnItemAddsToItsTask(t *testing.T) {
+	w := batchWorld(t)
+	b := w.batch(w.do(http.MethodPost, "/v2/batches", "\ufeff\r\n"+`{"task":{"image":"busybox:1","command":["a"],"env":["A=1","B=2"],"stdin":"shared","files_tar":"tar"},"parallel":2}`+
+		"\r\n\r\n"+`{"args":["b",""],"env":["A=3"],"stdin":""}`+"\r\n{}\r\n{}"))
+	first, second := w.item(b, 0).Spec, w.item(b, 1).Spec
+	if !slices.Equal(first.Command, []string{"a", "b", ""}) || !slices.Equal(first.Env, []string{"B=2", "A=3"}) || first.StdinSize != 0 || first.Secrets == nil || !first.AwaitFiles {
+		t.Errorf("the first: got %+v", first)
+	}
+	if !slices.Equal(second.Command, []string{"a"}) || !slices.Equal(second.Env, []string{"A=1", "B=2"}) || second.StdinSize != 6 || second.Secrets != nil {
+		t.Errorf("the second: got %+v", second)
+	}
+	if got := w.task(w.do(http.MethodGet, "/v2/tasks/"+b.ID+"-000001", "")); got.Batch != b.ID {
+		t.Errorf("got the batch %q, want %s", got.Batch, b.ID)
+	}
+	if started := w.Snapshot().Batch(task.ID(b.ID)).Started; started != 2 || b.Counts.Items != 3 {
+		t.Errorf("%d of %d items have started, want 2 of 3", started, b.Counts.Items)
+	}
+}
+
+func TestAFaultyBatchStartsNothing(t *testing.T) {
+	w := batchWorld(t)
+	head := func(members string) string { return `{"task":{"image":"busybox:1",` + members + "}}\n{}" }
+	for name, c := range map[string]struct {
+		body   string
+		status int
+		want   string // in the answer
+	}{
+		"empty":          {"", 400, "the body is empty"},
+		"no items":       {batchHead, 400, "has no items"},
+		"a plain task":   {`{"image":"busybox:1"}` + "\n{}", 400, "the first line must be like"},
+		"indented":       {"{\n  \"task\": {}\n}", 400, "each line of a batch must be a whole JSON object"},
+		"UTF-16":         {"\xff\xfe{\x00", 400, "UTF-16"},
+		"a late line":    {batchOf(5000) + "\n" + `{"arg":["x"]}` + "\n" + strings.Repeat("{}\n", 1<<20), 400, `line 5003`},
+		"its pointer":    {batchOf(2) + `{"env":["x"]}`, 400, `/items/2/env/0`},
+		"a long line":    {batchHead + `{"stdin":"` + strings.Repeat("x", api.MaxBodyV2) + `"}`, 413, "line 2 is too long"},
+		"a large task":   {head(`"stdin":"` + strings.Repeat("x", api.MaxBodyV2) + `"`), 413, "without its files_tar"},
+		"open input":     {head(`"open_stdin":true`), 400, "give each item its stdin"},
+		"awaited files":  {head(`"await_files":true`), 400, "send the files as files_tar"},
+		"too large":      {head(`"resources":{"memory":"1TiB"}`), 422, "too small"},
+		"none at a time": {`{"task":{"image":"busybox:1"},"parallel":0}` + "\n{}", 400, "/parallel"},
+	} {
+		if a := w.do(http.MethodPost, "/v2/batches", c.body); a.status != c.status || !strings.Contains(string(a.body), c.want) {
+			t.Errorf("%s: got %d %.400s, want %d with %q", name, a.status, a.body, c.status, c.want)
+		}
+	}
+	if list := slices.Collect(w.Snapshot().Batches()); len(list) > 0 {
+		t.Errorf("%d batches were stored", len(list))
+	}
+}
+
+func TestABatchNeedsItsLogVersion(t *testing.T) {
+	w := newWorld(t)
+	w.problem(w.do(http.MethodPost, "/v2/batches", batchOf(1)), http.StatusConflict, api.CodeUpgrade)
+}
+
+func TestARepeatedBatchRunsOnce(t *testing.T) {
+	w := batchWorld(t)
+	tar := base64.StdEncoding.EncodeToString(make([]byte, 1<<20))
+	body := `{"task":{"image":"busybox:1","network":"none","files_tar":{"encoding":"base64","data":"` + tar + `"}}}` + "\n" + `{"args":["a"]}`
+	first := w.batch(w.do(http.MethodPost, "/v2/batches", body, api.HeaderIdempotencyKey, "k"))
+	w.apply(state.PutKey{Key: access.Key{ID: alice, Role: access.Run, Hash: "hash", Ceilings: access.Ceilings{Registries: []string{"other.example"}}}})
+	if again := w.batch(w.do(http.MethodPost, "/v2/batches", body+"\n\n", api.HeaderIdempotencyKey, "k")); again.ID != first.ID {
+		t.Errorf("got %s, want %s again", again.ID, first.ID)
+	}
+	p := w.problem(w.do(http.MethodPost, "/v2/batches", body+"\n{}", api.HeaderIdempotencyKey, "k"), http.StatusConflict, api.CodeKeyConflict)
+	if p.Batch != first.ID || !strings.Contains(p.Detail, first.ID) {
+		t.Errorf("got %+v, want it to name %s", p, first.ID)
+	}
+	w.problem(w.do(http.MethodPost, "/v2/batches", body), http.StatusForbidden, api.CodeForbidden)
+	w.do(http.MethodPost, "/v2/batches/"+first.ID+"/cancel", "")
+	w.problem(w.do(http.MethodPost, "/v2/batches/"+first.ID+"/retry", ""), http.StatusForbidden, api.CodeForbidden)
+}
+
+func TestOnlyOwnersAndOperatorsSeeABatch(t *testing.T) {
+	w := batchWorld(t)
+	var ids []string
+	for range 3 {
+		ids = append(ids, w.batch(w.do(http.MethodPost, "/v2/batches", batchOf(1))).ID)
+	}
+	list := func(key, query string) api.BatchList {
+		return decodeAs[api.BatchList](t, w.do(http.MethodGet, "/v2/batches"+query, "", "Authorization", basic(key, key[:1]+"-secret")))
+	}
+	page := list(alice, "?limit=2")
+	if rest := list(alice, "?cursor="+page.Next); len(page.Batches) != 2 || page.Batches[0].ID != ids[2] || len(rest.Batches) != 1 || rest.Batches[0].ID != ids[0] || rest.Next != "" {
+		t.Errorf("got %+v and %+v, want %v from the end", page, rest, ids)
+	}
+	if own, all := list(bob, ""), list(olga, "?owner=*"); len(own.Batches) != 0 || len(all.Batches) != 3 {
+		t.Errorf("another key sees %d, and an operator %d", len(own.Batches), len(all.Batches))
+	}
+	asBob := []string{"Authorization", basic(bob, "b-secret")}
+	w.problem(w.do(http.MethodGet, "/v2/batches?owner=alice", "", asBob...), http.StatusForbidden, api.CodeForbidden)
+	for rest, method := range map[string]string{"": http.MethodGet, "/results": http.MethodGet, "/cancel": http.MethodPost, "/retry": http.MethodPost} {
+		w.problem(w.do(method, "/v2/batches/"+ids[0]+rest, "", asBob...), http.StatusNotFound, api.CodeNotFound)
+	}
+	b := w.batch(w.do(http.MethodPost, "/v2/batches/"+ids[0]+"/cancel", "", "Authorization", basic(olga, "o-secret")))
+	if r := w.results(b, "").Results[0]; r.Outcome != api.OutcomeCancelled || r.Reason != "its batch was cancelled by an operator" {
+		t.Errorf("got %+v", r)
+	}
+}
+
+func TestAPageOfLongArgumentsIsShortened(t *testing.T) {
+	w := batchWorld(t)
+	line := `{"args":["` + strings.Repeat("x", 100<<10) + `"]}` + "\n"
+	b := w.batch(w.do(http.MethodPost, "/v2/batches", batchHead+strings.Repeat(line, 100)))
+	w.do(http.MethodPost, "/v2/batches/"+b.ID+"/cancel", "")
+	seen := make(map[int]bool)
+	for after := 0; after < 100; {
+		page := w.results(b, fmt.Sprint("?after=", after))
+		if n := len(page.Results); n == 0 || n > 50 || page.Next != after+n {
+			t.Fatalf("after %d: got %d results, and next %d", after, n, page.Next)
+		}
+		for _, r := range page.Results {
+			seen[r.Index] = len(r.Args) == 1
+		}
+		after = page.Next
+	}
+	for index := range 100 {
+		if !seen[index] {
+			t.Errorf("item %d or its argument is missing", index)
+		}
+	}
+}
+
+func FuzzBatchLines(f *testing.F) {
+	f.Add(batchHead, `{"args":["a"],"env":["A=1"],"stdin":{"encoding":"base64","data":"AA=="}}`)
+	f.Add(`{"task":{"image":"a","tty":true},"parallel":3}`, `{"stdin":"x"}`)
+	f.Fuzz(func(t *testing.T, first, second string) {
+		head, err := codec.ParseBatchHead([]byte(first), nil)
+		if err != nil {
+			return
+		}
+		if head.Parallel < 1 || head.Spec.Image == "" || head.Spec.OpenStdin || len(head.Canonical()) == 0 {
+			t.Errorf("accepted %+v", head)
+		}
+		item, err := head.ParseItem([]byte(second))
+		if err == nil && strings.ContainsRune(strings.Join(slices.Concat(item.Args, item.Env), ""), 0) {
+			t.Errorf("accepted %+v, which no program can get", item)
+		}
+	})
+}

@@ -1,0 +1,84 @@
+package verify
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"ecs/proto/api"
+)
+
+// batchChecks check the operations on batches. The later ones use the batch that submit or retry has made.
+type batchChecks struct {
+	caller
+	batch string
+}
+
+func (s *batchChecks) submit(ctx context.Context) error {
+	body := fmt.Sprintf(`{"task":{"image":%q,"command":["sh","-c"],"retention":"10m"}}
+{"args":["echo hi"]}
+{"args":["exit 3"]}`, s.Image)
+	var got api.Batch
+	_, err := s.want(ctx, http.StatusAccepted, &got, http.MethodPost, "/v2/batches", body, "Content-Type", api.BatchType)
+	s.batch = got.ID
+	return err
+}
+
+// call makes a request about the batch, unless there is none.
+func (s *batchChecks) call(ctx context.Context, status int, into any, method, rest string) error {
+	if s.batch == "" {
+		return fmt.Errorf("%w: no batch was accepted", ErrSkipped)
+	}
+	_, err := s.want(ctx, status, into, method, "/v2/batches/"+s.batch+rest, "")
+	return err
+}
+
+func (s *batchChecks) get(ctx context.Context) error {
+	var got api.Batch
+	err := s.call(ctx, http.StatusOK, &got, http.MethodGet, "?wait=60s")
+	if want := (api.BatchCounts{Items: 2, Succeeded: 1, Failed: 1}); err == nil && got.Counts != want {
+		return fmt.Errorf("got the counts %+v, want %+v", got.Counts, want)
+	}
+	return err
+}
+
+func (s *batchChecks) results(ctx context.Context) error {
+	var got api.BatchResults
+	err := s.call(ctx, http.StatusOK, &got, http.MethodGet, "/results")
+	greeted := func(r api.BatchResult) bool { return r.Index == 0 && r.Stdout != nil && r.Stdout.Data == "hi\n" }
+	if err == nil && (len(got.Results) != 2 || !slices.ContainsFunc(got.Results, greeted)) {
+		return fmt.Errorf("got %d results, want two, and hi from the first item", len(got.Results))
+	}
+	return err
+}
+
+func (s *batchChecks) list(ctx context.Context) error {
+	var got api.BatchList
+	_, err := s.want(ctx, http.StatusOK, &got, http.MethodGet, "/v2/batches", "")
+	if err == nil && s.batch != "" && !slices.ContainsFunc(got.Batches, func(b api.Batch) bool { return b.ID == s.batch }) {
+		return fmt.Errorf("batch %s is not among the newest", s.batch)
+	}
+	return err
+}
+
+func (s *batchChecks) retry(ctx context.Context) error {
+	var got api.Batch
+	if err := s.call(ctx, http.StatusAccepted, &got, http.MethodPost, "/retry"); err != nil {
+		return err
+	}
+	if got.RetryOf != s.batch || got.Counts.Items != 1 {
+		return fmt.Errorf("got %d items of batch %q, want one of %s", got.Counts.Items, got.RetryOf, s.batch)
+	}
+	s.batch = got.ID
+	return nil
+}
+
+func (s *batchChecks) cancel(ctx context.Context) error {
+	var got api.Batch
+	err := s.call(ctx, http.StatusOK, &got, http.MethodPost, "/cancel")
+	if err == nil && !got.Cancelled && !got.Finished() {
+		return fmt.Errorf("batch %s goes on", got.ID)
+	}
+	return err
+}
