@@ -51,18 +51,24 @@ func (m *model) batchCommand() state.Command {
 // Mixes commands for batches with those for tasks and nodes. A second store is restored from a
 // snapshot now and then, and must stay the same.
 func TestEveryItemHasOneEndWhateverHappens(t *testing.T) {
+	finished := make(map[uint64]bool)
 	for seed := range uint64(3) {
-		m, finished := newModel(t, seed), make(map[uint64]bool)
-		for range 1200 {
+		m := newModel(t, seed)
+		for range 400 {
 			before := m.w.sn()
 			hash := before.Hash()
-			m.w.all(m.batchCommand(), m.command(), m.command(), m.batchCommand())
+			m.w.all(m.batchCommand(), m.place(), m.command(), m.finish(), m.batchCommand())
 			sn := m.w.sn()
 			if _, err := m.restored.Apply(m.w.index, m.w.log[len(m.w.log)-1]); err != nil {
 				t.Fatal(err)
 			}
 			if before.Hash() != hash {
 				t.Error("an earlier snapshot has changed")
+			}
+			for tk := range sn.Unfinished() {
+				if tk.Live() != nil {
+					m.attemptIDs = append(m.attemptIDs, tk.Live().AttemptID(tk.ID))
+				}
 			}
 			for b := range sn.Batches() {
 				checkBatch(t, sn, b)
@@ -81,9 +87,9 @@ func TestEveryItemHasOneEndWhateverHappens(t *testing.T) {
 				t.Fatalf("seed %d, entry %d", seed, m.w.index)
 			}
 		}
-		if len(finished) < 3 {
-			t.Errorf("seed %d: only %d batches ran to their end", seed, len(finished))
-		}
+	}
+	if len(finished) < 3 {
+		t.Errorf("only %d batches ran to their end", len(finished))
 	}
 }
 

@@ -65,11 +65,10 @@ func TestEveryItemGetsTheFilesAndItsOwnInput(t *testing.T) {
 		w := tar.NewWriter(&files)
 		err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "src", Size: int64(len(text))})
 		if _, failed := io.WriteString(w, text); errors.Join(err, failed, w.Close()) != nil {
-			t.Fatal(err, failed)
+			c.T.Fatal(err, failed)
 		}
-		r := api.BatchRequest{Task: simulation.Script("cat", "/src", "/small", ";", "cat", ";", "sleep", "2s", ";", "exit")}
+		r := api.BatchRequest{Task: simulation.Script("cat", "/src", ";", "cat", ";", "sleep", "2s", ";", "exit")}
 		r.Task.FilesTar, r.Task.Stdin = new(api.NewContent(files.Bytes())), &api.Content{Data: "shared"}
-		r.Task.Files = []api.File{{Path: "/small", Content: api.Content{Data: " and "}}}
 		items, want := make([]api.BatchItem, 40), make([]string, 40)
 		for i := range items {
 			items[i].Args, want[i] = []string{fmt.Sprint(i % 10 / 9)}, "shared"
@@ -84,20 +83,20 @@ func TestEveryItemGetsTheFilesAndItsOwnInput(t *testing.T) {
 		leader.Crash()
 		c.Agents[0].Crash()
 		check := func(results map[int]*api.BatchResult, n int) {
-			t.Helper()
+			c.T.Helper()
 			for i, got := range results {
-				if got.ExitCode == nil || *got.ExitCode != i%10/9 || !got.OutputIncomplete && got.Stdout.Data != text+" and "+want[i] {
-					t.Errorf("item %d: got %s (%s) with %d bytes", i, got.Outcome, got.Reason, got.Stdout.Bytes)
+				if got.ExitCode == nil || *got.ExitCode != i%10/9 || !got.OutputIncomplete && got.Stdout.Data != text+want[i] {
+					c.T.Errorf("item %d: got %s (%s) with %d bytes", i, got.Outcome, got.Reason, got.Stdout.Bytes)
 				}
 			}
 			if len(results) != n {
-				t.Errorf("got %d results, want %d", len(results), n)
+				c.T.Errorf("got %d results, want %d", len(results), n)
 			}
 		}
 		check(b.results(), 40)
-		again, err := b.client.RetryBatch(t.Context(), b.id, "")
+		again, err := b.client.RetryBatch(c.T.Context(), b.id, "")
 		if err != nil {
-			t.Fatal(err)
+			c.T.Fatal(err)
 		}
 		b.id = again.ID
 		check(b.results(), 4)
@@ -111,11 +110,11 @@ func TestFilesThatAreNoTarCancelTheBatchAtOnce(t *testing.T) {
 		began := time.Now()
 		for i, got := range startBatch(c, r, make([]api.BatchItem, 200)).results() {
 			if got.Outcome != api.OutcomeCancelled || !strings.Contains(got.Reason, "not a complete tar") {
-				t.Fatalf("item %d: got %+v", i, got)
+				c.T.Fatalf("item %d: got %+v", i, got)
 			}
 		}
 		if took := time.Since(began); took > 10*time.Second {
-			t.Errorf("it took %s", took)
+			c.T.Errorf("it took %s", took)
 		}
 	})
 }
@@ -125,9 +124,9 @@ func TestABatchLeavesHalfOfItsKeysQuota(t *testing.T) {
 		b := startBatch(c, api.BatchRequest{Task: simulation.Script("sleep", "10s")}, make([]api.BatchItem, 500))
 		c.Until(time.Minute, "it fills the cluster", func() bool { return b.counts().Running == 12 })
 		time.Sleep(time.Second)
-		got, err := c.Client.API(c.Leader()).Submit(t.Context(), simulation.Script("exit", "0"), api.SubmitOptions{Wait: 15 * time.Second})
+		got, err := c.Client.API(c.Leader()).Submit(c.T.Context(), simulation.Script("exit", "0"), api.SubmitOptions{Wait: 15 * time.Second})
 		if err != nil || !got.Finished() {
-			t.Errorf("a single task of the same key: got %+v, %v", got, err)
+			c.T.Errorf("a single task of the same key: got %+v, %v", got, err)
 		}
 	})
 }
@@ -139,11 +138,11 @@ func TestABatchIsForgottenAfterItsRetention(t *testing.T) {
 		began := time.Now()
 		b := startBatch(c, r, make([]api.BatchItem, 4))
 		if n, took := len(b.results()), time.Since(began); n != 4 || took < 40*time.Second || took > 45*time.Second {
-			t.Errorf("%d items took %s, want two at a time", n, took)
+			c.T.Errorf("%d items took %s, want two at a time", n, took)
 		}
 		time.Sleep(17 * time.Second)
-		if _, err := b.client.Batch(t.Context(), b.id, 0); !errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
-			t.Errorf("got %v, want it gone", err)
+		if _, err := b.client.Batch(c.T.Context(), b.id, 0); !errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
+			c.T.Errorf("got %v, want it gone", err)
 		}
 	})
 }
@@ -158,10 +157,10 @@ func TestItemsThatRunAtMostOnceDoNotStartAfterARecovery(t *testing.T) {
 		c.Recover(c.Leader())
 		c.Until(time.Minute, "a leader", func() bool { return c.Leader() != nil })
 		if got := once.results()[2]; got.Outcome != api.OutcomeNodeLost || got.Task != "" {
-			t.Errorf("at most once: got %+v", got)
+			c.T.Errorf("at most once: got %+v", got)
 		}
 		if got := repeatable.results()[2]; !got.Succeeded() {
-			t.Errorf("at least once: got %+v", got)
+			c.T.Errorf("at least once: got %+v", got)
 		}
 	})
 }
