@@ -89,7 +89,7 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.StringVar(&o.firstAdmin, "first-admin-key", "", "`KEY:HASH` of the admin key that a new cluster begins with, with $sha256$ and the SHA-256 of its secret in hexadecimal as the hash; empty: the first leader draws a key and stores it in a file")
 	fs.StringVar(&o.sealKey, "seal-key", "/etc/ecs/seal.key", "`FILE` with the key that encrypts secrets in the replicated log")
 	fs.DurationVar(&o.drain, "drain", 20*time.Second, "`DURATION` to accept requests after the health check fails when the node stops or leaves, so that load balancers notice; the only control node stops without it")
-	fs.IntVar(&o.maxFinished, "max-finished", scheduler.DefaultMaxFinished, "`N` finished tasks that the cluster keeps at most, until their retention ends; docs/performance.md says what they need")
+	fs.IntVar(&o.maxFinished, "max-finished", scheduler.DefaultMaxFinished, "`N` finished tasks that the cluster keeps at most, until their retention ends, and as many items of batches; docs/performance.md says what they need")
 	fs.DurationVar(&o.finalizeAfter, "upgrade-finalize-after", upgrade.DefaultFinalizeAfter, "`DURATION` for which all control nodes must run a new version before the cluster switches to its log version, after which you cannot downgrade; 0: switch only with ecsctl cluster upgrade finalize")
 	usual := replica.DefaultConfig()
 	fs.IntVar(&o.snapshotEntries, "snapshot-entries", int(usual.SnapshotThreshold), "`N` log entries after which a snapshot is made and the log is truncated")
