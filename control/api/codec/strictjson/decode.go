@@ -19,6 +19,14 @@ import (
 // maxDepth is the maximum nesting of a body.
 const maxDepth = 32
 
+// maxMemory limits the bytes that the values of a body take when they are decoded. Each has a pointer
+// with the names of all its parents, so a small body could otherwise take gigabytes. valueBytes is what
+// a value takes besides that. 256 KiB of the shortest values take half of the limit.
+const (
+	maxMemory  = 32 << 20
+	valueBytes = 96
+)
+
 // MaxFaults is how many faults of one body are reported.
 const MaxFaults = 100
 
@@ -119,6 +127,7 @@ type decoder struct {
 	body   []byte
 	json   *json.Decoder
 	faults *Faults
+	memory int // see maxMemory
 }
 
 // space is the white space of JSON.
@@ -148,6 +157,9 @@ func (d *decoder) syntax(pointer string, err error) error {
 // value reads the next value. depth is its nesting level.
 func (d *decoder) value(pointer string, depth int) (Value, error) {
 	v := Value{Pointer: pointer}
+	if d.memory += valueBytes + len(pointer); d.memory > maxMemory {
+		return v, d.stop("", "has too many values, or too long names")
+	}
 	before := d.json.InputOffset()
 	token, err := d.json.Token()
 	if err != nil {

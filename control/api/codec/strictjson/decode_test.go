@@ -145,3 +145,13 @@ func plain(v Value) any {
 	}
 	return nil
 }
+
+func TestALongNameOverManyValuesIsRefused(t *testing.T) {
+	values := "[" + strings.Repeat("0,", 130_000) + "0]"
+	if _, ok := Decode([]byte(`{"command":`+values+"}"), new(Faults)); !ok {
+		t.Error("the largest body with a short name was refused")
+	}
+	if _, ok := Decode([]byte(`{"`+strings.Repeat("n", 1000)+`":`+values+"}"), new(Faults)); ok {
+		t.Error("a body that takes 130 MB was decoded")
+	}
+}
