@@ -46,7 +46,7 @@ func fileName(tok task.AttemptID, serial uint64) string {
 // safe returns an id that can be used as a file name, and a hash of any other.
 func safe(id string) string {
 	plain := func(c rune) bool {
-		return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '_'
+		return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '_' || c == '-'
 	}
 	if id != "" && len(id) <= 64 && strings.IndexFunc(id, func(c rune) bool { return !plain(c) }) < 0 {
 		return id
@@ -67,9 +67,10 @@ func serialOf(name string) uint64 {
 
 // attemptOf returns the attempt for which fileName returns that name.
 func attemptOf(name string) (tok task.AttemptID, ok bool) {
-	id, numbers, _ := strings.Cut(name, "-")
-	tok.Task = task.ID(id)
-	_, err := fmt.Sscanf(numbers, "%d-%d-", &tok.Attempt, &tok.Epoch)
+	parts := strings.Split(name, "-")
+	numbers := max(0, len(parts)-3) // the id of a batch's item has a hyphen too
+	tok.Task = task.ID(strings.Join(parts[:numbers], "-"))
+	_, err := fmt.Sscanf(strings.Join(parts[numbers:], " "), "%d %d", &tok.Attempt, &tok.Epoch)
 	return tok, err == nil && fileName(tok, serialOf(name)) == name
 }
 

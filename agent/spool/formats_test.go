@@ -117,6 +117,14 @@ func FuzzDecodeCounts(f *testing.F) {
 	})
 }
 
+func TestTheFileOfABatchsItemNamesItsAttempt(t *testing.T) {
+	want := liveAttemptID
+	want.Task = "01kfx3v9q8m2n4p6r7s-000012"
+	if got, ok := attemptOf(fileName(want, 3)); !ok || got != want {
+		t.Errorf("got %v, %t, want %v", got, ok, want)
+	}
+}
+
 func FuzzAttemptOfAName(f *testing.F) {
 	f.Add(fileName(liveAttemptID, 3))
 	f.Add("../x-1-2-3")

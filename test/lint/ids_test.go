@@ -63,7 +63,7 @@ func TestFalcoRecognizesTheCgroupsOfDirectContainers(t *testing.T) {
 	}
 	pattern := regexp.MustCompilePOSIX("^(" + string(found[1]) + ")$")
 	for _, parent := range []string{"/system.slice/ecs-tasks.service/", "/ecs/", "/limited/batch/"} {
-		for _, id := range []task.AttemptID{{Task: "01kfx3v9q8m2n4p6r7s5t0w1yz", Attempt: 12, Epoch: 345}, {Task: "parked-abcdefghijklmnopqrstuvw234"}} {
+		for _, id := range []task.AttemptID{{Task: "01kfx3v9q8m2n4p6r7s5t0w1yz", Attempt: 12, Epoch: 345}, {Task: "01kfx3v9q8m2n4p6r7s-000012"}, {Task: "parked-abcdefghijklmnopqrstuvw234"}} {
 			if path := parent + container.DirPrefix(id) + "4294967295"; !pattern.MatchString(path) {
 				t.Errorf("%s is not taken for a task", path)
 			}

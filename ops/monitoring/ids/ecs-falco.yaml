@@ -8,7 +8,7 @@
 # Falco reports the path of the controller memory with cgroup v1 and v2, and a regex has to
 # match all of it.
 - macro: ecs_direct_task
-  condition: (thread.cgroup.memory regex ".*/(parked-)?[0-9a-z]{26}[.][0-9]+[.][0-9]+[.][0-9]+(/.*)?")
+  condition: (thread.cgroup.memory regex ".*/(parked-)?[0-9a-z-]{26}[.][0-9]+[.][0-9]+[.][0-9]+(/.*)?")
 
 # The cgroup of a container that Docker Engine has started has only the engine's id. Falco takes
 # container.id from it, and asks the engine for the name.
