@@ -76,7 +76,7 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	g.Go(func() error { return s.sessions.Lead(ctx, term) })
 	g.Go(func() error { return s.scheduler.Schedule(ctx) })
 	g.Go(func() error { return s.scheduler.Reap(ctx, cmp.Or(s.cfg.MaxFinished, scheduler.DefaultMaxFinished)) })
-	g.Go(func() error { return s.batches.Feed(ctx, s.store.Full) })
+	g.Go(func() error { return s.batches.Feed(ctx) })
 	g.Go(func() error { return s.batches.SendFiles(ctx, relay.New(s.peers, s.agents)) })
 	g.Go(func() error { return s.roster.KeepVoters(ctx) })
 	g.Go(func() error { return s.roster.ForgetGone(ctx) })

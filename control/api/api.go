@@ -108,7 +108,7 @@ func New(cfg Config) *Handler {
 	all := resources{
 		status:      &statusHandler{version: cfg.Version, dashboard: cfg.Pages != nil, cluster: cfg.Cluster, state: view, exporter: cfg.Metrics},
 		tasks:       &taskHandler{tasks: cfg.Tasks, state: view, submitter: submit, answers: answers, allowedCaps: cfg.CapAdd},
-		batches:     &batchHandler{batches: cfg.Batches, state: view, submitter: submit, answers: answers, allowedCaps: cfg.CapAdd},
+		batches:     &batchHandler{batches: cfg.Batches, state: view, submitter: submit, answers: answers, problems: problems, allowedCaps: cfg.CapAdd},
 		v1:          &v1Handler{submitter: submit, answers: answers, queue: cfg.Queue, output: output, budget: budget, memory: cfg.V1Memory, now: cfg.Now, log: log},
 		output:      &outputHandler{state: view, output: output, agents: cfg.Outputs, log: log},
 		input:       &inputHandler{state: view, files: cfg.Inputs, attachments: attachments, audit: audit, log: log},

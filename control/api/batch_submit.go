@@ -30,8 +30,9 @@ func (h *batchHandler) submit(w http.ResponseWriter, r *http.Request) error {
 	defer draft.Close()
 	head, err := h.read(&batchLines{in: bufio.NewReaderSize(body, api.MaxBodyV2)}, draft)
 	if err != nil {
-		_, _ = io.Copy(io.Discard, body) // most clients read the answer only after they have sent everything
-		return err
+		draft.Close()
+		h.refuseAndDrain(w, r, body, err)
+		return nil
 	}
 	return h.commit(w, r, head.Request, slices.Concat(head.Canonical(), draft.Sum()), func(t *task.Task) (*state.Batch, error) {
 		head.Spec.FilesTar = nil // the draft has it
@@ -40,6 +41,18 @@ func (h *batchHandler) submit(w http.ResponseWriter, r *http.Request) error {
 		}
 		return h.batches.Submit(r.Context(), state.Batch{Template: t, Parallel: head.Parallel, Quota: h.quota(r)}, draft)
 	})
+}
+
+// refuseAndDrain answers with an error at once, and then discards the rest of the body. Many clients
+// read the answer only after they have sent everything, and would otherwise see a broken connection.
+func (h *batchHandler) refuseAndDrain(w http.ResponseWriter, r *http.Request, body io.Reader, err error) {
+	control := http.NewResponseController(w)
+	_ = control.EnableFullDuplex() // fails only with the writers of tests
+	w.Header().Set("Connection", "close")
+	h.problems.fail(w, r, err)
+	if control.Flush() == nil {
+		_, _ = io.Copy(io.Discard, body) // a client that has read the answer may stop sending
+	}
 }
 
 // read parses a body. It returns the first line, and puts the items and the files into the draft.

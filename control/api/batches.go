@@ -19,6 +19,7 @@ type batchHandler struct {
 	state       *stateView
 	submitter   *submitter
 	answers     *taskWriter
+	problems    *problemWriter
 	allowedCaps []string // the capabilities that tasks may request
 }
 

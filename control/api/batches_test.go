@@ -41,7 +41,7 @@ func batchWorld(t *testing.T, changes ...func(*Config)) *world {
 	w := newWorld(t, changes...)
 	w.apply(state.UseLogVersion{LogVersion: version.Log})
 	var feeding sync.WaitGroup
-	feeding.Go(func() { _ = w.batches.Feed(t.Context(), w.store.Full) })
+	feeding.Go(func() { _ = w.batches.Feed(t.Context()) })
 	t.Cleanup(feeding.Wait)
 	return w
 }
@@ -190,6 +190,7 @@ func TestAFaultyBatchStartsNothing(t *testing.T) {
 		"its pointer":    {batchOf(2) + `{"env":["x"]}`, 400, `/items/2/env/0`},
 		"a long line":    {batchHead + `{"stdin":"` + strings.Repeat("x", api.MaxBodyV2) + `"}`, 413, "line 2 is too long"},
 		"a large task":   {head(`"stdin":"` + strings.Repeat("x", api.MaxBodyV2) + `"`), 413, "without its files_tar"},
+		"a secret name":  {`{"task":{"image":"busybox:1","secret_env":["A=1"]}}` + "\n" + `{"env":["A=2"]}`, 400, "secret_env"},
 		"open input":     {head(`"open_stdin":true`), 400, "give each item its stdin"},
 		"awaited files":  {head(`"await_files":true`), 400, "send the files as files_tar"},
 		"too large":      {head(`"resources":{"memory":"1TiB"}`), 422, "too small"},

@@ -4,6 +4,7 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -110,7 +111,7 @@ func (s *Service) Retry(ctx context.Context, old *state.Batch, t *task.Task, quo
 	}
 	d := s.NewDraft(t.Owner)
 	defer d.Close()
-	err := s.copyUnsuccessful(old, d)
+	err := s.copyUnsuccessful(ctx, old, d)
 	if err == nil {
 		t.Spec.Secrets, err = s.reseal(t.Spec.Secrets, old.ID(), t.ID)
 	}
@@ -121,7 +122,10 @@ func (s *Service) Retry(ctx context.Context, old *state.Batch, t *task.Task, quo
 }
 
 // copyUnsuccessful fills a draft with the items of a batch that did not succeed, and with its files.
-func (s *Service) copyUnsuccessful(old *state.Batch, d *Draft) error {
+func (s *Service) copyUnsuccessful(ctx context.Context, old *state.Batch, d *Draft) error {
+	if err := d.Reserve(retryBytes); err != nil {
+		return err
+	}
 	var again []int
 	for _, e := range old.Ends {
 		if !e.Succeeded() {
@@ -135,7 +139,7 @@ func (s *Service) copyUnsuccessful(old *state.Batch, d *Draft) error {
 		if err == nil {
 			err = d.Add(item)
 		}
-		if err != nil {
+		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
 	}

@@ -28,6 +28,9 @@ const (
 	allUploads = 512 << 20
 	// draftBytes is what a draft needs besides its pieces, mostly for compressing them.
 	draftBytes = 2 << 20
+	// retryBytes is what a retry needs in addition, for the indexes of a million items and a tar. It also
+	// keeps an owner from running many at once, each of which may take seconds of processor time.
+	retryBytes = 64 << 20
 )
 
 // Item is what one task of a batch has of its own.
@@ -76,8 +79,11 @@ func (d *Draft) Reserve(n int) error {
 	return nil
 }
 
-// Close releases the memory that the draft has reserved.
-func (d *Draft) Close() { d.uploads.add(d.owner, -d.reserved) }
+// Close releases the draft's memory. It may be called more than once.
+func (d *Draft) Close() {
+	d.uploads.add(d.owner, -d.reserved)
+	*d = Draft{uploads: d.uploads, owner: d.owner}
+}
 
 // Items returns how many items the draft has.
 func (d *Draft) Items() int { return d.items }

@@ -20,6 +20,8 @@ const (
 	minQueued = 64
 	// maxStarted limits the items of one command.
 	maxStarted = 1000
+	// largestItem is more than the state.Size of any item's task.
+	largestItem = 4 << 20
 	// maxProposals is how many commands the feeder proposes at once.
 	maxProposals = 256
 	// lookEvery is how often the feeder looks at batches that have not changed, because their
@@ -30,10 +32,9 @@ const (
 	restFactor = 9
 )
 
-// Feed turns the items of batches into tasks and removes old batches, until ctx ends. full is
-// state.Store.Full.
-func (s *Service) Feed(ctx context.Context, full func(t *task.Task, quota int) error) error {
-	f := &feeder{Service: s, full: full, began: time.Now()}
+// Feed turns the items of batches into tasks and removes old batches, until ctx ends.
+func (s *Service) Feed(ctx context.Context) error {
+	f := &feeder{Service: s, began: time.Now()}
 	for {
 		sn, looked := s.log.Snapshot(), time.Now()
 		changed := sn.WatchBatches()
@@ -67,7 +68,6 @@ func (s *Service) Feed(ctx context.Context, full func(t *task.Task, quota int) e
 // feeder decides what the batches need next.
 type feeder struct {
 	*Service
-	full    func(t *task.Task, quota int) error
 	began   time.Time          // when this node began to lead
 	readers map[task.ID]*Items // of the batches that have items to start
 }
@@ -75,7 +75,7 @@ type feeder struct {
 // plan returns the commands that are due, and whether there is any batch.
 func (f *feeder) plan(sn *state.Snapshot, now time.Time) (commands []state.Command, some bool) {
 	var old []task.ID
-	readers, planned := make(map[task.ID]*Items), make(map[string]int)
+	readers, planned := make(map[task.ID]*Items), make(map[string]state.Waiting)
 	for b := range sn.Batches() {
 		some = true
 		if at, limited := b.Deadline(); limited && !now.Before(at) {
@@ -98,8 +98,9 @@ func (f *feeder) plan(sn *state.Snapshot, now time.Time) (commands []state.Comma
 				continue
 			}
 		}
-		if n := f.wanted(sn, b, planned[t.Owner]); n > 0 {
-			planned[t.Owner] += n
+		more := planned[t.Owner]
+		if n := wanted(sn, b, more); n > 0 {
+			planned[t.Owner] = state.Waiting{Tasks: more.Tasks + n, Bytes: more.Bytes + int64(n)*state.Size(t)}
 			commands = append(commands, f.start(b, readers[t.ID], n))
 		}
 	}
@@ -109,19 +110,23 @@ func (f *feeder) plan(sn *state.Snapshot, now time.Time) (commands []state.Comma
 	return commands, some
 }
 
-// wanted returns how many items of a batch should enter the queue now. planned is how many of its
-// owner's other batches are about to.
-func (f *feeder) wanted(sn *state.Snapshot, b *state.Batch, planned int) int {
+// wanted returns how many items of a batch should enter the queue now. planned are those of its
+// owner's other batches that are about to.
+func wanted(sn *state.Snapshot, b *state.Batch, planned state.Waiting) int {
 	target := max(minQueued, 2*b.Running)
 	if b.Queued > target/2 {
 		return 0 // fewer and larger commands cost less
 	}
-	n := min(target-b.Queued, b.Startable(), maxStarted)
-	if b.Quota > 0 { // half of it stays free for the owner's other tasks
-		n = min(n, (b.Quota+1)/2-sn.WaitingOf(b.Template.Owner).Tasks-planned)
+	if all := sn.Counts(); max(all.Pending, all.BackingOff) >= state.DefaultMaxPending ||
+		max(all.PendingBytes, all.BackingOffBytes) > state.DefaultMaxPendingBytes-largestItem {
+		return 0 // the state might refuse the item, and the log would fill with commands that do nothing
 	}
-	if n <= 0 || sn.Counts().Pending >= state.DefaultMaxPending || f.full(b.Template, b.Quota) != nil {
-		return 0
+	// Half of each of the owner's limits stays free for its other tasks.
+	own := sn.WaitingOf(b.Template.Owner)
+	room := state.DefaultMaxPendingBytes/4 - own.Bytes - own.BackingOffBytes - planned.Bytes
+	n := min(target-b.Queued, b.Startable(), maxStarted, int(room/state.Size(b.Template)))
+	if b.Quota > 0 {
+		n = min(n, (b.Quota+1)/2-own.Tasks-own.BackingOff-planned.Tasks)
 	}
 	return n
 }

@@ -120,13 +120,20 @@ func TestFilesThatAreNoTarCancelTheBatchAtOnce(t *testing.T) {
 }
 
 func TestABatchLeavesHalfOfItsKeysQuota(t *testing.T) {
-	simulation.Bubble(t, simulation.Options{KeyQuota: 10}, func(c *simulation.Cluster) {
-		b := startBatch(c, api.BatchRequest{Task: simulation.Script("sleep", "10s")}, make([]api.BatchItem, 500))
-		c.Until(time.Minute, "it fills the cluster", func() bool { return b.counts().Running == 12 })
-		time.Sleep(time.Second)
-		got, err := c.Client.API(c.Leader()).Submit(c.T.Context(), simulation.Script("exit", "0"), api.SubmitOptions{Wait: 15 * time.Second})
-		if err != nil || !got.Finished() {
-			c.T.Errorf("a single task of the same key: got %+v, %v", got, err)
+	simulation.Bubble(t, simulation.Options{KeyQuota: 40}, func(c *simulation.Cluster) {
+		failing := simulation.Script("exit", "1")
+		failing.Retry = api.Retry{Program: 1, Backoff: api.Duration(time.Minute)}
+		for name, task := range map[string]api.TaskRequest{"waiting": simulation.Script("sleep", "10s"), "backing off": failing} {
+			b := startBatch(c, api.BatchRequest{Task: task}, make([]api.BatchItem, 500))
+			time.Sleep(2 * time.Second)
+			got, err := c.Client.API(c.Leader()).Submit(c.T.Context(), simulation.Script("exit", "0"), api.SubmitOptions{Wait: 45 * time.Second})
+			if err != nil || !got.Finished() {
+				c.T.Errorf("a single task beside items that are %s: got %+v, %v", name, got, err)
+			}
+			if _, err := b.client.CancelBatch(c.T.Context(), b.id); err != nil {
+				c.T.Fatal(err)
+			}
+			b.results()
 		}
 	})
 }

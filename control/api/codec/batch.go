@@ -3,6 +3,7 @@ package codec
 import (
 	"encoding/base64"
 	"slices"
+	"strings"
 
 	"ecs/control/api/codec/strictjson"
 	"ecs/control/batch"
@@ -18,11 +19,12 @@ var MaxBatchHead = api.MaxBodyV2 + base64.StdEncoding.EncodedLen(api.MaxBatchFil
 type BatchHead struct {
 	Request
 	Parallel int
+	secret   map[string]bool // the names in secret_env
 }
 
 // ParseBatchHead parses the first line of the body of POST /v2/batches. allowedCaps are as for ParseTask.
 func ParseBatchHead(line []byte, allowedCaps []string) (*BatchHead, error) {
-	h := &BatchHead{Request: Request{API: task.V2}, Parallel: api.MaxBatchParallel}
+	h := &BatchHead{Request: Request{API: task.V2}, Parallel: api.MaxBatchParallel, secret: make(map[string]bool)}
 	err := strictjson.Parse(line, func(o *strictjson.Fields) {
 		o.Guesses = guesses
 		if n, ok := o.Count("parallel", 1, api.MaxBatchParallel); ok {
@@ -38,6 +40,10 @@ func ParseBatchHead(line []byte, allowedCaps []string) (*BatchHead, error) {
 		parseSpec(t, &h.Request, allowedCaps)
 		t.Done()
 		checkTemplate(t, &h.Spec)
+		for _, variable := range h.Secrets.Env {
+			name, _, _ := strings.Cut(variable, "=")
+			h.secret[name] = true
+		}
 		ofTask, rest := h.Canonical, without(o.Value, "task")
 		h.Canonical = func() []byte { return slices.Concat(ofTask(), strictjson.Canonical("batch", rest)) }
 	})
@@ -69,6 +75,11 @@ func (h *BatchHead) ParseItem(line []byte) (item batch.Item, err error) {
 		item.Args, item.Env = o.Texts("args"), variables(o, "env")
 		checkArguments(o.Faults, "/args", item.Args)
 		checkEnv(o.Faults, "/env", item.Env)
+		for i, variable := range item.Env {
+			if name, _, _ := strings.Cut(variable, "="); h.secret[name] {
+				o.Faults.Add(at("/env", i), "", "can't replace a variable of the task's secret_env")
+			}
+		}
 		if len(item.Args) > 0 && item.Args[0] == "" && len(h.Spec.Command)+len(h.Spec.Entrypoint) == 0 {
 			o.Faults.Add("/args/0", "", "must not be empty, because the task has no command")
 		}
