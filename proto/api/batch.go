@@ -27,6 +27,8 @@ type BatchRequest struct {
 	Task TaskRequest `json:"task"`
 	// Parallel is how many items may be unfinished tasks at once. Zero: MaxBatchParallel.
 	Parallel int `json:"parallel,omitzero"`
+	// Webhook is called once, when the batch has finished.
+	Webhook *Webhook `json:"webhook,omitempty"`
 }
 
 // BatchItem is what one task of a batch has of its own.

@@ -56,6 +56,9 @@ type TaskRequest struct {
 	MaxInline    *Size             `json:"max_inline,omitempty"`
 	Labels       map[string]string `json:"labels,omitempty"`
 	Retention    Duration          `json:"retention,omitzero"`
+
+	// Webhook is called when the task has finished. In a batch, set BatchRequest.Webhook instead.
+	Webhook *Webhook `json:"webhook,omitempty"`
 }
 
 // The values of TaskRequest.Pull.
