@@ -38,6 +38,7 @@ require (
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
+	github.com/standard-webhooks/standard-webhooks/libraries v1.3.0
 	github.com/tg123/go-htpasswd v1.2.5
 	github.com/tidwall/btree v1.8.2
 	github.com/vishvananda/netlink v1.3.1

@@ -21,6 +21,7 @@ import (
 	"ecs/control/ca"
 	"ecs/control/replica"
 	"ecs/control/tracing"
+	"ecs/control/webhook/target"
 	"ecs/internal/access"
 	"ecs/internal/gossip"
 	"ecs/internal/pki"
@@ -55,6 +56,13 @@ type Config struct {
 	DialPeer    func(addr string) (*grpc.ClientConn, error) // another control node
 	DialAgent   func(addr string) (*grpc.ClientConn, error) // an agent's output port
 	Peer        func(context.Context) (pki.Identity, error)
+
+	// WebhookGuard says which addresses webhooks may call.
+	WebhookGuard target.Guard
+	// PauseWebhooks keeps this node from calling webhooks while it leads.
+	PauseWebhooks bool
+	// DialWebhook connects to the receiver of a webhook. Nil: the machine's network, behind WebhookGuard.
+	DialWebhook func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	Seal *seal.Box
 	// Keys are the keys of an htpasswd file. They are valid in addition to the replicated

@@ -84,5 +84,6 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	g.Go(func() error { return s.keys.CreateFirst(ctx) })
 	g.Go(func() error { return s.upgrader.Lead(ctx) })
 	g.Go(func() error { return s.comparer.Lead(ctx) })
+	g.Go(func() error { return s.webhooks.Lead(ctx) })
 	return g.Wait()
 }

@@ -30,7 +30,7 @@ func (s *Server) serveRPC(ctx context.Context) error {
 	rpc.RegisterSessionsServer(server, s.sessions)
 	peers := peer.NewService(s.peers, s.cfg.Peer, peer.Handlers{Explain: s.scheduler.ExplainAsLeader, Images: s.scheduler.ImagesAsLeader,
 		Join: s.roster.Admit, Leave: s.roster.Leave, Go: s.departure.Go, Upgrade: s.upgrader.FinalizeSoon,
-		Hash: s.comparer.Hash, Compared: s.comparer.Compared})
+		Hash: s.comparer.Hash, Compared: s.comparer.Compared, Tries: s.webhooks.Tries})
 	rpc.RegisterPeersServer(server, peers)
 	rpc.RegisterLogsServer(server, telemetry.NewLogServer(s.cfg.Recent, peers.Authorize))
 	rpc.RegisterCertificatesServer(server, s.authority)
@@ -68,6 +68,7 @@ func (s *Server) handlerFor(callers api.Authenticator) (*api.Handler, error) {
 		Limits: s.cfg.Limits, Proxies: s.cfg.Proxies, Registries: s.cfg.Registries,
 		Pages:    func(w http.ResponseWriter, r *http.Request, v *api.Visit) { pages.Serve(w, r, v) },
 		BackedUp: s.health.BackedUp,
+		Webhooks: api.Webhooks{Guard: s.cfg.WebhookGuard, Tries: s.webhooks.LeadersTries(s.peers)},
 		NewID:    func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) },
 	}
 	if s.cfg.Traces != nil { // a nil pointer in an interface is not nil

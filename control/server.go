@@ -23,6 +23,7 @@ import (
 	"ecs/control/state"
 	"ecs/control/tasklog"
 	"ecs/control/upgrade"
+	"ecs/control/webhook"
 	"ecs/internal/gossip"
 	"ecs/internal/pki"
 	"ecs/internal/task"
@@ -54,6 +55,7 @@ type Server struct {
 	scheduler *scheduler.Scheduler
 	batches   *batch.Service
 	tasklog   *tasklog.Logger
+	webhooks  *webhook.Sender
 
 	keyring   *auth.Keyring // nil if Config.Auth is set
 	keys      *auth.Keys
@@ -78,6 +80,8 @@ func New(cfg Config) (*Server, error) {
 	s.scheduler = scheduler.New(s.peers, s.sessions, cfg.Log, cfg.Metrics)
 	s.batches = batch.New(s.peers, cfg.Seal, cfg.Log)
 	s.tasklog = tasklog.New(cfg.Log, cfg.Audit, cfg.Traces)
+	s.webhooks = webhook.New(webhook.Config{State: s.peers, Seal: cfg.Seal, Guard: cfg.WebhookGuard, Paused: cfg.PauseWebhooks,
+		Dial: cfg.DialWebhook, Log: cfg.Log, Metrics: cfg.Metrics})
 
 	if cfg.Auth == nil {
 		s.keyring = auth.NewKeyring(cfg.Keys, cfg.KeysRole, s.peers)

@@ -53,6 +53,7 @@ type options struct {
 	publicOptions
 	instanceOptions
 	registryOptions
+	webhookOptions
 	firstAdmin string      // KEY:HASH
 	givenKey   *access.Key // parsed from firstAdmin
 	caKey      string
@@ -86,6 +87,7 @@ func (o *options) define(fs *flag.FlagSet) {
 	o.publicOptions.define(fs)
 	o.instanceOptions.define(fs)
 	o.registryOptions.define(fs)
+	o.webhookOptions.define(fs)
 	fs.StringVar(&o.firstAdmin, "first-admin-key", "", "`KEY:HASH` of the admin key that a new cluster begins with, with $sha256$ and the SHA-256 of its secret in hexadecimal as the hash; empty: the first leader draws a key and stores it in a file")
 	fs.StringVar(&o.sealKey, "seal-key", "/etc/ecs/seal.key", "`FILE` with the key that encrypts secrets in the replicated log")
 	fs.DurationVar(&o.drain, "drain", 20*time.Second, "`DURATION` to accept requests after the health check fails when the node stops or leaves, so that load balancers notice; the only control node stops without it")
@@ -142,7 +144,7 @@ func (o *options) check() error {
 	if _, err := tracing.Wanted(o.otlp, os.Getenv); err != nil {
 		faults = append(faults, err)
 	}
-	faults = append(faults, o.checkLimits(), o.checkPublic(), o.checkInstances(), o.checkRegistries(), o.checkFirstAdmin())
+	faults = append(faults, o.checkLimits(), o.checkPublic(), o.checkInstances(), o.checkRegistries(), o.checkWebhooks(), o.checkFirstAdmin())
 	if _, err := os.Stat(o.htpasswd); o.htpasswd == "" || o.htpasswd == defaultHtpasswd && errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(faults...) // only the keys of the replicated state
 	}
@@ -217,7 +219,7 @@ func (o *options) checkFirstAdmin() error {
 // machine are not included.
 var commonSettings = []string{
 	"address-concurrency", "address-rate", "docs-concurrency", "docs-rate", "gce-agent-account", "gce-control-account", "gce-project", "key-concurrency", "key-quota", "key-rate",
-	"api-domain", "audit-argv", "compare-interval", "default-registry", "htpasswd-role", "max-finished", "registries", "tls-ciphers", "tls-versions", "trusted-proxies", "upgrade-finalize-after",
+	"api-domain", "audit-argv", "compare-interval", "default-registry", "htpasswd-role", "max-finished", "registries", "tls-ciphers", "tls-versions", "trusted-proxies", "upgrade-finalize-after", "webhook-allow",
 }
 
 // common returns the common settings that were set on this node or by its cluster.

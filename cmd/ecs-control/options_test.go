@@ -125,6 +125,7 @@ func TestAnOpenPortWithoutTLSIsRefusedWithARemedy(t *testing.T) {
 		{cert, []string{"--http-addr", ":8448", "--tls-cert", cert, "--tls-key", key, "--http-redirect-addr", ":80", "--ca-key", caKey}},
 		{cert, []string{"--http-addr", ":8448", "--tls-cert", cert, "--tls-key", key, "--docs-cert", cert, "--docs-key", key, "--docs-domain", "docs.example.org", "--tls-versions", "TLSv1.3"}},
 		{"plain HTTP", []string{"--http-addr", "127.0.0.1:8448", "--trusted-proxies", "127.0.0.1,35.191.0.0/16"}},
+		{"plain HTTP", []string{"--http-addr", "127.0.0.1:8448", "--webhook-allow", "127.0.0.1,10.1.2.0/24", "--webhook-pause"}},
 	} {
 		if status, said := checkConfig(append(flags, good.flags...)...); status != daemon.ExitOK || !strings.Contains(said, good.served) {
 			t.Errorf("%v: got status %d, want %q: %s", good.flags, status, good.served, said)
@@ -136,6 +137,7 @@ func TestAnOpenPortWithoutTLSIsRefusedWithARemedy(t *testing.T) {
 		{"--tls-cert", cert}, {"--tls-cert", cert, "--tls-key", "/none"}, {"--docs-cert", cert, "--docs-key", key}, {"--http-redirect-addr", ":80"},
 		{"--tls-cert", cert, "--tls-key", key, "--tls-versions", "TLSv1.1"}, {"--tls-cert", cert, "--tls-key", key, "--docs-cert", cert, "--docs-key", key},
 		{"--tls-cert", cert, "--tls-key", key, "--http-redirect-addr", "80"}, {"--key-rate", "-1"}, {"--htpasswd-role", "root"}, {"--trusted-proxies", "10.0.0.1,balancer"},
+		{"--webhook-allow", "localhost"},
 	} {
 		if status, said := checkConfig(append(flags, bad...)...); status != daemon.ExitUsage {
 			t.Errorf("%v: got status %d: %s", bad, status, said)

@@ -40,6 +40,7 @@ type Config struct {
 	Cluster   Cluster
 	Images    ImageStore
 	Logs      Logs
+	Webhooks  Webhooks
 	Agents    Containers
 	Keys      Keys
 	Authority Authority
@@ -103,7 +104,7 @@ func New(cfg Config) *Handler {
 	audit := &auditor{stream: cfg.Audit, argv: cfg.AuditArgv, mac: cfg.Sealer.MAC, refused: newRefusalSampler()}
 	problems := &problemWriter{queue: cfg.Queue, log: log}
 	submit := &submitter{tasks: cfg.Tasks, queue: cfg.Queue, state: view, sealer: cfg.Sealer, registries: cfg.Registries,
-		callers: callers, pressure: pressure, audit: audit, newID: cfg.NewID, now: cfg.Now}
+		guard: cfg.Webhooks.Guard, callers: callers, pressure: pressure, audit: audit, newID: cfg.NewID, now: cfg.Now}
 	answers := &taskWriter{state: view, output: output, budget: budget, stats: stats{cfg.Stats}, stopping: attachments.Closing(), now: cfg.Now, log: log}
 	all := resources{
 		status:      &statusHandler{version: cfg.Version, dashboard: cfg.Pages != nil, cluster: cfg.Cluster, state: view, exporter: cfg.Metrics},
@@ -121,6 +122,7 @@ func New(cfg Config) *Handler {
 		join:        &joinHandler{authority: cfg.Authority, state: view, guesses: limit.New(limit.MaxCallers), log: log},
 		revocations: &revocationHandler{authority: cfg.Authority, cluster: cfg.Cluster, state: view, log: log},
 		logs:        &logHandler{logs: cfg.Logs, callers: callers},
+		webhooks:    &webhookHandler{webhooks: cfg.Webhooks, state: view},
 	}
 	router, open := newRouter(all.routes(), problems)
 	gate := &gate{keys: cfg.Auth, callers: callers, sessions: &sessions{keys: cfg.Auth, mac: cfg.Sealer.MAC, now: cfg.Now}, open: open}

@@ -39,6 +39,7 @@ type resources struct {
 	join        *joinHandler
 	revocations *revocationHandler
 	logs        *logHandler
+	webhooks    *webhookHandler
 }
 
 // routes returns all routes. openapi.yaml describes them, and roleFor says who may use them.
@@ -92,6 +93,7 @@ func (h resources) routes() []route {
 		{get, "/v2/revocations", noQuery(h.revocations.list), false},
 		{post, "/v2/revocations", noQuery(h.revocations.create), false},
 		{get, "/v2/logs", h.logs.search, false},
+		{get, "/v2/webhooks", h.webhooks.list, false},
 	}
 	for _, version := range []string{"/v1.0", "/v1.1"} {
 		run := h.v1.run(version == "/v1.0")
@@ -114,7 +116,7 @@ func roleFor(rt route) access.Role {
 		return rt.path == prefix || strings.HasPrefix(rt.path, prefix+"/")
 	}
 	switch {
-	case under("/v2/tasks"), under("/v2/batches"), under("/v1.0"), under("/v1.1"), under("/v2/logs"):
+	case under("/v2/tasks"), under("/v2/batches"), under("/v1.0"), under("/v1.1"), under("/v2/logs"), under("/v2/webhooks"):
 		return access.Run
 	case under("/v2/nodes") && !strings.HasSuffix(rt.path, "/leave"), under("/v2/containers"), under("/v2/images"), under("/metrics"), under("/v2/cluster") && read:
 		return access.Operate

@@ -16,6 +16,7 @@ import (
 	"ecs/control/api/codec"
 	"ecs/control/api/limit"
 	"ecs/control/state"
+	"ecs/control/webhook/target"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
@@ -59,6 +60,7 @@ type submitter struct {
 	state      *stateView
 	sealer     Sealer
 	registries Registries
+	guard      target.Guard
 	callers    *limit.Callers
 	pressure   *limit.Backpressure
 	audit      *auditor
@@ -94,6 +96,9 @@ func (s *submitter) accept(r *http.Request, req codec.Request, waiting bool) (*t
 	x := exchangeOf(r)
 	if t.Key != "" {
 		t.BodyMAC = s.sealer.MAC(req.Canonical())
+	}
+	if t.Webhook, err = s.sealWebhook(req.Webhook, t.Owner); err != nil {
+		return nil, nil, err
 	}
 	committed, own, err := s.propose(r, t, req, waiting)
 	if errors.Is(err, &task.Error{Code: task.CodeForbidden}) {
@@ -290,6 +295,9 @@ func ceilingFault(ceiling string, c *access.Ceilings, t *task.Task) task.Fault {
 	case access.FieldMemory:
 		return fault("/resources/memory", "max-memory", "all tasks of %s together may have %s of memory, and this one alone asks for %s", who, api.Size(c.Memory), api.Size(s.Resources.Memory))
 	case access.FieldNetworks:
+		if slices.Contains(c.Networks, string(s.Network)) {
+			return fault("/webhook", "networks", "%s may not use webhooks, because it may not use the network %s", who, task.NetworkEgress)
+		}
 		return fault("/network", "networks", "%s may not use the network %s, only %s", who, s.Network, strings.Join(c.Networks, ", "))
 	}
 	pointer := "/cap_add"

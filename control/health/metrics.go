@@ -51,6 +51,7 @@ func measureState(sn *state.Snapshot, now time.Time, set func(name string, value
 		break
 	}
 	set("ecs_queue_age_seconds", age.Seconds())
+	set("ecs_webhooks_waiting", float64(sn.DeliveryCount()))
 	set("ecs_agents_missing", float64(place.Demand(sn)))
 	agents := map[string]int{"ready": 0, "unfit": 0, "draining": 0, "lost": 0}
 	for n := range sn.Nodes() {

@@ -60,6 +60,9 @@ func (in *Intake) Submit(ctx context.Context, t *task.Task, quota int) (*task.Ta
 	if err := upgrade.CheckOptions(&t.Spec, in.store.Snapshot().LogVersion()); err != nil {
 		return nil, false, err
 	}
+	if len(t.Webhook) > 0 && in.store.Snapshot().LogVersion() < state.LogVersionWebhooks {
+		return nil, false, state.ErrLogVersionPending("webhook")
+	}
 	if known, err := in.possible(ctx, t); known != nil || err != nil {
 		return known, known != nil, err
 	}

@@ -24,6 +24,7 @@ import (
 type Handlers struct {
 	Explain  func(id task.ID) (because string, position int, err error)
 	Images   func(node task.NodeID) (*ecsv1.ImagesAnswer, error)
+	Tries    func(ids []string) map[string]*ecsv1.DeliveryTries
 	Join     func(ctx context.Context, caller string, req *ecsv1.JoinRequest) error
 	Leave    func(ctx context.Context, caller string, req *ecsv1.LeaveRequest) (detail string, err error)
 	Go       func()
@@ -188,6 +189,14 @@ func (s *Service) Images(ctx context.Context, req *ecsv1.ImagesRequest) (*ecsv1.
 		return &ecsv1.ImagesAnswer{Refusal: refusal}, nil
 	}
 	return answer, err
+}
+
+// Tries returns which calls of webhooks have failed.
+func (s *Service) Tries(ctx context.Context, req *ecsv1.TriesRequest) (*ecsv1.TriesAnswer, error) {
+	if err := s.Authorize(ctx); err != nil {
+		return nil, err
+	}
+	return &ecsv1.TriesAnswer{Tries: s.handlers.Tries(req.GetOf())}, nil
 }
 
 // Join adds the calling control node to Raft's configuration, without a vote. It does not check

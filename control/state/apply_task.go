@@ -28,6 +28,9 @@ func (cmd Submit) apply(c *change) Outcome {
 	if err := c.refuseForbidden(cmd.Task); err != nil {
 		return Outcome{Err: err}
 	}
+	if err := c.refuseWebhook(cmd.Task.Owner, cmd.Task.Webhook); err != nil {
+		return Outcome{Err: err}
+	}
 	t := *cmd.Task
 	t.Seq = c.nextSeq()
 	t.State = task.Pending

@@ -39,6 +39,7 @@ type change struct {
 	inUse       logVersionInUse
 	lastQueued  uint64
 	recent      *ownerChange
+	deliveries  deliveries
 
 	tasks    *iradix.Txn[*task.Task]
 	on       *iradix.Txn[*task.Task]
@@ -65,6 +66,7 @@ func newChange(before *Snapshot, x *indexes, lim Limits, index uint64) *change {
 		inUse:       before.inUse,
 		lastQueued:  before.queues.lastQueued,
 		recent:      before.queues.recent,
+		deliveries:  before.deliveries,
 
 		tasks:    tracked(before.tasks),
 		on:       tracked(before.on),
@@ -99,6 +101,7 @@ func (c *change) commit() (*Snapshot, func()) {
 
 		justFinished: c.justFinished,
 		departed:     c.departed,
+		deliveries:   c.deliveries,
 
 		tasks:    c.tasks.CommitOnly(),
 		on:       c.on.CommitOnly(),
@@ -112,7 +115,9 @@ func (c *change) commit() (*Snapshot, func()) {
 	sn.queues.lastQueued, sn.queues.recent = c.lastQueued, c.recent
 	wakePending := sn.pendingChanged.follow(c.before.pendingChanged, sn.pending != c.before.pending)
 	wakeNodes := sn.nodesChanged.follow(c.before.nodesChanged, sn.nodes != c.before.nodes)
+	wakeDeliveries := sn.deliveriesChanged.follow(c.before.deliveriesChanged, sn.deliveries != c.before.deliveries)
 	return sn, func() {
+		wakeDeliveries()
 		c.tasks.Notify()
 		wakePending()
 		c.on.Notify()
@@ -326,7 +331,7 @@ func Size(t *task.Task) int64 {
 	const fixed = 2 << 10 // structs, indexes, short strings
 	n := fixed + len(t.CID) + len(t.Owner) + len(t.SubmittedBy) + len(t.Key) + len(t.BodyMAC) + 256*len(t.Attempts) + 8*len(t.Spec.RetryExitCodes)
 	s := &t.Spec
-	n += len(s.Image) + len(s.Workdir) + len(s.User) + len(s.Secrets) + len(s.Stdin) + len(s.FilesTar)
+	n += len(s.Image) + len(s.Workdir) + len(s.User) + len(s.Secrets) + len(s.Stdin) + len(s.FilesTar) + len(t.Webhook)
 	for i := range s.Files {
 		n += 64 + len(s.Files[i].Path) + len(s.Files[i].Content)
 	}

@@ -107,6 +107,7 @@ func (c *change) finish(t *task.Task, r task.Result) {
 	t.BackingOff = false
 	t.Result = &r
 	t.FinishedAt = c.now
+	c.deliverTask(t)
 	t.Spec = t.Spec.Wiped()
 	t.Timings.LeaderTotal = max(0, c.now.Sub(t.SubmittedAt)) // two leaders' clocks may differ
 	c.justFinished = append(c.justFinished, t)

@@ -38,7 +38,7 @@ func (sn *Snapshot) format() uint32 {
 }
 
 // Write writes the whole state: a header, the nodes by ID, the batches by ID, the tasks by Seq, the
-// prewarm requests by image, then keys, tokens, revoked certificates, and the gossip key ring
+// prewarm requests by image, then keys, tokens, revoked certificates, deliveries, and the gossip key ring
 // with the nodes that confirmed it. Equal states give equal bytes. Write may run
 // concurrently with Apply.
 func (sn *Snapshot) Write(w io.Writer) error {
@@ -58,6 +58,8 @@ func (sn *Snapshot) Write(w io.Writer) error {
 		Keys:    uint64(sn.keysByID.Len()),
 		Tokens:  uint64(sn.tokens.Len()),
 		Revoked: uint64(sn.revoked.Len()),
+
+		Deliveries: uint64(sn.DeliveryCount()),
 
 		GossipKeys:    sn.GossipKeys() != nil,
 		GossipHolders: uint64(sn.holders.Len()),
@@ -88,7 +90,7 @@ func (sn *Snapshot) Write(w io.Writer) error {
 	for _, w := range sn.prewarms {
 		records.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Wish{Wish: FromPrewarm(w)}})
 	}
-	for _, part := range []iter.Seq[*ecsv1.SnapshotRecord]{sn.accessRecord.records(), sn.gossipRecord.records()} {
+	for _, part := range []iter.Seq[*ecsv1.SnapshotRecord]{sn.accessRecord.records(), sn.deliveries.records(), sn.gossipRecord.records()} {
 		for m := range part {
 			records.write(m)
 		}
@@ -153,6 +155,7 @@ func (s *Store) Restore(r io.Reader) error {
 	c.batches.tree.DeletePrefix(nil)
 	c.access.clear()
 	c.gossip.clear()
+	c.deliveries = noDeliveries()
 	if err := c.read(bufio.NewReaderSize(r, 64<<10)); err != nil {
 		return fmt.Errorf("restore snapshot: %w", err)
 	}
@@ -195,6 +198,7 @@ func (c *change) read(r *bufio.Reader) error {
 		{header.GetKeys(), "key", c.readKey},
 		{header.GetTokens(), "token", c.readToken},
 		{header.GetRevoked(), "revoked certificate", c.readRevoked},
+		{header.GetDeliveries(), "delivery", c.readDelivery},
 	} {
 		if err := readRecords(r, part.count, part.what, part.take); err != nil {
 			return err

@@ -71,6 +71,7 @@ func writeReplay(t *testing.T, name string) string {
 	for range 150 {
 		m.w.all(m.batchCommand(), m.batchCommand(), m.command())
 	}
+	addDeliveries(m.w)
 	var log bytes.Buffer
 	for _, e := range m.w.log {
 		log.Write(binary.AppendUvarint(nil, uint64(len(e))))

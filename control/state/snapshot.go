@@ -46,6 +46,9 @@ type Snapshot struct {
 	endedItems  *btree.BTreeG[itemEntry]
 	itemRecords *btree.BTreeG[ItemRecords]
 
+	deliveries        deliveries
+	deliveriesChanged treeWatch
+
 	queues queues
 	accessRecord
 	gossipRecord
@@ -71,6 +74,9 @@ func emptySnapshot(x *indexes) *Snapshot {
 
 		pendingChanged: make(treeWatch),
 		nodesChanged:   make(treeWatch),
+
+		deliveries:        noDeliveries(),
+		deliveriesChanged: make(treeWatch),
 	}
 	sn.publish(x)
 	return sn

@@ -77,6 +77,8 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 		m.Kind = &ecsv1.Command_Found{Found: &ecsv1.Found{Cluster: c.Cluster}}
 	case ForgetNodes:
 		m.Kind = &ecsv1.Command_ForgetNodes{ForgetNodes: fromForgetNodes(c)}
+	case RemoveDeliveries:
+		m.Kind = &ecsv1.Command_RemoveDeliveries{RemoveDeliveries: fromRemoveDeliveries(c)}
 	case MoveOutputs:
 		m.Kind = &ecsv1.Command_MoveOutputs{MoveOutputs: fromMoveOutputs(c)}
 	case UseLogVersion:
@@ -169,6 +171,8 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 		return Found{Cluster: k.Found.GetCluster()}, now, nil
 	case *ecsv1.Command_ForgetNodes:
 		return toForgetNodes(k.ForgetNodes), now, nil
+	case *ecsv1.Command_RemoveDeliveries:
+		return toRemoveDeliveries(k.RemoveDeliveries), now, nil
 	case *ecsv1.Command_MoveOutputs:
 		return toMoveOutputs(k.MoveOutputs), now, nil
 	case *ecsv1.Command_UseRules:

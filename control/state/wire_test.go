@@ -41,6 +41,7 @@ func everyCommand() []state.Command {
 		state.StopBatch{Batch: batchID(1), Outcome: task.Cancelled, Reason: "why"},
 		state.ForgetBatches{Batches: []task.ID{batchID(1), batchID(2)}},
 		state.Found{Cluster: "01cluster"},
+		state.RemoveDeliveries{IDs: []state.DeliveryID{{Index: 7, Of: "t1"}, {Index: 9, Of: "t2"}}},
 		state.ForgetNodes{Nodes: []state.GoneNode{{Node: "n1", Epoch: 7}, {Node: "n2", Epoch: 9}}},
 		state.MoveOutputs{Moves: []state.MovedOutput{{Task: "t1", Attempt: 2, From: "n1", FromAddr: "n1:7451", To: "n2"}}},
 		state.Submit{Task: aTask("t3"), Quota: 7},

@@ -17,7 +17,6 @@ const (
 	CodeKeyConflict   Code = "key_conflict"  // same idempotency key, another body
 	CodeNotFound      Code = "not_found"
 	CodeQueueFull     Code = "queue_full" // retry later
-	CodeNotYet        Code = "not_yet"    // not implemented
 	CodeNoLeader      Code = "no_leader"  // nothing was changed; retry
 	CodeUnknown       Code = "outcome_unknown"
 	CodeStale         Code = "stale" // refers to an older attempt, epoch or term

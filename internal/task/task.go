@@ -144,6 +144,9 @@ type Task struct {
 	// Batch is the batch of which the task is an item, or empty. The batch has the secrets that its
 	// items share.
 	Batch ID
+	// Webhook is the encrypted receiver that is called when the task finishes, or empty. A finished
+	// task no longer has it. It is not part of Spec, because agents must not get it.
+	Webhook []byte
 
 	// Seq orders tasks by acceptance across the whole cluster.
 	Seq   uint64

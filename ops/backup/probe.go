@@ -88,6 +88,8 @@ func runUntilReady(ctx context.Context, cmd *exec.Cmd, data string) error {
 	cmd.Stdout, cmd.Stderr = &log, &log
 	// Settings in the environment are meant for another cluster.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ECS_") })
+	// The copy must not call the cluster's webhooks. Programs of earlier releases ignore the variable, but would refuse a flag.
+	cmd.Env = append(cmd.Env, "ECS_CONTROL_WEBHOOK_PAUSE=true")
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 20 * time.Second
 	if err := cmd.Start(); err != nil {

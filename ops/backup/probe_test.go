@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -53,6 +55,15 @@ func TestAProbeFindsNoAgents(t *testing.T) {
 	}
 	if agents != 2 {
 		t.Errorf("got %d agents, want 2", agents)
+	}
+}
+
+// The copy has the deliveries of the cluster, and ends its tasks in other ways than the cluster does.
+func TestAProbeCallsNoWebhooks(t *testing.T) {
+	t.Setenv("ECS_CONTROL_WEBHOOK_PAUSE", "false")
+	err := runUntilReady(t.Context(), exec.CommandContext(t.Context(), "sh", "-c", "echo pause=$ECS_CONTROL_WEBHOOK_PAUSE"), t.TempDir())
+	if err == nil || !strings.HasSuffix(err.Error(), "pause=true") {
+		t.Errorf("got %v, want the output of a program with the setting", err)
 	}
 }
 

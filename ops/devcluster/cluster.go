@@ -55,6 +55,8 @@ type cluster struct {
 	MadeDir    bool   `json:"made_dir"` // the directory was created for the cluster, not only its content
 	Fenced     bool   `json:"fenced"`   // each agent has a fence, which requires root
 	Limited    bool   `json:"limited,omitempty"`
+	// WebhookAllow is as in Options.
+	WebhookAllow []string `json:"webhook_allow,omitempty"`
 	// CompareInterval is as in Options.
 	CompareInterval time.Duration `json:"compare_interval,omitempty"`
 	// Agents contains the settings of all agents, also of those that are added later.
@@ -106,7 +108,7 @@ func plan(o Options) (*cluster, error) {
 	credentials := clusterfiles.NewCredentials()
 	c := &cluster{dir: o.Dir, Name: "dev-" + credentials.Key[:8], DockerHost: o.DockerHost,
 		Key: credentials.Key, Secret: credentials.Secret,
-		Fenced: os.Geteuid() == 0, Zones: o.Zones, Limited: o.Limits, CompareInterval: o.CompareInterval,
+		Fenced: os.Geteuid() == 0, Zones: o.Zones, Limited: o.Limits, CompareInterval: o.CompareInterval, WebhookAllow: o.WebhookAllow,
 		Agents: agentSettings{CPUs: o.AgentCPUs, Memory: o.AgentMemory, WarmCount: o.WarmCount, Runtime: o.Runtime,
 			Starts:          max(1, engineStarts/max(1, o.Agents)),
 			DefaultRegistry: o.DefaultRegistry, InsecureRegistries: o.InsecureRegistries}}

@@ -53,6 +53,8 @@ type Options struct {
 	Limits bool
 	// Debug makes the control nodes serve Go's profiles; see Node.Debug.
 	Debug bool
+	// WebhookAllow are the addresses and prefixes that webhooks may call although they are not public.
+	WebhookAllow []string
 	// CompareInterval is the time between comparisons of the control nodes' states; default: theirs.
 	CompareInterval time.Duration
 	// Within is how long it may take until the cluster is ready; default 60s.

@@ -52,6 +52,9 @@ func (c *cluster) writeSettings(n node, expect int) error {
 		if c.CompareInterval > 0 { // Control nodes of earlier versions refuse this setting.
 			settings["compare_interval"] = c.CompareInterval.String()
 		}
+		if len(c.WebhookAllow) > 0 { // They refuse this one too.
+			settings["webhook_allow"] = c.WebhookAllow
+		}
 		if c.Agents.DefaultRegistry != "" {
 			settings["default_registry"] = c.Agents.DefaultRegistry
 		}

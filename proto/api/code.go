@@ -119,7 +119,7 @@ func Codes() []CodeInfo {
 		{CodeInternal, http.StatusInternalServerError, "Internal error", false,
 			"This is a fault of the service. Its log lines have the correlation id of this answer."},
 		{CodeNotYet, http.StatusNotImplemented, "Not implemented", false,
-			"This release does not support it."},
+			"Only earlier releases give this answer, to a request with a feature that they do not have."},
 		{CodeQueueFull, http.StatusServiceUnavailable, "The queue is full", true,
 			"The cluster has the maximum number of waiting tasks; the task was not accepted."},
 		{CodeBusy, http.StatusServiceUnavailable, "The node is busy", true,

@@ -76,7 +76,6 @@ paths:
         '413': {$ref: '#/components/responses/Problem'}
         '415': {$ref: '#/components/responses/Problem'}
         '422': {$ref: '#/components/responses/Problem'}
-        '501': {$ref: '#/components/responses/Problem'}
         '503': {$ref: '#/components/responses/Later'}
     get:
       tags: [tasks]
@@ -555,6 +554,29 @@ paths:
         '404': {$ref: '#/components/responses/Problem'}
         '409': {$ref: '#/components/responses/Problem'}
         '422': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/webhooks:
+    get:
+      tags: [tasks]
+      operationId: listWebhooks
+      summary: 'List the calls of webhooks that wait, oldest first'
+      description: 'The events of the caller that their receivers have not accepted yet, for an operator also those of other keys. URLs and secrets are never returned.'
+      parameters:
+        - {name: owner, in: query, description: 'A key, or `*` for all. Other keys require the role `operate`.', schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: cursor, in: query, description: '`next_cursor` of the previous page.', schema: {type: string}}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: One page
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WebhookList'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
@@ -1440,7 +1462,7 @@ components:
       additionalProperties: false
       required: [image]
       description: |
-        The member `webhook` is reserved and answers 501. A member that is null is treated as absent.
+        A member that is null is treated as absent.
       properties:
         image: {type: string, description: 'Repository with tag or digest, never an id. The default tag is `latest`.'}
         pull:
@@ -1589,6 +1611,7 @@ components:
           maxProperties: 32
           additionalProperties: {type: string, maxLength: 256}
         retention: {$ref: '#/components/schemas/Duration', description: 'How long the finished task is kept at most; default 24h, at most 168h'}
+        webhook: {$ref: '#/components/schemas/Webhook', description: 'Called when the task has finished.'}
 
     AttachMessage:
       description: A message of the control channel. Exactly one member is set.
@@ -1858,8 +1881,9 @@ components:
       additionalProperties: false
       required: [task]
       properties:
-        task: {$ref: '#/components/schemas/TaskRequest', description: 'What all items have in common. It can''t have `open_stdin`, `await_files` or `max_inline`.'}
+        task: {$ref: '#/components/schemas/TaskRequest', description: 'What all items have in common. It can''t have `open_stdin`, `await_files`, `max_inline` or `webhook`.'}
         parallel: {type: integer, minimum: 1, maximum: 10000, default: 10000, description: How many items may be unfinished tasks at once}
+        webhook: {$ref: '#/components/schemas/Webhook', description: 'Called once, when the batch has finished. A retry of the batch has the same one.'}
 
     BatchItem:
       type: object
@@ -1939,6 +1963,57 @@ components:
         stderr: {$ref: '#/components/schemas/Stream'}
         output_incomplete: {type: boolean, description: 'Some output could not be fetched for this answer. Ask the task for it.'}
         outputs: {$ref: '#/components/schemas/Outputs'}
+
+    Webhook:
+      type: object
+      additionalProperties: false
+      required: [url, secret]
+      description: |
+        A receiver that gets a POST with a `WebhookEvent`, signed in the form of Standard Webhooks.
+        The call is repeated for 24 hours until the answer has a status of 2xx or 410. Both members
+        are stored encrypted and never returned. The key must be allowed the network `egress`.
+      properties:
+        url: {type: string, maxLength: 2048, description: 'With http or https. Its address must be public, unless an operator allows it. Redirects are not followed.'}
+        secret: {type: string, pattern: '^whsec_', description: '`whsec_` and 24 to 64 random bytes in base64'}
+
+    WebhookEvent:
+      type: object
+      additionalProperties: false
+      required: [type, timestamp, data]
+      properties:
+        type: {enum: [task.finished, batch.finished]}
+        timestamp: {type: string, format: date-time, description: When the task or batch finished}
+        data:
+          type: object
+          additionalProperties: false
+          required: [id]
+          properties:
+            id: {type: string, description: 'Of the task or batch. It is also the header `webhook-id`.'}
+            idempotency_key: {type: string}
+            outcome: {$ref: '#/components/schemas/Outcome', description: Only of a task}
+            exit_code: {type: integer, description: Only of a task}
+            counts: {$ref: '#/components/schemas/BatchCounts', description: Only of a batch}
+
+    WebhookList:
+      type: object
+      additionalProperties: false
+      required: [deliveries, waiting]
+      properties:
+        deliveries:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [owner, event, expires_at]
+            properties:
+              owner: {type: string}
+              event: {$ref: '#/components/schemas/WebhookEvent'}
+              expires_at: {type: string, format: date-time, description: A call that fails after this time is not repeated.}
+              tries: {type: integer, description: 'Calls that have failed since the last change of leader. Absent if there are none, or the leader does not answer.'}
+              last_error: {type: string, description: Why the last of them failed}
+              next_try_at: {type: string, format: date-time, description: The earliest time of the next call}
+        waiting: {type: integer, description: The deliveries on all pages together}
+        next_cursor: {type: string}
 
     OutputEvent:
       type: object

@@ -183,7 +183,7 @@ func (n *Control) Start() {
 		Raft:   replica.NewStream(listen(raftPort), addr(raftPort), h.DialFunc()),
 		Stores: n.stores, DataDir: n.dir, SegmentSize: 4 << 10, Gossip: c.gossipConfig(h, keys),
 		SnapshotEntries: c.opts.SnapshotEntries, SnapshotInterval: snapshotInterval, CompareInterval: c.opts.Compare,
-		ServerCreds: insecure.NewCredentials(), DialPeer: dialer(h), DialAgent: dialer(h), Peer: peerOf,
+		ServerCreds: insecure.NewCredentials(), DialPeer: dialer(h), DialAgent: dialer(h), DialWebhook: h.Dial, Peer: peerOf,
 		Seal: box, Auth: anyone{}, Log: c.logger(h.Name()), Recent: c.ring(h.Name()), Audit: audit, Metrics: telemetry.Discard(),
 		Now: since(time.Now()), DrainFor: c.opts.Drain, FinalizeAfter: FinalizeAfter,
 		Limits: controlapi.Limits{KeyQuota: c.opts.KeyQuota},

@@ -46,6 +46,7 @@ func devUp(e *cli.Env) *cobra.Command {
 	flags.IntVar(&o.WarmCount, "warm-count", devcluster.DefaultWarmCount, "at most `N` warm containers on each agent; 0: none")
 	flags.StringVar(&o.DefaultRegistry, "default-registry", "", "`REGISTRY` for images without one in their name (default docker.io)")
 	flags.StringArrayVar(&o.InsecureRegistries, "insecure-registry", nil, "`REGISTRY` to use without TLS")
+	flags.StringSliceVar(&o.WebhookAllow, "webhook-allow", nil, "`ADDRESSES` or prefixes that webhooks may call although they are not public, such as 127.0.0.1")
 	flags.StringVar(&o.DockerHost, "docker-host", "", "`ADDRESS` of the engine (DOCKER_HOST; default: the local one)")
 	flags.DurationVar(&o.Within, "within", time.Minute, "`DURATION` to wait at most")
 	return local.Command(c, elsewhere, func(ctx context.Context, _ []string) error {

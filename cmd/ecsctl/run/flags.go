@@ -26,7 +26,7 @@ type options struct {
 	results *results.Outputs // parsed from outputs
 
 	detach, atMostOnce                 bool
-	name, key, entrypoint              string
+	name, key, entrypoint, webhook     string
 	memory, cpus, shm, disk, maxOutput string
 	envFiles, labels, capAdd, outputs  []string
 	retry                              int
@@ -56,6 +56,7 @@ func (o *options) table() []flag {
 		{"name", &o.name, "", "`NAME` for the task (its label name), which other commands accept instead of its id"},
 		{"label l", &o.labels, "/labels", "`NAME=value` for finding the task"},
 		{"key", &o.key, "", "idempotency `KEY`: a repeated request with it does not create a second task"},
+		{"webhook", &o.webhook, "/webhook", "`URL` that the cluster calls at the end, signed with the secret in ECS_WEBHOOK_SECRET"},
 
 		{"entrypoint", &o.entrypoint, "/entrypoint", "`COMMAND` that replaces the image's ENTRYPOINT; \"\" for none"},
 		{"user u", &r.User, "/user", "`USER`[:group], by name or number"},
@@ -137,7 +138,7 @@ func byFlags(err error) error {
 	if !ok || len(refusal.Errors) == 0 {
 		return err
 	}
-	names := map[string]string{"/image": "IMAGE", "/command": "COMMAND", "/files_digest": "--key with --file"}
+	names := map[string]string{"/image": "IMAGE", "/command": "COMMAND", "/files_digest": "--key with --file", "/webhook/secret": "ECS_WEBHOOK_SECRET"}
 	for _, f := range new(options).table() {
 		for member := range strings.FieldsSeq(f.members) {
 			names[member] = "--" + strings.Fields(f.name)[0]
@@ -262,7 +263,8 @@ func wholeUnit(size string) string {
 	return size
 }
 
-// addVariables completes the environment variables of the request from files and from here.
+// addVariables completes the environment variables of the request from files and from here. It also
+// adds the webhook, whose secret is a variable.
 func (o *options) addVariables(here cli.Vars) error {
 	r := &o.request
 	fromFiles, err := envfile.Read(o.envFiles, here)
@@ -271,6 +273,12 @@ func (o *options) addVariables(here cli.Vars) error {
 	if strings.Contains(r.Image, "=") {
 		r.Image = cli.WithoutValue(r.Image) // any other error about the image would print the value
 		err = errors.Join(err, fmt.Errorf("%s stands in the place of the image: each variable needs an -e of its own", r.Image))
+	}
+	if o.webhook != "" {
+		r.Webhook = &api.Webhook{URL: o.webhook, Secret: here.Get("ECS_WEBHOOK_SECRET")}
+		if r.Webhook.Secret == "" {
+			err = errors.Join(err, errors.New("--webhook needs the secret that signs the calls in ECS_WEBHOOK_SECRET: make one with `echo whsec_$(openssl rand -base64 32)`, and give it to the receiver too"))
+		}
 	}
 	return err
 }

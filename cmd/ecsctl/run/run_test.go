@@ -200,6 +200,7 @@ func TestRefusedRunExitsWith125AndSaysWhyWithoutControlBytes(t *testing.T) {
 	for _, args := range [][]string{
 		{"run", "bad:1"}, {"run"}, {"run", "--nope", "busybox"}, {"run", "--memory", "lots", "busybox"},
 		{"run", "--pull", "sometimes", "busybox"}, {"run", "--pids-limit", "0", "busybox"}, {"run", "--shm-size", "some", "busybox"},
+		{"run", "--webhook", "https://hooks.example/no-secret", "busybox"},
 	} {
 		i := invoke(clitest.NewService(t))
 		if status := i.Run(args); status != 125 || i.Err.String() == "" || strings.Contains(i.Err.String(), "\x1b") {
@@ -210,8 +211,8 @@ func TestRefusedRunExitsWith125AndSaysWhyWithoutControlBytes(t *testing.T) {
 
 func TestFlagsBecomeTheRequest(t *testing.T) {
 	s := clitest.NewService(t)
-	i := invoke(s, "HERE=from here", "ECS_REGISTRY_PASSWORD=pw")
-	args := []string{"run", "-d", "-e", "A=1", "-e", "HERE", "-e", "UNSET", "--secret-env", "B=2", "-u", "nobody", "-w", "/srv",
+	i := invoke(s, "HERE=from here", "ECS_REGISTRY_PASSWORD=pw", "ECS_WEBHOOK_SECRET=whsec_x")
+	args := []string{"run", "-d", "--webhook", "https://hooks.example/a", "-e", "A=1", "-e", "HERE", "-e", "UNSET", "--secret-env", "B=2", "-u", "nobody", "-w", "/srv",
 		"-m", "128MiB", "--cpus", "0.5", "--shm-size", "1g", "--pids-limit", "400", "--ulimit", "nofile=10:20", "--ulimit", "core=-1", "--network", "egress", "-l", "team=x", "--zone", "a", "--zone", "b", "--cap-add", "NET_RAW,kill", "--cap-add", "default",
 		"--retry", "0", "--at-most-once", "--timeout", "90s", "--max-output", "2MiB", "--entrypoint", "", "--registry-user", "me",
 		"--stop-timeout", "0", "--stop-signal", "SIGINT",
@@ -221,7 +222,8 @@ func TestFlagsBecomeTheRequest(t *testing.T) {
 	}
 	none := 0
 	want := api.TaskRequest{
-		Image: "reg.example/x:1", Command: []string{"cmd", "-u", "not-ours"}, Entrypoint: []string{}, Env: []string{"A=1", "HERE=from here"},
+		Webhook: &api.Webhook{URL: "https://hooks.example/a", Secret: "whsec_x"},
+		Image:   "reg.example/x:1", Command: []string{"cmd", "-u", "not-ours"}, Entrypoint: []string{}, Env: []string{"A=1", "HERE=from here"},
 		SecretEnv: []string{"B=2"}, User: "nobody", Workdir: "/srv", Network: "egress", CapAdd: []string{"NET_RAW", "kill"}, Capabilities: "docker",
 		Resources: api.Resources{Memory: 128 << 20, CPU: 500, CPULimit: 500, Shm: 1 << 30, Pids: 400}, Ulimits: []string{"nofile=10:20", "core=-1"}, Labels: map[string]string{"team": "x"},
 		Placement: api.Placement{Zones: []string{"a", "b"}}, Retry: api.Retry{Infrastructure: &none}, Delivery: "at_most_once",

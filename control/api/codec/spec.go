@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ecs/control/api/codec/strictjson"
+	"ecs/control/webhook/target"
 	"ecs/internal/task"
 	"ecs/internal/task/signals"
 	"ecs/proto/api"
@@ -32,7 +33,8 @@ type Request struct {
 	API       task.API
 	Spec      task.Spec
 	Secrets   task.Secrets
-	MaxInline int64 // how many bytes of each output stream the answer may contain
+	Webhook   *target.Target // nil: none
+	MaxInline int64          // how many bytes of each output stream the answer may contain
 	// Canonical returns equal bytes for equivalent bodies. It is a function because only
 	// requests with an idempotency key need the result.
 	Canonical func() []byte
@@ -50,7 +52,6 @@ func ParseTask(body []byte, allowedCaps []string) (Request, error) {
 func parseSpec(o *strictjson.Fields, r *Request, allowedCaps []string) {
 	s := &r.Spec
 	o.Guesses = guesses
-	o.NotYet("webhook")
 	parseProgram(o, r, allowedCaps)
 	parseInput(o, s)
 	root, digested := o.Value, filesDigest(o) != ""
@@ -83,6 +84,7 @@ func parseSpec(o *strictjson.Fields, r *Request, allowedCaps []string) {
 	}
 	parseLabels(o, s)
 	s.Retention = o.Duration("retention", time.Second, maxRetention)
+	r.Webhook = parseWebhook(o)
 }
 
 // renderSpec is the opposite of parseSpec. Of secrets and input it shows only names and sizes.

@@ -106,6 +106,7 @@ func checksOf(t Target) []Check {
 		Check{"listBatches", "list batches", batches.list},
 		Check{"retryBatch", "submit its failed item again", batches.retry},
 		Check{"cancelBatch", "cancel that batch", batches.cancel},
+		Check{"listWebhooks", "list the calls of webhooks that wait", tasks.webhooks},
 		Check{"listNodes", "list nodes", nodes.nodes},
 		Check{"getNode", "return a node", nodes.getNode},
 		Check{"listContainers", "list the running containers", nodes.containers},

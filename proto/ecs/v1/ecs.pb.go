@@ -51,6 +51,7 @@ type Task struct {
 	SubmittedBy   string                 `protobuf:"bytes,80,opt,name=submitted_by,json=submittedBy,proto3" json:"submitted_by,omitempty"` // since rules 5, the API key, if the owner is a team
 	Repository    string                 `protobuf:"bytes,81,opt,name=repository,proto3" json:"repository,omitempty"`                      // since rules 7, only in Submit: registry and path of the image
 	Batch         string                 `protobuf:"bytes,110,opt,name=batch,proto3" json:"batch,omitempty"`                               // since rules 7, the batch of which the task is an item
+	Webhook       []byte                 `protobuf:"bytes,120,opt,name=webhook,proto3" json:"webhook,omitempty"`                           // since rules 7, an encrypted WebhookTarget; moves into a Delivery when the task finishes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -237,6 +238,13 @@ func (x *Task) GetBatch() string {
 		return x.Batch
 	}
 	return ""
+}
+
+func (x *Task) GetWebhook() []byte {
+	if x != nil {
+		return x.Webhook
+	}
+	return nil
 }
 
 type Spec struct {
@@ -1978,6 +1986,7 @@ type Command struct {
 	//	*Command_RotateGossipKey
 	//	*Command_ConfirmGossipKey
 	//	*Command_AdvanceGossipKey
+	//	*Command_RemoveDeliveries
 	//	*Command_UseRules
 	//	*Command_UpdateKey
 	//	*Command_StoreBatch
@@ -2252,6 +2261,15 @@ func (x *Command) GetAdvanceGossipKey() *AdvanceGossipKey {
 	return nil
 }
 
+func (x *Command) GetRemoveDeliveries() *RemoveDeliveries {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RemoveDeliveries); ok {
+			return x.RemoveDeliveries
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetUseRules() *UseRules {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_UseRules); ok {
@@ -2413,6 +2431,10 @@ type Command_AdvanceGossipKey struct {
 	AdvanceGossipKey *AdvanceGossipKey `protobuf:"bytes,42,opt,name=advance_gossip_key,json=advanceGossipKey,proto3,oneof"`
 }
 
+type Command_RemoveDeliveries struct {
+	RemoveDeliveries *RemoveDeliveries `protobuf:"bytes,120,opt,name=remove_deliveries,json=removeDeliveries,proto3,oneof"`
+}
+
 type Command_UseRules struct {
 	UseRules *UseRules `protobuf:"bytes,50,opt,name=use_rules,json=useRules,proto3,oneof"`
 }
@@ -2484,6 +2506,8 @@ func (*Command_RotateGossipKey) isCommand_Kind() {}
 func (*Command_ConfirmGossipKey) isCommand_Kind() {}
 
 func (*Command_AdvanceGossipKey) isCommand_Kind() {}
+
+func (*Command_RemoveDeliveries) isCommand_Kind() {}
 
 func (*Command_UseRules) isCommand_Kind() {}
 
@@ -5744,6 +5768,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Key
 	//	*SnapshotRecord_Token
 	//	*SnapshotRecord_Revoked
+	//	*SnapshotRecord_Delivery
 	//	*SnapshotRecord_GossipKeys
 	//	*SnapshotRecord_GossipHolder
 	//	*SnapshotRecord_Batch
@@ -5854,6 +5879,15 @@ func (x *SnapshotRecord) GetRevoked() *RevokedCertificate {
 	return nil
 }
 
+func (x *SnapshotRecord) GetDelivery() *Delivery {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_Delivery); ok {
+			return x.Delivery
+		}
+	}
+	return nil
+}
+
 func (x *SnapshotRecord) GetGossipKeys() *GossipKeys {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotRecord_GossipKeys); ok {
@@ -5931,6 +5965,10 @@ type SnapshotRecord_Revoked struct {
 	Revoked *RevokedCertificate `protobuf:"bytes,12,opt,name=revoked,proto3,oneof"`
 }
 
+type SnapshotRecord_Delivery struct {
+	Delivery *Delivery `protobuf:"bytes,120,opt,name=delivery,proto3,oneof"`
+}
+
 type SnapshotRecord_GossipKeys struct {
 	GossipKeys *GossipKeys `protobuf:"bytes,40,opt,name=gossip_keys,json=gossipKeys,proto3,oneof"`
 }
@@ -5965,6 +6003,8 @@ func (*SnapshotRecord_Token) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Revoked) isSnapshotRecord_Kind() {}
 
+func (*SnapshotRecord_Delivery) isSnapshotRecord_Kind() {}
+
 func (*SnapshotRecord_GossipKeys) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_GossipHolder) isSnapshotRecord_Kind() {}
@@ -5989,6 +6029,7 @@ type SnapshotHeader struct {
 	Keys          uint64                 `protobuf:"varint,8,opt,name=keys,proto3" json:"keys,omitempty"`
 	Tokens        uint64                 `protobuf:"varint,9,opt,name=tokens,proto3" json:"tokens,omitempty"`
 	Revoked       uint64                 `protobuf:"varint,10,opt,name=revoked,proto3" json:"revoked,omitempty"`
+	Deliveries    uint64                 `protobuf:"varint,120,opt,name=deliveries,proto3" json:"deliveries,omitempty"`
 	GossipKeys    bool                   `protobuf:"varint,40,opt,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"` // there is a ring
 	GossipHolders uint64                 `protobuf:"varint,41,opt,name=gossip_holders,json=gossipHolders,proto3" json:"gossip_holders,omitempty"`
 	// The rules in use, with format 2. A snapshot of format 1 uses rules 2 or older.
@@ -6113,6 +6154,13 @@ func (x *SnapshotHeader) GetRevoked() uint64 {
 	return 0
 }
 
+func (x *SnapshotHeader) GetDeliveries() uint64 {
+	if x != nil {
+		return x.Deliveries
+	}
+	return 0
+}
+
 func (x *SnapshotHeader) GetGossipKeys() bool {
 	if x != nil {
 		return x.GossipKeys
@@ -6148,6 +6196,476 @@ func (x *SnapshotHeader) GetBatchRecords() uint64 {
 	return 0
 }
 
+// WebhookTarget is the receiver of a webhook. It is only stored encrypted.
+type WebhookTarget struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Url           string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	Key           []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"` // signs the calls
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WebhookTarget) Reset() {
+	*x = WebhookTarget{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WebhookTarget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WebhookTarget) ProtoMessage() {}
+
+func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WebhookTarget.ProtoReflect.Descriptor instead.
+func (*WebhookTarget) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
+}
+
+func (x *WebhookTarget) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *WebhookTarget) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+// Delivery is a call of a webhook that its receiver has not accepted yet, since rules 7.
+type Delivery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            *DeliveryID            `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Target        []byte                 `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"` // an encrypted WebhookTarget
+	FinishedAt    int64                  `protobuf:"varint,4,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	Key           string                 `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`                                  // the idempotency key of the task or batch
+	Outcome       string                 `protobuf:"bytes,6,opt,name=outcome,proto3" json:"outcome,omitempty"`                          // of a task
+	ExitCode      *int64                 `protobuf:"varint,7,opt,name=exit_code,json=exitCode,proto3,oneof" json:"exit_code,omitempty"` // of a task
+	Batch         *ItemEnds              `protobuf:"bytes,8,opt,name=batch,proto3" json:"batch,omitempty"`                              // absent for a task
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Delivery) Reset() {
+	*x = Delivery{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Delivery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Delivery) ProtoMessage() {}
+
+func (x *Delivery) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
+func (*Delivery) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
+}
+
+func (x *Delivery) GetId() *DeliveryID {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *Delivery) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Delivery) GetTarget() []byte {
+	if x != nil {
+		return x.Target
+	}
+	return nil
+}
+
+func (x *Delivery) GetFinishedAt() int64 {
+	if x != nil {
+		return x.FinishedAt
+	}
+	return 0
+}
+
+func (x *Delivery) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Delivery) GetOutcome() string {
+	if x != nil {
+		return x.Outcome
+	}
+	return ""
+}
+
+func (x *Delivery) GetExitCode() int64 {
+	if x != nil && x.ExitCode != nil {
+		return *x.ExitCode
+	}
+	return 0
+}
+
+func (x *Delivery) GetBatch() *ItemEnds {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+type DeliveryID struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // of the log entry that added the delivery
+	Of            string                 `protobuf:"bytes,2,opt,name=of,proto3" json:"of,omitempty"`        // the id of its task or batch
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeliveryID) Reset() {
+	*x = DeliveryID{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeliveryID) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeliveryID) ProtoMessage() {}
+
+func (x *DeliveryID) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeliveryID.ProtoReflect.Descriptor instead.
+func (*DeliveryID) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
+}
+
+func (x *DeliveryID) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *DeliveryID) GetOf() string {
+	if x != nil {
+		return x.Of
+	}
+	return ""
+}
+
+// ItemEnds counts how the items of a finished batch have ended.
+type ItemEnds struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Succeeded     int64                  `protobuf:"varint,1,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
+	Failed        int64                  `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"`
+	Cancelled     int64                  `protobuf:"varint,3,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ItemEnds) Reset() {
+	*x = ItemEnds{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ItemEnds) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ItemEnds) ProtoMessage() {}
+
+func (x *ItemEnds) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ItemEnds.ProtoReflect.Descriptor instead.
+func (*ItemEnds) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *ItemEnds) GetSucceeded() int64 {
+	if x != nil {
+		return x.Succeeded
+	}
+	return 0
+}
+
+func (x *ItemEnds) GetFailed() int64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *ItemEnds) GetCancelled() int64 {
+	if x != nil {
+		return x.Cancelled
+	}
+	return 0
+}
+
+// RemoveDeliveries removes deliveries that were accepted or given up.
+type RemoveDeliveries struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ids           []*DeliveryID          `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveDeliveries) Reset() {
+	*x = RemoveDeliveries{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveDeliveries) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveDeliveries) ProtoMessage() {}
+
+func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveDeliveries.ProtoReflect.Descriptor instead.
+func (*RemoveDeliveries) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *RemoveDeliveries) GetIds() []*DeliveryID {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+// TriesRequest asks the leader which calls of webhooks have failed.
+type TriesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Of            []string               `protobuf:"bytes,1,rep,name=of,proto3" json:"of,omitempty"` // ids of tasks and batches
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TriesRequest) Reset() {
+	*x = TriesRequest{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TriesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TriesRequest) ProtoMessage() {}
+
+func (x *TriesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TriesRequest.ProtoReflect.Descriptor instead.
+func (*TriesRequest) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
+}
+
+func (x *TriesRequest) GetOf() []string {
+	if x != nil {
+		return x.Of
+	}
+	return nil
+}
+
+type TriesAnswer struct {
+	state         protoimpl.MessageState    `protogen:"open.v1"`
+	Tries         map[string]*DeliveryTries `protobuf:"bytes,1,rep,name=tries,proto3" json:"tries,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by those ids
+	Refusal       *Refusal                  `protobuf:"bytes,2,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TriesAnswer) Reset() {
+	*x = TriesAnswer{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TriesAnswer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TriesAnswer) ProtoMessage() {}
+
+func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TriesAnswer.ProtoReflect.Descriptor instead.
+func (*TriesAnswer) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
+}
+
+func (x *TriesAnswer) GetTries() map[string]*DeliveryTries {
+	if x != nil {
+		return x.Tries
+	}
+	return nil
+}
+
+func (x *TriesAnswer) GetRefusal() *Refusal {
+	if x != nil {
+		return x.Refusal
+	}
+	return nil
+}
+
+// DeliveryTries are the failed calls of one delivery.
+type DeliveryTries struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Count         int32                  `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	LastError     string                 `protobuf:"bytes,2,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	Next          int64                  `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"` // the earliest time of the next call
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeliveryTries) Reset() {
+	*x = DeliveryTries{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeliveryTries) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeliveryTries) ProtoMessage() {}
+
+func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeliveryTries.ProtoReflect.Descriptor instead.
+func (*DeliveryTries) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
+}
+
+func (x *DeliveryTries) GetCount() int32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *DeliveryTries) GetLastError() string {
+	if x != nil {
+		return x.LastError
+	}
+	return ""
+}
+
+func (x *DeliveryTries) GetNext() int64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
 // Member is a node's gossip metadata, at most 512 bytes encoded.
 type Member struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -6178,7 +6696,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6190,7 +6708,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6203,7 +6721,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Member) GetId() string {
@@ -6371,7 +6889,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6383,7 +6901,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6396,7 +6914,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *AgentMessage) GetKind() isAgentMessage_Kind {
@@ -6515,7 +7033,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6527,7 +7045,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6540,7 +7058,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Hello) GetNode() *Node {
@@ -6590,7 +7108,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6602,7 +7120,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6615,7 +7133,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Heartbeat) GetNumber() uint64 {
@@ -6685,7 +7203,7 @@ type Parked struct {
 
 func (x *Parked) Reset() {
 	*x = Parked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6697,7 +7215,7 @@ func (x *Parked) String() string {
 func (*Parked) ProtoMessage() {}
 
 func (x *Parked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6710,7 +7228,7 @@ func (x *Parked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parked.ProtoReflect.Descriptor instead.
 func (*Parked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Parked) GetShape() uint64 {
@@ -6740,7 +7258,7 @@ type AttemptStatus struct {
 
 func (x *AttemptStatus) Reset() {
 	*x = AttemptStatus{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6752,7 +7270,7 @@ func (x *AttemptStatus) String() string {
 func (*AttemptStatus) ProtoMessage() {}
 
 func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6765,7 +7283,7 @@ func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptStatus.ProtoReflect.Descriptor instead.
 func (*AttemptStatus) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *AttemptStatus) GetToken() *Token {
@@ -6806,7 +7324,7 @@ type HandOn struct {
 
 func (x *HandOn) Reset() {
 	*x = HandOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6818,7 +7336,7 @@ func (x *HandOn) String() string {
 func (*HandOn) ProtoMessage() {}
 
 func (x *HandOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6831,7 +7349,7 @@ func (x *HandOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOn.ProtoReflect.Descriptor instead.
 func (*HandOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
 }
 
 // Taken answers a Take. Without a problem, all of the output is stored on this node and
@@ -6850,7 +7368,7 @@ type Taken struct {
 
 func (x *Taken) Reset() {
 	*x = Taken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6862,7 +7380,7 @@ func (x *Taken) String() string {
 func (*Taken) ProtoMessage() {}
 
 func (x *Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6875,7 +7393,7 @@ func (x *Taken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taken.ProtoReflect.Descriptor instead.
 func (*Taken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Taken) GetToken() *Token {
@@ -6929,7 +7447,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6941,7 +7459,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6954,7 +7472,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
 }
 
 // ControlMessage is a message from the leader in a session.
@@ -6983,7 +7501,7 @@ type ControlMessage struct {
 
 func (x *ControlMessage) Reset() {
 	*x = ControlMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6995,7 +7513,7 @@ func (x *ControlMessage) String() string {
 func (*ControlMessage) ProtoMessage() {}
 
 func (x *ControlMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7008,7 +7526,7 @@ func (x *ControlMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlMessage.ProtoReflect.Descriptor instead.
 func (*ControlMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ControlMessage) GetTerm() uint64 {
@@ -7228,7 +7746,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7240,7 +7758,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7253,7 +7771,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Grant) GetToken() *Token {
@@ -7286,7 +7804,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7298,7 +7816,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7311,7 +7829,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Take) GetToken() *Token {
@@ -7367,7 +7885,7 @@ type CallOff struct {
 
 func (x *CallOff) Reset() {
 	*x = CallOff{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7379,7 +7897,7 @@ func (x *CallOff) String() string {
 func (*CallOff) ProtoMessage() {}
 
 func (x *CallOff) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7392,7 +7910,7 @@ func (x *CallOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallOff.ProtoReflect.Descriptor instead.
 func (*CallOff) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *CallOff) GetToken() *Token {
@@ -7414,7 +7932,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7426,7 +7944,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7439,7 +7957,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Held) GetBytes() int64 {
@@ -7478,7 +7996,7 @@ type HandedOn struct {
 
 func (x *HandedOn) Reset() {
 	*x = HandedOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7490,7 +8008,7 @@ func (x *HandedOn) String() string {
 func (*HandedOn) ProtoMessage() {}
 
 func (x *HandedOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7503,7 +8021,7 @@ func (x *HandedOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandedOn.ProtoReflect.Descriptor instead.
 func (*HandedOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *HandedOn) GetTotal() uint32 {
@@ -7557,7 +8075,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7569,7 +8087,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7582,7 +8100,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
 }
 
 // Welcome answers Hello. Attempts in `forget` do not (or no longer) belong to the agent:
@@ -7597,7 +8115,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7609,7 +8127,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7622,7 +8140,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Welcome) GetForget() []*Token {
@@ -7650,7 +8168,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7662,7 +8180,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7675,7 +8193,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *HeartbeatAnswer) GetNumber() uint64 {
@@ -7714,7 +8232,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7726,7 +8244,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7739,7 +8257,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Assignment) GetToken() *Token {
@@ -7797,7 +8315,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7809,7 +8327,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7822,7 +8340,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -7866,7 +8384,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7878,7 +8396,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7891,7 +8409,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -7926,7 +8444,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7938,7 +8456,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7951,7 +8469,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Redirect) GetId() string {
@@ -7980,7 +8498,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7992,7 +8510,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8005,7 +8523,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -8036,7 +8554,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8048,7 +8566,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8061,7 +8579,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -8119,7 +8637,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8131,7 +8649,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8144,7 +8662,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -8193,7 +8711,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8205,7 +8723,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8218,7 +8736,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -8243,7 +8761,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8255,7 +8773,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8268,7 +8786,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
 }
 
 // AttachInput is what a control node forwards to a running attempt. Messages of the same
@@ -8292,7 +8810,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8304,7 +8822,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8317,7 +8835,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -8403,7 +8921,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8415,7 +8933,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8428,7 +8946,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -8462,7 +8980,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8474,7 +8992,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8487,7 +9005,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -8516,7 +9034,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8528,7 +9046,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8541,7 +9059,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -8569,7 +9087,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8581,7 +9099,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8594,7 +9112,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -8613,7 +9131,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8625,7 +9143,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8638,7 +9156,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -8663,7 +9181,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8675,7 +9193,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8688,7 +9206,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -8750,7 +9268,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8762,7 +9280,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8775,7 +9293,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -8799,7 +9317,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8811,7 +9329,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8824,7 +9342,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -8880,7 +9398,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8892,7 +9410,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8905,7 +9423,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Refusal) GetCode() string {
@@ -8930,7 +9448,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8942,7 +9460,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8955,7 +9473,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 type ReadIndexAnswer struct {
@@ -8968,7 +9486,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8980,7 +9498,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8993,7 +9511,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -9020,7 +9538,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9032,7 +9550,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9045,7 +9563,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -9066,7 +9584,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9078,7 +9596,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9091,7 +9609,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -9125,7 +9643,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9137,7 +9655,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9150,7 +9668,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -9171,7 +9689,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9183,7 +9701,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9196,7 +9714,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -9233,7 +9751,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9245,7 +9763,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9258,7 +9776,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -9299,7 +9817,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9311,7 +9829,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9324,7 +9842,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -9388,7 +9906,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9400,7 +9918,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9413,7 +9931,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -9460,7 +9978,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9472,7 +9990,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9485,7 +10003,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -9526,7 +10044,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9538,7 +10056,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9551,7 +10069,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -9578,7 +10096,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9590,7 +10108,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9603,7 +10121,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 type UpgradeAnswer struct {
@@ -9616,7 +10134,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9628,7 +10146,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9641,7 +10159,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -9667,7 +10185,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9679,7 +10197,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9692,7 +10210,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 type GoAnswer struct {
@@ -9704,7 +10222,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9716,7 +10234,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9729,7 +10247,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -9750,7 +10268,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9762,7 +10280,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9775,7 +10293,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -9801,7 +10319,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9813,7 +10331,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9826,7 +10344,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -9851,7 +10369,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9863,7 +10381,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9876,7 +10394,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -9929,7 +10447,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9941,7 +10459,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9954,7 +10472,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 // ContainersRequest asks an agent for the containers in which programs run.
@@ -9966,7 +10484,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9978,7 +10496,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9991,7 +10509,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 type ContainersAnswer struct {
@@ -10003,7 +10521,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10015,7 +10533,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10028,7 +10546,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -10056,7 +10574,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10068,7 +10586,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10081,7 +10599,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -10153,7 +10671,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10165,7 +10683,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10178,7 +10696,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -10220,7 +10738,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10232,7 +10750,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10245,7 +10763,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -10279,7 +10797,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10291,7 +10809,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10304,7 +10822,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -10324,7 +10842,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10336,7 +10854,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10349,7 +10867,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -10375,7 +10893,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10387,7 +10905,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10400,7 +10918,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -10416,7 +10934,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10428,7 +10946,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10441,7 +10959,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -10476,7 +10994,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10488,7 +11006,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10501,7 +11019,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -10524,7 +11042,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10536,7 +11054,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10549,7 +11067,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -10577,7 +11095,7 @@ var File_ecs_v1_ecs_proto protoreflect.FileDescriptor
 
 const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
-	"\x10ecs/v1/ecs.proto\x12\x06ecs.v1\"\xeb\x04\n" +
+	"\x10ecs/v1/ecs.proto\x12\x06ecs.v1\"\x85\x05\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03cid\x18\x02 \x01(\tR\x03cid\x12\x14\n" +
@@ -10607,7 +11125,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"repository\x18Q \x01(\tR\n" +
 	"repository\x12\x14\n" +
-	"\x05batch\x18n \x01(\tR\x05batch\"\x8f\r\n" +
+	"\x05batch\x18n \x01(\tR\x05batch\x12\x18\n" +
+	"\awebhook\x18x \x01(\fR\awebhook\"\x8f\r\n" +
 	"\x04Spec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x1e\n" +
@@ -10800,7 +11319,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"4\n" +
 	"\x05Entry\x12+\n" +
-	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xc3\f\n" +
+	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\x8c\r\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12(\n" +
 	"\x06submit\x18\x02 \x01(\v2\x0e.ecs.v1.SubmitH\x00R\x06submit\x12.\n" +
@@ -10829,7 +11348,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\fmove_outputs\x18- \x01(\v2\x13.ecs.v1.MoveOutputsH\x00R\vmoveOutputs\x12E\n" +
 	"\x11rotate_gossip_key\x18( \x01(\v2\x17.ecs.v1.RotateGossipKeyH\x00R\x0frotateGossipKey\x12H\n" +
 	"\x12confirm_gossip_key\x18) \x01(\v2\x18.ecs.v1.ConfirmGossipKeyH\x00R\x10confirmGossipKey\x12H\n" +
-	"\x12advance_gossip_key\x18* \x01(\v2\x18.ecs.v1.AdvanceGossipKeyH\x00R\x10advanceGossipKey\x12/\n" +
+	"\x12advance_gossip_key\x18* \x01(\v2\x18.ecs.v1.AdvanceGossipKeyH\x00R\x10advanceGossipKey\x12G\n" +
+	"\x11remove_deliveries\x18x \x01(\v2\x18.ecs.v1.RemoveDeliveriesH\x00R\x10removeDeliveries\x12/\n" +
 	"\tuse_rules\x182 \x01(\v2\x10.ecs.v1.UseRulesH\x00R\buseRules\x122\n" +
 	"\n" +
 	"update_key\x18P \x01(\v2\x11.ecs.v1.UpdateKeyH\x00R\tupdateKey\x125\n" +
@@ -11094,7 +11614,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"revoked_by\x18\x04 \x01(\tR\trevokedBy\x12\x1d\n" +
 	"\n" +
-	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\xc3\x04\n" +
+	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\xf3\x04\n" +
 	"\x0eSnapshotRecord\x120\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.ecs.v1.SnapshotHeaderH\x00R\x06header\x12\"\n" +
 	"\x04node\x18\x02 \x01(\v2\f.ecs.v1.NodeH\x00R\x04node\x12\"\n" +
@@ -11103,7 +11623,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x03key\x18\n" +
 	" \x01(\v2\x0e.ecs.v1.APIKeyH\x00R\x03key\x12)\n" +
 	"\x05token\x18\v \x01(\v2\x11.ecs.v1.JoinTokenH\x00R\x05token\x126\n" +
-	"\arevoked\x18\f \x01(\v2\x1a.ecs.v1.RevokedCertificateH\x00R\arevoked\x125\n" +
+	"\arevoked\x18\f \x01(\v2\x1a.ecs.v1.RevokedCertificateH\x00R\arevoked\x12.\n" +
+	"\bdelivery\x18x \x01(\v2\x10.ecs.v1.DeliveryH\x00R\bdelivery\x125\n" +
 	"\vgossip_keys\x18( \x01(\v2\x12.ecs.v1.GossipKeysH\x00R\n" +
 	"gossipKeys\x12;\n" +
 	"\rgossip_holder\x18) \x01(\v2\x14.ecs.v1.GossipHolderH\x00R\fgossipHolder\x12%\n" +
@@ -11112,7 +11633,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"batchPiece\x122\n" +
 	"\n" +
 	"batch_ends\x18p \x01(\v2\x11.ecs.v1.BatchEndsH\x00R\tbatchEndsB\x06\n" +
-	"\x04kind\"\xeb\x03\n" +
+	"\x04kind\"\x8b\x04\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x14\n" +
@@ -11126,13 +11647,55 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04keys\x18\b \x01(\x04R\x04keys\x12\x16\n" +
 	"\x06tokens\x18\t \x01(\x04R\x06tokens\x12\x18\n" +
 	"\arevoked\x18\n" +
-	" \x01(\x04R\arevoked\x12\x1f\n" +
+	" \x01(\x04R\arevoked\x12\x1e\n" +
+	"\n" +
+	"deliveries\x18x \x01(\x04R\n" +
+	"deliveries\x12\x1f\n" +
 	"\vgossip_keys\x18( \x01(\bR\n" +
 	"gossipKeys\x12%\n" +
 	"\x0egossip_holders\x18) \x01(\x04R\rgossipHolders\x12\x14\n" +
 	"\x05rules\x182 \x01(\rR\x05rules\x12#\n" +
 	"\rrules_version\x183 \x01(\tR\frulesVersion\x12#\n" +
-	"\rbatch_records\x18n \x01(\x04R\fbatchRecords\"\xba\x04\n" +
+	"\rbatch_records\x18n \x01(\x04R\fbatchRecords\"3\n" +
+	"\rWebhookTarget\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\"\x81\x02\n" +
+	"\bDelivery\x12\"\n" +
+	"\x02id\x18\x01 \x01(\v2\x12.ecs.v1.DeliveryIDR\x02id\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
+	"\x06target\x18\x03 \x01(\fR\x06target\x12\x1f\n" +
+	"\vfinished_at\x18\x04 \x01(\x03R\n" +
+	"finishedAt\x12\x10\n" +
+	"\x03key\x18\x05 \x01(\tR\x03key\x12\x18\n" +
+	"\aoutcome\x18\x06 \x01(\tR\aoutcome\x12 \n" +
+	"\texit_code\x18\a \x01(\x03H\x00R\bexitCode\x88\x01\x01\x12&\n" +
+	"\x05batch\x18\b \x01(\v2\x10.ecs.v1.ItemEndsR\x05batchB\f\n" +
+	"\n" +
+	"_exit_code\"2\n" +
+	"\n" +
+	"DeliveryID\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x0e\n" +
+	"\x02of\x18\x02 \x01(\tR\x02of\"^\n" +
+	"\bItemEnds\x12\x1c\n" +
+	"\tsucceeded\x18\x01 \x01(\x03R\tsucceeded\x12\x16\n" +
+	"\x06failed\x18\x02 \x01(\x03R\x06failed\x12\x1c\n" +
+	"\tcancelled\x18\x03 \x01(\x03R\tcancelled\"8\n" +
+	"\x10RemoveDeliveries\x12$\n" +
+	"\x03ids\x18\x01 \x03(\v2\x12.ecs.v1.DeliveryIDR\x03ids\"\x1e\n" +
+	"\fTriesRequest\x12\x0e\n" +
+	"\x02of\x18\x01 \x03(\tR\x02of\"\xbf\x01\n" +
+	"\vTriesAnswer\x124\n" +
+	"\x05tries\x18\x01 \x03(\v2\x1e.ecs.v1.TriesAnswer.TriesEntryR\x05tries\x12)\n" +
+	"\arefusal\x18\x02 \x01(\v2\x0f.ecs.v1.RefusalR\arefusal\x1aO\n" +
+	"\n" +
+	"TriesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.ecs.v1.DeliveryTriesR\x05value:\x028\x01\"X\n" +
+	"\rDeliveryTries\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x05R\x05count\x12\x1d\n" +
+	"\n" +
+	"last_error\x18\x02 \x01(\tR\tlastError\x12\x12\n" +
+	"\x04next\x18\x03 \x01(\x03R\x04next\"\xba\x04\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -11455,7 +12018,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 137)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 146)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                // 0: ecs.v1.Task
 	(*Spec)(nil),                // 1: ecs.v1.Spec
@@ -11525,92 +12088,101 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*RevokedCertificate)(nil),  // 65: ecs.v1.RevokedCertificate
 	(*SnapshotRecord)(nil),      // 66: ecs.v1.SnapshotRecord
 	(*SnapshotHeader)(nil),      // 67: ecs.v1.SnapshotHeader
-	(*Member)(nil),              // 68: ecs.v1.Member
-	(*AgentMessage)(nil),        // 69: ecs.v1.AgentMessage
-	(*Hello)(nil),               // 70: ecs.v1.Hello
-	(*Heartbeat)(nil),           // 71: ecs.v1.Heartbeat
-	(*Parked)(nil),              // 72: ecs.v1.Parked
-	(*AttemptStatus)(nil),       // 73: ecs.v1.AttemptStatus
-	(*HandOn)(nil),              // 74: ecs.v1.HandOn
-	(*Taken)(nil),               // 75: ecs.v1.Taken
-	(*Goodbye)(nil),             // 76: ecs.v1.Goodbye
-	(*ControlMessage)(nil),      // 77: ecs.v1.ControlMessage
-	(*Grant)(nil),               // 78: ecs.v1.Grant
-	(*Take)(nil),                // 79: ecs.v1.Take
-	(*CallOff)(nil),             // 80: ecs.v1.CallOff
-	(*Held)(nil),                // 81: ecs.v1.Held
-	(*HandedOn)(nil),            // 82: ecs.v1.HandedOn
-	(*Leave)(nil),               // 83: ecs.v1.Leave
-	(*Welcome)(nil),             // 84: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),     // 85: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),          // 86: ecs.v1.Assignment
-	(*StopAttempt)(nil),         // 87: ecs.v1.StopAttempt
-	(*StatusAnswer)(nil),        // 88: ecs.v1.StatusAnswer
-	(*Redirect)(nil),            // 89: ecs.v1.Redirect
-	(*Refused)(nil),             // 90: ecs.v1.Refused
-	(*OutputRequest)(nil),       // 91: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),         // 92: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),          // 93: ecs.v1.FilesPiece
-	(*FilesStored)(nil),         // 94: ecs.v1.FilesStored
-	(*AttachInput)(nil),         // 95: ecs.v1.AttachInput
-	(*InputData)(nil),           // 96: ecs.v1.InputData
-	(*WindowSize)(nil),          // 97: ecs.v1.WindowSize
-	(*AttachAck)(nil),           // 98: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),      // 99: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),       // 100: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),           // 101: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),      // 102: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),       // 103: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),             // 104: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),    // 105: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),     // 106: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),      // 107: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),       // 108: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),       // 109: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),        // 110: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),          // 111: ecs.v1.ImageCount
-	(*JoinRequest)(nil),         // 112: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),          // 113: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),        // 114: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),         // 115: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),      // 116: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),       // 117: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),           // 118: ecs.v1.GoRequest
-	(*GoAnswer)(nil),            // 119: ecs.v1.GoAnswer
-	(*HashRequest)(nil),         // 120: ecs.v1.HashRequest
-	(*HashAnswer)(nil),          // 121: ecs.v1.HashAnswer
-	(*Comparison)(nil),          // 122: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),      // 123: ecs.v1.ComparedAnswer
-	(*ContainersRequest)(nil),   // 124: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),    // 125: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),    // 126: ecs.v1.RunningContainer
-	(*LogRequest)(nil),          // 127: ecs.v1.LogRequest
-	(*LogAnswer)(nil),           // 128: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),        // 129: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),         // 130: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),        // 131: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil), // 132: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),          // 133: ecs.v1.GossipHeld
-	(*GossipRing)(nil),          // 134: ecs.v1.GossipRing
-	nil,                         // 135: ecs.v1.Spec.LabelsEntry
-	nil,                         // 136: ecs.v1.Node.AttributesEntry
+	(*WebhookTarget)(nil),       // 68: ecs.v1.WebhookTarget
+	(*Delivery)(nil),            // 69: ecs.v1.Delivery
+	(*DeliveryID)(nil),          // 70: ecs.v1.DeliveryID
+	(*ItemEnds)(nil),            // 71: ecs.v1.ItemEnds
+	(*RemoveDeliveries)(nil),    // 72: ecs.v1.RemoveDeliveries
+	(*TriesRequest)(nil),        // 73: ecs.v1.TriesRequest
+	(*TriesAnswer)(nil),         // 74: ecs.v1.TriesAnswer
+	(*DeliveryTries)(nil),       // 75: ecs.v1.DeliveryTries
+	(*Member)(nil),              // 76: ecs.v1.Member
+	(*AgentMessage)(nil),        // 77: ecs.v1.AgentMessage
+	(*Hello)(nil),               // 78: ecs.v1.Hello
+	(*Heartbeat)(nil),           // 79: ecs.v1.Heartbeat
+	(*Parked)(nil),              // 80: ecs.v1.Parked
+	(*AttemptStatus)(nil),       // 81: ecs.v1.AttemptStatus
+	(*HandOn)(nil),              // 82: ecs.v1.HandOn
+	(*Taken)(nil),               // 83: ecs.v1.Taken
+	(*Goodbye)(nil),             // 84: ecs.v1.Goodbye
+	(*ControlMessage)(nil),      // 85: ecs.v1.ControlMessage
+	(*Grant)(nil),               // 86: ecs.v1.Grant
+	(*Take)(nil),                // 87: ecs.v1.Take
+	(*CallOff)(nil),             // 88: ecs.v1.CallOff
+	(*Held)(nil),                // 89: ecs.v1.Held
+	(*HandedOn)(nil),            // 90: ecs.v1.HandedOn
+	(*Leave)(nil),               // 91: ecs.v1.Leave
+	(*Welcome)(nil),             // 92: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),     // 93: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),          // 94: ecs.v1.Assignment
+	(*StopAttempt)(nil),         // 95: ecs.v1.StopAttempt
+	(*StatusAnswer)(nil),        // 96: ecs.v1.StatusAnswer
+	(*Redirect)(nil),            // 97: ecs.v1.Redirect
+	(*Refused)(nil),             // 98: ecs.v1.Refused
+	(*OutputRequest)(nil),       // 99: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),         // 100: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),          // 101: ecs.v1.FilesPiece
+	(*FilesStored)(nil),         // 102: ecs.v1.FilesStored
+	(*AttachInput)(nil),         // 103: ecs.v1.AttachInput
+	(*InputData)(nil),           // 104: ecs.v1.InputData
+	(*WindowSize)(nil),          // 105: ecs.v1.WindowSize
+	(*AttachAck)(nil),           // 106: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),      // 107: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),       // 108: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),           // 109: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),      // 110: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),       // 111: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),             // 112: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),    // 113: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),     // 114: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),      // 115: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),       // 116: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),       // 117: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),        // 118: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),          // 119: ecs.v1.ImageCount
+	(*JoinRequest)(nil),         // 120: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),          // 121: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),        // 122: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),         // 123: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),      // 124: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),       // 125: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),           // 126: ecs.v1.GoRequest
+	(*GoAnswer)(nil),            // 127: ecs.v1.GoAnswer
+	(*HashRequest)(nil),         // 128: ecs.v1.HashRequest
+	(*HashAnswer)(nil),          // 129: ecs.v1.HashAnswer
+	(*Comparison)(nil),          // 130: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),      // 131: ecs.v1.ComparedAnswer
+	(*ContainersRequest)(nil),   // 132: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),    // 133: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),    // 134: ecs.v1.RunningContainer
+	(*LogRequest)(nil),          // 135: ecs.v1.LogRequest
+	(*LogAnswer)(nil),           // 136: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),        // 137: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),         // 138: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),        // 139: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil), // 140: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),          // 141: ecs.v1.GossipHeld
+	(*GossipRing)(nil),          // 142: ecs.v1.GossipRing
+	nil,                         // 143: ecs.v1.Spec.LabelsEntry
+	nil,                         // 144: ecs.v1.Node.AttributesEntry
+	nil,                         // 145: ecs.v1.TriesAnswer.TriesEntry
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
 	6,   // 1: ecs.v1.Task.attempts:type_name -> ecs.v1.Attempt
 	7,   // 2: ecs.v1.Task.result:type_name -> ecs.v1.Result
 	12,  // 3: ecs.v1.Task.bill:type_name -> ecs.v1.Bill
-	135, // 4: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	143, // 4: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	4,   // 5: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	3,   // 6: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	97,  // 7: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	105, // 7: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	2,   // 8: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	11,  // 9: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
 	11,  // 10: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
 	9,   // 11: ecs.v1.Result.outputs:type_name -> ecs.v1.Outputs
 	8,   // 12: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	10,  // 13: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	136, // 14: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	144, // 14: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	15,  // 15: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	17,  // 16: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
 	18,  // 17: ecs.v1.Command.register:type_name -> ecs.v1.Register
@@ -11636,125 +12208,133 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	54,  // 37: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
 	55,  // 38: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
 	56,  // 39: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
-	16,  // 40: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
-	50,  // 41: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
-	36,  // 42: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
-	37,  // 43: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
-	39,  // 44: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
-	40,  // 45: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
-	0,   // 46: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	13,  // 47: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	19,  // 48: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	21,  // 49: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	19,  // 50: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	19,  // 51: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	7,   // 52: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	12,  // 53: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	19,  // 54: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	13,  // 55: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	1,   // 56: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	0,   // 57: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	34,  // 58: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	31,  // 59: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
-	32,  // 60: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
-	38,  // 61: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
-	42,  // 62: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	45,  // 63: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	47,  // 64: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	60,  // 65: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	60,  // 66: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	63,  // 67: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	65,  // 68: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	57,  // 69: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	57,  // 70: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	57,  // 71: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	61,  // 72: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	62,  // 73: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	62,  // 74: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	62,  // 75: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	64,  // 76: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	67,  // 77: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	13,  // 78: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 79: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	30,  // 80: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	60,  // 81: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	63,  // 82: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	65,  // 83: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	58,  // 84: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	59,  // 85: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	31,  // 86: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
-	32,  // 87: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
-	35,  // 88: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
-	70,  // 89: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	71,  // 90: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	73,  // 91: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	76,  // 92: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	74,  // 93: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	75,  // 94: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	13,  // 95: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	19,  // 96: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	72,  // 97: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	19,  // 98: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	7,   // 99: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	12,  // 100: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	19,  // 101: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	84,  // 102: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	85,  // 103: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	86,  // 104: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	87,  // 105: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	88,  // 106: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	89,  // 107: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	90,  // 108: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	83,  // 109: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	78,  // 110: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	79,  // 111: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	82,  // 112: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	80,  // 113: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	19,  // 114: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	19,  // 115: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	81,  // 116: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	81,  // 117: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	81,  // 118: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	19,  // 119: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	19,  // 120: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	30,  // 121: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	19,  // 122: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	1,   // 123: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	5,   // 124: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	19,  // 125: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	19,  // 126: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	19,  // 127: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	19,  // 128: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	19,  // 129: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	96,  // 130: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	97,  // 131: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	15,  // 132: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	101, // 133: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 134: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	13,  // 135: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	104, // 136: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	15,  // 137: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 138: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	13,  // 139: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	104, // 140: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	104, // 141: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	104, // 142: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	111, // 143: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	104, // 144: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	104, // 145: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	104, // 146: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	104, // 147: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	104, // 148: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	126, // 149: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	19,  // 150: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	104, // 151: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	65,  // 152: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	104, // 153: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	154, // [154:154] is the sub-list for method output_type
-	154, // [154:154] is the sub-list for method input_type
-	154, // [154:154] is the sub-list for extension type_name
-	154, // [154:154] is the sub-list for extension extendee
-	0,   // [0:154] is the sub-list for field type_name
+	72,  // 40: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
+	16,  // 41: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
+	50,  // 42: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
+	36,  // 43: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
+	37,  // 44: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
+	39,  // 45: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
+	40,  // 46: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
+	0,   // 47: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	13,  // 48: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	19,  // 49: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	21,  // 50: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	19,  // 51: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	19,  // 52: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	7,   // 53: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	12,  // 54: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	19,  // 55: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	13,  // 56: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	1,   // 57: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	0,   // 58: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	34,  // 59: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	31,  // 60: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	32,  // 61: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	38,  // 62: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	42,  // 63: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	45,  // 64: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	47,  // 65: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	60,  // 66: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	60,  // 67: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	63,  // 68: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	65,  // 69: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	57,  // 70: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	57,  // 71: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	57,  // 72: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	61,  // 73: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	62,  // 74: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	62,  // 75: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	62,  // 76: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	64,  // 77: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	67,  // 78: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	13,  // 79: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 80: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	30,  // 81: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	60,  // 82: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	63,  // 83: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	65,  // 84: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	69,  // 85: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	58,  // 86: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	59,  // 87: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	31,  // 88: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	32,  // 89: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	35,  // 90: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	70,  // 91: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	71,  // 92: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	70,  // 93: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	145, // 94: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	112, // 95: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	78,  // 96: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	79,  // 97: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	81,  // 98: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	84,  // 99: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	82,  // 100: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	83,  // 101: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	13,  // 102: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	19,  // 103: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	80,  // 104: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	19,  // 105: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	7,   // 106: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	12,  // 107: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	19,  // 108: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	92,  // 109: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	93,  // 110: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	94,  // 111: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	95,  // 112: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	96,  // 113: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	97,  // 114: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	98,  // 115: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	91,  // 116: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	86,  // 117: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	87,  // 118: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	90,  // 119: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	88,  // 120: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	19,  // 121: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	19,  // 122: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	89,  // 123: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	89,  // 124: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	89,  // 125: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	19,  // 126: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	19,  // 127: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	30,  // 128: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	19,  // 129: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	1,   // 130: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	5,   // 131: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	19,  // 132: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	19,  // 133: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	19,  // 134: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	19,  // 135: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	19,  // 136: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	104, // 137: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	105, // 138: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	15,  // 139: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	109, // 140: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 141: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	13,  // 142: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	112, // 143: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	15,  // 144: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 145: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	13,  // 146: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	112, // 147: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	112, // 148: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	112, // 149: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	119, // 150: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	112, // 151: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	112, // 152: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	112, // 153: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	112, // 154: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	112, // 155: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	134, // 156: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	19,  // 157: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	112, // 158: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	65,  // 159: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	112, // 160: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	75,  // 161: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	162, // [162:162] is the sub-list for method output_type
+	162, // [162:162] is the sub-list for method input_type
+	162, // [162:162] is the sub-list for extension type_name
+	162, // [162:162] is the sub-list for extension extendee
+	0,   // [0:162] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -11788,6 +12368,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_RotateGossipKey)(nil),
 		(*Command_ConfirmGossipKey)(nil),
 		(*Command_AdvanceGossipKey)(nil),
+		(*Command_RemoveDeliveries)(nil),
 		(*Command_UseRules)(nil),
 		(*Command_UpdateKey)(nil),
 		(*Command_StoreBatch)(nil),
@@ -11803,13 +12384,15 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_Key)(nil),
 		(*SnapshotRecord_Token)(nil),
 		(*SnapshotRecord_Revoked)(nil),
+		(*SnapshotRecord_Delivery)(nil),
 		(*SnapshotRecord_GossipKeys)(nil),
 		(*SnapshotRecord_GossipHolder)(nil),
 		(*SnapshotRecord_Batch)(nil),
 		(*SnapshotRecord_BatchPiece)(nil),
 		(*SnapshotRecord_BatchEnds)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[69].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[69].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[77].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
@@ -11817,7 +12400,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[77].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[85].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
 		(*ControlMessage_Assignment)(nil),
@@ -11831,7 +12414,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_HandedOn)(nil),
 		(*ControlMessage_CallOff)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[95].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[103].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -11842,7 +12425,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   137,
+			NumMessages:   146,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

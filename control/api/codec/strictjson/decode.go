@@ -98,8 +98,6 @@ func (f *Faults) Err() error {
 	switch {
 	case f.broken:
 		code, message = task.CodeBadRequest, "the body cannot be read"
-	case code == task.CodeNotYet:
-		message = "these members are not supported yet"
 	case code == task.CodeTooLarge:
 		message = "an argument or a variable is too large"
 	}

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"ecs/internal/task"
 	"ecs/internal/text"
 	"ecs/proto/api"
 )
@@ -96,15 +95,6 @@ func (f *Fields) hint(unknown string) string {
 		return fmt.Sprintf("; did you mean %q?", meant)
 	}
 	return ""
-}
-
-// NotYet adds a fault for each of the given members that is present.
-func (f *Fields) NotYet(names ...string) {
-	for _, name := range names {
-		if v := f.Take(name); v != nil {
-			f.Faults.Add(v.Pointer, task.CodeNotYet, "is not supported yet")
-		}
-	}
 }
 
 // Of returns a member if it has kind k.

@@ -31,12 +31,13 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 	"\x14ecs/v1/rpc/rpc.proto\x12\n" +
 	"ecs.v1.rpc\x1a\x10ecs/v1/ecs.proto2G\n" +
 	"\bSessions\x12;\n" +
-	"\aSession\x12\x14.ecs.v1.AgentMessage\x1a\x16.ecs.v1.ControlMessage(\x010\x012\xa5\x04\n" +
+	"\aSession\x12\x14.ecs.v1.AgentMessage\x1a\x16.ecs.v1.ControlMessage(\x010\x012\xd9\x04\n" +
 	"\x05Peers\x128\n" +
 	"\aForward\x12\x16.ecs.v1.ForwardRequest\x1a\x15.ecs.v1.ForwardAnswer\x12>\n" +
 	"\tReadIndex\x12\x18.ecs.v1.ReadIndexRequest\x1a\x17.ecs.v1.ReadIndexAnswer\x128\n" +
 	"\aExplain\x12\x16.ecs.v1.ExplainRequest\x1a\x15.ecs.v1.ExplainAnswer\x125\n" +
-	"\x06Images\x12\x15.ecs.v1.ImagesRequest\x1a\x14.ecs.v1.ImagesAnswer\x12/\n" +
+	"\x06Images\x12\x15.ecs.v1.ImagesRequest\x1a\x14.ecs.v1.ImagesAnswer\x122\n" +
+	"\x05Tries\x12\x14.ecs.v1.TriesRequest\x1a\x13.ecs.v1.TriesAnswer\x12/\n" +
 	"\x04Join\x12\x13.ecs.v1.JoinRequest\x1a\x12.ecs.v1.JoinAnswer\x122\n" +
 	"\x05Leave\x12\x14.ecs.v1.LeaveRequest\x1a\x13.ecs.v1.LeaveAnswer\x128\n" +
 	"\aUpgrade\x12\x16.ecs.v1.UpgradeRequest\x1a\x15.ecs.v1.UpgradeAnswer\x12)\n" +
@@ -66,39 +67,41 @@ var file_ecs_v1_rpc_rpc_proto_goTypes = []any{
 	(*v1.ReadIndexRequest)(nil),    // 2: ecs.v1.ReadIndexRequest
 	(*v1.ExplainRequest)(nil),      // 3: ecs.v1.ExplainRequest
 	(*v1.ImagesRequest)(nil),       // 4: ecs.v1.ImagesRequest
-	(*v1.JoinRequest)(nil),         // 5: ecs.v1.JoinRequest
-	(*v1.LeaveRequest)(nil),        // 6: ecs.v1.LeaveRequest
-	(*v1.UpgradeRequest)(nil),      // 7: ecs.v1.UpgradeRequest
-	(*v1.GoRequest)(nil),           // 8: ecs.v1.GoRequest
-	(*v1.HashRequest)(nil),         // 9: ecs.v1.HashRequest
-	(*v1.Comparison)(nil),          // 10: ecs.v1.Comparison
-	(*v1.OutputRequest)(nil),       // 11: ecs.v1.OutputRequest
-	(*v1.AttachInput)(nil),         // 12: ecs.v1.AttachInput
-	(*v1.FilesPiece)(nil),          // 13: ecs.v1.FilesPiece
-	(*v1.LogRequest)(nil),          // 14: ecs.v1.LogRequest
-	(*v1.ContainersRequest)(nil),   // 15: ecs.v1.ContainersRequest
-	(*v1.RenewRequest)(nil),        // 16: ecs.v1.RenewRequest
-	(*v1.WatchRevoked)(nil),        // 17: ecs.v1.WatchRevoked
-	(*v1.GossipHeld)(nil),          // 18: ecs.v1.GossipHeld
-	(*v1.ControlMessage)(nil),      // 19: ecs.v1.ControlMessage
-	(*v1.ForwardAnswer)(nil),       // 20: ecs.v1.ForwardAnswer
-	(*v1.ReadIndexAnswer)(nil),     // 21: ecs.v1.ReadIndexAnswer
-	(*v1.ExplainAnswer)(nil),       // 22: ecs.v1.ExplainAnswer
-	(*v1.ImagesAnswer)(nil),        // 23: ecs.v1.ImagesAnswer
-	(*v1.JoinAnswer)(nil),          // 24: ecs.v1.JoinAnswer
-	(*v1.LeaveAnswer)(nil),         // 25: ecs.v1.LeaveAnswer
-	(*v1.UpgradeAnswer)(nil),       // 26: ecs.v1.UpgradeAnswer
-	(*v1.GoAnswer)(nil),            // 27: ecs.v1.GoAnswer
-	(*v1.HashAnswer)(nil),          // 28: ecs.v1.HashAnswer
-	(*v1.ComparedAnswer)(nil),      // 29: ecs.v1.ComparedAnswer
-	(*v1.OutputChunk)(nil),         // 30: ecs.v1.OutputChunk
-	(*v1.AttachAck)(nil),           // 31: ecs.v1.AttachAck
-	(*v1.FilesStored)(nil),         // 32: ecs.v1.FilesStored
-	(*v1.LogAnswer)(nil),           // 33: ecs.v1.LogAnswer
-	(*v1.ContainersAnswer)(nil),    // 34: ecs.v1.ContainersAnswer
-	(*v1.RenewAnswer)(nil),         // 35: ecs.v1.RenewAnswer
-	(*v1.RevokedCertificates)(nil), // 36: ecs.v1.RevokedCertificates
-	(*v1.GossipRing)(nil),          // 37: ecs.v1.GossipRing
+	(*v1.TriesRequest)(nil),        // 5: ecs.v1.TriesRequest
+	(*v1.JoinRequest)(nil),         // 6: ecs.v1.JoinRequest
+	(*v1.LeaveRequest)(nil),        // 7: ecs.v1.LeaveRequest
+	(*v1.UpgradeRequest)(nil),      // 8: ecs.v1.UpgradeRequest
+	(*v1.GoRequest)(nil),           // 9: ecs.v1.GoRequest
+	(*v1.HashRequest)(nil),         // 10: ecs.v1.HashRequest
+	(*v1.Comparison)(nil),          // 11: ecs.v1.Comparison
+	(*v1.OutputRequest)(nil),       // 12: ecs.v1.OutputRequest
+	(*v1.AttachInput)(nil),         // 13: ecs.v1.AttachInput
+	(*v1.FilesPiece)(nil),          // 14: ecs.v1.FilesPiece
+	(*v1.LogRequest)(nil),          // 15: ecs.v1.LogRequest
+	(*v1.ContainersRequest)(nil),   // 16: ecs.v1.ContainersRequest
+	(*v1.RenewRequest)(nil),        // 17: ecs.v1.RenewRequest
+	(*v1.WatchRevoked)(nil),        // 18: ecs.v1.WatchRevoked
+	(*v1.GossipHeld)(nil),          // 19: ecs.v1.GossipHeld
+	(*v1.ControlMessage)(nil),      // 20: ecs.v1.ControlMessage
+	(*v1.ForwardAnswer)(nil),       // 21: ecs.v1.ForwardAnswer
+	(*v1.ReadIndexAnswer)(nil),     // 22: ecs.v1.ReadIndexAnswer
+	(*v1.ExplainAnswer)(nil),       // 23: ecs.v1.ExplainAnswer
+	(*v1.ImagesAnswer)(nil),        // 24: ecs.v1.ImagesAnswer
+	(*v1.TriesAnswer)(nil),         // 25: ecs.v1.TriesAnswer
+	(*v1.JoinAnswer)(nil),          // 26: ecs.v1.JoinAnswer
+	(*v1.LeaveAnswer)(nil),         // 27: ecs.v1.LeaveAnswer
+	(*v1.UpgradeAnswer)(nil),       // 28: ecs.v1.UpgradeAnswer
+	(*v1.GoAnswer)(nil),            // 29: ecs.v1.GoAnswer
+	(*v1.HashAnswer)(nil),          // 30: ecs.v1.HashAnswer
+	(*v1.ComparedAnswer)(nil),      // 31: ecs.v1.ComparedAnswer
+	(*v1.OutputChunk)(nil),         // 32: ecs.v1.OutputChunk
+	(*v1.AttachAck)(nil),           // 33: ecs.v1.AttachAck
+	(*v1.FilesStored)(nil),         // 34: ecs.v1.FilesStored
+	(*v1.LogAnswer)(nil),           // 35: ecs.v1.LogAnswer
+	(*v1.ContainersAnswer)(nil),    // 36: ecs.v1.ContainersAnswer
+	(*v1.RenewAnswer)(nil),         // 37: ecs.v1.RenewAnswer
+	(*v1.RevokedCertificates)(nil), // 38: ecs.v1.RevokedCertificates
+	(*v1.GossipRing)(nil),          // 39: ecs.v1.GossipRing
 }
 var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	0,  // 0: ecs.v1.rpc.Sessions.Session:input_type -> ecs.v1.AgentMessage
@@ -106,41 +109,43 @@ var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	2,  // 2: ecs.v1.rpc.Peers.ReadIndex:input_type -> ecs.v1.ReadIndexRequest
 	3,  // 3: ecs.v1.rpc.Peers.Explain:input_type -> ecs.v1.ExplainRequest
 	4,  // 4: ecs.v1.rpc.Peers.Images:input_type -> ecs.v1.ImagesRequest
-	5,  // 5: ecs.v1.rpc.Peers.Join:input_type -> ecs.v1.JoinRequest
-	6,  // 6: ecs.v1.rpc.Peers.Leave:input_type -> ecs.v1.LeaveRequest
-	7,  // 7: ecs.v1.rpc.Peers.Upgrade:input_type -> ecs.v1.UpgradeRequest
-	8,  // 8: ecs.v1.rpc.Peers.Go:input_type -> ecs.v1.GoRequest
-	9,  // 9: ecs.v1.rpc.Peers.Hash:input_type -> ecs.v1.HashRequest
-	10, // 10: ecs.v1.rpc.Peers.Compared:input_type -> ecs.v1.Comparison
-	11, // 11: ecs.v1.rpc.Output.Read:input_type -> ecs.v1.OutputRequest
-	12, // 12: ecs.v1.rpc.Attach.Attach:input_type -> ecs.v1.AttachInput
-	13, // 13: ecs.v1.rpc.Attach.SendFiles:input_type -> ecs.v1.FilesPiece
-	14, // 14: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
-	15, // 15: ecs.v1.rpc.Containers.List:input_type -> ecs.v1.ContainersRequest
-	16, // 16: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
-	17, // 17: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
-	18, // 18: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
-	19, // 19: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
-	20, // 20: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
-	21, // 21: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
-	22, // 22: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
-	23, // 23: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
-	24, // 24: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
-	25, // 25: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
-	26, // 26: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
-	27, // 27: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
-	28, // 28: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
-	29, // 29: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
-	30, // 30: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
-	31, // 31: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
-	32, // 32: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
-	33, // 33: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
-	34, // 34: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
-	35, // 35: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
-	36, // 36: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
-	37, // 37: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
-	19, // [19:38] is the sub-list for method output_type
-	0,  // [0:19] is the sub-list for method input_type
+	5,  // 5: ecs.v1.rpc.Peers.Tries:input_type -> ecs.v1.TriesRequest
+	6,  // 6: ecs.v1.rpc.Peers.Join:input_type -> ecs.v1.JoinRequest
+	7,  // 7: ecs.v1.rpc.Peers.Leave:input_type -> ecs.v1.LeaveRequest
+	8,  // 8: ecs.v1.rpc.Peers.Upgrade:input_type -> ecs.v1.UpgradeRequest
+	9,  // 9: ecs.v1.rpc.Peers.Go:input_type -> ecs.v1.GoRequest
+	10, // 10: ecs.v1.rpc.Peers.Hash:input_type -> ecs.v1.HashRequest
+	11, // 11: ecs.v1.rpc.Peers.Compared:input_type -> ecs.v1.Comparison
+	12, // 12: ecs.v1.rpc.Output.Read:input_type -> ecs.v1.OutputRequest
+	13, // 13: ecs.v1.rpc.Attach.Attach:input_type -> ecs.v1.AttachInput
+	14, // 14: ecs.v1.rpc.Attach.SendFiles:input_type -> ecs.v1.FilesPiece
+	15, // 15: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
+	16, // 16: ecs.v1.rpc.Containers.List:input_type -> ecs.v1.ContainersRequest
+	17, // 17: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
+	18, // 18: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
+	19, // 19: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
+	20, // 20: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
+	21, // 21: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
+	22, // 22: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
+	23, // 23: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
+	24, // 24: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
+	25, // 25: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
+	26, // 26: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
+	27, // 27: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
+	28, // 28: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
+	29, // 29: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
+	30, // 30: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
+	31, // 31: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
+	32, // 32: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
+	33, // 33: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
+	34, // 34: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
+	35, // 35: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
+	36, // 36: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
+	37, // 37: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
+	38, // 38: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
+	39, // 39: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
+	20, // [20:40] is the sub-list for method output_type
+	0,  // [0:20] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

@@ -127,6 +127,7 @@ const (
 	Peers_ReadIndex_FullMethodName = "/ecs.v1.rpc.Peers/ReadIndex"
 	Peers_Explain_FullMethodName   = "/ecs.v1.rpc.Peers/Explain"
 	Peers_Images_FullMethodName    = "/ecs.v1.rpc.Peers/Images"
+	Peers_Tries_FullMethodName     = "/ecs.v1.rpc.Peers/Tries"
 	Peers_Join_FullMethodName      = "/ecs.v1.rpc.Peers/Join"
 	Peers_Leave_FullMethodName     = "/ecs.v1.rpc.Peers/Leave"
 	Peers_Upgrade_FullMethodName   = "/ecs.v1.rpc.Peers/Upgrade"
@@ -145,6 +146,7 @@ type PeersClient interface {
 	ReadIndex(ctx context.Context, in *v1.ReadIndexRequest, opts ...grpc.CallOption) (*v1.ReadIndexAnswer, error)
 	Explain(ctx context.Context, in *v1.ExplainRequest, opts ...grpc.CallOption) (*v1.ExplainAnswer, error)
 	Images(ctx context.Context, in *v1.ImagesRequest, opts ...grpc.CallOption) (*v1.ImagesAnswer, error)
+	Tries(ctx context.Context, in *v1.TriesRequest, opts ...grpc.CallOption) (*v1.TriesAnswer, error)
 	Join(ctx context.Context, in *v1.JoinRequest, opts ...grpc.CallOption) (*v1.JoinAnswer, error)
 	Leave(ctx context.Context, in *v1.LeaveRequest, opts ...grpc.CallOption) (*v1.LeaveAnswer, error)
 	Upgrade(ctx context.Context, in *v1.UpgradeRequest, opts ...grpc.CallOption) (*v1.UpgradeAnswer, error)
@@ -196,6 +198,16 @@ func (c *peersClient) Images(ctx context.Context, in *v1.ImagesRequest, opts ...
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(v1.ImagesAnswer)
 	err := c.cc.Invoke(ctx, Peers_Images_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peersClient) Tries(ctx context.Context, in *v1.TriesRequest, opts ...grpc.CallOption) (*v1.TriesAnswer, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.TriesAnswer)
+	err := c.cc.Invoke(ctx, Peers_Tries_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -272,6 +284,7 @@ type PeersServer interface {
 	ReadIndex(context.Context, *v1.ReadIndexRequest) (*v1.ReadIndexAnswer, error)
 	Explain(context.Context, *v1.ExplainRequest) (*v1.ExplainAnswer, error)
 	Images(context.Context, *v1.ImagesRequest) (*v1.ImagesAnswer, error)
+	Tries(context.Context, *v1.TriesRequest) (*v1.TriesAnswer, error)
 	Join(context.Context, *v1.JoinRequest) (*v1.JoinAnswer, error)
 	Leave(context.Context, *v1.LeaveRequest) (*v1.LeaveAnswer, error)
 	Upgrade(context.Context, *v1.UpgradeRequest) (*v1.UpgradeAnswer, error)
@@ -300,6 +313,9 @@ func (UnimplementedPeersServer) Explain(context.Context, *v1.ExplainRequest) (*v
 }
 func (UnimplementedPeersServer) Images(context.Context, *v1.ImagesRequest) (*v1.ImagesAnswer, error) {
 	return nil, status.Error(codes.Unimplemented, "method Images not implemented")
+}
+func (UnimplementedPeersServer) Tries(context.Context, *v1.TriesRequest) (*v1.TriesAnswer, error) {
+	return nil, status.Error(codes.Unimplemented, "method Tries not implemented")
 }
 func (UnimplementedPeersServer) Join(context.Context, *v1.JoinRequest) (*v1.JoinAnswer, error) {
 	return nil, status.Error(codes.Unimplemented, "method Join not implemented")
@@ -408,6 +424,24 @@ func _Peers_Images_Handler(srv interface{}, ctx context.Context, dec func(interf
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(PeersServer).Images(ctx, req.(*v1.ImagesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peers_Tries_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.TriesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeersServer).Tries(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peers_Tries_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeersServer).Tries(ctx, req.(*v1.TriesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -542,6 +576,10 @@ var Peers_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Images",
 			Handler:    _Peers_Images_Handler,
+		},
+		{
+			MethodName: "Tries",
+			Handler:    _Peers_Tries_Handler,
 		},
 		{
 			MethodName: "Join",

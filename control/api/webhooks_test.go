@@ -1,0 +1,84 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/task"
+	"ecs/proto/api"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+// A world has no leader's loop, so none of these webhooks is called.
+
+const webhookSecret = "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIz"
+
+func webhookTo(url string) string {
+	return `"webhook":{"url":"` + url + `","secret":"` + webhookSecret + `"}`
+}
+
+func TestWebhooksThatMayNotBeCalledAreRefusedAtOnce(t *testing.T) {
+	w, key := keyWorld(t, func(cfg *Config) { cfg.Webhooks.Guard.Allowed = []netip.Prefix{netip.MustParsePrefix("127.0.0.2/32")} })
+	ann := key(access.Key{ID: "ann"})
+	submit := func(url string) answer { return w.do(http.MethodPost, "/v2/tasks", v2(webhookTo(url)), ann...) }
+	for _, url := range []string{"http://127.0.0.1/token", "http://localhost/token", "https://[::1]/token"} {
+		a := submit(url)
+		p := w.problem(a, http.StatusBadRequest, api.CodeInvalidTask)
+		if len(p.Errors) != 1 || p.Errors[0].Pointer != "/webhook/url" || !strings.Contains(p.Errors[0].Detail, "webhook_allow") || strings.Contains(string(a.body), "token") {
+			t.Errorf("%s: got %s", url, a.body)
+		}
+	}
+	if a := submit("http://127.0.0.2/token"); a.status != http.StatusAccepted {
+		t.Errorf("an allowed address: got %d %s", a.status, a.body)
+	}
+	w.change("ann", access.Ceilings{Networks: []string{"none"}}, access.FieldNetworks)
+	p := w.problem(submit("https://hooks.example"), http.StatusForbidden, api.CodeForbidden)
+	if len(p.Errors) != 1 || p.Errors[0].Pointer != "/webhook" || !strings.Contains(p.Detail, "may not use webhooks, because it may not use the network egress") {
+		t.Errorf("without egress: got %+v", p)
+	}
+}
+
+func TestWaitingDeliveriesAreListedForTheirOwner(t *testing.T) {
+	w := newWorld(t, func(cfg *Config) {
+		cfg.Webhooks.Tries = func(_ context.Context, ids []string) map[string]*ecsv1.DeliveryTries {
+			return map[string]*ecsv1.DeliveryTries{ids[0]: {Count: 2, LastError: "why", Next: 1e18}}
+		}
+	})
+	as := func(key string) []string { return []string{"Authorization", basic(key, key[:1]+"-secret")} }
+	var ids []string
+	for _, key := range []string{alice, bob, alice, alice} {
+		id := w.task(w.do(http.MethodPost, "/v2/tasks", v2(webhookTo("https://hooks.example/token")), as(key)...)).ID
+		w.apply(state.Stop{Task: task.ID(id), Outcome: task.Cancelled})
+		ids = append(ids, id)
+	}
+	list := func(key, query string, waiting int, want ...string) api.WebhookList {
+		t.Helper()
+		page := decodeAs[api.WebhookList](t, w.do(http.MethodGet, "/v2/webhooks"+query, "", as(key)...))
+		var got []string
+		for _, d := range page.Deliveries {
+			got = append(got, d.Event.Data.ID)
+		}
+		if strings.Join(got, " ") != strings.Join(want, " ") || page.Waiting != waiting {
+			t.Fatalf("%s %s: got %v of %d, want %v of %d", key, query, got, page.Waiting, want, waiting)
+		}
+		return page
+	}
+	first := list(alice, "?limit=2", 3, ids[0], ids[2])
+	if a, b := first.Deliveries[0], first.Deliveries[1]; a.Tries != 2 || a.LastError != "why" || a.NextTryAt.IsZero() || b.Tries != 0 || !b.NextTryAt.IsZero() {
+		t.Errorf("got %+v, want tries only for the first", first.Deliveries)
+	}
+	if last := list(alice, "?limit=2&cursor="+first.Next, 3, ids[3]); last.Next != "" {
+		t.Errorf("the last page has the cursor %q", last.Next)
+	}
+	list(olga, "", 0)
+	list(olga, "?owner=bob", 1, ids[1])
+	list(olga, "?owner=*", 4, ids...)
+	w.problem(w.do(http.MethodGet, "/v2/webhooks?owner=bob", ""), http.StatusForbidden, api.CodeForbidden)
+	w.problem(w.do(http.MethodGet, "/v2/webhooks?owner=*", ""), http.StatusForbidden, api.CodeForbidden)
+	w.problem(w.do(http.MethodGet, "/v2/webhooks?cursor=x", ""), http.StatusBadRequest, api.CodeBadRequest)
+}

@@ -1,0 +1,243 @@
+package state
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	iradix "github.com/hashicorp/go-immutable-radix/v2"
+
+	"ecs/internal/access"
+	"ecs/internal/task"
+	"ecs/internal/task/wire"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+// LogVersionWebhooks is the first log version with webhooks.
+const LogVersionWebhooks = 7
+
+// MaxDeliveries is the number of waiting deliveries at which an owner can't submit anything with a
+// webhook. What it has submitted before still adds its delivery.
+const MaxDeliveries = 10_000
+
+// deliverFor is how long a delivery is repeated.
+const deliverFor = 24 * time.Hour
+
+// Delivery is a call of a webhook that its receiver has not accepted yet. It has all that the call
+// needs, because it may outlive the record of its task or batch. It is immutable.
+type Delivery struct {
+	DeliveryID
+	Owner      string
+	Target     []byte // the sealed URL and secret
+	FinishedAt time.Time
+	Key        string // the idempotency key of the task or batch
+
+	Outcome  task.Outcome // of a task
+	ExitCode *int         // of a task, if it has one
+	Batch    *ItemEnds    // nil for a task
+}
+
+// ItemEnds counts how the items of a finished batch have ended.
+type ItemEnds struct{ Succeeded, Failed, Cancelled int }
+
+// ExpiresAt returns the time after which a call that fails is not repeated.
+func (d *Delivery) ExpiresAt() time.Time { return d.FinishedAt.Add(deliverFor) }
+
+// DeliveryID identifies a delivery. Deliveries are ordered by it.
+type DeliveryID struct {
+	Index uint64 // of the log entry that added it
+	Of    string // the id of its task or batch
+}
+
+func (id DeliveryID) appendTo(key []byte) []byte {
+	return append(binary.BigEndian.AppendUint64(key, id.Index), id.Of...)
+}
+
+// RemoveDeliveries removes deliveries that were accepted or given up.
+type RemoveDeliveries struct {
+	IDs []DeliveryID
+}
+
+func (cmd RemoveDeliveries) apply(c *change) Outcome {
+	for _, id := range cmd.IDs {
+		c.deliveries.remove(id)
+	}
+	return Outcome{}
+}
+
+// deliveries is the part of the state about webhooks. Its trees are immutable, so a copy is a snapshot.
+type deliveries struct {
+	all     *iradix.Tree[*Delivery] // by DeliveryID
+	byOwner *iradix.Tree[*Delivery] // by owner, zero byte, DeliveryID
+	counts  *iradix.Tree[int]       // by owner
+}
+
+func noDeliveries() deliveries {
+	return deliveries{all: iradix.New[*Delivery](), byOwner: iradix.New[*Delivery](), counts: iradix.New[int]()}
+}
+
+func ownerPrefix(owner string) []byte { return append([]byte(owner), 0) }
+
+// add inserts a delivery, and reports whether it is new.
+func (x *deliveries) add(d *Delivery) bool {
+	all, _, existed := x.all.Insert(d.appendTo(nil), d)
+	if existed {
+		return false
+	}
+	x.all = all
+	x.byOwner, _, _ = x.byOwner.Insert(d.appendTo(ownerPrefix(d.Owner)), d)
+	x.counts, _, _ = x.counts.Insert([]byte(d.Owner), x.countOf(d.Owner)+1)
+	return true
+}
+
+func (x *deliveries) remove(id DeliveryID) {
+	all, d, existed := x.all.Delete(id.appendTo(nil))
+	if !existed {
+		return
+	}
+	x.all = all
+	x.byOwner, _, _ = x.byOwner.Delete(id.appendTo(ownerPrefix(d.Owner)))
+	if n := x.countOf(d.Owner) - 1; n > 0 {
+		x.counts, _, _ = x.counts.Insert([]byte(d.Owner), n)
+	} else {
+		x.counts, _, _ = x.counts.Delete([]byte(d.Owner))
+	}
+}
+
+func (x *deliveries) countOf(owner string) int {
+	n, _ := x.counts.Get([]byte(owner))
+	return n
+}
+
+// MayUseWebhooks reports whether ceilings, which may be nil, allow webhooks. A webhook sends what
+// its owner chooses to any host, so it needs the same permission as the network egress.
+func MayUseWebhooks(c *access.Ceilings) bool {
+	return c == nil || c.Networks == nil || slices.Contains(c.Networks, string(task.NetworkEgress))
+}
+
+// refuseWebhook refuses something new with a webhook if its delivery might not be kept. target is
+// empty without a webhook.
+func (c *change) refuseWebhook(owner string, target []byte) error {
+	if len(target) == 0 {
+		return nil
+	}
+	if c.logVersion < LogVersionWebhooks {
+		return ErrLogVersionPending("webhook")
+	}
+	if n := c.deliveries.countOf(owner); n >= MaxDeliveries {
+		return &task.Error{Code: task.CodeQuota, Message: fmt.Sprintf("%s has %d calls of webhooks that their receivers have not accepted yet, and the limit is %d: "+
+			"GET /v2/webhooks says why they wait", access.OwnerText(owner), n, MaxDeliveries)}
+	}
+	return nil
+}
+
+// deliverTask moves the webhook of a task that has just finished into a delivery.
+func (c *change) deliverTask(t *task.Task) {
+	if len(t.Webhook) == 0 {
+		return
+	}
+	d := &Delivery{DeliveryID: DeliveryID{c.index, string(t.ID)}, Owner: t.Owner, Target: t.Webhook, FinishedAt: c.now, Key: t.Key, Outcome: t.Result.Outcome}
+	if t.Result.HasExit {
+		d.ExitCode = new(t.Result.ExitCode)
+	}
+	c.deliveries.add(d)
+	t.Webhook = nil
+}
+
+// Deliveries iterates over the waiting deliveries, oldest first. It begins at the position of from.
+func (sn *Snapshot) Deliveries(from DeliveryID) iter.Seq[*Delivery] {
+	return deliveriesFrom(sn.deliveries.all, from.appendTo(nil))
+}
+
+// DeliveriesOf is Deliveries for one owner.
+func (sn *Snapshot) DeliveriesOf(owner string, from DeliveryID) iter.Seq[*Delivery] {
+	return func(yield func(*Delivery) bool) {
+		for d := range deliveriesFrom(sn.deliveries.byOwner, from.appendTo(ownerPrefix(owner))) {
+			if d.Owner != owner || !yield(d) {
+				return
+			}
+		}
+	}
+}
+
+func deliveriesFrom(tree *iradix.Tree[*Delivery], key []byte) iter.Seq[*Delivery] {
+	return func(yield func(*Delivery) bool) {
+		it := tree.Root().Iterator()
+		it.SeekLowerBound(key)
+		for _, d, ok := it.Next(); ok && yield(d); _, d, ok = it.Next() {
+		}
+	}
+}
+
+// DeliveryCount returns how many deliveries wait.
+func (sn *Snapshot) DeliveryCount() int { return sn.deliveries.all.Len() }
+
+// DeliveryCountOf returns how many deliveries of an owner wait.
+func (sn *Snapshot) DeliveryCountOf(owner string) int { return sn.deliveries.countOf(owner) }
+
+// WatchDeliveries returns a channel that closes when a delivery is added or removed.
+func (sn *Snapshot) WatchDeliveries() <-chan struct{} { return sn.deliveriesChanged }
+
+// records iterates over the snapshot records of the deliveries, oldest first.
+func (x *deliveries) records() iter.Seq[*ecsv1.SnapshotRecord] {
+	return func(yield func(*ecsv1.SnapshotRecord) bool) {
+		for d := range values(x.all, nil) {
+			m := &ecsv1.Delivery{Id: fromDeliveryID(d.DeliveryID), Owner: d.Owner, Target: d.Target,
+				FinishedAt: wire.FromTime(d.FinishedAt), Key: d.Key, Outcome: string(d.Outcome)}
+			if d.ExitCode != nil {
+				m.ExitCode = new(int64(*d.ExitCode))
+			}
+			if b := d.Batch; b != nil {
+				m.Batch = &ecsv1.ItemEnds{Succeeded: int64(b.Succeeded), Failed: int64(b.Failed), Cancelled: int64(b.Cancelled)}
+			}
+			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Delivery{Delivery: m}}) {
+				return
+			}
+		}
+	}
+}
+
+func (c *change) readDelivery(record *ecsv1.SnapshotRecord) error {
+	m := record.GetDelivery()
+	if m == nil {
+		return fmt.Errorf("unexpected record %T", record.GetKind())
+	}
+	d := &Delivery{DeliveryID: toDeliveryID(m.GetId()), Owner: m.GetOwner(), Target: m.GetTarget(),
+		FinishedAt: wire.ToTime(m.GetFinishedAt()), Key: m.GetKey(), Outcome: task.Outcome(m.GetOutcome())}
+	if m.ExitCode != nil {
+		d.ExitCode = new(int(m.GetExitCode()))
+	}
+	if b := m.GetBatch(); b != nil {
+		d.Batch = &ItemEnds{Succeeded: int(b.GetSucceeded()), Failed: int(b.GetFailed()), Cancelled: int(b.GetCancelled())}
+	}
+	if !c.deliveries.add(d) {
+		return errors.New("it appears twice")
+	}
+	return nil
+}
+
+func fromDeliveryID(id DeliveryID) *ecsv1.DeliveryID {
+	return &ecsv1.DeliveryID{Index: id.Index, Of: id.Of}
+}
+
+func toDeliveryID(m *ecsv1.DeliveryID) DeliveryID {
+	return DeliveryID{Index: m.GetIndex(), Of: m.GetOf()}
+}
+
+func fromRemoveDeliveries(c RemoveDeliveries) *ecsv1.RemoveDeliveries {
+	m := &ecsv1.RemoveDeliveries{}
+	for _, id := range c.IDs {
+		m.Ids = append(m.Ids, fromDeliveryID(id))
+	}
+	return m
+}
+
+func toRemoveDeliveries(m *ecsv1.RemoveDeliveries) (c RemoveDeliveries) {
+	for _, id := range m.GetIds() {
+		c.IDs = append(c.IDs, toDeliveryID(id))
+	}
+	return c
+}

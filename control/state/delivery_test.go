@@ -1,0 +1,111 @@
+package state_test
+
+import (
+	"bytes"
+	"fmt"
+	"reflect"
+	"slices"
+	"testing"
+
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/task"
+)
+
+func hooked(t *task.Task) { t.Webhook = []byte("sealed for " + t.ID) }
+
+func deliveriesIn(sn *state.Snapshot) []*state.Delivery {
+	return slices.Collect(sn.Deliveries(state.DeliveryID{}))
+}
+
+func TestEveryEndOfATaskAddsOneDelivery(t *testing.T) {
+	w := newWorld(t)
+	w.register("n1")
+	exited, lost := w.live("exited", "n1", hooked, keyed("k")), w.live("lost", "n1", hooked, atMostOnce)
+	retried, plain := w.live("retried", "n1", hooked), w.live("plain", "n1")
+	w.submit("expired", hooked)
+	w.submit("cancelled", hooked)
+	changed := w.sn().WatchDeliveries()
+	w.finish(retried, task.Interrupted)
+	w.finish(plain, task.Exited)
+	if got := deliveriesIn(w.sn()); len(got) != 0 || closed(changed) {
+		t.Fatalf("after a retry and a task without a webhook: got %v, woken: %v", got, closed(changed))
+	}
+	end := state.Finish{AttemptID: exited, Result: task.Result{Outcome: task.Exited, ExitCode: 3, HasExit: true}}
+	w.all(end, end)
+	want := &state.Delivery{DeliveryID: state.DeliveryID{Index: w.index, Of: "exited"}, Owner: w.task("exited").Owner,
+		Target: []byte("sealed for exited"), FinishedAt: w.now, Key: "k", Outcome: task.Exited, ExitCode: new(3)}
+	w.must(state.LoseAttempt{AttemptID: lost})
+	w.must(state.Expire{Tasks: []task.ID{"expired"}})
+	w.must(state.Stop{Task: "cancelled", Outcome: task.Cancelled})
+	if kept := w.task("exited").Webhook; kept != nil || !closed(changed) {
+		t.Errorf("the finished task has the webhook %q; woken: %v", kept, closed(changed))
+	}
+	w.must(state.Forget{Tasks: []task.ID{"exited", "lost", "expired", "cancelled"}})
+
+	restored := state.NewStore(state.Limits{})
+	for range 2 { // the second time it replaces deliveries
+		if err := restored.Restore(bytes.NewReader(written(t, w.sn()))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, sn := range []*state.Snapshot{w.sn(), restored.Snapshot()} {
+		got := deliveriesIn(sn)
+		if all := ids(got, func(d *state.Delivery) task.ID { return task.ID(d.Of + ":" + string(d.Outcome)) }); all != "[exited:exited lost:node_lost expired:queue_expired cancelled:cancelled]" {
+			t.Fatalf("got the deliveries %s", all)
+		}
+		if !reflect.DeepEqual(got[0], want) || got[1].ExitCode != nil || sn.DeliveryCountOf(want.Owner) != 4 {
+			t.Errorf("got %+v of %d, want %+v", got[0], sn.DeliveryCountOf(want.Owner), want)
+		}
+		if sn.Task("retried").Webhook == nil {
+			t.Error("the task that waits for its retry has lost its webhook")
+		}
+	}
+}
+
+func TestAnOwnerWithTooManyDeliveriesIsRefusedAndLosesNone(t *testing.T) {
+	w := newWorld(t)
+	w.submit("earlier", hooked, owned("ann"), keyed("k"))
+	var commands []state.Command
+	for i := range state.MaxDeliveries {
+		id := task.ID(fmt.Sprint("t", i))
+		commands = append(commands, state.Submit{Task: aTask(id, hooked, owned("ann"))}, state.Stop{Task: id, Outcome: task.Cancelled})
+	}
+	for entry := range slices.Chunk(commands, state.MaxCommands) {
+		w.all(entry...)
+	}
+	wantCode(t, w.do(state.Submit{Task: aTask("refused", hooked, owned("ann"))}).Err, task.CodeQuota)
+	w.submit("plain", owned("ann"))
+	w.submit("repeated", hooked, owned("ann"), keyed("k"), body("earlier"))
+	w.submit("another's", hooked, owned("anna"))
+	w.all(state.Stop{Task: "earlier", Outcome: task.Cancelled}, state.Stop{Task: "another's", Outcome: task.Cancelled})
+	own := slices.Collect(w.sn().DeliveriesOf("ann", state.DeliveryID{}))
+	if len(own) != state.MaxDeliveries+1 {
+		t.Fatalf("got %d deliveries, want one beyond the limit", len(own))
+	}
+	remove := state.RemoveDeliveries{IDs: []state.DeliveryID{own[0].DeliveryID, own[1].DeliveryID}}
+	w.all(remove, remove)
+	if got := w.sn().DeliveryCountOf("ann"); got != state.MaxDeliveries-1 {
+		t.Errorf("after two were removed: got %d", got)
+	}
+	w.submit("accepted", hooked, owned("ann"))
+}
+
+func TestTheLogRefusesAWebhookWithoutEgress(t *testing.T) {
+	w := newWorld(t)
+	key := aKey("ann", access.Run)
+	key.Ceilings.Networks = []string{"none"}
+	w.must(state.PutKey{Key: key})
+	none := func(t *task.Task) { t.Spec.Network = task.NetworkNone }
+	w.submit("plain", owned("ann"), none)
+	wantCode(t, w.do(state.Submit{Task: aTask("hooked", hooked, owned("ann"), none)}).Err, task.CodeForbidden)
+}
+
+// addDeliveries leaves a task with a webhook, a delivery, and a delivery that was removed in a sample log.
+func addDeliveries(w *world) {
+	for _, id := range []task.ID{"removed", "delivering", "hooked"} {
+		w.submit(id, hooked, owned("hooks"), keyed(string(id)))
+	}
+	w.all(state.Stop{Task: "removed", Outcome: task.Cancelled}, state.Stop{Task: "delivering", Outcome: task.Cancelled})
+	w.must(state.RemoveDeliveries{IDs: []state.DeliveryID{{Index: w.index, Of: "removed"}}})
+}

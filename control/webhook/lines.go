@@ -1,0 +1,78 @@
+package webhook
+
+// Calls are limited for each owner, and not for all owners together, so that no owner waits for
+// the receivers of another. A receiver is the host and port of a URL.
+const (
+	// callsToReceiver is how many calls of one owner a receiver gets at once.
+	callsToReceiver = 32
+	// callsShared is the number of an owner's calls from which on only receivers without a call get
+	// another. So some slow receivers leave room for the other ones of their owner.
+	callsShared = 128
+	// callsOfOwner is how many calls of one owner are made at once.
+	callsOfOwner = 512
+)
+
+// lines holds the jobs of one owner that are due, in one line for each receiver, and decides
+// which call is made next. It is not safe for concurrent use.
+type lines struct {
+	calls      int
+	byReceiver map[string]*line // those with a call or a job
+	turns      []*line          // those with a job, in the order in which they are served
+}
+
+type line struct {
+	calls int
+	jobs  []*job
+}
+
+func newLines() *lines { return &lines{byReceiver: make(map[string]*line)} }
+
+// add puts a job at the end of its receiver's line.
+func (ls *lines) add(j *job) {
+	l := ls.byReceiver[j.receiver]
+	if l == nil {
+		l = new(line)
+		ls.byReceiver[j.receiver] = l
+	}
+	if len(l.jobs) == 0 {
+		ls.turns = append(ls.turns, l)
+	}
+	l.jobs = append(l.jobs, j)
+}
+
+// next takes a job whose call may begin now, or returns nil. Call ended after that call.
+func (ls *lines) next() *job {
+	if ls.calls >= callsOfOwner {
+		return nil
+	}
+	for range ls.turns { // it passes over only lines with a call, and there are few of those
+		l := ls.turns[0]
+		ls.turns = ls.turns[1:]
+		var j *job
+		if l.calls == 0 || l.calls < callsToReceiver && ls.calls < callsShared {
+			j, l.jobs[0], l.jobs = l.jobs[0], nil, l.jobs[1:]
+			l.calls++
+			ls.calls++
+		}
+		if len(l.jobs) > 0 {
+			ls.turns = append(ls.turns, l)
+		}
+		if j != nil {
+			return j
+		}
+	}
+	return nil
+}
+
+// ended counts the end of a job's call.
+func (ls *lines) ended(j *job) {
+	l := ls.byReceiver[j.receiver]
+	l.calls--
+	ls.calls--
+	if l.calls == 0 && len(l.jobs) == 0 {
+		delete(ls.byReceiver, j.receiver)
+	}
+}
+
+// idle reports whether there is neither a call nor a job.
+func (ls *lines) idle() bool { return len(ls.byReceiver) == 0 }

@@ -1,0 +1,23 @@
+package verify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"ecs/proto/api"
+)
+
+// webhooks only lists, because this program has no address that the cluster could call.
+func (s *taskChecks) webhooks(ctx context.Context) error {
+	var got api.WebhookList
+	a, err := s.want(ctx, http.StatusOK, &got, http.MethodGet, "/v2/webhooks", "")
+	if a.status == http.StatusNotFound {
+		return fmt.Errorf("%w: the control node has an earlier release", ErrSkipped)
+	}
+	if err == nil && got.Deliveries == nil {
+		return errors.New("got no list of deliveries")
+	}
+	return err
+}
