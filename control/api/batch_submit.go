@@ -97,7 +97,7 @@ func (h *batchHandler) retry(w http.ResponseWriter, r *http.Request) error {
 	}
 	req := codec.Request{API: old.Template.API, Spec: old.Template.Spec}
 	return h.commit(w, r, req, []byte("retry "+old.ID()), func(t *task.Task) (*state.Batch, error) {
-		t.Spec = req.Spec
+		t.Spec, t.Webhook = req.Spec, old.Template.Webhook
 		x.auditAttrs = h.submitter.audit.taskAttrs(&t.Spec)
 		if err := permit(h.submitter.registries, h.state.Snapshot().CeilingsOf(t.Owner), t); err != nil {
 			return nil, err

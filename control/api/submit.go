@@ -97,13 +97,10 @@ func (s *submitter) accept(r *http.Request, req codec.Request, waiting bool) (*t
 	if t.Key != "" {
 		t.BodyMAC = s.sealer.MAC(req.Canonical())
 	}
-	if t.Webhook, err = s.sealWebhook(req.Webhook, t.Owner); err != nil {
-		return nil, nil, err
-	}
 	committed, own, err := s.propose(r, t, req, waiting)
-	if errors.Is(err, &task.Error{Code: task.CodeForbidden}) {
-		// This node may have judged by old ceilings, or fitted the defaults to them. The request may
-		// also repeat one that was accepted before the ceilings were lowered.
+	if errors.Is(err, &task.Error{Code: task.CodeForbidden}) || errors.Is(err, &task.Error{Code: task.CodeUpgrade}) {
+		// This node may have judged by an old log version or old ceilings, or fitted the defaults to those.
+		// The request may also repeat one that was accepted before the ceilings were lowered.
 		if err := s.state.sync(r.Context()); err != nil {
 			return nil, nil, err
 		}
@@ -122,7 +119,7 @@ func (s *submitter) accept(r *http.Request, req codec.Request, waiting bool) (*t
 	return committed, own, nil
 }
 
-// newTask returns a task with a new ID that belongs to the caller. It has no spec yet.
+// newTask returns a task with a new ID that belongs to the caller. It has its webhook, but no spec yet.
 func (s *submitter) newTask(r *http.Request, req codec.Request) (task.Task, error) {
 	key, err := keyOf(r)
 	x := exchangeOf(r)
@@ -130,6 +127,9 @@ func (s *submitter) newTask(r *http.Request, req codec.Request) (task.Task, erro
 		API: req.API, Repository: s.registries.RepositoryOf(req.Spec.Image)}
 	if x.principal.Key != x.owner {
 		t.SubmittedBy = x.principal.Key
+	}
+	if err == nil {
+		t.Webhook, err = s.sealWebhook(req.Webhook, t.Owner)
 	}
 	return t, err
 }

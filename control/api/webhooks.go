@@ -1,9 +1,7 @@
 package api
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
@@ -11,7 +9,6 @@ import (
 	"ecs/control/api/codec"
 	"ecs/control/state"
 	"ecs/control/webhook/target"
-	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	"ecs/proto/api"
@@ -57,10 +54,9 @@ func (h *webhookHandler) list(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	own := exchangeOf(r).owner
-	owner := cmp.Or(q.Get("owner"), own)
-	if owner != own && !isOperator(r) {
-		return refusal(api.CodeForbidden, fmt.Sprintf("listing the webhooks of other keys needs the role %s", access.Operate))
+	owner, err := listedOwner(r, q.Get("owner"), "webhooks")
+	if err != nil {
+		return err
 	}
 	sn := h.state.Snapshot()
 	waiting, count := sn.DeliveriesOf(owner, from), sn.DeliveryCountOf(owner)

@@ -135,6 +135,9 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	if err := c.refuseForbidden(&t); err != nil {
 		return Outcome{Err: err}
 	}
+	if err := c.refuseWebhook(t.Owner, t.Webhook); err != nil {
+		return Outcome{Err: err}
+	}
 	t.Seq, t.SubmittedAt, t.Repository = c.nextSeq(), c.now, ""
 	b := &Batch{Template: &t, Items: asked.Items, Parallel: asked.Parallel, Quota: asked.Quota, RetryOf: asked.RetryOf,
 		PieceCount: asked.PieceCount, PieceBytes: asked.PieceBytes, StoredAt: c.now}
@@ -230,6 +233,7 @@ func (c *change) endItem(t *task.Task) {
 func (c *change) addEnd(b *Batch, e End) {
 	if b.addEnd(e); b.Finished() {
 		b.FinishedAt = c.now
+		c.deliverBatch(b)
 	}
 }
 

@@ -147,6 +147,14 @@ func (c *change) deliverTask(t *task.Task) {
 	t.Webhook = nil
 }
 
+// deliverBatch adds the delivery of a batch that has just finished. The batch keeps its webhook for a retry.
+func (c *change) deliverBatch(b *Batch) {
+	if t := b.Template; len(t.Webhook) > 0 {
+		c.deliveries.add(&Delivery{DeliveryID: DeliveryID{c.index, string(t.ID)}, Owner: t.Owner, Target: t.Webhook, FinishedAt: c.now, Key: t.Key,
+			Batch: &ItemEnds{Succeeded: b.Succeeded, Failed: b.Items - b.Succeeded - b.Cancelled, Cancelled: b.Cancelled}})
+	}
+}
+
 // Deliveries iterates over the waiting deliveries, oldest first. It begins at the position of from.
 func (sn *Snapshot) Deliveries(from DeliveryID) iter.Seq[*Delivery] {
 	return deliveriesFrom(sn.deliveries.all, from.appendTo(nil))

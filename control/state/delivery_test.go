@@ -63,6 +63,42 @@ func TestEveryEndOfATaskAddsOneDelivery(t *testing.T) {
 	}
 }
 
+// hookedBatch returns the command that stores a batch of three items with a webhook.
+func hookedBatch(name, owner string) state.StoreBatch {
+	t := aTask(task.ID(fmt.Sprintf("%0*s", state.BatchIDLength, name)), hooked, owned(owner))
+	return state.StoreBatch{ID: t.ID, Begin: &state.Batch{Template: t, Items: 3, Parallel: 3, PieceCount: 1, PieceBytes: 1}, Pieces: []state.Piece{{Sealed: []byte{1}}}}
+}
+
+func TestABatchAddsOneDeliveryWithItsLastItem(t *testing.T) {
+	w := newWorld(t)
+	w.register("n1")
+	store := hookedBatch("b", "ann")
+	w.must(store)
+	w.must(state.StartItems{Batch: store.ID, Items: make([]state.StartedItem, 2)})
+	b := w.sn().Batch(store.ID)
+	first, second := w.place(b.ItemID(0), "n1"), w.place(b.ItemID(1), "n1")
+	w.must(state.Finish{AttemptID: first, Result: task.Result{Outcome: task.Exited, HasExit: true}})
+	cancel := state.StopBatch{Batch: store.ID, Outcome: task.Cancelled}
+	w.must(cancel)
+	if got := deliveriesIn(w.sn()); len(got) != 0 {
+		t.Fatalf("while an item runs: got %+v", got[0])
+	}
+	w.finish(second, task.TimedOut)
+	want := []*state.Delivery{{DeliveryID: state.DeliveryID{Index: w.index, Of: string(store.ID)}, Owner: "ann", Target: store.Begin.Template.Webhook,
+		FinishedAt: w.now, Batch: &state.ItemEnds{Succeeded: 1, Failed: 1, Cancelled: 1}}}
+	w.must(cancel)
+	restored := state.NewStore(state.Limits{})
+	if err := restored.Restore(bytes.NewReader(written(t, w.sn()))); err != nil {
+		t.Fatal(err)
+	}
+	w.must(state.ForgetBatches{Batches: []task.ID{store.ID}})
+	for _, sn := range []*state.Snapshot{w.sn(), restored.Snapshot()} {
+		if got := deliveriesIn(sn); !reflect.DeepEqual(got, want) {
+			t.Errorf("got %+v, want %+v", got, want[0])
+		}
+	}
+}
+
 func TestAnOwnerWithTooManyDeliveriesIsRefusedAndLosesNone(t *testing.T) {
 	w := newWorld(t)
 	w.submit("earlier", hooked, owned("ann"), keyed("k"))
@@ -75,6 +111,7 @@ func TestAnOwnerWithTooManyDeliveriesIsRefusedAndLosesNone(t *testing.T) {
 		w.all(entry...)
 	}
 	wantCode(t, w.do(state.Submit{Task: aTask("refused", hooked, owned("ann"))}).Err, task.CodeQuota)
+	wantCode(t, w.do(hookedBatch("refused", "ann")).Err, task.CodeQuota)
 	w.submit("plain", owned("ann"))
 	w.submit("repeated", hooked, owned("ann"), keyed("k"), body("earlier"))
 	w.submit("another's", hooked, owned("anna"))
@@ -101,11 +138,14 @@ func TestTheLogRefusesAWebhookWithoutEgress(t *testing.T) {
 	wantCode(t, w.do(state.Submit{Task: aTask("hooked", hooked, owned("ann"), none)}).Err, task.CodeForbidden)
 }
 
-// addDeliveries leaves a task with a webhook, a delivery, and a delivery that was removed in a sample log.
+// addDeliveries adds to a sample log: a task with a webhook, a delivery that is removed, and those of a task and a batch.
 func addDeliveries(w *world) {
 	for _, id := range []task.ID{"removed", "delivering", "hooked"} {
 		w.submit(id, hooked, owned("hooks"), keyed(string(id)))
 	}
 	w.all(state.Stop{Task: "removed", Outcome: task.Cancelled}, state.Stop{Task: "delivering", Outcome: task.Cancelled})
 	w.must(state.RemoveDeliveries{IDs: []state.DeliveryID{{Index: w.index, Of: "removed"}}})
+	store := hookedBatch("hooked", "hooks")
+	w.must(store)
+	w.must(state.StopBatch{Batch: store.ID, Outcome: task.Cancelled})
 }

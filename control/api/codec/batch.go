@@ -30,6 +30,7 @@ func ParseBatchHead(line []byte, allowedCaps []string) (*BatchHead, error) {
 		if n, ok := o.Count("parallel", 1, api.MaxBatchParallel); ok {
 			h.Parallel = int(n)
 		}
+		h.Webhook = parseWebhook(o)
 		if o.Member("task") == nil {
 			o.Faults.Add(o.At("task"), "", `is missing; the first line must be like {"task":{"image":"busybox"}}, and each further line is an item`)
 		}
@@ -38,6 +39,9 @@ func ParseBatchHead(line []byte, allowedCaps []string) (*BatchHead, error) {
 			return
 		}
 		parseSpec(t, &h.Request, allowedCaps)
+		if v := t.Take("webhook"); v != nil {
+			t.Faults.Add(v.Pointer, "", `belongs beside the task, as in {"task":{...},"webhook":{...}}; it is then called once, when the batch has finished`)
+		}
 		t.Done()
 		checkTemplate(t, &h.Spec)
 		for _, variable := range h.Secrets.Env {

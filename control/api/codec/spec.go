@@ -44,7 +44,10 @@ type Request struct {
 // may request.
 func ParseTask(body []byte, allowedCaps []string) (Request, error) {
 	r := Request{API: task.V2, MaxInline: api.DefaultInline}
-	err := strictjson.Parse(body, func(o *strictjson.Fields) { parseSpec(o, &r, allowedCaps) })
+	err := strictjson.Parse(body, func(o *strictjson.Fields) {
+		parseSpec(o, &r, allowedCaps)
+		r.Webhook = parseWebhook(o)
+	})
 	return r, err
 }
 
@@ -84,7 +87,6 @@ func parseSpec(o *strictjson.Fields, r *Request, allowedCaps []string) {
 	}
 	parseLabels(o, s)
 	s.Retention = o.Duration("retention", time.Second, maxRetention)
-	r.Webhook = parseWebhook(o)
 }
 
 // renderSpec is the opposite of parseSpec. Of secrets and input it shows only names and sizes.
