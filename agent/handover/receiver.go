@@ -241,7 +241,7 @@ func resultFor(err error) *ecsv1.Taken {
 }
 
 func (t *Receiver) receive(ctx context.Context, from *source, m *ecsv1.Take) error {
-	taking, err := t.spool.Receive(wire.ToAttemptID(m.GetToken()), wire.ToTime(m.GetFinishedAt()),
+	taking, err := t.spool.Receive(wire.ToAttemptID(m.GetToken()), m.GetOwner(), wire.ToTime(m.GetFinishedAt()),
 		toHeld(m.GetStdout()), toHeld(m.GetStderr()), toHeld(m.GetOutputs()))
 	if err != nil || taking == nil {
 		return err

@@ -185,6 +185,7 @@ func (r *Runner) execute() (runtime.Exit, error) {
 		stdout, stderr := r.reopen()
 		begin = func() error { return r.adopt(stdout, stderr) }
 	}
+	r.entry.ChargeTo(r.assigned.Owner)
 	r.record.base.Output = r.entry.Name()
 	defer r.awaitReader()()
 	if err := begin(); err != nil {

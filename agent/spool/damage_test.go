@@ -218,7 +218,7 @@ func TestARangeIsCheckedWithoutReadingTheRest(t *testing.T) {
 func TestReceivedOutputIsChecked(t *testing.T) {
 	dir, data := t.TempDir(), noise(1, 50_000)
 	s := open(t, dir, big)
-	in, err := s.Receive(attemptID(1), time.Now(), spool.Held{Bytes: 50_000, Kept: 50_000, SHA256: sha256.Sum256(data)}, spool.Held{}, spool.Held{})
+	in, err := s.Receive(attemptID(1), "", time.Now(), spool.Held{Bytes: 50_000, Kept: 50_000, SHA256: sha256.Sum256(data)}, spool.Held{}, spool.Held{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -252,7 +252,7 @@ func TestADamagedCopyIsReceivedAgain(t *testing.T) {
 	for _, suffix := range []string{".stdout", ".meta"} {
 		dir, data := t.TempDir(), noise(1, 50_000)
 		receive := func(s *spool.Spool) {
-			in, err := s.Receive(attemptID(1), time.Now(), spool.Held{Bytes: 50_000, Kept: 50_000, SHA256: sha256.Sum256(data)}, spool.Held{}, spool.Held{})
+			in, err := s.Receive(attemptID(1), "", time.Now(), spool.Held{Bytes: 50_000, Kept: 50_000, SHA256: sha256.Sum256(data)}, spool.Held{}, spool.Held{})
 			if err != nil || in == nil {
 				t.Fatalf("%s: got %v, %v, want a transfer", suffix, in, err)
 			}

@@ -80,9 +80,10 @@ type record struct {
 	// undescribed means that its meta file is damaged, so that none of its streams can be read.
 	undescribed bool
 
-	// Under spool.mu.
-	list         *list.List // the list it is in once finished
-	place        *list.Element
+	// Under spool.mu. The writer of the entry, which alone changes owner, may read that without it.
+	owner        string
+	place        *list.Element // once finished: in its owner's list, or in spool.mu.inMemory
+	inMemory     bool
 	disk, memory int64     // its part of the spool's usage
 	at           time.Time // when it finished
 }
@@ -145,7 +146,7 @@ func (r *record) finalize() {
 }
 
 func (r *record) persist() error {
-	m := meta{Task: string(r.tok.Task), Attempt: r.tok.Attempt, Epoch: r.tok.Epoch, Keep: int64(r.keep / time.Second)}
+	m := meta{Task: string(r.tok.Task), Attempt: r.tok.Attempt, Epoch: r.tok.Epoch, Owner: r.owner, Keep: int64(r.keep / time.Second)}
 	for i, into := range []*metaStream{&m.Stdout, &m.Stderr} {
 		s := r.streams[i]
 		if err := s.spill(); err != nil {

@@ -123,13 +123,12 @@ func (s *Spool) register(found []loaded) (names map[string]bool) {
 			victims = append(victims, old)
 		}
 		s.mu.records[l.tok] = l.record
-		l.record.disk = l.disk
-		s.mu.disk += l.disk
+		s.mu.files.charge(l.record, l.disk)
 		s.holdLocked(l.record, 0, l.at)
 		s.mu.serial = max(s.mu.serial, serialOf(l.name))
 		names[l.name] = true
 	}
-	victims = append(victims, s.evictLocked(0)...)
+	victims = append(victims, s.evictLocked()...)
 	s.mu.Unlock()
 	dropAll(victims)
 	return names
@@ -151,6 +150,7 @@ func (s *Spool) loadOne(name string) (loaded, error) {
 	}
 	tok := task.AttemptID{Task: task.ID(m.Task), Attempt: m.Attempt, Epoch: m.Epoch}
 	r := newRecord(s, tok, name, 0)
+	r.owner = m.Owner
 	r.foundOnDisk()
 	if m.Keep > 0 {
 		r.keep = time.Duration(m.Keep) * time.Second

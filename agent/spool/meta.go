@@ -14,6 +14,7 @@ type meta struct {
 	Task    string     `json:"task"`
 	Attempt int        `json:"attempt"`
 	Epoch   uint64     `json:"epoch"`
+	Owner   string     `json:"owner,omitempty"` // earlier versions neither write nor read it
 	Stdout  metaStream `json:"stdout"`
 	Stderr  metaStream `json:"stderr"`
 	Outputs metaStream `json:"outputs,omitzero"`

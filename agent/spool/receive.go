@@ -1,7 +1,6 @@
 package spool
 
 import (
-	"container/list"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -12,8 +11,8 @@ import (
 	"ecs/internal/task"
 )
 
-// ErrFull means that the spool has no space: its entries are live, or finished after the
-// output that is to be received.
+// ErrFull means that the spool has no space: its entries are live, belong to owners that
+// hold less, or are newer output of the same owner.
 var ErrFull = errors.New("the spool is full")
 
 // ErrBusy means that the output would fit only after an eviction, and that another output which
@@ -34,7 +33,6 @@ type Held struct {
 type Transfer struct {
 	record    *record
 	parts     [3]incomingPart // in the order of record.parts
-	at        time.Time
 	size      int64
 	overLimit bool // Keep has to make space for it; guarded by spool.mu
 }
@@ -55,12 +53,13 @@ func (r *record) parts() [3]*stream { return [3]*stream{r.streams[0], r.streams[
 func partNames() [3]string { return [3]string{Stdout, Stderr, Outputs} }
 
 // Receive begins to receive the output that another node has of an attempt, whose task
-// finished at the given time. If there is no space, Keep evicts entries that finished
-// earlier, once everything was received. If that would not be enough, Receive returns
+// finished at the given time. If there is no space, Keep evicts entries once everything
+// was received: those of owners that hold more, and those of the same owner that
+// finished earlier. If that would not be enough, Receive returns
 // ErrFull. Until Keep, the output exceeds the spool's limit. Only one output at a time
 // may do so; others get ErrBusy. If Receive returns neither a Transfer nor an error, the
 // spool already has the output. A copy that is known to be damaged does not count, and is dropped.
-func (s *Spool) Receive(tok task.AttemptID, finished time.Time, stdout, stderr, outputs Held) (*Transfer, error) {
+func (s *Spool) Receive(tok task.AttemptID, owner string, finished time.Time, stdout, stderr, outputs Held) (*Transfer, error) {
 	want := [3]Held{stdout, stderr, outputs}
 	size := int64(0)
 	for _, h := range want {
@@ -80,12 +79,13 @@ func (s *Spool) Receive(tok task.AttemptID, finished time.Time, stdout, stderr, 
 	}
 	s.mu.serial++
 	r := newRecord(s, tok, fileName(tok, s.mu.serial), 0)
-	beyond, err := s.admitLocked(r, size, finished)
+	r.owner, r.at = owner, finished
+	beyond, err := s.admitLocked(r, size)
 	s.mu.Unlock()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %d bytes", err, size)
 	}
-	t := &Transfer{record: r, at: finished, size: size, overLimit: beyond}
+	t := &Transfer{record: r, size: size, overLimit: beyond}
 	for i, st := range r.parts() {
 		t.parts[i] = incomingPart{stream: st, want: want[i], sums: sumsFrom(0, ChunkBytes)}
 	}
@@ -104,14 +104,13 @@ func (s *Spool) releaseDamaged(tok task.AttemptID) {
 }
 
 // admitLocked reserves n bytes, or checks that Keep can make space for them.
-func (s *Spool) admitLocked(r *record, n int64, then time.Time) (beyond bool, err error) {
-	victims, ok := s.olderLocked(n, then)
+func (s *Spool) admitLocked(r *record, n int64) (beyond bool, err error) {
+	victims, ok := s.displacedLocked(r, n)
 	switch {
 	case !ok:
 		return false, ErrFull
 	case len(victims) == 0:
-		s.mu.disk += n
-		r.disk = n
+		s.mu.files.charge(r, n)
 		return false, nil
 	case s.mu.overLimit:
 		return false, ErrBusy
@@ -130,18 +129,17 @@ func (r *record) sameAs(want [3]Held) error {
 	return nil
 }
 
-// olderLocked returns the oldest records that finished before then and have to be evicted
-// for one more record of n bytes; ok is false if that is not enough.
-func (s *Spool) olderLocked(n int64, then time.Time) (victims []*record, ok bool) {
-	free, places := s.limit-s.mu.disk, s.entries-s.mu.inFiles.Len()
-	for e := s.mu.inFiles.Front(); e != nil && (free < n || places < 1); e = e.Next() {
-		r := e.Value.(*record)
-		if !r.at.Before(then) {
-			break
-		}
-		victims, free, places = append(victims, r), free+r.disk, places+1
-	}
-	return victims, free >= n && places >= 1
+// displacedLocked returns the records that have to be evicted for a received record, which needs
+// so many more bytes than are reserved for it. ok is false if it may not displace enough.
+func (s *Spool) displacedLocked(r *record, more int64) (victims []*record, ok bool) {
+	f, reserved := &s.mu.files, r.disk
+	f.charge(r, more)
+	f.hold(r)
+	victims, ok = s.victimsLocked(r)
+	f.take(r)
+	r.disk = 0
+	f.charge(r, reserved)
+	return victims, ok
 }
 
 // Write appends data to a stream, or to the tar. After an error the Transfer can only be
@@ -179,10 +177,10 @@ func (p *incomingPart) write(data []byte) (err error) {
 // the Transfer has to be dropped; ErrFull means that there is no space after all.
 //
 // The entries that it replaces stay on disk until the new one is there. After a crash in
-// between, Open drops the oldest.
+// between, Open evicts them.
 func (t *Transfer) Keep() error {
 	r := t.record
-	m := meta{Task: string(r.tok.Task), Attempt: r.tok.Attempt, Epoch: r.tok.Epoch}
+	m := meta{Task: string(r.tok.Task), Attempt: r.tok.Attempt, Epoch: r.tok.Epoch, Owner: r.owner}
 	into := [3]*metaStream{&m.Stdout, &m.Stderr, &m.Outputs}
 	for i := range t.parts {
 		p := &t.parts[i]
@@ -194,7 +192,7 @@ func (t *Transfer) Keep() error {
 	if r.spool.abandoned.Load() {
 		return ErrLost
 	}
-	if err := m.writeSynced(r.file(suffixMeta), t.at); err != nil {
+	if err := m.writeSynced(r.file(suffixMeta), r.at); err != nil {
 		return err
 	}
 	for i := range t.parts {
@@ -261,21 +259,18 @@ func (s *Spool) addLocked(t *Transfer) ([]*record, error) {
 	if t.overLimit {
 		more = t.size
 	}
-	victims, ok := s.olderLocked(more, t.at)
+	victims, ok := s.displacedLocked(r, more)
 	if !ok {
 		return nil, fmt.Errorf("%w: %d bytes, as there was other output meanwhile", ErrFull, t.size)
 	}
-	for _, old := range victims {
-		s.removeLocked(old)
-	}
+	s.removeLocked(victims...)
 	if t.overLimit {
 		t.overLimit, s.mu.overLimit = false, false
-		s.mu.disk += t.size
-		r.disk = t.size
+		s.mu.files.charge(r, t.size)
 	}
 	s.mu.records[r.tok] = r
-	s.holdLocked(r, 0, t.at)
-	return victims, nil // only older entries were evicted
+	s.holdLocked(r, 0, r.at)
+	return victims, nil
 }
 
 // Drop removes everything that was received.
@@ -288,8 +283,7 @@ func (t *Transfer) Drop() {
 	}
 	s := t.record.spool
 	s.mu.Lock()
-	s.mu.disk -= t.record.disk
-	t.record.disk = 0
+	s.mu.files.charge(t.record, -t.record.disk)
 	if t.overLimit {
 		t.overLimit, s.mu.overLimit = false, false
 	}
@@ -297,19 +291,9 @@ func (t *Transfer) Drop() {
 	t.record.drop()
 }
 
-// insertByAge inserts a finished record after those that finished before it.
-func insertByAge(l *list.List, r *record) *list.Element {
-	for e := l.Back(); e != nil; e = e.Prev() {
-		if !e.Value.(*record).at.After(r.at) {
-			return l.InsertAfter(r, e)
-		}
-	}
-	return l.PushFront(r)
-}
-
 // Free returns how many more bytes fit into the spool.
 func (s *Spool) Free() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return max(0, s.limit-s.mu.disk)
+	return max(0, s.limit-s.mu.files.bytes)
 }

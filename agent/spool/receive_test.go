@@ -65,7 +65,7 @@ func TestTakenOutputIsReadAlsoAfterARestart(t *testing.T) {
 	truncated := heldOf(out)
 	truncated.Bytes = 1 << 30
 	at := time.Now().Add(-time.Hour).Truncate(time.Second)
-	taking, err := s.Receive(tok, at, truncated, Held{}, heldOf(tar))
+	taking, err := s.Receive(tok, "", at, truncated, Held{}, heldOf(tar))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,11 +90,11 @@ func TestTakenOutputIsReadAlsoAfterARestart(t *testing.T) {
 		if n, disk := s.Usage(); n != 1 || disk != int64(len(out)+len(tar)) {
 			t.Errorf("got %d entries of %d bytes, want 1 of %d", n, disk, len(out)+len(tar))
 		}
-		if taking, err := s.Receive(tok, at, truncated, Held{}, heldOf(tar)); taking != nil || err != nil {
+		if taking, err := s.Receive(tok, "", at, truncated, Held{}, heldOf(tar)); taking != nil || err != nil {
 			t.Errorf("taken again: got %v, %v, want it to be present", taking, err)
 		}
-		if s.mu.inFiles.Front().Value.(*record).at.Sub(at).Abs() > time.Second {
-			t.Errorf("got the age %s, want %s", s.mu.inFiles.Front().Value.(*record).at, at)
+		if s.mu.records[tok].at.Sub(at).Abs() > time.Second {
+			t.Errorf("got the age %s, want %s", s.mu.records[tok].at, at)
 		}
 	}
 }
@@ -112,7 +112,7 @@ func TestNothingStaysOfWhatDidNotComeWhole(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		s := openAt(t, dir, 1<<20)
-		taking, err := s.Receive(task.AttemptID{Task: "t1", Attempt: 1, Epoch: 1}, time.Now(), heldOf(out), Held{}, Held{})
+		taking, err := s.Receive(task.AttemptID{Task: "t1", Attempt: 1, Epoch: 1}, "", time.Now(), heldOf(out), Held{}, Held{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -134,7 +134,7 @@ func TestNothingStaysOfWhatDidNotComeWhole(t *testing.T) {
 func TestOutputThatWasOnItsWayIsSweptAfterACrash(t *testing.T) {
 	dir := t.TempDir()
 	s := openAt(t, dir, 1<<20)
-	taking, err := s.Receive(task.AttemptID{Task: "t1", Attempt: 1, Epoch: 1}, time.Now(), heldOf(filler(9000, 1)), Held{}, Held{})
+	taking, err := s.Receive(task.AttemptID{Task: "t1", Attempt: 1, Epoch: 1}, "", time.Now(), heldOf(filler(9000, 1)), Held{}, Held{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +157,7 @@ func TestOnlyOlderOutputIsEvictedForReceivedOutput(t *testing.T) {
 	now := time.Now()
 	take := func(id task.ID, age time.Duration, size int) error {
 		out := filler(size, 1)
-		taking, err := s.Receive(task.AttemptID{Task: id, Attempt: 1, Epoch: 1}, now.Add(-age), heldOf(out), Held{}, Held{})
+		taking, err := s.Receive(task.AttemptID{Task: id, Attempt: 1, Epoch: 1}, "", now.Add(-age), heldOf(out), Held{}, Held{})
 		if err != nil {
 			return err
 		}
@@ -204,7 +204,7 @@ func crowded(t *testing.T) (dir string, s *Spool, attemptIDs []task.AttemptID) {
 	s = openAt(t, dir, 30_000)
 	for i, id := range []task.ID{"one", "two", "three"} {
 		tok, out := task.AttemptID{Task: id, Attempt: 1, Epoch: 1}, filler(10_000, byte(i))
-		taking, err := s.Receive(tok, time.Now().Add(-time.Duration(i+1)*time.Hour), heldOf(out), Held{}, Held{})
+		taking, err := s.Receive(tok, "", time.Now().Add(-time.Duration(i+1)*time.Hour), heldOf(out), Held{}, Held{})
 		if err == nil {
 			err = errors.Join(taking.Write(Stdout, out), taking.Keep())
 		}
@@ -234,7 +234,7 @@ func TestNothingIsEvictedUntilAllHasArrived(t *testing.T) {
 	dir, s, attemptIDs := crowded(t)
 	out := filler(10_000, 9)
 	for _, spoilt := range []bool{true, false} {
-		taking, err := s.Receive(comes, time.Now(), heldOf(out), Held{}, Held{})
+		taking, err := s.Receive(comes, "", time.Now(), heldOf(out), Held{}, Held{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -242,7 +242,7 @@ func TestNothingIsEvictedUntilAllHasArrived(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantHeld(t, s, attemptIDs...)
-		if _, err := s.Receive(task.AttemptID{Task: "other", Attempt: 1, Epoch: 1}, time.Now(), heldOf(out), Held{}, Held{}); !errors.Is(err, ErrBusy) {
+		if _, err := s.Receive(task.AttemptID{Task: "other", Attempt: 1, Epoch: 1}, "", time.Now(), heldOf(out), Held{}, Held{}); !errors.Is(err, ErrBusy) {
 			t.Errorf("a second one without space: got %v, want ErrBusy", err)
 		}
 		if spoilt {
@@ -261,7 +261,7 @@ func TestNothingIsEvictedUntilAllHasArrived(t *testing.T) {
 	if metas, _ := filepath.Glob(filepath.Join(dir, "*"+suffixMeta)); len(metas) != 3 {
 		t.Errorf("got the files %v, want three entries'", metas)
 	}
-	if taking, err := s.Receive(task.AttemptID{Task: "other", Attempt: 1, Epoch: 1}, time.Now(), heldOf(out), Held{}, Held{}); err != nil {
+	if taking, err := s.Receive(task.AttemptID{Task: "other", Attempt: 1, Epoch: 1}, "", time.Now(), heldOf(out), Held{}, Held{}); err != nil {
 		t.Errorf("the next one: got %v, want it accepted", err)
 	} else {
 		taking.Drop()
@@ -275,7 +275,7 @@ func TestTheNumberOfEntriesIsLimitedToo(t *testing.T) {
 	s.entries, s.limit = len(attemptIDs), 100_000
 	out := filler(10_000, 9)
 	keep := func(age time.Duration) error {
-		taking, err := s.Receive(comes, time.Now().Add(-age), heldOf(out), Held{}, Held{})
+		taking, err := s.Receive(comes, "", time.Now().Add(-age), heldOf(out), Held{}, Held{})
 		if err != nil {
 			return err
 		}
@@ -295,7 +295,7 @@ func TestTheNumberOfEntriesIsLimitedToo(t *testing.T) {
 func TestOutputThatNoLongerFitsIsDropped(t *testing.T) {
 	dir, s, attemptIDs := crowded(t)
 	out := filler(10_000, 9)
-	taking, err := s.Receive(comes, time.Now().Add(-150*time.Minute), heldOf(out), Held{}, Held{})
+	taking, err := s.Receive(comes, "", time.Now().Add(-150*time.Minute), heldOf(out), Held{}, Held{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -319,7 +319,7 @@ func TestOutputThatNoLongerFitsIsDropped(t *testing.T) {
 func TestACrashDuringEvictionLosesNothingNew(t *testing.T) {
 	dir, s, attemptIDs := crowded(t)
 	out := filler(10_000, 9)
-	taking, err := s.Receive(comes, time.Now(), heldOf(out), Held{}, Held{})
+	taking, err := s.Receive(comes, "", time.Now(), heldOf(out), Held{}, Held{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,10 @@
 // stream that is kept. Writers wait only for attached readers, who get what is not kept, too:
 // see Attach.
 //
+// A full spool evicts the oldest finished entry of the owner that uses the most of the limit that
+// is reached. Live entries count towards their owner's bytes, but are never evicted. No output
+// displaces that of an owner that holds less.
+//
 // What is read from a file is checked against checksums first, so a reader gets the bytes that
 // were written or ErrDamaged. Only files that an earlier version wrote have no checksums.
 //
@@ -73,12 +77,12 @@ type Spool struct {
 	mu struct {
 		sync.Mutex
 		records map[task.AttemptID]*record
-		// Finished records, in the order in which they finished.
-		inFiles, inMemory list.List
-		disk              int64 // bytes in files, including those of live records
-		memory            int64 // bytes of finished records' heads
-		serial            uint64
-		overLimit         bool // a Transfer without space is being received
+		files   shares
+		// inMemory has the finished records without files, in the order in which they finished.
+		inMemory  list.List
+		memory    int64 // bytes of finished records' heads
+		serial    uint64
+		overLimit bool // a Transfer without space is being received
 		// orphans are the names of an earlier process's unfinished entries, until they
 		// are reopened, kept or swept.
 		orphans map[string]bool
@@ -88,12 +92,11 @@ type Spool struct {
 // Open opens the spool in dir and creates it if necessary. It contains the finished
 // entries of an earlier process; unfinished ones wait for Reopen or Sweep. An entry that
 // is to be reopened after the Sweep needs a Keep before it. limit is the maximum size on
-// disk in bytes. When the spool is full, the oldest finished entry is evicted. Live
-// entries never are. In addition, there may be one output that is received from another node, see
+// disk in bytes. In addition, there may be one output that is received from another node, see
 // Receive.
 func Open(dir string, limit int64, log *slog.Logger) (*Spool, error) {
 	s := &Spool{dir: dir, limit: limit, entries: heldEntries, window: windowBytes, log: log}
-	s.mu.records, s.mu.orphans = map[task.AttemptID]*record{}, map[string]bool{}
+	s.mu.records, s.mu.orphans, s.mu.files = map[task.AttemptID]*record{}, map[string]bool{}, newShares()
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make the output spool: %w", err)
 	}
@@ -137,7 +140,7 @@ func (s *Spool) Release(tok task.AttemptID) {
 func (s *Spool) Usage() (entries int, disk int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.mu.records), s.mu.disk
+	return len(s.mu.records), s.mu.files.bytes
 }
 
 // Read sends a stream of an attempt, or its tar of outputs, in chunks of at most
@@ -190,7 +193,7 @@ func (s *Spool) finished(r *record, memory int64) bool {
 	var victims []*record
 	if held {
 		s.holdLocked(r, memory, time.Now())
-		victims = s.evictLocked(0)
+		victims = s.evictLocked()
 	}
 	s.mu.Unlock()
 	dropAll(victims)
@@ -198,30 +201,30 @@ func (s *Spool) finished(r *record, memory int64) bool {
 }
 
 func (s *Spool) holdLocked(r *record, memory int64, at time.Time) {
-	r.list = &s.mu.inMemory
-	if r.disk > 0 {
-		r.list = &s.mu.inFiles
+	r.at, r.inMemory = at, r.disk == 0
+	if r.inMemory {
+		r.place = insertByAge(&s.mu.inMemory, r)
+	} else {
+		s.mu.files.hold(r)
 	}
-	r.at = at
-	r.place = insertByAge(r.list, r)
 	r.memory = memory
 	s.mu.memory += memory
 }
 
 // reserve reserves n more bytes on disk, and evicts finished records for them if
-// necessary.
+// necessary. If that would not be enough, it evicts nothing.
 func (s *Spool) reserve(r *record, n int64) bool {
 	s.mu.Lock()
 	if s.mu.records[r.tok] != r {
 		s.mu.Unlock()
 		return false
 	}
-	victims := s.evictLocked(n)
-	ok := s.mu.disk+n <= s.limit
-	if ok {
-		s.mu.disk += n
-		r.disk += n
+	s.mu.files.charge(r, n)
+	victims, ok := s.victimsLocked(r)
+	if !ok {
+		s.mu.files.charge(r, -n)
 	}
+	s.removeLocked(victims...)
 	s.mu.Unlock()
 	dropAll(victims)
 	return ok
@@ -232,8 +235,7 @@ func (s *Spool) addUsage(r *record, n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.records[r.tok] == r {
-		s.mu.disk += n
-		r.disk += n
+		s.mu.files.charge(r, n)
 	}
 }
 
@@ -242,44 +244,7 @@ func (s *Spool) unreserve(r *record, n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.records[r.tok] == r {
-		s.mu.disk -= n
-		r.disk -= n
-	}
-}
-
-// evictLocked removes finished records, oldest first, until there is space for n more
-// bytes on disk and the other limits hold.
-func (s *Spool) evictLocked(n int64) (victims []*record) {
-	take := func(l *list.List) {
-		r := l.Front().Value.(*record)
-		s.removeLocked(r)
-		victims = append(victims, r)
-	}
-	for l := &s.mu.inFiles; l.Len() > s.entries || (l.Len() > 0 && s.mu.disk+n > s.limit); {
-		take(l)
-	}
-	for l := &s.mu.inMemory; l.Len() > s.entries || (l.Len() > 0 && s.mu.memory > heldBytes); {
-		take(l)
-	}
-	return victims
-}
-
-// removeLocked removes a record from the spool. drop then removes its files, outside of
-// the lock.
-func (s *Spool) removeLocked(r *record) {
-	delete(s.mu.records, r.tok)
-	s.mu.disk -= r.disk
-	s.mu.memory -= r.memory
-	r.disk, r.memory = 0, 0
-	if r.place != nil {
-		r.list.Remove(r.place)
-		r.place = nil
-	}
-}
-
-func dropAll(records []*record) {
-	for _, r := range records {
-		r.drop()
+		s.mu.files.charge(r, -n)
 	}
 }
 
@@ -300,16 +265,14 @@ func (e *Entry) KeepFor(retention time.Duration) { e.record.keep = retention + r
 func (s *Spool) Expire(now time.Time, oldest time.Duration) {
 	var victims, rest []*record
 	s.mu.Lock()
-	for _, l := range []*list.List{&s.mu.inFiles, &s.mu.inMemory} {
-		for e := l.Front(); e != nil; {
-			r := e.Value.(*record)
-			e = e.Next() // removeLocked removes the element
-			if now.Sub(r.at) > min(r.keep, oldest) {
-				s.removeLocked(r)
-				victims = append(victims, r)
-			} else {
-				rest = append(rest, r)
-			}
+	for _, r := range s.mu.records {
+		switch {
+		case r.place == nil: // live
+		case now.Sub(r.at) > min(r.keep, oldest):
+			s.removeLocked(r)
+			victims = append(victims, r)
+		default:
+			rest = append(rest, r)
 		}
 	}
 	s.mu.Unlock()

@@ -125,7 +125,7 @@ func (w *window) grow(end int64) error {
 	sp := w.of.record.spool
 	for w.space < min(end-w.from, sp.window) {
 		step := min(windowStep, sp.window-w.space)
-		if !sp.canHold(step) || !sp.reserve(w.of.record, step) {
+		if !sp.reserve(w.of.record, step) {
 			return errNoSpace
 		}
 		w.space += step
@@ -251,16 +251,4 @@ func decodeWindowHeader(header []byte) (base int64, s sums, err error) {
 	s, err = decodeSumsAt(header[8:], 8)
 	// An earlier version may have raised the first offset. If damage has, that causes only a gap.
 	return max(base, int64(binary.LittleEndian.Uint64(header[8:]))), s, err
-}
-
-// canHold reports whether there is space for n more bytes once all finished records are evicted.
-// Otherwise a window would evict them for nothing.
-func (s *Spool) canHold(n int64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	free := s.limit - s.mu.disk
-	for e := s.mu.inFiles.Front(); e != nil && free < n; e = e.Next() {
-		free += e.Value.(*record).disk
-	}
-	return free >= n
 }

@@ -86,7 +86,7 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.Var(&o.insecure, "insecure-registry", "`REGISTRIES` that may be used without TLS or a valid certificate, besides the engine's insecure-registries, which have to name them too")
 	fs.Var(&o.localImages, "local-images", "`allow|deny`: whether tasks may run images that the engine has under the requested tag, without asking a registry")
 	fs.Var(&o.imageCache, "image-cache", "maximum `SIZE` of the images that the agent has pulled: those that were not used for longest are removed; images that you brought to the engine are not; 0: never remove any")
-	fs.Var(&o.spoolSize, "spool-size", "maximum `SIZE` of output kept on disk; the oldest is removed first")
+	fs.Var(&o.spoolSize, "spool-size", "maximum `SIZE` of output kept on disk; the oldest of the owner with the most is removed first")
 	fs.DurationVar(&o.spoolAge, "spool-age", spool.MaxAge, "`DURATION` after which the output of a finished task is removed, if it was not removed at the end of the task's retention")
 	fs.IntVar(&o.starts, "starts", direct.DefaultStarts, "how many containers `N` are started at the same time, and how many are removed; agents that share an engine should divide this number")
 	fs.IntVar(&o.warmCount, "warm-count", 0, "maximum number `N` of warm containers, started in advance for tasks like the recent ones; 0: none")

@@ -69,7 +69,7 @@ type handover struct {
 	assignedBytes map[task.NodeID]int64
 	ordersOf      map[task.NodeID]int     // in progress
 	backoffs      map[task.NodeID]backoff // before the next order
-	full          map[task.NodeID]spoolFull
+	full          map[spoolShare]spoolFull
 	taken         []*outputMove // copied, but not yet recorded in the replicated state
 	moving        bool          // a command that records copies is being committed
 	progress      *ecsv1.HandedOn
@@ -135,7 +135,7 @@ func (h *handover) finish() {
 
 func newHandover(s *session) *handover {
 	return &handover{session: s, open: map[task.AttemptID]*outputMove{}, seen: map[task.AttemptID]bool{}, orders: map[orderKey]*order{},
-		assignedBytes: map[task.NodeID]int64{}, ordersOf: map[task.NodeID]int{}, backoffs: map[task.NodeID]backoff{}, full: map[task.NodeID]spoolFull{},
+		assignedBytes: map[task.NodeID]int64{}, ordersOf: map[task.NodeID]int{}, backoffs: map[task.NodeID]backoff{}, full: map[spoolShare]spoolFull{},
 		progress: &ecsv1.HandedOn{}, commits: make(chan func()), answerReady: make(chan struct{}, 1), answers: map[orderKey]*ecsv1.Taken{}}
 }
 
@@ -201,20 +201,30 @@ func (h *handover) reviewBy(at time.Time) {
 	}
 }
 
-// findOutputs queues the agent's outputs that were not seen before, last finished first.
+// findOutputs queues the agent's outputs that were not seen before. The owners take turns, each
+// with its last finished output first. So an owner with many outputs uses up neither the time of
+// the handover nor maxOutputs before the others have had their turn.
 func (h *handover) findOutputs() (found bool) {
 	sn := h.cfg.Snapshot()
 	n := sn.Node(h.node)
 	if n == nil {
 		return false
 	}
+	var rounds [][]*task.Task // each has at most one task of each owner
+	turns := map[string]int{}
 	for t := range sn.Spooled() {
-		if len(h.seen) >= maxOutputs {
-			break
-		}
-		r := t.Result
+		r, turn := t.Result, turns[t.Owner]
 		if r.OutputAddr == "" || r.Holder() != h.node || r.Attempt < 1 || r.Attempt > len(t.Attempts) {
 			continue
+		}
+		if turn == len(rounds) {
+			rounds = append(rounds, nil)
+		}
+		rounds[turn], turns[t.Owner] = append(rounds[turn], t), turn+1
+	}
+	for _, t := range slices.Concat(rounds...) {
+		if len(h.seen) >= maxOutputs {
+			break
 		}
 		p := newOutputMove(t, n.OutputAddr)
 		if h.seen[p.attemptID] || p.size == 0 {
@@ -233,7 +243,7 @@ func newOutputMove(t *task.Task, addr string) *outputMove {
 	r, attempt := t.Result, t.Attempts[t.Result.Attempt-1].AttemptID(t.ID)
 	p := &outputMove{attemptID: attempt, asked: map[task.NodeID]bool{}, failed: map[task.NodeID]int{},
 		move: state.MovedOutput{Task: t.ID, Attempt: r.Attempt, From: r.Holder(), FromAddr: r.OutputAddr},
-		take: &ecsv1.Take{Token: wire.FromAttemptID(attempt), Addr: addr, FinishedAt: wire.FromTime(t.FinishedAt),
+		take: &ecsv1.Take{Token: wire.FromAttemptID(attempt), Addr: addr, Owner: t.Owner, FinishedAt: wire.FromTime(t.FinishedAt),
 			Stdout: streamInfo(&r.Stdout), Stderr: streamInfo(&r.Stderr)}}
 	p.size = r.Stdout.Kept + r.Stderr.Kept
 	if r.Outputs != nil && r.Outputs.Lost == "" {

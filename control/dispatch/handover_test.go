@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,25 +37,7 @@ func (b *bench) receiving(id string, epoch uint64) *fakeAgent {
 
 // leaving is a draining agent that has the output of some tasks and asks to hand it over.
 func (b *bench) leaving(id string, outputs int) (a *fakeAgent, attemptIDs []task.AttemptID) {
-	b.t.Helper()
-	a = b.receiving(id, 0)
-	for i := range outputs {
-		attempt := task.AttemptID{Task: task.ID(fmt.Sprintf("%s-t%d", id, i)), Attempt: 1, Epoch: b.epoch(id)}
-		spec := task.Spec{Image: "i:1"}.WithDefaults(task.V2, false)
-		b.propose(state.Submit{Task: &task.Task{ID: attempt.Task, Spec: spec}})
-		b.propose(state.Place{Decisions: []state.Decision{{Task: attempt.Task, Attempt: 1, Node: task.NodeID(id), Epoch: attempt.Epoch}}})
-		b.propose(state.Finish{AttemptID: attempt, Node: task.NodeID(id), Result: task.Result{Outcome: task.Exited, HasExit: true, Attempt: 1,
-			Node: task.NodeID(id), OutputAddr: id + ":7451", Stdout: task.Stream{Bytes: 1 << 20, Kept: 1 << 20}}})
-		if got := b.holder(attempt); got != id {
-			b.t.Fatalf("the output of %s is at %q", attempt.Task, got)
-		}
-		attemptIDs = append(attemptIDs, attempt)
-	}
-	unfit := "leaving"
-	b.propose(state.SetNode{Node: task.NodeID(id), Unfit: &unfit, Epoch: b.epoch(id)})
-	a.in <- &ecsv1.AgentMessage{Kind: &ecsv1.AgentMessage_HandOn{HandOn: &ecsv1.HandOn{}}}
-	synctest.Wait()
-	return a, attemptIDs
+	return b.leavingWith(id, make([]string, outputs)...)
 }
 
 func (b *bench) holder(attempt task.AttemptID) string {

@@ -30,7 +30,14 @@ type backoff struct {
 	pauses wait.Backoff
 }
 
-// spoolFull describes an agent that had no space for an output.
+// spoolShare is one owner's part of an agent's spool. A spool that is full for one owner may still
+// have space for another that holds less.
+type spoolShare struct {
+	node  task.NodeID
+	owner string
+}
+
+// spoolFull describes an agent that had no space for an output of one owner.
 type spoolFull struct {
 	least int64 // size of the smallest output that did not fit
 	free  int64 // free bytes that the agent had reported
@@ -207,9 +214,9 @@ func (h *handover) backOff(node task.NodeID) {
 func (h *handover) noteFull(o *order) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	f := spoolFull{least: o.size, free: o.to.spoolFree}
-	if before := h.full[o.to.node].least; before > 0 {
+	share, f := spoolShare{o.to.node, o.take.GetOwner()}, spoolFull{least: o.size, free: o.to.spoolFree}
+	if before := h.full[share].least; before > 0 {
 		f.least = min(f.least, before)
 	}
-	h.full[o.to.node] = f
+	h.full[share] = f
 }

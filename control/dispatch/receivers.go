@@ -68,7 +68,7 @@ func (h *handover) receiver(p *outputMove) (to *session, wait bool) {
 				wait = true
 				h.reviewBy(said)
 			}
-		case h.full[n.ID].excludes(p.size, other.spoolFree):
+		case h.full[spoolShare{n.ID, p.take.GetOwner()}].excludes(p.size, other.spoolFree):
 		case now.Before(pause):
 			wait = true
 			h.reviewBy(pause)

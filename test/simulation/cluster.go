@@ -33,6 +33,8 @@ type Options struct {
 	Zones    []string // [a b c]; assigned to the nodes in turn
 	Seed     uint64
 	Capacity task.Capacity // of each agent [1 CPU, 1 GiB: enough for 4 default tasks]
+	// SpoolSize is how many bytes of output each agent stores [1 GiB].
+	SpoolSize int64
 	// SlowKill is the longest time that an engine takes to end a program. The end of
 	// programs two seconds before the lease's end and the leader's margin must cover it.
 	SlowKill time.Duration
@@ -66,6 +68,9 @@ func (o *Options) setDefaults() {
 	}
 	if len(o.Zones) == 0 {
 		o.Zones = []string{"a", "b", "c"}
+	}
+	if o.SpoolSize == 0 {
+		o.SpoolSize = 1 << 30
 	}
 	if o.Released == nil {
 		o.Released = func(string) bool { return false }

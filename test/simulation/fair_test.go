@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -54,5 +55,42 @@ func TestALongQueueOfOneKeyHardlyDelaysAnother(t *testing.T) {
 		if behind >= 2*alone {
 			t.Errorf("the median task took %s, and %s alone", behind, alone)
 		}
+	})
+}
+
+// The output of one key stays while another key fills the spools, also when the agents restart and
+// when the agent that has it leaves.
+func TestMuchOutputOfOneKeyDisplacesNoneOfAnother(t *testing.T) {
+	const size = 100_000
+	simulation.Bubble(t, simulation.Options{Agents: 2, SpoolSize: 5 * size}, func(c *simulation.Cluster) {
+		own, err := c.Client.Run(c.Controls[0], simulation.Script("spew", fmt.Sprint(size)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		flood := func(when string) {
+			c.Client.User = "busy"
+			var callers sync.WaitGroup
+			for range 4 { // at once, so that both agents get some
+				callers.Go(func() {
+					for range 10 {
+						if _, err := c.Client.Run(c.Controls[0], simulation.Script("sleep", "1s", ";", "spew", fmt.Sprint(size))); err != nil {
+							t.Error(err)
+						}
+					}
+				})
+			}
+			callers.Wait()
+			if status, got, err := c.Client.Read(c.Controls[0], own.ID, "output", ""); err != nil || !bytes.Equal(got, simulation.Spewed(size)) {
+				t.Fatalf("%s: got %d, %d bytes, %v, want the whole output", when, status, len(got), err)
+			}
+		}
+		flood("at first")
+		c.Kill(c.Agents...)
+		for _, a := range c.Agents {
+			a.Revive()
+		}
+		flood("after a restart")
+		c.RemoveAgent(c.Agent(c.Leader().Holder(own.ID)))
+		flood("after a handover")
 	})
 }

@@ -265,7 +265,7 @@ func (a *Agent) ID() task.NodeID { return task.NodeID(a.host.Name()) }
 func (a *Agent) Start() {
 	c, h := a.c, a.host
 	log := c.logger(h.Name())
-	files, err := spool.Open(filepath.Join(a.dir, "spool"), 1<<30, log)
+	files, err := spool.Open(filepath.Join(a.dir, "spool"), c.opts.SpoolSize, log)
 	if err != nil {
 		c.T.Fatalf("spool of %s: %v", h.Name(), err)
 	}

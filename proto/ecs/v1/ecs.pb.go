@@ -7798,6 +7798,7 @@ type Take struct {
 	Stderr        *Held                  `protobuf:"bytes,4,opt,name=stderr,proto3" json:"stderr,omitempty"`
 	Outputs       *Held                  `protobuf:"bytes,5,opt,name=outputs,proto3" json:"outputs,omitempty"`                          // the tar of files
 	FinishedAt    int64                  `protobuf:"varint,6,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"` // when the task finished; older output is deleted if space is needed
+	Owner         string                 `protobuf:"bytes,130,opt,name=owner,proto3" json:"owner,omitempty"`                            // of the task; its output displaces none of an owner that holds less
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7872,6 +7873,13 @@ func (x *Take) GetFinishedAt() int64 {
 		return x.FinishedAt
 	}
 	return 0
+}
+
+func (x *Take) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
 }
 
 // CallOff cancels a Take that the agent has not answered. The agent deletes what it has
@@ -9392,6 +9400,7 @@ type Refusal struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	Task          string                 `protobuf:"bytes,131,opt,name=task,proto3" json:"task,omitempty"` // that the refusal is about, if any
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9436,6 +9445,13 @@ func (x *Refusal) GetCode() string {
 func (x *Refusal) GetMessage() string {
 	if x != nil {
 		return x.Message
+	}
+	return ""
+}
+
+func (x *Refusal) GetTask() string {
+	if x != nil {
+		return x.Task
 	}
 	return ""
 }
@@ -11783,7 +11799,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04kind\"@\n" +
 	"\x05Grant\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\tR\x04node\"\xd4\x01\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\"\xeb\x01\n" +
 	"\x04Take\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12$\n" +
@@ -11791,7 +11807,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x06stderr\x18\x04 \x01(\v2\f.ecs.v1.HeldR\x06stderr\x12&\n" +
 	"\aoutputs\x18\x05 \x01(\v2\f.ecs.v1.HeldR\aoutputs\x12\x1f\n" +
 	"\vfinished_at\x18\x06 \x01(\x03R\n" +
-	"finishedAt\".\n" +
+	"finishedAt\x12\x15\n" +
+	"\x05owner\x18\x82\x01 \x01(\tR\x05owner\".\n" +
 	"\aCallOff\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\"H\n" +
 	"\x04Held\x12\x14\n" +
@@ -11893,10 +11910,11 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\aexisted\x18\x03 \x01(\bR\aexisted\x12 \n" +
 	"\x04node\x18\x04 \x01(\v2\f.ecs.v1.NodeR\x04node\x12)\n" +
 	"\arefusal\x18\x05 \x01(\v2\x0f.ecs.v1.RefusalR\arefusal\x12\x1c\n" +
-	"\tcommitted\x18\x06 \x01(\x03R\tcommitted\"7\n" +
+	"\tcommitted\x18\x06 \x01(\x03R\tcommitted\"L\n" +
 	"\aRefusal\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\x12\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\x12\x13\n" +
+	"\x04task\x18\x83\x01 \x01(\tR\x04task\"\x12\n" +
 	"\x10ReadIndexRequest\"R\n" +
 	"\x0fReadIndexAnswer\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12)\n" +

@@ -1,0 +1,87 @@
+package spool
+
+import "slices"
+
+// ChargeTo counts the entry as output of that owner. Call it before anything is written, also after
+// Reopen. Entries without an owner count as those of one further owner.
+func (e *Entry) ChargeTo(owner string) {
+	r := e.record
+	r.spool.mu.Lock()
+	defer r.spool.mu.Unlock()
+	n := r.disk
+	r.spool.mu.files.charge(r, -n)
+	r.owner = owner
+	r.spool.mu.files.charge(r, n)
+}
+
+// nextVictimLocked returns the record to evict next: the oldest finished one of the owner that
+// uses the most of a limit that is exceeded. It returns nil if the limits hold, or if only live
+// records are left.
+func (s *Spool) nextVictimLocked() *record {
+	switch f := &s.mu.files; {
+	case f.bytes > s.limit && f.count > 0:
+		return f.byBytes.owners[0].oldest()
+	case f.count > s.entries:
+		return f.byCount.owners[0].oldest()
+	}
+	return nil
+}
+
+// victimsLocked returns the records that have to be evicted for r, which is counted already. It
+// changes nothing. ok is false if the limits would hold only without r itself, or at the cost of an
+// owner that holds less than the owner of r.
+func (s *Spool) victimsLocked(r *record) (victims []*record, ok bool) {
+	f := &s.mu.files
+	for v := s.nextVictimLocked(); v != nil && v != r; v = s.nextVictimLocked() {
+		// The owner of r is not ranked while it has only live records.
+		if own := f.owners[r.owner]; f.bytes > s.limit && own != nil && f.owners[v.owner].bytes < own.bytes {
+			break
+		}
+		f.take(v)
+		victims = append(victims, v)
+	}
+	ok = f.bytes <= s.limit && f.count <= s.entries
+	for _, v := range slices.Backward(victims) {
+		f.putBack(v)
+	}
+	if !ok {
+		return nil, false
+	}
+	return victims, true
+}
+
+// evictLocked removes finished records until the limits hold.
+func (s *Spool) evictLocked() (victims []*record) {
+	for r := s.nextVictimLocked(); r != nil; r = s.nextVictimLocked() {
+		s.removeLocked(r)
+		victims = append(victims, r)
+	}
+	// The tasks' records contain these, so their owners lose nothing.
+	for l := &s.mu.inMemory; l.Len() > s.entries || (l.Len() > 0 && s.mu.memory > heldBytes); {
+		r := l.Front().Value.(*record)
+		s.removeLocked(r)
+		victims = append(victims, r)
+	}
+	return victims
+}
+
+// removeLocked removes records from the spool. drop then removes their files, outside of
+// the lock.
+func (s *Spool) removeLocked(records ...*record) {
+	for _, r := range records {
+		delete(s.mu.records, r.tok)
+		if r.inMemory {
+			s.mu.inMemory.Remove(r.place)
+			r.place, r.inMemory = nil, false
+		}
+		s.mu.files.take(r)
+		s.mu.memory -= r.memory
+		r.disk, r.memory = 0, 0
+	}
+}
+
+func dropAll(records []*record) {
+	for _, r := range records {
+		r.drop()
+	}
+}

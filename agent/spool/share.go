@@ -1,0 +1,138 @@
+package spool
+
+import (
+	"container/heap"
+	"container/list"
+)
+
+// shares records how much of the spool's files each owner uses. Each change takes a time that is
+// logarithmic in the number of owners. It is guarded by Spool.mu.
+type shares struct {
+	bytes  int64 // including those of live records
+	count  int   // of finished records
+	owners map[string]*share
+	// These contain the owners that have a finished record, which could be evicted.
+	byBytes, byCount ranking
+}
+
+// share is what one owner uses. Output whose owner is not known has the owner "".
+type share struct {
+	bytes    int64     // including those of live records
+	finished list.List // its records, in the order in which they finished
+}
+
+func (o *share) oldest() *record { return o.finished.Front().Value.(*record) }
+
+func newShares() shares {
+	return shares{
+		owners:  map[string]*share{},
+		byBytes: ranking{index: map[*share]int{}, use: func(o *share) int64 { return o.bytes }},
+		byCount: ranking{index: map[*share]int{}, use: func(o *share) int64 { return int64(o.finished.Len()) }},
+	}
+}
+
+// charge adds n bytes, which may be negative, to a record and its owner.
+func (f *shares) charge(r *record, n int64) {
+	r.disk += n
+	f.change(r.owner, func(o *share) { o.bytes += n })
+}
+
+// hold counts a record as finished at r.at.
+func (f *shares) hold(r *record) {
+	f.change(r.owner, func(o *share) { r.place = insertByAge(&o.finished, r) })
+}
+
+// take stops counting a record and its bytes.
+func (f *shares) take(r *record) {
+	f.change(r.owner, func(o *share) {
+		o.bytes -= r.disk
+		if r.place != nil {
+			o.finished.Remove(r.place)
+			r.place = nil
+		}
+	})
+}
+
+// putBack undoes take for a record that was the oldest of its owner.
+func (f *shares) putBack(r *record) {
+	f.change(r.owner, func(o *share) {
+		o.bytes += r.disk
+		r.place = o.finished.PushFront(r)
+	})
+}
+
+// change edits the share of an owner, and keeps the totals and the rankings right.
+func (f *shares) change(owner string, edit func(*share)) {
+	o := f.owners[owner]
+	if o == nil {
+		o = new(share)
+		f.owners[owner] = o
+	}
+	bytes, count := o.bytes, o.finished.Len()
+	edit(o)
+	f.bytes += o.bytes - bytes
+	f.count += o.finished.Len() - count
+	f.byBytes.update(o)
+	f.byCount.update(o)
+	if o.bytes == 0 && o.finished.Len() == 0 {
+		delete(f.owners, owner)
+	}
+}
+
+// ranking is a heap of owners. The first one uses the most. Of owners that use the same, the one
+// with the oldest record comes first.
+type ranking struct {
+	use    func(*share) int64
+	owners []*share
+	index  map[*share]int // in owners
+}
+
+// update moves an owner whose share has changed to its place.
+func (k *ranking) update(o *share) {
+	i, ranked := k.index[o]
+	switch evictable := o.finished.Len() > 0; {
+	case ranked && evictable:
+		heap.Fix(k, i)
+	case ranked:
+		heap.Remove(k, i)
+	case evictable:
+		heap.Push(k, o)
+	}
+}
+
+func (k *ranking) Len() int { return len(k.owners) }
+
+func (k *ranking) Less(i, j int) bool {
+	a, b := k.owners[i], k.owners[j]
+	if k.use(a) != k.use(b) {
+		return k.use(a) > k.use(b)
+	}
+	return a.oldest().at.Before(b.oldest().at)
+}
+
+func (k *ranking) Swap(i, j int) {
+	k.owners[i], k.owners[j] = k.owners[j], k.owners[i]
+	k.index[k.owners[i]], k.index[k.owners[j]] = i, j
+}
+
+func (k *ranking) Push(o any) {
+	k.index[o.(*share)] = len(k.owners)
+	k.owners = append(k.owners, o.(*share))
+}
+
+func (k *ranking) Pop() any {
+	o := k.owners[len(k.owners)-1]
+	k.owners = k.owners[:len(k.owners)-1]
+	delete(k.index, o)
+	return o
+}
+
+// insertByAge inserts a finished record after those that finished before it.
+func insertByAge(l *list.List, r *record) *list.Element {
+	for e := l.Back(); e != nil; e = e.Prev() {
+		if !e.Value.(*record).at.After(r.at) {
+			return l.InsertAfter(r, e)
+		}
+	}
+	return l.PushFront(r)
+}
