@@ -108,7 +108,7 @@ func queueRetryAfter(queue Queue, r *http.Request, code task.Code) time.Duration
 }
 
 func problemOf(e *task.Error) *api.Problem {
-	p := &api.Problem{Code: api.Code(e.Code), Detail: e.Message}
+	p := &api.Problem{Code: api.Code(e.Code), Detail: e.Message, Task: string(e.Task)}
 	if e.Code == task.CodeQuota {
 		p.Limit = "key_quota"
 	}

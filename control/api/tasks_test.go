@@ -161,7 +161,10 @@ func TestSameKeyIsTheSameTask(t *testing.T) {
 		if strings.HasPrefix(tc.path, "/v1") && string(first.body) != string(again.body) {
 			t.Errorf("got %s, then %s", first.body, again.body)
 		}
-		w.problem(w.do(http.MethodPost, tc.path, tc.other, api.HeaderIdempotencyKey, key), http.StatusConflict, api.CodeKeyConflict)
+		p := w.problem(w.do(http.MethodPost, tc.path, tc.other, api.HeaderIdempotencyKey, key), http.StatusConflict, api.CodeKeyConflict)
+		if earlier := first.header.Get("Location"); "/v2/tasks/"+p.Task != earlier || !strings.Contains(p.Detail, p.Task) {
+			t.Errorf("%s: got %+v, want it to name %s", tc.path, p, earlier)
+		}
 		if a := w.do(http.MethodPost, tc.path, tc.body, api.HeaderIdempotencyKey, key, "Authorization", basic(bob, "b-secret")); a.header.Get("Location") == first.header.Get("Location") {
 			t.Errorf("%s: bob got alice's task %s", tc.path, a.body)
 		}

@@ -72,7 +72,8 @@ func (sn *Snapshot) Repeated(t *task.Task) (*task.Task, error) {
 
 func existingTask(known, asked *task.Task) Outcome {
 	if !bytes.Equal(known.BodyMAC, asked.BodyMAC) {
-		return refuse(task.CodeKeyConflict, "this idempotency key was used for another task")
+		return Outcome{Err: &task.Error{Code: task.CodeKeyConflict, Task: known.ID,
+			Message: "task " + string(known.ID) + " was submitted with this idempotency key and another request"}}
 	}
 	return Outcome{Task: known, Existed: true}
 }

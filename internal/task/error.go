@@ -45,6 +45,7 @@ type Error struct {
 	Code    Code
 	Message string
 	Faults  []Fault
+	Task    ID // that the refusal is about, or empty
 }
 
 // Error returns the message, followed by the faults.

@@ -95,7 +95,7 @@ func Codes() []CodeInfo {
 		{CodeNotAllowed, http.StatusMethodNotAllowed, "Method not allowed", false,
 			"The path does not support this method; the Allow header lists the methods that it supports."},
 		{CodeKeyConflict, http.StatusConflict, "The idempotency key was used before", false,
-			"An earlier request had the same Idempotency-Key and another body."},
+			"An earlier request had the same Idempotency-Key and another body. If it made a task, the member task names it."},
 		{CodeStale, http.StatusConflict, "The change came too late", false,
 			"What the request refers to has changed since."},
 		{CodeOutputLost, http.StatusGone, "The output is gone", false,

@@ -2,7 +2,9 @@ package simulation_test
 
 import (
 	"context"
+	"errors"
 	"net/http"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -62,6 +64,29 @@ func TestARepeatGetsItsTaskAlthoughNoNodeCouldRunItAnyMore(t *testing.T) {
 		}
 		if again, err := c.Client.Submit(context.Background(), "k", req); again != first {
 			t.Errorf("got %q, %v, want the task %s", again, err, first)
+		}
+	})
+}
+
+// The leader refuses the first request, so a follower has to pass the task on. No node could run the
+// second one, so each node refuses it by itself.
+func TestEveryNodeNamesTheTaskThatHasUsedAKey(t *testing.T) {
+	simulation.Bubble(t, simulation.Options{}, func(c *simulation.Cluster) {
+		first, err := c.Client.Submit(context.Background(), "k", simulation.Script("echo", "hi"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Settle(time.Minute)
+		other, huge := simulation.Script("echo", "ho"), simulation.Script("echo", "hi")
+		huge.Resources.Memory = 1 << 40
+		for _, n := range c.Controls {
+			for _, req := range []api.TaskRequest{other, huge} {
+				_, err := c.Client.API(n).Submit(context.Background(), req, api.SubmitOptions{Key: "k"})
+				p, ok := errors.AsType[*api.Problem](err)
+				if !ok || p.Code != api.CodeKeyConflict || p.Task != first || !strings.Contains(p.Error(), first) {
+					t.Errorf("%s: got %#v, want a conflict with the task %s", n.Name(), err, first)
+				}
+			}
 		}
 	})
 }

@@ -114,7 +114,7 @@ func FromError(e *task.Error) *ecsv1.Refusal {
 	if e == nil {
 		return nil
 	}
-	return &ecsv1.Refusal{Code: string(e.Code), Message: e.Error()}
+	return &ecsv1.Refusal{Code: string(e.Code), Message: e.Error(), Task: string(e.Task)}
 }
 
 // ToError returns the refusal of a message, or nil. Use ToErr if an error interface is
@@ -123,7 +123,7 @@ func ToError(m *ecsv1.Refusal) *task.Error {
 	if m == nil {
 		return nil
 	}
-	return &task.Error{Code: task.Code(m.GetCode()), Message: m.GetMessage()}
+	return &task.Error{Code: task.Code(m.GetCode()), Message: m.GetMessage(), Task: task.ID(m.GetTask())}
 }
 
 // RefusalOf returns the message of the *task.Error in err's chain, or nil.
