@@ -133,6 +133,11 @@ test-damage: ## damage the files of control nodes with many more seeds than `mak
 	TMPDIR=/dev/shm $(GO) test -count 1 -timeout 1h -run '^TestDamagedFilesLoseNoTask$$' ./test/simulation -damages 1000
 	TMPDIR=/dev/shm $(GO) test -count 1 -timeout 1h -run '^TestDamageIsNoticedOrLosesNothing$$' -v ./control/replica/storage -damages 10000
 
+.PHONY: test-batch
+test-batch: ## run a batch of 100,000 items in a simulated cluster whose leader and client are killed
+	@test/scripts/setup/go.sh
+	TMPDIR=/dev/shm $(GO) test -count 1 -timeout 1h -run '^TestALargeBatchSurvivesKillsAndSparesAnotherKey$$' -v ./test/simulation -batch-items 100000
+
 .PHONY: test-dist
 test-dist: ## make and check the packages for amd64 and arm64; `make test-all` does so for this machine's only
 	@test/scripts/setup/go.sh

@@ -47,12 +47,23 @@ func newClient(c *Cluster) *Client {
 }
 
 // WholeAPI returns the Go client of the service for all control nodes.
-func (cl *Client) WholeAPI() (*api.Client, error) {
+func (cl *Client) WholeAPI() (*api.Client, error) { return cl.wholeAPI("user") }
+
+// As is like WholeAPI for another API key.
+func (cl *Client) As(key string) *api.Client {
+	client, err := cl.wholeAPI(key)
+	if err != nil {
+		cl.c.T.Fatal(err)
+	}
+	return client
+}
+
+func (cl *Client) wholeAPI(key string) (*api.Client, error) {
 	var endpoints []string
 	for _, n := range cl.c.Controls {
 		endpoints = append(endpoints, fmt.Sprintf("http://%s:%d", n.host.Name(), httpPort))
 	}
-	return api.New(endpoints, "user", "secret", api.WithTransport(cl.http.Transport))
+	return api.New(endpoints, key, "secret", api.WithTransport(cl.http.Transport))
 }
 
 func (cl *Client) close() { cl.http.CloseIdleConnections() }

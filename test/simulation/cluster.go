@@ -48,6 +48,8 @@ type Options struct {
 	Compare time.Duration
 	// KeyQuota is how many tasks of a key may wait [no limit].
 	KeyQuota int
+	// MaxFinished is how many finished tasks the cluster keeps [as in production].
+	MaxFinished int
 	// Logs keeps the logs of all nodes for GET /v2/logs.
 	Logs bool
 	// Audit receives the audit logs of all control nodes, one line per write.

@@ -120,6 +120,12 @@ func (c *Cluster) killSome() (killed []*Agent) {
 	return killed
 }
 
+// Kill ends the node's process. Unlike after Crash, its machine resets the connections.
+func (n *Control) Kill() {
+	n.host.Crash(false)
+	n.stop(nil)
+}
+
 // Disturb causes and repairs random faults for a number of rounds and then repairs
 // everything. In each round one or two faults last 1 to 25 seconds: some longer than a
 // lease, some shorter.

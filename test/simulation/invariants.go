@@ -250,6 +250,17 @@ func (c *Cluster) runs() {
 	}
 }
 
+// Starts returns how often the engines have started the program of each task.
+func (c *Cluster) Starts() map[task.ID]int {
+	starts := make(map[task.ID]int)
+	for _, a := range slices.Concat(c.Agents, c.former) {
+		for _, h := range a.engine.History() {
+			starts[h.AttemptID.Task]++
+		}
+	}
+	return starts
+}
+
 // keyOf returns the idempotency key, which the client also stores in a label. The check
 // must not depend on the field that it checks.
 func keyOf(t *task.Task) string { return t.Spec.Labels["key"] }

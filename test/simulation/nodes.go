@@ -186,7 +186,7 @@ func (n *Control) Start() {
 		ServerCreds: insecure.NewCredentials(), DialPeer: dialer(h), DialAgent: dialer(h), DialWebhook: h.Dial, Peer: peerOf,
 		Seal: box, Auth: anyone{}, Log: c.logger(h.Name()), Recent: c.ring(h.Name()), Audit: audit, Metrics: telemetry.Discard(),
 		Now: since(time.Now()), DrainFor: c.opts.Drain, FinalizeAfter: FinalizeAfter,
-		Limits: controlapi.Limits{KeyQuota: c.opts.KeyQuota},
+		Limits: controlapi.Limits{KeyQuota: c.opts.KeyQuota}, MaxFinished: c.opts.MaxFinished,
 	})
 	if err != nil {
 		c.T.Fatalf("control node %s: %v", h.Name(), err)
