@@ -7,6 +7,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -48,12 +49,14 @@ type options struct {
 
 	burstImage, burstCommand string
 
+	batchItems []int // of each batch in the part batches
+
 	attackRounds, attackRequests int            // of each attack, with and without it
 	attacks                      *regexp.Regexp // selects the attacks
 }
 
 // parts are the parts in the order in which they run.
-var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "burst", "controlplane", "hashing", "overload", "needs", "unauthenticated"}
+var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "burst", "controlplane", "batches", "hashing", "overload", "needs", "unauthenticated"}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -94,11 +97,12 @@ func parse(args []string) (options, error) {
 	f.StringVar(&o.bound, "bound", "", "measure overload only where this `PART` is the bound: agents or control; both by default")
 	f.StringVar(&o.burstImage, "burst-image", images.Busybox, "`IMAGE` of the tasks of a burst")
 	f.StringVar(&o.burstCommand, "burst-command", "true", "shell `COMMAND` of those tasks")
+	sizes := f.String("batch-items", "", "`NUMBERS` of items in the part batches, of which the first is compared with single requests; 100000,1000000 by default, and 10000,100000 with -quick")
 	attacks := f.String("attacks", "", "regular `EXPRESSION` that selects the attacks; all by default")
 	_ = f.Parse(args) // it exits on errors
 	if *quick {
 		o.rounds, o.warmups, o.idleFor, o.repeats, o.warmup, o.span, o.batch = 15, 2, 5*time.Second, 2, 3*time.Second, 3*time.Second, 40
-		o.attackRounds = 3
+		o.attackRounds, *sizes = 3, cmp.Or(*sizes, "10000,100000")
 	}
 	bin, err := filepath.Abs(o.bin) // processes have their own working directories
 	if err != nil {
@@ -107,6 +111,9 @@ func parse(args []string) (options, error) {
 	o.bin, o.quick = bin, *quick
 	if o.attacks, err = regexp.Compile(*attacks); err != nil {
 		return o, fmt.Errorf("-attacks: %w", err)
+	}
+	if o.batchItems, err = parseSizes(cmp.Or(*sizes, "100000,1000000")); err != nil {
+		return o, err
 	}
 	if *only != "" {
 		o.only = strings.Split(*only, ",")

@@ -30,6 +30,7 @@ type report struct {
 	Throughput      []throughput     `json:"throughput,omitempty"`
 	Idle            []idle           `json:"idle,omitempty"`
 	ControlPlane    *controlPlane    `json:"control_plane,omitempty"`
+	Batches         *batches         `json:"batches,omitempty"`
 	Hashing         *hashing         `json:"hashing,omitempty"`
 	Overload        []overload       `json:"overload,omitempty"`
 	Needs           *needs           `json:"needs,omitempty"`
@@ -129,6 +130,8 @@ func (r *report) replace(part string, by *report) {
 		r.Bursts = by.Bursts
 	case "controlplane":
 		r.ControlPlane = by.ControlPlane
+	case "batches":
+		r.Batches = by.Batches
 	case "hashing":
 		r.Hashing = by.Hashing
 	case "overload":
@@ -168,6 +171,9 @@ func (r *report) text() string {
 	}
 	if r.ControlPlane != nil {
 		r.ControlPlane.print(w)
+	}
+	if r.Batches != nil {
+		r.Batches.print(w)
 	}
 	if r.Hashing != nil {
 		r.Hashing.print(w)

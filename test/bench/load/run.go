@@ -28,6 +28,13 @@ func run(ctx context.Context, o options) error {
 			rep.note("plain Raft beside the control plane: %v", err)
 		}
 	}
+	if o.wants("batches") {
+		found, err := measureBatches(ctx, o)
+		if err != nil {
+			return fmt.Errorf("batches: %w", err)
+		}
+		rep.Batches = found
+	}
 	if o.wants("hashing") {
 		found, err := measureHashing(ctx, o)
 		if err != nil {

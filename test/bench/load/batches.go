@@ -1,0 +1,174 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"ecs/ops/devcluster"
+	"ecs/proto/api"
+)
+
+// batches compares batches of different sizes with each other, and the first one with as many
+// single requests. The control nodes are the bound, and each row has a new cluster.
+type batches struct {
+	Agents int `json:"agents"`
+	// InFlight is the number of single requests at once that gave the highest rate.
+	InFlight int        `json:"in_flight"`
+	Single   batchRun   `json:"single"`
+	Batches  []batchRun `json:"batches"`
+	// Ratio is the rate of the first batch, relative to that of the single requests.
+	Ratio float64 `json:"ratio"`
+}
+
+// batchRun is the cost of some tasks, from the first request until the last result has been read.
+type batchRun struct {
+	Tasks   int      `json:"tasks"`
+	Seconds float64  `json:"seconds"`
+	CPU     cpuTimes `json:"cpu_ms_a_task"`
+	// LeaderMiB is how far the leader's resident memory rose at most.
+	LeaderMiB float64 `json:"leader_mib"`
+}
+
+func (r batchRun) perSecond() float64 { return float64(r.Tasks) / r.Seconds }
+
+// parseSizes parses the flag -batch-items.
+func parseSizes(text string) (sizes []int, err error) {
+	for word := range strings.SplitSeq(text, ",") {
+		n, err := strconv.Atoi(word)
+		if err != nil || n < 1 || n > api.MaxBatchItems {
+			return nil, fmt.Errorf("-batch-items: %q is not a number from 1 to %d", word, api.MaxBatchItems)
+		}
+		sizes = append(sizes, n)
+	}
+	return sizes, nil
+}
+
+func measureBatches(ctx context.Context, o options) (*batches, error) {
+	var probes []closedRun
+	_, err := onNewPlane(ctx, o, func(_ *api.Client, c *caller) (int, error) {
+		for _, inFlight := range []int{64, 256, 512, 1024} {
+			run, err := closedRuns(ctx, c, inFlight, o)
+			if err != nil {
+				return 0, err
+			}
+			probes = append(probes, run)
+		}
+		return 0, nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("find the best number of single requests in flight: %w", err)
+	}
+	best := slices.MaxFunc(probes, func(a, b closedRun) int { return cmp.Compare(a.PerSec, b.PerSec) })
+	result := &batches{Agents: o.agents, InFlight: best.InFlight}
+	result.Single, err = onNewPlane(ctx, o, func(_ *api.Client, c *caller) (int, error) {
+		// In this time, about as many tasks finish as the first batch has.
+		times, _, err := c.closed(ctx, best.InFlight, time.Duration(float64(o.batchItems[0])/best.PerSec*float64(time.Second)))
+		return len(times), err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("single requests: %w", err)
+	}
+	for _, items := range o.batchItems {
+		run, err := onNewPlane(ctx, o, func(client *api.Client, _ *caller) (int, error) { return items, runBatch(ctx, client, items) })
+		if err != nil {
+			return nil, fmt.Errorf("a batch of %d items: %w", items, err)
+		}
+		result.Batches = append(result.Batches, run)
+	}
+	result.Ratio = result.Batches[0].perSecond() / result.Single.perSecond()
+	return result, nil
+}
+
+// onNewPlane starts and warms up a cluster, and measures work on it, which returns its number of tasks.
+func onNewPlane(ctx context.Context, o options, work func(*api.Client, *caller) (int, error)) (batchRun, error) {
+	p, err := startPlane(ctx, o, o.port+100)
+	if err != nil {
+		return batchRun{}, err
+	}
+	defer p.stop()
+	defer devcluster.WaitTurns()() // as for all clusters here
+	caller := newCaller(p.status.Endpoints, p.status.Key, p.status.Secret, fakeTask)
+	defer caller.close()
+	client, err := p.status.Client()
+	if err != nil {
+		return batchRun{}, err
+	}
+	defer client.Close()
+	if _, _, err := caller.closed(ctx, 64, o.warmup); err != nil {
+		return batchRun{}, err
+	}
+	leader := 0
+	for _, n := range p.status.Nodes {
+		if n.Leader {
+			leader = n.PID
+		}
+	}
+	meter := cpuMeter{status: p.status, agents: p.agents}
+	cpu, memory, began := meter.read(), residentMiB(leader), time.Now()
+	tasks, err := work(client, caller)
+	if err != nil {
+		return batchRun{}, err
+	}
+	run := batchRun{Tasks: tasks, Seconds: time.Since(began).Seconds(), CPU: meter.since(cpu, tasks),
+		LeaderMiB: field(fmt.Sprintf("/proc/%d/status", leader), "VmHWM: %f kB")/1024 - memory}
+	after, err := devcluster.ReadStatus(ctx, p.status.Dir)
+	if err != nil {
+		return run, err
+	}
+	for _, n := range after.Nodes {
+		if n.Leader && n.PID != leader {
+			warn("the leader changed during a run of %d tasks, so its figures are those of the first leader", tasks)
+		}
+	}
+	return run, nil
+}
+
+// runBatch runs fakeTask as a batch, in which each item has the last argument, and reads all results.
+func runBatch(ctx context.Context, client *api.Client, items int) error {
+	var request api.BatchRequest
+	if err := json.Unmarshal([]byte(fakeTask), &request.Task); err != nil {
+		return err
+	}
+	item := api.BatchItem{Args: request.Task.Command[1:]}
+	request.Task.Command = request.Task.Command[:1]
+	batch, err := client.SubmitBatch(ctx, request, slices.Repeat([]api.BatchItem{item}, items), "")
+	if err != nil {
+		return err
+	}
+	for r, err := range client.FollowBatch(ctx, batch.ID, api.ResultOptions{}) {
+		switch {
+		case err != nil:
+			return err
+		case r.Forgotten:
+			return errors.New("the results were read so slowly that the cluster has removed their records")
+		case !r.Succeeded() || r.Stdout.Data != "hi\n":
+			return fmt.Errorf("item %d: %s %s, output %+v", r.Index, r.Outcome, r.Reason, r.Stdout)
+		}
+		items--
+	}
+	if items != 0 {
+		return fmt.Errorf("%d results are missing", items)
+	}
+	return nil
+}
+
+func (b *batches) print(w *strings.Builder) {
+	fmt.Fprintf(w, "batches: 3 control nodes, %d agents without containers; from the first request until all results are read\n\n", b.Agents)
+	t := newTable(w, "submitted as", "tasks", "tasks/s", "ms a task", "leader's growth MiB", "KiB a task", "CPU a task, ms")
+	row := func(name string, r batchRun) {
+		t.row("%s\t%d\t%.0f\t%.3f\t%.0f\t%.2f\t%s", name, r.Tasks, r.perSecond(), 1000/r.perSecond(), r.LeaderMiB, 1024*r.LeaderMiB/float64(r.Tasks), r.CPU)
+	}
+	row(fmt.Sprintf("single requests, %d in flight", b.InFlight), b.Single)
+	for _, r := range b.Batches {
+		row("one batch", r)
+	}
+	t.end()
+	fmt.Fprintf(w, "The first batch is %.2f times as fast as single requests; it should be at least 2.\n\n", b.Ratio)
+}
