@@ -7,6 +7,7 @@ package main
 
 import (
 	"ecs/cmd/ecsctl/about"
+	"ecs/cmd/ecsctl/batch"
 	"ecs/cmd/ecsctl/ca"
 	"ecs/cmd/ecsctl/check"
 	"ecs/cmd/ecsctl/cli"
@@ -24,7 +25,7 @@ import (
 
 var ecsctl = cli.Program{
 	{Title: "Running tasks", Commands: []cli.Command{
-		run.Command, run.Attach, contexts.Command, images.Command,
+		run.Command, batch.Command, run.Attach, contexts.Command, images.Command,
 		tasks.Command, tasks.PS, tasks.Logs, tasks.Inspect, tasks.Wait, tasks.Stop, tasks.Kill, tasks.Copy, tasks.Exec,
 	}},
 	{Title: "Operating a cluster", Commands: []cli.Command{

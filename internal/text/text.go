@@ -4,6 +4,7 @@ package text
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
@@ -18,8 +19,22 @@ func Decode(file []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("decode the text: %w", err)
 	}
+	if err := CheckUTF8(text, 1); err != nil {
+		return nil, err
+	}
+	return text, nil
+}
+
+// NewReader is Decode for a file that is read piece by piece. The caller checks what it gets with CheckUTF8.
+func NewReader(file io.Reader) io.Reader {
+	return transform.NewReader(file, unicode.BOMOverride(transform.Nop))
+}
+
+// CheckUTF8 returns an error that names the line of the first byte that is not UTF-8. The text
+// begins in the line with the given number.
+func CheckUTF8(text []byte, line int) error {
 	if utf8.Valid(text) {
-		return text, nil
+		return nil
 	}
 	at := 0
 	for {
@@ -29,6 +44,6 @@ func Decode(file []byte) ([]byte, error) {
 		}
 		at += size
 	}
-	return nil, fmt.Errorf("line %d has the byte 0x%02x, which is not UTF-8: the file is probably saved in Latin-1 or Windows-1252; save it as UTF-8",
-		1+bytes.Count(text[:at], []byte("\n")), text[at])
+	return fmt.Errorf("line %d has the byte 0x%02x, which is not UTF-8: the file is probably saved in Latin-1 or Windows-1252; save it as UTF-8",
+		line+bytes.Count(text[:at], []byte("\n")), text[at])
 }

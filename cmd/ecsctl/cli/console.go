@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"strings"
 	"sync/atomic"
 )
@@ -55,6 +56,15 @@ func (w *checkedWriter) Write(p []byte) (int, error) {
 	failed := &writeError{w.name, err}
 	w.failed.CompareAndSwap(nil, failed)
 	return n, failed
+}
+
+// FileOf returns the file that a stream of a Console writes to, or nil if it is not a file.
+func FileOf(stream io.Writer) *os.File {
+	if checked, ok := stream.(*checkedWriter); ok {
+		stream = checked.to
+	}
+	file, _ := stream.(*os.File)
+	return file
 }
 
 func (w *checkedWriter) err() error {

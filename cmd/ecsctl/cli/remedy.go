@@ -14,6 +14,7 @@ import (
 // These hints tell the user which command lists the existing names.
 const (
 	ListsTasks   = "`ecsctl tasks ls` lists them"
+	ListsBatches = "`ecsctl batch ls` lists them"
 	ListsNodes   = "`ecsctl nodes ls` lists them, without control nodes"
 	ListsMembers = "`ecsctl cluster status` lists them, and `ecsctl nodes ls` also lists lost agents"
 	ListsKeys    = "`ecsctl keys ls` lists them"

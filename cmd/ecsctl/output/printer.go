@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"hash"
 	"io"
 	"iter"
@@ -43,6 +44,16 @@ var streams = []string{api.Stdout, api.Stderr}
 func NewPrinter(console *cli.Console, client *api.Client) *Printer {
 	return &Printer{client: client, say: console.Say, shown: make(map[string]int64),
 		to: map[string]io.Writer{api.Stdout: console.Stdout, api.Stderr: console.Stderr}}
+}
+
+// Collect returns what the cluster keeps of a finished task's output. missing has a sentence for
+// each stream that is not complete.
+func Collect(ctx context.Context, client *api.Client, t *api.Task) (stdout, stderr []byte, missing []string, err error) {
+	var out, errOut bytes.Buffer
+	p := NewPrinter(&cli.Console{Stdout: &out, Stderr: &errOut}, client)
+	p.say = func(format string, args ...any) { missing = append(missing, fmt.Sprintf(format, args...)) }
+	err = p.Rest(ctx, t, AllLines)
+	return out.Bytes(), errOut.Bytes(), missing, err
 }
 
 // Incomplete reports whether some output of the last attempt is missing.

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"strings"
 	"time"
@@ -28,13 +29,32 @@ const (
 func (f *Files) Write(to io.Writer) error { return f.write(to, true) }
 
 // Compressed returns the tar, compressed with gzip.
-func (f *Files) Compressed() ([]byte, error) {
-	var b bytes.Buffer
-	w := gzip.NewWriter(&b)
+func (f *Files) Compressed() ([]byte, error) { return f.CompressedWithin(math.MaxInt) }
+
+// ErrTooLarge is the error of CompressedWithin for a tar that exceeds the limit.
+var ErrTooLarge = errors.New("the compressed files are too large")
+
+// CompressedWithin is like Compressed, but gives up once the result has more bytes than limit.
+func (f *Files) CompressedWithin(limit int) ([]byte, error) {
+	b := &limitedBuffer{limit: limit}
+	w := gzip.NewWriter(b)
 	if err := errors.Join(f.Write(w), w.Close()); err != nil {
 		return nil, err
 	}
-	return b.Bytes(), nil
+	return b.content, nil
+}
+
+type limitedBuffer struct {
+	content []byte
+	limit   int
+}
+
+func (b *limitedBuffer) Write(p []byte) (int, error) {
+	if len(p) > b.limit-len(b.content) {
+		return 0, ErrTooLarge
+	}
+	b.content = append(b.content, p...)
+	return len(p), nil
 }
 
 // Digest identifies the names, modes, links and content of the files. It leaves out their times, so

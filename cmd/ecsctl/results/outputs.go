@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -55,6 +56,9 @@ func ParseOutputs(flags []string) (o *Outputs, err error) {
 // Copies reports whether any output is to be copied to this machine.
 func (o *Outputs) Copies() bool { return slices.ContainsFunc(o.requests, request.copies) }
 
+// WantsStdout reports whether a tar is to go to stdout.
+func (o *Outputs) WantsStdout() bool { return slices.ContainsFunc(o.requests, request.wantsStdout) }
+
 // TakeStdout reserves stdout if a tar is to go there. The program's own stdout, which would damage
 // the tar, then goes to stderr.
 func (o *Outputs) TakeStdout(console *cli.Console) {
@@ -94,9 +98,28 @@ func (o *Outputs) Fetch(ctx context.Context, console *cli.Console, client *api.C
 // that the user can still get.
 func fetch(ctx context.Context, client *api.Client, id string, all []request) (kept bool, err error) {
 	task, err := client.Get(ctx, id)
-	switch {
-	case err != nil:
+	if err != nil {
 		return false, fmt.Errorf("copy from task %s: %w", id, err)
+	}
+	return fetchFrom(ctx, client, task, all)
+}
+
+// CopyInto copies the outputs of one of many finished tasks. Each goes into the directory of that
+// name below its LOCAL. It returns an error unless all outputs were kept and have arrived.
+func (o *Outputs) CopyInto(ctx context.Context, client *api.Client, task *api.Task, directory string) error {
+	all := slices.Clone(o.requests)
+	for i, f := range all {
+		if f.copies() {
+			all[i].to = filepath.Join(f.to, directory) + string(filepath.Separator)
+		}
+	}
+	_, err := fetchFrom(ctx, client, task, all)
+	return err
+}
+
+func fetchFrom(ctx context.Context, client *api.Client, task *api.Task, all []request) (kept bool, err error) {
+	id := task.ID
+	switch {
 	case !task.Finished() && slices.ContainsFunc(all, request.copies):
 		return false, fmt.Errorf("nothing was copied, because the task has not finished: run `ecsctl cp %s DIRECTORY` after `ecsctl wait %s`", id, id)
 	case task.Outputs == nil:

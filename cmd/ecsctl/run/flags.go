@@ -131,14 +131,15 @@ func (o *options) declare(flags *pflag.FlagSet) {
 	}
 }
 
-// byFlags rewrites the cluster's refusal of a request so that it names flags instead of members of
+// ByFlags rewrites the cluster's refusal of a request so that it names flags instead of members of
 // the request. It returns other errors as they are.
-func byFlags(err error) error {
+func ByFlags(err error) error {
 	refusal, ok := errors.AsType[*api.Problem](err)
 	if !ok || len(refusal.Errors) == 0 {
 		return err
 	}
-	names := map[string]string{"/image": "IMAGE", "/command": "COMMAND", "/files_digest": "--key with --file", "/webhook/secret": "ECS_WEBHOOK_SECRET"}
+	names := map[string]string{"/image": "IMAGE", "/command": "COMMAND", "/files_digest": "--key with --file", "/webhook/secret": "ECS_WEBHOOK_SECRET",
+		"/parallel": "--parallel"}
 	for _, f := range new(options).table() {
 		for member := range strings.FieldsSeq(f.members) {
 			names[member] = "--" + strings.Fields(f.name)[0]
@@ -146,6 +147,7 @@ func byFlags(err error) error {
 	}
 	var faults []string
 	for _, f := range refusal.Errors {
+		f.Pointer = strings.TrimPrefix(f.Pointer, "/task") // in a batch
 		name := names[f.Pointer]
 		if name == "" { // an element of a list, such as /env/0
 			name = names[f.Pointer[:max(0, strings.LastIndexByte(f.Pointer, '/'))]]

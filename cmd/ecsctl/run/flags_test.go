@@ -28,7 +28,7 @@ func TestARefusedRequestIsToldByItsFlags(t *testing.T) {
 		{refused("/image", "/unknown"), refused("/image", "/unknown").Error()},
 		{errors.New("no answer"), "no answer"},
 	} {
-		if got := byFlags(tt.err).Error(); got != tt.want {
+		if got := ByFlags(tt.err).Error(); got != tt.want {
 			t.Errorf("got %q, want %q", got, tt.want)
 		}
 	}

@@ -117,7 +117,7 @@ func run(ctx context.Context, e *cli.Env, client *api.Client, o *options) error 
 	if err != nil && s.left.Load() {
 		return cli.Exit(cli.ExitCancelled, errors.New("interrupted before the service answered; the task may have been accepted"))
 	} else if err != nil {
-		return cli.Exit(cli.ExitService, byFlags(err))
+		return cli.Exit(cli.ExitService, ByFlags(err))
 	}
 	s.own = o.key == "" || task.CID == cid
 	canceller.accepted <- task.ID

@@ -74,6 +74,7 @@ func Inspect(e *cli.Env) *cobra.Command {
 func showTask(w io.Writer, t *api.Task, now time.Time) error {
 	s := cli.NewSheet(w)
 	s.Line("Task", t.ID)
+	s.Line("Batch", t.Batch)
 	s.Line("State", t.State)
 	s.Line("Stopping as", t.Stopping)
 	s.Line("Outcome", t.Outcome)
@@ -96,7 +97,7 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 	s.Line("Finished", cli.When(t.FinishedAt, now))
 	s.Line("Idempotency key", t.IdempotencyKey)
 	s.Line("Correlation id", t.CID)
-	showSpec(s, t.Spec)
+	ShowSpec(s, t.Spec)
 	showStream(s, "Stdout", t.Stdout)
 	showStream(s, "Stderr", t.Stderr)
 	showOutputs(s, t)
@@ -113,7 +114,8 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 	return showTimings(w, t)
 }
 
-func showSpec(s cli.Sheet, spec api.Spec) {
+// ShowSpec adds the limits and settings of a task to a sheet.
+func ShowSpec(s cli.Sheet, spec api.Spec) {
 	r := spec.Resources
 	s.Line("Resources", fmt.Sprintf("%s CPU (at most %s), %s memory, %d pids", r.CPU, r.CPULimit, r.Memory, r.Pids))
 	if r.Shm != 0 {

@@ -36,6 +36,17 @@ func (t *Terminal) Size() *api.TerminalSize {
 	return &api.TerminalSize{Rows: uint16(rows), Cols: uint16(cols)}
 }
 
+// Columns returns the width of the terminal that a file writes to, or 0 if it is something else.
+func Columns(output *os.File) int {
+	if output == nil || !term.IsTerminal(int(output.Fd())) {
+		return 0
+	}
+	if cols, _, err := term.GetSize(int(output.Fd())); err == nil && cols > 0 {
+		return cols
+	}
+	return 80 // a serial line has no size
+}
+
 // MakeRaw makes the terminal deliver each key as it is typed, also Ctrl-C, until restore is called.
 func (t *Terminal) MakeRaw() (restore func() error, err error) {
 	before, err := term.MakeRaw(t.fd)

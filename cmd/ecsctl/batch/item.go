@@ -1,0 +1,92 @@
+package batch
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"ecs/cmd/ecsctl/output"
+	"ecs/proto/api"
+)
+
+// item is the result of an item together with all of its output.
+type item struct {
+	*api.BatchResult
+	stdout, stderr []byte
+	missing        []string // a sentence for each part of the output or the files that has not arrived
+}
+
+// fetch gets the output that a result does not contain, and copies the item's files.
+func (s *session) fetch(ctx context.Context, b *api.Batch, r *api.BatchResult) (it *item, err error) {
+	it = &item{BatchResult: r}
+	if r.Forgotten {
+		it.missing = []string{"the cluster has deleted the task's record, and its output with it"}
+		return it, nil
+	}
+	task := &api.Task{ID: r.Task, State: api.StateFinished, Stdout: r.Stdout, Stderr: r.Stderr, Outputs: r.Outputs, Spec: b.Spec}
+	if it.stdout, it.stderr, it.missing, err = output.Collect(ctx, s.client, task); err != nil {
+		return nil, err
+	}
+	// A retried item gets the directory that it had in the first batch.
+	if err := s.how.outputs.CopyInto(ctx, s.client, task, fmt.Sprintf("%06d", r.OriginalIndex)); err != nil {
+		it.missing = append(it.missing, slices.Compact(strings.Split(err.Error(), "\n"))...)
+	}
+	if len(it.missing) > 0 {
+		// If the whole cluster is out of reach, the output may still exist, and a later command can print it.
+		if _, err := s.client.Batch(ctx, b.ID, 0); err != nil {
+			return nil, err
+		}
+	}
+	return it, nil
+}
+
+// jsonLine is what --json prints for an item.
+type jsonLine struct {
+	Index         int      `json:"index"`
+	OriginalIndex int      `json:"original_index"`
+	Args          []string `json:"args"`
+	Task          string   `json:"task,omitempty"`
+	Succeeded     bool     `json:"succeeded"`
+	Outcome       string   `json:"outcome"`
+	ExitCode      *int     `json:"exit_code,omitempty"`
+	Signal        string   `json:"signal,omitempty"`
+	Reason        string   `json:"reason,omitempty"`
+	Hint          string   `json:"hint,omitempty"`
+	// A stream that is not UTF-8 has another name, so that nobody takes its encoding for the text.
+	Stdout       *string  `json:"stdout,omitempty"`
+	StdoutBase64 []byte   `json:"stdout_base64,omitempty"`
+	Stderr       *string  `json:"stderr,omitempty"`
+	StderrBase64 []byte   `json:"stderr_base64,omitempty"`
+	Missing      []string `json:"missing,omitempty"`
+}
+
+// printout is the bytes that are printed for an item.
+type printout struct{ stdout, stderr []byte }
+
+func (it *item) render(asJSON bool) printout {
+	if !asJSON {
+		return printout{it.stdout, it.stderr}
+	}
+	l := jsonLine{Index: it.Index, OriginalIndex: it.OriginalIndex, Args: append([]string{}, it.Args...), Task: it.Task, Succeeded: it.Succeeded(),
+		Outcome: it.Outcome, ExitCode: it.ExitCode, Signal: it.Signal, Reason: it.Reason, Hint: it.Hint, Missing: it.missing}
+	if !it.Forgotten {
+		l.Stdout, l.StdoutBase64 = textOrBytes(it.stdout)
+		l.Stderr, l.StderrBase64 = textOrBytes(it.stderr)
+	}
+	var text bytes.Buffer
+	lines := json.NewEncoder(&text)
+	lines.SetEscapeHTML(false)
+	_ = lines.Encode(l) // it can't fail for these types
+	return printout{stdout: text.Bytes()}
+}
+
+func textOrBytes(stream []byte) (*string, []byte) {
+	if utf8.Valid(stream) {
+		return new(string(stream)), nil
+	}
+	return nil, stream
+}

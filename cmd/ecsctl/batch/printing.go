@@ -1,0 +1,102 @@
+package batch
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/spf13/pflag"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/extract"
+	"ecs/cmd/ecsctl/results"
+	"ecs/proto/api"
+)
+
+// printing is the flags that say how the results of a batch are printed and copied.
+type printing struct {
+	json, unordered, failed, progress bool
+	skip                              int
+	copies                            []string         // the values of --output
+	outputs                           *results.Outputs // parsed from copies
+	given                             func(flag string) bool
+}
+
+func declarePrinting(flags *pflag.FlagSet) *printing {
+	p := &printing{given: flags.Changed}
+	flags.BoolVar(&p.json, "json", false, "print a line of JSON for each item, with its arguments, outcome and output")
+	flags.BoolVar(&p.unordered, "unordered", false, "print each item when it ends, instead of in the order of the input")
+	flags.BoolVar(&p.progress, "progress", false, "show the progress on stderr (default: if stderr is a terminal and stdout is not a pipe)")
+	return p
+}
+
+// declareCopies declares --output for a command whose batch has its outputs already.
+func (p *printing) declareCopies(flags *pflag.FlagSet) {
+	flags.StringArrayVar(&p.copies, "output", nil, "copy what the batch keeps at a path, `PATH:LOCAL`, into LOCAL/000000 for the first item, and so on")
+}
+
+// check refuses values that make no sense, and parses the outputs.
+func (p *printing) check(detach bool) (err error) {
+	p.outputs, err = results.ParseOutputs(p.copies)
+	switch {
+	case err != nil:
+		return cli.Exit(cli.ExitUsage, err)
+	case p.skip < 0:
+		return cli.Usagef("--skip must not be negative")
+	case p.outputs.WantsStdout():
+		return cli.Usagef("--output PATH:- is not possible in a batch, because each item has a tar of its own: name a directory instead of -")
+	case detach && p.outputs.Copies():
+		return cli.Usagef("--output PATH:LOCAL copies when an item has ended, so it can't be used with --detach: leave out LOCAL, and use `ecsctl batch results --output PATH:LOCAL` later")
+	case detach && (p.json || p.unordered):
+		return cli.Usagef("--detach prints only the batch's id: give --json and --unordered to `ecsctl batch results` later")
+	}
+	return nil
+}
+
+// checkKept refuses to copy what the items of an existing batch do not keep.
+func (p *printing) checkKept(b *api.Batch) error {
+	if len(p.copies) > 0 && !p.outputs.Copies() {
+		return cli.Usagef("--output needs a local directory here: write PATH:LOCAL")
+	}
+	for _, path := range p.outputs.Paths {
+		if !slices.ContainsFunc(b.Spec.Outputs, func(kept string) bool { return extract.Within(path, kept) || extract.Within(kept, path) }) {
+			return cli.Usagef("batch %s does not keep %s: its items keep only the paths that `ecsctl batch run --output` has named", b.ID, path)
+		}
+	}
+	return nil
+}
+
+// ordered reports whether items are printed in the order of the input.
+func (p *printing) ordered() bool { return !p.unordered && !p.failed }
+
+// retryCommand returns the command that repeats the unsuccessful items and prints them in the same way.
+func (p *printing) retryCommand(id string) string { return p.command("retry", id) }
+
+// resultsCommand returns the command that continues after some items were printed.
+func (p *printing) resultsCommand(id string, printed int) string {
+	var more []string
+	if p.failed {
+		more = append(more, "--failed")
+	}
+	if printed > 0 {
+		more = append(more, "--skip", strconv.Itoa(printed))
+	}
+	return p.command("results", id, more...)
+}
+
+func (p *printing) command(name, id string, more ...string) string {
+	words := []string{"ecsctl", "batch", name}
+	if p.json {
+		words = append(words, "--json")
+	}
+	if p.unordered {
+		words = append(words, "--unordered")
+	}
+	for _, value := range p.copies {
+		if strings.Contains(value, ":") {
+			words = append(words, "--output", value)
+		}
+	}
+	return cli.Cell(shellescape.QuoteCommand(append(append(words, more...), id)))
+}

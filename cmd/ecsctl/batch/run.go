@@ -1,0 +1,161 @@
+package batch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/run"
+	"ecs/cmd/ecsctl/terminal"
+	"ecs/proto/api"
+)
+
+func runCommand(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "run [flags] IMAGE [COMMAND [ARGUMENT...]]",
+		Short: "Run a command once for each line of a file, and print the output in the order of the lines",
+		Long: `Run a command in a new container for each line of the input. The line becomes the last
+argument, or replaces {} wherever that stands in the command. No shell reads it. To use
+the line in a shell script, pass it as an argument: sh -c 'wget -O- "$1"' sh {}
+
+The input may have up to a million lines, in UTF-8 or in UTF-16 with a byte-order mark.
+Lines may end with LF, CRLF or CR. Those with only white space are left out, and all
+others are used as they are. Nothing runs until the whole input was read.
+
+The items' stdout and stderr are printed in the order of the input. Output that has to wait
+for an earlier item is kept in a temporary file. The command ends with a list of the
+items that failed. Its status is 0 only if every item succeeded and all output and
+files have arrived.
+
+Ctrl-C or closing the terminal cancels the batch, and a second Ctrl-C exits without
+waiting for its end. If this command is killed or loses the cluster, the batch continues.
+To follow it again, repeat a command that had --key, or use ecsctl batch results.
+
+The flags for limits, retries and time apply to each item, as in ecsctl run.`,
+		Example: `  ecsctl batch run --input urls.txt --network egress --parallel 20 curlimages/curl:8.9.1 curl -fsS
+  seq 1000 | ecsctl batch run --json --file ./job.py:/job.py python:3.13-slim python /job.py --seed {}
+  ecsctl batch run --input days.txt --key report-7 --output /out:./reports my/report:7`,
+		Args: cli.AtLeastOne("an image"),
+	}
+	flags := c.Flags()
+	template := run.NewTemplate(flags)
+	how := declarePrinting(flags)
+	input := flags.String("input", "", "`FILE` with a line for each item; - is stdin, which is the default if it is not a terminal")
+	parallel := flags.Int("parallel", 0, "run at most `N` items at once (default: as many as the cluster has room for, up to 10000)")
+	placeholder := flags.String("placeholder", "{}", "`TEXT` in the command that the line replaces; with \"\" the line is always the last argument")
+	c.PreRunE = func(*cobra.Command, []string) error {
+		switch {
+		case flags.Changed("parallel") && (*parallel < 1 || *parallel > api.MaxBatchParallel):
+			return cli.Usagef("--parallel must be from 1 to %d", api.MaxBatchParallel)
+		case *input == "" && flags.Changed("input"):
+			return cli.Usagef("--input is empty: name a file, or - for stdin")
+		case *input == "" && terminal.Of(e.Stdin) != nil:
+			return cli.Usagef("the items are missing: write --input FILE before the image, or send their lines through a pipe")
+		case *input == "":
+			*input = "-"
+		}
+		how.copies = template.Outputs()
+		return how.check(template.Detach())
+	}
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
+		request, err := template.Request(ctx, e, args)
+		if err != nil {
+			return err
+		}
+		lines, err := readInput(ctx, *input, e.Stdin)
+		switch {
+		case err != nil:
+			return err
+		case len(lines) == 0 && template.Detach():
+			return errors.New("the input has no items, so there is no batch whose id could be printed")
+		case len(lines) == 0:
+			e.Say("the input has no items, so nothing was run")
+			return nil
+		}
+		if inScript(request.Task.Command, *placeholder) {
+			e.Say(`warning: each line becomes a part of the script, so the shell runs any commands in it; the safe form is sh -c '... "$1"' sh %s`, cli.Printable(*placeholder))
+		}
+		var all []api.BatchItem
+		request.Task.Command, all = expand(request.Task.Command, *placeholder, lines)
+		request.Parallel = *parallel
+		return start(ctx, e, client, how, template.Detach(), template.Key(), func(ctx context.Context) (*api.Batch, error) {
+			b, err := client.SubmitBatch(ctx, request, all, template.Key())
+			return b, byLines(err, lines)
+		})
+	})
+}
+
+// byLines rewrites the cluster's refusal of a batch so that it names flags and lines of the input.
+func byLines(err error, lines []line) error {
+	refusal, ok := errors.AsType[*api.Problem](err)
+	if !ok {
+		return err
+	}
+	if refusal.Code == api.CodeKeyConflict {
+		return fmt.Errorf("%w\n(--key continues a batch only with the same input, command, flags and files: use another key for a new batch)", err)
+	}
+	for _, f := range refusal.Errors {
+		var index int
+		if _, err := fmt.Sscanf(f.Pointer, "/items/%d", &index); err == nil && index >= 0 && index < len(lines) {
+			return fmt.Errorf("line %d of the input: %s", lines[index].number, f.Detail)
+		}
+	}
+	return run.ByFlags(err)
+}
+
+func retryCommand(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "retry ID",
+		Short: "Run the items of a finished batch again that failed or were cancelled",
+		Long: `Run the items of a finished batch again that failed or were cancelled. They become a new
+batch with the same command, flags and files, which this command follows as ecsctl batch
+run does.`,
+		Example: "  ecsctl batch retry 01j8zk5m7q\n  ecsctl batch retry --last --json",
+	}
+	find, how := takesBatch(c), declarePrinting(c.Flags())
+	how.declareCopies(c.Flags())
+	detach := c.Flags().BoolP("detach", "d", false, "print the new batch's id and exit")
+	key := c.Flags().String("key", "", "idempotency `KEY`: a repeated command with it continues the same new batch")
+	c.PreRunE = func(*cobra.Command, []string) error { return how.check(*detach) }
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
+		old, err := find(ctx, client, args)
+		if err != nil {
+			return err
+		}
+		if err := how.checkKept(old); err != nil {
+			return err
+		}
+		return start(ctx, e, client, how, *detach, *key, func(ctx context.Context) (*api.Batch, error) {
+			return client.RetryBatch(ctx, old.ID, *key)
+		})
+	})
+}
+
+func resultsCommand(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "results ID",
+		Short: "Print the output of a batch's items, and wait for those that have not ended",
+		Long: `Print the output of a batch's items as ecsctl batch run does, and wait for those that have
+not ended. The status is 0 only if every item succeeded and all requested output and
+files have arrived. Ctrl-C ends only this command; the batch continues.`,
+		Example: "  ecsctl batch results 01j8zk5m7q\n  ecsctl batch results --last --failed --json\n  ecsctl batch results --output /out:./reports 01j8zk5m7q",
+	}
+	find, how := takesBatch(c), declarePrinting(c.Flags())
+	how.declareCopies(c.Flags())
+	c.Flags().BoolVar(&how.failed, "failed", false, "print only the items that failed or were cancelled, in the order of their ends")
+	c.Flags().IntVar(&how.skip, "skip", 0, "leave out the first `N` items that would be printed, to continue a command that broke off")
+	c.PreRunE = func(*cobra.Command, []string) error { return how.check(false) }
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
+		b, err := find(ctx, client, args)
+		if err != nil {
+			return err
+		}
+		if err := how.checkKept(b); err != nil {
+			return err
+		}
+		return newSession(e, client, how).follow(ctx, b)
+	})
+}

@@ -1,0 +1,93 @@
+package batch
+
+import (
+	"io"
+	"io/fs"
+	"strings"
+	"sync"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/terminal"
+)
+
+// screen prints the items' output and this command's messages, and keeps a status line below them.
+// It draws that line with carriage returns and spaces only, which every terminal knows.
+type screen struct {
+	console *cli.Console
+	columns func() int // of stderr; 0: it is not a terminal
+	shared  bool       // stdout is a terminal
+	piped   bool       // stdout leads to another program, which may write to the terminal at any time
+
+	mu      sync.Mutex
+	status  string // only ASCII; empty: none
+	drawn   int    // how many characters of it are visible
+	midLine bool   // the last output has not ended its line, so the status would overwrite it
+}
+
+func newScreen(console *cli.Console) *screen {
+	stdout, stderr := cli.FileOf(console.Stdout), cli.FileOf(console.Stderr)
+	s := &screen{console: console, columns: func() int { return terminal.Columns(stderr) }, shared: terminal.Columns(stdout) > 0}
+	if info, err := stdout.Stat(); err == nil {
+		s.piped = info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0
+	}
+	return s
+}
+
+// print prints the output of an item.
+func (s *screen) print(p printout) (err error) {
+	if s.shared {
+		err = s.write(s.console.Stdout, p.stdout)
+	} else if len(p.stdout) > 0 {
+		_, err = s.console.Stdout.Write(p.stdout) // without the lock, because a pipe may block for long
+	}
+	if err != nil {
+		return err
+	}
+	return s.write(s.console.Stderr, p.stderr)
+}
+
+// write writes to a stream that may show the status.
+func (s *screen) write(to io.Writer, data []byte) error {
+	if len(data) == 0 {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.draw("")
+	_, err := to.Write(data)
+	s.midLine = data[len(data)-1] != '\n'
+	s.draw(s.status)
+	return err
+}
+
+// say prints a message on a line of its own.
+func (s *screen) say(format string, args ...any) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.draw("")
+	if s.midLine {
+		_, _ = io.WriteString(s.console.Stderr, "\n") // as for the message, nobody could be told of a failure
+		s.midLine = false
+	}
+	s.console.Say(format, args...)
+	s.draw(s.status)
+}
+
+// setStatus replaces the status line; "" removes it.
+func (s *screen) setStatus(text string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.status = text
+	s.draw(text)
+}
+
+// draw overwrites the visible status, and leaves the cursor at the beginning of the line.
+func (s *screen) draw(text string) {
+	if s.midLine || text == "" && s.drawn == 0 {
+		return
+	}
+	room := max(0, s.columns()-1) // some terminals begin a new line after the last column
+	text = text[:min(len(text), room)]
+	_, _ = io.WriteString(s.console.Stderr, "\r"+text+strings.Repeat(" ", max(0, min(s.drawn, room)-len(text)))+"\r") // the status is not essential
+	s.drawn = len(text)
+}

@@ -1,0 +1,136 @@
+package batch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/proto/api"
+)
+
+// session follows one batch until it has finished, and prints its results.
+type session struct {
+	client *api.Client
+	how    *printing
+	screen *screen
+	// abandons is true if the batch is cancelled when nobody takes its output any more.
+	abandons  bool
+	cancelled atomic.Bool // the cluster has confirmed this command's cancellation
+
+	printed int // how many items were printed completely, or skipped
+	report  report
+}
+
+func newSession(e *cli.Env, client *api.Client, how *printing) *session {
+	cli.HoldSIGPIPE()
+	return &session{client: client, how: how, screen: newScreen(e.Console), printed: how.skip}
+}
+
+func (s *session) cancel(ctx context.Context, id string) {
+	_, err := s.client.CancelBatch(ctx, id)
+	if err == nil {
+		s.cancelled.Store(true)
+	} else if ctx.Err() == nil {
+		s.screen.say("can't cancel the batch: %s", cli.Printable(err.Error()))
+	}
+}
+
+// follow prints the results of a batch, and then what went wrong. It returns nil only if every item
+// has succeeded and everything was delivered.
+func (s *session) follow(ctx context.Context, b *api.Batch) error {
+	watch, stop := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() { s.watch(watch, b) })
+	err := s.printAll(ctx, b)
+	stop()
+	watching.Wait() // so that nothing is printed after the end
+	if err != nil {
+		return s.brokeOff(ctx, b, err)
+	}
+	for _, text := range s.report.paragraphs(b, s.report.hints(ctx, s.client)) {
+		s.screen.say("%s", text)
+	}
+	if n := s.report.failed.count + s.report.cancelled; n > 0 {
+		s.screen.say("to run the %s again: %s", items(n), s.how.retryCommand(b.ID))
+	} else if s.report.incomplete.count == 0 {
+		if s.showsProgress() {
+			s.screen.say("%s succeeded", items(b.Counts.Items))
+		}
+		return nil
+	}
+	return cli.Exit(cli.ExitFailed, nil)
+}
+
+// printAll prints all results. It fetches each item's output as soon as the item has ended, even if
+// that can't be printed yet, because the cluster may forget it before a slow earlier item ends.
+func (s *session) printAll(ctx context.Context, b *api.Batch) error {
+	waiting := newBacklog(b.Counts.Items, heldInMemory)
+	defer waiting.close()
+	seen := 0
+	for r, err := range s.client.FollowBatch(ctx, b.ID, api.ResultOptions{Unsuccessful: s.how.failed}) {
+		if err != nil {
+			return err
+		}
+		place := seen
+		if seen++; s.how.ordered() {
+			place = r.Index
+		}
+		if place < s.how.skip {
+			s.report.add(&item{BatchResult: r})
+			continue
+		}
+		it, err := s.fetch(ctx, b, r)
+		if err != nil {
+			return err
+		}
+		s.report.add(it)
+		next, ok := it.render(s.how.json), true
+		if place != s.printed {
+			ok, err = false, waiting.put(place, next)
+		}
+		for ; ok && err == nil; next, ok, err = waiting.take(s.printed) {
+			if err := s.screen.print(next); err != nil {
+				return err
+			}
+			s.printed++
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if !s.how.failed && s.printed < b.Counts.Items {
+		return fmt.Errorf("the cluster has sent no result for item %d", s.printed)
+	}
+	return nil
+}
+
+// brokeOff ends a session that has not printed everything, and says how to continue.
+func (s *session) brokeOff(ctx context.Context, b *api.Batch, cause error) error {
+	if errors.Is(cause, &api.Problem{Code: api.CodeNotFound}) {
+		return fmt.Errorf("the cluster no longer has batch %s: %w", b.ID, cause)
+	}
+	if cli.IsWriteError(cause) && s.abandons {
+		s.cancel(ctx, b.ID) // nobody else would
+	}
+	// The command that continues lists all failures, but can't know what this one has missed.
+	if text := s.report.missing(); text != "" {
+		s.screen.say("%s", text)
+	}
+	s.screen.say("%s", s.fate(b.ID))
+	s.screen.say("to print the remaining results: %s", s.how.resultsCommand(b.ID, s.printed))
+	if ctx.Err() != nil {
+		return cli.Exit(cli.ExitFailed, nil)
+	}
+	return cause
+}
+
+// fate says what becomes of a batch that this command leaves.
+func (s *session) fate(id string) string {
+	if s.cancelled.Load() {
+		return fmt.Sprintf("batch %s was cancelled; `%s` runs the items that have not succeeded", id, s.how.retryCommand(id))
+	}
+	return fmt.Sprintf("batch %s continues without this command; `ecsctl batch cancel %[1]s` ends it", id)
+}

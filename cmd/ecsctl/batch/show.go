@@ -1,0 +1,153 @@
+package batch
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/tasks"
+	"ecs/proto/api"
+)
+
+func listCommand(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "ls", Short: "List your batches, newest first", Args: cli.NoArgs, Example: "  ecsctl batch ls\n  ecsctl batch ls --all --json"}
+	asJSON := cli.JSONFlag(c)
+	limit := c.Flags().IntP("limit", "n", 20, "list at most `N` batches; --quiet lists all unless this is set")
+	all := c.Flags().BoolP("all", "a", false, "list all batches")
+	quiet := c.Flags().BoolP("quiet", "q", false, "print only the ids")
+	owner := c.Flags().String("owner", "", "only batches of another `KEY`, or of all keys with '*'; requires the role operate")
+	c.PreRunE = func(*cobra.Command, []string) error {
+		switch {
+		case *limit < 1:
+			return cli.Usagef("--limit must be at least 1")
+		case *asJSON && *quiet:
+			return cli.Usagef("--json can't be used with --quiet")
+		case *all || *quiet && !c.Flags().Changed("limit"):
+			*limit = math.MaxInt
+		}
+		return nil
+	}
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, _ []string) error {
+		found, more, err := list(ctx, client, *owner, *limit, nil)
+		switch {
+		case err != nil:
+			return err
+		case *quiet:
+			for _, b := range found {
+				e.Progress(b.ID)
+			}
+			return nil
+		case *asJSON:
+			err = cli.PrintJSON(e.Stdout, api.BatchList{Batches: found})
+		default:
+			err = batchTable(found, *owner != "", time.Now()).Print(e.Stdout)
+		}
+		if more {
+			e.Say("there are more batches: use --limit or --all")
+		}
+		return err
+	})
+}
+
+func batchTable(batches []api.Batch, withOwner bool, now time.Time) *cli.Table {
+	t := cli.NewTable("ID", "STATE", "ITEMS", "RUNNING", "SUCCEEDED", "FAILED", "AGE", "IMAGE", "COMMAND")
+	if withOwner {
+		t.Header = slices.Insert(t.Header, 1, "OWNER")
+	}
+	for _, b := range batches {
+		n := b.Counts
+		row := []string{b.ID, stateText(&b), strconv.Itoa(n.Items), strconv.Itoa(n.Running), strconv.Itoa(n.Succeeded), strconv.Itoa(n.Failed),
+			cli.Age(b.SubmittedAt, now), b.Spec.Image, cli.Shorten(strings.Join(b.Spec.Command, " "), 40)}
+		if withOwner {
+			row = slices.Insert(row, 1, b.Owner)
+		}
+		t.Add(row...)
+	}
+	return t
+}
+
+func stateText(b *api.Batch) string {
+	switch {
+	case !b.Cancelled:
+		return b.State
+	case b.Finished():
+		return "cancelled"
+	}
+	return "cancelling"
+}
+
+func showCommand(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "show ID", Short: "Show how far a batch is, and what its items have in common", Example: "  ecsctl batch show 01j8zk5m7q\n  ecsctl batch show --last --json"}
+	return cli.Show(e, c, takesBatch(c), func(b *api.Batch) error { return showBatch(e.Stdout, b, time.Now()) })
+}
+
+func showBatch(w io.Writer, b *api.Batch, now time.Time) error {
+	s, n := cli.NewSheet(w), b.Counts
+	s.Line("Batch", b.ID)
+	s.Line("State", stateText(b))
+	s.Line("Items", fmt.Sprintf("%d: %d waiting, %d running, %d succeeded, %d failed, %d cancelled", n.Items, n.Waiting, n.Running, n.Succeeded, n.Failed, n.Cancelled))
+	s.Line("Waiting because", b.WaitingBecause)
+	if n.Failed > 0 {
+		s.Line("Failed items", "see: ecsctl batch results --failed "+b.ID)
+	}
+	s.Line("Retry of", b.RetryOf)
+	s.Line("Parallel", "at most "+items(b.Parallel))
+	s.Line("Image", b.Spec.Image)
+	s.Line("Command", shellescape.QuoteCommand(b.Spec.Command))
+	if b.Spec.FilesTarBytes > 0 {
+		s.Line("Files", cli.BytesText(b.Spec.FilesTarBytes)+" as a tar")
+	}
+	s.Line("Outputs", strings.Join(b.Spec.Outputs, ", "))
+	s.Line("Submitted", cli.When(b.SubmittedAt, now))
+	s.Line("Finished", cli.When(b.FinishedAt, now))
+	s.Line("Idempotency key", b.IdempotencyKey)
+	s.Line("Correlation id", b.CID)
+	tasks.ShowSpec(s, b.Spec)
+	return s.Flush()
+}
+
+func cancelCommand(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "cancel ID",
+		Short: "Cancel the items of a batch that have not ended, and wait for its end",
+		Long: `Cancel the items of a batch that have not ended, and wait until the batch has finished.
+Running programs get their stop signal, and are killed after their --stop-timeout. The
+results so far remain, and ecsctl batch retry runs the cancelled items later.`,
+		Example: "  ecsctl batch cancel 01j8zk5m7q\n  ecsctl batch cancel --last",
+	}
+	find := takesBatch(c)
+	detach := c.Flags().BoolP("detach", "d", false, "do not wait until the running programs have ended")
+	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Batch, error) {
+		b, err := find(ctx, client, args)
+		if err != nil {
+			return nil, err
+		}
+		id := b.ID
+		if b, err = client.CancelBatch(ctx, id); err != nil {
+			return nil, fmt.Errorf("cancel batch %s: %w", id, err)
+		}
+		for !*detach && !b.Finished() {
+			if b, err = client.Batch(ctx, id, api.DefaultWait); err != nil {
+				return nil, fmt.Errorf("batch %s was cancelled, but its end is not known: %w", id, err)
+			}
+		}
+		return b, nil
+	}, func(b *api.Batch) error {
+		what := "was cancelled"
+		if !b.Cancelled {
+			what = "had finished already"
+		} else if !b.Finished() {
+			what = "is being cancelled"
+		}
+		return e.Done(fmt.Sprintf("batch %s %s: of %s, %d succeeded and %d failed", b.ID, what, items(b.Counts.Items), b.Counts.Succeeded, b.Counts.Failed))
+	})
+}

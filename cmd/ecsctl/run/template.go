@@ -1,0 +1,98 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/pflag"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/pack"
+	"ecs/proto/api"
+)
+
+// Template is the flags of run for a batch, where they describe what all its tasks have in common.
+type Template struct {
+	options options
+	flags   *pflag.FlagSet
+}
+
+// inBatch has the help of the flags that mean something else in a batch. Those without help are refused.
+var inBatch = map[string]string{
+	"interactive": "", "tty": "", "name": "",
+	"detach":        "print the batch's id and exit",
+	"key":           "idempotency `KEY`: a repeated command with it continues the same batch",
+	"label":         "`NAME=value` for finding the items' tasks",
+	"file":          "local file or directory for every item, `SRC:DST[:mode]`, sent once, up to 32MiB compressed; mode is octal, by default that of SRC",
+	"output":        "keep `PATH` when an item has ended; with PATH:LOCAL it is copied into LOCAL/000000 for the first item, and so on",
+	"max-output":    "keep up to `SIZE` of each output stream of an item, and its end (default and at most 64MiB)",
+	"total-timeout": "`DURATION` that an item may take, from when it becomes a task (default: no limit)",
+}
+
+// NewTemplate declares the flags of run.
+func NewTemplate(flags *pflag.FlagSet) *Template {
+	t := &Template{flags: flags}
+	t.options.declare(flags)
+	for name, usage := range inBatch {
+		f := flags.Lookup(name)
+		f.Usage, f.Hidden = usage, usage == ""
+	}
+	return t
+}
+
+// Detach returns the value of --detach.
+func (t *Template) Detach() bool { return t.options.detach }
+
+// Key returns the value of --key.
+func (t *Template) Key() string { return t.options.key }
+
+// Outputs returns the values of --output.
+func (t *Template) Outputs() []string { return t.options.outputs }
+
+// Request returns the request for the parsed flags and for args, which are an image and a command.
+func (t *Template) Request(ctx context.Context, e *cli.Env, args []string) (api.BatchRequest, error) {
+	o := t.options
+	o.detach = false // the request must not depend on it, so that a command with the same key can follow the batch
+	if err := errors.Join(t.unsupported(), o.complete(args, t.flags.Changed), o.addVariables(e.Vars)); err != nil {
+		return api.BatchRequest{}, cli.Exit(cli.ExitUsage, err)
+	}
+	if err := errors.Join(o.image.addTo(ctx, &o.request, e), o.files.addToBatch(&o.request)); err != nil {
+		return api.BatchRequest{}, err
+	}
+	o.files.warn(e.Console)
+	return api.BatchRequest{Task: o.request}, nil
+}
+
+// unsupported refuses the flags that make sense only for a single task.
+func (t *Template) unsupported() error {
+	switch o := &t.options; {
+	case o.request.OpenStdin:
+		return errors.New("-i is not possible in a batch: name the file with the items' lines with --input, and send data for all items with --file")
+	case o.request.TTY:
+		return errors.New("-t is not possible in a batch, because its items run without this command: try one item with `ecsctl run -t`")
+	case o.name != "":
+		return errors.New("--name is not possible in a batch, because a name stands for one task: use --label to find the items' tasks, or --key to continue the batch")
+	}
+	return nil
+}
+
+// addToBatch puts the tar of the files into the request of a batch, which stores it once for all items.
+func (f *fileFlags) addToBatch(r *api.TaskRequest) (err error) {
+	if f.found.Len() == 0 {
+		return nil
+	}
+	tar, err := f.found.CompressedWithin(api.MaxBatchFiles)
+	if errors.Is(err, pack.ErrTooLarge) {
+		return fmt.Errorf("--file: the files have %s, and even compressed more than the %s that a batch can have: put them into the image, or let the program download them",
+			cli.BytesText(f.found.Bytes), cli.BytesText(api.MaxBatchFiles))
+	}
+	if err == nil {
+		r.FilesTar = new(api.NewContent(tar))
+		r.FilesDigest, err = f.found.Digest()
+	}
+	if err != nil {
+		return fmt.Errorf("--file: %w", err)
+	}
+	return nil
+}
