@@ -138,8 +138,7 @@ func ByFlags(err error) error {
 	if !ok || len(refusal.Errors) == 0 {
 		return err
 	}
-	names := map[string]string{"/image": "IMAGE", "/command": "COMMAND", "/files_digest": "--key with --file", "/webhook/secret": "ECS_WEBHOOK_SECRET",
-		"/parallel": "--parallel"}
+	names := map[string]string{"/image": "IMAGE", "/command": "COMMAND", "/files_digest": "--key with --file", "/webhook/secret": "ECS_WEBHOOK_SECRET"}
 	for _, f := range new(options).table() {
 		for member := range strings.FieldsSeq(f.members) {
 			names[member] = "--" + strings.Fields(f.name)[0]

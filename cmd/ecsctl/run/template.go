@@ -61,7 +61,9 @@ func (t *Template) Request(ctx context.Context, e *cli.Env, args []string) (api.
 		return api.BatchRequest{}, err
 	}
 	o.files.warn(e.Console)
-	return api.BatchRequest{Task: o.request}, nil
+	r := api.BatchRequest{Task: o.request, Webhook: o.request.Webhook}
+	r.Task.Webhook = nil // it is called once for the batch, not for each item
+	return r, nil
 }
 
 // unsupported refuses the flags that make sense only for a single task.

@@ -19,9 +19,10 @@ const NameLabel = "name"
 
 var (
 	// likeID matches what may stand for a task in the path of a request.
-	likeID = regexp.MustCompile(`^[0-9A-Za-z]+$`)
-	// idBeginning matches the beginnings of a ULID, which every task's id is.
-	idBeginning = regexp.MustCompile(`^[0-7][0-9a-hjkmnp-tv-z]{0,25}$`)
+	likeID = regexp.MustCompile(`^[0-9A-Za-z]+(-[0-9]+)?$`)
+	// idBeginning matches the beginnings of a task's id. That is a ULID, or for an item of a batch the
+	// beginning of a ULID, a dash and the item's index.
+	idBeginning = regexp.MustCompile(`^[0-7][0-9a-hjkmnp-tv-z]{0,25}(-[0-9]*)?$`)
 )
 
 // Finder returns the ids of the tasks that the arguments of a command stand for.
@@ -113,8 +114,9 @@ func findTask(ctx context.Context, client *api.Client, ref string) (string, erro
 		found, err = taskQuery{
 			ListOptions: api.ListOptions{Limit: 2},
 			keep:        func(t *api.Task) bool { return strings.HasPrefix(t.ID, beginning) },
-			// Ids begin with the time, and the newest tasks are listed first.
-			enough: func(t *api.Task) bool { return t.ID < beginning },
+			// Ids begin with the time, and the newest tasks are listed first. The id of an item has the
+			// time of its batch, which may be much earlier than the task.
+			enough: func(t *api.Task) bool { return t.Batch == "" && t.ID < beginning },
 		}.list(ctx, client)
 	}
 	switch {
@@ -122,6 +124,9 @@ func findTask(ctx context.Context, client *api.Client, ref string) (string, erro
 		return "", fmt.Errorf("look for task %s: %w", ref, err)
 	case len(found.Tasks) == 0:
 		return ref, nil
+	case len(found.Tasks) > 1 && found.Tasks[0].Batch == found.Tasks[1].Batch && strings.HasPrefix(found.Tasks[0].Batch, strings.ToLower(ref)):
+		return "", cli.Usagef("%s is a batch: use `ecsctl batch show %s` or `ecsctl batch results %[2]s`, or name the task of one item, such as %s",
+			ref, found.Tasks[0].Batch, found.Tasks[0].ID)
 	case len(found.Tasks) > 1:
 		return "", cli.Usagef("%s is the beginning of several ids, such as %s and %s: add characters", ref, found.Tasks[0].ID, found.Tasks[1].ID)
 	}

@@ -260,3 +260,19 @@ func FuzzFormatAndFilter(f *testing.F) {
 		}
 	})
 }
+
+func TestItemsOfBatchesAreFoundAndHideNoOtherTask(t *testing.T) {
+	b, ecsctl := newBusyService(t)
+	const batch = "01j8zk4aaa0000000aa" // older than all other tasks, although its items are the newest
+	for n := range 21 {
+		b.tasks = append(b.tasks, api.Task{ID: fmt.Sprintf("%s-%06d", batch, n), Batch: batch})
+	}
+	for ref, want := range map[string]string{
+		batch + "-000003": "Batch: " + batch, batch + "-00002": "Task: " + batch + "-000020", busyID(5)[:25]: "Task: " + busyID(5),
+		batch + "-0": "several ids", batch: "use `ecsctl batch show " + batch, batch[:12]: "is a batch",
+	} {
+		if stdout, stderr, _ := ecsctl("tasks", "show", ref); !strings.Contains(strings.Join(strings.Fields(stdout+stderr), " "), want) {
+			t.Errorf("%s: got %s%s, want %q", ref, stdout, stderr, want)
+		}
+	}
+}
