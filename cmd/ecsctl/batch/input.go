@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -101,22 +102,29 @@ func splitLines(data []byte, atEOF bool) (advance int, token []byte, err error) 
 
 // expand makes an item of each line. The words of the command before the first one with the
 // placeholder are common to all items. Without a placeholder, the line follows the command.
-func expand(command []string, placeholder string, lines []line) (common []string, all []api.BatchItem) {
+func expand(command []string, placeholder string, lines []line) (common []string, all []api.BatchItem, err error) {
 	first := slices.IndexFunc(command, func(word string) bool { return placeholder != "" && strings.Contains(word, placeholder) })
-	all = make([]api.BatchItem, len(lines))
 	if first < 0 {
-		for i, l := range lines {
-			all[i].Args = []string{l.text}
-		}
-		return command, all
+		first, placeholder = len(command), "{}"
+		command = append(slices.Clip(command), placeholder)
 	}
+	all = make([]api.BatchItem, len(lines))
+	total := 0
 	for i, l := range lines {
 		all[i].Args = make([]string, len(command)-first)
 		for j, word := range command[first:] {
 			all[i].Args[j] = strings.ReplaceAll(word, placeholder, l.text)
 		}
+		// The cluster refuses these too, but only after the upload, and it does not know the line's number.
+		encoded, _ := json.Marshal(all[i]) // it can't fail for this type
+		if len(encoded) >= api.MaxBodyV2 {
+			return nil, nil, fmt.Errorf("line %d of the input: its arguments are longer than the 256 KiB that an item can have in JSON: send large data with --file", l.number)
+		}
+		if total += len(encoded) + 1; total > api.MaxBatchBody {
+			return nil, nil, fmt.Errorf("line %d of the input is beyond the 1 GiB that a batch can have: split the input, or move %s towards the end of the command, because each item repeats the words after it", l.number, placeholder)
+		}
 	}
-	return command[:first], all
+	return command[:first], all, nil
 }
 
 // inScript reports whether the placeholder is a part of the script of a shell, as in sh -c 'echo {}'.

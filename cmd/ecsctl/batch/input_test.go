@@ -47,6 +47,7 @@ func TestBadInputNamesItsLineAndRunsNothing(t *testing.T) {
 		inUTF16(unicode.LittleEndian, unicode.IgnoreBOM, "a\n"): "UTF-16 with a byte-order mark",
 		"a\n" + strings.Repeat("x", task.MaxArgBytes+1):         "line 2 is longer than",
 		"a\n" + strings.Repeat("x", 1<<20):                      "line 2 is longer than",
+		"\n\na\n" + strings.Repeat("\x01", 50_000):              "line 4 of the input: its arguments are longer than",
 		strings.Repeat("x\n", api.MaxBatchItems+1):              "line 1000001 is one too many",
 	} {
 		s := newService(t, 0)
@@ -69,8 +70,8 @@ func TestLineIsAppendedOrReplacesThePlaceholder(t *testing.T) {
 		{"jq {} @", "@", []string{"jq", "{}"}, []string{"a {}"}},
 		{"jq {}", "", []string{"jq", "{}"}, []string{"a {}"}},
 	} {
-		common, all := expand(strings.Fields(c.command), c.placeholder, []line{{1, "a {}"}})
-		if !slices.Equal(common, c.common) || !reflect.DeepEqual(all, []api.BatchItem{{Args: c.args}}) {
+		common, all, err := expand(strings.Fields(c.command), c.placeholder, []line{{1, "a {}"}})
+		if err != nil || !slices.Equal(common, c.common) || !reflect.DeepEqual(all, []api.BatchItem{{Args: c.args}}) {
 			t.Errorf("%s: got %q and %v, want %q and %q", c.command, common, all, c.common, c.args)
 		}
 	}

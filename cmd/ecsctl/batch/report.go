@@ -80,7 +80,7 @@ func describe(it *item) string {
 	text := "  " + oneLine(cmp.Or(strings.Join(it.Args, " "), fmt.Sprintf("item %d", it.Index)))
 	var details []string
 	if !it.Succeeded() {
-		text += ": " + oneLine(ending(it.BatchResult))
+		text += ": " + sentence(ending(it.BatchResult))
 		if details = lastLines(it.stderr); len(details) == 0 {
 			details = lastLines(it.stdout)
 		}
@@ -91,8 +91,8 @@ func describe(it *item) string {
 	for _, detail := range details {
 		text += "\n    | " + oneLine(detail)
 	}
-	for _, sentence := range it.missing[:min(len(it.missing), maxLines)] {
-		text += "\n    " + cli.Cell(cli.Shorten(sentence, 2*maxLine))
+	for _, what := range it.missing[:min(len(it.missing), maxLines)] {
+		text += "\n    " + sentence(what)
 	}
 	return text
 }
@@ -100,6 +100,9 @@ func describe(it *item) string {
 func oneLine(text string) string {
 	return cli.Shorten(cli.Cell(strings.ReplaceAll(text, "\t", " ")), maxLine)
 }
+
+// sentence is oneLine for a message, whose remedy is at its end.
+func sentence(text string) string { return cli.Shorten(cli.Cell(text), 3*maxLine) }
 
 // ending says how an item has ended.
 func ending(r *api.BatchResult) string {

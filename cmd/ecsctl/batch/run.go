@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -75,11 +77,16 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 			e.Say("the input has no items, so nothing was run")
 			return nil
 		}
+		if at := slices.IndexFunc(lines, func(l line) bool { return l.text != strings.TrimSpace(l.text) }); at >= 0 {
+			e.Say("warning: line %d begins or ends with white space, which stays in the argument, as it does for all lines", lines[at].number)
+		}
 		if inScript(request.Task.Command, *placeholder) {
 			e.Say(`warning: each line becomes a part of the script, so the shell runs any commands in it; the safe form is sh -c '... "$1"' sh %s`, cli.Printable(*placeholder))
 		}
 		var all []api.BatchItem
-		request.Task.Command, all = expand(request.Task.Command, *placeholder, lines)
+		if request.Task.Command, all, err = expand(request.Task.Command, *placeholder, lines); err != nil {
+			return err
+		}
 		request.Parallel = *parallel
 		return start(ctx, e, client, how, template.Detach(), template.Key(), func(ctx context.Context) (*api.Batch, error) {
 			b, err := client.SubmitBatch(ctx, request, all, template.Key())

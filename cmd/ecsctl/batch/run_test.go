@@ -110,6 +110,14 @@ func TestALineInsideAShellScriptGetsAWarning(t *testing.T) {
 	}
 }
 
+func TestWhiteSpaceAroundALineStaysAndGetsAWarning(t *testing.T) {
+	s := newService(t, 2)
+	_, stderr, _ := s.run("a b\nc \n", "run", "-d", "busybox:1")
+	if mentions(t, stderr, "warning: line 2 begins or ends with white space"); s.submitted[1].Args[0] != "c " {
+		t.Errorf("got %q", s.submitted[1].Args)
+	}
+}
+
 // started runs a batch of two items, of which the second does not end by itself, until the first is printed.
 func started(t *testing.T, s *service, args ...string) (i *clitest.Invocation, status <-chan int) {
 	i, done := s.invocation("a\nb\n"), make(chan int, 1)

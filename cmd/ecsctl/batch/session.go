@@ -53,8 +53,8 @@ func (s *session) follow(ctx context.Context, b *api.Batch) error {
 	for _, text := range s.report.paragraphs(b, s.report.hints(ctx, s.client)) {
 		s.screen.say("%s", text)
 	}
-	if n := s.report.failed.count + s.report.cancelled; n > 0 {
-		s.screen.say("to run the %s again: %s", items(n), s.how.retryCommand(b.ID))
+	if s.report.failed.count+s.report.cancelled > 0 {
+		s.screen.say("to repeat these items with the same flags: %s", s.how.retryCommand(b.ID))
 	} else if s.report.incomplete.count == 0 {
 		if s.showsProgress() {
 			s.screen.say("%s succeeded", items(b.Counts.Items))
