@@ -1,0 +1,129 @@
+"""A batch that the cluster has accepted, and its results."""
+
+from __future__ import annotations
+
+import dataclasses
+import os
+import pickle
+import tempfile
+import time
+from collections.abc import Generator, Iterator
+from typing import Any
+
+from ._endpoint import Request
+from ._errors import WaitTimeout
+from ._result import Result
+from ._transport import HOLD, Transport, key_header, pace, path
+
+STORE_WITHIN = 600.0
+"""How many seconds the cluster may take to store the largest batch."""
+
+IN_MEMORY = 16 << 20
+"""How many bytes of a request, or of results that wait for their turn, are kept before a temporary file is used."""
+
+
+@dataclasses.dataclass(frozen=True)
+class BatchStatus:
+    """How far a batch is. The other counts add up to `items`, and `record` is all that the HTTP API has said."""
+
+    state: str
+    items: int
+    waiting: int
+    running: int
+    succeeded: int
+    failed: int
+    cancelled: int
+    record: dict[str, Any] = dataclasses.field(repr=False, compare=False)
+
+
+class Batch:
+    """A batch, which goes on without this program. `Client.submit_batch` and `Client.batch` return one."""
+
+    def __init__(self, transport: Transport, id: str) -> None:
+        self.id = id
+        """The id, with which `Client.batch` and ecsctl find the batch."""
+        self._transport = transport
+        self._path = path("batches", id)
+
+    def __repr__(self) -> str:
+        return f"<ecs.Batch {self.id}>"
+
+    def status(self) -> BatchStatus:
+        """Return the state and the counts."""
+        return _status(self._transport.call(Request("GET", self._path)))
+
+    def wait(self, timeout: float | None = None) -> BatchStatus:
+        """Return the counts once every item has ended. After `timeout` seconds, raise WaitTimeout instead."""
+        try:
+            return _status(self._transport.wait(Request("GET", self._path), timeout, f"batch {self.id}"))
+        except WaitTimeout as error:
+            error.batch = self.id
+            raise
+
+    def results(
+        self, *, ordered: bool = True, unsuccessful: bool = False, after: int = 0
+    ) -> Generator[Result, None, None]:
+        """Yield one result for each item: in the order of the inputs, or with `ordered=False` as they end.
+
+        `unsuccessful` leaves out the items that have succeeded. `after` continues an unordered iteration
+        after the result with that `position`. Leaving the loop early does not affect the batch.
+        """
+        if ordered and after:
+            raise ValueError("after counts the results in the order of their ends, so it needs ordered=False")
+        results = self._as_they_end(unsuccessful, after)
+        return self._in_order(results) if ordered else results
+
+    def cancel(self) -> None:
+        """Cancel all unfinished items. Running programs get their grace period, so the batch may finish later."""
+        self._transport.call(Request("POST", self._path + "/cancel"))
+
+    def retry(self, *, idempotency_key: str | None = None) -> Batch:
+        """Submit the items that have failed or were cancelled as a new batch.
+
+        Raises Conflict, with the code "nothing_to_retry", if this batch has not finished or has no such item.
+        """
+        request = Request("POST", self._path + "/retry", headers=key_header(idempotency_key), timeout=STORE_WITHIN)
+        return Batch(self._transport, self._transport.call(request)["id"])
+
+    def _as_they_end(self, unsuccessful: bool, after: int) -> Generator[Result, None, None]:
+        while True:
+            began = time.monotonic()
+            query = {"after": str(after), **({"unsuccessful": "true"} if unsuccessful else {})}
+            page = self._transport.call(Request("GET", self._path + "/results", query), hold=HOLD)
+            for record in page["results"] or ():
+                yield Result(self._transport, record, record.get("task"), self.id)._prefetch()
+            if page["next"] >= page["counts"]["items"]:
+                return
+            if page["next"] == after:
+                pace(began)
+            after = page["next"]
+
+    def _in_order(self, results: Iterator[Result]) -> Generator[Result, None, None]:
+        """Sort results by their inputs. All others may have to wait for one slow item, so they wait in a file."""
+        offsets: dict[int, int] = {}
+        turn = 0
+        with tempfile.SpooledTemporaryFile(IN_MEMORY) as waiting:
+
+            def take(index: int) -> Result:
+                waiting.seek(offsets.pop(index))
+                record, fetched = pickle.load(waiting)
+                if not offsets:
+                    waiting.truncate(0)
+                return Result(self._transport, record, record.get("task"), self.id, fetched)
+
+            for result in results:
+                if result.record["index"] != turn:
+                    waiting.seek(0, os.SEEK_END)
+                    offsets[result.record["index"]] = waiting.tell()
+                    pickle.dump((result.record, result._fetched), waiting)
+                    continue
+                yield result
+                while (turn := turn + 1) in offsets:
+                    yield take(turn)
+            for index in sorted(offsets):  # these have waited for results that were not asked for
+                yield take(index)
+
+
+def _status(record: dict[str, Any]) -> BatchStatus:
+    names = ("items", "waiting", "running", "succeeded", "failed", "cancelled")
+    return BatchStatus(state=record["state"], record=record, **{name: record["counts"][name] for name in names})

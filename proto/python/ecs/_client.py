@@ -1,0 +1,234 @@
+"""The client, which submits tasks and batches."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import tempfile
+import warnings
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, Any
+
+from ._batch import IN_MEMORY, STORE_WITHIN, Batch
+from ._config import resolve
+from ._endpoint import Request
+from ._errors import Error, RateLimited, Unavailable, Unreachable
+from ._items import Input, write_batch
+from ._options import LocalPath, TaskOptions, content, encode, task_request
+from ._pack import Archive
+from ._result import Result
+from ._task import Chunk, Task
+from ._transport import Transport, key_header, path
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack  # type checkers bring it with them
+
+_MOST_REQUEST_BYTES = 256 << 10
+_MOST_BATCH_FILES = 32 << 20
+_CANCEL_WITHIN = 5.0
+
+
+class Client:
+    """Runs tasks on a cluster, through any of its control nodes. Threads may share a client.
+
+    The arguments take precedence over ECS_ENDPOINT, ECS_KEY, ECS_SECRET, ECS_CA_CERT and ECS_CONTEXT, and
+    those over the current context of ecsctl. `patience` is for how many seconds a request is repeated while
+    no control node can serve it. Creating a client opens no connection.
+    """
+
+    def __init__(
+        self,
+        endpoint: str | Sequence[str] | None = None,
+        *,
+        key: str | None = None,
+        secret: str | None = None,
+        ca_cert: LocalPath | None = None,
+        context: str | None = None,
+        patience: float = 20.0,
+    ) -> None:
+        access = resolve(os.environ, endpoint or "", key or "", secret or "", os.fspath(ca_cert or ""), context or "")
+        self.endpoints: Sequence[str] = tuple(access.endpoints)
+        """The URLs of the control nodes."""
+        self._transport = Transport(access, patience)
+
+    def __repr__(self) -> str:
+        return f"<ecs.Client {','.join(self.endpoints)}>"
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Close the idle connections. Tasks and batches go on."""
+        for endpoint in self._transport.endpoints:
+            endpoint.close()
+
+    def run(
+        self,
+        image: str,
+        command: Sequence[str] = (),
+        *,
+        on_output: Callable[[Chunk], object] | None = None,
+        idempotency_key: str | None = None,
+        **options: Unpack[TaskOptions],
+    ) -> Result:
+        """Run a command in a new container, and return its result, also if it has failed.
+
+        `on_output` is called with each piece of output as it appears. If the call is interrupted, for example
+        by Ctrl-C, the task is cancelled, unless it has an `idempotency_key` with which it can be found again.
+        """
+        task, record = self._submit(image, command, options, idempotency_key, attach=on_output is not None)
+        with self._owning("task", task.id, keep=idempotency_key is not None):
+            task._supply(record)
+            if on_output is not None:
+                with contextlib.closing(task.follow()) as chunks:
+                    for chunk in chunks:
+                        on_output(chunk)
+            return task.wait()
+
+    def submit(
+        self,
+        image: str,
+        command: Sequence[str] = (),
+        *,
+        idempotency_key: str | None = None,
+        **options: Unpack[TaskOptions],
+    ) -> Task:
+        """Submit a task, and return when the cluster has stored it, and its node has received any large files."""
+        task, record = self._submit(image, command, options, idempotency_key, attach=False)
+        with self._owning("task", task.id, keep=idempotency_key is not None):
+            task._supply(record)
+        return task
+
+    def task(self, id: str) -> Task:
+        """Return the task with an id. This makes no request."""
+        return Task(self._transport, id)
+
+    def map(
+        self,
+        image: str,
+        command: Sequence[str],
+        inputs: Iterable[Input],
+        *,
+        ordered: bool = True,
+        parallel: int | None = None,
+        placeholder: str = "{}",
+        idempotency_key: str | None = None,
+        **options: Unpack[TaskOptions],
+    ) -> Generator[Result, None, None]:
+        """Run a command once for each input, as one batch, and return an iterator over the results.
+
+        An input is appended to the command, or put where `placeholder` stands unless that is empty. The
+        results come in the order of the inputs, or with `ordered=False` as the items end. At most `parallel`
+        items are unfinished tasks at once.
+
+        The batch is submitted at once. If the loop over its results is left early, for example by `break` or
+        Ctrl-C, the batch is cancelled, unless it has an `idempotency_key` with which it can be found again.
+        """
+        record = self._submit_batch(image, command, inputs, placeholder, parallel, idempotency_key, options)
+
+        def results() -> Generator[Result, None, None]:
+            if record is None:
+                return
+            last = None
+            with self._owning("batch", record["id"], keep=idempotency_key is not None):
+                with contextlib.closing(self.batch(record["id"]).results(ordered=ordered)) as all_results:
+                    for count, result in enumerate(all_results, 1):
+                        if count == record["counts"]["items"]:
+                            last = result
+                            break
+                        yield result
+            if last is not None:  # zip never asks for more after the last one, which is no reason to cancel
+                yield last
+
+        return results()
+
+    def submit_batch(
+        self,
+        image: str,
+        command: Sequence[str],
+        inputs: Iterable[Input],
+        *,
+        parallel: int | None = None,
+        placeholder: str = "{}",
+        idempotency_key: str | None = None,
+        **options: Unpack[TaskOptions],
+    ) -> Batch:
+        """Submit a batch as `map` does, and return when the cluster has stored all of it."""
+        record = self._submit_batch(image, command, inputs, placeholder, parallel, idempotency_key, options)
+        if record is None:
+            raise ValueError("a batch needs at least one input")
+        return self.batch(record["id"])
+
+    def batch(self, id: str) -> Batch:
+        """Return the batch with an id. This makes no request."""
+        return Batch(self._transport, id)
+
+    def _submit(
+        self, image: str, command: Sequence[str], options: TaskOptions, key: str | None, attach: bool
+    ) -> tuple[Task, dict[str, Any]]:
+        headers = {"Content-Type": "application/json", **key_header(key)}
+        if attach:
+            headers["X-ECS-Attached"] = "true"
+        request = task_request(image, command, options)
+        files = Archive(options["files"]) if options.get("files") else None
+        if files:
+            if key is not None:
+                request["files_digest"] = files.digest
+            # Small files go into the request, so that the cluster can repeat an attempt without this program.
+            tar = files.compressed(_MOST_REQUEST_BYTES) if files.plain else None
+            if tar and len(encode({**request, "files_tar": content(tar)})) <= _MOST_REQUEST_BYTES:
+                request["files_tar"], files = content(tar), None
+            else:
+                request["await_files"] = True
+        record = self._transport.call(Request("POST", "/v2/tasks", headers=headers, body=encode(request)))
+        return Task(self._transport, record["id"], files), record
+
+    def _submit_batch(
+        self, image: str, command: Sequence[str], inputs: Iterable[Input], placeholder: str, parallel: int | None,
+        key: str | None, options: TaskOptions,
+    ) -> dict[str, Any] | None:
+        """Return the batch as the cluster has accepted it, or None if there are no inputs."""
+        headers = {"Content-Type": "application/x-ndjson", **key_header(key)}
+        task = task_request(image, command, options)
+        head: dict[str, Any] = {"task": task}
+        if parallel is not None:
+            if parallel < 1:
+                raise ValueError("parallel must be at least 1")
+            head["parallel"] = parallel
+        if "webhook" in task:
+            head["webhook"] = task.pop("webhook")
+        if options.get("files"):
+            files = Archive(options["files"])
+            tar = files.compressed(_MOST_BATCH_FILES)
+            files.close()
+            if tar is None:
+                raise ValueError("files: a batch can have at most 32 MiB after compression: put them into the image")
+            task["files_tar"] = content(tar)
+            if key is not None:
+                task["files_digest"] = files.digest
+        with tempfile.SpooledTemporaryFile(IN_MEMORY) as body:
+            if write_batch(body, head, inputs, placeholder) == 0:
+                return None
+            return self._transport.call(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
+
+    @contextlib.contextmanager
+    def _owning(self, kind: str, id: str, keep: bool) -> Iterator[None]:
+        """Cancel a task or batch if its caller stops waiting, but not if the cluster is out of reach for a while."""
+        try:
+            yield
+        except (Unreachable, Unavailable, RateLimited) as error:
+            setattr(error, kind, id)
+            error.args = (f"{error}; the {kind} was not cancelled, and client.{kind}({id!r}) finds it again",)
+            raise
+        except BaseException:
+            if not keep:
+                request = Request("POST", path("tasks" if kind == "task" else "batches", id, "/cancel"),
+                                  timeout=_CANCEL_WITHIN)
+                try:
+                    self._transport.call(request, patience=_CANCEL_WITHIN)
+                except Error as error:
+                    warnings.warn(f"the {kind} {id} may go on, because it could not be cancelled: {error}")
+            raise

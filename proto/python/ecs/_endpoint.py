@@ -1,0 +1,213 @@
+"""Single HTTP requests to one control node. It uses http.client, which follows no redirects."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import dataclasses
+import http.client
+import io
+import ipaddress
+import os
+import socket
+import ssl
+import threading
+import urllib.parse
+import urllib.request
+import weakref
+from collections.abc import Iterator, Mapping
+from typing import IO, Any
+
+from . import _errors
+
+BROKEN = (OSError, http.client.HTTPException)
+"""The errors of a connection that can't be made, or that breaks."""
+
+_CONNECT_WITHIN = 5.0
+_CONTINUE_WITHIN = 60.0  # a control node waits for up to 50 s until a task is ready for its files
+_MOST_IDLE = 32
+_BLOCK = 256 << 10
+
+
+@dataclasses.dataclass(frozen=True)
+class Request:
+    """A request that can be sent any number of times. `timeout` is how long the node may be silent."""
+
+    method: str
+    path: str
+    query: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    headers: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    body: bytes | IO[bytes] | None = dataclasses.field(default=None, repr=False)
+    timeout: float = 30.0
+
+
+def basic(user: str, password: str) -> str:
+    """Return the value of a header for HTTP Basic authentication."""
+    return "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
+
+
+class Endpoint:
+    """A control node, with the idle connections to it. Threads may share it."""
+
+    def __init__(self, url: str, authorization: str, tls: ssl.SSLContext | None) -> None:
+        self.url = url
+        self._parts = urllib.parse.urlsplit(url)
+        self._tls = tls if self._parts.scheme == "https" else None
+        self._proxy = _proxy_for(self._parts)
+        self._headers = {"Authorization": authorization, "User-Agent": "ecs-python"}
+        self._prefix = self._parts.path
+        if self._proxy and not self._tls:
+            self._prefix = url
+            self._headers.update(_proxy_headers(self._proxy))
+        self._lock = threading.Lock()
+        self._idle: list[http.client.HTTPConnection] = []
+        self._process = os.getpid()
+        weakref.finalize(self, _close_all, self._idle)
+
+    def close(self) -> None:
+        """Close the idle connections."""
+        with self._lock:
+            _close_all(self._idle)
+
+    @contextlib.contextmanager
+    def open(self, request: Request) -> Iterator[http.client.HTTPResponse]:
+        """Send a request and provide its successful answer. Raise an APIError or one of BROKEN otherwise."""
+        connection, response = self._send(request)
+        reusable = False
+        try:
+            if response.status >= 300:
+                retry_after = response.getheader("Retry-After", "")
+                raise _errors.from_answer(response.status, response.reason, retry_after, response.read(1 << 20))
+            yield response
+            reusable = response.isclosed() and not response.will_close and not response.length
+        finally:
+            response.close()
+            with self._lock:
+                if reusable and len(self._idle) < _MOST_IDLE:
+                    self._idle.append(connection)
+                else:
+                    connection.close()
+
+    def _send(self, request: Request) -> tuple[http.client.HTTPConnection, http.client.HTTPResponse]:
+        with self._lock:
+            if self._process != os.getpid():  # after a fork, the connections are those of the parent
+                self._process = os.getpid()
+                _close_all(self._idle)
+            idle = self._idle.pop() if self._idle else None
+        if idle:
+            try:
+                return idle, self._exchange(idle, request)
+            except (ConnectionError, ssl.SSLError):
+                pass  # The node has closed the connection while it was idle.
+        connection = self._connect()
+        return connection, self._exchange(connection, request)
+
+    def _connect(self) -> http.client.HTTPConnection:
+        host, port = self._parts.hostname or "", self._parts.port or (443 if self._tls else 80)
+        address = (self._proxy.hostname or "", self._proxy.port or 80) if self._proxy else (host, port)
+        connection: http.client.HTTPConnection
+        if self._tls:
+            connection = http.client.HTTPSConnection(*address, timeout=_CONNECT_WITHIN, context=self._tls)
+            if self._proxy:
+                connection.set_tunnel(host, port, _proxy_headers(self._proxy))
+        else:
+            connection = http.client.HTTPConnection(*address, timeout=_CONNECT_WITHIN)
+        try:
+            connection.connect()
+            _notice_vanished_peer(connection.sock)
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+    def _exchange(self, connection: http.client.HTTPConnection, request: Request) -> http.client.HTTPResponse:
+        target = self._prefix + request.path + ("?" + urllib.parse.urlencode(request.query) if request.query else "")
+        headers = {**self._headers, **request.headers}
+        try:
+            connection.sock.settimeout(request.timeout)
+            if request.body is None or isinstance(request.body, bytes):
+                connection.request(request.method, target, request.body, headers)
+                return connection.getresponse()
+            headers.update({"Content-Length": str(request.body.seek(0, os.SEEK_END)), "Expect": "100-continue"})
+            connection.request(request.method, target, None, headers)
+            return _upload(connection.sock, request.body, request.timeout)
+        except BaseException:
+            connection.close()
+            raise
+
+
+def _upload(sock: socket.socket, body: IO[bytes], timeout: float) -> http.client.HTTPResponse:
+    """Send a large body once the node asks for it, which http.client can't wait for, and return the answer."""
+    start = b""
+    sock.settimeout(_CONTINUE_WITHIN)
+    with contextlib.suppress(socket.timeout):  # some proxies never ask
+        while len(start) < len(b"HTTP/1.1 100"):
+            received = sock.recv(4096)
+            if not received:
+                raise ConnectionResetError("the connection was closed without an answer")
+            start += received
+    sock.settimeout(timeout)
+    if not start or start[9:12] == b"100":
+        body.seek(0)
+        with contextlib.suppress(ConnectionError, ssl.SSLError):  # an early answer may say why the node stopped reading
+            while block := body.read(_BLOCK):
+                sock.sendall(block)
+    answer: Any = _Answer(start, sock)
+    response = http.client.HTTPResponse(answer)
+    response.begin()  # skips "100 Continue"
+    response.will_close = True  # the connection does not know that its request is over
+    return response
+
+
+class _Answer(io.RawIOBase):
+    """A socket from which the beginning of an answer has been read already."""
+
+    def __init__(self, start: bytes, sock: socket.socket) -> None:
+        self._start = io.BytesIO(start)
+        self._sock = sock
+
+    def makefile(self, mode: str) -> io.BufferedReader:
+        return io.BufferedReader(self)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        return self._start.readinto(buffer) or self._sock.recv_into(buffer)
+
+
+def _notice_vanished_peer(sock: socket.socket) -> None:
+    """Make a wait for a machine that has vanished end after 20 s, as far as the system allows."""
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for name, value in (("TCP_KEEPIDLE", 5), ("TCP_KEEPALIVE", 5), ("TCP_KEEPINTVL", 5), ("TCP_KEEPCNT", 3)):
+        with contextlib.suppress(AttributeError, OSError):
+            sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+
+
+def _proxy_for(url: urllib.parse.SplitResult) -> urllib.parse.SplitResult | None:
+    """Return the proxy that HTTPS_PROXY, HTTP_PROXY and NO_PROXY choose. This machine is reached without one."""
+    try:
+        local = ipaddress.ip_address(url.hostname or "").is_loopback
+    except ValueError:
+        local = url.hostname == "localhost"
+    proxy = None if local else urllib.request.getproxies().get(url.scheme)
+    if not proxy or urllib.request.proxy_bypass(url.netloc):
+        return None
+    parts = urllib.parse.urlsplit(proxy if "://" in proxy else "http://" + proxy)
+    if parts.scheme != "http":
+        raise _errors.ConfigError(
+            f"the proxy for {url.geturl()} is not an http:// proxy: use one, or add the host to NO_PROXY"
+        )
+    return parts
+
+
+def _proxy_headers(proxy: urllib.parse.SplitResult) -> dict[str, str]:
+    if proxy.username is None:
+        return {}
+    unquote = urllib.parse.unquote
+    return {"Proxy-Authorization": basic(unquote(proxy.username), unquote(proxy.password or ""))}
+
+
+def _close_all(connections: list[http.client.HTTPConnection]) -> None:
+    while connections:
+        connections.pop().close()

@@ -1,0 +1,165 @@
+"""The errors of the client, and how an answer of the cluster becomes one."""
+
+from __future__ import annotations
+
+import email.utils
+import json
+import time
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from ._result import Result
+
+
+class Error(Exception):
+    """The base of all errors of this package. `task` and `batch` are the ids that it is about, if any."""
+
+    task: str | None = None
+    batch: str | None = None
+
+
+class ConfigError(Error):
+    """The cluster's address, the API key or the certificate authority is missing or can't be read."""
+
+
+class Unreachable(Error):
+    """No control node has answered within the client's patience, or none has a trusted certificate."""
+
+
+class WaitTimeout(Error, TimeoutError):
+    """The timeout of a call of `wait` has passed. The task or batch goes on."""
+
+
+class TaskFailed(Error):
+    """`Result.check` has found that a task did not succeed."""
+
+    result: Result
+
+
+class OutputIncomplete(Error):
+    """A part of a task's output is missing. `data` has its beginning, and `tail` its end, if they are known."""
+
+    def __init__(self, message: str, data: bytes = b"", tail: bytes = b"") -> None:
+        super().__init__(message)
+        self.data = data
+        self.tail = tail
+
+
+class OutputTruncated(OutputIncomplete):
+    """The program wrote more than the option `max_output` keeps."""
+
+
+class OutputLost(OutputIncomplete):
+    """The output was deleted, damaged, or lost with its node."""
+
+
+class FilesIncomplete(Error):
+    """Some of the requested files of a task are not available. `problems` has a line for each."""
+
+    def __init__(self, message: str, problems: Sequence[str] = ()) -> None:
+        super().__init__(message)
+        self.problems = list(problems)
+
+
+class APIError(Error):
+    """The cluster has refused a request, or has failed to serve it."""
+
+    status: int = 0
+    """The HTTP status."""
+    code: str = ""
+    """The kind of error, whose meaning never changes. It is empty if a proxy has answered."""
+    detail: str = ""
+    """The cluster's explanation."""
+    errors: Sequence[dict[str, str]] = ()
+    """Each mistake in the request, with its `pointer` or `parameter` and its `detail`."""
+    cid: str = ""
+    """The correlation id, with which an operator finds the request in the logs."""
+    retry_after: float = 0.0
+    """The seconds after which the request may succeed."""
+
+
+class InvalidRequest(APIError):
+    """The request is wrong or too large, or no node could ever run the task (400, 413, 422)."""
+
+
+class Unauthorized(APIError):
+    """The API key or its secret is not valid (401)."""
+
+
+class Forbidden(APIError):
+    """The key's role or one of its ceilings forbids the request (403)."""
+
+
+class NotFound(APIError):
+    """The task or batch does not exist, has been deleted, or belongs to another key (404)."""
+
+
+class Conflict(APIError):
+    """The request contradicts an earlier one, for example by reusing its idempotency key (409)."""
+
+
+class RateLimited(APIError):
+    """A limit of the key was still reached when the client's patience ended (429)."""
+
+
+class Unavailable(APIError):
+    """The cluster still could not serve the request when the client's patience ended (502, 503, 504)."""
+
+
+_BY_STATUS: dict[int, type[APIError]] = {
+    400: InvalidRequest,
+    401: Unauthorized,
+    403: Forbidden,
+    404: NotFound,
+    409: Conflict,
+    413: InvalidRequest,
+    422: InvalidRequest,
+    429: RateLimited,
+    502: Unavailable,
+    503: Unavailable,
+    504: Unavailable,
+}
+
+
+def from_answer(status: int, reason: str, retry_after: str, body: bytes) -> APIError:
+    """Return the error for an answer, which may also be that of a proxy."""
+    try:
+        problem = json.loads(body)
+    except ValueError:
+        problem = None
+    if not isinstance(problem, dict) or not isinstance(problem.get("code"), str):
+        problem = {}
+        if 300 <= status < 400:
+            problem["detail"] = "the client follows no redirect, so give it the address of a control node itself"
+    error = _BY_STATUS.get(status, APIError)(_message(problem, f"HTTP status {status} {reason}".strip()))
+    error.status = status
+    error.code = problem.get("code", "")
+    error.detail = problem.get("detail", "")
+    error.errors = problem.get("errors", [])
+    error.cid = problem.get("cid", "")
+    error.task = problem.get("task")
+    error.batch = problem.get("batch")
+    error.retry_after = _seconds(retry_after)
+    return error
+
+
+def _message(problem: dict[str, Any], default_title: str) -> str:
+    message = str(problem.get("title") or default_title)
+    if problem.get("detail"):
+        message += f": {problem['detail']}"
+    for fault in problem.get("errors", ()):
+        line = f"{fault.get('parameter') or fault.get('pointer', '')} {fault.get('detail', '')}".strip()
+        if line not in message:
+            message += f"; {line}"
+    if problem.get("cid"):
+        message += f" (cid {problem['cid']})"
+    return message
+
+
+def _seconds(retry_after: str) -> float:
+    """Read a Retry-After header. The cluster sends seconds, but a proxy may send a date."""
+    if retry_after.isdecimal():
+        return float(retry_after)
+    date = email.utils.parsedate_tz(retry_after)
+    return max(0.0, email.utils.mktime_tz(date) - time.time()) if date else 0.0

@@ -1,0 +1,187 @@
+"""The keyword options of a task, and how they become the JSON of a request."""
+
+from __future__ import annotations
+
+import base64
+import difflib
+import json
+import os
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import timedelta
+from typing import Any, Literal, TypedDict, Union
+
+Duration = Union[float, str, timedelta]
+Size = Union[int, str]
+LocalPath = Union[str, "os.PathLike[str]"]
+Files = Mapping[str, Union[bytes, LocalPath]]
+
+
+class Webhook(TypedDict):
+    """The URL that the cluster calls when a task or batch has finished, and the secret that signs the call."""
+
+    url: str
+    secret: str
+
+
+class RegistryAuth(TypedDict):
+    """The caller's login at the registry of the image."""
+
+    username: str
+    password: str
+
+
+class Retry(TypedDict, total=False):
+    """How often a task is run again after a fault of its node (`infrastructure`) or of its `program`."""
+
+    infrastructure: int
+    program: int
+    on_exit_codes: Sequence[int]
+    backoff: Duration
+
+
+class TaskOptions(TypedDict, total=False):
+    """The keyword options of `run`, `submit`, `map` and `submit_batch`.
+
+    A duration is a number of seconds, a timedelta, or a text such as "5m". A size is a number of bytes,
+    or a text such as "64MiB". `files` maps paths in the container to local paths, or to content as bytes.
+    """
+
+    env: Mapping[str, str]
+    secret_env: Mapping[str, str]
+    stdin: str | bytes
+    files: Files
+    outputs: Sequence[str]
+    entrypoint: Sequence[str]
+    workdir: str
+    user: str
+    pull: Literal["always", "missing", "never"]
+    registry_auth: RegistryAuth
+    cpu: float
+    cpu_limit: float
+    memory: Size
+    shm: Size
+    disk: Size
+    pids: int
+    ulimits: Sequence[str]
+    network: Literal["none", "egress"]
+    isolation: Literal["default", "gvisor"]
+    capabilities: Literal["none", "docker"]
+    cap_add: Sequence[str]
+    timeout: Duration
+    queue_timeout: Duration
+    pull_timeout: Duration
+    total_timeout: Duration
+    grace: Duration
+    stop_signal: str
+    retry: Retry
+    delivery: Literal["at_least_once", "at_most_once"]
+    lease: Duration
+    zones: Sequence[str]
+    constraints: Sequence[str]
+    spread: Literal["spread", "pack"]
+    priority: int
+    max_output: Size
+    retention: Duration
+    labels: Mapping[str, str]
+    webhook: Webhook
+
+
+def strings(values: Iterable[str]) -> list[str]:
+    """Return a list of strings. A single string is refused, because it would become a list of its characters."""
+    if isinstance(values, (str, bytes, Mapping)) or not isinstance(values, Iterable):
+        raise TypeError(f"expected a list of strings, not {type(values).__name__}")
+    items = list(values)
+    for item in items:
+        if not isinstance(item, str):
+            raise TypeError(f"expected a list of strings, but it contains {type(item).__name__}: convert it with str()")
+    return items
+
+
+def variables(values: Mapping[str, str]) -> list[str]:
+    """Return environment variables as NAME=value."""
+    if not isinstance(values, Mapping):
+        raise TypeError(f"expected a dictionary of variables, not {type(values).__name__}")
+    for name, value in values.items():
+        if not isinstance(name, str) or not isinstance(value, str):
+            raise TypeError(f"the variable {name!r} needs a string as its name and as its value")
+        if "=" in name:
+            raise ValueError("the name of a variable must not contain '='")
+    return [f"{name}={value}" for name, value in sorted(values.items())]
+
+
+def content(data: str | bytes) -> dict[str, str]:
+    """Return text or bytes in the form of a request."""
+    if isinstance(data, str):
+        return {"data": data}
+    return {"encoding": "base64", "data": base64.b64encode(data).decode()}
+
+
+def decode(encoding: str | None, data: str | None) -> bytes:
+    """Return the bytes of some output in an answer."""
+    return base64.b64decode(data or "") if encoding == "base64" else (data or "").encode()
+
+
+def duration(value: Duration) -> str:
+    """Return a duration in the form of a request."""
+    if isinstance(value, timedelta):
+        value = value.total_seconds()
+    return value if isinstance(value, str) else f"{value:.6f}".rstrip("0").rstrip(".") + "s"
+
+
+def encode(value: object) -> bytes:
+    """Return JSON on one line. Text that is not valid Unicode is refused instead of being changed."""
+    return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
+
+
+def _size(value: Size) -> str:
+    return value if isinstance(value, str) else f"{value}B"
+
+
+def _retry(value: Retry) -> dict[str, object]:
+    retry: dict[str, object] = dict(value)
+    if "backoff" in value:
+        retry["backoff"] = duration(value["backoff"])
+    return retry
+
+
+# The options that are not passed on as they are.
+_CONVERSIONS: dict[str, Callable[[Any], object]] = {
+    **dict.fromkeys(("env", "secret_env"), variables),
+    **dict.fromkeys(("command", "outputs", "entrypoint", "ulimits", "cap_add", "zones", "constraints"), strings),
+    **dict.fromkeys(("memory", "shm", "disk", "max_output"), _size),
+    **dict.fromkeys(("timeout", "queue_timeout", "pull_timeout", "total_timeout"), duration),
+    **dict.fromkeys(("grace", "lease", "retention"), duration),
+    **dict.fromkeys(("labels", "registry_auth", "webhook"), dict),
+    "stdin": content,
+    "retry": _retry,
+}
+
+# The options that are members of an object in the request.
+_PLACES = {
+    **{name: ("resources", name) for name in ("cpu", "cpu_limit", "memory", "shm", "disk", "pids")},
+    **{name: ("placement", name) for name in ("zones", "constraints", "spread")},
+    **{f"{name}_timeout": ("timeouts", name) for name in ("queue", "pull", "total")},
+    "timeout": ("timeouts", "run"),
+    "grace": ("timeouts", "grace"),
+}
+
+
+def task_request(image: str, command: Sequence[str], options: Mapping[str, object]) -> dict[str, Any]:
+    """Return the request for a task, without its files. The cluster checks the values."""
+    request: dict[str, Any] = {"image": image}
+    for name, value in [("command", command), *sorted(options.items())]:
+        if name != "command" and name not in TaskOptions.__annotations__:
+            similar = difflib.get_close_matches(name, TaskOptions.__annotations__, 1)
+            raise TypeError(f"there is no option {name!r}" + (f"; did you mean {similar[0]!r}?" if similar else ""))
+        if value is None or name == "files":
+            continue
+        try:
+            value = _CONVERSIONS[name](value) if name in _CONVERSIONS else value
+        except TypeError as error:
+            raise TypeError(f"{name}: {error}") from None
+        if name in _PLACES:
+            group, member = _PLACES[name]
+            request.setdefault(group, {})[member] = value
+        else:
+            request[name] = value
+    return request

@@ -1,0 +1,122 @@
+"""Packs the files for a task into a tar."""
+
+from __future__ import annotations
+
+import gzip
+import hashlib
+import io
+import os
+import posixpath
+import stat
+import tarfile
+import tempfile
+import warnings
+import weakref
+from collections.abc import Iterator, Mapping
+from typing import IO
+
+from ._options import Files, LocalPath
+
+_MOST_BYTES = 4 << 30
+_MOST_ENTRIES = 1 << 20
+_MOST_PLAIN_FILES = 64
+_TIME_OF_BYTES = 946684800  # 2000-01-01; it is fixed, so that a repeated request is the same
+
+
+class Archive:
+    """A tar of local files in a temporary file, so that every attempt of a task gets the same content.
+
+    `digest` identifies the names, modes, links and contents, but not the times. `plain` says that agents
+    of every version accept the tar inside a request: it has few files, no links and no empty directories.
+    """
+
+    def __init__(self, files: Files) -> None:
+        if not isinstance(files, Mapping):
+            raise TypeError("files: expected a dictionary from paths in the container to local paths or bytes")
+        entries = [entry for path, source in files.items() for entry in _entries(path, source)]
+        if sum(info.size for info, _ in entries) > _MOST_BYTES or len(entries) > _MOST_ENTRIES:
+            raise ValueError(f"files: a task can get at most 4 GiB in {_MOST_ENTRIES} files and directories")
+        self.file: IO[bytes] = tempfile.TemporaryFile()
+        self.close = weakref.finalize(self, self.file.close)
+        digest = hashlib.sha256()
+        with tarfile.open(fileobj=self.file, mode="w", format=tarfile.PAX_FORMAT) as tar:
+            for info, source in entries:
+                digest.update(ascii((info.name, info.type, info.mode, info.linkname, info.size)).encode())
+                if not info.isreg():
+                    tar.addfile(info)
+                    continue
+                with io.BytesIO(source) if isinstance(source, bytes) else open(source, "rb") as data:
+                    tar.addfile(info, data)
+                    data.seek(0)
+                    while block := data.read(1 << 20):
+                        digest.update(block)
+        self.size = self.file.tell()
+        self.digest = "sha256:" + digest.hexdigest()
+        parents = {posixpath.dirname(info.name) or "." for info, _ in entries}
+        leaves = [info for info, _ in entries if not (info.isdir() and info.name in parents)]
+        self.plain = len(leaves) <= _MOST_PLAIN_FILES and all(info.isreg() for info in leaves)
+
+    def compressed(self, most: int) -> bytes | None:
+        """Return the tar compressed with gzip, or None if that has more than `most` bytes."""
+        packed = io.BytesIO()
+        self.file.seek(0)
+        with gzip.GzipFile(fileobj=packed, mode="wb", compresslevel=6, mtime=0) as writer:
+            while packed.tell() <= most and (block := self.file.read(1 << 20)):
+                writer.write(block)
+        return packed.getvalue() if packed.tell() <= most else None
+
+
+def _entries(path: str, source: bytes | LocalPath) -> Iterator[tuple[tarfile.TarInfo, bytes | str]]:
+    """Yield the entries for one member of `files`, each with its content or its local path."""
+    if not isinstance(path, str) or not path.startswith("/"):
+        raise ValueError(f"files: {path!r} is not an absolute path in the container, which the keys must be")
+    name = posixpath.normpath(path).lstrip("/")
+    if name.partition("/")[0] in ("proc", "sys", ".ecs"):
+        raise ValueError(f"files: a task can't have files of its own in {path}")
+    into_directory = path.endswith(("/", "/.")) or not name
+    if isinstance(source, bytes):
+        if into_directory:
+            raise ValueError(f"files: content needs the name of a file, but {path} is that of a directory")
+        info = tarfile.TarInfo(name)
+        info.size, info.mtime = len(source), _TIME_OF_BYTES
+        yield info, source
+        return
+    local = os.fspath(source)
+    status = os.stat(local)  # follows a link that the caller has named
+    if stat.S_ISDIR(status.st_mode):
+        yield from _tree(name, local, status)
+    elif not stat.S_ISREG(status.st_mode):
+        raise ValueError(f"files: {local} is neither a regular file nor a directory")
+    elif into_directory:
+        yield _info(posixpath.join(name, os.path.basename(local)), status), local
+    else:
+        info = _info(name, status)
+        info.pax_headers = {"ECS.name": os.path.basename(local)}  # in case the path is a directory of the image
+        yield info, local
+
+
+def _tree(name: str, local: str, status: os.stat_result) -> Iterator[tuple[tarfile.TarInfo, str]]:
+    """Yield an entry and all below it. Links are sent as links, so that they can't bring in other local files."""
+    info = _info(name or ".", status)
+    if stat.S_ISLNK(status.st_mode):
+        info.type, info.linkname = tarfile.SYMTYPE, os.readlink(local).replace(os.sep, "/")
+        yield info, local
+    elif stat.S_ISREG(status.st_mode):
+        yield info, local
+    elif stat.S_ISDIR(status.st_mode) and not getattr(status, "st_reparse_tag", 0):  # not a junction of Windows
+        info.type = tarfile.DIRTYPE
+        yield info, local
+        for child in sorted(os.listdir(local)):
+            below = os.path.join(local, child)
+            yield from _tree(posixpath.join(name, child), below, os.lstat(below))
+    else:
+        warnings.warn(f"{local} is not sent, because it is not a file, a directory or a symbolic link")
+
+
+def _info(name: str, status: os.stat_result) -> tarfile.TarInfo:
+    info = tarfile.TarInfo(name)
+    # Windows does not know which files are executable, so all are, as in docker build.
+    info.mode = 0o755 if os.name == "nt" else status.st_mode & 0o777
+    info.size = status.st_size if stat.S_ISREG(status.st_mode) else 0
+    info.mtime = status.st_mtime  # type: ignore[assignment]  # make compares the fractions of a second
+    return info

@@ -1,0 +1,217 @@
+"""How a task has ended, with its output and its files."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import os
+import posixpath
+import tarfile
+import tempfile
+import threading
+from collections.abc import Iterator
+from typing import Any
+
+from ._endpoint import Request
+from ._errors import APIError, Error, FilesIncomplete, OutputLost, OutputTruncated, TaskFailed
+from ._extract import extract, parts_of
+from ._options import LocalPath, decode
+from ._transport import Transport, path
+
+STREAMS = ("stdout", "stderr")
+
+
+class Result:
+    """A finished task, or a finished item of a batch. A program that has failed is no error; see `ok` and `check`."""
+
+    def __init__(
+        self, transport: Transport, record: dict[str, Any], task: str | None, batch: str | None,
+        fetched: dict[str, bytes] | None = None,
+    ) -> None:
+        self.task = task
+        """The id of the task. It is None for an item whose batch was cancelled before its turn."""
+        self.batch = batch
+        """The id of the batch, if the task is an item of one."""
+        self.outcome: str = record["outcome"]
+        """How the task has ended, for example "exited", "timed_out" or "image_not_found"."""
+        self.exit_code: int | None = record.get("exit_code")
+        """The program's exit code. It is None if the program did not run to its end."""
+        self.reason: str = record.get("reason", "")
+        """The cluster's explanation, if something went wrong."""
+        self.index: int = record.get("original_index", 0)
+        """The place of the item among the inputs, from 0. A retry keeps the places of the first batch."""
+        self.position: int = record.get("position", 0)
+        """The place of the item in the order in which those of its batch have ended, from 1."""
+        self.args: list[str] = record.get("args", [])
+        """The arguments that the item has added to the command."""
+        self.record = record
+        """All that the HTTP API has said about the task or item, except for the data of its streams."""
+        self._transport = transport
+        self._lock = threading.Lock()
+        self._fetched = _take_inline(record) if fetched is None else fetched
+
+    def __repr__(self) -> str:
+        return f"<ecs.Result task={self.task} outcome={self.outcome} exit_code={self.exit_code}>"
+
+    @property
+    def ok(self) -> bool:
+        """Whether the program has exited with 0."""
+        return self.outcome == "exited" and self.exit_code == 0
+
+    @property
+    def stdout(self) -> bytes:
+        """All that the program wrote to stdout. Raises OutputTruncated or OutputLost if a part is missing."""
+        return self._stream("stdout")
+
+    @property
+    def stderr(self) -> bytes:
+        """All that the program wrote to stderr. Raises OutputTruncated or OutputLost if a part is missing."""
+        return self._stream("stderr")
+
+    @property
+    def text(self) -> str:
+        """`stdout` as UTF-8 text. Invalid bytes become U+FFFD."""
+        return self.stdout.decode(errors="replace")
+
+    @property
+    def failure(self) -> str:
+        """Why the task has not succeeded, with the last lines of stderr if they are known. It is empty if `ok`."""
+        if self.ok:
+            return ""
+        verdict = f"exited with {self.exit_code}" if self.outcome == "exited" else f"ended as {self.outcome}"
+        lines = [f"{verdict}: {self.reason}" if self.reason else verdict]
+        stderr = self.record.get("stderr") or {}
+        end = _tail(stderr)
+        if not end and len(self._fetched["stderr"]) == stderr.get("bytes"):
+            end = self._fetched["stderr"]
+        lines += end[-2000:].decode(errors="replace").splitlines()[-5:]
+        lines += [self.record["hint"]] if self.record.get("hint") else []
+        # The program must not control the terminal on which this is printed.
+        return "\n".join("".join(c if c.isprintable() or c == "\t" else "\ufffd" for c in line) for line in lines)
+
+    def check(self) -> Result:
+        """Return this result if it is `ok`, and raise TaskFailed otherwise."""
+        if self.ok:
+            return self
+        error = TaskFailed(f"{self._name()} {self.failure}")
+        error.result = self
+        raise self._about(error)
+
+    def read_file(self, path: str) -> bytes:
+        """Return the content of a file that the option `outputs` has kept. Raises FilesIncomplete without it."""
+        with self._outputs() as tar:
+            try:
+                file = tar.extractfile(posixpath.normpath(path).lstrip("/"))  # follows links only inside the tar
+            except (KeyError, RecursionError):
+                file = None
+            if file is None:
+                raise self._incomplete(self._not_kept(path) or [f"{path} is not a file among the task's outputs"])
+            return file.read()
+
+    def download(self, path: str, to: LocalPath) -> None:
+        """Save a file that the option `outputs` has kept as `to`, or the contents of such a directory in `to`.
+
+        Nothing is written outside `to`, and no link that leads out of it is created. If something is
+        missing or was refused, the rest is saved, and then FilesIncomplete is raised.
+        """
+        path = posixpath.normpath(path)
+        with self._outputs() as tar:
+            problems = self._not_kept(path) + extract(tar, path, os.fspath(to))
+        if problems:
+            raise self._incomplete(problems)
+
+    def _prefetch(self) -> Result:
+        """Fetch the output while its node still has it. A failure shows when the output is used."""
+        for name in STREAMS:
+            with contextlib.suppress(Error):
+                self._stream(name, patience=0)
+        return self
+
+    def _stream(self, name: str, patience: float | None = None) -> bytes:
+        self._check_remembered()
+        stream = self.record.get(name) or {}
+        kept = stream.get("kept", 0)
+        with self._lock:
+            if self.task and len(self._fetched[name]) < kept:
+                buffer = io.BytesIO(self._fetched[name])
+                request = Request("GET", path("tasks", self.task, "/output"), {"stream": name})
+                try:
+                    self._transport.download(request, buffer, kept, stream.get("sha256", ""), patience)
+                except (APIError, OutputLost) as error:
+                    if not _is_lost(error):
+                        raise
+                    message = f"the {name} of {self._name()} is lost: {error}"
+                    raise self._about(OutputLost(message, buffer.getvalue(), _tail(stream))) from None
+                finally:
+                    self._fetched[name] = buffer.getvalue()
+        if stream.get("truncated"):
+            raise self._about(OutputTruncated(
+                f"{self._name()} wrote {stream['bytes']} bytes to {name}, of which only {kept} were kept: raise the "
+                "option max_output, or use the attributes data and tail of this error",
+                self._fetched[name], _tail(stream),
+            ))
+        return self._fetched[name]
+
+    @contextlib.contextmanager
+    def _outputs(self) -> Iterator[tarfile.TarFile]:
+        self._check_remembered()
+        outputs = self.record.get("outputs")
+        if not outputs or not self.task:
+            raise self._incomplete(["the option outputs has named no paths, or the program never ran"])
+        if outputs.get("lost"):
+            raise self._about(OutputLost(f"the files of {self._name()} are lost: {outputs['lost']}"))
+        with tempfile.TemporaryFile() as file:
+            request = Request("GET", path("tasks", self.task, "/outputs"))
+            try:
+                self._transport.download(request, file, outputs["bytes"], outputs["sha256"])
+                file.write(bytes(2 * tarfile.BLOCKSIZE))  # makes a tar of no bytes a valid one
+                file.seek(0)
+                with tarfile.open(fileobj=file, mode="r:") as tar:
+                    yield tar
+            except (APIError, OutputLost, tarfile.TarError) as error:
+                if not _is_lost(error):
+                    raise
+                raise self._about(OutputLost(f"the files of {self._name()} are lost: {error}")) from None
+
+    def _not_kept(self, path: str) -> list[str]:
+        """Return a line for everything at or below a path that the cluster has not kept."""
+        outputs, top = self.record["outputs"], parts_of(path)
+
+        def concerns(other: str) -> bool:
+            return other.startswith("...") or all(a == b for a, b in zip(top, parts_of(other)))
+
+        lines = [f"the program has not created {other}" for other in outputs.get("missing", ()) if concerns(other)]
+        named = [file["path"] for file in outputs.get("left_out", ())]
+        lines += [f"{other!r} did not fit into the limits for outputs" for other in named if concerns(other)]
+        if outputs.get("truncated") and (not named or outputs.get("left_out_count", 0) > len(named)):
+            lines.append("some files did not fit into the limits for outputs")
+        return lines
+
+    def _check_remembered(self) -> None:
+        if self.record.get("forgotten"):
+            raise self._about(OutputLost(f"the cluster has deleted the record of {self._name()}, and its output too"))
+
+    def _incomplete(self, problems: list[str]) -> Error:
+        more = f"; and {len(problems) - 5} more" if len(problems) > 5 else ""
+        message = f"files of {self._name()} are missing: {'; '.join(problems[:5])}{more}"
+        return self._about(FilesIncomplete(message, problems))
+
+    def _about(self, error: Error) -> Error:
+        error.task, error.batch = self.task, self.batch
+        return error
+
+    def _name(self) -> str:
+        return f"task {self.task}" if self.task else f"item {self.index} of batch {self.batch}"
+
+
+def _take_inline(record: dict[str, Any]) -> dict[str, bytes]:
+    streams = {name: record.get(name) or {} for name in STREAMS}
+    return {name: decode(stream.pop("encoding", None), stream.pop("data", None)) for name, stream in streams.items()}
+
+
+def _tail(stream: dict[str, Any]) -> bytes:
+    return decode(stream.get("tail_encoding"), stream.get("tail"))
+
+
+def _is_lost(error: Exception) -> bool:
+    return not isinstance(error, APIError) or error.code in ("output_lost", "not_found")

@@ -1,0 +1,138 @@
+"""A task that the cluster has accepted."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import time
+from collections.abc import Generator
+from typing import Any, Literal
+
+from ._endpoint import Endpoint, Request
+from ._errors import Conflict, OutputLost, OutputTruncated, Unavailable, WaitTimeout
+from ._events import events
+from ._options import Duration, decode, duration
+from ._pack import Archive
+from ._result import STREAMS, Result
+from ._transport import Transport, backoff, path
+
+_LOOK_EVERY = 5.0  # seconds; a new attempt waits a minute for its files
+
+
+@dataclasses.dataclass(frozen=True)
+class Chunk:
+    """A piece of a program's output. A higher `attempt` means that the task has begun again, and so has its output."""
+
+    stream: Literal["stdout", "stderr"]
+    data: bytes
+    attempt: int
+
+
+class Task:
+    """A task, which goes on without this program. `Client.submit` and `Client.task` return one."""
+
+    def __init__(self, transport: Transport, id: str, files: Archive | None = None) -> None:
+        self.id = id
+        """The id, with which `Client.task` and ecsctl find the task."""
+        self._transport = transport
+        self._path = path("tasks", id)
+        self._files = files  # those that each attempt has to be sent
+        self._supplied = 0  # the last attempt that has been sent them
+
+    def __repr__(self) -> str:
+        return f"<ecs.Task {self.id}>"
+
+    def status(self) -> dict[str, Any]:
+        """Return the task as the HTTP API describes it now, with members such as `state` and `waiting_because`."""
+        return self._transport.call(Request("GET", self._path))
+
+    def wait(self, timeout: float | None = None) -> Result:
+        """Return the result once the task has finished. After `timeout` seconds, raise WaitTimeout instead."""
+        request, what = Request("GET", self._path), f"task {self.id}"
+        deadline = time.monotonic() + (float("inf") if timeout is None else timeout)
+        while True:
+            left = deadline - time.monotonic()
+            try:
+                record = self._transport.wait(request, min(left, _LOOK_EVERY) if self._files else left, what)
+            except WaitTimeout:
+                if self._files:
+                    self._supply(self.status(), deadline)
+                if time.monotonic() >= deadline:
+                    error = WaitTimeout(f"{what} has not finished within {timeout} s, and goes on")
+                    error.task = self.id
+                    raise error from None
+            else:
+                self._supply(record)
+                return Result(self._transport, record, self.id, record.get("batch"))._prefetch()
+
+    def follow(self) -> Generator[Chunk, None, None]:
+        """Yield the output from its beginning, as the program writes it, until the task has finished.
+
+        If a part of the last attempt's output was missed, OutputTruncated or OutputLost is raised at the end.
+        """
+        received: dict[tuple[int, str], int] = {}
+        task: dict[str, Any] = {}
+        with contextlib.closing(events(self._transport, self.id, attached=True)) as stream:
+            for kind, event in stream:
+                if kind == "state":
+                    task = event
+                    self._supply(task)
+                elif kind == "output":
+                    chunk = Chunk(event["stream"], decode(event.get("encoding"), event["data"]), event["attempt"])
+                    key = chunk.attempt, chunk.stream
+                    received[key] = received.get(key, 0) + len(chunk.data)
+                    yield chunk
+        last = max((attempt["number"] for attempt in task.get("attempts") or ()), default=0)
+        for name in STREAMS:
+            written = task.get(name) or {}
+            missed = written.get("bytes", 0) - received.get((last, name), 0)
+            if missed > 0:
+                lost = task.get("output_incomplete") or not written.get("truncated")
+                why = "they are lost" if lost else "the option max_output has not kept them"
+                error = (OutputLost if lost else OutputTruncated)(
+                    f"{missed} bytes of the {name} of task {self.id} were missed, because {why}"
+                )
+                error.task = self.id
+                raise error
+
+    def cancel(self, grace: Duration | None = None) -> None:
+        """Ask the task to stop. The program gets its stop signal, and is killed after `grace` or the task's own."""
+        query = {} if grace is None else {"grace": duration(grace)}
+        self._transport.call(Request("POST", self._path + "/cancel", query))
+
+    def _supply(self, task: dict[str, Any], deadline: float = float("inf")) -> None:
+        """Send the files if the task, as it is described, has an attempt that may be waiting for them."""
+        if self._files is None:
+            return
+        if task["state"] == "finished":
+            self._files.close()
+            self._files = None
+            return
+        attempt = max(1, len(task.get("attempts") or ()))
+        if attempt <= self._supplied:
+            return
+        request = Request(
+            "PUT", self._path + "/files", headers={"Content-Type": "application/x-tar"}, body=self._files.file,
+            timeout=90.0,
+        )
+
+        def send(endpoint: Endpoint) -> float | None:
+            """Return how long to pause if the task is not ready, which takes none of the client's patience."""
+            try:
+                with endpoint.open(request):
+                    return None
+            except Unavailable as error:
+                if error.code not in ("not_ready", "busy"):
+                    raise
+                return max(error.retry_after, backoff(2))
+            except Conflict as error:
+                if error.code != "stale":
+                    raise
+                return None  # The attempt has its files already, or the task has finished.
+
+        while (pause := self._transport.repeat(send)) is not None:
+            if time.monotonic() >= deadline:
+                return
+            self._transport.elsewhere()
+            time.sleep(pause)
+        self._supplied = attempt

@@ -1,0 +1,181 @@
+"""Repeats requests, through any control node, until one is answered. Every request of this package may be repeated."""
+
+from __future__ import annotations
+
+import dataclasses
+import hashlib
+import http.client
+import json
+import random
+import ssl
+import time
+import urllib.parse
+import uuid
+from collections.abc import Callable
+from typing import IO, Any, TypeVar
+
+from ._config import Access
+from ._endpoint import BROKEN, Endpoint, Request, basic
+from ._errors import APIError, ConfigError, Error, OutputLost, RateLimited, Unavailable, Unreachable, WaitTimeout
+
+T = TypeVar("T")
+
+HOLD = 20.0
+"""How many seconds a control node is asked to delay an answer. It is short enough for common proxies."""
+
+_jitter = random.SystemRandom()  # leaves the sequence of a program that has seeded `random` alone
+
+
+def path(kind: str, id: str, rest: str = "") -> str:
+    """Return the path of a task or a batch."""
+    if not id.strip("."):
+        raise ValueError(f"{id!r} is not an id")
+    return f"/v2/{kind}/{urllib.parse.quote(id, safe='')}{rest}"
+
+
+def key_header(idempotency_key: str | None) -> dict[str, str]:
+    """Return the header that makes a request safe to repeat, with a new key if the caller has none."""
+    key = uuid.uuid4().hex if idempotency_key is None else idempotency_key
+    if not key or not key.isascii() or not key.isprintable():
+        raise ValueError("an idempotency key must consist of printable ASCII characters, and must not be empty")
+    return {"Idempotency-Key": key}
+
+
+def backoff(failures: int) -> float:
+    """Return a pause that grows from 0.1 s to 2 s, and differs between clients that have lost the same node."""
+    return min(0.1 * (1 << min(failures, 10)), 2.0) * _jitter.uniform(0.5, 1.0)
+
+
+class Transport:
+    """The control nodes of one cluster. Threads may share it."""
+
+    def __init__(self, access: Access, patience: float) -> None:
+        tls = None
+        if any(url.lower().startswith("https:") for url in access.endpoints):
+            try:
+                tls = ssl.create_default_context(cafile=access.ca_cert or None)
+            except OSError as error:
+                raise ConfigError(f"the certificate authority in {access.ca_cert} can't be read: {error}") from None
+        self.endpoints = [Endpoint(url, basic(access.key, access.secret), tls) for url in access.endpoints]
+        self.patience = patience
+        self._last = 0  # the endpoint that has answered last
+
+    def elsewhere(self) -> None:
+        """Make the next call begin with another control node."""
+        self._last += 1
+
+    def repeat(self, attempt: Callable[[Endpoint], T], patience: float | None = None) -> T:
+        """Call `attempt` with one endpoint after the other until it succeeds, or repeating can't help.
+
+        The patience counts from the end of the first round in which all have failed.
+        """
+        deadline, rounds = None, 0
+        while True:
+            refusal: APIError | None = None
+            broken: dict[str, Exception] = {}
+            pause, first = backoff(rounds), self._last
+            for step in range(len(self.endpoints)):
+                number = (first + step) % len(self.endpoints)
+                try:
+                    answer = attempt(self.endpoints[number])
+                except (RateLimited, Unavailable) as error:
+                    refusal, pause = error, max(pause, error.retry_after)
+                    if isinstance(error, RateLimited) or error.code == "queue_full":
+                        break  # the limit applies at every node
+                except BROKEN as error:
+                    broken[self.endpoints[number].url] = error
+                else:
+                    self._last = number
+                    return answer
+            if deadline is None:
+                deadline = time.monotonic() + (self.patience if patience is None else patience)
+            untrusted = not refusal and all(isinstance(e, ssl.SSLCertVerificationError) for e in broken.values())
+            if untrusted or time.monotonic() + pause > deadline:
+                raise refusal or _unreachable(broken, untrusted)
+            time.sleep(pause)
+            rounds += 1
+
+    def call(self, request: Request, hold: float = 0.0, patience: float | None = None) -> dict[str, Any]:
+        """Return the JSON answer to a request. With `hold`, the node may wait that long for something to happen."""
+        held = [dataclasses.replace(
+            request, query={**request.query, "wait": f"{max(1, round(hold * 1000))}ms"}, timeout=request.timeout + hold,
+        )] if hold > 0 else []
+
+        def attempt(endpoint: Endpoint) -> dict[str, Any]:
+            # Only the first attempt waits, because a proxy may cut every answer that takes long.
+            with endpoint.open(held.pop() if held else request) as response:
+                body = response.read()
+            try:
+                answer = json.loads(body)
+            except ValueError:
+                answer = None
+            if not isinstance(answer, dict):
+                raise http.client.HTTPException("the answer is not a JSON object")
+            return answer
+
+        return self.repeat(attempt, patience)
+
+    def wait(self, request: Request, timeout: float | None, what: str) -> dict[str, Any]:
+        """Return a task or a batch once it has finished."""
+        deadline = time.monotonic() + (float("inf") if timeout is None else timeout)
+        while True:
+            began = time.monotonic()
+            record = self.call(request, hold=min(HOLD, deadline - began))
+            if record["state"] == "finished":
+                return record
+            if time.monotonic() >= deadline:
+                raise WaitTimeout(f"{what} has not finished within {timeout:g} s, and goes on")
+            pace(began, deadline)
+
+    def download(
+        self, request: Request, to: IO[bytes], size: int, sha256: str, patience: float | None = None
+    ) -> None:
+        """Append to `to` what it lacks of `size` bytes of output, and check all of it against its hash."""
+
+        def attempt(endpoint: Endpoint) -> None:
+            start = to.tell()
+            try:
+                with endpoint.open(dataclasses.replace(request, headers={"Range": f"bytes={start}-"})) as response:
+                    if response.status != 206:  # a proxy may ignore the range
+                        to.truncate(to.seek(0))
+                    while block := response.read1(256 << 10):
+                        _store(to, block)
+                    response.read()  # completes the answer, so that its connection is used again
+            except BROKEN:
+                if to.tell() <= start:
+                    raise
+            if to.tell() <= start:
+                raise http.client.HTTPException("the answer has ended too early")
+
+        to.seek(0, 2)
+        while to.tell() < size:  # each piece renews the patience
+            self.repeat(attempt, patience)
+        to.seek(0)
+        digest = hashlib.sha256()
+        while block := to.read(1 << 20):
+            digest.update(block)
+        if sha256 and digest.hexdigest() != sha256:
+            to.truncate(to.seek(0))
+            raise OutputLost("what has arrived does not match the hash in the task's record")
+
+
+def pace(began: float, deadline: float = float("inf")) -> None:
+    """Pause after a request that should have waited, but has come back at once with nothing new."""
+    time.sleep(max(0.0, min(began + 0.5, deadline) - time.monotonic()))
+
+
+def _store(to: IO[bytes], block: bytes) -> None:
+    try:
+        to.write(block)
+    except OSError as error:  # must not be taken for a broken connection
+        raise Error(f"the download can't be stored in a temporary file: {error}") from error
+
+
+def _unreachable(broken: dict[str, Exception], untrusted: bool) -> Unreachable:
+    reasons = "; ".join(f"{url}: {str(error) or type(error).__name__}" for url, error in broken.items())
+    if untrusted:
+        return Unreachable(
+            "no control node has a trusted certificate; if the cluster signs its own, "
+            f"name its ca.crt in ECS_CA_CERT or with ca_cert ({reasons})"
+        )
+    return Unreachable(f"no control node answers ({reasons})")

@@ -1,0 +1,114 @@
+"""A control node that gives prepared answers, for the faults that a real cluster does not show on demand."""
+
+import collections
+import contextlib
+import hashlib
+import http.server
+import json
+import os
+import tempfile
+import threading
+import unittest
+import urllib.parse
+from pathlib import Path
+from unittest import mock
+
+import ecs
+
+Seen = collections.namedtuple("Seen", "method path query headers body")
+
+
+def answer(body, status=200, length=None, **headers):
+    """An answer. With a `length` beyond that of the body, it breaks off."""
+    data = body if isinstance(body, bytes) else json.dumps(body).encode()
+    return status, {"Content-Length": str(length or len(data)), **headers}, data
+
+
+def problem(status, code, retry_after="0", **members):
+    return answer({"title": "The title", "code": code, **members}, status, **{"Retry-After": retry_after})
+
+
+def stream(data, inline=None):
+    """The description of a stream, of which the record has the first `inline` bytes."""
+    return {
+        "data": data[:inline].decode(), "bytes": len(data), "kept": len(data),
+        "sha256": hashlib.sha256(data).hexdigest(),
+    }
+
+
+def finished(**members):
+    return answer({"id": "t1", "state": "finished", "outcome": "exited", "exit_code": 0, **members})
+
+
+ACCEPTED = answer({"id": "t1", "state": "pending", "attempts": []}, 202)
+CUT = None  # the connection is closed without an answer
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def handle(self):
+        with contextlib.suppress(ConnectionError):  # the client need not read all of an answer
+            super().handle()
+
+    def handle_expect_100(self):
+        if self.server.answers[0] and self.server.answers[0][0] >= 400:  # refuses before it reads, as a node does
+            self.serve(read=False)
+            return False
+        return super().handle_expect_100()
+
+    def serve(self, read=True):
+        url = urllib.parse.urlsplit(self.path)
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0))) if read else None
+        query = dict(urllib.parse.parse_qsl(url.query))
+        self.server.seen.append(Seen(self.command, url.path, query, self.headers, body))
+        prepared = self.server.answers.pop(0) if self.server.answers else problem(500, "unexpected")
+        if prepared is CUT:
+            self.close_connection = True
+            return
+        status, headers, data = prepared
+        self.send_response(status)
+        for name, value in headers.items():
+            self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(data)
+        self.close_connection = not read or len(data) < int(headers["Content-Length"])
+
+    do_GET = do_POST = do_PUT = serve
+
+    def log_message(self, *args):
+        pass
+
+
+class Case(unittest.TestCase):
+    """Has a directory `dir`, and a clock on which pauses take no time. `pauses` lists them."""
+
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.dir = Path(directory.name)
+        self.pauses = []
+        for patch in (
+            mock.patch.dict(os.environ, {"XDG_CONFIG_HOME": directory.name}, clear=True),
+            mock.patch("time.sleep", self.pauses.append),
+            mock.patch("time.monotonic", lambda: sum(self.pauses)),
+        ):
+            patch.start()
+            self.addCleanup(patch.stop)
+
+    def node(self, *answers, tls=None):
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
+        server.answers, server.seen = list(answers), []
+        server.url = f"{'https' if tls else 'http'}://127.0.0.1:{server.server_port}"
+        threading.Thread(target=server.serve_forever, args=(0.005,), daemon=True).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        return server
+
+    def client(self, *nodes, **options):
+        client = ecs.Client([node.url for node in nodes], key="key", secret="secret", **options)
+        self.addCleanup(client.close)
+        return client

@@ -1,0 +1,196 @@
+"""Tests on a real cluster, which TestPythonClient in test/system starts and names in the environment."""
+
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import unittest
+import uuid
+from datetime import timedelta
+from pathlib import Path
+
+import ecs
+
+IMAGE = os.environ["ECS_TEST_IMAGE"]
+
+
+def sh(script):
+    return ["sh", "-c", script, "sh"]
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        self.client = ecs.Client(patience=120)
+        self.addCleanup(self.client.close)
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.dir = Path(directory.name)
+
+    def interrupt(self, program):
+        """Run a Python program, press Ctrl-C once it has printed a line, and return that line."""
+        prelude = "import ecs, signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n"
+        command = [sys.executable, "-uc", prelude + program]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+            line = process.stdout.readline()
+            process.send_signal(signal.SIGINT)
+            self.assertIn("KeyboardInterrupt", process.stderr.read())
+        return line.strip()
+
+
+class Tasks(Case):
+    def test_a_result(self):
+        result = self.client.run(
+            IMAGE, sh('cat; echo "$A$B" >&2; exit 3'), stdin=b"\xff\0", env={"A": "ä"}, secret_env={"B": "b"}
+        )
+        self.assertEqual((result.exit_code, result.stdout, result.stderr), (3, b"\xff\0", "äb\n".encode()))
+        with self.assertRaisesRegex(ecs.TaskFailed, "exited with 3\näb"):
+            result.check()
+
+    def test_the_cluster_knows_the_options(self):
+        spec = self.client.run(
+            IMAGE, ["true"], entrypoint=[], workdir="/", user="0", pull="never", cpu=0.1, cpu_limit=1,
+            memory=64 << 20, shm="1MiB", disk="1GiB", pids=50, ulimits=["nofile=100:100"], network="none",
+            isolation="default", capabilities="none", cap_add=[], timeout=100, queue_timeout="10m",
+            pull_timeout=timedelta(minutes=2), total_timeout=900, grace=0, stop_signal="SIGINT", lease=30,
+            retry={"infrastructure": 1, "program": 1, "on_exit_codes": [7], "backoff": 0.5}, delivery="at_least_once",
+            zones=["a"], constraints=["!spot"], spread="pack", priority=1, max_output="2MiB", retention="1h",
+            labels={"job": "test"}, outputs=["/out"],
+        ).check().record["spec"]
+        self.assertEqual((spec["resources"]["memory"], spec["retry"]["backoff"]), ("64MiB", "500ms"))
+        self.assertEqual([spec["timeouts"][name] for name in ("run", "grace")], ["1m40s", "0s"])
+
+    def test_long_output_is_complete_or_an_error(self):
+        want = "".join(f"{n}\n" for n in range(1, 400_001)).encode()
+        self.assertTrue(self.client.run(IMAGE, ["seq", "400000"], max_output="4MiB").stdout == want)
+        chunks = []
+        result = self.client.run(IMAGE, ["seq", "400000"], on_output=lambda chunk: chunks.append(chunk.data))
+        self.assertTrue(b"".join(chunks) == want)
+        with self.assertRaises(ecs.OutputTruncated) as raised:
+            result.stdout
+        self.assertTrue(raised.exception.data == want[:1 << 20] and raised.exception.tail.endswith(b"\n400000\n"))
+        self.assertRaises(ecs.OutputTruncated, list, self.client.task(result.task).follow())
+
+    def test_an_idempotency_key(self):
+        key = uuid.uuid4().hex
+        first, second = (self.client.submit(IMAGE, ["true"], files={"/a": b"a"}, idempotency_key=key) for _ in "12")
+        self.assertEqual(first.id, second.id)
+        with self.assertRaises(ecs.Conflict) as raised:
+            self.client.submit(IMAGE, ["true"], files={"/a": b"b"}, idempotency_key=key)
+        self.assertEqual(raised.exception.code, "key_conflict")
+
+    def test_errors(self):
+        with self.assertRaisesRegex(ecs.InvalidRequest, '/timeouts/run "soon" is not a duration'):
+            self.client.run(IMAGE, timeout="soon")
+        self.assertRaises(ecs.Unauthorized, ecs.Client(secret="wrong").run, IMAGE)
+        self.assertRaises(ecs.NotFound, self.client.task("0" * 26).wait)
+        result = self.client.run(IMAGE, ["no-such-program"])
+        self.assertEqual((result.outcome, result.exit_code, result.stdout), ("start_failed", None, b""))
+
+    def test_waiting_and_cancelling(self):
+        task = self.client.submit(IMAGE, ["sleep", "300"])
+        self.assertRaises(ecs.WaitTimeout, task.wait, timeout=0.1)
+        self.client.task(task.id).cancel(grace=0)
+        self.assertEqual(task.wait().outcome, "cancelled")
+
+    def test_ctrl_c_cancels_run(self):
+        command, label = sh("echo; exec sleep 300"), uuid.uuid4().hex
+        self.interrupt(f"ecs.Client().run({IMAGE!r}, {command}, labels={{'run': {label!r}}}, on_output=print)")
+        id = subprocess.check_output(["ecsctl", "tasks", "ls", "-q", "--label", f"run={label}"], text=True).strip()
+        self.assertEqual(self.client.task(id).wait(timeout=60).outcome, "cancelled")
+
+    def test_the_context_that_ecsctl_has_saved(self):
+        variables = {"PATH": os.environ["PATH"], "XDG_CONFIG_HOME": str(self.dir)}
+        key = self.dir / "my: key #1"
+        key.write_text(f"{os.environ['ECS_KEY']}:{os.environ['ECS_SECRET']}\n")
+        for command in (
+            ["ecsctl", "context", "add", "123", "--endpoint", os.environ["ECS_ENDPOINT"], "--credentials", key],
+            [sys.executable, "-c", f"import ecs; ecs.Client().run({IMAGE!r}, ['true']).check()"],
+        ):
+            subprocess.run(command, env=variables, check=True, stdout=subprocess.DEVNULL)
+
+    def test_small_files(self):
+        (self.dir / "job").write_text("#!/bin/sh\ncat /in/a >/result")
+        (self.dir / "job").chmod(0o755)
+        files = {"/bin": self.dir / "job", "/in/a": b"a"}
+        result = self.client.run(IMAGE, ["/bin/job"], files=files, outputs=["/result"])
+        self.assertNotIn("await_files", result.check().record["spec"])
+        self.assertEqual(result.read_file("/result"), b"a")
+
+    def test_large_files_go_to_every_attempt_and_come_back(self):
+        content = os.urandom(3 << 20)
+        (self.dir / "in/empty").mkdir(parents=True)
+        (self.dir / "in/big").write_bytes(content)
+        (self.dir / "in/link").symlink_to("big")
+        result = self.client.run(
+            IMAGE, sh("ln -s /etc /data/out; exit 7"), files={"/data": self.dir / "in"},
+            outputs=["/data"], retry={"program": 1, "backoff": 0.1},
+        )
+        self.assertEqual([attempt["exit_code"] for attempt in result.record["attempts"]][-2:], [7, 7])
+        with self.assertRaisesRegex(ecs.FilesIncomplete, "/data/out.*leads out"):
+            result.download("/data", self.dir / "back")
+        self.assertEqual(sorted(os.listdir(self.dir / "back")), ["big", "empty", "link"])
+        self.assertTrue((self.dir / "back/link").read_bytes() == content)
+
+
+class Batches(Case):
+    def test_inputs_reach_the_program_unchanged(self):
+        inputs = ["a  b; $(c)", ["ä", ""], ecs.Item(["x"], env={"V": "own"}, stdin=b"input")]
+        results = self.client.map(IMAGE, sh('printf "<%s>" "$@" $V; cat') + ["{}", "end"], inputs, env={"V": "all"})
+        self.assertEqual([r.text for r in results], ["<a  b; $(c)><end><all>", "<ä><><end><all>", "<x><end><own>input"])
+
+    def test_files_and_long_output(self):
+        content = os.urandom(1500_000)
+        (self.dir / "big").write_bytes(content)
+        (self.dir / "link").symlink_to("big")
+        results = self.client.map(
+            IMAGE, sh('cat "/in/$1"; echo "$1" >/name'), ["big", "link"], files={"/in": self.dir}, max_output="2MiB",
+            outputs=["/name"],
+        )
+        got = [(result.stdout == content, result.read_file("/name")) for result in results]
+        self.assertEqual(got, [(True, b"big\n"), (True, b"link\n")])
+
+    def test_finding_a_batch_again_and_retrying_it(self):
+        key, file = uuid.uuid4().hex, self.dir / "job"
+
+        def submit(time):
+            file.write_text('exit "$1"')
+            os.utime(file, (time, time))
+            return self.client.submit_batch(IMAGE, ["sh", "/j"], list("0304"), files={"/j": file}, idempotency_key=key)
+
+        batch = self.client.batch(submit(1).id)
+        self.assertEqual(submit(2).id, batch.id)
+        status = batch.wait()
+        self.assertEqual((status.items, status.succeeded, status.failed), (4, 2, 2))
+        self.assertEqual([result.position for result in batch.results(ordered=False, after=2)], [3, 4])
+        for results in batch.results(unsuccessful=True), batch.retry().results():
+            self.assertEqual([(r.index, r.args, r.exit_code) for r in results], [(1, ["3"], 3), (3, ["4"], 4)])
+
+    def test_ctrl_c_cancels_map(self):
+        id = self.interrupt(
+            f"for r in ecs.Client().map({IMAGE!r}, ['sleep'], ['0'] + ['300'] * 5, parallel=2): print(r.batch)"
+        )
+        batch = self.client.batch(id)
+        self.assertEqual(batch.wait(timeout=60).cancelled, 5)
+        self.assertEqual([result.outcome for result in batch.results()], ["exited"] + ["cancelled"] * 5)
+
+
+class LostLeader(Case):
+    def test_everything_goes_on(self):
+        """The first endpoint is the leader, so all connections break when it is killed."""
+        # The lease is long, so that a slow election on a busy machine does not start the program again.
+        task = self.client.submit(IMAGE, sh("trap 'echo after; exit' TERM; echo before; sleep 300 & wait"), lease=120)
+        chunks = task.follow()
+        self.assertEqual(next(chunks).data, b"before\n")
+        inputs = [str(n) for n in range(20)]
+        results = self.client.map(IMAGE, ["echo"], inputs, parallel=2, lease=120)
+        texts = [next(results).text]
+
+        os.kill(int(os.environ["ECS_TEST_LEADER_PID"]), signal.SIGKILL)
+
+        result = self.client.run(IMAGE, ["wc", "-c", "/f"], files={"/f": os.urandom(400_000)}, lease=120)
+        self.assertEqual(result.text, "400000 /f\n")
+        self.assertEqual(texts + [result.text for result in results], [f"{n}\n" for n in inputs])
+        task.cancel()
+        self.assertEqual(b"".join(chunk.data for chunk in chunks), b"after\n")
+        self.assertEqual(task.wait().stdout, b"before\nafter\n")

@@ -1,0 +1,78 @@
+"""The request for a batch, the order of its results, and who cancels it."""
+
+import json
+from unittest import mock
+
+import ecs
+from fake import CUT, Case, answer, stream
+
+STORED = answer({"id": "b1", "counts": {"items": 4}})
+
+
+def page(next, *indexes, **members):
+    results = [
+        {"index": i, "original_index": i, "task": f"t{i}", "outcome": "exited", "exit_code": 0,
+         "stdout": stream(b"%d" % i), **members}
+        for i in indexes
+    ]
+    return answer({"results": results, "next": next, "counts": {"items": 4}})
+
+
+class Requests(Case):
+    def lines(self, command, inputs, **options):
+        node = self.node(CUT, STORED)
+        self.client(node).submit_batch("image", command, iter(inputs), **options)
+        self.assertEqual(*[(seen.body, seen.headers["Idempotency-Key"]) for seen in node.seen])
+        return [json.loads(line) for line in node.seen[1].body.splitlines()]
+
+    def test_inputs_have_three_forms(self):
+        webhook = {"url": "https://example.com/", "secret": "s"}
+        inputs = ["a b", ("c", "d"), ecs.Item(env={"A": "1"}, stdin=b"\xff")]
+        self.assertEqual(self.lines(["cat"], inputs, parallel=2, webhook=webhook, timeout=1.5), [
+            {"task": {"image": "image", "command": ["cat"], "timeouts": {"run": "1.5s"}}, "parallel": 2,
+             "webhook": webhook},
+            {"args": ["a b"]},
+            {"args": ["c", "d"]},
+            {"args": [], "env": ["A=1"], "stdin": {"encoding": "base64", "data": "/w=="}},
+        ])
+
+    def test_the_placeholder(self):
+        for command, value, placeholder, shared, own in [
+            (["cp", "{}", "-v", "/{}.{}"], "{}a", "{}", ["cp"], ["{}a", "-v", "/{}a.{}a"]),
+            (["cp", "{}", "/to"], ["a", "b"], "{}", ["cp"], ["a", "b", "/to"]),
+            (["jq", "{}"], "a", "", ["jq", "{}"], ["a"]),
+            (["jq", "{}", "@", "-c"], "a", "@", ["jq", "{}"], ["a", "-c"]),
+        ]:
+            head, item = self.lines(command, [value], placeholder=placeholder)
+            self.assertEqual((head["task"]["command"], item["args"]), (shared, own))
+
+    def test_no_inputs_need_no_request(self):
+        self.assertEqual(list(self.client(self.node()).map("image", ["true"], [])), [])
+
+
+class Results(Case):
+    def test_their_order(self):
+        for in_memory in 1, 1 << 20:
+            for ordered, want in (True, "0123"), (False, "1032"):
+                node = self.node(STORED, page(2, 1, 0), page(2), CUT, page(4, 3, 2))
+                with mock.patch("ecs._batch.IN_MEMORY", in_memory):
+                    results = self.client(node).map("image", [], list("abcd"), ordered=ordered)
+                    self.assertEqual("".join(result.text for result in results), want)
+                self.assertEqual([seen.query["after"] for seen in node.seen[1:]], ["0", "2", "2", "2"])
+
+    def test_unsuccessful_ones_are_sorted_too(self):
+        batch = self.client(self.node(page(4, 3, 1))).batch("b1")
+        self.assertEqual([result.index for result in batch.results(unsuccessful=True)], [1, 3])
+
+    def test_a_forgotten_one_has_no_output(self):
+        [result] = self.client(self.node(page(4, 0, forgotten=True, stdout=None))).batch("b1").results()
+        self.assertTrue(result.ok)
+        self.assertRaises(ecs.OutputLost, lambda: result.stdout)
+        self.assertRaises(ecs.OutputLost, result.read_file, "/out")
+
+    def test_only_a_loop_that_is_left_early_cancels_a_batch_without_a_key(self):
+        for taken, key, cancelled in (1, None, True), (4, None, False), (1, "key", False):
+            node = self.node(STORED, page(4, 0, 1, 2, 3), answer({}))
+            for _ in zip(range(taken), self.client(node).map("image", [], list("abcd"), idempotency_key=key)):
+                pass
+            self.assertEqual(node.seen[-1].path == "/v2/batches/b1/cancel", cancelled)

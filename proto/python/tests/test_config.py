@@ -1,0 +1,69 @@
+"""Choosing the cluster and the key."""
+
+import ecs
+from ecs._config import DEFAULT_ENDPOINT, Access, resolve
+from fake import Case
+
+CONTEXTS = """\ufeff# edited by hand
+current: dev
+contexts:
+    dev:
+        endpoints: ['http://a:1', "http://b:1"]  # two
+        key: dev
+        secret: 'it''s: #1'
+        ca_cert: C:\\my files\\ca.crt
+    "2024":
+        endpoints:
+        - https://prod:1/
+        credentials: {credentials}
+    short: {{endpoints: [c:1], key: k, secret: "\\u00e4\\t"}}
+"""
+
+DEV = Access(["http://a:1", "http://b:1"], "dev", "it's: #1", "C:\\my files\\ca.crt")
+PROD = Access(["https://prod:1"], "prod", "s:1")
+KEY = {"ECS_KEY": "k", "ECS_SECRET": "s"}
+
+
+class Precedence(Case):
+    def setUp(self):
+        super().setUp()
+        (self.dir / "prod.key").write_text("prod:s:1\n")
+        (self.dir / "ecs").mkdir()
+        self.file = self.dir / "ecs/contexts.yaml"
+        self.file.write_bytes(CONTEXTS.format(credentials=self.dir / "prod.key").replace("\n", "\r\n").encode())
+
+    def resolve(self, variables, **arguments):
+        return resolve({"XDG_CONFIG_HOME": str(self.dir), **variables}, **arguments)
+
+    def test_it_is_that_of_ecsctl(self):
+        for variables, arguments, want in [
+            ({}, {}, DEV),
+            ({"ECS_CONTEXT": "2024"}, {}, PROD),
+            ({}, {"context": "short"}, Access(["http://c:1"], "k", "\xe4\t")),
+            ({**KEY, "ECS_ENDPOINT": "x:1", "ECS_CA_CERT": "x"}, {"context": "2024"}, PROD),
+            ({"ECS_ENDPOINT": "a:1, b:1"}, {}, DEV),
+            (KEY, {}, Access([DEFAULT_ENDPOINT], "k", "s")),
+            ({**KEY, "ECS_CONTEXT": "2024"}, {}, Access(PROD.endpoints, "k", "s")),
+            ({**KEY, "ECS_ENDPOINT": "http://u:p@x:1", "ECS_CA_CERT": "c"}, {}, Access(["http://x:1"], "k", "s", "c")),
+            ({**KEY, "ECS_ENDPOINT": "x:1"}, {"endpoint": ["y:1"], "secret": "t"}, Access(["http://y:1"], "k", "t")),
+        ]:
+            with self.subTest(variables=variables, arguments=arguments):
+                self.assertEqual(self.resolve(variables, **arguments), want)
+
+    def test_the_secret_of_a_context_goes_to_no_other_cluster(self):
+        with self.assertRaisesRegex(ecs.ConfigError, "secret are required"):
+            self.resolve({"ECS_ENDPOINT": "http://other:1"})
+
+    def test_mistakes_are_named(self):
+        with self.assertRaisesRegex(ecs.ConfigError, "no context nope"):
+            self.resolve({"ECS_CONTEXT": "nope"})
+        for endpoint in "ftp://x", "http://", "http://x:port", "http://a..b":
+            with self.assertRaisesRegex(ecs.ConfigError, "endpoint 1"):
+                self.resolve(KEY, endpoint=endpoint)
+
+    def test_a_damaged_file_is_not_quoted(self):
+        for line in "secret: 'hunter2", "hunter2", "secret: [hunter2", "  secret: hunter2":
+            self.file.write_text(f"current: dev\n{line}\n")
+            with self.assertRaisesRegex(ecs.ConfigError, "line 2") as raised:
+                self.resolve({})
+            self.assertNotIn("hunter2", str(raised.exception))

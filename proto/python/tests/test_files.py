@@ -1,0 +1,120 @@
+"""Sending files, and unpacking those of a task that is not trusted."""
+
+import hashlib
+import io
+import json
+import os
+import tarfile
+
+import ecs
+from fake import ACCEPTED, CUT, Case, answer, finished, problem
+
+FILE, DIRECTORY, LINK, HARD_LINK = tarfile.REGTYPE, tarfile.DIRTYPE, tarfile.SYMTYPE, tarfile.LNKTYPE
+
+
+class Sending(Case):
+    def test_an_upload_waits_for_the_task_and_is_repeated(self):
+        node = self.node(ACCEPTED, *[problem(503, "not_ready", "5")] * 10, CUT, answer({}))
+        content = os.urandom(400_000)
+        self.client(node).submit("image", files={"/big": content})
+        self.assertTrue(json.loads(node.seen[0].body)["await_files"])
+        self.assertEqual(self.pauses[:10], [5] * 10)
+        with tarfile.open(fileobj=io.BytesIO(node.seen[-1].body)) as tar:
+            self.assertEqual(tar.extractfile("big").read(), content)
+
+    def test_a_task_whose_files_are_refused_is_cancelled(self):
+        node = self.node(ACCEPTED, problem(413, "too_large"), finished())
+        with self.assertRaises(ecs.InvalidRequest):
+            self.client(node).submit("image", files={"/big": os.urandom(400_000)})
+        self.assertEqual(node.seen[-1].path, "/v2/tasks/t1/cancel")
+
+    def test_the_digest_depends_on_the_content_and_not_on_the_time(self):
+        node, file = self.node(*[ACCEPTED] * 3), self.dir / "file"
+        for time, content in enumerate(["a", "a", "b"]):
+            file.write_text(content)
+            os.utime(file, (time, time))
+            self.client(node).submit("image", files={"/file": file}, idempotency_key="key")
+        first, second, third = (json.loads(seen.body)["files_digest"] for seen in node.seen)
+        self.assertTrue(first == second != third)
+
+
+class Unpacking(Case):
+    def setUp(self):
+        super().setUp()
+        self.to, self.outside = self.dir / "to", self.dir / "outside"
+        self.to.mkdir()
+        self.outside.mkdir()
+        (self.outside / "mine").write_text("mine")
+
+    def tearDown(self):
+        self.assertEqual(sorted(os.listdir(self.dir)), ["outside", "to"])
+        self.assertEqual({file.name: file.read_text() for file in self.outside.iterdir()}, {"mine": "mine"})
+
+    def result(self, *entries, **outputs):
+        packed = io.BytesIO()
+        with tarfile.open(fileobj=packed, mode="w") as tar:
+            for name, kind, text in [("out", DIRECTORY, ""), *entries]:
+                info = tarfile.TarInfo(name)
+                info.type, info.mode = kind, 0o4755
+                info.size, info.linkname = (len(text), "") if kind == FILE else (0, text)
+                tar.addfile(info, io.BytesIO(text.encode()))
+        data = packed.getvalue()
+        outputs.update(bytes=len(data), sha256=hashlib.sha256(data).hexdigest())
+        return self.client(self.node(finished(outputs=outputs), *[answer(data, 206)] * 5)).task("t1").wait()
+
+    def refused(self, result, path="/out", to=None):
+        with self.assertRaises(ecs.FilesIncomplete) as raised:
+            result.download(path, to or self.to)
+        return raised.exception.problems
+
+    def test_files_and_links_inside_are_kept(self):
+        result = self.result(
+            ("out/d/relative", LINK, "../a"), ("out/a", FILE, "a"), ("out/absolute", LINK, "/out/a"),
+            ("out/hard", HARD_LINK, "out/a"), ("other", FILE, "other"), ("out/shared", HARD_LINK, "other"),
+        )
+        for _ in range(2):
+            result.download("/out/", self.to)
+        self.assertEqual(sorted(os.listdir(self.to)), ["a", "absolute", "d", "hard", "shared"])
+        self.assertEqual([os.readlink(self.to / name) for name in ("absolute", "d/relative")], ["a", "../a"])
+        self.assertTrue((self.to / "hard").samefile(self.to / "a"))
+        self.assertEqual((self.to / "a").stat().st_mode & 0o7777, 0o755)
+        self.assertEqual(((self.to / "shared").read_text(), result.read_file("/out/d/relative")), ("other", b"a"))
+
+    def test_nothing_leads_out(self):
+        hostile = [
+            ("out/../outside/new", FILE, "x"), ("out/up", LINK, "../outside"), ("out/root", LINK, str(self.outside)),
+            ("out/hard", HARD_LINK, str(self.outside / "mine")), ("out/hard2", HARD_LINK, "../outside/mine"),
+            ("out/pipe", tarfile.FIFOTYPE, ""), ("out/through", LINK, "old/mine"),
+        ]
+        (self.to / "old").symlink_to(self.outside)
+        result = self.result(*hostile, ("out/here", LINK, "."), ("out/chain", LINK, "here/.."), ("out/ok", FILE, ""))
+        self.assertEqual(len(self.refused(result)), len(hostile))
+        self.assertEqual(sorted(os.listdir(self.to)), ["chain", "here", "ok", "old"])
+        self.assertEqual((self.to / "chain").resolve(), self.to.resolve())
+
+    def test_links_in_the_destination_are_replaced(self):
+        (self.to / "directory").symlink_to(self.outside)
+        (self.to / "soft").symlink_to(self.outside / "mine")
+        os.link(self.outside / "mine", self.to / "hard")
+        names = ["directory/mine", "soft", "hard"]
+        self.result(*[("out/" + name, FILE, "new") for name in names]).download("/out", self.to)
+        self.assertEqual([(self.to / name).read_text() for name in names], ["new"] * 3)
+
+    def test_a_destination_that_is_a_link_is_not_followed(self):
+        (self.to / "link").symlink_to(self.outside)
+        result = self.result(("out/mine", FILE, "new"))
+        self.assertIn("is a link", self.refused(result, to=self.to / "link")[0])
+        result.download("/out/mine", self.to / "link")
+        self.assertEqual((self.to / "link").read_text(), "new")
+
+    def test_reading_follows_no_link_to_the_disk(self):
+        result = self.result(("out/link", LINK, str(self.outside / "mine")), ("out/loop", LINK, "loop"))
+        for path in "/out/link", "/out/loop", "/out", "/nope":
+            self.assertRaises(ecs.FilesIncomplete, result.read_file, path)
+
+    def test_files_that_were_not_kept_are_named(self):
+        result = self.result(("out/a", FILE, "a"), truncated=True, left_out=[{"path": "/out/big"}], missing=["/log"])
+        self.assertEqual(self.refused(result), ["'/out/big' did not fit into the limits for outputs"])
+        self.assertIn("has not created /log", self.refused(result, "/log")[0])
+        result.download("/out/a", self.to)
+        self.assertEqual(os.listdir(self.to), ["a"])

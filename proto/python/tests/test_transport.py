@@ -1,0 +1,123 @@
+"""Failing over, repeating and errors."""
+
+import os
+import ssl
+import unittest
+
+import ecs
+from fake import ACCEPTED, CUT, Case, answer, finished, problem
+
+
+class Repeating(Case):
+    def test_a_submission_goes_to_the_next_node_with_the_same_key(self):
+        nodes = self.node(CUT), self.node(problem(503, "outcome_unknown")), self.node(ACCEPTED, ACCEPTED)
+        client = self.client(*nodes)
+        client.submit("image")
+        client.submit("image")
+        keys = [seen.headers["Idempotency-Key"] for node in nodes for seen in node.seen]
+        self.assertEqual([len(node.seen) for node in nodes], [1, 1, 2])
+        self.assertEqual(keys[:3], [keys[0]] * 3)
+        self.assertNotEqual(keys[3], keys[0])
+        self.assertEqual(self.pauses, [])
+
+    def test_retry_after_is_obeyed_and_a_limit_is_not_tried_elsewhere(self):
+        for refusal in problem(429, "rate_limited", "7"), problem(503, "queue_full", "7"):
+            self.pauses.clear()
+            first, second = self.node(refusal, ACCEPTED), self.node()
+            self.client(first, second).submit("image")
+            self.assertEqual((self.pauses, second.seen), ([7], []))
+
+    def test_a_pause_beyond_the_patience_fails_at_once(self):
+        for retry_after in "300", "Fri, 01 Jan 2100 00:00:00 GMT":
+            with self.assertRaises(ecs.RateLimited) as raised:
+                self.client(self.node(problem(429, "quota_exceeded", retry_after))).submit("image")
+            self.assertGreaterEqual(raised.exception.retry_after, 300)
+        self.assertEqual(self.pauses, [])
+
+    def test_the_patience_ends(self):
+        node = self.node(*[CUT] * 100)
+        with self.assertRaisesRegex(ecs.Unreachable, node.url):
+            self.client(node, patience=10).submit("image")
+        self.assertTrue(8 <= sum(self.pauses) <= 10, self.pauses)
+
+    def test_a_wait_outlasts_a_proxy_that_cuts_it(self):
+        node = self.node(*[answer(b"<html>", 504), ACCEPTED] * 30, finished())
+        self.assertTrue(self.client(node, patience=1).task("t1").wait().ok)
+        self.assertEqual(["wait" in seen.query for seen in node.seen], [True, False] * 30 + [True])
+
+    def test_a_wait_has_a_timeout(self):
+        with self.assertRaises(ecs.WaitTimeout) as raised:
+            self.client(self.node(*[ACCEPTED] * 20)).task("t1").wait(timeout=3)
+        self.assertEqual((sum(self.pauses), raised.exception.task), (3, "t1"))
+
+    def test_an_outage_does_not_cancel_the_task(self):
+        node = self.node(ACCEPTED, problem(503, "no_leader", "60"))
+        with self.assertRaisesRegex(ecs.Unavailable, r"client.task\('t1'\)"):
+            self.client(node).run("image")
+        self.assertEqual(len(node.seen), 2)
+
+
+class Errors(Case):
+    def test_they_are_typed_and_carry_the_message(self):
+        kinds = {400: ecs.InvalidRequest, 401: ecs.Unauthorized, 403: ecs.Forbidden, 404: ecs.NotFound,
+                 409: ecs.Conflict, 422: ecs.InvalidRequest, 500: ecs.APIError}
+        for status, kind in kinds.items():
+            faults = [{"pointer": "/image", "detail": "is wrong"}]
+            node = self.node(problem(status, "code", detail="why", cid="c1", task="t0", errors=faults))
+            with self.assertRaises(ecs.APIError) as raised:
+                self.client(node, node).submit("image")
+            error = raised.exception
+            self.assertIs(type(error), kind)
+            self.assertEqual(str(error), "The title: why; /image is wrong (cid c1)")
+            self.assertEqual((error.status, error.code, error.task, len(node.seen)), (status, "code", "t0", 1))
+
+    def test_no_redirect_is_followed(self):
+        other = self.node(ACCEPTED)
+        for status in 301, 302, 307:
+            with self.assertRaisesRegex(ecs.APIError, "redirect"):
+                self.client(self.node(answer(b"", status, Location=other.url))).task("t1").status()
+        self.assertEqual(other.seen, [])
+
+    def test_mistakes_in_a_call_are_named(self):
+        client = self.client(self.node())
+        for message, call in {
+            "did you mean 'memory'": lambda: client.run("image", memroy=1),
+            "command: expected a list": lambda: client.run("image", "echo hi"),
+            "outputs: expected a list": lambda: client.run("image", outputs="/out"),
+            "env: the variable 'N'": lambda: client.run("image", env={"N": 1}),
+            "not an absolute path": lambda: client.run("image", files={"job.py": b""}),
+            "inputs: expected a list": lambda: client.map("image", [], "abc"),
+            r"inputs\[1\]: expected a string": lambda: client.map("image", [], ["a", 2]),
+            r"inputs\[0\]: .*surrogates": lambda: client.map("image", [], ["\udcff"]),
+            "2 arguments can't": lambda: client.map("image", ["-x={}"], [["a", "b"]]),
+            "at least one input": lambda: client.submit_batch("image", [], []),
+            "idempotency key": lambda: client.run("image", idempotency_key="a\nb"),
+            "not an id": lambda: client.task(".."),
+        }.items():
+            with self.subTest(message), self.assertRaisesRegex((TypeError, ValueError), message):
+                call()
+
+
+class Connections(Case):
+    certificate, private_key = os.environ.get("ECS_TEST_CERT"), os.environ.get("ECS_TEST_CERT_KEY")
+
+    @unittest.skipUnless(certificate, "TestPythonClient in test/system provides a certificate")
+    def test_the_certificate_is_verified(self):
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(self.certificate, self.private_key)
+        node = self.node(answer({"id": "b1"}), tls=tls)
+        with self.assertRaisesRegex(ecs.Unreachable, "ECS_CA_CERT"):
+            self.client(node).submit("image")
+        self.assertEqual((node.seen, self.pauses), ([], []))
+        batch = self.client(node, ca_cert=self.certificate).submit_batch("image", [], ["x" * 100_000] * 10)
+        self.assertEqual((batch.id, node.seen[0].body.count(b"\n")), ("b1", 11))
+
+    def test_a_proxy_is_used_for_other_machines(self):
+        proxy, local = self.node(ACCEPTED), self.node(ACCEPTED)
+        os.environ["HTTP_PROXY"] = proxy.url.replace("//", "//user:pass@")
+        self.client(local).submit("image")
+        with ecs.Client("http://ecs.invalid:8448", key="key", secret="secret") as client:
+            client.submit("image")
+        [seen] = proxy.seen
+        self.assertEqual(seen.headers["Host"], "ecs.invalid:8448")
+        self.assertEqual(seen.headers["Proxy-Authorization"], "Basic dXNlcjpwYXNz")

@@ -1,0 +1,22 @@
+"""mypy checks this file, and nothing runs it. Each `type: ignore` is an error unless mypy finds that mistake."""
+
+from datetime import timedelta
+from pathlib import Path
+
+import ecs
+
+
+def right(client: ecs.Client, urls: list[str]) -> bytes:
+    options: ecs.TaskOptions = {"memory": "1GiB", "timeout": timedelta(minutes=1), "retry": {"program": 2}}
+    client.submit("image", ["true"], files={"/a": Path("a"), "/b": b"b", "/c": "c"})
+    client.submit("image", **options).cancel(grace=0)
+    for result in client.map("image", ["crawl"], urls, network="egress", webhook={"url": "u", "secret": "s"}):
+        result.check()
+    client.submit_batch("image", [], [ecs.Item(stdin=b"1"), ["a", "b"], "c"]).retry().wait()
+    return client.run("image", ["true"], cpu=0.5, env={"A": "b"}, on_output=lambda chunk: print(chunk.data)).stdout
+
+
+def wrong(client: ecs.Client) -> None:
+    client.run("image", memroy="1GiB")  # type: ignore[call-arg]
+    client.run("image", network="host")  # type: ignore[arg-type]
+    client.map("image", ["echo"], [1, 2])  # type: ignore[list-item]
