@@ -19,8 +19,9 @@ build: ## build the programs into bin/
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-X ecs/internal/version.linked=$(VERSION)' -o bin/ ./cmd/...
 
 .PHONY: dist
-dist: ## make packages for Debian and Ubuntu, tar archives, container images, and ecsctl for macOS and Windows in dist/
+dist: ## make packages for Debian and Ubuntu, tar archives, container images, ecsctl for macOS and Windows, and the Python client in dist/
 	@test/scripts/setup/go.sh
+	@test/scripts/setup/tools.sh python3
 	@VERSION=$(if $(filter file,$(origin VERSION)),,$(VERSION)) ops/package/dist dist
 
 # Where `make install` puts things: $(DESTDIR)$(PREFIX), settings in $(DESTDIR)/etc/ecs.
@@ -51,7 +52,7 @@ demo-gce: ## show the life of a cluster on Google Compute Engine, with a fake of
 	@test/scripts/setup/go.sh
 	@test/scripts/setup/engine.sh up
 	@test/scripts/setup/busybox.sh
-	@test/scripts/setup/tools.sh mmdebstrap haproxy
+	@test/scripts/setup/tools.sh mmdebstrap haproxy python3
 	$(GO) build -o bin/tools/ ./test/system/gce
 	bin/tools/gce $(DEMO_GCE)
 
@@ -70,13 +71,19 @@ test-all: ## all tests, as root: also the race detector, machines, upgrades, the
 .PHONY: check
 check: export GOGC := 400
 check: export GOMEMLIMIT := 4GiB
-check: ## gofmt, vet, staticcheck, tidy go.mod
+check: check-python ## gofmt, vet, staticcheck, tidy go.mod, and check-python
 	@test/scripts/setup/go.sh
 	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$unformatted" ] || { echo "gofmt would change:" $$unformatted; exit 1; }
 	$(GO) vet -tags full,measure ./...
 	$(GO) vet ./agent/images ./agent/runtime/direct ./agent/runtime/docker ./agent/runtime/egress ./cmd/ecs-init # `make test` compiles these only with a tag
 	$(GO) tool staticcheck -tags full,measure ./...
 	$(GO) mod tidy -diff
+
+.PHONY: check-python
+check-python: ## flake8 on all Python code, and mypy on the client
+	@test/scripts/setup/tools.sh flake8 mypy
+	flake8 $$(git ls-files -co --exclude-standard '*.py')
+	cd proto/python && mypy --cache-dir /dev/null ecs wheel_backend.py tests/typed_use.py
 
 # What a run of `make bench` measures and writes; see `bin/tools/load -h`.
 BENCH ?= -json docs/bench.json -svg docs/bench.svg
@@ -141,6 +148,7 @@ test-batch: ## run a batch of 100,000 items in a simulated cluster whose leader 
 .PHONY: test-dist
 test-dist: ## make and check the packages for amd64 and arm64; `make test-all` does so for this machine's only
 	@test/scripts/setup/go.sh
+	@test/scripts/setup/tools.sh python3
 	$(GO) test -tags full -count 1 -timeout 30m -run '^TestPackages$$' ./test/system/machine -architectures amd64,arm64
 
 .PHONY: test-runtimes

@@ -105,7 +105,7 @@ func buildPackages(t *testing.T, arch string) (done func() string) {
 // what `make dist` makes.
 func checkPackages(t *testing.T, dir, arch string) {
 	t.Helper()
-	for kind, want := range map[string]int{"*.deb": 3, "*.tar.gz": 1, "*.tar": 2} {
+	for kind, want := range map[string]int{"*.deb": 3, "*.tar.gz": 1, "*.tar": 2, "ecs_client-*-py3-none-any.whl": 1} {
 		if found, err := filepath.Glob(dir + "/" + kind); err != nil || len(found) != want {
 			t.Errorf("got %v, %v, want %d of %s", found, err, want, kind)
 		}
