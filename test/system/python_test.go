@@ -5,11 +5,7 @@ package system
 import (
 	"bytes"
 	"context"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/internal/pki"
 	"ecs/proto/api"
 	harness "ecs/test/harness/cluster"
 	"ecs/test/images"
@@ -120,21 +117,20 @@ func pythonExamples(t *testing.T, page string) (program, prints string) {
 	return blocks["python"], blocks["text"]
 }
 
-// certificateForPython returns the variables that name a certificate for 127.0.0.1 and its key.
-// Python's standard library can't create one.
+// certificateForPython returns the variable that names a directory with an authority, and with the
+// certificate for 127.0.0.1 and the key that a control node would get from it.
 func certificateForPython(t *testing.T) []string {
 	t.Helper()
-	server := httptest.NewTLSServer(http.NotFoundHandler())
-	defer server.Close()
-	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
-	certFile, keyFile := filepath.Join(t.TempDir(), "tls.crt"), filepath.Join(t.TempDir(), "tls.key")
-	if err := errors.Join(err,
-		os.WriteFile(certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600),
-		os.WriteFile(keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600),
-	); err != nil {
+	ca, err := pki.NewCA("python", time.Now())
+	if err != nil {
 		t.Fatal(err)
 	}
-	return []string{"ECS_TEST_CERT=" + certFile, "ECS_TEST_CERT_KEY=" + keyFile}
+	dir := t.TempDir()
+	chain, key, err := ca.IssuePublic([]string{"127.0.0.1"}, time.Now(), time.Hour)
+	if err := errors.Join(err, os.WriteFile(dir+"/ca.crt", ca.CertPEM(), 0o600), os.WriteFile(dir+"/node.pem", slices.Concat(key, chain), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return []string{"ECS_TEST_TLS=" + dir}
 }
 
 // leaderNode returns the control node that leads now.

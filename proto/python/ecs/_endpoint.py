@@ -179,7 +179,9 @@ class _Answer(io.RawIOBase):
 def _notice_vanished_peer(sock: socket.socket) -> None:
     """Make a wait for a machine that has vanished end after 20 s, as far as the system allows."""
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    for name, value in (("TCP_KEEPIDLE", 5), ("TCP_KEEPALIVE", 5), ("TCP_KEEPINTVL", 5), ("TCP_KEEPCNT", 3)):
+    probes = {"TCP_KEEPIDLE": 5, "TCP_KEEPALIVE": 5, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3}
+    # The kernel sends no probes while sent data is unconfirmed, so that time needs a limit of its own.
+    for name, value in {**probes, "TCP_USER_TIMEOUT": 20_000}.items():
         with contextlib.suppress(AttributeError, OSError):
             sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
 

@@ -99,17 +99,17 @@ class Errors(Case):
 
 
 class Connections(Case):
-    certificate, private_key = os.environ.get("ECS_TEST_CERT"), os.environ.get("ECS_TEST_CERT_KEY")
+    certificates = os.environ.get("ECS_TEST_TLS")
 
-    @unittest.skipUnless(certificate, "TestPythonClient in test/system provides a certificate")
+    @unittest.skipUnless(certificates, "Python can't create certificates, so TestPythonClient provides them")
     def test_the_certificate_is_verified(self):
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        tls.load_cert_chain(self.certificate, self.private_key)
+        tls.load_cert_chain(f"{self.certificates}/node.pem")
         node = self.node(answer({"id": "b1"}), tls=tls)
         with self.assertRaisesRegex(ecs.Unreachable, "ECS_CA_CERT"):
             self.client(node).submit("image")
         self.assertEqual((node.seen, self.pauses), ([], []))
-        batch = self.client(node, ca_cert=self.certificate).submit_batch("image", [], ["x" * 100_000] * 10)
+        batch = self.client(node, ca_cert=f"{self.certificates}/ca.crt").submit_batch("image", [], ["x" * 99999] * 10)
         self.assertEqual((batch.id, node.seen[0].body.count(b"\n")), ("b1", 11))
 
     def test_a_proxy_is_used_for_other_machines(self):
