@@ -183,7 +183,13 @@ class Client:
                 request["files_tar"], files = content(tar), None
             else:
                 request["await_files"] = True
-        record = self._transport.call(Request("POST", "/v2/tasks", headers=headers, body=encode(request)))
+        body = encode(request)
+        if len(body) > _MOST_REQUEST_BYTES:  # the node would close the connection before its refusal could be read
+            raise ValueError(
+                f"the request has {len(body)} bytes, but may have at most 256 KiB: "
+                "send large input with the option files, not as stdin, arguments or variables"
+            )
+        record = self._transport.call(Request("POST", "/v2/tasks", headers=headers, body=body))
         return Task(self._transport, record["id"], files), record
 
     def _submit_batch(

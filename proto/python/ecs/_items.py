@@ -34,7 +34,10 @@ def write_batch(to: IO[bytes], head: dict[str, Any], inputs: Iterable[Input], pl
         raise TypeError(f"inputs: expected a list or another iterable of inputs, not {type(inputs).__name__}")
     command = head["task"].get("command", [])
     shared = next((i for i, word in enumerate(command) if placeholder and placeholder in word), len(command))
-    size = to.write(encode({**head, "task": {**head["task"], "command": command[:shared]}}) + b"\n")
+    task = {**head["task"], "command": command[:shared]}
+    if shared == 0:
+        del task["command"]  # the cluster refuses an empty one
+    size = to.write(encode({**head, "task": task}) + b"\n")
     count = 0
     for count, value in enumerate(inputs, 1):
         try:

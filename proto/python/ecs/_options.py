@@ -184,4 +184,6 @@ def task_request(image: str, command: Sequence[str], options: Mapping[str, objec
             request.setdefault(group, {})[member] = value
         else:
             request[name] = value
+    if not request.get("command"):
+        request.pop("command", None)  # the image's own command runs
     return request

@@ -47,6 +47,9 @@ class Tasks(Case):
         with self.assertRaisesRegex(ecs.TaskFailed, "exited with 3\näb"):
             result.check()
 
+    def test_a_command_is_optional(self):
+        self.assertEqual(self.client.run(IMAGE, entrypoint=["echo", "hi"]).text, "hi\n")
+
     def test_the_cluster_knows_the_options(self):
         spec = self.client.run(
             IMAGE, ["true"], entrypoint=[], workdir="/", user="0", pull="never", cpu=0.1, cpu_limit=1,
@@ -138,6 +141,10 @@ class Batches(Case):
         inputs = ["a  b; $(c)", ["ä", ""], ecs.Item(["x"], env={"V": "own"}, stdin=b"input")]
         results = self.client.map(IMAGE, sh('printf "<%s>" "$@" $V; cat') + ["{}", "end"], inputs, env={"V": "all"})
         self.assertEqual([r.text for r in results], ["<a  b; $(c)><end><all>", "<ä><><end><all>", "<x><end><own>input"])
+
+    def test_an_input_can_be_the_whole_command(self):
+        for command in [], ["{}"]:
+            self.assertEqual([r.text for r in self.client.map(IMAGE, command, [["echo", "hi"]])], ["hi\n"])
 
     def test_files_and_long_output(self):
         content = os.urandom(1500_000)

@@ -85,6 +85,7 @@ class Errors(Case):
             "command: expected a list": lambda: client.run("image", "echo hi"),
             "outputs: expected a list": lambda: client.run("image", outputs="/out"),
             "env: the variable 'N'": lambda: client.run("image", env={"N": 1}),
+            "with the option files": lambda: client.run("image", stdin=bytes(5 << 20)),
             "not an absolute path": lambda: client.run("image", files={"job.py": b""}),
             "inputs: expected a list": lambda: client.map("image", [], "abc"),
             r"inputs\[1\]: expected a string": lambda: client.map("image", [], ["a", 2]),
