@@ -96,7 +96,7 @@ func TestAnUnknownCommandIsAnError(t *testing.T) {
 // laterKind returns a command of a kind that only a later version knows.
 func laterKind(t testing.TB) *ecsv1.Command {
 	var m ecsv1.Command
-	if err := proto.Unmarshal([]byte{0x08, 0x01, 0xfa, 0x06, 0x00}, &m); err != nil { // field 111, no bytes
+	if err := proto.Unmarshal([]byte{0x08, 0x01, 0xfa, 0x7f, 0x00}, &m); err != nil { // field 2047, no bytes
 		t.Fatal(err)
 	}
 	return &m

@@ -268,7 +268,7 @@ func (f *filler) value(t *testing.T, field protoreflect.FieldDescriptor) protore
 		return protoreflect.ValueOfInt64(f.n << 32)
 	case protoreflect.Uint32Kind:
 		return protoreflect.ValueOfUint32(uint32(f.n))
-	case protoreflect.Uint64Kind:
+	case protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
 		return protoreflect.ValueOfUint64(1<<63 + uint64(f.n))
 	case protoreflect.MessageKind:
 		return protoreflect.ValueOfMessage(f.message(t, field.Message(), nil))
