@@ -18,6 +18,7 @@ import (
 	"ecs/control/intake"
 	"ecs/control/membership"
 	"ecs/control/peer"
+	"ecs/control/place"
 	"ecs/control/replica"
 	"ecs/control/scheduler"
 	"ecs/control/state"
@@ -78,7 +79,7 @@ func New(cfg Config) (*Server, error) {
 		Peer: cfg.Peer, OpenSecrets: s.openSecrets, Now: cfg.Now, Logger: cfg.Log, Metrics: cfg.Metrics})
 	s.intake = intake.New(s.peers, s.replica, s.store, cfg.Log)
 	s.scheduler = scheduler.New(s.peers, s.sessions, cfg.Log, cfg.Metrics)
-	s.batches = batch.New(s.peers, cfg.Seal, cfg.Log)
+	s.batches = batch.New(s.peers, place.Possible, cfg.Seal, cfg.Log)
 	s.tasklog = tasklog.New(cfg.Log, cfg.Audit, cfg.Traces)
 	s.webhooks = webhook.New(webhook.Config{State: s.peers, Seal: cfg.Seal, Guard: cfg.WebhookGuard, Paused: cfg.PauseWebhooks,
 		Dial: cfg.DialWebhook, Log: cfg.Log, Metrics: cfg.Metrics})

@@ -13,6 +13,7 @@ import (
 
 	"ecs/control/api/codec"
 	"ecs/control/batch"
+	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/pki/seal"
@@ -26,7 +27,7 @@ func (w *world) newBatches(log *slog.Logger) *batch.Service {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	w.batches = batch.New(w, box, log)
+	w.batches = batch.New(w, place.Possible, box, log)
 	return w.batches
 }
 

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"slices"
 
-	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/pki/seal"
 	"ecs/internal/task"
@@ -27,18 +26,22 @@ type Log interface {
 	Propose(ctx context.Context, cmd state.Command, what string) (state.Outcome, error)
 }
 
+// Possible reports whether any node could run a task, and otherwise why not; see place.Possible.
+type Possible func(sn *state.Snapshot, t *task.Task) (ok bool, because string)
+
 // Service has the work of a control node for batches. The leader runs Feed and SendFiles; the other
 // methods work on every node, and may be called concurrently.
 type Service struct {
-	log     Log
-	box     *seal.Box
-	logger  *slog.Logger
-	uploads uploads
+	log      Log
+	possible Possible
+	box      *seal.Box
+	logger   *slog.Logger
+	uploads  uploads
 }
 
 // New returns a Service.
-func New(log Log, box *seal.Box, logger *slog.Logger) *Service {
-	return &Service{log: log, box: box, logger: logger}
+func New(log Log, possible Possible, box *seal.Box, logger *slog.Logger) *Service {
+	return &Service{log: log, possible: possible, box: box, logger: logger}
 }
 
 // ID makes the ID of a batch from that of a new task. It keeps the time at the beginning, by which
@@ -57,7 +60,7 @@ func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.B
 	if s.log.Snapshot().LogVersion() < state.LogVersionBatches {
 		return nil, state.ErrLogVersionPending("a batch")
 	}
-	if ok, because := place.Possible(s.log.Snapshot(), t); !ok {
+	if ok, because := s.possible(s.log.Snapshot(), t); !ok {
 		return nil, &task.Error{Code: task.CodeUnschedulable, Message: because}
 	}
 	b.Items, b.PieceCount, b.PieceBytes = d.items, len(d.pieces), d.bytes
