@@ -34,13 +34,34 @@ func (c *Client) SubmitBatch(ctx context.Context, r BatchRequest, items []BatchI
 		return nil, fmt.Errorf("encode batch: %w", err)
 	}
 	header := http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}, "Content-Type": {BatchType}}
-	return c.batch(ctx, call{method: http.MethodPost, path: "/v2/batches", header: header, body: body.Bytes(), wait: storeWithin})
+	return c.store(ctx, call{path: "/v2/batches", header: header, body: body.Bytes()})
+}
+
+// store makes a call that creates a batch. One try may take longer than the client's patience, which
+// therefore begins when that try has failed.
+func (c *Client) store(ctx context.Context, q call) (*Batch, error) {
+	q.method, q.wait, q.timeout = http.MethodPost, storeWithin, noTimeout
+	b, err := c.batch(ctx, q)
+	if pause, again := worthRepeating(err); !again || pause >= c.timeout || sleep(ctx, pause) != nil {
+		return b, err
+	}
+	q.timeout = 0
+	return c.batch(ctx, q)
 }
 
 // Batch returns the current state of a batch. With wait, the service answers when the batch has
-// finished, or after that time at the latest.
-func (c *Client) Batch(ctx context.Context, id string, wait time.Duration) (*Batch, error) {
-	return c.batch(ctx, call{method: http.MethodGet, path: batchPath(id), query: waiting(wait), wait: wait})
+// finished, or after that time at the latest. If the connection breaks, Batch may return earlier.
+func (c *Client) Batch(ctx context.Context, id string, wait time.Duration) (b *Batch, err error) {
+	request := func(wait, patience time.Duration) (news bool, err error) {
+		b, err = c.batch(ctx, call{method: http.MethodGet, path: batchPath(id), query: waiting(wait), wait: wait, timeout: patience})
+		return err == nil && b.Finished(), err
+	}
+	if wait > 0 {
+		err = (&longPoll{hold: wait}).ask(ctx, request)
+	} else {
+		_, err = request(0, 0)
+	}
+	return b, err
 }
 
 // BatchListOptions select batches. Zero: the newest of the caller.
@@ -69,7 +90,7 @@ func (c *Client) CancelBatch(ctx context.Context, id string) (*Batch, error) {
 // with the code CodeNothingToRetry.
 func (c *Client) RetryBatch(ctx context.Context, id, key string) (*Batch, error) {
 	header := http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}}
-	return c.batch(ctx, call{method: http.MethodPost, path: batchPath(id) + "/retry", header: header, wait: storeWithin})
+	return c.store(ctx, call{path: batchPath(id) + "/retry", header: header})
 }
 
 // ResultOptions select the results of a batch.
@@ -83,6 +104,11 @@ type ResultOptions struct {
 
 // BatchResults returns one page of results. It may be empty although more follow.
 func (c *Client) BatchResults(ctx context.Context, id string, o ResultOptions) (*BatchResults, error) {
+	return c.batchResults(ctx, id, o, 0)
+}
+
+// batchResults is BatchResults with a value for call.timeout.
+func (c *Client) batchResults(ctx context.Context, id string, o ResultOptions, patience time.Duration) (*BatchResults, error) {
 	query := url.Values{"after": {strconv.Itoa(o.After)}}
 	if o.Unsuccessful {
 		query.Set("unsuccessful", "true")
@@ -95,7 +121,7 @@ func (c *Client) BatchResults(ctx context.Context, id string, o ResultOptions) (
 	}
 	var page *BatchResults
 	// An answer that breaks off leaves a part of its results behind, so each try needs a new page.
-	err := c.repeat(ctx, c.timeout, func(endpoint string) error {
+	err := c.repeat(ctx, cmp.Or(patience, c.timeout), func(endpoint string) error {
 		page = new(BatchResults)
 		_, err := c.once(ctx, endpoint, call{method: http.MethodGet, path: batchPath(id) + "/results", query: query, wait: o.Wait, into: page})
 		return err
@@ -107,9 +133,13 @@ func (c *Client) BatchResults(ctx context.Context, id string, o ResultOptions) (
 // error ends the iteration; to continue later, set After to the Position of the last result.
 func (c *Client) FollowBatch(ctx context.Context, id string, o ResultOptions) iter.Seq2[*BatchResult, error] {
 	return func(yield func(*BatchResult, error) bool) {
-		o.Wait = cmp.Or(o.Wait, DefaultWait)
-		for {
-			page, err := c.BatchResults(ctx, id, o)
+		for poll := (longPoll{hold: cmp.Or(o.Wait, waitAtOnce)}); ; {
+			var page *BatchResults
+			err := poll.ask(ctx, func(wait, patience time.Duration) (news bool, err error) {
+				o.Wait = wait
+				page, err = c.batchResults(ctx, id, o, patience)
+				return err == nil && page.Next > o.After, err
+			})
 			if err != nil {
 				yield(nil, err)
 				return

@@ -64,39 +64,52 @@ const waitAtOnce = 50 * time.Second
 
 // Wait returns the task once it has finished, however long that takes; only ctx ends the
 // wait, or a service that does not answer any more. It never cancels the task.
-func (c *Client) Wait(ctx context.Context, id string) (*Task, error) {
-	for hold := waitAtOnce; ; {
-		began := time.Now()
-		t, err := c.task(ctx, call{method: http.MethodGet, path: taskPath(id), query: waiting(hold), wait: hold, timeout: noTimeout})
-		if lasted := time.Since(began); err != nil {
-			if lasted > 2*idleEvery {
-				// Stay below the proxy's limit: it may take an answer that it has cut for a
-				// failure of the node.
-				hold = min(hold, lasted/2).Truncate(time.Millisecond)
-			}
-			t, err = c.afterCut(ctx, id, err, idleEvery-lasted)
-		}
+func (c *Client) Wait(ctx context.Context, id string) (t *Task, err error) {
+	for poll := (longPoll{hold: waitAtOnce}); ; {
+		err = poll.ask(ctx, func(wait, patience time.Duration) (news bool, err error) {
+			t, err = c.task(ctx, call{method: http.MethodGet, path: taskPath(id), query: waiting(wait), wait: wait, timeout: patience})
+			return err == nil && t.Finished(), err
+		})
 		if err != nil || t.Finished() {
 			return t, err
 		}
 	}
 }
 
-// afterCut asks for a task without waiting, after a request that waited has failed. If the
-// task has not finished, it pauses before it returns.
-func (c *Client) afterCut(ctx context.Context, id string, cause error, pause time.Duration) (*Task, error) {
-	var refused *Problem
-	if errors.As(cause, &refused) {
-		if !refused.temporary() && refused.Code != "" {
-			return nil, cause
-		}
-		pause = max(pause, refused.RetryAfter)
+// longPoll makes requests that the service holds until it has news.
+type longPoll struct {
+	hold time.Duration // how long the service may hold the next one
+}
+
+// ask makes one such request. If that fails, it makes another one that does not wait, and only that
+// one uses the client's patience. If the second one brings no news, ask pauses before it returns.
+// patience is a value for call.timeout.
+func (p *longPoll) ask(ctx context.Context, request func(wait, patience time.Duration) (news bool, err error)) error {
+	began := time.Now()
+	_, cause := request(p.hold, noTimeout)
+	pause, again := worthRepeating(cause)
+	if !again {
+		return cause
 	}
-	t, err := c.Get(ctx, id)
-	if err != nil || t.Finished() {
-		return t, err
+	lasted := time.Since(began)
+	if lasted > 2*idleEvery {
+		// Stay below the proxy's limit: it may take an answer that it has cut for a
+		// failure of the node.
+		p.hold = min(p.hold, lasted/2).Truncate(time.Millisecond)
 	}
-	return t, sleep(ctx, pause)
+	if news, err := request(0, 0); err != nil || news {
+		return err
+	}
+	return sleep(ctx, max(pause, idleEvery-lasted))
+}
+
+// worthRepeating reports whether a request has failed for a reason that may pass, and how long the
+// service asks the caller to pause.
+func worthRepeating(cause error) (pause time.Duration, ok bool) {
+	if refused, is := errors.AsType[*Problem](cause); is {
+		return refused.RetryAfter, refused.temporary() || refused.Code == ""
+	}
+	return 0, cause != nil
 }
 
 // sleep returns after d, or with an error when ctx ends.

@@ -47,6 +47,8 @@ func (c *cutter) RoundTrip(r *http.Request) (*http.Response, error) {
 		if !events {
 			w.WriteHeader(c.status)
 		}
+	case strings.HasSuffix(r.URL.Path, "/results"):
+		fmt.Fprintf(w, `{"next":%d,"counts":{"items":1}}`, map[string]int{StateFinished: 1}[state])
 	case !events:
 		answerTask(w, http.StatusOK, Task{ID: "t1", State: state})
 	case !c.noOutput:
@@ -59,6 +61,11 @@ func (c *cutter) RoundTrip(r *http.Request) (*http.Response, error) {
 var followers = map[string]func(*testing.T, *Client) error{
 	"Wait": func(t *testing.T, c *Client) error {
 		_, err := c.Wait(t.Context(), "t1")
+		return err
+	},
+	"FollowBatch": func(t *testing.T, c *Client) (err error) {
+		for _, err = range c.FollowBatch(t.Context(), "b1", ResultOptions{}) {
+		}
 		return err
 	},
 	"Events": func(t *testing.T, c *Client) (err error) {
@@ -109,6 +116,28 @@ func TestEventsOfAFinishedTaskThatKeepBreakingAreAnError(t *testing.T) {
 	if took, err := follow(t, "Events", &cutter{limit: 2 * time.Second, noOutput: true}, time.Hour); err == nil || took > 11*time.Minute {
 		t.Errorf("got %v after %s, want an error soon after 10m", err, took)
 	}
+}
+
+// slowUpload breaks the first connection after a minute.
+type slowUpload struct{ tries int }
+
+func (s *slowUpload) RoundTrip(*http.Request) (*http.Response, error) {
+	if s.tries++; s.tries == 1 {
+		time.Sleep(time.Minute)
+		return nil, errors.New("connection closed")
+	}
+	w := httptest.NewRecorder()
+	fmt.Fprint(w, `{"id":"b1"}`)
+	return w.Result(), nil
+}
+
+func TestASlowUploadOfABatchIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := New([]string{"http://node.test"}, "k", "s", WithTransport(new(slowUpload)))
+		if b, err := c.SubmitBatch(t.Context(), BatchRequest{}, make([]BatchItem, 1), ""); err != nil || b.ID != "b1" {
+			t.Errorf("got %+v, %v", b, err)
+		}
+	})
 }
 
 func TestRefusedEndpointsAreNotQuoted(t *testing.T) {
