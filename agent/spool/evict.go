@@ -29,12 +29,13 @@ func (s *Spool) nextVictimLocked() *record {
 
 // victimsLocked returns the records that have to be evicted for r, which is counted already. It
 // changes nothing. ok is false if the limits would hold only without r itself, or at the cost of an
-// owner that holds less than the owner of r.
+// owner that holds less than the owner of r. A busy spool is always full, so the second rule applies only
+// to an owner with more than a quarter of it. Otherwise much small output would keep out any larger one.
 func (s *Spool) victimsLocked(r *record) (victims []*record, ok bool) {
 	f := &s.mu.files
 	for v := s.nextVictimLocked(); v != nil && v != r; v = s.nextVictimLocked() {
 		// The owner of r is not ranked while it has only live records.
-		if own := f.owners[r.owner]; f.bytes > s.limit && own != nil && f.owners[v.owner].bytes < own.bytes {
+		if own := f.owners[r.owner]; f.bytes > s.limit && own != nil && own.bytes > max(s.limit/4, f.owners[v.owner].bytes) {
 			break
 		}
 		f.take(v)

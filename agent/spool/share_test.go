@@ -138,6 +138,16 @@ func TestRunningTasksDisplaceNoOwnerThatHoldsLess(t *testing.T) {
 	wantTasks(t, s, "a1", "b1", "b2", "c1")
 }
 
+func TestASpoolThatIsFullOfSmallOutputTakesALargerOne(t *testing.T) {
+	s := openAt(t, t.TempDir(), 16*unit)
+	for i := range 16 {
+		printing(s, fmt.Sprint("owner", i), fmt.Sprint("t", i), 1).Finish()
+	}
+	if out, _ := printing(s, "large", "l1", 3).Finish(); out.Kept != 3*unit {
+		t.Errorf("got %d bytes kept, want all", out.Kept)
+	}
+}
+
 func TestOutputWithoutAnOwnerCountsAsThatOfOneOwner(t *testing.T) {
 	eachLimit(t, func(t *testing.T, restart func() *Spool) {
 		s := restart()
