@@ -6,42 +6,53 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 )
 
 const (
-	// heldInMemory is how many bytes a backlog keeps before it uses its file.
+	// heldInMemory is how many bytes a backlog keeps before it uses files.
 	heldInMemory = 8 << 20
+	// segmentSize lets 64 GiB of output wait in a thousand open files.
+	segmentSize = 64 << 20
 	// entryCost is roughly the memory for an item without output.
 	entryCost = 128
 )
 
 // backlog holds the output of items that have ended before an earlier one. What does not fit into
-// its share of memory goes into a temporary file, and then costs 16 bytes of memory for each item.
+// its share of memory goes into temporary files, and then costs 24 bytes of memory for each item.
+// A file is removed when its last item was taken, so that the disk has little more than what waits.
 type backlog struct {
 	items  int // of the batch
 	memory map[int]printout
 	room   int // bytes that memory may still take
 
-	file    *os.File // nil until it is needed
-	extents []extent // by index
-	inFile  int      // how many items the file has
-	end     int64    // of the file
+	segmentSize int64      // beyond which a file gets no further item
+	segments    []*segment // the last one gets the next item
+	extents     []extent   // by index; nil until it is needed
 }
 
-// extent is where the file has an item's stdout, which its stderr follows.
+// segment is a temporary file.
+type segment struct {
+	file  *os.File
+	items int // that have not been taken
+	size  int64
+}
+
+// extent is where a file has an item's stdout, which its stderr follows.
 type extent struct {
-	end            int64 // the offset after both, plus 1; 0: the item is not in the file
+	in             *segment // nil: the item is in no file
+	offset         int64
 	stdout, stderr uint32
 }
 
 func newBacklog(items, memory int) *backlog {
-	return &backlog{items: items, memory: make(map[int]printout), room: memory}
+	return &backlog{items: items, memory: make(map[int]printout), room: memory, segmentSize: segmentSize}
 }
 
 func (p printout) cost() int { return cap(p.stdout) + cap(p.stderr) + entryCost }
 
 // put keeps the output of an item.
-func (b *backlog) put(index int, p printout) (err error) {
+func (b *backlog) put(index int, p printout) error {
 	if index < 0 || index >= b.items {
 		return fmt.Errorf("the cluster has sent a result for item %d, but the batch has %s", index, items(b.items))
 	}
@@ -49,20 +60,25 @@ func (b *backlog) put(index int, p printout) (err error) {
 		b.memory[index], b.room = p, b.room-p.cost()
 		return nil
 	}
-	if b.file == nil {
-		if b.file, err = temporaryFile(); err != nil {
-			return fileError(err)
-		}
+	if b.extents == nil {
 		b.extents = make([]extent, b.items)
 	}
-	for _, stream := range [][]byte{p.stdout, p.stderr} {
-		if _, err := b.file.WriteAt(stream, b.end); err != nil {
+	if n := len(b.segments); n == 0 || b.segments[n-1].size >= b.segmentSize {
+		file, err := temporaryFile()
+		if err != nil {
 			return fileError(err)
 		}
-		b.end += int64(len(stream))
+		b.segments = append(b.segments, &segment{file: file})
 	}
-	b.extents[index] = extent{b.end + 1, uint32(len(p.stdout)), uint32(len(p.stderr))}
-	b.inFile++
+	s := b.segments[len(b.segments)-1]
+	b.extents[index] = extent{s, s.size, uint32(len(p.stdout)), uint32(len(p.stderr))}
+	s.items++
+	for _, stream := range [][]byte{p.stdout, p.stderr} {
+		if _, err := s.file.WriteAt(stream, s.size); err != nil {
+			return fileError(err)
+		}
+		s.size += int64(len(stream))
+	}
 	return nil
 }
 
@@ -73,30 +89,32 @@ func (b *backlog) take(index int) (p printout, ok bool, err error) {
 		b.room += p.cost()
 		return p, true, nil
 	}
-	if index >= len(b.extents) || b.extents[index].end == 0 {
+	if index >= len(b.extents) || b.extents[index].in == nil {
 		return p, false, nil
 	}
 	at := b.extents[index]
-	both := make([]byte, at.stdout+at.stderr)
-	_, err = b.file.ReadAt(both, at.end-1-int64(len(both)))
 	b.extents[index] = extent{}
-	if b.inFile--; b.inFile == 0 && err == nil {
-		b.end, err = 0, b.file.Truncate(0)
-	}
-	if err != nil {
+	both := make([]byte, at.stdout+at.stderr)
+	if _, err = at.in.file.ReadAt(both, at.offset); err != nil {
 		return p, false, fileError(err)
+	}
+	if at.in.items--; at.in.items == 0 {
+		at.in.close()
+		b.segments = slices.DeleteFunc(b.segments, func(s *segment) bool { return s == at.in })
 	}
 	return printout{both[:at.stdout], both[at.stdout:]}, true, nil
 }
 
 func (b *backlog) close() {
-	if b.file != nil {
-		_ = b.file.Close() // its content is no longer needed
+	for _, s := range b.segments {
+		s.close()
 	}
 }
 
+func (s *segment) close() { _ = s.file.Close() } // its content is no longer needed
+
 func fileError(err error) error {
-	return fmt.Errorf("keep the output that waits for an earlier item: %w\n(set TMPDIR to a directory with enough space, or use --unordered, which needs none)", err)
+	return fmt.Errorf("keep the output that waits for an earlier item: %w\n(set TMPDIR to a directory with enough space, or print all results again with --unordered and without --skip)", err)
 }
 
 // temporaryFile returns a file that the system removes when it is closed, also if the process is killed.

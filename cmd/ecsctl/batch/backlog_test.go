@@ -34,7 +34,7 @@ func TestBacklogKeepsLittleInMemoryAndLeavesNoFile(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if grown := heap() - before; grown > 2*memory+20*items {
+	if grown := heap() - before; grown > 2*memory+28*items {
 		t.Errorf("the backlog takes %d bytes of memory", grown)
 	}
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
@@ -46,8 +46,24 @@ func TestBacklogKeepsLittleInMemoryAndLeavesNoFile(t *testing.T) {
 			t.Fatalf("item %d: got %q, %v, %v", i, got, ok, err)
 		}
 	}
-	if info, err := b.file.Stat(); err != nil || info.Size() != 0 || b.room != memory {
-		t.Errorf("the empty backlog has the file %v, %v, and room for %d bytes", info, err, b.room)
+	if len(b.segments) > 0 || b.room != memory {
+		t.Errorf("the empty backlog has %d files, and room for %d bytes", len(b.segments), b.room)
+	}
+}
+
+func TestABacklogThatIsNeverEmptyDoesNotGrow(t *testing.T) {
+	const items, waiting = 2000, 10
+	b := newBacklog(items, 0)
+	b.segmentSize = 4000
+	defer b.close()
+	for i := range items {
+		err := b.put(i, numbered(i))
+		if i >= waiting && err == nil {
+			_, _, err = b.take(i - waiting)
+		}
+		if err != nil || len(b.segments) > 3 || b.segments[0].size > 2*b.segmentSize {
+			t.Fatalf("item %d: got %d files, %v", i, len(b.segments), err)
+		}
 	}
 }
 

@@ -127,11 +127,31 @@ func expand(command []string, placeholder string, lines []line) (common []string
 	return command[:first], all, nil
 }
 
-// inScript reports whether the placeholder is a part of the script of a shell, as in sh -c 'echo {}'.
-func inScript(command []string, placeholder string) bool {
-	if len(command) < 3 || placeholder == "" || !slices.Contains([]string{"sh", "ash", "bash", "dash", "zsh"}, path.Base(command[0])) {
-		return false
+// misplaced returns a warning if the lines will probably not arrive where the user wants them, and otherwise "".
+func misplaced(t *api.TaskRequest, placeholder string) string {
+	has := func(word string) bool { return placeholder != "" && strings.Contains(word, placeholder) }
+	words := slices.Concat(t.Entrypoint, t.Command)
+	safe := fmt.Sprintf(`sh -c '... "$1"' sh %s`, placeholder)
+	switch at := scriptOf(words); {
+	case at > 0 && has(words[at]) && words[at] != placeholder:
+		return "each line becomes a part of the script, so the shell runs any commands in it; the safe form is " + safe
+	case at == len(words)-1 && at > 0 && !has(words[at]) && !strings.Contains(words[at], "$0"):
+		return "the first argument after a shell's script is $0, so the script does not get the line as $1; write " + safe
+	case !slices.ContainsFunc(t.Command, has) && slices.ContainsFunc(t.Env, has):
+		return placeholder + " is replaced only in the command, and stays as it is in a variable"
 	}
-	option, script := command[1], command[2]
-	return strings.HasPrefix(option, "-") && strings.HasSuffix(option, "c") && script != placeholder && strings.Contains(script, placeholder)
+	return ""
+}
+
+// scriptOf returns the index of the script in a command such as sh -e -c 'echo', and -1 for other commands.
+func scriptOf(words []string) int {
+	if len(words) == 0 || !slices.Contains([]string{"sh", "ash", "bash", "dash", "zsh"}, path.Base(words[0])) {
+		return -1
+	}
+	for i, word := range words[:len(words)-1] {
+		if strings.HasPrefix(word, "-") && !strings.HasPrefix(word, "--") && strings.HasSuffix(word, "c") {
+			return i + 1
+		}
+	}
+	return -1
 }

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"unicode/utf8"
 
 	"ecs/cmd/ecsctl/output"
@@ -32,7 +34,10 @@ func (s *session) fetch(ctx context.Context, b *api.Batch, r *api.BatchResult) (
 		return nil, err
 	}
 	// A retried item gets the directory that it had in the first batch.
-	if err := s.how.outputs.CopyInto(ctx, s.client, task, fmt.Sprintf("%06d", r.OriginalIndex)); err != nil {
+	err = s.how.outputs.CopyInto(ctx, s.client, task, fmt.Sprintf("%06d", r.OriginalIndex))
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EROFS) {
+		return nil, err // all later items would fail too, and the command that continues begins with this one
+	} else if err != nil {
 		it.missing = append(it.missing, slices.Compact(strings.Split(err.Error(), "\n"))...)
 	}
 	if len(it.missing) > 0 {

@@ -20,11 +20,11 @@ type printing struct {
 	skip                              int
 	copies                            []string         // the values of --output
 	outputs                           *results.Outputs // parsed from copies
-	given                             func(flag string) bool
+	flags                             *pflag.FlagSet
 }
 
 func declarePrinting(flags *pflag.FlagSet) *printing {
-	p := &printing{given: flags.Changed}
+	p := &printing{flags: flags}
 	flags.BoolVar(&p.json, "json", false, "print a line of JSON for each item, with its arguments, outcome and output")
 	flags.BoolVar(&p.unordered, "unordered", false, "print each item when it ends, instead of in the order of the input")
 	flags.BoolVar(&p.progress, "progress", false, "show the progress on stderr (default: if stderr is a terminal and stdout is not a pipe)")
@@ -71,11 +71,11 @@ func (p *printing) checkKept(b *api.Batch) error {
 func (p *printing) ordered() bool { return !p.unordered && !p.failed }
 
 // retryCommand returns the command that repeats the unsuccessful items and prints them in the same way.
-func (p *printing) retryCommand(id string) string { return p.command("retry", id) }
+func (p *printing) retryCommand(id string) string { return p.command("retry", id, p.words()...) }
 
 // resultsCommand returns the command that continues after some items were printed.
 func (p *printing) resultsCommand(id string, printed int) string {
-	var more []string
+	more := p.words()
 	if p.failed {
 		more = append(more, "--failed")
 	}
@@ -85,8 +85,8 @@ func (p *printing) resultsCommand(id string, printed int) string {
 	return p.command("results", id, more...)
 }
 
-func (p *printing) command(name, id string, more ...string) string {
-	words := []string{"ecsctl", "batch", name}
+// words returns the flags that make another command print and copy in the same way.
+func (p *printing) words() (words []string) {
 	if p.json {
 		words = append(words, "--json")
 	}
@@ -96,6 +96,17 @@ func (p *printing) command(name, id string, more ...string) string {
 	for _, value := range p.copies {
 		if strings.Contains(value, ":") {
 			words = append(words, "--output", value)
+		}
+	}
+	return words
+}
+
+// command returns a subcommand of batch for the same cluster.
+func (p *printing) command(name, id string, more ...string) string {
+	words := []string{"ecsctl", "batch", name}
+	for _, flag := range []string{"context", "endpoint", "ca-cert"} {
+		if p.flags.Changed(flag) {
+			words = append(words, "--"+flag, p.flags.Lookup(flag).Value.String())
 		}
 	}
 	return cli.Cell(shellescape.QuoteCommand(append(append(words, more...), id)))

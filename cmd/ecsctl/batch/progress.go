@@ -24,7 +24,7 @@ const (
 )
 
 func (s *session) showsProgress() bool {
-	if s.how.given("progress") {
+	if s.how.flags.Changed("progress") {
 		return s.how.progress
 	}
 	return s.screen.columns() > 0 && !s.screen.piped

@@ -32,9 +32,9 @@ func TestTheStatusStaysBelowTheOutputAndNeverOverwritesIt(t *testing.T) {
 		{func() { s.setStatus("a status that is longer than the line") }, "a status that is lon"},
 		{func() { s.setStatus("status") }, "status"},
 		{func() { s.print(printout{[]byte("a\n"), []byte("b\n")}) }, "a\nb\nstatus"},
-		{func() { s.print(printout{stdout: []byte("c")}); s.setStatus("later") }, "a\nb\nc"},
-		{func() { s.print(printout{stdout: []byte("d\ne")}); s.say("f") }, "a\nb\ncd\ne\necsctl: f\nlater"},
-		{func() { s.setStatus("") }, "a\nb\ncd\ne\necsctl: f\n"},
+		{func() { s.print(printout{stdout: []byte("c")}); s.setStatus("later") }, "a\nb\nc\nlater"},
+		{func() { s.print(printout{stdout: []byte("d\ne")}); s.say("f") }, "a\nb\nc\nd\ne\necsctl: f\nlater"},
+		{func() { s.setStatus("") }, "a\nb\nc\nd\ne\necsctl: f\n"},
 	} {
 		if step.do(); visible(tty.String()) != step.want {
 			t.Fatalf("step %d: the terminal shows %q, want %q", i, visible(tty.String()), step.want)

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
+	"os"
 	"slices"
 	"strings"
 
@@ -11,7 +14,6 @@ import (
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/run"
-	"ecs/cmd/ecsctl/terminal"
 	"ecs/proto/api"
 )
 
@@ -28,7 +30,7 @@ Lines may end with LF, CRLF or CR. Those with only white space are left out, and
 others are used as they are. Nothing runs until the whole input was read.
 
 The items' stdout and stderr are printed in the order of the input. Output that has to wait
-for an earlier item is kept in a temporary file. The command ends with a list of the
+for an earlier item is kept in temporary files. The command ends with a list of the
 items that failed. Its status is 0 only if every item succeeded and all output and
 files have arrived.
 
@@ -54,7 +56,7 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 			return cli.Usagef("--parallel must be from 1 to %d", api.MaxBatchParallel)
 		case *input == "" && flags.Changed("input"):
 			return cli.Usagef("--input is empty: name a file, or - for stdin")
-		case *input == "" && terminal.Of(e.Stdin) != nil:
+		case *input == "" && isDevice(e.Stdin):
 			return cli.Usagef("the items are missing: write --input FILE before the image, or send their lines through a pipe")
 		case *input == "":
 			*input = "-"
@@ -71,6 +73,8 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 		switch {
 		case err != nil:
 			return err
+		case len(lines) == 0 && slices.ContainsFunc(args, func(word string) bool { return strings.HasPrefix(word, "--input") }):
+			return cli.Usagef("the input has no items: write --input FILE before the image, because everything after it is the command")
 		case len(lines) == 0 && template.Detach():
 			return errors.New("the input has no items, so there is no batch whose id could be printed")
 		case len(lines) == 0:
@@ -80,8 +84,8 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 		if at := slices.IndexFunc(lines, func(l line) bool { return l.text != strings.TrimSpace(l.text) }); at >= 0 {
 			e.Say("warning: line %d begins or ends with white space, which stays in the argument, as it does for all lines", lines[at].number)
 		}
-		if inScript(request.Task.Command, *placeholder) {
-			e.Say(`warning: each line becomes a part of the script, so the shell runs any commands in it; the safe form is sh -c '... "$1"' sh %s`, cli.Printable(*placeholder))
+		if warning := misplaced(&request.Task, *placeholder); warning != "" {
+			e.Say("warning: %s", cli.Printable(warning))
 		}
 		var all []api.BatchItem
 		if request.Task.Command, all, err = expand(request.Task.Command, *placeholder, lines); err != nil {
@@ -93,6 +97,16 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 			return b, byLines(err, lines)
 		})
 	})
+}
+
+// isDevice reports whether stdin is a terminal or the null device, which is what cron and CI give a command.
+func isDevice(stdin io.Reader) bool {
+	file, ok := stdin.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := file.Stat()
+	return err == nil && info.Mode()&fs.ModeCharDevice != 0
 }
 
 // byLines rewrites the cluster's refusal of a batch so that it names flags and lines of the input.
@@ -135,8 +149,12 @@ run does.`,
 		if err := how.checkKept(old); err != nil {
 			return err
 		}
+		id := old.ID
+		if len(args) == 0 && *key != "" && old.IdempotencyKey == *key && old.RetryOf != "" {
+			id = old.RetryOf // the command is repeated, and --last is now the batch that it has made
+		}
 		return start(ctx, e, client, how, *detach, *key, func(ctx context.Context) (*api.Batch, error) {
-			return client.RetryBatch(ctx, old.ID, *key)
+			return client.RetryBatch(ctx, id, *key)
 		})
 	})
 }
@@ -153,7 +171,7 @@ files have arrived. Ctrl-C ends only this command; the batch continues.`,
 	find, how := takesBatch(c), declarePrinting(c.Flags())
 	how.declareCopies(c.Flags())
 	c.Flags().BoolVar(&how.failed, "failed", false, "print only the items that failed or were cancelled, in the order of their ends")
-	c.Flags().IntVar(&how.skip, "skip", 0, "leave out the first `N` items that would be printed, to continue a command that broke off")
+	c.Flags().IntVar(&how.skip, "skip", 0, "leave out the first `N` items that would be printed, to continue a command that broke off and had the same flags")
 	c.PreRunE = func(*cobra.Command, []string) error { return how.check(false) }
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
 		b, err := find(ctx, client, args)
@@ -161,6 +179,9 @@ files have arrived. Ctrl-C ends only this command; the batch continues.`,
 			return err
 		}
 		if err := how.checkKept(b); err != nil {
+			return err
+		}
+		if err := how.outputs.MakeDirectories(); err != nil {
 			return err
 		}
 		return newSession(e, client, how).follow(ctx, b)

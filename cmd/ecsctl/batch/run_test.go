@@ -71,6 +71,7 @@ func TestRunRefusesWhatCannotWork(t *testing.T) {
 		{"--output /out:-", 2, "name a directory"},
 		{"-d --output /out:x", 2, "ecsctl batch results --output"},
 		{"-d --json", 2, "prints only the batch's id"},
+		{"--output /out:" + large, 1, "a directory that you may write to"},
 		{"--input=", 2, "--input is empty"},
 		{"--input nowhere", 1, "--input: open nowhere"},
 		{"--file " + large + ":/large", 1, "more than the 32.0 MiB that a batch can have"},
@@ -101,13 +102,47 @@ func TestRefusalsNameFlagsAndLines(t *testing.T) {
 	}
 }
 
-func TestALineInsideAShellScriptGetsAWarning(t *testing.T) {
-	for script, warns := range map[string]bool{"echo {}": true, `echo "$1"`: false} {
-		_, stderr, _ := newService(t, 1).run("a\n", "run", "-d", "busybox:1", "/bin/sh", "-ec", script, "sh", "{}")
-		if strings.Contains(stderr, "warning") != warns {
-			t.Errorf("%s: %q", script, stderr)
+func TestAMisplacedLineGetsAWarning(t *testing.T) {
+	for command, want := range map[string]string{
+		`busybox:1|/bin/sh|-ec|echo {}|sh|{}`:     "a part of the script",
+		`busybox:1|bash|-euo|pipefail|-c|echo {}`: "a part of the script",
+		`--entrypoint|sh|busybox:1|-c|echo {}`:    "a part of the script",
+		`busybox:1|sh|-c|echo "$1"`:               "does not get the line as $1",
+		`-e|URL={}|busybox:1|crawl`:               "stays as it is in a variable",
+		`busybox:1|sh|-c|echo "$1"|sh|{}`:         "",
+		`busybox:1|sh|-c|echo "$0"`:               "",
+		`busybox:1|sh|-c`:                         "",
+		`busybox:1|wc|-c|{}.txt`:                  "",
+	} {
+		_, stderr, _ := newService(t, 1).run("a\n", append([]string{"run", "-d"}, strings.Split(command, "|")...)...)
+		if !strings.Contains(stderr, want) || want == "" && stderr != "" {
+			t.Errorf("%s: got %q, want %q", command, stderr, want)
 		}
 	}
+}
+
+func TestAForgottenInputIsNoSuccess(t *testing.T) {
+	s := newService(t, 0)
+	_, stderr, status := s.run("", "run", "busybox:1", "crawl", "--input", "urls.txt")
+	if mentions(t, stderr, "before the image"); status != 2 {
+		t.Errorf("--input after the image: status %d", status)
+	}
+	null, err := os.Open(os.DevNull)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer null.Close()
+	i := s.invocation("")
+	i.Stdin = null
+	if status := i.Run([]string{"batch", "run", "busybox:1"}); status != 2 {
+		t.Errorf("without stdin: status %d: %s", status, i.Err.String())
+	}
+}
+
+func TestTheNamedCommandsGoToTheSameCluster(t *testing.T) {
+	s := newService(t, 1, exited(0, 1, "", ""))
+	_, stderr, _ := s.run("a\n", "run", "--endpoint", s.url, "busybox:1")
+	mentions(t, stderr, "ecsctl batch retry --endpoint "+s.url+" "+id)
 }
 
 func TestWhiteSpaceAroundALineStaysAndGetsAWarning(t *testing.T) {

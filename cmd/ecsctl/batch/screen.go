@@ -65,12 +65,17 @@ func (s *screen) say(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.draw("")
-	if s.midLine {
-		_, _ = io.WriteString(s.console.Stderr, "\n") // as for the message, nobody could be told of a failure
-		s.midLine = false
-	}
+	s.endLine()
 	s.console.Say(format, args...)
 	s.draw(s.status)
+}
+
+// endLine begins a new line on stderr, if the last output has not.
+func (s *screen) endLine() {
+	if s.midLine {
+		_, _ = io.WriteString(s.console.Stderr, "\n") // nobody could be told of a failure
+		s.midLine = false
+	}
 }
 
 // setStatus replaces the status line; "" removes it.
@@ -83,9 +88,10 @@ func (s *screen) setStatus(text string) {
 
 // draw overwrites the visible status, and leaves the cursor at the beginning of the line.
 func (s *screen) draw(text string) {
-	if s.midLine || text == "" && s.drawn == 0 {
+	if text == "" && s.drawn == 0 {
 		return
 	}
+	s.endLine()
 	room := max(0, s.columns()-1) // some terminals begin a new line after the last column
 	text = text[:min(len(text), room)]
 	_, _ = io.WriteString(s.console.Stderr, "\r"+text+strings.Repeat(" ", max(0, min(s.drawn, room)-len(text)))+"\r") // the status is not essential

@@ -53,15 +53,20 @@ func (s *session) follow(ctx context.Context, b *api.Batch) error {
 	for _, text := range s.report.paragraphs(b, s.report.hints(ctx, s.client)) {
 		s.screen.say("%s", text)
 	}
-	if s.report.failed.count+s.report.cancelled > 0 {
-		s.screen.say("to repeat these items with the same flags: %s", s.how.retryCommand(b.ID))
-	} else if s.report.incomplete.count == 0 {
-		if s.showsProgress() {
-			s.screen.say("%s succeeded", items(b.Counts.Items))
-		}
-		return nil
+	unsuccessful := s.report.failed.count+s.report.cancelled > 0
+	if s.report.incomplete.count > 0 {
+		s.screen.say("a retry does not run items that succeeded; to ask for their output and files again: %s", s.how.resultsCommand(b.ID, 0))
 	}
-	return cli.Exit(cli.ExitFailed, nil)
+	if unsuccessful {
+		s.screen.say("to repeat the items that did not succeed: %s", s.how.retryCommand(b.ID))
+	}
+	if unsuccessful || s.report.incomplete.count > 0 {
+		return cli.Exit(cli.ExitFailed, nil)
+	}
+	if s.showsProgress() {
+		s.screen.say("%s succeeded", items(b.Counts.Items))
+	}
+	return nil
 }
 
 // printAll prints all results. It fetches each item's output as soon as the item has ended, even if
@@ -132,5 +137,5 @@ func (s *session) fate(id string) string {
 	if s.cancelled.Load() {
 		return fmt.Sprintf("batch %s was cancelled; `%s` runs the items that have not succeeded", id, s.how.retryCommand(id))
 	}
-	return fmt.Sprintf("batch %s continues without this command; `ecsctl batch cancel %[1]s` ends it", id)
+	return fmt.Sprintf("batch %s continues without this command; `%s` ends it", id, s.how.command("cancel", id))
 }

@@ -15,6 +15,9 @@ import (
 // start submits a batch. Without detach it then prints the results until the batch has finished.
 // The first signal cancels the batch, and the second one ends the command.
 func start(ctx context.Context, e *cli.Env, client *api.Client, how *printing, detach bool, key string, submit func(context.Context) (*api.Batch, error)) error {
+	if err := how.outputs.MakeDirectories(); err != nil {
+		return err
+	}
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	s := newSession(e, client, how)

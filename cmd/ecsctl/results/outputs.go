@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -102,6 +103,27 @@ func fetch(ctx context.Context, client *api.Client, id string, all []request) (k
 		return false, fmt.Errorf("copy from task %s: %w", id, err)
 	}
 	return fetchFrom(ctx, client, task, all)
+}
+
+// MakeDirectories makes each LOCAL for CopyInto, and returns an error if nothing can be written there.
+func (o *Outputs) MakeDirectories() error {
+	for _, f := range o.requests {
+		if !f.copies() {
+			continue
+		}
+		var probe string
+		err := os.MkdirAll(f.to, 0o777)
+		if err == nil {
+			probe, err = os.MkdirTemp(f.to, ".ecsctl")
+		}
+		if err == nil {
+			err = os.Remove(probe)
+		}
+		if err != nil {
+			return fmt.Errorf("--output needs a directory that you may write to: %w", err)
+		}
+	}
+	return nil
 }
 
 // CopyInto copies the outputs of one of many finished tasks. Each goes into the directory of that
