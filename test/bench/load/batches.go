@@ -16,7 +16,7 @@ import (
 )
 
 // batches compares batches of different sizes with each other, and the first one with as many
-// single requests. The control nodes are the bound, and each row has a new cluster.
+// single requests. The control nodes have cores of their own and are the bound. Each row has a new cluster.
 type batches struct {
 	Agents int `json:"agents"`
 	// InFlight is the number of single requests at once that gave the highest rate.
@@ -52,7 +52,7 @@ func parseSizes(text string) (sizes []int, err error) {
 
 func measureBatches(ctx context.Context, o options) (*batches, error) {
 	var probes []closedRun
-	_, err := onNewPlane(ctx, o, func(_ *api.Client, c *caller) (int, error) {
+	_, err := onNewPlane(ctx, o, func(_ *plane, _ *api.Client, c *caller) (int, error) {
 		for _, inFlight := range []int{64, 256, 512, 1024} {
 			run, err := closedRuns(ctx, c, inFlight, o)
 			if err != nil {
@@ -67,7 +67,7 @@ func measureBatches(ctx context.Context, o options) (*batches, error) {
 	}
 	best := slices.MaxFunc(probes, func(a, b closedRun) int { return cmp.Compare(a.PerSec, b.PerSec) })
 	result := &batches{Agents: o.agents, InFlight: best.InFlight}
-	result.Single, err = onNewPlane(ctx, o, func(_ *api.Client, c *caller) (int, error) {
+	result.Single, err = onNewPlane(ctx, o, func(_ *plane, _ *api.Client, c *caller) (int, error) {
 		// In this time, about as many tasks finish as the first batch has.
 		times, _, err := c.closed(ctx, best.InFlight, time.Duration(float64(o.batchItems[0])/best.PerSec*float64(time.Second)))
 		return len(times), err
@@ -76,24 +76,37 @@ func measureBatches(ctx context.Context, o options) (*batches, error) {
 		return nil, fmt.Errorf("single requests: %w", err)
 	}
 	for _, items := range o.batchItems {
-		run, err := onNewPlane(ctx, o, func(client *api.Client, _ *caller) (int, error) { return items, runBatch(ctx, client, items) })
+		run, err := onNewPlane(ctx, o, func(_ *plane, client *api.Client, _ *caller) (int, error) { return items, runBatch(ctx, client, items) })
 		if err != nil {
 			return nil, fmt.Errorf("a batch of %d items: %w", items, err)
 		}
 		result.Batches = append(result.Batches, run)
+	}
+	if o.profiles != "" {
+		if _, err := onNewPlane(ctx, o, func(p *plane, client *api.Client, _ *caller) (int, error) {
+			items := o.batchItems[0]
+			return items, o.profile(p.status).take(ctx, func(time.Duration) error { return runBatch(ctx, client, items) })
+		}); err != nil {
+			return nil, fmt.Errorf("profile a batch: %w", err)
+		}
 	}
 	result.Ratio = result.Batches[0].perSecond() / result.Single.perSecond()
 	return result, nil
 }
 
 // onNewPlane starts and warms up a cluster, and measures work on it, which returns its number of tasks.
-func onNewPlane(ctx context.Context, o options, work func(*api.Client, *caller) (int, error)) (batchRun, error) {
+func onNewPlane(ctx context.Context, o options, work func(*plane, *api.Client, *caller) (int, error)) (batchRun, error) {
 	p, err := startPlane(ctx, o, o.port+100)
 	if err != nil {
 		return batchRun{}, err
 	}
 	defer p.stop()
 	defer devcluster.WaitTurns()() // as for all clusters here
+	undo, err := p.separate() // otherwise the agents take almost half of the processor time
+	if err != nil {
+		return batchRun{}, err
+	}
+	defer undo()
 	caller := newCaller(p.status.Endpoints, p.status.Key, p.status.Secret, fakeTask)
 	defer caller.close()
 	client, err := p.status.Client()
@@ -112,7 +125,7 @@ func onNewPlane(ctx context.Context, o options, work func(*api.Client, *caller) 
 	}
 	meter := cpuMeter{status: p.status, agents: p.agents}
 	cpu, memory, began := meter.read(), residentMiB(leader), time.Now()
-	tasks, err := work(client, caller)
+	tasks, err := work(p, client, caller)
 	if err != nil {
 		return batchRun{}, err
 	}

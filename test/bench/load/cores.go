@@ -18,7 +18,7 @@ func (p *plane) separate() (undo func(), err error) {
 		return nil, fmt.Errorf("find this machine's cores: %w", err)
 	}
 	if all.Count() < 2 {
-		return nil, errors.New("the measurement of overload needs two cores")
+		return nil, errors.New("this measurement needs two cores")
 	}
 	others = all
 	for core := 0; controls.Count() < all.Count()/2; core++ {
