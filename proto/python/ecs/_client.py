@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING, Any
 from ._batch import IN_MEMORY, STORE_WITHIN, Batch
 from ._config import resolve
 from ._endpoint import Request
-from ._errors import Error, RateLimited, Unavailable, Unreachable
+from ._errors import Error, advise, is_outage
 from ._items import Input, write_batch
 from ._options import LocalPath, TaskOptions, content, encode, task_request
 from ._pack import Archive
 from ._result import Result
 from ._task import Chunk, Task
-from ._transport import Transport, key_header, path
+from ._transport import Transport, key_header
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack  # type checkers bring it with them
@@ -80,7 +80,7 @@ class Client:
         by Ctrl-C, the task is cancelled, unless it has an `idempotency_key` with which it can be found again.
         """
         task, record = self._submit(image, command, options, idempotency_key, attach=on_output is not None)
-        with self._owning("task", task.id, keep=idempotency_key is not None):
+        with self._owning(task, keep=idempotency_key is not None):
             task._supply(record)
             if on_output is not None:
                 with contextlib.closing(task.follow()) as chunks:
@@ -98,7 +98,7 @@ class Client:
     ) -> Task:
         """Submit a task, and return when the cluster has stored it, and its node has received any large files."""
         task, record = self._submit(image, command, options, idempotency_key, attach=False)
-        with self._owning("task", task.id, keep=idempotency_key is not None):
+        with self._owning(task, keep=idempotency_key is not None):
             task._supply(record)
         return task
 
@@ -132,9 +132,9 @@ class Client:
         def results() -> Generator[Result, None, None]:
             if record is None:
                 return
-            last = None
-            with self._owning("batch", record["id"], keep=idempotency_key is not None):
-                with contextlib.closing(self.batch(record["id"]).results(ordered=ordered)) as all_results:
+            batch, last = self.batch(record["id"]), None
+            with self._owning(batch, keep=idempotency_key is not None):
+                with contextlib.closing(batch.results(ordered=ordered)) as all_results:
                     for count, result in enumerate(all_results, 1):
                         if count == record["counts"]["items"]:
                             last = result
@@ -221,20 +221,28 @@ class Client:
             return self._transport.call(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
 
     @contextlib.contextmanager
-    def _owning(self, kind: str, id: str, keep: bool) -> Iterator[None]:
-        """Cancel a task or batch if its caller stops waiting, but not if the cluster is out of reach for a while."""
+    def _owning(self, work: Task | Batch, keep: bool) -> Iterator[None]:
+        """Cancel a task or batch if its caller stops waiting, but not because of an outage of the cluster."""
         try:
             yield
-        except (Unreachable, Unavailable, RateLimited) as error:
-            setattr(error, kind, id)
-            error.args = (f"{error}; the {kind} was not cancelled, and client.{kind}({id!r}) finds it again",)
-            raise
-        except BaseException:
-            if not keep:
-                request = Request("POST", path("tasks" if kind == "task" else "batches", id, "/cancel"),
-                                  timeout=_CANCEL_WITHIN)
+        except BaseException as error:
+            if isinstance(error, Error) and is_outage(error):
+                _goes_on(work, error)
+            elif not keep:
+                request = Request("POST", work._path + "/cancel", timeout=_CANCEL_WITHIN)
                 try:
                     self._transport.call(request, patience=_CANCEL_WITHIN)
-                except Error as error:
-                    warnings.warn(f"the {kind} {id} may go on, because it could not be cancelled: {error}")
+                except Error as why:
+                    warnings.warn(f"the {_kind(work)} {work.id} may go on, because it could not be cancelled: {why}")
             raise
+
+
+def _goes_on(work: Task | Batch, error: Error) -> None:
+    """Make an error say how to return to the work that it has interrupted."""
+    kind = _kind(work)
+    setattr(error, kind, work.id)
+    advise(error, f"the {kind} was not cancelled, and client.{kind}({work.id!r}) finds it again")
+
+
+def _kind(work: Task | Batch) -> str:
+    return "task" if isinstance(work, Task) else "batch"

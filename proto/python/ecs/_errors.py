@@ -122,6 +122,16 @@ _BY_STATUS: dict[int, type[APIError]] = {
 }
 
 
+def is_outage(error: BaseException) -> bool:
+    """Report whether the cluster has failed to serve a request that may succeed later."""
+    return isinstance(error, (Unreachable, RateLimited)) or isinstance(error, APIError) and error.status >= 500
+
+
+def advise(error: Error, advice: str) -> None:
+    """Add to the message of an error what its reader can do."""
+    error.args = (f"{error}; {advice}",)
+
+
 def from_answer(status: int, reason: str, retry_after: str, body: bytes) -> APIError:
     """Return the error for an answer, which may also be that of a proxy."""
     try:

@@ -56,6 +56,17 @@ class Repeating(Case):
             self.client(node).run("image")
         self.assertEqual(len(node.seen), 2)
 
+    def test_an_internal_error_does_not_cancel_the_work(self):
+        stored = answer({"id": "b1", "counts": {"items": 2}})
+        for accepted, call, ids in [
+            (ACCEPTED, lambda client: client.run("image"), ("t1", None)),
+            (stored, lambda client: list(client.map("image", [], ["a", "b"])), (None, "b1")),
+        ]:
+            node = self.node(accepted, problem(500, "internal"), answer({}))
+            with self.assertRaises(ecs.APIError) as raised:
+                call(self.client(node))
+            self.assertEqual((raised.exception.task, raised.exception.batch, len(node.seen)), (*ids, 2))
+
 
 class Errors(Case):
     def test_they_are_typed_and_carry_the_message(self):
