@@ -126,24 +126,10 @@ class Client:
 
         The batch is submitted at once. If the loop over its results is left early, for example by `break` or
         Ctrl-C, the batch is cancelled, unless it has an `idempotency_key` with which it can be found again.
+        It also goes on if the loop is left because the output or the files of a result are out of reach.
         """
         record = self._submit_batch(image, command, inputs, placeholder, parallel, idempotency_key, options)
-
-        def results() -> Generator[Result, None, None]:
-            if record is None:
-                return
-            batch, last = self.batch(record["id"]), None
-            with self._owning(batch, keep=idempotency_key is not None):
-                with contextlib.closing(batch.results(ordered=ordered)) as all_results:
-                    for count, result in enumerate(all_results, 1):
-                        if count == record["counts"]["items"]:
-                            last = result
-                            break
-                        yield result
-            if last is not None:  # zip never asks for more after the last one, which is no reason to cancel
-                yield last
-
-        return results()
+        return self._results(record, ordered, keep=idempotency_key is not None)
 
     def submit_batch(
         self,
@@ -219,6 +205,32 @@ class Client:
             if write_batch(body, head, inputs, placeholder) == 0:
                 return None
             return self._transport.call(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
+
+    def _results(self, record: dict[str, Any] | None, ordered: bool, keep: bool) -> Generator[Result, None, None]:
+        """Yield the results of `map`, and cancel the batch if the loop over them is left early."""
+        if record is None:
+            return
+        batch, last, outage = self.batch(record["id"]), None, False
+
+        def on_outage(error: Error) -> None:
+            nonlocal outage
+            outage = True
+            advise(error, f"this does not cancel the batch, and client.batch({batch.id!r}) finds it again")
+
+        with self._owning(batch, keep), contextlib.closing(batch.results(ordered=ordered)) as results:
+            for count, result in enumerate(results, 1):
+                if count == record["counts"]["items"]:
+                    last = result
+                    break
+                result._on_outage, outage = on_outage, False
+                try:
+                    yield result
+                except GeneratorExit:  # looks the same after `break` and after an error in the body of the loop
+                    if outage:
+                        return
+                    raise
+        if last is not None:  # zip never asks for more after the last one, which is no reason to cancel
+            yield last
 
     @contextlib.contextmanager
     def _owning(self, work: Task | Batch, keep: bool) -> Iterator[None]:

@@ -9,11 +9,11 @@ import posixpath
 import tarfile
 import tempfile
 import threading
-from collections.abc import Iterator
-from typing import Any
+from collections.abc import Callable, Iterator
+from typing import IO, Any
 
 from ._endpoint import Request
-from ._errors import APIError, Error, FilesIncomplete, OutputLost, OutputTruncated, TaskFailed
+from ._errors import APIError, Error, FilesIncomplete, OutputLost, OutputTruncated, TaskFailed, is_outage
 from ._extract import extract, parts_of
 from ._options import LocalPath, decode
 from ._transport import Transport, path
@@ -47,6 +47,7 @@ class Result:
         self.record = record
         """All that the HTTP API has said about the task or item, except for the data of its streams."""
         self._transport = transport
+        self._on_outage: Callable[[Error], None] | None = None  # tells `map` why its loop may end
         self._lock = threading.Lock()
         self._fetched = _take_inline(record) if fetched is None else fetched
 
@@ -136,7 +137,7 @@ class Result:
                 buffer = io.BytesIO(self._fetched[name])
                 request = Request("GET", path("tasks", self.task, "/output"), {"stream": name})
                 try:
-                    self._transport.download(request, buffer, kept, stream.get("sha256", ""), patience)
+                    self._download(request, buffer, kept, stream.get("sha256", ""), patience)
                 except (APIError, OutputLost) as error:
                     if not _is_lost(error):
                         raise
@@ -163,7 +164,7 @@ class Result:
         with tempfile.TemporaryFile() as file:
             request = Request("GET", path("tasks", self.task, "/outputs"))
             try:
-                self._transport.download(request, file, outputs["bytes"], outputs["sha256"])
+                self._download(request, file, outputs["bytes"], outputs["sha256"])
                 file.write(bytes(2 * tarfile.BLOCKSIZE))  # makes a tar of no bytes a valid one
                 file.seek(0)
                 with tarfile.open(fileobj=file, mode="r:") as tar:
@@ -172,6 +173,15 @@ class Result:
                 if not _is_lost(error):
                     raise
                 raise self._about(OutputLost(f"the files of {self._name()} are lost: {error}")) from None
+
+    def _download(self, request: Request, to: IO[bytes], size: int, sha256: str, patience: float | None = None) -> None:
+        try:
+            self._transport.download(request, to, size, sha256, patience)
+        except Error as error:
+            self._about(error)
+            if self._on_outage and is_outage(error):
+                self._on_outage(error)
+            raise
 
     def _not_kept(self, path: str) -> list[str]:
         """Return a line for everything at or below a path that the cluster has not kept."""

@@ -1,10 +1,11 @@
 """The request for a batch, the order of its results, and who cancels it."""
 
+import contextlib
 import json
 from unittest import mock
 
 import ecs
-from fake import CUT, Case, answer, stream
+from fake import CUT, Case, answer, problem, stream
 
 STORED = answer({"id": "b1", "counts": {"items": 4}})
 
@@ -76,3 +77,26 @@ class Results(Case):
             for _ in zip(range(taken), self.client(node).map("image", [], list("abcd"), idempotency_key=key)):
                 pass
             self.assertEqual(node.seen[-1].path == "/v2/batches/b1/cancel", cancelled)
+
+    def away(self):
+        """Return a node for which the first item's output and files are out of reach, and the results of `map`."""
+        first = page(1, 0, stdout=stream(b"long", inline=1), outputs={"bytes": 1, "sha256": ""})
+        node = self.node(STORED, first, *[problem(503, "unreachable", "60")] * 2, page(2, 1), answer({}))
+        return node, self.client(node).map("image", [], list("abcd"))
+
+    def test_output_that_is_out_of_reach_does_not_cancel_the_batch(self):
+        for read in lambda result: result.stdout, lambda result: result.read_file("/out"):
+            node, results = self.away()
+            with self.assertRaises(ecs.Unavailable) as raised, contextlib.closing(results):
+                for result in results:
+                    read(result)
+            self.assertNotEqual(node.seen[-1].path, "/v2/batches/b1/cancel")
+            self.assertEqual((raised.exception.task, raised.exception.batch), ("t0", "b1"))
+            self.assertIn("client.batch('b1')", str(raised.exception))
+
+    def test_a_loop_that_has_got_over_an_outage_cancels_again(self):
+        node, results = self.away()
+        self.assertRaises(ecs.Unavailable, lambda: next(results).stdout)
+        next(results)
+        results.close()
+        self.assertEqual(node.seen[-1].path, "/v2/batches/b1/cancel")
