@@ -83,7 +83,7 @@ class Batch:
         Raises Conflict, with the code "nothing_to_retry", if this batch has not finished or has no such item.
         """
         request = Request("POST", self._path + "/retry", headers=key_header(idempotency_key), timeout=STORE_WITHIN)
-        return Batch(self._transport, self._transport.call(request)["id"])
+        return Batch(self._transport, self._transport.submit(request)["id"])
 
     def _as_they_end(self, unsuccessful: bool, after: int) -> Generator[Result, None, None]:
         while True:

@@ -161,8 +161,7 @@ class Client:
         request = task_request(image, command, options)
         files = Archive(options["files"]) if options.get("files") else None
         if files:
-            if key is not None:
-                request["files_digest"] = files.digest
+            request["files_digest"] = files.digest
             # Small files go into the request, so that the cluster can repeat an attempt without this program.
             tar = files.compressed(_MOST_REQUEST_BYTES) if files.plain else None
             if tar and len(encode({**request, "files_tar": content(tar)})) <= _MOST_REQUEST_BYTES:
@@ -175,7 +174,7 @@ class Client:
                 f"the request has {len(body)} bytes, but may have at most 256 KiB: "
                 "send large input with the option files, not as stdin, arguments or variables"
             )
-        record = self._transport.call(Request("POST", "/v2/tasks", headers=headers, body=body))
+        record = self._transport.submit(Request("POST", "/v2/tasks", headers=headers, body=body))
         return Task(self._transport, record["id"], files), record
 
     def _submit_batch(
@@ -199,12 +198,11 @@ class Client:
             if tar is None:
                 raise ValueError("files: a batch can have at most 32 MiB after compression: put them into the image")
             task["files_tar"] = content(tar)
-            if key is not None:
-                task["files_digest"] = files.digest
+            task["files_digest"] = files.digest
         with tempfile.SpooledTemporaryFile(IN_MEMORY) as body:
             if write_batch(body, head, inputs, placeholder) == 0:
                 return None
-            return self._transport.call(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
+            return self._transport.submit(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
 
     def _results(self, record: dict[str, Any] | None, ordered: bool, keep: bool) -> Generator[Result, None, None]:
         """Yield the results of `map`, and cancel the batch if the loop over them is left early."""

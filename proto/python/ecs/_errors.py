@@ -17,6 +17,8 @@ class Error(Exception):
 
     task: str | None = None
     batch: str | None = None
+    idempotency_key: str | None = None
+    """The key with which to repeat the call, if the cluster may have accepted its task or batch."""
 
 
 class ConfigError(Error):

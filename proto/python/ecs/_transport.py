@@ -16,7 +16,9 @@ from typing import IO, Any, TypeVar
 
 from ._config import Access
 from ._endpoint import BROKEN, Endpoint, Request, basic
-from ._errors import APIError, ConfigError, Error, OutputLost, RateLimited, Unavailable, Unreachable, WaitTimeout
+from ._errors import (
+    APIError, ConfigError, Error, OutputLost, RateLimited, Unavailable, Unreachable, WaitTimeout, advise, is_outage,
+)
 
 T = TypeVar("T")
 
@@ -114,6 +116,16 @@ class Transport:
             return answer
 
         return self.repeat(attempt, patience)
+
+    def submit(self, request: Request) -> dict[str, Any]:
+        """Return the task or batch that a request creates. If its fate is unknown, the error names its key."""
+        try:
+            return self.call(request)
+        except Error as error:
+            if is_outage(error):  # also a refusal may follow an attempt whose answer was lost
+                key = error.idempotency_key = request.headers["Idempotency-Key"]
+                advise(error, f"the request may have been accepted, so repeat the call with idempotency_key={key!r}")
+            raise
 
     def wait(self, request: Request, timeout: float | None, what: str) -> dict[str, Any]:
         """Return a task or a batch once it has finished."""

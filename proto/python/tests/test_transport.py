@@ -40,6 +40,23 @@ class Repeating(Case):
             self.client(node, patience=10).submit("image")
         self.assertTrue(8 <= sum(self.pauses) <= 10, self.pauses)
 
+    def test_a_submission_without_an_answer_names_its_key(self):
+        for call in (
+            lambda client, **key: client.submit("image", files={"/a": b"a"}, **key),
+            lambda client, **key: client.submit_batch("image", [], ["a"], files={"/a": b"a"}, **key),
+            lambda client, **key: client.batch("b0").retry(**key),
+        ):
+            for failure in CUT, problem(503, "outcome_unknown"), problem(500, "internal"):
+                node = self.node(failure, ACCEPTED)
+                client = self.client(node, patience=0)
+                with self.assertRaisesRegex(ecs.Error, "may have been accepted") as raised:
+                    call(client)
+                key = raised.exception.idempotency_key
+                self.assertIn(f"idempotency_key={key!r}", str(raised.exception))
+                call(client, idempotency_key=key)
+                self.assertEqual([seen.headers["Idempotency-Key"] for seen in node.seen], [key, key])
+                self.assertIn(node.seen[0].body, (None, node.seen[1].body))  # None: refused before it was read
+
     def test_a_wait_outlasts_a_proxy_that_cuts_it(self):
         node = self.node(*[answer(b"<html>", 504), ACCEPTED] * 30, finished())
         self.assertTrue(self.client(node, patience=1).task("t1").wait().ok)
@@ -76,7 +93,7 @@ class Errors(Case):
             faults = [{"pointer": "/image", "detail": "is wrong"}]
             node = self.node(problem(status, "code", detail="why", cid="c1", task="t0", errors=faults))
             with self.assertRaises(ecs.APIError) as raised:
-                self.client(node, node).submit("image")
+                self.client(node, node).task("t1").status()
             error = raised.exception
             self.assertIs(type(error), kind)
             self.assertEqual(str(error), "The title: why; /image is wrong (cid c1)")
