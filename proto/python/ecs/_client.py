@@ -96,7 +96,11 @@ class Client:
         idempotency_key: str | None = None,
         **options: Unpack[TaskOptions],
     ) -> Task:
-        """Submit a task, and return when the cluster has stored it, and its node has received any large files."""
+        """Submit a task, and return when the cluster has stored it, and its node has received any large files.
+
+        If the call is interrupted before the files have arrived, the task is cancelled, unless it has an
+        `idempotency_key` with which the call can be repeated.
+        """
         task, record = self._submit(image, command, options, idempotency_key, attach=False)
         with self._owning(task, keep=idempotency_key is not None):
             task._supply(record)
@@ -175,7 +179,7 @@ class Client:
                 "send large input with the option files, not as stdin, arguments or variables"
             )
         record = self._transport.submit(Request("POST", "/v2/tasks", headers=headers, body=body))
-        return Task(self._transport, record["id"], files), record
+        return Task(self._transport, record["id"], files, headers["Idempotency-Key"]), record
 
     def _submit_batch(
         self, image: str, command: Sequence[str], inputs: Iterable[Input], placeholder: str, parallel: int | None,
@@ -251,7 +255,12 @@ def _goes_on(work: Task | Batch, error: Error) -> None:
     """Make an error say how to return to the work that it has interrupted."""
     kind = _kind(work)
     setattr(error, kind, work.id)
-    advise(error, f"the {kind} was not cancelled, and client.{kind}({work.id!r}) finds it again")
+    if isinstance(work, Task) and work._files:  # which a task that is found by its id does not have
+        error.idempotency_key = work._key
+        advise(error, f"the task {work.id} was not cancelled, but may still need its files, "
+                      f"so repeat the call with idempotency_key={work._key!r}")
+    else:
+        advise(error, f"the {kind} was not cancelled, and client.{kind}({work.id!r}) finds it again")
 
 
 def _kind(work: Task | Batch) -> str:

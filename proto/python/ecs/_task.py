@@ -31,12 +31,13 @@ class Chunk:
 class Task:
     """A task, which goes on without this program. `Client.submit` and `Client.task` return one."""
 
-    def __init__(self, transport: Transport, id: str, files: Archive | None = None) -> None:
+    def __init__(self, transport: Transport, id: str, files: Archive | None = None, key: str | None = None) -> None:
         self.id = id
         """The id, with which `Client.task` and ecsctl find the task."""
         self._transport = transport
         self._path = path("tasks", id)
         self._files = files  # those that each attempt has to be sent
+        self._key = key  # the idempotency key of its submission
         self._supplied = 0  # the last attempt that has been sent them
 
     def __repr__(self) -> str:

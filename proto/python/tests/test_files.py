@@ -5,6 +5,7 @@ import io
 import json
 import os
 import tarfile
+from unittest import mock
 
 import ecs
 from fake import ACCEPTED, CUT, Case, answer, finished, problem
@@ -27,6 +28,22 @@ class Sending(Case):
         with self.assertRaises(ecs.InvalidRequest):
             self.client(node).submit("image", files={"/big": os.urandom(400_000)})
         self.assertEqual(node.seen[-1].path, "/v2/tasks/t1/cancel")
+
+    def test_an_outage_during_the_upload_says_how_to_send_the_files(self):
+        node = self.node(ACCEPTED, problem(503, "no_leader", "60"))
+        with self.assertRaisesRegex(ecs.Unavailable, "may still need its files") as raised:
+            self.client(node).submit("image", files={"/big": os.urandom(400_000)})
+        error, key = raised.exception, node.seen[0].headers["Idempotency-Key"]
+        self.assertEqual((error.task, error.idempotency_key, len(node.seen)), ("t1", key, 2))
+        self.assertIn(f"idempotency_key={key!r}", str(error))
+        self.assertNotIn("client.task", str(error))
+
+    def test_ctrl_c_during_the_upload_cancels_a_task_without_a_key(self):
+        for key, cancelled in (None, True), ("key", False):
+            node = self.node(ACCEPTED, problem(503, "not_ready"), finished())
+            with mock.patch("time.sleep", side_effect=KeyboardInterrupt), self.assertRaises(KeyboardInterrupt):
+                self.client(node).submit("image", files={"/big": os.urandom(400_000)}, idempotency_key=key)
+            self.assertEqual(node.seen[-1].path == "/v2/tasks/t1/cancel", cancelled)
 
     def test_the_digest_depends_on_the_content_and_not_on_the_time(self):
         node, file = self.node(*[ACCEPTED] * 3), self.dir / "file"
