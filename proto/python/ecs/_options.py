@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import difflib
 import json
 import os
@@ -130,7 +131,9 @@ def duration(value: Duration) -> str:
 
 def encode(value: object) -> bytes:
     """Return JSON on one line. Text that is not valid Unicode is refused instead of being changed."""
-    return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
+    with contextlib.suppress(UnicodeEncodeError):  # it holds the whole request with its secrets, so it is not chained
+        return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
+    raise ValueError("an argument or option has surrogates, which stand for bytes that are not UTF-8 and can't be sent")
 
 
 def _size(value: Size) -> str:

@@ -126,6 +126,14 @@ class Errors(Case):
             with self.subTest(message), self.assertRaisesRegex((TypeError, ValueError), message):
                 call()
 
+    def test_text_that_is_not_unicode_does_not_expose_the_request(self):
+        client, secret = self.client(self.node()), {"TOKEN": "hush"}
+        for call in client.run, lambda *args, **options: client.map(*args, ["a"], **options):
+            with self.assertRaises(ValueError) as raised:
+                call("image", ["cat", "\udcff"], secret_env=secret)
+            self.assertNotIn("hush", repr(raised.exception))
+            self.assertIsNone(raised.exception.__context__)
+
 
 class Connections(Case):
     certificates = os.environ.get("ECS_TEST_TLS")
