@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from ._batch import IN_MEMORY, STORE_WITHIN, Batch
 from ._config import resolve
 from ._endpoint import Request
-from ._errors import Error, advise, is_outage
+from ._errors import Error, OutputIncomplete, advise, is_outage
 from ._items import Input, write_batch
 from ._options import LocalPath, TaskOptions, content, encode, task_request
 from ._pack import Archive
@@ -76,17 +76,19 @@ class Client:
     ) -> Result:
         """Run a command in a new container, and return its result, also if it has failed.
 
-        `on_output` is called with each piece of output as it appears. If the call is interrupted, for example
-        by Ctrl-C, the task is cancelled, unless it has an `idempotency_key` with which it can be found again.
+        `on_output` is called with each piece of output as it appears. If it has missed a part, OutputIncomplete
+        is raised at the end, and has the `result`. If the call is interrupted, for example by Ctrl-C, the task
+        is cancelled, unless it has an `idempotency_key` with which it can be found again.
         """
         task, record = self._submit(image, command, options, idempotency_key, attach=on_output is not None)
         with self._owning(task, keep=idempotency_key is not None):
             task._supply(record)
-            if on_output is not None:
-                with contextlib.closing(task.follow()) as chunks:
-                    for chunk in chunks:
-                        on_output(chunk)
-            return task.wait()
+            missed = None if on_output is None else _pass_output(task, on_output)
+            result = task.wait()
+        if missed:
+            missed.result = result
+            raise missed
+        return result
 
     def submit(
         self,
@@ -249,6 +251,19 @@ class Client:
                 except Error as why:
                     warnings.warn(f"the {_kind(work)} {work.id} may go on, because it could not be cancelled: {why}")
             raise
+
+
+def _pass_output(task: Task, to: Callable[[Chunk], object]) -> OutputIncomplete | None:
+    """Pass on the output until the task has finished, and return the error if a part was missed."""
+    with contextlib.closing(task.follow()) as chunks:
+        try:
+            for chunk in chunks:
+                to(chunk)
+        except OutputIncomplete as error:
+            if error.task != task.id:  # the caller's function has raised it
+                raise
+            return error
+    return None
 
 
 def _goes_on(work: Task | Batch, error: Error) -> None:

@@ -42,6 +42,9 @@ class TaskFailed(Error):
 class OutputIncomplete(Error):
     """A part of a task's output is missing. `data` has its beginning, and `tail` its end, if they are known."""
 
+    result: Result | None = None
+    """The result that `Client.run` would have returned, if its `on_output` has missed something."""
+
     def __init__(self, message: str, data: bytes = b"", tail: bytes = b"") -> None:
         super().__init__(message)
         self.data = data

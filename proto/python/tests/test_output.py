@@ -3,7 +3,7 @@
 import json
 
 import ecs
-from fake import Case, answer, finished, problem, stream
+from fake import ACCEPTED, Case, answer, finished, problem, stream
 
 
 def events(*events, breaks=False):
@@ -71,3 +71,18 @@ class Followed(Case):
             node = self.node(events(output(1, "a"), output(2, "a", attempt=2), last))
             with self.assertRaises(kind):
                 list(self.client(node).task("t1").follow())
+
+    def test_run_hands_over_the_result_although_output_was_missed(self):
+        node = self.node(ACCEPTED, events(output(1, "a"), end(5)), finished(exit_code=3))
+        with self.assertRaises(ecs.OutputLost) as raised:
+            self.client(node).run("image", on_output=lambda chunk: None)
+        self.assertEqual(raised.exception.result.exit_code, 3)
+        self.assertEqual([seen.method for seen in node.seen], ["POST", "GET", "GET"])
+
+    def test_an_error_in_on_output_cancels_the_task(self):
+        def fail(chunk):
+            raise ecs.OutputLost("of another task")
+
+        node = self.node(ACCEPTED, events(output(1, "a"), end(1)), finished())
+        self.assertRaises(ecs.OutputLost, self.client(node).run, "image", on_output=fail)
+        self.assertEqual(node.seen[-1].path, "/v2/tasks/t1/cancel")
