@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import os
 import pickle
@@ -100,28 +101,55 @@ class Batch:
 
     def _in_order(self, results: Iterator[Result]) -> Generator[Result, None, None]:
         """Sort results by their inputs. All others may have to wait for one slow item, so they wait in a file."""
-        offsets: dict[int, int] = {}
         turn = 0
-        with tempfile.SpooledTemporaryFile(IN_MEMORY) as waiting:
+        with contextlib.closing(_Waiting()) as waiting:
 
             def take(index: int) -> Result:
-                waiting.seek(offsets.pop(index))
-                record, fetched = pickle.load(waiting)
-                if not offsets:
-                    waiting.truncate(0)
+                record, fetched = pickle.loads(waiting.take(index))
                 return Result(self._transport, record, record.get("task"), self.id, fetched)
 
             for result in results:
                 if result.record["index"] != turn:
-                    waiting.seek(0, os.SEEK_END)
-                    offsets[result.record["index"]] = waiting.tell()
-                    pickle.dump((result.record, result._fetched), waiting)
+                    waiting.put(result.record["index"], pickle.dumps((result.record, result._fetched)))
                     continue
                 yield result
-                while (turn := turn + 1) in offsets:
+                while (turn := turn + 1) in waiting.places:
                     yield take(turn)
-            for index in sorted(offsets):  # these have waited for results that were not asked for
+            for index in sorted(waiting.places):  # these have waited for results that were not asked for
                 yield take(index)
+
+
+class _Waiting:
+    """Results that wait for their turn, in a temporary file of at most twice their size plus IN_MEMORY."""
+
+    def __init__(self) -> None:
+        self.places: dict[int, tuple[int, int]] = {}  # the offset and the size for each index
+        self._file = tempfile.SpooledTemporaryFile(IN_MEMORY)
+        self._size = 0  # of the results that are still waiting
+
+    def close(self) -> None:
+        self._file.close()
+
+    def put(self, index: int, data: bytes) -> None:
+        self.places[index] = self._file.seek(0, os.SEEK_END), len(data)
+        self._size += self._file.write(data)
+
+    def take(self, index: int) -> bytes:
+        offset, size = self.places.pop(index)
+        self._file.seek(offset)
+        data = self._file.read(size)
+        self._size -= size
+        if self._file.seek(0, os.SEEK_END) > 2 * self._size + IN_MEMORY:
+            self._compact()
+        return data
+
+    def _compact(self) -> None:
+        """Move to a new file. This copies fewer bytes than were taken since the last time."""
+        with self._file as old:
+            self._file, self._size = tempfile.SpooledTemporaryFile(IN_MEMORY), 0
+            for index, (offset, size) in self.places.items():
+                old.seek(offset)
+                self.put(index, old.read(size))
 
 
 def _status(record: dict[str, Any]) -> BatchStatus:

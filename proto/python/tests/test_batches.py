@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import tempfile
 from unittest import mock
 
 import ecs
@@ -60,6 +61,23 @@ class Results(Case):
                     results = self.client(node).map("image", [], list("abcd"), ordered=ordered)
                     self.assertEqual("".join(result.text for result in results), want)
                 self.assertEqual([seen.query["after"] for seen in node.seen[1:]], ["0", "2", "2", "2"])
+
+    def test_the_room_for_early_ones_follows_what_is_waiting(self):
+        files, spooled = [], tempfile.SpooledTemporaryFile
+
+        def create(*args):
+            files.append(spooled(*args))
+            return files[-1]
+
+        # Each even item ends three places late, so some result is always waiting.
+        order = sorted(range(400), key=lambda i: i if i % 2 else i + 3.5)
+        results = json.loads(page(400, *order, stderr=stream(bytes(1000)))[2])
+        batch = self.client(self.node(answer(results))).batch("b1")
+        with mock.patch("ecs._batch.IN_MEMORY", 4000), mock.patch("tempfile.SpooledTemporaryFile", create):
+            for index, result in zip(range(400), batch.results()):
+                self.assertEqual((result.index, result.text), (index, str(index)))
+                self.assertLess(sum(file.seek(0, 2) for file in files if not file.closed), 15_000)
+        self.assertEqual((index, [file for file in files if not file.closed]), (399, []))
 
     def test_unsuccessful_ones_are_sorted_too(self):
         batch = self.client(self.node(page(4, 3, 1))).batch("b1")
