@@ -13,7 +13,7 @@ import tempfile
 import warnings
 import weakref
 from collections.abc import Iterator, Mapping
-from typing import IO
+from typing import IO, Any
 
 from ._options import Files, LocalPath
 
@@ -118,5 +118,6 @@ def _info(name: str, status: os.stat_result) -> tarfile.TarInfo:
     # Windows does not know which files are executable, so all are, as in docker build.
     info.mode = 0o755 if os.name == "nt" else status.st_mode & 0o777
     info.size = status.st_size if stat.S_ISREG(status.st_mode) else 0
-    info.mtime = status.st_mtime  # type: ignore[assignment]  # make compares the fractions of a second
+    mtime: Any = status.st_mtime  # make compares the fractions of a second, but older type stubs allow only an int
+    info.mtime = mtime
     return info
