@@ -14,7 +14,7 @@ from typing import Any
 from ._endpoint import Request
 from ._errors import WaitTimeout
 from ._result import Result
-from ._transport import HOLD, Transport, key_header, pace, path
+from ._transport import HOLD, Transport, deadline_in, key_header, pace, path
 
 STORE_WITHIN = 600.0
 """How many seconds the cluster may take to store the largest batch."""
@@ -55,8 +55,9 @@ class Batch:
 
     def wait(self, timeout: float | None = None) -> BatchStatus:
         """Return the counts once every item has ended. After `timeout` seconds, raise WaitTimeout instead."""
+        request = Request("GET", self._path, deadline=deadline_in(timeout))
         try:
-            return _status(self._transport.wait(Request("GET", self._path), timeout, f"batch {self.id}"))
+            return _status(self._transport.wait(request, f"batch {self.id}"))
         except WaitTimeout as error:
             error.batch = self.id
             raise

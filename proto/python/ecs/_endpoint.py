@@ -12,6 +12,7 @@ import os
 import socket
 import ssl
 import threading
+import time
 import urllib.parse
 import urllib.request
 import weakref
@@ -23,6 +24,11 @@ from . import _errors
 BROKEN = (OSError, http.client.HTTPException)
 """The errors of a connection that can't be made, or that breaks."""
 
+NEVER = float("inf")
+
+LATE = 2.0
+"""How many seconds after the deadline of a request its answer may arrive."""
+
 _CONNECT_WITHIN = 5.0
 _CONTINUE_WITHIN = 60.0  # a control node waits for up to 50 s until a task is ready for its files
 _MOST_IDLE = 32
@@ -31,7 +37,10 @@ _BLOCK = 256 << 10
 
 @dataclasses.dataclass(frozen=True)
 class Request:
-    """A request that can be sent any number of times. `timeout` is how long the node may be silent."""
+    """A request that can be sent any number of times.
+
+    `timeout` is how long the node may be silent. `deadline` is the monotonic time at which its caller stops waiting.
+    """
 
     method: str
     path: str
@@ -39,6 +48,11 @@ class Request:
     headers: Mapping[str, str] = dataclasses.field(default_factory=dict)
     body: bytes | IO[bytes] | None = dataclasses.field(default=None, repr=False)
     timeout: float = 30.0
+    deadline: float = NEVER
+
+    def limit(self, seconds: float) -> float:
+        """Shorten the timeout of a socket to the time that is left."""
+        return max(0.001, min(seconds, self.deadline + LATE - time.monotonic()))
 
 
 def basic(user: str, password: str) -> str:
@@ -99,19 +113,19 @@ class Endpoint:
                 return idle, self._exchange(idle, request)
             except (ConnectionError, ssl.SSLError):
                 pass  # The node has closed the connection while it was idle.
-        connection = self._connect()
+        connection = self._connect(request.limit(_CONNECT_WITHIN))
         return connection, self._exchange(connection, request)
 
-    def _connect(self) -> http.client.HTTPConnection:
+    def _connect(self, timeout: float) -> http.client.HTTPConnection:
         host, port = self._parts.hostname or "", self._parts.port or (443 if self._tls else 80)
         address = (self._proxy.hostname or "", self._proxy.port or 80) if self._proxy else (host, port)
         connection: http.client.HTTPConnection
         if self._tls:
-            connection = http.client.HTTPSConnection(*address, timeout=_CONNECT_WITHIN, context=self._tls)
+            connection = http.client.HTTPSConnection(*address, timeout=timeout, context=self._tls)
             if self._proxy:
                 connection.set_tunnel(host, port, _proxy_headers(self._proxy))
         else:
-            connection = http.client.HTTPConnection(*address, timeout=_CONNECT_WITHIN)
+            connection = http.client.HTTPConnection(*address, timeout=timeout)
         try:
             connection.connect()
             _notice_vanished_peer(connection.sock)
@@ -124,29 +138,31 @@ class Endpoint:
         target = self._prefix + request.path + ("?" + urllib.parse.urlencode(request.query) if request.query else "")
         headers = {**self._headers, **request.headers}
         try:
-            connection.sock.settimeout(request.timeout)
+            connection.sock.settimeout(request.limit(request.timeout))
             if request.body is None or isinstance(request.body, bytes):
                 connection.request(request.method, target, request.body, headers)
                 return connection.getresponse()
             headers.update({"Content-Length": str(request.body.seek(0, os.SEEK_END)), "Expect": "100-continue"})
             connection.request(request.method, target, None, headers)
-            return _upload(connection.sock, request.body, request.timeout)
+            return _upload(connection.sock, request.body, request)
         except BaseException:
             connection.close()
             raise
 
 
-def _upload(sock: socket.socket, body: IO[bytes], timeout: float) -> http.client.HTTPResponse:
+def _upload(sock: socket.socket, body: IO[bytes], request: Request) -> http.client.HTTPResponse:
     """Send a large body once the node asks for it, which http.client can't wait for, and return the answer."""
     start = b""
-    sock.settimeout(_CONTINUE_WITHIN)
+    sock.settimeout(request.limit(_CONTINUE_WITHIN))
     with contextlib.suppress(socket.timeout):  # some proxies never ask
         while len(start) < len(b"HTTP/1.1 100"):
             received = sock.recv(4096)
             if not received:
                 raise ConnectionResetError("the connection was closed without an answer")
             start += received
-    sock.settimeout(timeout)
+    if not start and time.monotonic() >= request.deadline:
+        raise socket.timeout("timed out")
+    sock.settimeout(request.timeout)  # ignores the deadline, or short waits would begin the upload again and again
     if not start or start[9:12] == b"100":
         body.seek(0)
         with contextlib.suppress(ConnectionError, ssl.SSLError):  # an early answer may say why the node stopped reading

@@ -12,7 +12,7 @@ import threading
 from collections.abc import Callable, Iterator
 from typing import IO, Any
 
-from ._endpoint import Request
+from ._endpoint import NEVER, Request
 from ._errors import APIError, Error, FilesIncomplete, OutputLost, OutputTruncated, TaskFailed, is_outage
 from ._extract import extract, parts_of
 from ._options import LocalPath, decode
@@ -121,21 +121,21 @@ class Result:
         if problems:
             raise self._incomplete(problems)
 
-    def _prefetch(self) -> Result:
+    def _prefetch(self, deadline: float = NEVER) -> Result:
         """Fetch the output while its node still has it. A failure shows when the output is used."""
         for name in STREAMS:
             with contextlib.suppress(Error):
-                self._stream(name, patience=0)
+                self._stream(name, patience=0, deadline=deadline)
         return self
 
-    def _stream(self, name: str, patience: float | None = None) -> bytes:
+    def _stream(self, name: str, patience: float | None = None, deadline: float = NEVER) -> bytes:
         self._check_remembered()
         stream = self.record.get(name) or {}
         kept = stream.get("kept", 0)
         with self._lock:
             if self.task and len(self._fetched[name]) < kept:
                 buffer = io.BytesIO(self._fetched[name])
-                request = Request("GET", path("tasks", self.task, "/output"), {"stream": name})
+                request = Request("GET", path("tasks", self.task, "/output"), {"stream": name}, deadline=deadline)
                 try:
                     self._download(request, buffer, kept, stream.get("sha256", ""), patience)
                 except (APIError, OutputLost) as error:

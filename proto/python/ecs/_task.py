@@ -8,13 +8,13 @@ import time
 from collections.abc import Generator
 from typing import Any, Literal
 
-from ._endpoint import Endpoint, Request
+from ._endpoint import NEVER, Endpoint, Request
 from ._errors import Conflict, OutputLost, OutputTruncated, Unavailable, WaitTimeout
 from ._events import events
 from ._options import Duration, decode, duration
 from ._pack import Archive
 from ._result import STREAMS, Result
-from ._transport import Transport, backoff, path
+from ._transport import HOLD, Transport, backoff, deadline_in, path
 
 _LOOK_EVERY = 5.0  # seconds; a new attempt waits a minute for its files
 
@@ -49,22 +49,16 @@ class Task:
 
     def wait(self, timeout: float | None = None) -> Result:
         """Return the result once the task has finished. After `timeout` seconds, raise WaitTimeout instead."""
-        request, what = Request("GET", self._path), f"task {self.id}"
-        deadline = time.monotonic() + (float("inf") if timeout is None else timeout)
-        while True:
-            left = deadline - time.monotonic()
-            try:
-                record = self._transport.wait(request, min(left, _LOOK_EVERY) if self._files else left, what)
-            except WaitTimeout:
-                if self._files:
-                    self._supply(self.status(), deadline)
-                if time.monotonic() >= deadline:
-                    error = WaitTimeout(f"{what} has not finished within {timeout} s, and goes on")
-                    error.task = self.id
-                    raise error from None
-            else:
-                self._supply(record)
-                return Result(self._transport, record, self.id, record.get("batch"))._prefetch()
+        deadline = deadline_in(timeout)
+        try:
+            record = self._transport.wait(
+                Request("GET", self._path, deadline=deadline), f"task {self.id}",
+                hold=_LOOK_EVERY if self._files else HOLD, look=lambda task: self._supply(task, deadline),
+            )
+        except WaitTimeout as error:
+            error.task = self.id
+            raise
+        return Result(self._transport, record, self.id, record.get("batch"))._prefetch(deadline)
 
     def follow(self) -> Generator[Chunk, None, None]:
         """Yield the output from its beginning, as the program writes it, until the task has finished.
@@ -101,7 +95,7 @@ class Task:
         query = {} if grace is None else {"grace": duration(grace)}
         self._transport.call(Request("POST", self._path + "/cancel", query))
 
-    def _supply(self, task: dict[str, Any], deadline: float = float("inf")) -> None:
+    def _supply(self, task: dict[str, Any], deadline: float = NEVER) -> None:
         """Send the files if the task, as it is described, has an attempt that may be waiting for them."""
         if self._files is None:
             return
@@ -114,7 +108,7 @@ class Task:
             return
         request = Request(
             "PUT", self._path + "/files", headers={"Content-Type": "application/x-tar"}, body=self._files.file,
-            timeout=90.0,
+            timeout=90.0, deadline=deadline,
         )
 
         def send(endpoint: Endpoint) -> float | None:
@@ -131,9 +125,9 @@ class Task:
                     raise
                 return None  # The attempt has its files already, or the task has finished.
 
-        while (pause := self._transport.repeat(send)) is not None:
+        while (pause := self._transport.repeat(send, deadline=deadline)) is not None:
+            self._transport.elsewhere()
+            time.sleep(max(0.0, min(pause, deadline - time.monotonic())))
             if time.monotonic() >= deadline:
                 return
-            self._transport.elsewhere()
-            time.sleep(pause)
         self._supplied = attempt

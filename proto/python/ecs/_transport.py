@@ -7,6 +7,7 @@ import hashlib
 import http.client
 import json
 import random
+import socket
 import ssl
 import time
 import urllib.parse
@@ -15,7 +16,7 @@ from collections.abc import Callable
 from typing import IO, Any, TypeVar
 
 from ._config import Access
-from ._endpoint import BROKEN, Endpoint, Request, basic
+from ._endpoint import BROKEN, NEVER, Endpoint, Request, basic
 from ._errors import (
     APIError, ConfigError, Error, OutputLost, RateLimited, Unavailable, Unreachable, WaitTimeout, advise, is_outage,
 )
@@ -66,12 +67,13 @@ class Transport:
         """Make the next call begin with another control node."""
         self._last += 1
 
-    def repeat(self, attempt: Callable[[Endpoint], T], patience: float | None = None) -> T:
+    def repeat(self, attempt: Callable[[Endpoint], T], patience: float | None = None, deadline: float = NEVER) -> T:
         """Call `attempt` with one endpoint after the other until it succeeds, or repeating can't help.
 
-        The patience counts from the end of the first round in which all have failed.
+        The patience counts from the end of the first round in which all have failed, so that a long wait or
+        upload takes none of it. If the deadline comes first, WaitTimeout is raised with the last failure.
         """
-        deadline, rounds = None, 0
+        give_up, rounds = None, 0
         while True:
             refusal: APIError | None = None
             broken: dict[str, Exception] = {}
@@ -86,15 +88,22 @@ class Transport:
                         break  # the limit applies at every node
                 except BROKEN as error:
                     broken[self.endpoints[number].url] = error
+                    if isinstance(error, socket.timeout) and time.monotonic() >= deadline:
+                        self._last = number + 1  # or a frozen node would take all the time of the next call too
+                        break
                 else:
                     self._last = number
                     return answer
-            if deadline is None:
-                deadline = time.monotonic() + (self.patience if patience is None else patience)
+            now = time.monotonic()
+            if give_up is None:
+                give_up = now + (self.patience if patience is None else patience)
             untrusted = not refusal and all(isinstance(e, ssl.SSLCertVerificationError) for e in broken.values())
-            if untrusted or time.monotonic() + pause > deadline:
-                raise refusal or _unreachable(broken, untrusted)
-            time.sleep(pause)
+            failure = refusal or _unreachable(broken, untrusted)
+            if untrusted or (now < deadline and now + pause > give_up):
+                raise failure
+            time.sleep(max(0.0, min(pause, deadline - now)))
+            if now + pause >= deadline:
+                raise WaitTimeout(str(failure))
             rounds += 1
 
     def call(self, request: Request, hold: float = 0.0, patience: float | None = None) -> dict[str, Any]:
@@ -115,7 +124,7 @@ class Transport:
                 raise http.client.HTTPException("the answer is not a JSON object")
             return answer
 
-        return self.repeat(attempt, patience)
+        return self.repeat(attempt, patience, request.deadline)
 
     def submit(self, request: Request) -> dict[str, Any]:
         """Return the task or batch that a request creates. If its fate is unknown, the error names its key."""
@@ -127,17 +136,25 @@ class Transport:
                 advise(error, f"the request may have been accepted, so repeat the call with idempotency_key={key!r}")
             raise
 
-    def wait(self, request: Request, timeout: float | None, what: str) -> dict[str, Any]:
-        """Return a task or a batch once it has finished."""
-        deadline = time.monotonic() + (float("inf") if timeout is None else timeout)
+    def wait(
+        self, request: Request, what: str, hold: float = HOLD, look: Callable[[dict[str, Any]], None] = lambda _: None
+    ) -> dict[str, Any]:
+        """Return a task or a batch once it has finished, or raise WaitTimeout at the deadline of the request.
+
+        `look` gets every answer, and there is one at least every `hold` seconds.
+        """
         while True:
             began = time.monotonic()
-            record = self.call(request, hold=min(HOLD, deadline - began))
+            try:
+                record = self.call(request, hold=min(hold, request.deadline - began))
+                look(record)
+            except WaitTimeout as error:
+                raise WaitTimeout(f"{what} is not known to have finished within the timeout: {error}") from None
             if record["state"] == "finished":
                 return record
-            if time.monotonic() >= deadline:
-                raise WaitTimeout(f"{what} has not finished within {timeout:g} s, and goes on")
-            pace(began, deadline)
+            if time.monotonic() >= request.deadline:
+                raise WaitTimeout(f"{what} has not finished within the timeout, and goes on")
+            pace(began, request.deadline)
 
     def download(
         self, request: Request, to: IO[bytes], size: int, sha256: str, patience: float | None = None
@@ -161,7 +178,7 @@ class Transport:
 
         to.seek(0, 2)
         while to.tell() < size:  # each piece renews the patience
-            self.repeat(attempt, patience)
+            self.repeat(attempt, patience, request.deadline)
         to.seek(0)
         digest = hashlib.sha256()
         while block := to.read(1 << 20):
@@ -171,7 +188,12 @@ class Transport:
             raise OutputLost("what has arrived does not match the hash in the task's record")
 
 
-def pace(began: float, deadline: float = float("inf")) -> None:
+def deadline_in(timeout: float | None) -> float:
+    """Return the deadline for a timeout that begins now."""
+    return NEVER if timeout is None else time.monotonic() + max(0.0, timeout)
+
+
+def pace(began: float, deadline: float = NEVER) -> None:
     """Pause after a request that should have waited, but has come back at once with nothing new."""
     time.sleep(max(0.0, min(began + 0.5, deadline) - time.monotonic()))
 

@@ -53,16 +53,23 @@ class Handler(http.server.BaseHTTPRequestHandler):
             super().handle()
 
     def handle_expect_100(self):
+        self.prepare()
         if self.server.answers[0] and self.server.answers[0][0] >= 400:  # refuses before it reads, as a node does
             self.serve(read=False)
             return False
         return super().handle_expect_100()
+
+    def prepare(self):
+        """An answer may be a function, which takes its time and then returns one."""
+        if self.server.answers and callable(self.server.answers[0]):
+            self.server.answers.insert(0, self.server.answers.pop(0)())
 
     def serve(self, read=True):
         url = urllib.parse.urlsplit(self.path)
         body = self.rfile.read(int(self.headers.get("Content-Length", 0))) if read else None
         query = dict(urllib.parse.parse_qsl(url.query))
         self.server.seen.append(Seen(self.command, url.path, query, self.headers, body))
+        self.prepare()
         prepared = self.server.answers.pop(0) if self.server.answers else problem(500, "unexpected")
         if prepared is CUT:
             self.close_connection = True

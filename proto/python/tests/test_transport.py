@@ -2,10 +2,13 @@
 
 import os
 import ssl
+import threading
+import time
 import unittest
+from unittest import mock
 
 import ecs
-from fake import ACCEPTED, CUT, Case, answer, finished, problem
+from fake import ACCEPTED, CUT, Case, answer, finished, problem, stream
 
 
 class Repeating(Case):
@@ -83,6 +86,61 @@ class Repeating(Case):
             with self.assertRaises(ecs.APIError) as raised:
                 call(self.client(node))
             self.assertEqual((raised.exception.task, raised.exception.batch, len(node.seen)), (*ids, 2))
+
+    def test_a_timeout_ends_a_wait_during_an_outage(self):
+        for failure in CUT, problem(503, "no_leader", "15"):
+            self.pauses.clear()
+            with self.assertRaisesRegex(ecs.WaitTimeout, "no control node answers|The title") as raised:
+                self.client(self.node(*[failure] * 100)).batch("b1").wait(timeout=3)
+            self.assertAlmostEqual(sum(self.pauses), 3)
+            self.assertEqual(raised.exception.batch, "b1")
+
+    def test_an_outage_ends_a_wait_with_a_long_timeout(self):
+        self.assertRaises(ecs.Unreachable, self.client(self.node(*[CUT] * 100)).task("t1").wait, timeout=300)
+
+    def test_a_long_poll_takes_none_of_the_patience(self):
+        def cut_late():
+            self.pauses.append(19)
+            return CUT
+
+        self.assertTrue(self.client(self.node(cut_late, CUT, CUT, finished()), patience=5).task("t1").wait().ok)
+
+
+class FrozenNodes(Case):
+    """They accept connections, but do not answer. This takes real time."""
+
+    def setUp(self):
+        self.clock = time.monotonic
+        super().setUp()
+        self.thawed = threading.Event()
+        self.addCleanup(self.thawed.set)
+        for patch in mock.patch("time.monotonic", self.clock), mock.patch("ecs._endpoint.LATE", 0.3):
+            patch.start()
+            self.addCleanup(patch.stop)
+        self.began = self.clock()
+
+    def tearDown(self):
+        self.assertLess(self.clock() - self.began, 10)
+
+    def freeze(self):
+        self.thawed.wait()
+        return CUT
+
+    def test_a_timeout_ends_the_wait_and_the_next_one_asks_another_node(self):
+        task = self.client(self.node(self.freeze), self.node(self.freeze), self.node(finished())).task("t1")
+        for timeout in 0.1, 0:
+            self.assertRaises(ecs.WaitTimeout, task.wait, timeout=timeout)
+        self.assertTrue(task.wait(timeout=5).ok)
+
+    def test_output_is_fetched_later_if_the_time_is_over(self):
+        node = self.node(finished(stdout=stream(b"ab", inline=1)), self.freeze, answer(b"b", 206))
+        self.assertEqual(self.client(node).task("t1").wait(timeout=0.1).stdout, b"ab")
+
+    def test_a_timeout_ends_the_wait_for_an_upload(self):
+        again = answer({"state": "running", "attempts": [{}, {}]})
+        node = self.node(ACCEPTED, answer({}), again, self.freeze)
+        task = self.client(node).submit("image", files={"/big": os.urandom(400_000)})
+        self.assertRaises(ecs.WaitTimeout, task.wait, timeout=0.1)
 
 
 class Errors(Case):
