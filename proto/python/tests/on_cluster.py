@@ -1,7 +1,9 @@
 """Tests on a real cluster, which TestPythonClient in test/system starts and names in the environment."""
 
+import base64
 import os
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -9,6 +11,7 @@ import unittest
 import uuid
 from datetime import timedelta
 from pathlib import Path
+from unittest import mock
 
 import ecs
 
@@ -58,7 +61,7 @@ class Tasks(Case):
             pull_timeout=timedelta(minutes=2), total_timeout=900, grace=0, stop_signal="SIGINT", lease=30,
             retry={"infrastructure": 1, "program": 1, "on_exit_codes": [7], "backoff": 0.5}, delivery="at_least_once",
             zones=["a"], constraints=["!spot"], spread="pack", priority=1, max_output="2MiB", retention="1h",
-            labels={"job": "test"}, outputs=["/out"],
+            labels={"job": "test"}, outputs=["/out"], registry_auth={"username": "user", "password": "password"},
         ).check().record["spec"]
         self.assertEqual((spec["resources"]["memory"], spec["retry"]["backoff"]), ("64MiB", "500ms"))
         self.assertEqual([spec["timeouts"][name] for name in ("run", "grace")], ["1m40s", "0s"])
@@ -80,7 +83,25 @@ class Tasks(Case):
         self.assertEqual(first.id, second.id)
         with self.assertRaises(ecs.Conflict) as raised:
             self.client.submit(IMAGE, ["true"], files={"/a": b"b"}, idempotency_key=key)
-        self.assertEqual(raised.exception.code, "key_conflict")
+        self.assertEqual((raised.exception.code, raised.exception.task), ("key_conflict", first.id))
+
+    def test_the_cluster_reads_a_webhook(self):
+        """Its address is checked only if all members are right."""
+        with socket.create_server(("127.0.0.1", 0)) as receiver:
+            url = f"http://127.0.0.1:{receiver.getsockname()[1]}/"
+            webhook = {"url": url, "secret": "whsec_" + base64.b64encode(os.urandom(32)).decode()}
+            for submit in self.client.submit, lambda *args, **more: self.client.submit_batch(*args, ["a"], **more):
+                with self.assertRaisesRegex(ecs.InvalidRequest, "not public") as raised:
+                    submit(IMAGE, ["true"], webhook=webhook)
+                self.assertEqual([fault["pointer"] for fault in raised.exception.errors], ["/webhook/url"])
+
+    def test_a_repeated_call_sends_the_files_that_are_owed(self):
+        files = {"/f": os.urandom(400_000)}
+        with mock.patch("ecs.Task._supply", side_effect=ecs.Unreachable()), self.assertRaises(ecs.Error) as raised:
+            self.client.submit(IMAGE, ["wc", "-c", "/f"], files=files)
+        error = raised.exception
+        result = self.client.run(IMAGE, ["wc", "-c", "/f"], files=files, idempotency_key=error.idempotency_key)
+        self.assertEqual((result.task, result.text), (error.task, "400000 /f\n"))
 
     def test_errors(self):
         with self.assertRaisesRegex(ecs.InvalidRequest, '/timeouts/run "soon" is not a duration'):
@@ -167,6 +188,9 @@ class Batches(Case):
 
         batch = self.client.batch(submit(1).id)
         self.assertEqual(submit(2).id, batch.id)
+        with self.assertRaises(ecs.Conflict) as raised:
+            self.client.submit_batch(IMAGE, ["true"], ["other"], idempotency_key=key)
+        self.assertEqual((raised.exception.code, raised.exception.batch), ("key_conflict", batch.id))
         status = batch.wait()
         self.assertEqual((status.items, status.succeeded, status.failed), (4, 2, 2))
         self.assertEqual([result.position for result in batch.results(ordered=False, after=2)], [3, 4])
@@ -180,6 +204,13 @@ class Batches(Case):
         batch = self.client.batch(id)
         self.assertEqual(batch.wait(timeout=60).cancelled, 5)
         self.assertEqual([result.outcome for result in batch.results()], ["exited"] + ["cancelled"] * 5)
+
+    def test_ctrl_c_in_the_loop_cancels_an_iterator_in_a_variable(self):
+        id = self.interrupt(
+            f"import time; results = ecs.Client().map({IMAGE!r}, ['sleep'], ['0', '300'])\n"
+            "for r in results: print(r.batch); time.sleep(300)"
+        )
+        self.assertEqual(self.client.batch(id).wait(timeout=60).cancelled, 1)
 
 
 class LostLeader(Case):
