@@ -43,7 +43,7 @@ class Result:
         self.position: int = record.get("position", 0)
         """The place of the item in the order in which those of its batch have ended, from 1."""
         self.args: list[str] = record.get("args", [])
-        """The arguments that the item has added to the command."""
+        """The item's arguments. With a placeholder, they are the command from there on; `index` finds the input."""
         self.record = record
         """All that the HTTP API has said about the task or item, except for the data of its streams."""
         self._transport = transport
