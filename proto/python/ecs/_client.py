@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING, Any
 from ._batch import IN_MEMORY, STORE_WITHIN, Batch
 from ._config import resolve
 from ._endpoint import Request
-from ._errors import Error, RateLimited, Unavailable, Unreachable
+from ._errors import Error, OutputIncomplete, advise, is_outage
 from ._items import Input, write_batch
 from ._options import LocalPath, TaskOptions, content, encode, task_request
 from ._pack import Archive
 from ._result import Result
 from ._task import Chunk, Task
-from ._transport import Transport, key_header, path
+from ._transport import Transport, key_header
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack  # type checkers bring it with them
@@ -76,17 +76,19 @@ class Client:
     ) -> Result:
         """Run a command in a new container, and return its result, also if it has failed.
 
-        `on_output` is called with each piece of output as it appears. If the call is interrupted, for example
-        by Ctrl-C, the task is cancelled, unless it has an `idempotency_key` with which it can be found again.
+        `on_output` is called with each piece of output as it appears. If it has missed a part, OutputIncomplete
+        is raised at the end, and has the `result`. If the call is interrupted, for example by Ctrl-C, the task
+        is cancelled, unless it has an `idempotency_key` with which it can be found again.
         """
         task, record = self._submit(image, command, options, idempotency_key, attach=on_output is not None)
-        with self._owning("task", task.id, keep=idempotency_key is not None):
+        with self._owning(task, keep=idempotency_key is not None):
             task._supply(record)
-            if on_output is not None:
-                with contextlib.closing(task.follow()) as chunks:
-                    for chunk in chunks:
-                        on_output(chunk)
-            return task.wait()
+            missed = None if on_output is None else _pass_output(task, on_output)
+            result = task.wait()
+        if missed:
+            missed.result = result
+            raise missed
+        return result
 
     def submit(
         self,
@@ -96,9 +98,13 @@ class Client:
         idempotency_key: str | None = None,
         **options: Unpack[TaskOptions],
     ) -> Task:
-        """Submit a task, and return when the cluster has stored it, and its node has received any large files."""
+        """Submit a task, and return when the cluster has stored it, and its node has received any large files.
+
+        If the call is interrupted before the files have arrived, the task is cancelled, unless it has an
+        `idempotency_key` with which the call can be repeated.
+        """
         task, record = self._submit(image, command, options, idempotency_key, attach=False)
-        with self._owning("task", task.id, keep=idempotency_key is not None):
+        with self._owning(task, keep=idempotency_key is not None):
             task._supply(record)
         return task
 
@@ -126,24 +132,10 @@ class Client:
 
         The batch is submitted at once. If the loop over its results is left early, for example by `break` or
         Ctrl-C, the batch is cancelled, unless it has an `idempotency_key` with which it can be found again.
+        It also goes on if the loop is left because the output or the files of a result are out of reach.
         """
         record = self._submit_batch(image, command, inputs, placeholder, parallel, idempotency_key, options)
-
-        def results() -> Generator[Result, None, None]:
-            if record is None:
-                return
-            last = None
-            with self._owning("batch", record["id"], keep=idempotency_key is not None):
-                with contextlib.closing(self.batch(record["id"]).results(ordered=ordered)) as all_results:
-                    for count, result in enumerate(all_results, 1):
-                        if count == record["counts"]["items"]:
-                            last = result
-                            break
-                        yield result
-            if last is not None:  # zip never asks for more after the last one, which is no reason to cancel
-                yield last
-
-        return results()
+        return self._results(record, ordered, keep=idempotency_key is not None)
 
     def submit_batch(
         self,
@@ -175,8 +167,7 @@ class Client:
         request = task_request(image, command, options)
         files = Archive(options["files"]) if options.get("files") else None
         if files:
-            if key is not None:
-                request["files_digest"] = files.digest
+            request["files_digest"] = files.digest
             # Small files go into the request, so that the cluster can repeat an attempt without this program.
             tar = files.compressed(_MOST_REQUEST_BYTES) if files.plain else None
             if tar and len(encode({**request, "files_tar": content(tar)})) <= _MOST_REQUEST_BYTES:
@@ -189,8 +180,8 @@ class Client:
                 f"the request has {len(body)} bytes, but may have at most 256 KiB: "
                 "send large input with the option files, not as stdin, arguments or variables"
             )
-        record = self._transport.call(Request("POST", "/v2/tasks", headers=headers, body=body))
-        return Task(self._transport, record["id"], files), record
+        record = self._transport.submit(Request("POST", "/v2/tasks", headers=headers, body=body))
+        return Task(self._transport, record["id"], files, headers["Idempotency-Key"]), record
 
     def _submit_batch(
         self, image: str, command: Sequence[str], inputs: Iterable[Input], placeholder: str, parallel: int | None,
@@ -213,28 +204,79 @@ class Client:
             if tar is None:
                 raise ValueError("files: a batch can have at most 32 MiB after compression: put them into the image")
             task["files_tar"] = content(tar)
-            if key is not None:
-                task["files_digest"] = files.digest
+            task["files_digest"] = files.digest
         with tempfile.SpooledTemporaryFile(IN_MEMORY) as body:
             if write_batch(body, head, inputs, placeholder) == 0:
                 return None
-            return self._transport.call(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
+            return self._transport.submit(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
+
+    def _results(self, record: dict[str, Any] | None, ordered: bool, keep: bool) -> Generator[Result, None, None]:
+        """Yield the results of `map`, and cancel the batch if the loop over them is left early."""
+        if record is None:
+            return
+        batch, last, outage = self.batch(record["id"]), None, False
+
+        def on_outage(error: Error) -> None:
+            nonlocal outage
+            outage = True
+            advise(error, f"this does not cancel the batch, and client.batch({batch.id!r}) finds it again")
+
+        with self._owning(batch, keep), contextlib.closing(batch.results(ordered=ordered)) as results:
+            for count, result in enumerate(results, 1):
+                if count == record["counts"]["items"]:
+                    last = result
+                    break
+                result._on_outage, outage = on_outage, False
+                try:
+                    yield result
+                except GeneratorExit:  # looks the same after `break` and after an error in the body of the loop
+                    if outage:
+                        return
+                    raise
+        if last is not None:  # zip never asks for more after the last one, which is no reason to cancel
+            yield last
 
     @contextlib.contextmanager
-    def _owning(self, kind: str, id: str, keep: bool) -> Iterator[None]:
-        """Cancel a task or batch if its caller stops waiting, but not if the cluster is out of reach for a while."""
+    def _owning(self, work: Task | Batch, keep: bool) -> Iterator[None]:
+        """Cancel a task or batch if its caller stops waiting, but not because of an outage of the cluster."""
         try:
             yield
-        except (Unreachable, Unavailable, RateLimited) as error:
-            setattr(error, kind, id)
-            error.args = (f"{error}; the {kind} was not cancelled, and client.{kind}({id!r}) finds it again",)
-            raise
-        except BaseException:
-            if not keep:
-                request = Request("POST", path("tasks" if kind == "task" else "batches", id, "/cancel"),
-                                  timeout=_CANCEL_WITHIN)
+        except BaseException as error:
+            if isinstance(error, Error) and is_outage(error):
+                _goes_on(work, error)
+            elif not keep:
+                request = Request("POST", work._path + "/cancel", timeout=_CANCEL_WITHIN)
                 try:
                     self._transport.call(request, patience=_CANCEL_WITHIN)
-                except Error as error:
-                    warnings.warn(f"the {kind} {id} may go on, because it could not be cancelled: {error}")
+                except Error as why:
+                    warnings.warn(f"the {_kind(work)} {work.id} may go on, because it could not be cancelled: {why}")
             raise
+
+
+def _pass_output(task: Task, to: Callable[[Chunk], object]) -> OutputIncomplete | None:
+    """Pass on the output until the task has finished, and return the error if a part was missed."""
+    with contextlib.closing(task.follow()) as chunks:
+        try:
+            for chunk in chunks:
+                to(chunk)
+        except OutputIncomplete as error:
+            if error.task != task.id:  # the caller's function has raised it
+                raise
+            return error
+    return None
+
+
+def _goes_on(work: Task | Batch, error: Error) -> None:
+    """Make an error say how to return to the work that it has interrupted."""
+    kind = _kind(work)
+    setattr(error, kind, work.id)
+    if isinstance(work, Task) and work._files:  # which a task that is found by its id does not have
+        error.idempotency_key = work._key
+        advise(error, f"the task {work.id} was not cancelled, but may still need its files, "
+                      f"so repeat the call with idempotency_key={work._key!r}")
+    else:
+        advise(error, f"the {kind} was not cancelled, and client.{kind}({work.id!r}) finds it again")
+
+
+def _kind(work: Task | Batch) -> str:
+    return "task" if isinstance(work, Task) else "batch"

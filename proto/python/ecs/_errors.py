@@ -17,6 +17,8 @@ class Error(Exception):
 
     task: str | None = None
     batch: str | None = None
+    idempotency_key: str | None = None
+    """The key with which to repeat the call, if the cluster may have accepted its task or batch."""
 
 
 class ConfigError(Error):
@@ -39,6 +41,9 @@ class TaskFailed(Error):
 
 class OutputIncomplete(Error):
     """A part of a task's output is missing. `data` has its beginning, and `tail` its end, if they are known."""
+
+    result: Result | None = None
+    """The result that `Client.run` would have returned, if its `on_output` has missed something."""
 
     def __init__(self, message: str, data: bytes = b"", tail: bytes = b"") -> None:
         super().__init__(message)
@@ -120,6 +125,16 @@ _BY_STATUS: dict[int, type[APIError]] = {
     503: Unavailable,
     504: Unavailable,
 }
+
+
+def is_outage(error: BaseException) -> bool:
+    """Report whether the cluster has failed to serve a request that may succeed later."""
+    return isinstance(error, (Unreachable, RateLimited)) or isinstance(error, APIError) and error.status >= 500
+
+
+def advise(error: Error, advice: str) -> None:
+    """Add to the message of an error what its reader can do."""
+    error.args = (f"{error}; {advice}",)
 
 
 def from_answer(status: int, reason: str, retry_after: str, body: bytes) -> APIError:

@@ -9,11 +9,11 @@ import posixpath
 import tarfile
 import tempfile
 import threading
-from collections.abc import Iterator
-from typing import Any
+from collections.abc import Callable, Iterator
+from typing import IO, Any
 
-from ._endpoint import Request
-from ._errors import APIError, Error, FilesIncomplete, OutputLost, OutputTruncated, TaskFailed
+from ._endpoint import NEVER, Request
+from ._errors import APIError, Error, FilesIncomplete, OutputLost, OutputTruncated, TaskFailed, is_outage
 from ._extract import extract, parts_of
 from ._options import LocalPath, decode
 from ._transport import Transport, path
@@ -43,10 +43,11 @@ class Result:
         self.position: int = record.get("position", 0)
         """The place of the item in the order in which those of its batch have ended, from 1."""
         self.args: list[str] = record.get("args", [])
-        """The arguments that the item has added to the command."""
+        """The item's arguments. With a placeholder, they are the command from there on; `index` finds the input."""
         self.record = record
         """All that the HTTP API has said about the task or item, except for the data of its streams."""
         self._transport = transport
+        self._on_outage: Callable[[Error], None] | None = None  # tells `map` why its loop may end
         self._lock = threading.Lock()
         self._fetched = _take_inline(record) if fetched is None else fetched
 
@@ -120,23 +121,23 @@ class Result:
         if problems:
             raise self._incomplete(problems)
 
-    def _prefetch(self) -> Result:
+    def _prefetch(self, deadline: float = NEVER) -> Result:
         """Fetch the output while its node still has it. A failure shows when the output is used."""
         for name in STREAMS:
             with contextlib.suppress(Error):
-                self._stream(name, patience=0)
+                self._stream(name, patience=0, deadline=deadline)
         return self
 
-    def _stream(self, name: str, patience: float | None = None) -> bytes:
+    def _stream(self, name: str, patience: float | None = None, deadline: float = NEVER) -> bytes:
         self._check_remembered()
         stream = self.record.get(name) or {}
         kept = stream.get("kept", 0)
         with self._lock:
             if self.task and len(self._fetched[name]) < kept:
                 buffer = io.BytesIO(self._fetched[name])
-                request = Request("GET", path("tasks", self.task, "/output"), {"stream": name})
+                request = Request("GET", path("tasks", self.task, "/output"), {"stream": name}, deadline=deadline)
                 try:
-                    self._transport.download(request, buffer, kept, stream.get("sha256", ""), patience)
+                    self._download(request, buffer, kept, stream.get("sha256", ""), patience)
                 except (APIError, OutputLost) as error:
                     if not _is_lost(error):
                         raise
@@ -163,7 +164,7 @@ class Result:
         with tempfile.TemporaryFile() as file:
             request = Request("GET", path("tasks", self.task, "/outputs"))
             try:
-                self._transport.download(request, file, outputs["bytes"], outputs["sha256"])
+                self._download(request, file, outputs["bytes"], outputs["sha256"])
                 file.write(bytes(2 * tarfile.BLOCKSIZE))  # makes a tar of no bytes a valid one
                 file.seek(0)
                 with tarfile.open(fileobj=file, mode="r:") as tar:
@@ -172,6 +173,15 @@ class Result:
                 if not _is_lost(error):
                     raise
                 raise self._about(OutputLost(f"the files of {self._name()} are lost: {error}")) from None
+
+    def _download(self, request: Request, to: IO[bytes], size: int, sha256: str, patience: float | None = None) -> None:
+        try:
+            self._transport.download(request, to, size, sha256, patience)
+        except Error as error:
+            self._about(error)
+            if self._on_outage and is_outage(error):
+                self._on_outage(error)
+            raise
 
     def _not_kept(self, path: str) -> list[str]:
         """Return a line for everything at or below a path that the cluster has not kept."""

@@ -1,10 +1,12 @@
 """The request for a batch, the order of its results, and who cancels it."""
 
+import contextlib
 import json
+import tempfile
 from unittest import mock
 
 import ecs
-from fake import CUT, Case, answer, stream
+from fake import CUT, Case, answer, problem, stream
 
 STORED = answer({"id": "b1", "counts": {"items": 4}})
 
@@ -60,6 +62,23 @@ class Results(Case):
                     self.assertEqual("".join(result.text for result in results), want)
                 self.assertEqual([seen.query["after"] for seen in node.seen[1:]], ["0", "2", "2", "2"])
 
+    def test_the_room_for_early_ones_follows_what_is_waiting(self):
+        files, spooled = [], tempfile.SpooledTemporaryFile
+
+        def create(*args):
+            files.append(spooled(*args))
+            return files[-1]
+
+        # Each even item ends three places late, so some result is always waiting.
+        order = sorted(range(400), key=lambda i: i if i % 2 else i + 3.5)
+        results = json.loads(page(400, *order, stderr=stream(bytes(1000)))[2])
+        batch = self.client(self.node(answer(results))).batch("b1")
+        with mock.patch("ecs._batch.IN_MEMORY", 4000), mock.patch("tempfile.SpooledTemporaryFile", create):
+            for index, result in zip(range(400), batch.results()):
+                self.assertEqual((result.index, result.text), (index, str(index)))
+                self.assertLess(sum(file.seek(0, 2) for file in files if not file.closed), 15_000)
+        self.assertEqual((index, [file for file in files if not file.closed]), (399, []))
+
     def test_unsuccessful_ones_are_sorted_too(self):
         batch = self.client(self.node(page(4, 3, 1))).batch("b1")
         self.assertEqual([result.index for result in batch.results(unsuccessful=True)], [1, 3])
@@ -76,3 +95,26 @@ class Results(Case):
             for _ in zip(range(taken), self.client(node).map("image", [], list("abcd"), idempotency_key=key)):
                 pass
             self.assertEqual(node.seen[-1].path == "/v2/batches/b1/cancel", cancelled)
+
+    def away(self):
+        """Return a node for which the first item's output and files are out of reach, and the results of `map`."""
+        first = page(1, 0, stdout=stream(b"long", inline=1), outputs={"bytes": 1, "sha256": ""})
+        node = self.node(STORED, first, *[problem(503, "unreachable", "60")] * 2, page(2, 1), answer({}))
+        return node, self.client(node).map("image", [], list("abcd"))
+
+    def test_output_that_is_out_of_reach_does_not_cancel_the_batch(self):
+        for read in lambda result: result.stdout, lambda result: result.read_file("/out"):
+            node, results = self.away()
+            with self.assertRaises(ecs.Unavailable) as raised, contextlib.closing(results):
+                for result in results:
+                    read(result)
+            self.assertNotEqual(node.seen[-1].path, "/v2/batches/b1/cancel")
+            self.assertEqual((raised.exception.task, raised.exception.batch), ("t0", "b1"))
+            self.assertIn("client.batch('b1')", str(raised.exception))
+
+    def test_a_loop_that_has_got_over_an_outage_cancels_again(self):
+        node, results = self.away()
+        self.assertRaises(ecs.Unavailable, lambda: next(results).stdout)
+        next(results)
+        results.close()
+        self.assertEqual(node.seen[-1].path, "/v2/batches/b1/cancel")

@@ -2,10 +2,13 @@
 
 import os
 import ssl
+import threading
+import time
 import unittest
+from unittest import mock
 
 import ecs
-from fake import ACCEPTED, CUT, Case, answer, finished, problem
+from fake import ACCEPTED, CUT, Case, answer, finished, problem, stream
 
 
 class Repeating(Case):
@@ -40,6 +43,23 @@ class Repeating(Case):
             self.client(node, patience=10).submit("image")
         self.assertTrue(8 <= sum(self.pauses) <= 10, self.pauses)
 
+    def test_a_submission_without_an_answer_names_its_key(self):
+        for call in (
+            lambda client, **key: client.submit("image", files={"/a": b"a"}, **key),
+            lambda client, **key: client.submit_batch("image", [], ["a"], files={"/a": b"a"}, **key),
+            lambda client, **key: client.batch("b0").retry(**key),
+        ):
+            for failure in CUT, problem(503, "outcome_unknown"), problem(500, "internal"):
+                node = self.node(failure, ACCEPTED)
+                client = self.client(node, patience=0)
+                with self.assertRaisesRegex(ecs.Error, "may have been accepted") as raised:
+                    call(client)
+                key = raised.exception.idempotency_key
+                self.assertIn(f"idempotency_key={key!r}", str(raised.exception))
+                call(client, idempotency_key=key)
+                self.assertEqual([seen.headers["Idempotency-Key"] for seen in node.seen], [key, key])
+                self.assertIn(node.seen[0].body, (None, node.seen[1].body))  # None: refused before it was read
+
     def test_a_wait_outlasts_a_proxy_that_cuts_it(self):
         node = self.node(*[answer(b"<html>", 504), ACCEPTED] * 30, finished())
         self.assertTrue(self.client(node, patience=1).task("t1").wait().ok)
@@ -56,6 +76,72 @@ class Repeating(Case):
             self.client(node).run("image")
         self.assertEqual(len(node.seen), 2)
 
+    def test_an_internal_error_does_not_cancel_the_work(self):
+        stored = answer({"id": "b1", "counts": {"items": 2}})
+        for accepted, call, ids in [
+            (ACCEPTED, lambda client: client.run("image"), ("t1", None)),
+            (stored, lambda client: list(client.map("image", [], ["a", "b"])), (None, "b1")),
+        ]:
+            node = self.node(accepted, problem(500, "internal"), answer({}))
+            with self.assertRaises(ecs.APIError) as raised:
+                call(self.client(node))
+            self.assertEqual((raised.exception.task, raised.exception.batch, len(node.seen)), (*ids, 2))
+
+    def test_a_timeout_ends_a_wait_during_an_outage(self):
+        for failure in CUT, problem(503, "no_leader", "15"):
+            self.pauses.clear()
+            with self.assertRaisesRegex(ecs.WaitTimeout, "no control node answers|The title") as raised:
+                self.client(self.node(*[failure] * 100)).batch("b1").wait(timeout=3)
+            self.assertAlmostEqual(sum(self.pauses), 3)
+            self.assertEqual(raised.exception.batch, "b1")
+
+    def test_an_outage_ends_a_wait_with_a_long_timeout(self):
+        self.assertRaises(ecs.Unreachable, self.client(self.node(*[CUT] * 100)).task("t1").wait, timeout=300)
+
+    def test_a_long_poll_takes_none_of_the_patience(self):
+        def cut_late():
+            self.pauses.append(19)
+            return CUT
+
+        self.assertTrue(self.client(self.node(cut_late, CUT, CUT, finished()), patience=5).task("t1").wait().ok)
+
+
+class FrozenNodes(Case):
+    """They accept connections, but do not answer. This takes real time."""
+
+    def setUp(self):
+        self.clock = time.monotonic
+        super().setUp()
+        self.thawed = threading.Event()
+        self.addCleanup(self.thawed.set)
+        for patch in mock.patch("time.monotonic", self.clock), mock.patch("ecs._endpoint.LATE", 0.3):
+            patch.start()
+            self.addCleanup(patch.stop)
+        self.began = self.clock()
+
+    def tearDown(self):
+        self.assertLess(self.clock() - self.began, 10)
+
+    def freeze(self):
+        self.thawed.wait()
+        return CUT
+
+    def test_a_timeout_ends_the_wait_and_the_next_one_asks_another_node(self):
+        task = self.client(self.node(self.freeze), self.node(self.freeze), self.node(finished())).task("t1")
+        for timeout in 0.1, 0:
+            self.assertRaises(ecs.WaitTimeout, task.wait, timeout=timeout)
+        self.assertTrue(task.wait(timeout=5).ok)
+
+    def test_output_is_fetched_later_if_the_time_is_over(self):
+        node = self.node(finished(stdout=stream(b"ab", inline=1)), self.freeze, answer(b"b", 206))
+        self.assertEqual(self.client(node).task("t1").wait(timeout=0.1).stdout, b"ab")
+
+    def test_a_timeout_ends_the_wait_for_an_upload(self):
+        again = answer({"state": "running", "attempts": [{}, {}]})
+        node = self.node(ACCEPTED, answer({}), again, self.freeze)
+        task = self.client(node).submit("image", files={"/big": os.urandom(400_000)})
+        self.assertRaises(ecs.WaitTimeout, task.wait, timeout=0.1)
+
 
 class Errors(Case):
     def test_they_are_typed_and_carry_the_message(self):
@@ -65,7 +151,7 @@ class Errors(Case):
             faults = [{"pointer": "/image", "detail": "is wrong"}]
             node = self.node(problem(status, "code", detail="why", cid="c1", task="t0", errors=faults))
             with self.assertRaises(ecs.APIError) as raised:
-                self.client(node, node).submit("image")
+                self.client(node, node).task("t1").status()
             error = raised.exception
             self.assertIs(type(error), kind)
             self.assertEqual(str(error), "The title: why; /image is wrong (cid c1)")
@@ -97,6 +183,14 @@ class Errors(Case):
         }.items():
             with self.subTest(message), self.assertRaisesRegex((TypeError, ValueError), message):
                 call()
+
+    def test_text_that_is_not_unicode_does_not_expose_the_request(self):
+        client, secret = self.client(self.node()), {"TOKEN": "hush"}
+        for call in client.run, lambda *args, **options: client.map(*args, ["a"], **options):
+            with self.assertRaises(ValueError) as raised:
+                call("image", ["cat", "\udcff"], secret_env=secret)
+            self.assertNotIn("hush", repr(raised.exception))
+            self.assertIsNone(raised.exception.__context__)
 
 
 class Connections(Case):
