@@ -1,15 +1,16 @@
 package webhook
 
+import "time"
+
 // Calls are limited for each owner, and not for all owners together, so that no owner waits for
 // the receivers of another. A receiver is the host and port of a URL.
 const (
 	// callsToReceiver is how many calls of one owner a receiver gets at once.
 	callsToReceiver = 32
-	// callsShared is the number of an owner's calls from which on only receivers without a call get
-	// another. So some slow receivers leave room for the other ones of their owner.
-	callsShared = 128
 	// callsOfOwner is how many calls of one owner are made at once.
 	callsOfOwner = 512
+	// quickCall is the time within which a call ends if its receiver counts as quick.
+	quickCall = 5 * time.Second
 )
 
 // lines holds the jobs of one owner that are due, in one line for each receiver, and decides
@@ -22,7 +23,21 @@ type lines struct {
 
 type line struct {
 	calls int
+	quick bool // its last call has ended within quickCall
 	jobs  []*job
+}
+
+// mayCall reports whether the line gets another call while its owner makes calls of at most limit.
+// Receivers that are not known to be quick stop at a quarter of the limit, so that they can't hold
+// up the quick ones. The last quarter is for receivers without a call, because quick ones can begin to hang.
+func (l *line) mayCall(calls, limit int) bool {
+	switch {
+	case l.calls == 0:
+		return true
+	case l.quick:
+		return l.calls < callsToReceiver && calls < limit*3/4
+	}
+	return l.calls < callsToReceiver && calls < limit/4
 }
 
 func newLines() *lines { return &lines{byReceiver: make(map[string]*line)} }
@@ -49,7 +64,7 @@ func (ls *lines) next() *job {
 		l := ls.turns[0]
 		ls.turns = ls.turns[1:]
 		var j *job
-		if l.calls == 0 || l.calls < callsToReceiver && ls.calls < callsShared {
+		if l.mayCall(ls.calls, callsOfOwner) {
 			j, l.jobs[0], l.jobs = l.jobs[0], nil, l.jobs[1:]
 			l.calls++
 			ls.calls++
@@ -65,8 +80,9 @@ func (ls *lines) next() *job {
 }
 
 // ended counts the end of a job's call.
-func (ls *lines) ended(j *job) {
+func (ls *lines) ended(j *job, quick bool) {
 	l := ls.byReceiver[j.receiver]
+	l.quick = quick
 	l.calls--
 	ls.calls--
 	if l.calls == 0 && len(l.jobs) == 0 {

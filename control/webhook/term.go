@@ -37,6 +37,7 @@ type job struct {
 	tries    int
 	due      time.Time // the end of its pause
 	last     result
+	took     time.Duration // by the last call
 }
 
 func (j *job) dueBefore(other *job) bool {
@@ -84,7 +85,7 @@ func (t *term) run(ctx context.Context) error {
 			j, _ := t.paused.PopMin()
 			t.enqueue(ctx, j)
 		case j := <-t.called:
-			t.owners[j.Owner].ended(j)
+			t.owners[j.Owner].ended(j, j.took < quickCall)
 			t.conclude(ctx, j)
 			t.startCalls(ctx, j.Owner)
 		case <-t.remove:
@@ -122,9 +123,11 @@ func (t *term) startCalls(ctx context.Context, owner string) {
 	ls := t.owners[owner]
 	for j := ls.next(); j != nil; j = ls.next() {
 		t.calls.Go(func() {
+			began := time.Now()
 			if j.last = call(ctx, t.transport, j.target, j.Delivery); ctx.Err() != nil {
 				return // the receiver is not to blame
 			}
+			j.took = time.Since(began)
 			select {
 			case t.called <- j:
 			case <-ctx.Done():

@@ -93,6 +93,8 @@ func TestSlowReceiversDelayNobodyElse(t *testing.T) {
 	bubble(t, func(_ http.ResponseWriter, r *http.Request) {
 		if got.add(r); strings.HasPrefix(r.Host, "slow") {
 			hang(r)
+		} else {
+			time.Sleep(200 * time.Millisecond)
 		}
 	}, func(w *world) {
 		first := w.end("ann", "http://slow")
@@ -120,8 +122,8 @@ func TestSlowReceiversDelayNobodyElse(t *testing.T) {
 		}
 		w.after(callTimeout)
 		for _, host := range []string{"quick-of-ann", "quick-of-cem"} {
-			if times := got.of(host); len(times) != 100 || !times[99].Equal(began) {
-				w.t.Errorf("%s: got %d calls, want 100 without any delay", host, len(times))
+			if times := got.of(host); len(times) != 100 || times[99].Sub(began) > time.Second {
+				w.t.Errorf("%s: got %d calls, want 100 within the first second", host, len(times))
 			}
 		}
 		if why := w.sender.Tries([]string{first})[first].GetLastError(); why != "the receiver did not answer within 15s" {
