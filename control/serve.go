@@ -68,7 +68,7 @@ func (s *Server) handlerFor(callers api.Authenticator) (*api.Handler, error) {
 		Limits: s.cfg.Limits, Proxies: s.cfg.Proxies, Registries: s.cfg.Registries,
 		Pages:    func(w http.ResponseWriter, r *http.Request, v *api.Visit) { pages.Serve(w, r, v) },
 		BackedUp: s.health.BackedUp,
-		Webhooks: api.Webhooks{Guard: s.cfg.WebhookGuard, Tries: s.webhooks.LeadersTries(s.peers)},
+		Webhooks: api.Webhooks{Guard: s.cfg.WebhookGuard, Tries: s.webhooks.LeadersTries(s.peers), Change: s.peers.Change},
 		NewID:    func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) },
 	}
 	if s.cfg.Traces != nil { // a nil pointer in an interface is not nil

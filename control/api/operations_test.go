@@ -70,6 +70,7 @@ func callsOf(w *world) map[string]func() int {
 		"POST /v2/nodes/{id}/undrain": call(post, "/v2/nodes/a1/undrain", ""),
 		"POST /v2/nodes/{id}/leave":   call(post, "/v2/nodes/a1/leave?force=true", ""),
 		"GET /v2/webhooks":            call(get, "/v2/webhooks", ""),
+		"DELETE /v2/webhooks":         call(del, "/v2/webhooks", ""),
 		"GET /v2/containers":          call(get, "/v2/containers", ""),
 		"GET /v2/images":              call(get, "/v2/images", ""),
 		"POST /v2/images/warm":        call(post, "/v2/images/warm", `{"image":"busybox:1","count":1}`),

@@ -94,6 +94,7 @@ func (h resources) routes() []route {
 		{post, "/v2/revocations", noQuery(h.revocations.create), false},
 		{get, "/v2/logs", h.logs.search, false},
 		{get, "/v2/webhooks", h.webhooks.list, false},
+		{del, "/v2/webhooks", noBody(h.webhooks.remove), false},
 	}
 	for _, version := range []string{"/v1.0", "/v1.1"} {
 		run := h.v1.run(version == "/v1.0")

@@ -1,25 +1,34 @@
 package api
 
 import (
+	"cmp"
 	"context"
+	"log/slog"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
 	"ecs/control/api/codec"
 	"ecs/control/state"
 	"ecs/control/webhook/target"
+	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	"ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
+// removedAtOnce is how many deliveries one command removes.
+const removedAtOnce = 1000
+
 // Webhooks is what the API needs for webhooks.
 type Webhooks struct {
 	Guard target.Guard
 	// Tries returns the failed calls of the webhooks of these tasks and batches, as far as they are known.
 	Tries func(ctx context.Context, ids []string) map[string]*ecsv1.DeliveryTries
+	// Change commits a command, and waits until this node has applied it.
+	Change func(ctx context.Context, cmd state.Command, what string) error
 }
 
 // sealWebhook returns the webhook of a request as the replicated state keeps it, or nil if there is none.
@@ -33,7 +42,7 @@ func (s *submitter) sealWebhook(to *target.Target, owner string) ([]byte, error)
 	return to.Seal(s.sealer.Seal, owner)
 }
 
-// webhookHandler lists the deliveries that wait.
+// webhookHandler lists and removes the deliveries that wait.
 type webhookHandler struct {
 	webhooks Webhooks
 	state    *stateView
@@ -81,6 +90,38 @@ func (h *webhookHandler) list(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	return writeJSON(w, http.StatusOK, page)
+}
+
+// remove serves DELETE /v2/webhooks. It removes the deliveries that list shows on all of its pages.
+func (h *webhookHandler) remove(w http.ResponseWriter, r *http.Request) error {
+	q, err := query(r, []string{"owner"})
+	if err != nil {
+		return err
+	}
+	x := exchangeOf(r)
+	owner := cmp.Or(q.Get("owner"), x.owner)
+	if owner != x.owner && !isOperator(r) {
+		return refusal(api.CodeForbidden, "removing the webhooks of other keys needs the role "+string(access.Operate))
+	}
+	if err := h.state.sync(r.Context()); err != nil {
+		return err
+	}
+	sn := h.state.Snapshot()
+	waiting := sn.DeliveriesOf(owner, state.DeliveryID{})
+	if owner == allOwners {
+		waiting = sn.Deliveries(state.DeliveryID{})
+	}
+	var ids []state.DeliveryID
+	for d := range waiting {
+		ids = append(ids, d.DeliveryID)
+	}
+	x.auditAttrs = append(x.auditAttrs, slog.String("owner", owner), slog.Int("deliveries", len(ids)))
+	for some := range slices.Chunk(ids, removedAtOnce) {
+		if err := h.webhooks.Change(r.Context(), state.RemoveDeliveries{IDs: some}, "remove waiting webhooks"); err != nil {
+			return err
+		}
+	}
+	return writeJSON(w, http.StatusOK, api.RemovedWebhooks{Removed: len(ids)})
 }
 
 // deliveryAt returns the delivery with which the page of a cursor begins.

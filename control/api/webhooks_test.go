@@ -82,3 +82,35 @@ func TestWaitingDeliveriesAreListedForTheirOwner(t *testing.T) {
 	w.problem(w.do(http.MethodGet, "/v2/webhooks?owner=*", ""), http.StatusForbidden, api.CodeForbidden)
 	w.problem(w.do(http.MethodGet, "/v2/webhooks?cursor=x", ""), http.StatusBadRequest, api.CodeBadRequest)
 }
+
+func TestOwnersAndOperatorsRemoveWaitingDeliveries(t *testing.T) {
+	w := newWorld(t)
+	end := func(owner string, count int) {
+		for range count {
+			id := w.newID()
+			w.apply(state.Submit{Task: &task.Task{ID: id, Owner: owner, Webhook: []byte("sealed")}})
+			w.apply(state.Stop{Task: id, Outcome: task.Cancelled})
+		}
+	}
+	end(alice, 1001) // more than one command removes
+	end(bob, 2)
+	end(root, 3)
+	for _, query := range []string{"?owner=bob", "?owner=*"} {
+		w.problem(w.do(http.MethodDelete, "/v2/webhooks"+query, ""), http.StatusForbidden, api.CodeForbidden)
+	}
+	w.problem(w.do(http.MethodDelete, "/v2/webhooks?limit=1", ""), http.StatusBadRequest, api.CodeBadRequest)
+	w.catchUp = func() { end(alice, 1) } // this node does not have it yet
+	for _, step := range []struct {
+		key, owner    string
+		removed, left int
+	}{{alice, "", 1002, 5}, {alice, "", 0, 5}, {olga, "", 0, 5}, {olga, bob, 2, 3}, {olga, "*", 3, 0}} {
+		client, err := api.New([]string{w.url}, step.key, step.key[:1]+"-secret")
+		if err != nil {
+			t.Fatal(err)
+		}
+		removed, err := client.RemoveWebhooks(t.Context(), step.owner)
+		if left := w.Snapshot().DeliveryCount(); err != nil || removed != step.removed || left != step.left {
+			t.Errorf("%+v: got %d removed, %d left, %v", step, removed, left, err)
+		}
+	}
+}

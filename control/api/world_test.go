@@ -125,7 +125,7 @@ func newWorldOn(t *testing.T, server func(*http.Server), changes ...func(*Config
 		Auth:    pairs{alice: "a-secret", bob: "b-secret", olga: "o-secret", root: "r-secret"},
 		Metrics: http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) { io.WriteString(rw, "ecs_up 1\n") }),
 		Log:     slog.New(slog.NewTextHandler(t.Output(), nil)), NewID: w.newID, Version: "1.2.3", Stats: telemetry.Discard()}
-	cfg.Batches = w.newBatches(cfg.Log)
+	cfg.Batches, cfg.Webhooks.Change = w.newBatches(cfg.Log), w.Change
 	for _, change := range changes {
 		change(&cfg)
 	}

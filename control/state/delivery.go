@@ -56,7 +56,7 @@ func (id DeliveryID) appendTo(key []byte) []byte {
 	return append(binary.BigEndian.AppendUint64(key, id.Index), id.Of...)
 }
 
-// RemoveDeliveries removes deliveries that were accepted or given up.
+// RemoveDeliveries removes deliveries that were accepted or given up, or that a caller no longer wants.
 type RemoveDeliveries struct {
 	IDs []DeliveryID
 }
@@ -129,7 +129,7 @@ func (c *change) refuseWebhook(owner string, target []byte) error {
 	}
 	if n := c.deliveries.countOf(owner); n >= MaxDeliveries {
 		return &task.Error{Code: task.CodeQuota, Message: fmt.Sprintf("%s has %d calls of webhooks that their receivers have not accepted yet, and the limit is %d: "+
-			"GET /v2/webhooks says why they wait", access.OwnerText(owner), n, MaxDeliveries)}
+			"GET /v2/webhooks says why they wait, and DELETE /v2/webhooks drops them", access.OwnerText(owner), n, MaxDeliveries)}
 	}
 	return nil
 }
@@ -178,6 +178,12 @@ func deliveriesFrom(tree *iradix.Tree[*Delivery], key []byte) iter.Seq[*Delivery
 		for _, d, ok := it.Next(); ok && yield(d); _, d, ok = it.Next() {
 		}
 	}
+}
+
+// HasDelivery reports whether a delivery still waits.
+func (sn *Snapshot) HasDelivery(id DeliveryID) bool {
+	_, ok := sn.deliveries.all.Get(id.appendTo(nil))
+	return ok
 }
 
 // DeliveryCount returns how many deliveries wait.

@@ -118,10 +118,16 @@ func (t *term) enqueue(ctx context.Context, j *job) {
 	t.startCalls(ctx, j.Owner)
 }
 
-// startCalls starts as many calls of an owner as its limits allow.
+// startCalls starts as many calls of an owner as its limits allow. It drops the jobs whose
+// deliveries a caller has removed.
 func (t *term) startCalls(ctx context.Context, owner string) {
 	ls := t.owners[owner]
 	for j := ls.next(); j != nil; j = ls.next() {
+		if !t.cfg.State.Snapshot().HasDelivery(j.DeliveryID) {
+			ls.ended(j, false)
+			t.note(j.Of, nil)
+			continue
+		}
 		t.calls.Go(func() {
 			began := time.Now()
 			if j.last = call(ctx, t.transport, j.target, j.Delivery); ctx.Err() != nil {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ecs/control/state"
 )
 
 func TestAFailingCallIsRepeatedForADay(t *testing.T) {
@@ -151,4 +153,33 @@ func TestAPausedLeaderCallsNobody(t *testing.T) {
 			w.t.Errorf("%d deliveries wait, want 1", n)
 		}
 	}, func(c *Config) { c.Paused = true })
+}
+
+func TestRemovedDeliveriesGetNoFurtherCall(t *testing.T) {
+	var got calls
+	bubble(t, func(w http.ResponseWriter, r *http.Request) {
+		if got.add(r); r.Host == "slow" {
+			hang(r)
+		}
+		w.WriteHeader(http.StatusBadGateway)
+	}, func(w *world) {
+		ids := []string{w.end("ann", "http://failing")}
+		for range 100 { // some are in a call, and the others in their line
+			ids = append(ids, w.end("ann", "http://slow"))
+		}
+		w.end("bob", "http://kept")
+		w.after(time.Second)
+		var remove state.RemoveDeliveries
+		for d := range w.Snapshot().DeliveriesOf("ann", state.DeliveryID{}) {
+			remove.IDs = append(remove.IDs, d.DeliveryID)
+		}
+		w.apply(remove)
+		w.after(time.Minute)
+		if failing, slow, kept := len(got.of("failing")), len(got.of("slow")), len(got.of("kept")); failing != 1 || slow != callsToReceiver || kept < 2 {
+			w.t.Errorf("got %d, %d and %d calls, want 1, %d and several", failing, slow, kept, callsToReceiver)
+		}
+		if tries := w.sender.Tries(ids); len(tries) != 0 {
+			w.t.Errorf("the leader still has the tries of %d deliveries", len(tries))
+		}
+	})
 }

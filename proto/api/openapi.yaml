@@ -579,6 +579,25 @@ paths:
         '403': {$ref: '#/components/responses/Problem'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
+    delete:
+      tags: [tasks]
+      operationId: removeWebhooks
+      summary: Drop all calls of webhooks that wait
+      description: 'The receivers get no further call for these events. Tasks and batches that finish later still add theirs.'
+      parameters:
+        - {name: owner, in: query, description: 'A key, or `*` for all. Other keys require the role `operate`.', schema: {type: string}}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200':
+          description: They are removed
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RemovedWebhooks'}
+        '400': {$ref: '#/components/responses/Problem'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
 
   /v2/nodes:
     get:
@@ -2014,6 +2033,13 @@ components:
               next_try_at: {type: string, format: date-time, description: The earliest time of the next call}
         waiting: {type: integer, description: The deliveries on all pages together}
         next_cursor: {type: string}
+
+    RemovedWebhooks:
+      type: object
+      additionalProperties: false
+      required: [removed]
+      properties:
+        removed: {type: integer, description: How many deliveries were removed}
 
     OutputEvent:
       type: object

@@ -72,3 +72,16 @@ func (c *Client) Webhooks(ctx context.Context, o WebhookListOptions) (*WebhookLi
 	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/webhooks", query: query, into: list})
 	return list, err
 }
+
+// RemovedWebhooks is the answer to DELETE /v2/webhooks.
+type RemovedWebhooks struct {
+	Removed int `json:"removed"`
+}
+
+// RemoveWebhooks drops all deliveries that wait, and returns how many there were. Their receivers get
+// no further call. owner is as in WebhookListOptions.
+func (c *Client) RemoveWebhooks(ctx context.Context, owner string) (int, error) {
+	var answer RemovedWebhooks
+	_, err := c.do(ctx, call{method: http.MethodDelete, path: "/v2/webhooks", query: ListOptions{Owner: owner}.query(), into: &answer})
+	return answer.Removed, err
+}

@@ -208,3 +208,17 @@ func TestWebhooksThatCannotWorkAreRefused(t *testing.T) {
 		refused(submitBatch(api.BatchRequest{Task: simulation.Script("exit", "0"), Webhook: local}), api.CodeInvalidTask, "/webhook/url", "not public")
 	})
 }
+
+func TestEveryNodeRemovesDeliveries(t *testing.T) {
+	simulation.Bubble(t, simulation.Options{}, func(c *simulation.Cluster) {
+		for _, n := range c.Controls {
+			if _, err := c.Client.Run(c.Leader(), hookedScript("exit", "0")); err != nil {
+				c.T.Fatal(err)
+			}
+			removed, err := c.Client.API(n).RemoveWebhooks(c.T.Context(), "")
+			if left := n.Snapshot().DeliveryCount(); err != nil || removed != 1 || left != 0 {
+				c.T.Errorf("%s: got %d removed, %d left, %v", n.Name(), removed, left, err)
+			}
+		}
+	})
+}

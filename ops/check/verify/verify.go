@@ -107,6 +107,7 @@ func checksOf(t Target) []Check {
 		Check{"retryBatch", "submit its failed item again", batches.retry},
 		Check{"cancelBatch", "cancel that batch", batches.cancel},
 		Check{"listWebhooks", "list the calls of webhooks that wait", tasks.webhooks},
+		Check{"removeWebhooks", "refuse to remove them with an unknown parameter", tasks.removeNoWebhooks},
 		Check{"listNodes", "list nodes", nodes.nodes},
 		Check{"getNode", "return a node", nodes.getNode},
 		Check{"listContainers", "list the running containers", nodes.containers},

@@ -21,3 +21,12 @@ func (s *taskChecks) webhooks(ctx context.Context) error {
 	}
 	return err
 }
+
+// removeNoWebhooks sends an unknown parameter, because the key may have deliveries that are still wanted.
+func (s *taskChecks) removeNoWebhooks(ctx context.Context) error {
+	a, err := s.want(ctx, http.StatusBadRequest, nil, http.MethodDelete, "/v2/webhooks?by=verify", "")
+	if a.status == http.StatusNotFound {
+		return fmt.Errorf("%w: the control node has an earlier release", ErrSkipped)
+	}
+	return err
+}
