@@ -2,6 +2,7 @@ package verify
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -56,6 +57,9 @@ func (s *batchChecks) results(ctx context.Context) error {
 func (s *batchChecks) list(ctx context.Context) error {
 	var got api.BatchList
 	_, err := s.want(ctx, http.StatusOK, &got, http.MethodGet, "/v2/batches", "")
+	if err == nil && got.Batches == nil {
+		return errors.New("got no list of batches")
+	}
 	if err == nil && s.batch != "" && !slices.ContainsFunc(got.Batches, func(b api.Batch) bool { return b.ID == s.batch }) {
 		return fmt.Errorf("batch %s is not among the newest", s.batch)
 	}
