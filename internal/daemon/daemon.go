@@ -8,7 +8,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	stdlog "log"
 	"log/slog"
 	"os"
 	"sync"
@@ -73,9 +72,7 @@ type Program struct {
 // after the second Main returns without waiting for Run. After SIGHUP it does not wait
 // either if p has a Restart: Run must not notice it, so the caller must exit immediately.
 func (p Program) Main(args []string, stdout, stderr io.Writer, signals <-chan os.Signal) int {
-	if libraries := telemetry.Journal(stderr, slog.LevelWarn); libraries != stderr {
-		stdlog.SetOutput(libraries) // net/http logs failed handshakes of clients there
-	}
+	directLibraries(stderr)
 	stdout, stderr = telemetry.Journal(stdout, slog.LevelInfo), telemetry.Journal(stderr, slog.LevelError)
 	set := newSettings(p)
 	switch err := set.parse(args); {
