@@ -24,6 +24,10 @@ import (
 // slightly longer than a normal leader election.
 const retryAfter = 2
 
+// retryWithoutRoom is the Retry-After of task.CodeNoRoom. Nobody knows when there will be room, and
+// a batch is expensive to send again.
+const retryWithoutRoom = time.Minute
+
 // refusal returns a *task.Error without faults.
 func refusal(code api.Code, message string) error {
 	return &task.Error{Code: task.Code(code), Message: message}
@@ -109,8 +113,11 @@ func queueRetryAfter(queue Queue, r *http.Request, code task.Code) time.Duration
 
 func problemOf(e *task.Error) *api.Problem {
 	p := &api.Problem{Code: api.Code(e.Code), Detail: e.Message, Task: string(e.Task)}
-	if e.Code == task.CodeQuota {
+	switch e.Code {
+	case task.CodeQuota:
 		p.Limit = "key_quota"
+	case task.CodeNoRoom:
+		p.RetryAfter = retryWithoutRoom
 	}
 	for _, f := range e.Faults {
 		p.Errors = append(p.Errors, api.Fault{Pointer: f.Pointer, Detail: f.Detail})

@@ -114,3 +114,12 @@ func TestOwnersAndOperatorsRemoveWaitingDeliveries(t *testing.T) {
 		}
 	}
 }
+
+func TestNoRoomDoesNotPoseAsAFullQueue(t *testing.T) {
+	w := newWorld(t, func(c *Config) { c.Queue = slowQueue{} })
+	w.refuse = &task.Error{Code: task.CodeNoRoom, Message: "because"}
+	a := w.do(http.MethodPost, "/v2/tasks", hello)
+	if p := w.problem(a, http.StatusTooManyRequests, "no_room"); strings.Contains(p.Title, "queue") || p.Limit != "" || a.header.Get("Retry-After") != "60" {
+		t.Errorf("got %+v with Retry-After %s", p, a.header.Get("Retry-After"))
+	}
+}

@@ -64,10 +64,10 @@ func (x *batchChange) makeRoom(b *Batch) error {
 	free(func(of string) bool { return total > maxBatchBytes && of == owner })
 	switch {
 	case used[owner] > MaxOwnBatchBytes:
-		return &task.Error{Code: task.CodeQuota, Message: fmt.Sprintf("the unfinished batches of %s would take more than %d MiB, which is its limit: wait for one to finish, or cancel one",
+		return &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("the unfinished batches of %s would take more than %d MiB, which is its limit: wait for one to finish, or cancel one",
 			access.OwnerText(owner), MaxOwnBatchBytes>>20)}
 	case total > maxBatchBytes:
-		return &task.Error{Code: task.CodeQueueFull, Message: fmt.Sprintf("the batches of all keys would take more than %d MiB, which is the limit", maxBatchBytes>>20)}
+		return &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("the batches of all keys would take more than %d MiB, which is the limit: wait for one to finish", maxBatchBytes>>20)}
 	}
 	for _, id := range victims {
 		x.remove(id)

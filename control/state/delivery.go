@@ -128,7 +128,7 @@ func (c *change) refuseWebhook(owner string, target []byte) error {
 		return ErrLogVersionPending("webhook")
 	}
 	if n := c.deliveries.countOf(owner); n >= MaxDeliveries {
-		return &task.Error{Code: task.CodeQuota, Message: fmt.Sprintf("%s has %d calls of webhooks that their receivers have not accepted yet, and the limit is %d: "+
+		return &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("%s has %d calls of webhooks that their receivers have not accepted yet, and the limit is %d: "+
 			"GET /v2/webhooks says why they wait, and DELETE /v2/webhooks drops them", access.OwnerText(owner), n, MaxDeliveries)}
 	}
 	return nil

@@ -110,8 +110,8 @@ func TestAnOwnerWithTooManyDeliveriesIsRefusedAndLosesNone(t *testing.T) {
 	for entry := range slices.Chunk(commands, state.MaxCommands) {
 		w.all(entry...)
 	}
-	wantCode(t, w.do(state.Submit{Task: aTask("refused", hooked, owned("ann"))}).Err, task.CodeQuota)
-	wantCode(t, w.do(hookedBatch("refused", "ann")).Err, task.CodeQuota)
+	wantCode(t, w.do(state.Submit{Task: aTask("refused", hooked, owned("ann"))}).Err, task.CodeNoRoom)
+	wantCode(t, w.do(hookedBatch("refused", "ann")).Err, task.CodeNoRoom)
 	w.submit("plain", owned("ann"))
 	w.submit("repeated", hooked, owned("ann"), keyed("k"), body("earlier"))
 	w.submit("another's", hooked, owned("anna"))

@@ -31,6 +31,7 @@ const (
 	CodeRotation      Code = "rotation_refused"   // the gossip key can't be rotated now, for example during another rotation
 
 	CodeNothingToRetry Code = "nothing_to_retry" // the batch has not finished, or has no unsuccessful item
+	CodeNoRoom         Code = "no_room"          // too many batches or waiting webhooks are stored; retry later
 )
 
 // Fault is one error in a request.

@@ -45,6 +45,7 @@ const (
 	CodeUnknown       Code = "outcome_unknown"
 
 	CodeNothingToRetry Code = "nothing_to_retry"
+	CodeNoRoom         Code = "no_room"
 )
 
 // CodeInfo describes a code and its HTTP status.
@@ -76,6 +77,8 @@ func Codes() []CodeInfo {
 			"The key or the address has sent too many requests, or has too many in progress; limit names the limit."},
 		{CodeQuota, http.StatusTooManyRequests, "The key's share of the queue is used up", true,
 			"The key already has the maximum number of tasks waiting for a node; the task was not accepted."},
+		{CodeNoRoom, http.StatusTooManyRequests, "No more of these can be stored now", true,
+			"Unfinished batches, or calls of webhooks that wait, have reached a limit; nothing was accepted, and the detail says what to do."},
 		{CodeLastAdmin, http.StatusConflict, "It is the last admin key", false,
 			"Without it no one could create keys. Create another admin key first."},
 		{CodeTooMany, http.StatusConflict, "The maximum number exists already", false,
