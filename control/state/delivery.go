@@ -23,6 +23,10 @@ const LogVersionWebhooks = 7
 // webhook. What it has submitted before still adds its delivery.
 const MaxDeliveries = 10_000
 
+// maxAllDeliveries is divided equally among the owners who have deliveries, and an owner's share
+// takes the place of MaxDeliveries if it is smaller. So no owner can use up the room of another.
+const maxAllDeliveries = 100_000
+
 // deliverFor is how long a delivery is repeated.
 const deliverFor = 24 * time.Hour
 
@@ -127,9 +131,10 @@ func (c *change) refuseWebhook(owner string, target []byte) error {
 	if c.logVersion < LogVersionWebhooks {
 		return ErrLogVersionPending("webhook")
 	}
-	if n := c.deliveries.countOf(owner); n >= MaxDeliveries {
-		return &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("%s has %d calls of webhooks that their receivers have not accepted yet, and the limit is %d: "+
-			"GET /v2/webhooks says why they wait, and DELETE /v2/webhooks drops them", access.OwnerText(owner), n, MaxDeliveries)}
+	limit := max(1, min(MaxDeliveries, maxAllDeliveries/max(1, c.deliveries.counts.Len())))
+	if n := c.deliveries.countOf(owner); n >= limit {
+		return &task.Error{Code: task.CodeNoRoom, Message: fmt.Sprintf("%s has %d calls of webhooks that their receivers have not accepted yet, and its limit is now %d: "+
+			"GET /v2/webhooks says why they wait, and DELETE /v2/webhooks drops them", access.OwnerText(owner), n, limit)}
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"ecs/control/state"
@@ -126,6 +127,33 @@ func TestAnOwnerWithTooManyDeliveriesIsRefusedAndLosesNone(t *testing.T) {
 		t.Errorf("after two were removed: got %d", got)
 	}
 	w.submit("accepted", hooked, owned("ann"))
+}
+
+func TestOwnersShareTheRoomForDeliveriesEqually(t *testing.T) {
+	const owners, share = 100, 1000
+	w := newWorld(t)
+	end := func(owner string, from, to int) {
+		var commands []state.Command
+		for i := from; i < to; i++ {
+			id := task.ID(fmt.Sprint(owner, "-", i))
+			commands = append(commands, state.Submit{Task: aTask(id, hooked, owned(owner))}, state.Stop{Task: id, Outcome: task.Cancelled})
+		}
+		for entry := range slices.Chunk(commands, state.MaxCommands) {
+			w.all(entry...)
+		}
+	}
+	end("large", 0, share)
+	for i := range owners - 2 {
+		end(fmt.Sprint("small", i), 0, 1)
+	}
+	w.submit("among 99", hooked, owned("large"))
+	end("last", 0, 1)
+	err := w.do(state.Submit{Task: aTask("among 100", hooked, owned("large"))}).Err
+	if wantCode(t, err, task.CodeNoRoom); err == nil || !strings.Contains(err.Error(), "DELETE /v2/webhooks") {
+		t.Errorf("got %v, want the remedy", err)
+	}
+	w.submit("below its share", hooked, owned("last"))
+	w.submit("without any", hooked, owned("new"))
 }
 
 func TestTheLogRefusesAWebhookWithoutEgress(t *testing.T) {

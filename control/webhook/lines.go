@@ -2,13 +2,15 @@ package webhook
 
 import "time"
 
-// Calls are limited for each owner, and not for all owners together, so that no owner waits for
-// the receivers of another. A receiver is the host and port of a URL.
+// The limits on calls. A receiver is the host and port of a URL.
 const (
 	// callsToReceiver is how many calls of one owner a receiver gets at once.
 	callsToReceiver = 32
 	// callsOfOwner is how many calls of one owner are made at once.
 	callsOfOwner = 512
+	// callsOfAll is divided equally among the owners who have calls. An owner gets its share at once,
+	// so the total is higher until the calls end that others began with a larger share.
+	callsOfAll = 2048
 	// quickCall is the time within which a call ends if its receiver counts as quick.
 	quickCall = 5 * time.Second
 )
@@ -55,16 +57,18 @@ func (ls *lines) add(j *job) {
 	l.jobs = append(l.jobs, j)
 }
 
-// next takes a job whose call may begin now, or returns nil. Call ended after that call.
-func (ls *lines) next() *job {
-	if ls.calls >= callsOfOwner {
+// next takes a job whose call may begin now, or returns nil. Call ended after that call. owners is
+// how many owners have calls or jobs, including this one.
+func (ls *lines) next(owners int) *job {
+	limit := max(1, min(callsOfOwner, callsOfAll/owners))
+	if ls.calls >= limit {
 		return nil
 	}
 	for range ls.turns { // it passes over only lines with a call, and there are few of those
 		l := ls.turns[0]
 		ls.turns = ls.turns[1:]
 		var j *job
-		if l.mayCall(ls.calls, callsOfOwner) {
+		if l.mayCall(ls.calls, limit) {
 			j, l.jobs[0], l.jobs = l.jobs[0], nil, l.jobs[1:]
 			l.calls++
 			ls.calls++

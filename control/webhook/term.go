@@ -122,7 +122,7 @@ func (t *term) enqueue(ctx context.Context, j *job) {
 // deliveries a caller has removed.
 func (t *term) startCalls(ctx context.Context, owner string) {
 	ls := t.owners[owner]
-	for j := ls.next(); j != nil; j = ls.next() {
+	for j := ls.next(len(t.owners)); j != nil; j = ls.next(len(t.owners)) {
 		if !t.cfg.State.Snapshot().HasDelivery(j.DeliveryID) {
 			ls.ended(j, false)
 			t.note(j.Of, nil)

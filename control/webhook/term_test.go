@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -180,6 +181,32 @@ func TestRemovedDeliveriesGetNoFurtherCall(t *testing.T) {
 		}
 		if tries := w.sender.Tries(ids); len(tries) != 0 {
 			w.t.Errorf("the leader still has the tries of %d deliveries", len(tries))
+		}
+	})
+}
+
+func TestOwnersShareTheCallsEqually(t *testing.T) {
+	const owners, share = 8, 256
+	var got calls
+	bubble(t, func(_ http.ResponseWriter, r *http.Request) {
+		if got.add(r); r.Host != "quick" {
+			hang(r)
+		}
+	}, func(w *world) {
+		for i := range owners * 2 * share {
+			w.end(fmt.Sprint("owner", i%owners), fmt.Sprint("http://slow", i))
+		}
+		w.after(time.Second)
+		var made [owners]int
+		for i := range owners * 2 * share {
+			made[i%owners] += len(got.of(fmt.Sprint("slow", i)))
+		}
+		if slices.Min(made[:]) != share || slices.Max(made[:]) != share {
+			w.t.Errorf("the owners have %v calls at once, want %d each", made, share)
+		}
+		w.end("late", "http://quick")
+		if w.after(time.Second); len(got.of("quick")) != 1 {
+			w.t.Error("another owner waits for their calls")
 		}
 	})
 }
