@@ -3,6 +3,7 @@ package api
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -125,11 +126,15 @@ func (h *batchHandler) commit(w http.ResponseWriter, r *http.Request, req codec.
 	b := h.state.Snapshot().BatchByKey(t.Owner, t.Key)
 	switch {
 	case b != nil && !bytes.Equal(b.Template.BodyMAC, t.BodyMAC):
-		return &api.Problem{Code: api.CodeKeyConflict, Detail: b.KeyConflict().Error(), Batch: string(b.ID())}
+		err = b.KeyConflict()
 	case b == nil || b.Uploading():
-		if b, err = submit(&t); err != nil {
-			return err
-		}
+		b, err = submit(&t)
+	}
+	if refused, ok := errors.AsType[*task.Error](err); ok && refused.Code == task.CodeKeyConflict {
+		return &api.Problem{Code: api.CodeKeyConflict, Detail: refused.Message, Batch: string(refused.Task)}
+	}
+	if err != nil {
+		return err
 	}
 	x := exchangeOf(r)
 	x.auditAttrs = append(x.auditAttrs, slog.String("batch", string(b.ID())), slog.Int("items", b.Items))

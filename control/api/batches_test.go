@@ -229,6 +229,38 @@ func TestARepeatedBatchRunsOnce(t *testing.T) {
 	w.problem(w.do(http.MethodPost, "/v2/batches/"+first.ID+"/retry", ""), http.StatusForbidden, api.CodeForbidden)
 }
 
+// overtaken is a world in which another request with the same idempotency key stores its batch first.
+type overtaken struct {
+	*world
+	by task.ID
+}
+
+func (o overtaken) Change(ctx context.Context, cmd state.Command, what string) error {
+	if store, ok := cmd.(state.StoreBatch); ok && store.Begin != nil {
+		b, template := *store.Begin, *store.Begin.Template
+		template.ID, template.BodyMAC = o.by, []byte("another body")
+		store.ID, store.Begin, b.Template = o.by, &b, &template
+		o.apply(store)
+	}
+	return o.world.Change(ctx, cmd, what)
+}
+
+func TestABatchThatLosesTheRaceForItsKeyNamesTheWinner(t *testing.T) {
+	box, err := seal.NewBox(make([]byte, seal.KeySize))
+	if err != nil {
+		t.Fatal(err)
+	}
+	winner := strings.Repeat("w", state.BatchIDLength)
+	w := newWorld(t, func(c *Config) {
+		c.Batches = batch.New(overtaken{c.Reader.(*world), task.ID(winner)}, place.Possible, box, c.Log)
+	})
+	w.apply(state.UseLogVersion{LogVersion: version.Log})
+	p := w.problem(w.do(http.MethodPost, "/v2/batches", batchOf(1), api.HeaderIdempotencyKey, "k"), http.StatusConflict, api.CodeKeyConflict)
+	if p.Batch != winner || p.Task != "" {
+		t.Errorf("got %+v, want the batch %s and no task", p, winner)
+	}
+}
+
 func TestOnlyOwnersAndOperatorsSeeABatch(t *testing.T) {
 	w := batchWorld(t)
 	var ids []string

@@ -71,7 +71,7 @@ func (b *Batch) Uploading() bool { return !b.Stored() && !b.Finished() }
 
 // KeyConflict returns the refusal of another request with the idempotency key of this batch.
 func (b *Batch) KeyConflict() error {
-	return &task.Error{Code: task.CodeKeyConflict, Message: fmt.Sprintf("this idempotency key was used for another batch, %s", b.ID())}
+	return &task.Error{Code: task.CodeKeyConflict, Task: b.ID(), Message: fmt.Sprintf("this idempotency key was used for another batch, %s", b.ID())}
 }
 
 // Finished reports whether all items have ended.

@@ -46,7 +46,7 @@ type Error struct {
 	Code    Code
 	Message string
 	Faults  []Fault
-	Task    ID // that the refusal is about, or empty
+	Task    ID // the task or batch that the refusal is about, or empty
 }
 
 // Error returns the message, followed by the faults.
