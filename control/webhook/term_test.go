@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"ecs/control/state"
 )
 
 func TestAFailingCallIsRepeatedForADay(t *testing.T) {
@@ -93,6 +96,8 @@ func TestSlowReceiversDelayNobodyElse(t *testing.T) {
 	bubble(t, func(_ http.ResponseWriter, r *http.Request) {
 		if got.add(r); strings.HasPrefix(r.Host, "slow") {
 			hang(r)
+		} else {
+			time.Sleep(200 * time.Millisecond)
 		}
 	}, func(w *world) {
 		first := w.end("ann", "http://slow")
@@ -120,8 +125,8 @@ func TestSlowReceiversDelayNobodyElse(t *testing.T) {
 		}
 		w.after(callTimeout)
 		for _, host := range []string{"quick-of-ann", "quick-of-cem"} {
-			if times := got.of(host); len(times) != 100 || !times[99].Equal(began) {
-				w.t.Errorf("%s: got %d calls, want 100 without any delay", host, len(times))
+			if times := got.of(host); len(times) != 100 || times[99].Sub(began) > time.Second {
+				w.t.Errorf("%s: got %d calls, want 100 within the first second", host, len(times))
 			}
 		}
 		if why := w.sender.Tries([]string{first})[first].GetLastError(); why != "the receiver did not answer within 15s" {
@@ -149,4 +154,59 @@ func TestAPausedLeaderCallsNobody(t *testing.T) {
 			w.t.Errorf("%d deliveries wait, want 1", n)
 		}
 	}, func(c *Config) { c.Paused = true })
+}
+
+func TestRemovedDeliveriesGetNoFurtherCall(t *testing.T) {
+	var got calls
+	bubble(t, func(w http.ResponseWriter, r *http.Request) {
+		if got.add(r); r.Host == "slow" {
+			hang(r)
+		}
+		w.WriteHeader(http.StatusBadGateway)
+	}, func(w *world) {
+		ids := []string{w.end("ann", "http://failing")}
+		for range 100 { // some are in a call, and the others in their line
+			ids = append(ids, w.end("ann", "http://slow"))
+		}
+		w.end("bob", "http://kept")
+		w.after(time.Second)
+		var remove state.RemoveDeliveries
+		for d := range w.Snapshot().DeliveriesOf("ann", state.DeliveryID{}) {
+			remove.IDs = append(remove.IDs, d.DeliveryID)
+		}
+		w.apply(remove)
+		w.after(time.Minute)
+		if failing, slow, kept := len(got.of("failing")), len(got.of("slow")), len(got.of("kept")); failing != 1 || slow != callsToReceiver || kept < 2 {
+			w.t.Errorf("got %d, %d and %d calls, want 1, %d and several", failing, slow, kept, callsToReceiver)
+		}
+		if tries := w.sender.Tries(ids); len(tries) != 0 {
+			w.t.Errorf("the leader still has the tries of %d deliveries", len(tries))
+		}
+	})
+}
+
+func TestOwnersShareTheCallsEqually(t *testing.T) {
+	const owners, share = 8, 256
+	var got calls
+	bubble(t, func(_ http.ResponseWriter, r *http.Request) {
+		if got.add(r); r.Host != "quick" {
+			hang(r)
+		}
+	}, func(w *world) {
+		for i := range owners * 2 * share {
+			w.end(fmt.Sprint("owner", i%owners), fmt.Sprint("http://slow", i))
+		}
+		w.after(time.Second)
+		var made [owners]int
+		for i := range owners * 2 * share {
+			made[i%owners] += len(got.of(fmt.Sprint("slow", i)))
+		}
+		if slices.Min(made[:]) != share || slices.Max(made[:]) != share {
+			w.t.Errorf("the owners have %v calls at once, want %d each", made, share)
+		}
+		w.end("late", "http://quick")
+		if w.after(time.Second); len(got.of("quick")) != 1 {
+			w.t.Error("another owner waits for their calls")
+		}
+	})
 }

@@ -31,6 +31,7 @@ const (
 	CodeRotation      Code = "rotation_refused"   // the gossip key can't be rotated now, for example during another rotation
 
 	CodeNothingToRetry Code = "nothing_to_retry" // the batch has not finished, or has no unsuccessful item
+	CodeNoRoom         Code = "no_room"          // too many batches or waiting webhooks are stored; retry later
 )
 
 // Fault is one error in a request.
@@ -45,7 +46,7 @@ type Error struct {
 	Code    Code
 	Message string
 	Faults  []Fault
-	Task    ID // that the refusal is about, or empty
+	Task    ID // the task or batch that the refusal is about, or empty
 }
 
 // Error returns the message, followed by the faults.
