@@ -102,7 +102,7 @@ func onNewPlane(ctx context.Context, o options, work func(*plane, *api.Client, *
 	}
 	defer p.stop()
 	defer devcluster.WaitTurns()() // as for all clusters here
-	undo, err := p.separate() // otherwise the agents take almost half of the processor time
+	undo, err := p.separate()      // otherwise the agents take almost half of the processor time
 	if err != nil {
 		return batchRun{}, err
 	}
