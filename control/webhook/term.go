@@ -107,7 +107,22 @@ func (t *term) takeNew(ctx context.Context) <-chan struct{} {
 		t.enqueue(ctx, j)
 	}
 	t.seen = sn.Index()
+	t.dropRemoved(sn)
 	return sn.WatchDeliveries()
+}
+
+// dropRemoved forgets the paused jobs whose deliveries a caller has removed, so that the limit on
+// deliveries also limits the jobs. It waits until they are the majority, because it looks at all of them.
+func (t *term) dropRemoved(sn *state.Snapshot) {
+	if t.paused.Len() <= 2*sn.DeliveryCount() {
+		return
+	}
+	for _, j := range t.paused.Items() {
+		if !sn.HasDelivery(j.DeliveryID) {
+			t.paused.Delete(j)
+			t.note(j.Of, nil)
+		}
+	}
 }
 
 func (t *term) enqueue(ctx context.Context, j *job) {

@@ -185,6 +185,29 @@ func TestRemovedDeliveriesGetNoFurtherCall(t *testing.T) {
 	})
 }
 
+func TestRemovedDeliveriesDoNotStayInMemoryDuringTheirPause(t *testing.T) {
+	bubble(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Retry-After", "3600")
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}, func(w *world) {
+		var ids []string
+		for range 10 {
+			ids = append(ids, w.end("ann", "http://busy"))
+		}
+		kept := w.end("bob", "http://busy")
+		w.after(time.Second)
+		var remove state.RemoveDeliveries
+		for d := range w.Snapshot().DeliveriesOf("ann", state.DeliveryID{}) {
+			remove.IDs = append(remove.IDs, d.DeliveryID)
+		}
+		w.apply(remove)
+		w.after(time.Second)
+		if tries := w.sender.Tries(append(ids, kept)); len(tries) != 1 || tries[kept] == nil {
+			w.t.Errorf("the leader has the tries %v, want only those of %s", tries, kept)
+		}
+	})
+}
+
 func TestOwnersShareTheCallsEqually(t *testing.T) {
 	const owners, share = 8, 256
 	var got calls

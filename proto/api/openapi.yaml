@@ -583,9 +583,9 @@ paths:
       tags: [tasks]
       operationId: removeWebhooks
       summary: Drop all calls of webhooks that wait
-      description: 'The receivers get no further call for these events. Tasks and batches that finish later still add theirs.'
+      description: 'The receivers get no further call for these events. For a key in a team, they are those of the whole team. Tasks and batches that finish later still add theirs.'
       parameters:
-        - {name: owner, in: query, description: 'A key, or `*` for all. Other keys require the role `operate`.', schema: {type: string}}
+        - {name: owner, in: query, description: 'A key, `team:NAME`, or `*` for all. Other keys require the role `operate`.', schema: {type: string}}
         - $ref: '#/components/parameters/cid'
       responses:
         '200':
@@ -1398,13 +1398,13 @@ components:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Limited:
-      description: 'A limit of the key or of the address is reached; `limit` names it'
+      description: 'A limit of the key or of the address is reached; `limit` names it, except with the code `no_room`'
       headers:
         Retry-After:
           description: >-
             After how many seconds to try again. Where something is full, the service measures how fast
             room becomes free, and tells each caller another time, so that not all return at once. The
-            answer is 1 s to 5 min.
+            answer is 1 s to 5 min, and always 1 min with `no_room`.
           schema: {type: integer}
       content:
         application/problem+json:

@@ -94,8 +94,8 @@ func (p *longPoll) ask(ctx context.Context, request func(wait, patience time.Dur
 	lasted := time.Since(began)
 	if lasted > 2*idleEvery {
 		// Stay below the proxy's limit: it may take an answer that it has cut for a
-		// failure of the node.
-		p.hold = min(p.hold, lasted/2).Truncate(time.Millisecond)
+		// failure of the node. The request has lasted longer than hold if it went to several endpoints.
+		p.hold = (min(p.hold, lasted) / 2).Truncate(time.Millisecond)
 	}
 	if news, err := request(0, 0); err != nil || news {
 		return err

@@ -62,7 +62,7 @@ type WebhookList struct {
 type WebhookListOptions struct {
 	Limit  int    // at most MaxList; 0: DefaultList
 	Cursor string // WebhookList.Next of the previous page
-	Owner  string // a key, or "*" for all; deliveries of other keys require RoleOperate
+	Owner  string // a key, team:NAME, or "*" for all; deliveries of other keys require RoleOperate
 }
 
 // Webhooks returns one page of the deliveries that wait, oldest first.
@@ -79,9 +79,9 @@ type RemovedWebhooks struct {
 }
 
 // RemoveWebhooks drops all deliveries that wait, and returns how many there were. Their receivers get
-// no further call. owner is as in WebhookListOptions.
+// no further call. owner is as in WebhookListOptions. The request is not repeated if its answer is lost.
 func (c *Client) RemoveWebhooks(ctx context.Context, owner string) (int, error) {
 	var answer RemovedWebhooks
-	_, err := c.do(ctx, call{method: http.MethodDelete, path: "/v2/webhooks", query: ListOptions{Owner: owner}.query(), into: &answer})
+	_, err := c.do(ctx, call{method: http.MethodDelete, path: "/v2/webhooks", query: ListOptions{Owner: owner}.query(), into: &answer, once: true})
 	return answer.Removed, err
 }

@@ -132,10 +132,12 @@ func misplaced(t *api.TaskRequest, placeholder string) string {
 	has := func(word string) bool { return placeholder != "" && strings.Contains(word, placeholder) }
 	words := slices.Concat(t.Entrypoint, t.Command)
 	safe := fmt.Sprintf(`sh -c '... "$1"' sh %s`, placeholder)
-	switch at := scriptOf(words); {
+	at := scriptOf(words)
+	follows := at == len(words)-1 || at == len(words)-2 && has(words[at+1]) // the line comes right after the script
+	switch {
 	case at > 0 && has(words[at]) && words[at] != placeholder:
 		return "each line becomes a part of the script, so the shell runs any commands in it; the safe form is " + safe
-	case at == len(words)-1 && at > 0 && !has(words[at]) && !strings.Contains(words[at], "$0"):
+	case at > 0 && follows && !has(words[at]) && !strings.Contains(words[at], "$0"):
 		return "the first argument after a shell's script is $0, so the script does not get the line as $1; write " + safe
 	case !slices.ContainsFunc(t.Command, has) && slices.ContainsFunc(t.Env, has):
 		return placeholder + " is replaced only in the command, and stays as it is in a variable"

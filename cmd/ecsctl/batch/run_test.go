@@ -108,6 +108,7 @@ func TestAMisplacedLineGetsAWarning(t *testing.T) {
 		`busybox:1|bash|-euo|pipefail|-c|echo {}`: "a part of the script",
 		`--entrypoint|sh|busybox:1|-c|echo {}`:    "a part of the script",
 		`busybox:1|sh|-c|echo "$1"`:               "does not get the line as $1",
+		`busybox:1|sh|-c|echo "$1"|{}`:            "does not get the line as $1",
 		`-e|URL={}|busybox:1|crawl`:               "stays as it is in a variable",
 		`busybox:1|sh|-c|echo "$1"|sh|{}`:         "",
 		`busybox:1|sh|-c|echo "$0"`:               "",

@@ -131,7 +131,9 @@ class Transport:
         try:
             return self.call(request)
         except Error as error:
-            if is_outage(error):  # also a refusal may follow an attempt whose answer was lost
+            # Also a refusal may follow an attempt whose answer was lost. Only no_room is definite,
+            # because the cluster looks up the key before it checks for room.
+            if is_outage(error) and not (isinstance(error, APIError) and error.code == "no_room"):
                 key = error.idempotency_key = request.headers["Idempotency-Key"]
                 advise(error, f"the request may have been accepted, so repeat the call with idempotency_key={key!r}")
             raise

@@ -60,6 +60,11 @@ class Repeating(Case):
                 self.assertEqual([seen.headers["Idempotency-Key"] for seen in node.seen], [key, key])
                 self.assertIn(node.seen[0].body, (None, node.seen[1].body))  # None: refused before it was read
 
+    def test_a_refusal_for_lack_of_room_is_definite(self):
+        with self.assertRaises(ecs.RateLimited) as raised:
+            self.client(self.node(problem(429, "no_room", "60"))).submit("image")
+        self.assertNotIn("may have been accepted", str(raised.exception))
+
     def test_a_wait_outlasts_a_proxy_that_cuts_it(self):
         node = self.node(*[answer(b"<html>", 504), ACCEPTED] * 30, finished())
         self.assertTrue(self.client(node, patience=1).task("t1").wait().ok)
