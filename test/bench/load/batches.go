@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,6 +35,8 @@ type batchRun struct {
 	CPU     cpuTimes `json:"cpu_ms_a_task"`
 	// LeaderMiB is how far the leader's resident memory rose at most.
 	LeaderMiB float64 `json:"leader_mib"`
+	// Tenths is the rate, in results per second, during each tenth of a batch.
+	Tenths []float64 `json:"tenths,omitempty"`
 }
 
 func (r batchRun) perSecond() float64 { return float64(r.Tasks) / r.Seconds }
@@ -76,16 +79,24 @@ func measureBatches(ctx context.Context, o options) (*batches, error) {
 		return nil, fmt.Errorf("single requests: %w", err)
 	}
 	for _, items := range o.batchItems {
-		run, err := onNewPlane(ctx, o, func(_ *plane, client *api.Client, _ *caller) (int, error) { return items, runBatch(ctx, client, items) })
+		var tenths []float64
+		run, err := onNewPlane(ctx, o, func(_ *plane, client *api.Client, _ *caller) (_ int, err error) {
+			tenths, err = runBatch(ctx, client, items)
+			return items, err
+		})
 		if err != nil {
 			return nil, fmt.Errorf("a batch of %d items: %w", items, err)
 		}
+		run.Tenths = tenths
 		result.Batches = append(result.Batches, run)
 	}
 	if o.profiles != "" {
 		if _, err := onNewPlane(ctx, o, func(p *plane, client *api.Client, _ *caller) (int, error) {
 			items := o.batchItems[0]
-			return items, o.profile(p.status).take(ctx, func(time.Duration) error { return runBatch(ctx, client, items) })
+			return items, o.profile(p.status).take(ctx, func(time.Duration) error {
+				_, err := runBatch(ctx, client, items)
+				return err
+			})
 		}); err != nil {
 			return nil, fmt.Errorf("profile a batch: %w", err)
 		}
@@ -144,32 +155,36 @@ func onNewPlane(ctx context.Context, o options, work func(*plane, *api.Client, *
 }
 
 // runBatch runs fakeTask as a batch, in which each item has the last argument, and reads all results.
-func runBatch(ctx context.Context, client *api.Client, items int) error {
+// It returns their rate in each tenth, which does not include the submission.
+func runBatch(ctx context.Context, client *api.Client, items int) (tenths []float64, err error) {
 	var request api.BatchRequest
 	if err := json.Unmarshal([]byte(fakeTask), &request.Task); err != nil {
-		return err
+		return nil, err
 	}
 	item := api.BatchItem{Args: request.Task.Command[1:]}
 	request.Task.Command = request.Task.Command[:1]
 	batch, err := client.SubmitBatch(ctx, request, slices.Repeat([]api.BatchItem{item}, items), "")
 	if err != nil {
-		return err
+		return nil, err
 	}
+	read, tenth, began := 0, max(1, items/10), time.Now()
 	for r, err := range client.FollowBatch(ctx, batch.ID, api.ResultOptions{}) {
 		switch {
 		case err != nil:
-			return err
+			return nil, err
 		case r.Forgotten:
-			return errors.New("the results were read so slowly that the cluster has removed their records")
+			return nil, errors.New("the results were read so slowly that the cluster has removed their records")
 		case !r.Succeeded() || r.Stdout.Data != "hi\n":
-			return fmt.Errorf("item %d: %s %s, output %+v", r.Index, r.Outcome, r.Reason, r.Stdout)
+			return nil, fmt.Errorf("item %d: %s %s, output %+v", r.Index, r.Outcome, r.Reason, r.Stdout)
 		}
-		items--
+		if read++; read%tenth == 0 {
+			tenths, began = append(tenths, math.Round(float64(tenth)/time.Since(began).Seconds())), time.Now()
+		}
 	}
-	if items != 0 {
-		return fmt.Errorf("%d results are missing", items)
+	if read != items {
+		return nil, fmt.Errorf("%d results are missing", items-read)
 	}
-	return nil
+	return tenths, nil
 }
 
 func (b *batches) print(w *strings.Builder) {
@@ -183,5 +198,7 @@ func (b *batches) print(w *strings.Builder) {
 		row("one batch", r)
 	}
 	t.end()
+	last := b.Batches[len(b.Batches)-1]
+	fmt.Fprintf(w, "Results per second in each tenth of the batch of %d items: %.0f\n", last.Tasks, last.Tenths)
 	fmt.Fprintf(w, "The first batch is %.2f times as fast as single requests; it should be at least 2.\n\n", b.Ratio)
 }
