@@ -124,6 +124,9 @@ func (c *contract) body(at string, before, now node) {
 
 func (c *contract) responses(at string, before, now node) {
 	for status := range before {
+		if status == "501" {
+			continue // it stood for a feature that was missing, and goes when that feature comes
+		}
 		at := at + " response " + status
 		if b, n, ok := c.both(at, before[status], now[status]); ok {
 			c.content(at, b, n, false)
