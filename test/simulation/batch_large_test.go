@@ -33,7 +33,7 @@ func TestALargeBatchSurvivesKillsAndSparesAnotherKey(t *testing.T) {
 	o := simulation.Options{Agents: batchAgents, Capacity: task.Capacity{MilliCPU: slotsEach * 250, Memory: 8 << 30},
 		SpoolSize: batchSpool, MaxFinished: n / 2}
 	simulation.Bubble(t, o, func(c *simulation.Cluster) {
-		t := c.T // the context of the outer test must not be used in the bubble
+		t := c.T                          // the context of the outer test must not be used in the bubble
 		for i, node := range c.Controls { // so that an upload takes time, and entries are on their way at a kill
 			c.Net.Delay(node.Name(), c.Controls[(i+1)%len(c.Controls)].Name(), 5*time.Millisecond, 0)
 		}
