@@ -28,9 +28,10 @@ func (s *Spool) nextVictimLocked() *record {
 }
 
 // victimsLocked returns the records that have to be evicted for r, which is counted already. It
-// changes nothing. ok is false if the limits would hold only without r itself, or at the cost of an
-// owner that holds less than the owner of r. A busy spool is always full, so the second rule applies only
-// to an owner with more than a quarter of it. Otherwise much small output would keep out any larger one.
+// changes nothing. ok is false if the limits would hold only without r itself. It is also false if the
+// owner of r holds more than a quarter of the spool and would displace an owner that holds less. Owners
+// below that quarter may displace anyone, because a busy spool is always full: if many owners with little
+// output filled it, nobody could store a larger output.
 func (s *Spool) victimsLocked(r *record) (victims []*record, ok bool) {
 	f := &s.mu.files
 	for v := s.nextVictimLocked(); v != nil && v != r; v = s.nextVictimLocked() {

@@ -111,8 +111,9 @@ func (t *term) takeNew(ctx context.Context) <-chan struct{} {
 	return sn.WatchDeliveries()
 }
 
-// dropRemoved forgets the paused jobs whose deliveries a caller has removed, so that the limit on
-// deliveries also limits the jobs. It waits until they are the majority, because it looks at all of them.
+// dropRemoved forgets the paused jobs whose deliveries a caller has removed. Otherwise they would take
+// memory until their pause ends, without counting towards any limit. It has to look at every paused job,
+// so it does nothing until there are more than twice as many of them as deliveries.
 func (t *term) dropRemoved(sn *state.Snapshot) {
 	if t.paused.Len() <= 2*sn.DeliveryCount() {
 		return

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"ecs/control/state"
 )
 
 func TestAFailingCallIsRepeatedForADay(t *testing.T) {
@@ -170,11 +168,7 @@ func TestRemovedDeliveriesGetNoFurtherCall(t *testing.T) {
 		}
 		w.end("bob", "http://kept")
 		w.after(time.Second)
-		var remove state.RemoveDeliveries
-		for d := range w.Snapshot().DeliveriesOf("ann", state.DeliveryID{}) {
-			remove.IDs = append(remove.IDs, d.DeliveryID)
-		}
-		w.apply(remove)
+		w.removeAll("ann")
 		w.after(time.Minute)
 		if failing, slow, kept := len(got.of("failing")), len(got.of("slow")), len(got.of("kept")); failing != 1 || slow != callsToReceiver || kept < 2 {
 			w.t.Errorf("got %d, %d and %d calls, want 1, %d and several", failing, slow, kept, callsToReceiver)
@@ -196,11 +190,7 @@ func TestRemovedDeliveriesDoNotStayInMemoryDuringTheirPause(t *testing.T) {
 		}
 		kept := w.end("bob", "http://busy")
 		w.after(time.Second)
-		var remove state.RemoveDeliveries
-		for d := range w.Snapshot().DeliveriesOf("ann", state.DeliveryID{}) {
-			remove.IDs = append(remove.IDs, d.DeliveryID)
-		}
-		w.apply(remove)
+		w.removeAll("ann")
 		w.after(time.Second)
 		if tries := w.sender.Tries(append(ids, kept)); len(tries) != 1 || tries[kept] == nil {
 			w.t.Errorf("the leader has the tries %v, want only those of %s", tries, kept)

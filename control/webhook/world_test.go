@@ -113,6 +113,15 @@ func (w *world) end(owner, url string) string {
 	return string(id)
 }
 
+// removeAll removes the waiting deliveries of an owner, as DELETE /v2/webhooks does.
+func (w *world) removeAll(owner string) {
+	var remove state.RemoveDeliveries
+	for d := range w.Snapshot().DeliveriesOf(owner, state.DeliveryID{}) {
+		remove.IDs = append(remove.IDs, d.DeliveryID)
+	}
+	w.apply(remove)
+}
+
 // after lets time pass, and returns how many deliveries wait then.
 func (w *world) after(d time.Duration) int {
 	time.Sleep(d)

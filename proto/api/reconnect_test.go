@@ -118,7 +118,7 @@ func TestEventsOfAFinishedTaskThatKeepBreakingAreAnError(t *testing.T) {
 	}
 }
 
-// slowUpload breaks the first connection after a minute.
+// slowUpload is a transport whose first request fails after a minute of synctest's time. Later ones succeed.
 type slowUpload struct{ tries int }
 
 func (s *slowUpload) RoundTrip(*http.Request) (*http.Response, error) {

@@ -31,7 +31,8 @@ type backlog struct {
 	extents     []extent   // by index; nil until it is needed
 }
 
-// segment is a temporary file.
+// segment is one of the backlog's temporary files. It holds the output of many items, and is removed
+// when the last of them has been taken.
 type segment struct {
 	file  *os.File
 	items int // that have not been taken
