@@ -147,3 +147,23 @@ func TestRefusedEndpointsAreNotQuoted(t *testing.T) {
 		}
 	}
 }
+
+func TestAWaitGetsBelowTheLimitOfAProxyBeforeSeveralEndpoints(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		proxy := &cutter{limit: 10 * time.Second, ends: time.Now().Add(time.Hour), gone: time.Now().Add(2 * time.Hour)}
+		c, _ := New([]string{"http://a.test", "http://b.test", "http://c.test"}, "k", "s", WithTransport(proxy))
+		if _, err := c.Wait(t.Context(), "t1"); err != nil || proxy.cuts > 12 {
+			t.Errorf("got %v after %d cuts, want the task's end and only a few cuts", err, proxy.cuts)
+		}
+	})
+}
+
+func TestARemovalOfWebhooksWhoseAnswerIsLostIsNotRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		transport := new(slowUpload)
+		c, _ := New([]string{"http://a.test", "http://b.test"}, "k", "s", WithTransport(transport), WithPatience(time.Hour))
+		if _, err := c.RemoveWebhooks(t.Context(), ""); err == nil || transport.tries != 1 {
+			t.Errorf("got %v after %d tries, want an error after one", err, transport.tries)
+		}
+	})
+}

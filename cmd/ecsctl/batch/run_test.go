@@ -5,9 +5,11 @@ import (
 	"compress/gzip"
 	"crypto/rand"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -237,6 +239,31 @@ func TestAfterALostClusterTheNamedCommandPrintsExactlyTheRest(t *testing.T) {
 		rest, stderr, status := newService(t, 4, results...).run("", strings.Fields(command)...)
 		if first+rest != want || status != 0 {
 			t.Errorf("%s: %q and then %q with status %d, want %q in all: %s", flag, first, rest, status, want, stderr)
+		}
+	}
+}
+
+// After the first command, --last is the batch that this command has made.
+func TestARepeatedRetryOfTheLastBatchRetriesTheSameOne(t *testing.T) {
+	last := api.Batch{ID: id, RetryOf: otherID, IdempotencyKey: "again", State: api.BatchFinished}
+	retried := make(chan string, 1)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var answer any = last
+		if r.Method == http.MethodPost {
+			retried <- r.URL.Path
+		} else if r.URL.Path == "/v2/batches" {
+			answer = api.BatchList{Batches: []api.Batch{last}}
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(answer)
+	}))
+	defer server.Close()
+	for key, want := range map[string]string{"again": otherID, "new": id} {
+		if _, stderr, status := (&service{url: server.URL}).run("", "retry", "-d", "--last", "--key", key); status != 0 {
+			t.Fatalf("--key %s: got status %d: %s", key, status, stderr)
+		}
+		if got := <-retried; got != "/v2/batches/"+want+"/retry" {
+			t.Errorf("--key %s: got %s, want a retry of %s", key, got, want)
 		}
 	}
 }
