@@ -18,9 +18,10 @@ import (
 	"ecs/test/simulation"
 )
 
-var batchItems = flag.Int("batch-items", 3000, "how many items the large batch has; at least 3000")
+var batchItems = flag.Int("batch-items", fewestItems, fmt.Sprint("how many items the large batch has; at least ", fewestItems))
 
 const (
+	fewestItems            = 3000
 	batchAgents, slotsEach = 6, 8
 	// So many items print spewBytes, which together is several times what the spools hold.
 	spewingItems, spewBytes, batchSpool = 300, 60_000, 1 << 20
@@ -101,8 +102,7 @@ type largeBatch struct {
 	position atomic.Int64 // of the last result
 }
 
-// output returns what an item prints on stderr, and how many bytes on stdout. The text compresses
-// badly, so that the upload needs several log entries.
+// output returns what an item prints on stderr, and how many bytes on stdout.
 func (b *largeBatch) output(index int) (text string, spewed int) {
 	if index%(len(b.tasks)/spewingItems) == 0 {
 		spewed = spewBytes
@@ -117,6 +117,13 @@ func (b *largeBatch) upload(c *simulation.Cluster) {
 		text, spewed := b.output(i)
 		// Of different lengths, so that they do not all end at the same moment.
 		items[i].Args = []string{fmt.Sprint(500+i*37%1000, "ms"), ";", "eprint", text, ";", "spew", fmt.Sprint(spewed)}
+	}
+	// The second log entry of the upload may be proposed before the node notices the kill, so the
+	// batch needs more than two. These variables compress badly, and fill several further entries.
+	for i := range fewestItems {
+		for _, name := range []string{"A", "B", "C"} {
+			items[i].Env = append(items[i].Env, fmt.Sprintf("%s=%x", name, sha512.Sum512(fmt.Append(nil, name, i))))
+		}
 	}
 	const key = "large"
 	request := api.BatchRequest{Task: simulation.Script("sleep")}
