@@ -46,6 +46,22 @@ func TestATarIsSealedCountedAndWiped(t *testing.T) {
 	}
 }
 
+// A node that has just started knows only the oldest log version, in which input is not encrypted.
+func TestANodeThatIsBehindEncryptsInput(t *testing.T) {
+	for name, member := range map[string]string{
+		"stdin": `"confidential"`, "files": `[{"path":"/a","content":"confidential"}]`, "files_tar": `"confidential"`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.catchUp = func() { w.apply(state.UseLogVersion{LogVersion: version.Log}) }
+			id := w.submitted(`{"image":"a:1","` + name + `":` + member + `}`)
+			if sealed := w.Snapshot().Task(id).Spec.Secrets; !bytes.Contains(sealed, []byte(hex.EncodeToString([]byte("confidential")))) {
+				t.Errorf("got the secrets %q, want the input among them", sealed)
+			}
+		})
+	}
+}
+
 func TestBadMembersAboutImagesAndTarsAreRefused(t *testing.T) {
 	w := newWorld(t)
 	for members, pointer := range map[string]string{

@@ -97,6 +97,13 @@ func (s *submitter) accept(r *http.Request, req codec.Request, waiting bool) (*t
 	if t.Key != "" {
 		t.BodyMAC = s.sealer.MAC(req.Canonical())
 	}
+	hasInput := len(req.Spec.Stdin)+len(req.Spec.Files)+len(req.Spec.FilesTar) > 0
+	if hasInput && s.state.Snapshot().LogVersion() < state.LogVersionSealedInput {
+		// The input would be stored in plain text, although this node may only be behind the cluster.
+		if err := s.state.sync(r.Context()); err != nil {
+			return nil, nil, err
+		}
+	}
 	committed, own, err := s.propose(r, t, req, waiting)
 	if errors.Is(err, &task.Error{Code: task.CodeForbidden}) || errors.Is(err, &task.Error{Code: task.CodeUpgrade}) {
 		// This node may have judged by an old log version or old ceilings, or fitted the defaults to those.
@@ -145,7 +152,7 @@ func (s *submitter) specify(r *http.Request, t *task.Task, req codec.Request, wa
 	if err := permit(s.registries, ceilings, t); err != nil {
 		return err
 	}
-	if sn.LogVersion() >= 5 { // earlier ones would lose it
+	if sn.LogVersion() >= state.LogVersionSealedInput {
 		t.Spec.HideInput(&req.Secrets)
 	}
 	return s.seal(t, req.Secrets)

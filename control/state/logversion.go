@@ -26,6 +26,10 @@ const (
 	logVersionCeilings      = 7
 )
 
+// LogVersionSealedInput is the first log version in which the standard input and the files of a task
+// are among its encrypted secrets. Nodes of earlier versions would not find them there.
+const LogVersionSealedInput = 5
+
 // LogVersionLabels is the first log version with constraints, isolation and SetNode.Description.
 const LogVersionLabels = 6
 
