@@ -121,6 +121,11 @@ func (h *batchHandler) list(w http.ResponseWriter, r *http.Request) error {
 	if before != "" && len(before) != state.BatchIDLength {
 		return badParameter("cursor", "is not a valid cursor; use next_cursor from the previous page")
 	}
+	if before == "" { // clients take the first batch for the newest, and may cancel it
+		if err := h.state.sync(r.Context()); err != nil {
+			return err
+		}
+	}
 	page, size := api.BatchList{Batches: []api.Batch{}}, int64(0)
 	for _, b := range slices.Backward(slices.Collect(h.state.Snapshot().Batches())) {
 		if owner != allOwners && b.Template.Owner != owner || before != "" && b.ID() >= before {

@@ -211,6 +211,17 @@ func TestABatchNeedsItsLogVersion(t *testing.T) {
 	w.problem(w.do(http.MethodPost, "/v2/batches", batchOf(1)), http.StatusConflict, api.CodeUpgrade)
 }
 
+// `ecsctl batch cancel --last` would otherwise cancel an earlier batch.
+func TestANodeThatIsBehindListsTheNewestBatch(t *testing.T) {
+	w := batchWorld(t)
+	w.batch(w.do(http.MethodPost, "/v2/batches", batchOf(1)))
+	w.catchUp = func() { w.do(http.MethodPost, "/v2/batches", batchOf(2)) }
+	list := decodeAs[api.BatchList](t, w.do(http.MethodGet, "/v2/batches?limit=1", "")).Batches
+	if len(list) != 1 || list[0].Counts.Items != 2 {
+		t.Errorf("got %+v, want the batch with 2 items", list)
+	}
+}
+
 func TestARepeatedBatchRunsOnce(t *testing.T) {
 	w := batchWorld(t)
 	tar := base64.StdEncoding.EncodeToString(make([]byte, 1<<20))
