@@ -119,13 +119,12 @@ func (r *Roster) NameCluster(ctx context.Context) error {
 	if r.cfg.Peers.Snapshot().Cluster() != "" {
 		return nil
 	}
-	if _, err := r.cfg.Peers.Propose(ctx, state.Found{Cluster: ulid.Make().String()}, "set the cluster's identity"); err != nil {
-		return err
-	}
+	// The identity comes last, because it tells later leaders that nothing is left to do.
 	if err := r.upgrades.Finalize(ctx); err != nil && ctx.Err() == nil {
 		r.cfg.Log.Info("the cluster starts with the log version of the first release", "err", err)
 	}
-	return nil
+	_, err := r.cfg.Peers.Propose(ctx, state.Found{Cluster: ulid.Make().String()}, "set the cluster's identity")
+	return err
 }
 
 // KeepVoters manages which control nodes have a vote while this node leads.

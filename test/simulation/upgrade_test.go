@@ -35,3 +35,28 @@ func TestANewerLogVersionIsEnabledAutomatically(t *testing.T) {
 		want("a while after that", version.Log)
 	})
 }
+
+// Without the newest log version, a new cluster would refuse batches and store input in plain text.
+func TestANewClusterGetsTheNewestLogVersionAlthoughItsFirstLeaderFails(t *testing.T) {
+	simulation.Bubble(t, simulation.Options{}, func(c *simulation.Cluster) {
+		for i, n := range c.Controls { // they found the cluster again, slowly enough to be interrupted
+			n.Crash()
+			n.Lose()
+			c.Net.Delay(n.Name(), c.Controls[(i+1)%len(c.Controls)].Name(), 20*time.Millisecond, 0)
+		}
+		for _, n := range c.Controls {
+			n.Restart()
+		}
+		var first *simulation.Control
+		for end := time.Now().Add(time.Minute); first == nil || first.Snapshot().Cluster() == ""; first = c.Leader() {
+			if time.Sleep(time.Millisecond); time.Now().After(end) {
+				c.T.Fatal("the cluster was not founded")
+			}
+		}
+		c.Net.Isolate(first.Name())
+		c.Until(simulation.FinalizeAfter/2, "another leader with the newest log version", func() bool {
+			leader := c.Leader()
+			return leader != nil && leader != first && leader.Snapshot().LogVersion() == version.Log
+		})
+	})
+}
