@@ -208,6 +208,9 @@ func TestOwnersShareTheCallsEqually(t *testing.T) {
 	}, func(w *world) {
 		for i := range owners * 2 * share {
 			w.end(fmt.Sprint("owner", i%owners), fmt.Sprint("http://slow", i))
+			if i%share == 0 {
+				w.after(0) // the receiver accepts the connections, before its backlog overflows
+			}
 		}
 		w.after(time.Second)
 		var made [owners]int

@@ -30,7 +30,7 @@ const (
 // A batch saturates the cluster, and has more records and output than the cluster keeps. The client
 // is killed during the upload and while it follows the results, and the leader is killed three times.
 func TestALargeBatchSurvivesKillsAndSparesAnotherKey(t *testing.T) {
-	n := *batchItems
+	n := max(*batchItems, fewestItems)
 	o := simulation.Options{Agents: batchAgents, Capacity: task.Capacity{MilliCPU: slotsEach * 250, Memory: 8 << 30},
 		SpoolSize: batchSpool, MaxFinished: n / 2}
 	simulation.Bubble(t, o, func(c *simulation.Cluster) {

@@ -114,8 +114,13 @@ func TestSecondTaskIsWarm(t *testing.T) {
 	}
 	harness.Within(t, 30*time.Second, "there is a warm container", func() bool { return len(c.warmContainers(t)) == 1 && c.InUse(t) == 0 })
 	before := fmt.Sprint(c.warmContainers(t))
-	time.Sleep(time.Second) // it may have been listed a moment before it was ready
-	if got := c.Run(t, 0, req); got.Warm != "hit" || harness.CodeOf(got) != "4" {
+	// The engine lists the container before it is ready, and until then a task finds the pool empty.
+	var got api.Task
+	harness.Within(t, time.Minute, "the warm container is ready", func() bool {
+		got = c.Run(t, 0, req)
+		return got.Warm != "empty"
+	})
+	if got.Warm != "hit" || harness.CodeOf(got) != "4" {
 		t.Errorf("second: got %s, code %s", got.Warm, harness.CodeOf(got))
 	}
 	harness.Within(t, 30*time.Second, "there is another warm container", func() bool {

@@ -40,6 +40,7 @@ func TestPortsForwardAtOnce(t *testing.T) {
 		if err := elsewhere(func() (err error) { inside, err = netns.New(); return err }); err != nil {
 			t.Fatal(err)
 		}
+		defer inside.Close() // not earlier, so that no port disappears while portState lists them
 		port, err := b.connect(inside)
 		if err != nil {
 			t.Fatal(err)
@@ -48,7 +49,6 @@ func TestPortsForwardAtOnce(t *testing.T) {
 		if state := portState(t, port.Index); state != forwarding {
 			t.Errorf("the port of %s has the state %d, want %d", port.Address, state, forwarding)
 		}
-		inside.Close()
 	}
 }
 

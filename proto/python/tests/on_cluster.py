@@ -208,7 +208,8 @@ class Batches(Case):
     def test_ctrl_c_in_the_loop_cancels_an_iterator_in_a_variable(self):
         id = self.interrupt(
             f"import time; results = ecs.Client().map({IMAGE!r}, ['sleep'], ['0', '300'])\n"
-            "for r in results: print(r.batch); time.sleep(300)"
+            # Python handles a signal that comes just before a sleep only after that sleep.
+            "for r in results: print(r.batch); [time.sleep(0.1) for _ in range(3000)]"
         )
         self.assertEqual(self.client.batch(id).wait(timeout=60).cancelled, 1)
 

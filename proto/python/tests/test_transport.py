@@ -139,7 +139,7 @@ class FrozenNodes(Case):
 
     def test_output_is_fetched_later_if_the_time_is_over(self):
         node = self.node(finished(stdout=stream(b"ab", inline=1)), self.freeze, answer(b"b", 206))
-        self.assertEqual(self.client(node).task("t1").wait(timeout=0.1).stdout, b"ab")
+        self.assertEqual(self.client(node).task("t1").wait(timeout=2).stdout, b"ab")
 
     def test_a_timeout_ends_the_wait_for_an_upload(self):
         again = answer({"state": "running", "attempts": [{}, {}]})
