@@ -34,7 +34,7 @@ func (c *Cluster) Script(t *testing.T, text string, env ...string) *Script {
 	t.Cleanup(func() {
 		cancel()
 		for _, task := range s.tasks(t) {
-			c.Call(0, "POST", "/v2/tasks/"+task.ID+"/cancel?grace=0s&wait=20s", nil)
+			c.Call(s.node(), "POST", "/v2/tasks/"+task.ID+"/cancel?grace=0s&wait=20s", nil)
 		}
 	})
 	return s
@@ -48,10 +48,20 @@ func (s *Script) Prints(t *testing.T, want string) {
 	}
 }
 
+// node returns the index of the first control node that answers, because the test may have killed one.
+func (s *Script) node() int {
+	for i := range s.c.Endpoints {
+		if status, _, _ := s.c.Get(i, "/v2/tasks?limit=1"); status != 0 {
+			return i
+		}
+	}
+	return 0 // the caller's request fails, and says why
+}
+
 func (s *Script) tasks(t *testing.T) []api.Task {
 	t.Helper()
 	var list api.TaskList
-	if _, _, body := s.c.Get(0, "/v2/tasks?label="+s.group); json.Unmarshal(body, &list) != nil {
+	if _, _, body := s.c.Get(s.node(), "/v2/tasks?label="+s.group); json.Unmarshal(body, &list) != nil {
 		t.Fatalf("list: %s", body)
 	}
 	return list.Tasks
@@ -64,7 +74,7 @@ func (s *Script) Leaves(t *testing.T, cancelled bool) {
 	if len(tasks) != 1 {
 		t.Fatalf("got %d tasks, want 1; stderr:\n%s", len(tasks), &s.Errors)
 	}
-	task := s.c.Task(0, tasks[0].ID)
+	task := s.c.Task(s.node(), tasks[0].ID)
 	if got := task.Outcome == api.OutcomeCancelled || task.Stopping == api.OutcomeCancelled; got != cancelled {
 		t.Errorf("the task is %s %s, want cancelled: %v", task.State, task.Outcome, cancelled)
 	}
