@@ -2,6 +2,7 @@ package verify
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -21,7 +22,14 @@ func (s *batchChecks) submit(ctx context.Context) error {
 {"args":["echo hi"]}
 {"args":["exit 3"]}`, s.Image)
 	var got api.Batch
-	_, err := s.want(ctx, http.StatusAccepted, &got, http.MethodPost, "/v2/batches", body, "Content-Type", api.BatchType)
+	a, err := s.want(ctx, http.StatusAccepted, &got, http.MethodPost, "/v2/batches", body, "Content-Type", api.BatchType)
+	var refused api.Problem
+	switch {
+	case a.status == http.StatusNotFound:
+		return errEarlierRelease
+	case json.Unmarshal(a.body, &refused) == nil && refused.Code == api.CodeUpgrade:
+		return fmt.Errorf("%w: the cluster accepts batches once its upgrade is finalized", ErrSkipped)
+	}
 	s.batch = got.ID
 	return err
 }
@@ -56,7 +64,10 @@ func (s *batchChecks) results(ctx context.Context) error {
 
 func (s *batchChecks) list(ctx context.Context) error {
 	var got api.BatchList
-	_, err := s.want(ctx, http.StatusOK, &got, http.MethodGet, "/v2/batches", "")
+	a, err := s.want(ctx, http.StatusOK, &got, http.MethodGet, "/v2/batches", "")
+	if a.status == http.StatusNotFound {
+		return errEarlierRelease
+	}
 	if err == nil && got.Batches == nil {
 		return errors.New("got no list of batches")
 	}

@@ -25,6 +25,9 @@ type answer struct {
 	body   []byte
 }
 
+// errEarlierRelease skips the check of a route that the control node does not have yet.
+var errEarlierRelease = fmt.Errorf("%w: the control node has an earlier release", ErrSkipped)
+
 // maxAnswer is the maximum size of an answer.
 const maxAnswer = 8 << 20
 
@@ -116,7 +119,7 @@ func (s *caller) want(ctx context.Context, status int, into any, method, path, b
 
 // allowedForAllRoles reports whether keys of every role may use the path.
 func allowedForAllRoles(path string) bool {
-	for _, prefix := range []string{"/v1.", "/v2/tasks", "/v2/logs", "/docs", "/openapi.yaml"} {
+	for _, prefix := range []string{"/v1.", "/v2/tasks", "/v2/batches", "/v2/webhooks", "/v2/logs", "/docs", "/openapi.yaml"} {
 		if strings.HasPrefix(path, prefix) {
 			return true
 		}

@@ -3,7 +3,6 @@ package verify
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 
 	"ecs/proto/api"
@@ -14,7 +13,7 @@ func (s *nodeChecks) containers(ctx context.Context) error {
 	var got api.ContainerList
 	a, err := s.want(ctx, http.StatusOK, &got, http.MethodGet, "/v2/containers", "")
 	if a.status == http.StatusNotFound {
-		return fmt.Errorf("%w: the control node has an earlier release", ErrSkipped)
+		return errEarlierRelease
 	}
 	if err == nil && got.Containers == nil {
 		return errors.New("got no list of containers")

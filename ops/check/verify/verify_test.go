@@ -119,10 +119,30 @@ func TestChecksThatTheRoleForbidsAreSkipped(t *testing.T) {
 		skipped[r.Operation] = errors.Is(r.Err, ErrSkipped)
 	})
 	for operation, want := range map[string]bool{"/v1.1/tasks": false, "submitTask": false, "listTasks": true, "/docs": false,
+		"submitBatch": false, "listBatches": false, "listWebhooks": false,
 		"listNodes": true, "getCluster": true, "saveCluster": true, "listKeys": true, "/metrics": true} {
 		if skipped[operation] != want {
 			t.Errorf("%s: skipped %v, want %v", operation, skipped[operation], want)
 		}
+	}
+}
+
+func TestBatchesAreSkippedDuringAnUpgrade(t *testing.T) {
+	answering := func(status int, code api.Code) *batchChecks {
+		service := answers(func(*http.Request) (int, http.Header, string) { return status, nil, `{"code":"` + string(code) + `"}` })
+		return &batchChecks{caller: caller{Target{Endpoint: "http://s", HTTP: &http.Client{Transport: service}}}}
+	}
+	for what, err := range map[string]error{
+		"submit to an earlier release": answering(http.StatusNotFound, api.CodeNotFound).submit(t.Context()),
+		"list on an earlier release":   answering(http.StatusNotFound, api.CodeNotFound).list(t.Context()),
+		"submit before finalizing":     answering(http.StatusConflict, api.CodeUpgrade).submit(t.Context()),
+	} {
+		if !errors.Is(err, ErrSkipped) {
+			t.Errorf("%s: got %v, want it skipped", what, err)
+		}
+	}
+	if err := answering(http.StatusConflict, api.CodeKeyConflict).submit(t.Context()); err == nil || errors.Is(err, ErrSkipped) {
+		t.Errorf("got %v for another conflict, want a failure", err)
 	}
 }
 

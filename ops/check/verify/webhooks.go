@@ -3,7 +3,6 @@ package verify
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 
 	"ecs/proto/api"
@@ -14,7 +13,7 @@ func (s *taskChecks) webhooks(ctx context.Context) error {
 	var got api.WebhookList
 	a, err := s.want(ctx, http.StatusOK, &got, http.MethodGet, "/v2/webhooks", "")
 	if a.status == http.StatusNotFound {
-		return fmt.Errorf("%w: the control node has an earlier release", ErrSkipped)
+		return errEarlierRelease
 	}
 	if err == nil && got.Deliveries == nil {
 		return errors.New("got no list of deliveries")
@@ -26,7 +25,7 @@ func (s *taskChecks) webhooks(ctx context.Context) error {
 func (s *taskChecks) removeNoWebhooks(ctx context.Context) error {
 	a, err := s.want(ctx, http.StatusBadRequest, nil, http.MethodDelete, "/v2/webhooks?by=verify", "")
 	if a.status == http.StatusNotFound {
-		return fmt.Errorf("%w: the control node has an earlier release", ErrSkipped)
+		return errEarlierRelease
 	}
 	return err
 }
