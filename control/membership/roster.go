@@ -17,7 +17,7 @@ import (
 // Upgrades is what the Roster needs to know about log versions; see upgrade.Upgrader.
 type Upgrades interface {
 	CheckJoin(id string, req *ecsv1.JoinRequest) error
-	Finalize(ctx context.Context) error
+	Begin(ctx context.Context) error
 }
 
 // Sessions are the leader's sessions with agents; see dispatch.Server.
@@ -120,7 +120,7 @@ func (r *Roster) NameCluster(ctx context.Context) error {
 		return nil
 	}
 	// The identity comes last, because it tells later leaders that nothing is left to do.
-	if err := r.upgrades.Finalize(ctx); err != nil && ctx.Err() == nil {
+	if err := r.upgrades.Begin(ctx); err != nil && ctx.Err() == nil {
 		r.cfg.Log.Info("the cluster starts with the log version of the first release", "err", err)
 	}
 	_, err := r.cfg.Peers.Propose(ctx, state.Found{Cluster: ulid.Make().String()}, "set the cluster's identity")

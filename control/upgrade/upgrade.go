@@ -169,20 +169,37 @@ func (up *Upgrader) Finalize(ctx context.Context) error {
 		if obstacle := upgradeObstacle(u); obstacle != "" {
 			return &task.Error{Code: task.CodeUpgrade, Message: obstacle}
 		}
-		if u.Known <= u.Rules {
-			return nil
-		}
-		out, err := up.cfg.Raft.Propose(ctx, state.UseLogVersion{LogVersion: u.Known, Version: up.cfg.Version})
-		if err == nil {
-			err = out.Err
-		}
-		if err != nil {
-			return fmt.Errorf("switch to log version %d: %w", u.Known, err)
-		}
-		up.cfg.Log.Info("switched to a newer log version: a downgrade to the previous version is no longer possible", "rules", u.Known, "before", u.Rules)
-		up.cfg.Audit.Note(ctx, "upgrade finalized", slog.Uint64("rules", uint64(u.Known)), slog.Uint64("before", uint64(u.Rules)))
-		return nil
+		return up.useKnown(ctx, u)
 	})
+}
+
+// Begin is Finalize for a new cluster. A founder that gossip does not show at the moment is no
+// obstacle if it has published its version before, because it has no earlier release to return to.
+func (up *Upgrader) Begin(ctx context.Context) error {
+	return up.cfg.Raft.Reconfigure(ctx, func(*replica.Turn) error {
+		u := up.Status()
+		if obstacle := upgradeObstacle(u); obstacle != "" && u.Known <= u.Rules {
+			return errors.New(obstacle)
+		}
+		return up.useKnown(ctx, u)
+	})
+}
+
+// useKnown switches to u.Known if that is newer. The caller holds a replica.Turn.
+func (up *Upgrader) useKnown(ctx context.Context, u protoapi.Upgrade) error {
+	if u.Known <= u.Rules {
+		return nil
+	}
+	out, err := up.cfg.Raft.Propose(ctx, state.UseLogVersion{LogVersion: u.Known, Version: up.cfg.Version})
+	if err == nil {
+		err = out.Err
+	}
+	if err != nil {
+		return fmt.Errorf("switch to log version %d: %w", u.Known, err)
+	}
+	up.cfg.Log.Info("switched to a newer log version: a downgrade to the previous version is no longer possible", "rules", u.Known, "before", u.Rules)
+	up.cfg.Audit.Note(ctx, "upgrade finalized", slog.Uint64("rules", uint64(u.Known)), slog.Uint64("before", uint64(u.Rules)))
+	return nil
 }
 
 // gossipDelay is how long gossip may take to show the new version of a node that has just
