@@ -56,8 +56,8 @@ const (
 // says, as an operator does who waits for something.
 var looks = regexp.MustCompile(`^(?:ecsctl (?:doctor|ps|logs|\S+ (?:ls|status|show|tokens|revoked))\b|curl |ls |systemctl is-active )`)
 
-// Run runs the commands of a section, and reports each that prints something else than the
-// page says.
+// Run runs the commands of a section. The test ends at the first one that prints something else
+// than the page says, so that the last lines of the nodes' logs are about that command.
 func (r *Runner) Run(page, title string) {
 	r.t.Helper()
 	r.RunOn(nil, page, title)
@@ -76,7 +76,7 @@ func (r *Runner) RunOn(others map[string]string, page, title string) {
 	for _, c := range s.Commands {
 		c.Host = cmp.Or(others[c.Host], c.Host)
 		if err := r.command(c); err != nil {
-			r.t.Errorf("%s:%d: %s\n%v", c.Page, c.Line, c.Text, err)
+			r.t.Fatalf("%s:%d: %s\n%v", c.Page, c.Line, c.Text, err)
 		}
 	}
 	r.t.Logf("%s, %s: %d commands in %s", page, title, len(s.Commands), time.Since(began).Round(100*time.Millisecond))

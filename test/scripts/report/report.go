@@ -28,7 +28,7 @@ type progress struct {
 type report struct {
 	out     io.Writer
 	open    map[test]*progress
-	failed  []string
+	failed  []string          // each has the name of a test and its last messages
 	skipped map[string][]test // by reason
 }
 
@@ -112,11 +112,30 @@ func (r *report) fail(id test) {
 	if p != nil && p.paused {
 		return
 	}
-	r.failed = append(r.failed, name)
-	fmt.Fprintf(r.out, "FAILED: %s\n", name)
+	var output string
 	if p != nil {
-		fmt.Fprint(r.out, strings.Join(p.output, ""))
+		output = strings.Join(p.output, "")
 	}
+	r.failed = append(r.failed, name+lastMessages(output))
+	fmt.Fprintf(r.out, "FAILED: %s\n%s", name, output)
+}
+
+// lastMessages returns the first lines of a test's last messages, each after a line break. The reason
+// for a failure is hard to find otherwise, because the logs of a cluster's nodes follow it.
+func lastMessages(output string) string {
+	const mostMessages, mostLines = 8, 4
+	var messages []string
+	room := 0
+	for line := range strings.SplitSeq(output, "\n") {
+		if position.MatchString(line) {
+			messages, room = append(messages, ""), mostLines
+		}
+		if room > 0 && strings.HasPrefix(line, " ") {
+			messages[len(messages)-1] += fmt.Sprintf("\n%.200s", line)
+			room--
+		}
+	}
+	return strings.Join(messages[max(0, len(messages)-mostMessages):], "")
 }
 
 // sorted returns the tests and packages that have not ended.

@@ -50,6 +50,16 @@ func TestResultsOfGoTest(t *testing.T) {
 	}
 }
 
+func TestTheSummaryHasTheReasonWithoutTheLogsThatFollowIt(t *testing.T) {
+	tests := `func TestA(t *testing.T) { t.Error("got 1,\nwant 2"); t.Log("` + strings.Repeat(`a node's log\n`, 100) + `") }`
+	var out strings.Builder
+	follow(bytes.NewReader(events(t, tests)), newReport(&out))
+	_, summary, _ := strings.Cut(out.String(), "These have failed:")
+	if !strings.Contains(summary, "got 1,") || !strings.Contains(summary, "want 2") || strings.Count(summary, "\n") > 15 {
+		t.Errorf("got the summary%s\nwant a short one with both lines of the error", summary)
+	}
+}
+
 const begun = `{"Action":"start","Package":"p"}
 {"Action":"run","Package":"p","Test":"TestWaits"}
 {"Action":"pause","Package":"p","Test":"TestWaits"}
