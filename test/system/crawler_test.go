@@ -3,7 +3,6 @@
 package system
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"net"
@@ -13,7 +12,6 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"strings"
 	"sync"
@@ -45,12 +43,7 @@ func TestCrawlerPage(t *testing.T) {
 	}
 	site := &shop{visits: map[string]int{}}
 	address := serveOutside(t, site)
-	// On a busy machine, ecsctl may also say why a batch has not begun yet.
-	shell, waits := ownCluster(t).shell(dir), regexp.MustCompile(`(?m)^ecsctl: batch \w+ waits: .*\n`)
-	r := runbook.NewRunner(t, runbook.Cluster, func(ctx context.Context, host, script string) (string, error) {
-		printed, err := shell(ctx, host, script)
-		return waits.ReplaceAllString(printed, ""), err
-	}, page)
+	r := runbook.NewRunner(t, runbook.Cluster, ownCluster(t).shell(dir), page)
 	r.Names["busybox"], r.Names["shop.example.com"] = harness.Busybox, address
 
 	for _, section := range []string{"The program", "Crawl a list", "Repeat the failures"} {

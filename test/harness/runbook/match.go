@@ -35,7 +35,7 @@ func (n Names) In(text string) string {
 //   - `...` stands for any lines if it is alone in one, otherwise for any words. A word with
 //     `...` stands for any that begins with the same letters, or for any id.
 //   - A number stands for any number, a size or a duration for any other, and an id (12 or more
-//     hexadecimal digits, or a ULID) for any id.
+//     hexadecimal digits, or a ULID) for any id. The name of a machine, such as m1, stands only for itself.
 //   - Any control node may lead: in a table, `leader` and `yes` are the same.
 //
 // From then on an id, and a word with `...`, stand for what was printed in their place: a
@@ -129,6 +129,7 @@ func stem(before string) string {
 
 var (
 	fragment = regexp.MustCompile(`^[0-9a-f]*$`)
+	machine  = regexp.MustCompile(`^m\d$`)
 	ids      = regexp.MustCompile(`\b(?:[0-9a-f]{12,}|(?i:01[0-9a-z]{24}))\b`)
 )
 
@@ -148,6 +149,9 @@ var kinds = []struct {
 func kind(word string) string {
 	if word == "leader" {
 		return "yes"
+	}
+	if machine.MatchString(word) {
+		return word
 	}
 	for _, k := range kinds {
 		word = k.pattern.ReplaceAllString(word, k.name)

@@ -56,6 +56,9 @@ const (
 // says, as an operator does who waits for something.
 var looks = regexp.MustCompile(`^(?:ecsctl (?:doctor|ps|logs|\S+ (?:ls|status|show|tokens|revoked))\b|curl |ls |systemctl is-active )`)
 
+// waits matches the line in which ecsctl says why work has not begun yet. Only a busy machine prints it.
+var waits = regexp.MustCompile(`(?m)^ecsctl: (?:task|batch) \w+ waits: .*\n`)
+
 // Run runs the commands of a section. The test ends at the first one that prints something else
 // than the page says, so that the last lines of the nodes' logs are about that command.
 func (r *Runner) Run(page, title string) {
@@ -96,7 +99,7 @@ func (r *Runner) command(c Command) error {
 		if wrong != nil && ctx.Err() != nil {
 			return wrong // it was cut off, so what it printed before says more
 		}
-		wrong = Match(c.Prints, printed, r.Names)
+		wrong = Match(c.Prints, waits.ReplaceAllString(printed, ""), r.Names)
 		if err != nil && wrong == nil && !slices.ContainsFunc(c.Prints, func(line string) bool { return strings.HasPrefix(line, "ecsctl: ") }) {
 			wrong = fmt.Errorf("it fails: %w", err)
 		}

@@ -70,6 +70,7 @@ func TestMatchToleratesWhatDiffersBetweenClusters(t *testing.T) {
 		{"ids", "task 01maan05b2ga04n8087pvm1bq0 of 6e824affa89b45b5", "task 01MAAPHN46FXZJM3YM03PR9DET of 1111111111111111", true},
 		{"an id and a word", "task 01maan05b2ga04n8087pvm1bq0", "task none", false},
 		{"another leader", "c1 leader\nc2 yes", "c1 yes\nc2 leader", true},
+		{"the vote of another machine", "...\nm3 yes\n...", "m1 yes\nm3 -", false},
 		{"no vote", "c1 yes", "c1 -", false},
 		{"a word cut short", "ecsjoin1.r-Gb...", "ecsjoin1.x", true},
 		{"another beginning", "ecsjoin1.r-Gb...", "ecsleave1.x", false},
@@ -99,7 +100,7 @@ func TestCommandsUseWhatWasPrinted(t *testing.T) {
 		case strings.HasSuffix(script, "pending"):
 			return "none", nil
 		}
-		return "used", nil
+		return "ecsctl: task 01maan05b2ga04n8087pvm1bq0 waits: no node has room\nused", nil
 	}, path)
 	r.Names["10.0.0.1"] = "127.0.0.1"
 	r.Run("page.md", "A")

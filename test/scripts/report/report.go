@@ -123,7 +123,7 @@ func (r *report) fail(id test) {
 // lastMessages returns the first lines of a test's last messages, each after a line break. The reason
 // for a failure is hard to find otherwise, because the logs of a cluster's nodes follow it.
 func lastMessages(output string) string {
-	const mostMessages, mostLines = 8, 4
+	const mostMessages, mostLines = 8, 6
 	var messages []string
 	room := 0
 	for line := range strings.SplitSeq(output, "\n") {

@@ -119,17 +119,17 @@ test "$(grep -cE '^m[13] .* direct/crun |^m2 .* docker ' /run/nodes)" = 3
 ecsctl doctor --cluster | grep '^advice .* on m2 '`)
 }
 
-// runOnEach runs a task on every machine. No machine has room for two of them.
+// runOnEach runs a task on every machine.
 func (c *threeMachines) runOnEach() {
 	c.t.Helper()
 	c.rounds++
 	label := fmt.Sprintf("round=%d", c.rounds)
-	all(c.t, c.machines, fmt.Sprintf(`%stest "$(ecsctl run --cpus %.1f --label %s %s sh -c 'sleep 1; echo it runs')" = "it runs"`,
-		c.use, 0.6*float64(runtime.NumCPU()), label, images.Busybox))
+	all(c.t, c.machines, fmt.Sprintf(`%stest "$(ecsctl run --constraint node.name==$(uname -n) --label %s %s echo it runs)" = "it runs"`,
+		c.use, label, images.Busybox))
 	ran := c.machines[0].Run(c.use + "ecsctl tasks ls --label " + label)
 	for i := range c.machines {
 		if !strings.Contains(ran, fmt.Sprintf(" m%d ", i+1)) {
-			c.t.Errorf("no task ran on m%d:\n%s", i+1, ran)
+			c.t.Fatalf("no task ran on m%d:\n%s", i+1, ran)
 		}
 	}
 }

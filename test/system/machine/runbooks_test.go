@@ -70,6 +70,7 @@ func (c *threeMachines) runbooks(r *runbook.Runner) {
 
 	m2.Run("cd /root\n" + newerPackages)
 	r.Run("upgrade.md", "Upgrade the control nodes")
+	m2.Await(within, "curl -fsS http://localhost:8080/readyz") // m3 is stopped soon, and the cluster needs two nodes
 	m3.Run("systemctl stop docker.socket docker")
 	r.Run("README.md", "An agent takes no tasks")
 
