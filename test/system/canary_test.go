@@ -86,6 +86,9 @@ func (c *cluster) logEverything(t *testing.T) {
 		status, _, _ := c.Get(0, "/v2/nodes")
 		return status == http.StatusOK
 	})
+	for _, agent := range c.Agents() {
+		c.Back(t, agent) // the cluster lists a killed agent as ready until its lease ends
+	}
 	c.ready(t)
 }
 

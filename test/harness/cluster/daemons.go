@@ -40,10 +40,17 @@ func Alive(pid int) bool {
 	return err == nil && len(text) > 0
 }
 
+// exited reports whether all threads of the process have ended. Only then are its locks and ports
+// free, whereas Alive is false as soon as its first thread begins to end.
+func exited(pid int) bool {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	return err != nil || strings.Contains(string(status), "\nState:\tZ") && strings.Contains(string(status), "\nThreads:\t1\n")
+}
+
 // Restart starts a node's daemon again with its settings.
 func (c *Cluster) Restart(t *testing.T, n Node) {
 	t.Helper()
-	Within(t, 10*time.Second, n.Name+" is gone", func() bool { return !Alive(n.PID) })
+	Within(t, 10*time.Second, n.Name+" is gone", func() bool { return exited(n.PID) })
 	dir := filepath.Join(c.Dir, n.Name)
 	log, err := os.OpenFile(filepath.Join(dir, "daemon.log"), os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
