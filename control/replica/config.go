@@ -58,6 +58,10 @@ type Config struct {
 	// Marked, if set, is called like Applied, but only for the entries of Mark.
 	Marked func(sn *state.Snapshot)
 
+	// Restored, if set, is called with the state of a snapshot, at the start and when the leader has
+	// sent one. No entry is applied until it returns.
+	Restored func(sn *state.Snapshot)
+
 	// Fatal, if set, is called once, from any goroutine, when the node can't continue:
 	// its disk hangs, is full, broken or read-only, this version can't read the log, or
 	// its data is damaged (see IsDamage; the next start heals that). It should exit the process: a leader whose disk hangs would stay leader without

@@ -22,6 +22,7 @@ type fsm struct {
 	changed   *signal                               // fires for each new state
 	applied   func(term uint64, sn *state.Snapshot) // Config.Applied
 	marked    func(sn *state.Snapshot)              // Config.Marked
+	restored  func(sn *state.Snapshot)              // Config.Restored
 	fail      func(error)                           // stops the node
 	halted    bool
 }
@@ -79,6 +80,9 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		f.halted = true
 		f.fail(err)
 		return err
+	}
+	if f.restored != nil {
+		f.restored(f.store.Snapshot())
 	}
 	return nil
 }

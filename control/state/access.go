@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"iter"
+	"slices"
 
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 
@@ -40,14 +41,16 @@ func (sn *Snapshot) KeyCount() int { return sn.keysByID.Len() }
 // WatchKeys returns a channel that closes when a key is created or revoked.
 func (sn *Snapshot) WatchKeys() <-chan struct{} { return watchPrefix(sn.keysByID, nil) }
 
-// Token finds a join token by the SHA-256 of its secret, or returns nil.
+// Token finds a join token or a link to the dashboard by the SHA-256 of its secret, or returns nil.
 func (sn *Snapshot) Token(hash [32]byte) *access.Token {
 	t, _ := sn.tokens.Get(hash[:])
 	return t
 }
 
 // Tokens iterates over all join tokens.
-func (sn *Snapshot) Tokens() iter.Seq[*access.Token] { return values(sn.tokens, nil) }
+func (sn *Snapshot) Tokens() iter.Seq[*access.Token] {
+	return slices.Values(slices.DeleteFunc(slices.Collect(values(sn.tokens, nil)), isLink))
+}
 
 // Revoked iterates over the revocations of certificates.
 func (sn *Snapshot) Revoked() iter.Seq[*access.Revoked] { return values(sn.revoked, nil) }

@@ -34,7 +34,7 @@ type RevokeKey struct {
 	By string // the key that asks
 }
 
-// PutToken creates a join token.
+// PutToken creates a join token, or a link to the dashboard (see RoleLink).
 type PutToken struct {
 	Token access.Token
 	TTL   time.Duration // how long it is valid, by the leader's clock; 0: until Token.ExpiresAt
@@ -157,13 +157,18 @@ func (cmd PutToken) apply(c *change) Outcome {
 	if _, ok := tokens.Get(t.Hash[:]); ok {
 		return Outcome{Existed: true}
 	}
-	if len(valuesOf(tokens)) >= maxTokens {
-		for _, old := range valuesOf(tokens) {
+	joinTokens := func() []*access.Token { return slices.DeleteFunc(valuesOf(tokens), isLink) }
+	if isLink(&t) {
+		if err := c.roomForLink(t.CreatedBy); err != nil {
+			return Outcome{Err: err}
+		}
+	} else if len(joinTokens()) >= maxTokens {
+		for _, old := range joinTokens() {
 			if !old.SpentAt.IsZero() || !old.ExpiresAt.After(c.now) {
 				tokens.Delete(old.Hash[:])
 			}
 		}
-		if n := len(valuesOf(tokens)); n >= maxTokens {
+		if n := len(joinTokens()); n >= maxTokens {
 			return refuse(task.CodeTooMany, fmt.Sprintf("%d join tokens are open, which is all there may be", n))
 		}
 	}

@@ -1,7 +1,9 @@
 package state
 
 import (
+	"cmp"
 	"iter"
+	"slices"
 	"time"
 
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
@@ -191,27 +193,30 @@ func (sn *Snapshot) ByKey(owner, key string) *task.Task {
 }
 
 // Newest iterates over the tasks accepted before the given Seq, latest first; 0 starts
-// with the latest of all. Every finished task is unmarshalled, see Task.
-func (sn *Snapshot) Newest(before uint64) iter.Seq[*task.Task] {
+// with the latest of all. It skips most tasks that lack one of the traits. Every other finished task
+// is unmarshalled, see Task.
+func (sn *Snapshot) Newest(before uint64, traits ...Traits) iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
 		// For 0 this wraps around to the greatest possible Seq.
 		sn.accepted.Descend(seqEntry{seq: before - 1}, func(a seqEntry) bool {
-			return yield(sn.byFixedID(a.id))
+			t := sn.withTraits(a.id, traits)
+			return t == nil || yield(t)
 		})
 	}
 }
 
 // NewestOf is Newest for the tasks of one owner. Its cost does not depend on the number
 // of other owners' tasks.
-func (sn *Snapshot) NewestOf(owner string, before uint64) iter.Seq[*task.Task] {
+func (sn *Snapshot) NewestOf(owner string, before uint64, traits ...Traits) iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
 		last := ownedBy(owner, before-1)
 		sn.owners.Descend(last, func(o ownerEntry) bool {
 			if o.owner != last.owner {
 				return false
 			}
-			t := sn.bySeq(o.seq)
-			return t.Owner != owner || yield(t)
+			a, _ := sn.accepted.Get(seqEntry{seq: o.seq})
+			t := sn.withTraits(a.id, traits)
+			return t == nil || t.Owner != owner || yield(t)
 		})
 	}
 }
@@ -241,6 +246,24 @@ func (sn *Snapshot) WatchPending() <-chan struct{} { return sn.pendingChanged }
 func (sn *Snapshot) Ended() iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
 		sn.ended.Scan(func(p timeEntry) bool { return yield(sn.bySeq(p.seq)) })
+	}
+}
+
+// FinishedSince iterates over the tasks that finished at or after a time, including the items of
+// batches, first finished first.
+func (sn *Snapshot) FinishedSince(since time.Time) iter.Seq[*task.Task] {
+	found := slices.Collect(sn.ended.Scan)
+	for item := range sn.endedItems.Scan {
+		found = append(found, timeEntry{at: item.at, seq: item.seq})
+	}
+	found = slices.DeleteFunc(found, func(e timeEntry) bool { return e.at < since.UnixNano() })
+	slices.SortFunc(found, func(a, b timeEntry) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.seq, b.seq)) })
+	return func(yield func(*task.Task) bool) {
+		for _, e := range found {
+			if !yield(sn.bySeq(e.seq)) {
+				return
+			}
+		}
 	}
 }
 
@@ -285,9 +308,14 @@ func (sn *Snapshot) NodesSince(index uint64) iter.Seq[*task.Node] {
 func (sn *Snapshot) WatchNodes() <-chan struct{} { return sn.nodesChanged }
 
 // On iterates over the tasks whose live attempt is on the node, by ID.
-func (sn *Snapshot) On(node task.NodeID) iter.Seq[*task.Task] {
+func (sn *Snapshot) On(node task.NodeID) iter.Seq[*task.Task] { return sn.liveBelow(nodePrefix(node)) }
+
+// Live iterates over the tasks that are assigned or running, by node and ID.
+func (sn *Snapshot) Live() iter.Seq[*task.Task] { return sn.liveBelow(nil) }
+
+func (sn *Snapshot) liveBelow(prefix []byte) iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
-		for t := range values(sn.on, nodePrefix(node)) {
+		for t := range values(sn.on, prefix) {
 			if t != nil && !yield(t) { // nil is the node's own entry
 				return
 			}

@@ -87,6 +87,17 @@ type Spec struct {
 	Outputs []string
 }
 
+// SplitImage splits a reference into its name, as Docker abbreviates it, and its tag or digest with the
+// character before that.
+func SplitImage(image string) (name, version string) {
+	image = strings.TrimPrefix(strings.TrimPrefix(image, "docker.io/"), "library/")
+	last := strings.LastIndexByte(image, '/') + 1 // a colon before it belongs to a port
+	if i := strings.IndexAny(image[last:], ":@"); i >= 0 {
+		return image[:last+i], image[last+i:]
+	}
+	return image, ""
+}
+
 // File is a regular file that is written into the container before the program starts.
 type File struct {
 	Path    string // absolute and clean

@@ -177,6 +177,11 @@ func (t *Task) Live() *Attempt {
 	return &t.Attempts[len(t.Attempts)-1]
 }
 
+// Failed reports whether the task has finished, and has neither succeeded nor been cancelled.
+func (t *Task) Failed() bool {
+	return t.Result != nil && !t.Result.Succeeded() && t.Result.Outcome != Cancelled
+}
+
 // Attempt is one run of a task on one node.
 type Attempt struct {
 	Number  int
@@ -243,6 +248,9 @@ type Usage struct {
 	OOMKills    int64 // processes that were killed because memory ran out
 	PidsRefused int64 // processes and threads that were refused at the limit of Resources.Pids
 }
+
+// Succeeded reports whether the program exited with 0.
+func (r *Result) Succeeded() bool { return r.Outcome == Exited && r.HasExit && r.ExitCode == 0 }
 
 // Holder returns the node that stores the output at OutputAddr.
 func (r *Result) Holder() NodeID { return cmp.Or(r.OutputNode, r.Node) }

@@ -15,5 +15,5 @@ package version
 //	   ids are reserved
 //	6  constraints, reserved nodes and gVisor; an agent that restarts can change its labels
 //	7  tasks have a pull policy and a tar of files; the log decides on the ceilings of a new task;
-//	   batches; webhooks
+//	   batches; webhooks; links to the dashboard
 const Log = 7
