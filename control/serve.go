@@ -65,10 +65,10 @@ func (s *Server) handlerFor(callers api.Authenticator) (*api.Handler, error) {
 		Logs:    relay.NewLogs(s.cfg.ID, s.cfg.Recent, s.store.Snapshot, s.directory, s.controls, s.agents),
 		Cluster: s, Keys: s.keys, Authority: s.authority, Sealer: s.cfg.Seal, Auth: callers,
 		Metrics: s.cfg.MetricsHandler, Log: s.cfg.Log, Version: s.cfg.Version, Stats: s.cfg.Metrics, Audit: s.cfg.Audit, AuditArgv: s.cfg.AuditArgv,
-		Limits: s.cfg.Limits, Proxies: s.cfg.Proxies, Registries: s.cfg.Registries,
+		Limits: s.cfg.Limits, Proxies: s.cfg.Proxies, Registries: s.cfg.Registries, History: s.history, Change: s.peers.Change,
 		Pages:    func(w http.ResponseWriter, r *http.Request, v *api.Visit) { pages.Serve(w, r, v) },
 		BackedUp: s.health.BackedUp,
-		Webhooks: api.Webhooks{Guard: s.cfg.WebhookGuard, Tries: s.webhooks.LeadersTries(s.peers), Change: s.peers.Change},
+		Webhooks: api.Webhooks{Guard: s.cfg.WebhookGuard, Tries: s.webhooks.LeadersTries(s.peers)},
 		NewID:    func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) },
 	}
 	if s.cfg.Traces != nil { // a nil pointer in an interface is not nil

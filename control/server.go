@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
@@ -15,6 +16,7 @@ import (
 	"ecs/control/dispatch"
 	"ecs/control/gossipkey"
 	"ecs/control/health"
+	"ecs/control/history"
 	"ecs/control/intake"
 	"ecs/control/membership"
 	"ecs/control/peer"
@@ -55,6 +57,7 @@ type Server struct {
 	intake    *intake.Intake
 	scheduler *scheduler.Scheduler
 	batches   *batch.Service
+	history   *history.History
 	tasklog   *tasklog.Logger
 	webhooks  *webhook.Sender
 
@@ -70,6 +73,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{cfg: cfg, store: state.NewStore(state.Limits{}), controls: peer.NewPool(cfg.DialPeer), agents: peer.NewPool(cfg.DialAgent)}
+	s.history = history.New(time.Now)
 	s.replica = replica.New(s.replicaConfig())
 	s.members = gossip.New(s.gossipConfig())
 	s.directory = peer.NewDirectory(cfg.ID, s.replica, s.members)
@@ -128,7 +132,7 @@ func (s *Server) replicaConfig() replica.Config {
 	c.Store, c.Logger, c.Metrics, c.Fatal = s.store, s.cfg.Log, s.cfg.Metrics, s.cfg.Fatal
 	// The scheduler and the comparer need the replica, so they do not exist yet.
 	c.Compose = func(batch []state.Command) func([]state.Outcome) { return s.scheduler.Compose(batch) }
-	c.Applied = s.applied
+	c.Applied, c.Restored = s.applied, s.history.Restored
 	c.Marked = func(sn *state.Snapshot) { s.comparer.Marked(sn) }
 	c.Closed = true
 	return c
@@ -141,6 +145,7 @@ func (s *Server) applied(term uint64, sn *state.Snapshot) {
 			s.tasklog.Leads(now)
 		}
 		s.tasklog.Finished(term, ended)
+		s.history.Finished(ended)
 	}
 	s.intake.Applied(sn)
 }

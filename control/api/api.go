@@ -24,6 +24,8 @@ import (
 	"ecs/control/api/stream"
 	"ecs/control/auth"
 	"ecs/control/batch"
+	"ecs/control/history"
+	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 )
@@ -51,6 +53,8 @@ type Config struct {
 	Now       func() time.Time // nil: time.Now
 	NewID     func() task.ID
 	Version   string
+	History   *history.History // nil: an empty one
+	Change    Change
 
 	// Limits are the limits for callers. The zero value is no limits.
 	Limits Limits
@@ -79,6 +83,9 @@ type Config struct {
 	// Stats receives the metrics of the HTTP API. It may be nil.
 	Stats *metrics.Metrics
 }
+
+// Change commits a command, and waits until this node has applied it. Its errors begin with what.
+type Change func(ctx context.Context, c state.Command, what string) error
 
 // Handler serves the HTTP API of one control node.
 type Handler struct {
@@ -113,7 +120,9 @@ func New(cfg Config) *Handler {
 		v1:          &v1Handler{submitter: submit, answers: answers, queue: cfg.Queue, output: output, budget: budget, memory: cfg.V1Memory, now: cfg.Now, log: log},
 		output:      &outputHandler{state: view, output: output, agents: cfg.Outputs, log: log},
 		input:       &inputHandler{state: view, files: cfg.Inputs, attachments: attachments, audit: audit, log: log},
-		nodes:       &nodeHandler{cluster: cfg.Cluster, state: view},
+		nodes:       &nodeHandler{cluster: cfg.Cluster, state: view, history: cfg.History},
+		overview:    &overviewHandler{cluster: cfg.Cluster, state: view, history: cfg.History, now: cfg.Now},
+		links:       &linkHandler{change: cfg.Change, keys: cfg.Auth, state: view, now: cfg.Now},
 		containers:  &containerHandler{agents: cfg.Agents, state: view},
 		images:      &imageHandler{images: cfg.Images, state: view, registries: cfg.Registries, log: log},
 		cluster:     &clusterHandler{cluster: cfg.Cluster, state: view, backedUp: cfg.BackedUp, log: log},
@@ -122,7 +131,7 @@ func New(cfg Config) *Handler {
 		join:        &joinHandler{authority: cfg.Authority, state: view, guesses: limit.New(limit.MaxCallers), log: log},
 		revocations: &revocationHandler{authority: cfg.Authority, cluster: cfg.Cluster, state: view, log: log},
 		logs:        &logHandler{logs: cfg.Logs, callers: callers},
-		webhooks:    &webhookHandler{webhooks: cfg.Webhooks, state: view},
+		webhooks:    &webhookHandler{webhooks: cfg.Webhooks, change: cfg.Change, state: view},
 	}
 	router, open := newRouter(all.routes(), problems)
 	gate := &gate{keys: cfg.Auth, callers: callers, sessions: &sessions{keys: cfg.Auth, mac: cfg.Sealer.MAC, now: cfg.Now}, open: open}
@@ -131,7 +140,7 @@ func New(cfg Config) *Handler {
 		observer: &observer{log: log, refusals: newRefusalSampler(), audit: audit, stats: stats{cfg.Stats}, traces: cfg.Traces},
 		proxies:  cfg.Proxies, pressure: pressure, stopping: attachments.Closing(), now: cfg.Now, log: log}
 	if cfg.Pages != nil {
-		root.pages = &pageHandler{render: cfg.Pages, router: router, gate: gate, sessions: gate.sessions, callers: callers, problems: problems, state: view}
+		root.pages = &pageHandler{render: cfg.Pages, router: router, gate: gate, sessions: gate.sessions, links: all.links, problems: problems}
 		root.pages.addRoutes(router)
 	}
 	return &Handler{root: root, active: active, audit: audit, pressure: pressure, attachments: attachments, v1Waiting: &all.v1.waiting}
@@ -140,6 +149,9 @@ func New(cfg Config) *Handler {
 func (cfg *Config) setDefaults() {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
+	}
+	if cfg.History == nil {
+		cfg.History = history.New(cfg.Now)
 	}
 	if cfg.OutputBudget <= 0 {
 		cfg.OutputBudget = 64 << 20

@@ -50,7 +50,7 @@ func FuzzQuery(f *testing.F) {
 				t.Errorf("%s has %d values", name, len(values))
 			}
 		}
-		if list, err := filterOf(q); err == nil && (list.limit < 1 || list.limit > api.MaxList) {
+		if list, err := filterOf(q, state.NewStore(state.Limits{}).Snapshot()); err == nil && (list.limit < 1 || list.limit > api.MaxList) {
 			t.Errorf("got a limit of %d", list.limit)
 		}
 	})

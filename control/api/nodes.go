@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"ecs/control/history"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -24,13 +25,14 @@ type nodeManager interface {
 type nodeHandler struct {
 	cluster nodeManager
 	state   *stateView
+	history *history.History
 }
 
 // list serves GET /v2/nodes.
 func (h *nodeHandler) list(w http.ResponseWriter, r *http.Request) error {
-	list := api.NodeList{Nodes: []api.Node{}}
+	list, recent := api.NodeList{Nodes: []api.Node{}}, h.history.Nodes()
 	for n := range h.state.Snapshot().Nodes() {
-		list.Nodes = append(list.Nodes, renderNode(n))
+		list.Nodes = append(list.Nodes, renderNode(n, recent))
 	}
 	return writeJSON(w, http.StatusOK, list)
 }
@@ -41,7 +43,7 @@ func (h *nodeHandler) get(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, renderNode(n))
+	return writeJSON(w, http.StatusOK, renderNode(n, h.history.Nodes()))
 }
 
 // drain serves POST /v2/nodes/{id}/drain and /undrain.
@@ -55,7 +57,7 @@ func (h *nodeHandler) drain(drain bool) handle {
 		if err != nil {
 			return err
 		}
-		return writeJSON(w, http.StatusOK, renderNode(n))
+		return writeJSON(w, http.StatusOK, renderNode(n, h.history.Nodes()))
 	}
 }
 
@@ -80,7 +82,7 @@ func (h *nodeHandler) leave(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, api.Leaving{Node: id, Role: role, Detail: detail})
 }
 
-func renderNode(n *task.Node) api.Node {
+func renderNode(n *task.Node, recent map[task.NodeID]api.RecentAttempts) api.Node {
 	free := n.Free()
 	labels, attributes := make(map[string]string), make(map[string]string)
 	for name, value := range n.Attributes {
@@ -94,7 +96,7 @@ func renderNode(n *task.Node) api.Node {
 		ID: string(n.ID), Name: n.Name, Zone: n.Zone, Status: string(n.Status), Drain: n.Drain, Unfit: n.Unfit,
 		Capacity: renderCapacity(n.Capacity), Reserved: renderCapacity(n.Reserved), Free: renderCapacity(free),
 		Attempts: n.Attempts, Labels: labels, Team: n.Team(), Attributes: attributes, Engine: n.Engine, Version: n.Version, Epoch: n.Epoch,
-		RegisteredAt: n.RegisteredAt,
+		RegisteredAt: n.RegisteredAt, Recent: recent[n.ID],
 	}
 }
 

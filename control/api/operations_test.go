@@ -105,13 +105,15 @@ func callsOf(w *world) map[string]func() int {
 			made := decodeAs[api.IssuedToken](w.t, w.do(post, "/v2/join/tokens", `{"role":"agent"}`))
 			return w.do(post, "/v2/join", fmt.Sprintf(`{"token":%q,"role":"agent","request":"r"}`, made.Token), "Authorization", "").status
 		},
-		"GET /v2/revocations":  call(get, "/v2/revocations", ""),
-		"POST /v2/revocations": call(post, "/v2/revocations", `{"node":"a1"}`),
-		"GET /v2/logs":         call(get, "/v2/logs?cid=c", ""),
-		"GET /metrics":         call(get, "/metrics", ""),
-		"GET /openapi.yaml":    call(get, "/openapi.yaml", ""),
-		"GET /docs":            call(get, "/docs", ""),
-		"GET /":                call(get, "/", ""),
+		"GET /v2/revocations":      call(get, "/v2/revocations", ""),
+		"POST /v2/revocations":     call(post, "/v2/revocations", `{"node":"a1"}`),
+		"GET /v2/overview":         call(get, "/v2/overview", ""),
+		"POST /v2/dashboard/links": call(post, "/v2/dashboard/links", ""),
+		"GET /v2/logs":             call(get, "/v2/logs?cid=c", ""),
+		"GET /metrics":             call(get, "/metrics", ""),
+		"GET /openapi.yaml":        call(get, "/openapi.yaml", ""),
+		"GET /docs":                call(get, "/docs", ""),
+		"GET /":                    call(get, "/", ""),
 	}
 	for _, v := range []string{"/v1.0/", "/v1.1/"} {
 		body := `{"docker_image":"busybox:1","cmd":["true"]}`

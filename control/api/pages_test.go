@@ -1,8 +1,6 @@
 package api
 
 import (
-	"bufio"
-	"context"
 	"html"
 	"io"
 	"net/http"
@@ -11,7 +9,6 @@ import (
 	"net/url"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"ecs/control/api/limit"
@@ -19,7 +16,6 @@ import (
 	"ecs/control/dashboard"
 	"ecs/control/state"
 	"ecs/internal/access"
-	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -117,9 +113,6 @@ func TestBrowsersAreSentToTheDashboard(t *testing.T) {
 	if a := b.do(http.MethodGet, "/ui/tasks", "", "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "navigate"); a.status != http.StatusOK || !strings.Contains(string(a.body), `http-equiv="refresh"`) {
 		t.Errorf("by a link on another site: got %d %s", a.status, a.body)
 	}
-	for _, path := range []string{"/ui/tasks/live", "/ui/tasks/x/events"} { // requests of scripts
-		w.shows(b.get(path), http.StatusUnauthorized, "sign in again")
-	}
 }
 
 func TestSessionBeginsAndEnds(t *testing.T) {
@@ -177,7 +170,7 @@ func TestSignInPageReportsWrongSecrets(t *testing.T) {
 			t.Errorf("%s: got headers %v", form, a.header)
 		}
 	}
-	if a := b.do(http.MethodPost, "/ui/sign-in", "key="+strings.Repeat("x", 20<<10)); a.status != http.StatusBadRequest {
+	if a := b.do(http.MethodPost, "/ui/sign-in", "key="+strings.Repeat("x", 300<<10)); a.status != http.StatusBadRequest {
 		t.Errorf("a large form: got %d", a.status)
 	}
 }
@@ -247,31 +240,11 @@ func TestSessionEndsWithItsKey(t *testing.T) {
 		t.Fatalf("sign in: got %d %s", a.status, a.body)
 	}
 	w.shows(b.get("/ui/tasks"), http.StatusOK, "(run)")
-	req, err := http.NewRequest(http.MethodGet, w.url+"/ui/tasks/live", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	live, err := b.client.Do(req)
-	if err != nil || live.StatusCode != http.StatusOK {
-		t.Fatalf("live: %v %v", live, err)
-	}
-	defer live.Body.Close()
 	w.apply(state.RevokeKey{ID: "k1", By: "root"})
 	if a := b.get("/ui/tasks"); a.status != http.StatusSeeOther {
 		t.Errorf("revoked: got %d", a.status)
 	}
 	w.shows(b.get("/ui/sign-in"), http.StatusOK, "The session has ended")
-	w.apply(state.Submit{Task: &task.Task{ID: "t1", Owner: "k1", State: task.Pending, Spec: task.Spec{Image: "busybox:1"}}})
-	ended := make(chan error, 1)
-	go func() {
-		_, err := io.Copy(io.Discard, live.Body)
-		ended <- err
-	}()
-	select {
-	case <-ended:
-	case <-time.After(10 * time.Second):
-		t.Error("the event stream of a revoked key did not end")
-	}
 }
 
 func TestGuessingIsSlowedOnTheSignInPageToo(t *testing.T) {
@@ -294,21 +267,23 @@ func TestPageShowsWhatTheKeyMaySee(t *testing.T) {
 	w := newWorld(t, withPages)
 	own := w.ran("hello <script>alert(1)</script> \x1b[31mred\x1b[0m")
 	a, b, o := w.signedIn(alice), w.signedIn(bob), w.signedIn(olga)
-	w.shows(a.get("/ui/tasks/"+own), http.StatusOK, "hello &lt;script&gt;alert(1)&lt;/script&gt; red", "Time breakdown", "the program itself", "/ui/logs?cid=")
+	w.shows(a.get("/ui/tasks/"+own), http.StatusOK, `hello &lt;script&gt;alert(1)&lt;/script&gt; <span class="red">red</span>`, "Time breakdown", "the program itself", "/ui/logs?cid=")
 	w.shows(o.get("/ui/tasks/"+own), http.StatusOK, own)
-	w.shows(b.get("/ui/tasks/"+own), http.StatusNotFound, "there is no such task", "belong to another key than bob")
-	w.shows(b.get("/ui/tasks/"+own+"/output?stream=stdout"), http.StatusNotFound, "there is no such task")
-	w.shows(b.get("/ui/tasks/"+own+"/events"), http.StatusNotFound, "there is no such task")
+	w.shows(b.get("/ui/tasks/"+own), http.StatusNotFound, "There is no such task", "belong to another key than bob")
+	w.shows(b.get("/ui/tasks/"+own+"/output?stream=stdout"), http.StatusNotFound, "There is no such task")
+	w.shows(b.get("/ui/tasks/"+own+"/file?number=0"), http.StatusNotFound, "There is no such task")
 	w.shows(a.get("/ui/tasks"), http.StatusOK, own)
-	w.shows(b.get("/ui/tasks"), http.StatusOK, "No tasks yet")
-	w.shows(b.get("/ui/tasks?owner=alice"), http.StatusForbidden, "listing the tasks of other keys needs the role operate", "Sign out, and in again")
+	w.shows(b.get("/ui/tasks"), http.StatusOK, "There are no tasks here")
+	w.shows(b.get("/ui/tasks?owner=alice"), http.StatusForbidden, "Listing the tasks of other keys needs the role operate", "Sign out, and in again")
 	w.shows(o.get("/ui/tasks?owner=alice&state=finished"), http.StatusOK, own)
 	w.shows(o.get("/ui/tasks?state=running"), http.StatusOK, "No task matches")
 	w.shows(o.get("/ui/tasks?label=%3Dx"), http.StatusBadRequest, "must be key=value", "correct the filter")
-	w.shows(b.get("/ui/cluster"), http.StatusForbidden, "the key has the role run; this request needs the role operate")
-	w.shows(o.get("/ui/cluster"), http.StatusOK, "agent-1", "Zone <code>a</code>", "64", "leader")
+	w.shows(b.get("/ui/cluster"), http.StatusForbidden, "The key has the role run; this request needs the role operate")
+	w.shows(o.get("/ui/cluster"), http.StatusOK, "Term", "leader")
+	w.shows(o.get("/ui/"), http.StatusOK, "agent-1", "Zone a", "0 of 64 cores", "dead-2 is unreachable")
+	w.shows(b.get("/ui/"), http.StatusOK, "Your tasks", "Everything is all right")
 	w.shows(o.get("/ui/nope"), http.StatusNotFound, "no such page")
-	w.shows(o.do(http.MethodPost, "/ui/tasks", "x="), http.StatusMethodNotAllowed, "read-only")
+	w.shows(o.do(http.MethodPost, "/ui/tasks", "x="), http.StatusNotFound, "no such page")
 	if strings.Contains(string(b.get("/ui/tasks").body), "/ui/cluster") {
 		t.Error("the page links to the cluster, which this key may not see")
 	}
@@ -346,68 +321,14 @@ func TestListIsPagedAndKeepsItsFilter(t *testing.T) {
 	}
 	b := w.signedIn(alice)
 	first := b.get("/ui/tasks?label=job%3Da+b&label=&state=pending")
-	w.shows(first, http.StatusOK, `value="job=a b" checked`, `value="pending" checked`, "Older")
+	w.shows(first, http.StatusOK, `value="job=a b" checked`, `name="state" value="pending"`, "Next page")
 	_, at, _ := strings.Cut(string(first.body), `rel="next"`)
 	from := strings.LastIndex(string(first.body[:len(first.body)-len(at)]), `href="`)
 	address, _, _ := strings.Cut(string(first.body[from+len(`href="`):]), `"`)
 	second := b.get(html.UnescapeString(address))
-	w.shows(second, http.StatusOK, "Newest", `value="job=a b" checked`)
+	w.shows(second, http.StatusOK, "First page", `value="job=a b" checked`)
 	if n := strings.Count(string(second.body), `<tr id="t-`); n != 1 || strings.Contains(string(second.body), `rel="next"`) {
 		t.Errorf("the second page of 51 tasks has %d, at %s", n, address)
-	}
-}
-
-func TestPageIsToldOfChangesThatItShows(t *testing.T) {
-	w := newWorld(t, withPages)
-	b := w.signedIn(bob)
-	page := string(b.get("/ui/tasks").body)
-	_, rest, _ := strings.Cut(page, `data-live="`)
-	address, _, _ := strings.Cut(rest, `"`)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, w.url+html.UnescapeString(address), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp, err := b.client.Do(req)
-	if err != nil || resp.Header.Get("Content-Type") != "text/event-stream" {
-		t.Fatalf("got %v, %v", resp, err)
-	}
-	defer resp.Body.Close()
-	lines := bufio.NewScanner(resp.Body)
-	lines.Scan() // the first comment means that the page is up to date
-	if lines.Text() != ": " {
-		t.Errorf("got %q without a change", lines.Text())
-	}
-	w.ran("of alice, whose tasks bob does not see")
-	for lines.Scan() && lines.Text() != ": " {
-		if lines.Text() != "" {
-			t.Errorf("got %q for a task of another key", lines.Text())
-		}
-	}
-	w.apply(state.Submit{Task: &task.Task{ID: "of-bob", Owner: bob, State: task.Pending, Spec: task.Spec{Image: "busybox:1"}}})
-	var got []string
-	for lines.Scan() && len(got) < 2 {
-		if text := lines.Text(); text != "" && text != ": " {
-			got = append(got, text)
-		}
-	}
-	if len(got) != 2 || !strings.HasPrefix(got[0], "id: ") || got[1] != "event: changed" {
-		t.Errorf("got %q for a task of bob", got)
-	}
-}
-
-func TestEventsOfATaskComeThroughTheDashboard(t *testing.T) {
-	w := newWorld(t, withPages)
-	id := w.ran("some output")
-	a := w.signedIn(alice).get("/ui/tasks/" + id + "/events")
-	if a.status != http.StatusOK || a.header.Get("Content-Type") != "text/event-stream" || !strings.Contains(string(a.body), "some output") || !strings.Contains(string(a.body), `"state":"finished"`) {
-		t.Errorf("got %d %v %s", a.status, a.header, a.body)
-	}
-	_, last, _ := strings.Cut(string(a.body[strings.LastIndex(string(a.body), "id: "):]), "id: ")
-	last, _, _ = strings.Cut(last, "\n")
-	if a := w.signedIn(alice).do(http.MethodGet, "/ui/tasks/"+id+"/events", "", "Last-Event-ID", last); a.status != http.StatusNoContent {
-		t.Errorf("after the last event: got %d", a.status)
 	}
 }
 
@@ -420,34 +341,6 @@ func TestLimitsOfAKeyCountForItsPages(t *testing.T) {
 	if a.header.Get("Retry-After") != "1" {
 		t.Errorf("got Retry-After %q", a.header.Get("Retry-After"))
 	}
-}
-
-// Automatic updates of a page count for the rate limit of its key, like requests.
-func TestPageUpdatesCountForTheRateLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h := &pageHandler{callers: limit.NewCallers(Limits{KeyRate: 2})}
-		v := &Visit{h: h, who: access.Principal{Key: alice, Owner: alice}}
-		began := time.Now()
-		for range 10 { // two at once, and then two a second
-			if !v.Pace(t.Context()) {
-				t.Fatal("Pace returned false")
-			}
-		}
-		if took := time.Since(began); took < 4*time.Second || took > 5*time.Second {
-			t.Errorf("10 updates took %s, want 4s", took)
-		}
-		if _, err := h.callers.Key(v.who, time.Now()); err == nil {
-			t.Error("a request is accepted although the updates have used up the rate")
-		}
-		if _, err := h.callers.Key(access.Principal{Key: bob, Owner: bob}, time.Now()); err != nil {
-			t.Errorf("another key is refused: %v", err)
-		}
-		ctx, cancel := context.WithCancel(t.Context())
-		cancel()
-		if v.Pace(ctx) {
-			t.Error("Pace returned true after its context had ended")
-		}
-	})
 }
 
 func TestAssetsNeedNoSessionAndAreCached(t *testing.T) {

@@ -35,6 +35,7 @@ func allowedCallers() map[string]string {
 		"POST /v2/tasks": runners, "GET /v2/tasks": runners, "GET /v2/tasks/:id": runners, "GET /v2/tasks/:id/output": runners,
 		"GET /v2/tasks/:id/outputs": runners, "GET /v2/tasks/:id/events": runners, "POST /v2/tasks/:id/cancel": runners,
 		"GET /v2/tasks/:id/attach": runners, "PUT /v2/tasks/:id/files": runners, "GET /v2/logs": runners,
+		"GET /v2/overview": runners, "POST /v2/dashboard/links": runners,
 
 		"POST /v2/batches": runners, "GET /v2/batches": runners, "GET /v2/batches/:id": runners, "GET /v2/batches/:id/results": runners,
 		"POST /v2/batches/:id/cancel": runners, "POST /v2/batches/:id/retry": runners,

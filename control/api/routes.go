@@ -31,6 +31,8 @@ type resources struct {
 	output      *outputHandler
 	input       *inputHandler
 	nodes       *nodeHandler
+	overview    *overviewHandler
+	links       *linkHandler
 	containers  *containerHandler
 	images      *imageHandler
 	cluster     *clusterHandler
@@ -67,6 +69,9 @@ func (h resources) routes() []route {
 		{get, "/v2/batches/:id/results", h.batches.results, false},
 		{post, "/v2/batches/:id/cancel", noBody(noQuery(h.batches.cancel)), false},
 		{post, "/v2/batches/:id/retry", noBody(noQuery(h.batches.retry)), false},
+
+		{get, "/v2/overview", h.overview.get, false},
+		{post, "/v2/dashboard/links", noBody(noQuery(h.links.create)), false},
 
 		{get, "/v2/nodes", noQuery(h.nodes.list), false},
 		{get, "/v2/nodes/:id", h.nodes.get, false},
@@ -117,7 +122,8 @@ func roleFor(rt route) access.Role {
 		return rt.path == prefix || strings.HasPrefix(rt.path, prefix+"/")
 	}
 	switch {
-	case under("/v2/tasks"), under("/v2/batches"), under("/v1.0"), under("/v1.1"), under("/v2/logs"), under("/v2/webhooks"):
+	case under("/v2/tasks"), under("/v2/batches"), under("/v1.0"), under("/v1.1"), under("/v2/logs"), under("/v2/webhooks"),
+		under("/v2/overview"), under("/v2/dashboard"):
 		return access.Run
 	case under("/v2/nodes") && !strings.HasSuffix(rt.path, "/leave"), under("/v2/containers"), under("/v2/images"), under("/metrics"), under("/v2/cluster") && read:
 		return access.Operate

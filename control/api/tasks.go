@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"ecs/control/api/codec"
+	"ecs/control/history"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
@@ -145,11 +144,11 @@ const (
 // list serves GET /v2/tasks: the caller's own tasks, newest first. Operators can also
 // list the tasks of another key or of all keys.
 func (h *taskHandler) list(w http.ResponseWriter, r *http.Request) error {
-	q, err := query(r, []string{"limit", "cursor", "owner"}, "state", "label")
+	q, err := query(r, []string{"limit", "cursor", "owner", "failed", "image", "node", "batch"}, "state", "label")
 	if err != nil {
 		return err
 	}
-	f, err := filterOf(q)
+	f, err := filterOf(q, h.state.Snapshot())
 	if err != nil {
 		return err
 	}
@@ -177,7 +176,7 @@ func (h *taskHandler) list(w http.ResponseWriter, r *http.Request) error {
 }
 
 // allOwners selects the tasks of all keys.
-const allOwners = "*"
+const allOwners = history.AllOwners
 
 // listedOwner returns whose tasks or batches a list shows, given the parameter ?owner.
 func listedOwner(r *http.Request, owner, what string) (string, error) {
@@ -201,96 +200,24 @@ func (h *taskHandler) tasksOf(r *http.Request, owner string, f filter) (iter.Seq
 	switch {
 	case len(f.states) == 0 || f.states[task.Finished]:
 	case !f.states[task.Pending] && n.Live <= maxLive:
-		return newestFirst(onNodes(sn), owner, f.before), nil
+		return newestFirst(sn.Live(), owner, f), nil
 	case few:
-		return newestFirst(sn.Unfinished(), owner, f.before), nil
+		return newestFirst(sn.Unfinished(), owner, f), nil
 	}
 	if owner == allOwners {
-		return sn.Newest(f.before), nil
+		return sn.Newest(f.before, f.traits()...), nil
 	}
-	return sn.NewestOf(owner, f.before), nil
+	return sn.NewestOf(owner, f.before, f.traits()...), nil
 }
 
-// onNodes returns the tasks that are assigned or running. It does not examine waiting
-// tasks, which may be many more.
-func onNodes(sn *state.Snapshot) iter.Seq[*task.Task] {
-	return func(yield func(*task.Task) bool) {
-		for n := range sn.Nodes() {
-			for t := range sn.On(n.ID) {
-				if !yield(t) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// newestFirst returns an owner's tasks among the given ones, newest first.
-func newestFirst(tasks iter.Seq[*task.Task], owner string, before uint64) iter.Seq[*task.Task] {
+// newestFirst returns an owner's tasks among the given ones that match the filter, newest first.
+func newestFirst(tasks iter.Seq[*task.Task], owner string, f filter) iter.Seq[*task.Task] {
 	var found []*task.Task
 	for t := range tasks {
-		if (owner == allOwners || t.Owner == owner) && (before == 0 || t.Seq < before) {
+		if (owner == allOwners || t.Owner == owner) && (f.before == 0 || t.Seq < f.before) && f.matches(t) {
 			found = append(found, t)
 		}
 	}
 	slices.SortFunc(found, func(a, b *task.Task) int { return cmp.Compare(b.Seq, a.Seq) })
 	return slices.Values(found)
-}
-
-// filter selects the tasks for a list.
-type filter struct {
-	states map[task.State]bool // empty: any
-	labels []label             // all of them must match
-	limit  int
-	before uint64 // only tasks with a lower Seq; 0: start with the newest
-}
-
-type label struct {
-	key, value string
-	any        bool // with any value
-}
-
-func filterOf(q url.Values) (filter, error) {
-	f := filter{states: make(map[task.State]bool)}
-	for _, names := range q["state"] {
-		for name := range strings.SplitSeq(names, ",") {
-			s, ok := task.ParseState(name)
-			if !ok {
-				return f, badParameter("state", "must be pending, assigned, running or finished")
-			}
-			f.states[s] = true
-		}
-	}
-	for _, text := range q["label"] {
-		key, value, exact := strings.Cut(text, "=")
-		if key == "" {
-			return f, badParameter("label", "must be key=value, or key alone")
-		}
-		f.labels = append(f.labels, label{key: key, value: value, any: !exact})
-	}
-	var err error
-	if f.limit, err = limitOf(q, api.DefaultList, api.MaxList); err != nil {
-		return f, err
-	}
-	if text := q.Get("cursor"); text != "" {
-		seq, err := strconv.ParseUint(text, 36, 64)
-		if err != nil || seq == 0 {
-			return f, badParameter("cursor", "is not a valid cursor; use next_cursor from the previous page")
-		}
-		f.before = seq
-	}
-	return f, nil
-}
-
-func (f *filter) matches(t *task.Task) bool {
-	if len(f.states) > 0 && !f.states[t.State] {
-		return false
-	}
-	for _, l := range f.labels {
-		value, there := t.Spec.Labels[l.key]
-		if !there || !l.any && value != l.value {
-			return false
-		}
-	}
-	return true
 }

@@ -27,8 +27,6 @@ type Webhooks struct {
 	Guard target.Guard
 	// Tries returns the failed calls of the webhooks of these tasks and batches, as far as they are known.
 	Tries func(ctx context.Context, ids []string) map[string]*ecsv1.DeliveryTries
-	// Change commits a command, and waits until this node has applied it.
-	Change func(ctx context.Context, cmd state.Command, what string) error
 }
 
 // sealWebhook returns the webhook of a request as the replicated state keeps it, or nil if there is none.
@@ -45,6 +43,7 @@ func (s *submitter) sealWebhook(to *target.Target, owner string) ([]byte, error)
 // webhookHandler lists and removes the deliveries that wait.
 type webhookHandler struct {
 	webhooks Webhooks
+	change   Change
 	state    *stateView
 }
 
@@ -117,7 +116,7 @@ func (h *webhookHandler) remove(w http.ResponseWriter, r *http.Request) error {
 	}
 	x.auditAttrs = append(x.auditAttrs, slog.String("owner", owner), slog.Int("deliveries", len(ids)))
 	for some := range slices.Chunk(ids, removedAtOnce) {
-		if err := h.webhooks.Change(r.Context(), state.RemoveDeliveries{IDs: some}, "remove waiting webhooks"); err != nil {
+		if err := h.change(r.Context(), state.RemoveDeliveries{IDs: some}, "remove waiting webhooks"); err != nil {
 			return err
 		}
 	}

@@ -19,6 +19,7 @@ import (
 
 	"ecs/control/auth"
 	"ecs/control/batch"
+	"ecs/control/history"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
@@ -35,6 +36,7 @@ type world struct {
 	url     string
 	handler *Handler
 	batches *batch.Service
+	history *history.History
 
 	mu     sync.Mutex
 	store  *state.Store
@@ -125,7 +127,9 @@ func newWorldOn(t *testing.T, server func(*http.Server), changes ...func(*Config
 		Auth:    pairs{alice: "a-secret", bob: "b-secret", olga: "o-secret", root: "r-secret"},
 		Metrics: http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) { io.WriteString(rw, "ecs_up 1\n") }),
 		Log:     slog.New(slog.NewTextHandler(t.Output(), nil)), NewID: w.newID, Version: "1.2.3", Stats: telemetry.Discard()}
-	cfg.Batches, cfg.Webhooks.Change = w.newBatches(cfg.Log), w.Change
+	cfg.Batches, cfg.Change = w.newBatches(cfg.Log), w.Change
+	w.history = history.New(time.Now)
+	cfg.History = w.history
 	for _, change := range changes {
 		change(&cfg)
 	}
@@ -178,6 +182,9 @@ func (w *world) apply(c state.Command) state.Outcome {
 	out, err := w.store.Apply(w.index, entry)
 	if err != nil {
 		w.t.Fatal(err)
+	}
+	if w.history != nil {
+		w.history.Finished(w.store.Snapshot().Over())
 	}
 	return out[0]
 }

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"crypto/rand"
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"ecs/control/dashboard/terminal"
 	"ecs/proto/api"
 )
 
@@ -90,9 +92,15 @@ func (a *assets) serve(w http.ResponseWriter, r *http.Request, name string) {
 	http.ServeContent(w, r, "", time.Time{}, strings.NewReader(file.body))
 }
 
-func loadTemplates() (*template.Template, error) {
+func loadTemplates(base string) (*template.Template, error) {
 	return template.New("").Funcs(template.FuncMap{
-		"plain": plain, "size": size, "moment": moment, "short": short, "ms": milliseconds, "shell": shell, "count": count, "cores": cores, "clock": clock,
+		"plain": terminal.Plain, "sentence": sentence, "brief": brief, "short": short, "plural": plural, "command": commandOf,
+		"size": size, "count": count, "cores": cores, "ms": milliseconds, "moment": moment, "clock": clock, "ago": ago,
+		"memory":   func(s api.Size) string { return size(int64(s)) },
+		"duration": func(d api.Duration) string { return duration(time.Duration(d)) },
+		"gauges":   gaugesOf, "outcome": outcomeBadge,
+		"base":    func() string { return base },
+		"nonce":   rand.Text,
 		"problem": func(c api.Code) string { return "/docs#" + string(c) },
 	}).ParseFS(templateFiles, "templates/*.html")
 }

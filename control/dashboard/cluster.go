@@ -2,99 +2,38 @@ package dashboard
 
 import (
 	"cmp"
-	"net/http"
 	"slices"
 
 	"ecs/proto/api"
 )
 
-// clusterView is the cluster by zone.
+// clusterView is the control nodes and their Raft.
 type clusterView struct {
 	api.Cluster
 	LeaderName string
-	Zones      []zoneView
-	Agents     int // that can accept tasks
-	Known      int // agents that have not left
-	CPU, Mem   gauge
-}
-
-// zoneView is one zone.
-type zoneView struct {
-	Name     string
-	Controls []controlView
-	Nodes    []nodeView
-	Left     int // agents that have left; they are not listed
-	CPU, Mem gauge
+	Controls   []controlView
 }
 
 type controlView struct {
-	ID, Name, Addr, HTTP, Version string
-	Part                          string // role in the cluster: leader, voter, no vote, joining
-	Silent                        bool   // not in the gossip membership
-	Draining                      bool
+	ID, Name, Zone, Addr, HTTP, Version string
+	Part                                string // role in the cluster: leader, voter, no vote, joining
+	Silent                              bool   // not in the gossip membership
+	Draining                            bool
 }
 
-type nodeView struct {
-	api.Node
-	CPU, Mem gauge
-}
-
-// gauge is the reserved part of a resource.
-type gauge struct{ Used, Total int64 }
-
-// Percent is the reserved part in percent.
-func (g gauge) Percent() float64 {
-	if g.Total <= 0 {
-		return 0
-	}
-	return min(100, float64(g.Used)/float64(g.Total)*100)
-}
-
-func (g *gauge) add(o gauge) { g.Used, g.Total = g.Used+o.Used, g.Total+o.Total }
-
-func (t *request) cluster() error {
-	v, err := t.clusterData()
-	if err != nil {
+func clusterPage(t *request) error {
+	v := new(clusterView)
+	if err := t.v.Ask("/v2/cluster", &v.Cluster); err != nil {
 		return err
 	}
-	return t.render(http.StatusOK, "cluster", page{Title: "Cluster", Nav: "cluster", Live: t.liveAt("cluster/live", v), Data: v})
-}
-
-func (t *request) clusterData() (any, error) {
-	v := new(clusterView)
-	var nodes api.NodeList
-	if err := t.v.Ask("/v2/cluster", &v.Cluster); err != nil {
-		return nil, err
-	}
-	if err := t.v.Ask("/v2/nodes", &nodes); err != nil {
-		return nil, err
-	}
-	// Ignore this value, which changes with every log entry, or the page would be
-	// reloaded all the time.
-	v.Applied = 0
-	zones := make(map[string]*zoneView)
-	in := func(name string) *zoneView {
-		if zones[name] == nil {
-			zones[name] = &zoneView{Name: name}
-		}
-		return zones[name]
-	}
-	v.addControls(in)
-	for _, n := range nodes.Nodes {
-		v.addNode(in(n.Zone), n)
-	}
-	for _, z := range zones {
-		slices.SortFunc(z.Controls, func(a, b controlView) int { return cmp.Compare(a.Name+a.ID, b.Name+b.ID) })
-		slices.SortFunc(z.Nodes, func(a, b nodeView) int { return cmp.Compare(a.Name+a.ID, b.Name+b.ID) })
-		v.Zones = append(v.Zones, *z)
-	}
-	slices.SortFunc(v.Zones, func(a, b zoneView) int { return cmp.Compare(a.Name, b.Name) })
-	return v, nil
+	v.addControls()
+	slices.SortFunc(v.Controls, func(a, b controlView) int { return cmp.Compare(a.Name+a.ID, b.Name+b.ID) })
+	return t.renderLive("cluster", page{Title: "Control plane", Nav: "cluster", Data: v})
 }
 
 // addControls combines Raft's members with those of gossip. A control node may be in only
 // one of the lists.
-func (v *clusterView) addControls(in func(string) *zoneView) {
+func (v *clusterView) addControls() {
 	votes := make(map[string]api.Voter, len(v.Voters))
 	for _, o := range v.Voters {
 		votes[o.ID] = o
@@ -105,16 +44,14 @@ func (v *clusterView) addControls(in func(string) *zoneView) {
 		}
 		o, there := votes[m.ID]
 		delete(votes, m.ID)
-		c := controlView{ID: m.ID, Name: cmp.Or(m.Name, short(m.ID)), Addr: o.Addr, HTTP: m.HTTP, Version: m.Version, Draining: m.Draining, Part: part(o, there)}
+		c := controlView{ID: m.ID, Name: cmp.Or(m.Name, short(m.ID)), Zone: m.Zone, Addr: o.Addr, HTTP: m.HTTP, Version: m.Version, Draining: m.Draining, Part: part(o, there)}
 		if o.Leader {
 			v.LeaderName = c.Name
 		}
-		z := in(m.Zone)
-		z.Controls = append(z.Controls, c)
+		v.Controls = append(v.Controls, c)
 	}
 	for _, o := range votes {
-		z := in("zone unknown")
-		z.Controls = append(z.Controls, controlView{ID: o.ID, Name: cmp.Or(o.Name, short(o.ID)), Addr: o.Addr, Part: part(o, true), Silent: true})
+		v.Controls = append(v.Controls, controlView{ID: o.ID, Name: cmp.Or(o.Name, short(o.ID)), Addr: o.Addr, Part: part(o, true), Silent: true})
 	}
 }
 
@@ -128,24 +65,4 @@ func part(o api.Voter, there bool) string {
 		return "voter"
 	}
 	return "no vote"
-}
-
-func (v *clusterView) addNode(z *zoneView, n api.Node) {
-	if n.Status == "left" {
-		z.Left++
-		return
-	}
-	node := nodeView{Node: n, CPU: gauge{int64(n.Reserved.CPU), int64(n.Capacity.CPU)}, Mem: gauge{int64(n.Reserved.Memory), int64(n.Capacity.Memory)}}
-	z.Nodes = append(z.Nodes, node)
-	v.Known++
-	if n.Status == "lost" {
-		return // its resources can't be used
-	}
-	if n.Status == "ready" && !n.Drain && n.Unfit == "" {
-		v.Agents++
-	}
-	z.CPU.add(node.CPU)
-	z.Mem.add(node.Mem)
-	v.CPU.add(node.CPU)
-	v.Mem.add(node.Mem)
 }

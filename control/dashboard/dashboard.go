@@ -1,12 +1,12 @@
 // Package dashboard serves web pages about the cluster and its tasks. The pages show what
 // the HTTP API returns to the signed-in key.
 //
-// It reads only that API, through Visit, and changes nothing, so a page can't show what
-// the key may not see. It keeps no state and starts no goroutine.
+// It reads and acts only through that API, see Visit, so a page can't show or do what
+// the key may not. It keeps no state and starts no goroutine.
 //
 // Everything that a task wrote is untrusted. Pages are made by html/template, and scripts
-// set only text, never markup, which the Content-Security-Policy enforces. Terminal
-// control sequences are removed; see plain.
+// make no markup, which the Content-Security-Policy enforces. Package terminal deals with
+// control sequences. Every page works without scripts, which only keep it up to date.
 package dashboard
 
 import (
@@ -15,10 +15,10 @@ import (
 	"errors"
 	"fmt"
 	"html/template"
+	"io"
 	"log/slog"
 	"math"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -33,28 +33,31 @@ type Visit interface {
 	Holder() (key string, role access.Role, ok bool)
 	// Owner returns the owner of that key's tasks: the key or its team.
 	Owner() string
-	// Counts reports whether the session is still valid.
-	Counts() bool
 	// Lapsed reports whether the request has a session that is no longer valid.
 	Lapsed() bool
 	CID() string
 	// Refused returns why this request must not be served, or nil.
 	Refused() *api.Problem
 
-	// SignIn begins a session. If it is refused, the error is a *api.Problem.
+	// SignIn and SignInByLink begin a session. If that is refused, the error is a *api.Problem.
 	SignIn(key, secret string) error
+	SignInByLink(secret string) error
 	SignOut()
 
-	// Ask reads a document of the API with the signed-in key. Pass forwards the API's
-	// response to the browser. If the API refuses, the error is a *api.Problem, and
-	// nothing has been written yet.
+	Caller
+}
+
+// Caller calls the API with the signed-in key. If the API refuses, the error is a *api.Problem,
+// and nothing has been written yet.
+type Caller interface {
+	// Ask reads a JSON document.
 	Ask(target string, into any) error
+	// Post changes something, which the audit log records. idempotencyKey and body may be empty.
+	Post(target, idempotencyKey string, body []byte, into any) error
+	// Read copies raw output to w: n bytes from the offset from, or all if n is 0.
+	Read(ctx context.Context, target string, from, n int64, w io.Writer) error
+	// Pass forwards the API's response to the browser.
 	Pass(target string) error
-	// Changed returns channels that close when a task or a node changes.
-	Changed() (tasks, nodes <-chan struct{})
-	// Pace waits until the key's rate limit allows another request, and counts it. It
-	// returns false if ctx ends first.
-	Pace(ctx context.Context) bool
 }
 
 // Dashboard serves the pages. It is safe for concurrent use.
@@ -73,7 +76,7 @@ func New(base string, log *slog.Logger) (*Dashboard, error) {
 	if d.assets, err = loadAssets(base + "assets/"); err != nil {
 		return nil, fmt.Errorf("dashboard: %w", err)
 	}
-	if d.pages, err = loadTemplates(); err != nil {
+	if d.pages, err = loadTemplates(base); err != nil {
 		return nil, fmt.Errorf("dashboard: %w", err)
 	}
 	return d, nil
@@ -83,9 +86,6 @@ func New(base string, log *slog.Logger) (*Dashboard, error) {
 // or styles, and no markup made by scripts.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
-
-// maxForm is the maximum size of the sign-in form in bytes.
-const maxForm = 8 << 10
 
 // Serve answers one request for a path below the base.
 func (d *Dashboard) Serve(w http.ResponseWriter, r *http.Request, v Visit) {
@@ -119,67 +119,10 @@ type request struct {
 	key   string
 	role  access.Role
 	known bool
+	id    string // of the task, batch or node in the path
 }
 
-func (t *request) route(path string) error {
-	if t.r.Method == http.MethodPost {
-		return t.post(path)
-	}
-	if path == "sign-in" {
-		return t.signInPage()
-	}
-	parts := strings.Split(path, "/")
-	if !t.known {
-		return t.unauthenticated(parts[len(parts)-1])
-	}
-	switch {
-	case path == "":
-		t.redirect(t.home())
-		return nil
-	case path == "cluster":
-		return t.cluster()
-	case path == "tasks":
-		return t.tasks()
-	case path == "cluster/live":
-		return t.live(t.clusterData)
-	case path == "tasks/live":
-		return t.live(t.tasksData)
-	case path == "logs":
-		return t.logs()
-	case len(parts) == 2 && parts[0] == "tasks":
-		return t.task(parts[1])
-	case len(parts) == 3 && parts[0] == "tasks":
-		return t.pass(parts[1], parts[2])
-	}
-	return &api.Problem{Status: http.StatusNotFound, Title: "Not found", Code: api.CodeNotFound, Detail: "the dashboard has no such page"}
-}
-
-// home is the first page after signing in.
-func (t *request) home() string {
-	if t.role.May(access.Operate) {
-		return t.d.base + "cluster"
-	}
-	return t.d.base + "tasks"
-}
-
-// unauthenticated redirects to the sign-in page, which later returns to the requested
-// page. Event streams get an error instead, because scripts read them.
-func (t *request) unauthenticated(last string) error {
-	if last == "live" || last == "events" {
-		return &api.Problem{Status: http.StatusUnauthorized, Title: "Signed out", Code: api.CodeUnauthorized, Detail: "sign in again"}
-	}
-	if t.r.Header.Get("Sec-Fetch-Site") == "cross-site" && t.r.Header.Get("Sec-Fetch-Mode") == "navigate" {
-		// The browser does not send the session's cookie when it follows a link from
-		// another site. The page reloads itself, and then the cookie is sent.
-		return t.render(http.StatusOK, "again", page{Title: "One moment", Data: t.r.URL.RequestURI()})
-	}
-	next := ""
-	if t.r.URL.RequestURI() != t.d.base {
-		next = "?next=" + url.QueryEscape(t.r.URL.RequestURI())
-	}
-	t.redirect(t.d.base + "sign-in" + next)
-	return nil
-}
+func (t *request) operates() bool { return t.role.May(access.Operate) }
 
 func (t *request) redirect(to string) { http.Redirect(t.w, t.r, to, http.StatusSeeOther) }
 
@@ -187,19 +130,25 @@ func (t *request) redirect(to string) { http.Redirect(t.w, t.r, to, http.StatusS
 type page struct {
 	Title string
 	Nav   string // the current entry of the navigation
-	Live  string // URL of the event stream with the page's changes; empty: none
+	Live  string // the URL from which the page updates itself; empty: it does not
 	Data  any
 
 	// set by render
-	Base, Assets, Key, Role, CID string
-	Operates                     bool
+	Assets, Key, Role, CID string
+	Operates               bool
+}
+
+// renderLive writes a page that updates itself from its own address.
+func (t *request) renderLive(name string, p page) error {
+	p.Live = t.r.URL.RequestURI()
+	return t.render(http.StatusOK, name, p)
 }
 
 // render writes a page.
 func (t *request) render(status int, name string, p page) error {
-	p.Base, p.Assets, p.CID = t.d.base, t.d.assets.base, t.v.CID()
+	p.Assets, p.CID = t.d.assets.base, t.v.CID()
 	if t.known {
-		p.Key, p.Role, p.Operates = t.key, string(t.role), t.role.May(access.Operate)
+		p.Key, p.Role, p.Operates = t.key, string(t.role), t.operates()
 	}
 	var b bytes.Buffer
 	if err := t.d.pages.ExecuteTemplate(&b, name+".html", p); err != nil {
@@ -216,7 +165,7 @@ func (t *request) render(status int, name string, p page) error {
 type errorView struct {
 	*api.Problem
 	Remedy string
-	Retry  bool // a retry may succeed
+	Retry  bool // loading the page again may succeed
 }
 
 // fail writes a page with the error and what to do about it.
@@ -229,7 +178,7 @@ func (t *request) fail(err error) {
 	if p.RetryAfter > 0 {
 		t.w.Header().Set("Retry-After", strconv.Itoa(seconds(p.RetryAfter)))
 	}
-	f := errorView{Problem: p, Remedy: t.remedy(p), Retry: p.RetryAfter > 0 || p.Status >= http.StatusInternalServerError}
+	f := errorView{Problem: p, Remedy: t.remedy(p), Retry: t.r.Method != http.MethodPost && (p.RetryAfter > 0 || p.Status >= http.StatusInternalServerError)}
 	if err := t.render(p.Status, "error", page{Title: p.Title, Data: f}); err != nil {
 		t.d.log.ErrorContext(t.r.Context(), "error page failed", "err", err)
 		http.Error(t.w, p.Title, p.Status)
@@ -238,11 +187,11 @@ func (t *request) fail(err error) {
 
 func (t *request) remedy(p *api.Problem) string {
 	switch {
-	case p.Code == api.CodeForbidden && t.known:
+	case p.Code == api.CodeForbidden && t.known && strings.Contains(p.Detail, "needs the role"):
 		return "Sign out, and in again with a key that has the required role. An admin can create one (ecsctl keys create --role)."
 	case p.Code == api.CodeNotFound:
-		return "Check the address. The task may have been deleted after its retention time, or belong to another key than " + t.keyOr("yours") + "."
-	case p.Code == api.CodeBadRequest:
+		return "Check the address. A task or batch may have been deleted after its retention time, or belong to another key than " + t.keyOr("yours") + "."
+	case p.Code == api.CodeBadRequest && t.r.Method != http.MethodPost:
 		return "Go back and correct the filter or the address."
 	case p.Code == api.CodeOutputLost:
 		return "The task's page shows the part of the output that the cluster has stored. The rest was on the node that ran the task, and is lost."

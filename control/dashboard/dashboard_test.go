@@ -1,63 +1,14 @@
 package dashboard
 
 import (
-	"encoding/json"
 	"io/fs"
 	"log/slog"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
 
 	"ecs/proto/api"
 )
-
-func TestTerminalSequencesAreRemoved(t *testing.T) {
-	text, err := os.ReadFile("testdata/terminal.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var cases []struct {
-		Name, Out string
-		In        []string
-	}
-	if err := json.Unmarshal(text, &cases); err != nil || len(cases) < 10 {
-		t.Fatalf("got %d cases, %v", len(cases), err)
-	}
-	for _, c := range cases {
-		var s terminal
-		got := ""
-		for _, piece := range c.In {
-			got += s.write(piece)
-		}
-		if got != c.Out {
-			t.Errorf("%s: got %q, want %q", c.Name, got, c.Out)
-		}
-		if whole := plain(strings.Join(c.In, "")); whole != c.Out {
-			t.Errorf("%s in one piece: got %q, want %q", c.Name, whole, c.Out)
-		}
-	}
-}
-
-func FuzzPlainSteersNoTerminal(f *testing.F) {
-	for _, s := range []string{"a\x1b[1mb", "\x1b]0;x\x07", "\x9b\xff\r\n", "\u202e"} {
-		f.Add(s)
-	}
-	f.Fuzz(func(t *testing.T, s string) {
-		got := plain(s)
-		for _, c := range got {
-			if c < ' ' && c != '\n' && c != '\t' || c >= 0x7f && c < 0xa0 || changesDirection(c) {
-				t.Fatalf("%q became %q, which holds %q", s, got, c)
-			}
-		}
-		if strings.Count(got, "\n") < strings.Count(s, "\n")-strings.Count(s, "\r\n") {
-			t.Fatalf("%q became %q: lines are missing", s, got)
-		}
-		if again := plain(got); again != got {
-			t.Fatalf("%q became %q and then %q", s, got, again)
-		}
-	})
-}
 
 func TestTheWaterfallHasEveryPartInOrder(t *testing.T) {
 	ms := func(f float64) *float64 { return &f }
@@ -139,10 +90,11 @@ func TestNextAcceptsOnlyPagesOfTheDashboard(t *testing.T) {
 
 func TestNumbersAreFormattedForPeople(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
-		{size(0), "0 B"}, {size(1023), "1023 B"}, {size(1536), "1.5 KiB"}, {size(64 << 30), "64.0 GiB"}, {size(300 << 20), "300 MiB"},
-		{milliseconds(1234567.89), "1\u202f234\u202f567.9"}, {count(12), "12"}, {count(123456), "123\u202f456"},
+		{size(0), "0 B"}, {size(1023), "1023 B"}, {size(1536), "1.5 KiB"}, {size(64 << 30), "64 GiB"}, {size(300 << 20), "300 MiB"},
+		{milliseconds(1234567.89), "1,234,567.9"}, {count(12), "12"}, {count(123456), "123,456"},
 		{shell([]string{"sh", "-c", "echo 'hi'; \x1b[1m"}), `sh -c 'echo '"'"'hi'"'"'; '`}, {shell([]string{""}), "''"},
 		{short("01m2345678901234567890"), "…34567890"}, {short("a1"), "a1"},
+		{durationMS(1500), "1.5 s"}, {durationMS(120_000), "2 min"}, {durationMS(70_000), "1 min 10 s"}, {durationMS(-5), "0 ms"}, {cores(250), "0.25"},
 	} {
 		if c.got != c.want {
 			t.Errorf("got %q, want %q", c.got, c.want)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"ecs/control/dashboard/terminal"
 	"ecs/proto/api"
 )
 
@@ -30,7 +31,7 @@ type logLine struct {
 
 type field struct{ Name, Value string }
 
-func (t *request) logs() error {
+func logsPage(t *request) error {
 	v := &logsView{CID: strings.TrimSpace(t.r.URL.Query().Get("cid"))}
 	status := http.StatusOK
 	if v.CID != "" {
@@ -80,7 +81,7 @@ func (l *logLine) put(name string, value any, base string) {
 		b, _ := json.Marshal(value) // can't fail: it came from JSON
 		text = string(b)
 	}
-	text = plain(text)
+	text = terminal.Plain(text)
 	switch name {
 	case "time":
 		l.Time = text
@@ -96,15 +97,15 @@ func (l *logLine) put(name string, value any, base string) {
 	case "cid":
 	case "task":
 		l.TaskAt = base + "tasks/" + url.PathEscape(text)
-		l.Rest = append(l.Rest, field{plain(name), text})
+		l.Rest = append(l.Rest, field{terminal.Plain(name), text})
 	case "took", "ran", "total":
 		if n, ok := value.(json.Number); ok { // slog writes nanoseconds
 			if ns, err := n.Int64(); err == nil {
 				text = time.Duration(ns).Round(10 * time.Microsecond).String()
 			}
 		}
-		l.Rest = append(l.Rest, field{plain(name), text})
+		l.Rest = append(l.Rest, field{terminal.Plain(name), text})
 	default:
-		l.Rest = append(l.Rest, field{plain(name), text})
+		l.Rest = append(l.Rest, field{terminal.Plain(name), text})
 	}
 }

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -17,11 +18,20 @@ type signIn struct {
 	Key   string // as entered
 	Fault string
 	Note  string
+
+	// Link is the secret of a link from ecsctl. The page posts it, so that a program that only fetches the
+	// link, such as a chat's preview, does not use it up.
+	Link string
+	// AtOnce makes the page post it without a click. That is not done if the link was on a web page, which
+	// could otherwise sign its visitors in with a key of its own.
+	AtOnce bool
 }
 
-func (t *request) signInPage() error {
-	s := signIn{Next: t.next(t.r.URL.Query().Get("next"))}
+func signInPage(t *request) error {
+	s := signIn{Next: t.next(t.r.URL.Query().Get("next")), Link: t.r.URL.Query().Get("link")}
 	switch {
+	case s.Link != "":
+		s.AtOnce = t.r.Referer() == "" && cmp.Or(t.r.Header.Get("Sec-Fetch-Site"), "none") == "none"
 	case t.known:
 		t.redirect(s.Next)
 		return nil
@@ -44,31 +54,22 @@ func (t *request) next(asked string) string {
 	return u.RequestURI()
 }
 
-// post handles the forms for signing in and out. Forms sent by other sites are refused,
-// in addition to the cookie's SameSite attribute.
-func (t *request) post(path string) error {
-	if err := t.d.cross.Check(t.r); err != nil {
-		return &api.Problem{Status: http.StatusForbidden, Title: "Refused", Code: api.CodeBadRequest, Detail: "this form was sent by another site; open the dashboard and sign in or out there"}
-	}
-	switch path {
-	case "sign-in":
-		return t.signIn()
-	case "sign-out":
-		t.v.SignOut()
-		t.redirect(t.d.base + "sign-in?out")
-		return nil
-	}
-	return &api.Problem{Status: http.StatusMethodNotAllowed, Title: "Method not allowed", Code: api.CodeNotAllowed, Detail: "the dashboard is read-only; use ecsctl or the API to change something"}
+func signOut(t *request) error {
+	t.v.SignOut()
+	t.redirect(t.d.base + "sign-in?out")
+	return nil
 }
 
-func (t *request) signIn() error {
-	t.r.Body = http.MaxBytesReader(t.w, t.r.Body, maxForm)
-	if err := t.r.ParseForm(); err != nil {
-		return &api.Problem{Status: http.StatusBadRequest, Title: "Bad request", Code: api.CodeBadRequest, Detail: fmt.Sprintf("the form can't be read: %v", err)}
-	}
+func submitSignIn(t *request) error {
 	s := signIn{Next: t.next(t.r.PostForm.Get("next")), Key: strings.TrimSpace(t.r.PostForm.Get("key"))}
-	// Copied secrets often have a space or newline at the end. A secret never does.
-	err := t.v.SignIn(s.Key, strings.TrimSpace(t.r.PostForm.Get("secret")))
+	var err error
+	link := t.r.PostForm.Get("link")
+	if link != "" {
+		err = t.v.SignInByLink(link)
+	} else {
+		// Copied secrets often have a space or newline at the end. A secret never does.
+		err = t.v.SignIn(s.Key, strings.TrimSpace(t.r.PostForm.Get("secret")))
+	}
 	if err == nil {
 		t.redirect(s.Next)
 		return nil
@@ -78,14 +79,16 @@ func (t *request) signIn() error {
 		return err
 	}
 	t.w.Header().Del("WWW-Authenticate") // it would make the browser open its own password dialog
-	s.Fault = p.Detail + "."
+	s.Fault = sentence(p.Detail)
 	switch {
+	case link != "":
+		s.Fault += " Run “ecsctl dashboard” again for a new one."
 	case p.Code == api.CodeUnauthorized:
 		s.Fault = "Key and secret do not belong together, or the key was revoked. Check whether the secret is complete. It was shown only once, when the key was created."
 	case p.RetryAfter > 0:
 		wait := seconds(p.RetryAfter)
 		t.w.Header().Set("Retry-After", fmt.Sprint(wait))
-		s.Fault = fmt.Sprintf("%s. Try again in %d s.", strings.ToUpper(p.Detail[:1])+p.Detail[1:], wait)
+		s.Fault += fmt.Sprintf(" Try again in %d s.", wait)
 	}
 	return t.render(p.Status, "signin", page{Title: "Sign in", Data: s})
 }

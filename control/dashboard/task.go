@@ -1,106 +1,86 @@
 package dashboard
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
+	"strings"
+	"time"
 
+	"ecs/control/dashboard/terminal"
 	"ecs/proto/api"
 )
 
-// maxInline is how many bytes of each stream of a finished task the page contains.
-const maxInline = 256 << 10
+const (
+	// storedBytes is how much of each stream the control nodes have themselves. Asking for no more
+	// than that does not involve the task's agent.
+	storedBytes = 8 << 10
+	// agentTimeout is how long a page waits for output and files from an agent, which may hang.
+	// searchTimeout replaces it when all of the output is read.
+	agentTimeout  = 5 * time.Second
+	searchTimeout = 30 * time.Second
+	// blameNodeFor is how long after a failure the present state of its node may explain it.
+	blameNodeFor = 15 * time.Minute
+)
 
 // taskView is one task.
 type taskView struct {
-	api.Task
-	Badge    badge
-	Command  string
-	Labels   []string
+	taskRow
+	Quote    string   // the line of the output that seems to say why the program has failed
+	SickNode *nodeRow // its node, if the task has failed there and the node is sick
+	NoRerun  string
+	Find     string
+	Panes    []*pane
+	Files    fileList
 	Timings  *waterfall
-	Attempts []attemptView
-	Streams  []streamView
-	Spec     string // as JSON
-	At       string // URL of the task, without a trailing slash
-	LogsAt   string
-	Events   string // URL of the live output; empty once the task has finished
+	SpecJSON string
 }
 
-type attemptView struct {
-	api.Attempt
-	Badge badge
-}
-
-// streamView is the output of one stream.
-type streamView struct {
-	Name string
-	*api.Stream
-	Text string
-	More bool // the page does not contain all of it
-	At   string
-}
-
-func (t *request) task(id string) error {
-	v := &taskView{At: t.d.base + "tasks/" + url.PathEscape(id)}
-	if err := t.v.Ask(fmt.Sprintf("/v2/tasks/%s?max_inline=%d", url.PathEscape(id), maxInline), &v.Task); err != nil {
+func taskPage(t *request) error {
+	v := &taskView{Find: t.r.URL.Query().Get("find")}
+	if err := t.v.Ask(fmt.Sprintf("%s?max_inline=%d", t.subject("tasks"), storedBytes), &v.Task); err != nil {
 		return err
 	}
-	v.Badge, v.Command = badgeOf(&v.Task), shell(slices.Concat(v.Task.Spec.Entrypoint, v.Task.Spec.Command))
-	v.LogsAt = t.d.base + "logs?cid=" + url.QueryEscape(v.CID)
-	v.Labels = labelsOf(v.Task.Spec.Labels)
-	for _, a := range v.Task.Attempts {
-		v.Attempts = append(v.Attempts, attemptView{a, outcome(a.Outcome, a.ExitCode)})
-	}
+	v.Operates, v.NoRerun = t.operates(), whyNoRerun(&v.Spec)
 	if v.Times != nil {
 		v.Timings = waterfallOf(v.Times)
 	}
-	if !v.Finished() {
-		v.Events = v.At + "/events"
+	var spec strings.Builder
+	enc := json.NewEncoder(&spec)
+	enc.SetEscapeHTML(false) // the template does that
+	enc.SetIndent("", "  ")
+	if err := enc.Encode(v.Spec); err != nil {
+		return fmt.Errorf("show the spec of %s: %w", v.ID, err)
 	}
-	spec, err := json.MarshalIndent(v.Task.Spec, "", "  ")
-	if err != nil {
-		return fmt.Errorf("show the spec of %s: %w", id, err)
-	}
-	v.Spec = plain(string(spec))
-	for _, s := range []streamView{{Name: api.Stdout, Stream: v.Stdout}, {Name: api.Stderr, Stream: v.Stderr}} {
-		s.At = v.At + "/output?stream=" + s.Name
-		if s.Stream != nil {
-			b, err := s.Content()
-			if err != nil {
-				return fmt.Errorf("read %s of %s: %w", s.Name, id, err)
-			}
-			s.Text, s.More = plain(string(b)), int64(len(b)) < s.Kept
+	v.SpecJSON = terminal.Plain(spec.String())
+	if v.Failed() && v.Operates && v.NodeName != "" && time.Since(v.FinishedAt) < blameNodeFor {
+		if n := new(nodeRow); t.v.Ask("/v2/nodes/"+url.PathEscape(v.Node), &n.Node) == nil && n.Sick() {
+			v.SickNode = n
 		}
-		v.Streams = append(v.Streams, s)
 	}
-	return t.render(http.StatusOK, "task", page{Title: "Task " + v.ID, Nav: "tasks", Data: v})
+	live := v.readOutput(t)
+	return t.render(http.StatusOK, "task", page{Title: "Task " + v.ID, Nav: "tasks", Live: live, Data: v})
 }
 
-// pass forwards the API's response about a task: its events, or a download.
-func (t *request) pass(id, what string) error {
-	target := "/v2/tasks/" + url.PathEscape(id) + "/" + what
-	switch what {
-	case "events":
-	case "output", "outputs":
-		stream := t.r.URL.Query().Get("stream")
-		name := id + ".tar"
-		if what == "output" {
-			target += "?stream=" + url.QueryEscape(stream)
-			name = id + "." + stream
-		}
-		// The browser must save what a program wrote, and never show it as a page of this
-		// site.
-		t.w.Header().Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", name))
-		t.w.Header().Set("Content-Security-Policy", "sandbox; default-src 'none'")
-	default:
-		return &api.Problem{Status: http.StatusNotFound, Title: "Not found", Code: api.CodeNotFound, Detail: "the dashboard has no such page"}
+// readOutput adds what the task's agent has. It returns the address of the page's next update, if any.
+func (v *taskView) readOutput(t *request) (live string) {
+	timeout := agentTimeout
+	if v.Find != "" {
+		timeout = searchTimeout
 	}
-	err := t.v.Pass(target)
-	if err != nil { // an error page follows
-		t.w.Header().Del("Content-Disposition")
-		t.w.Header().Set("Content-Security-Policy", policy)
+	ctx, cancel := context.WithTimeout(t.r.Context(), timeout)
+	defer cancel()
+	stdout, stderr := readPane(ctx, t, &v.Task, api.Stdout, v.Stdout), readPane(ctx, t, &v.Task, api.Stderr, v.Stderr)
+	v.Quote = v.errorLine(stdout.end, stderr.end)
+	v.Panes = []*pane{stdout, stderr}
+	if len(stderr.Lines) > 0 && (v.Failed() || len(stdout.Lines) == 0) {
+		v.Panes = []*pane{stderr, stdout}
 	}
-	return err
+	v.Files = listFiles(ctx, t, v.Outputs)
+	if v.Finished() || !stdout.AtEnd || !stderr.AtEnd {
+		return ""
+	}
+	return t.with(stdout.resume, stderr.resume)
 }

@@ -2,130 +2,18 @@ package dashboard
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"al.essio.dev/pkg/shellescape"
 
+	"ecs/control/dashboard/terminal"
 	"ecs/proto/api"
 )
-
-// terminal removes terminal control sequences from a text, and makes characters visible
-// that would hide or reorder other text. A sequence without an end hides at most the rest
-// of its line. assets/terminal.js does the same; testdata/terminal.json has the test
-// cases for both.
-type terminal struct {
-	state    terminalState
-	returned bool // the previous character was a carriage return
-}
-
-type terminalState int
-
-const (
-	inText terminalState = iota
-	inEscape
-	inSequence // CSI: parameters until a letter
-	inString   // OSC and the like: until BEL or ST
-)
-
-const escape = 0x1b
-
-// plain removes terminal control sequences from a whole text.
-func plain(s string) string { return new(terminal).write(s) }
-
-func (t *terminal) write(s string) string {
-	if t.state == inText && !t.returned && strings.IndexFunc(s, needsEscape) < 0 {
-		return s
-	}
-	var b strings.Builder
-	for _, c := range strings.ToValidUTF8(s, string(utf8.RuneError)) {
-		t.take(c, &b)
-	}
-	return b.String()
-}
-
-func (t *terminal) take(c rune, b *strings.Builder) {
-	after := t.returned
-	t.returned = false
-	switch t.state {
-	case inEscape:
-		t.state = inText
-		switch {
-		case c == '[':
-			t.state = inSequence
-			return
-		case strings.ContainsRune("]PX^_", c):
-			t.state = inString
-			return
-		case c >= ' ' && c <= '/': // the sequence continues
-			t.state = inEscape
-			return
-		case c >= '0' && c <= '~':
-			return
-		}
-	case inSequence:
-		if c >= ' ' && c <= '?' {
-			return
-		}
-		t.state = inText
-		if c >= '@' && c <= '~' {
-			return
-		}
-	case inString:
-		switch {
-		case c == '\a' || c == 0x9c:
-			t.state = inText
-			return
-		case c == escape: // the beginning of ESC \, which ends the string
-			t.state = inEscape
-			return
-		case c != '\n' && c != '\r':
-			return
-		}
-		t.state = inText
-	}
-	t.show(c, after, b)
-}
-
-// show writes a character that is not part of a sequence, or begins a sequence.
-func (t *terminal) show(c rune, returned bool, b *strings.Builder) {
-	switch {
-	case c == escape:
-		t.state = inEscape
-	case c == 0x9b:
-		t.state = inSequence
-	case c == 0x90 || c == 0x98 || c >= 0x9d && c <= 0x9f:
-		t.state = inString
-	case c == '\r': // a terminal would overwrite the line; here it becomes a new one
-		t.returned = true
-		b.WriteByte('\n')
-	case c == '\n' && returned:
-	case c == '\n' || c == '\t':
-		b.WriteRune(c)
-	case c < ' ':
-		b.WriteRune(0x2400 + c) // the symbol for the control character
-	case c == 0x7f:
-		b.WriteRune(0x2421)
-	case c >= 0x80 && c < 0xa0:
-		b.WriteRune(utf8.RuneError)
-	case changesDirection(c):
-		fmt.Fprintf(b, "<U+%04X>", c)
-	default:
-		b.WriteRune(c)
-	}
-}
-
-// changesDirection reports whether a character changes the direction of the text around
-// it.
-func changesDirection(c rune) bool {
-	return c == 0x61c || c == 0x200e || c == 0x200f || c >= 0x202a && c <= 0x202e || c >= 0x2066 && c <= 0x2069
-}
-
-func needsEscape(c rune) bool {
-	return c < ' ' && c != '\n' && c != '\t' || c >= 0x7f && c < 0xa0 || c == utf8.RuneError || changesDirection(c)
-}
 
 // size formats a number of bytes.
 func size(n int64) string {
@@ -134,7 +22,7 @@ func size(n int64) string {
 	for f >= 1024 && i < len(units)-1 {
 		f, i = f/1024, i+1
 	}
-	if i == 0 || f >= 100 {
+	if f == math.Trunc(f) || f >= 100 {
 		return fmt.Sprintf("%.0f %s", f, units[i])
 	}
 	return fmt.Sprintf("%.1f %s", f, units[i])
@@ -153,11 +41,11 @@ func milliseconds(f float64) string { return group(strconv.FormatFloat(f, 'f', 1
 
 func count(n int) string { return group(strconv.Itoa(n)) }
 
-// group puts narrow spaces between thousands.
+// group puts commas between thousands.
 func group(s string) string {
 	whole, rest, point := strings.Cut(s, ".")
 	for i := len(whole) - 3; i > 0; i -= 3 {
-		whole = whole[:i] + "\u202f" + whole[i:]
+		whole = whole[:i] + "," + whole[i:]
 	}
 	if point {
 		return whole + "." + rest
@@ -178,13 +66,18 @@ func short(id string) string {
 func shell(args []string) string {
 	quoted := make([]string, len(args))
 	for i, a := range args {
-		quoted[i] = plain(shellescape.Quote(a))
+		quoted[i] = terminal.Plain(shellescape.Quote(a))
 	}
 	return strings.Join(quoted, " ")
 }
 
 // cores formats thousandths of a core as cores.
-func cores(milli int64) string { return api.CPU(milli).String() }
+func cores(milli api.CPU) string {
+	if milli >= 10_000 {
+		return count(int(milli+500) / 1000)
+	}
+	return strconv.FormatFloat(float64((milli+5)/10)/100, 'f', -1, 64)
+}
 
 // clock formats a time of day in UTC, to the millisecond.
 func clock(t time.Time) string {
@@ -192,4 +85,73 @@ func clock(t time.Time) string {
 		return ""
 	}
 	return t.UTC().Format("15:04:05.000")
+}
+
+// duration formats a duration with two or three significant digits.
+func duration(d time.Duration) string {
+	pair := func(large time.Duration, a string, small time.Duration, b string) string {
+		return strings.TrimSuffix(fmt.Sprintf("%d %s %d %s", d/large, a, d%large/small, b), " 0 "+b)
+	}
+	switch {
+	case d < time.Second:
+		return fmt.Sprintf("%d ms", max(0, d.Milliseconds()))
+	case d < 10*time.Second:
+		return strings.TrimSuffix(fmt.Sprintf("%.1f", d.Seconds()), ".0") + " s"
+	case d < time.Minute:
+		return fmt.Sprintf("%d s", d/time.Second)
+	case d < time.Hour:
+		return pair(time.Minute, "min", time.Second, "s")
+	case d < 48*time.Hour:
+		return pair(time.Hour, "h", time.Minute, "min")
+	}
+	return fmt.Sprintf("%d days", d/(24*time.Hour))
+}
+
+func durationMS(ms float64) string { return duration(time.Duration(ms * float64(time.Millisecond))) }
+
+// ago says roughly how long ago a time was.
+func ago(t time.Time) string {
+	switch d := time.Since(t); {
+	case d < 2*time.Second:
+		return "just now"
+	case d < time.Minute:
+		return duration(d.Truncate(time.Second)) + " ago"
+	default:
+		return duration(d.Truncate(time.Minute)) + " ago"
+	}
+}
+
+// plural returns a number with its noun, whose plural must end in s.
+func plural(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return count(n) + " " + noun + "s"
+}
+
+// sentence makes a sentence of a message of the API.
+func sentence(message string) string {
+	message = strings.TrimSuffix(terminal.Plain(message), ".")
+	if message == "" {
+		return ""
+	}
+	first, n := utf8.DecodeRuneInString(message)
+	return string(unicode.ToUpper(first)) + message[n:] + "."
+}
+
+// brief shortens a text for a row of a list.
+func brief(s string) string {
+	const most = 240 // bytes
+	if len(s) <= most {
+		return s
+	}
+	return strings.ToValidUTF8(s[:most], "") + "…"
+}
+
+// percent returns a part of a whole, from 0 to 100.
+func percent[T ~int | ~int64](part, whole T) float64 {
+	if whole <= 0 {
+		return 0
+	}
+	return min(100, math.Round(1000*float64(part)/float64(whole))/10)
 }

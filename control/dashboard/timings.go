@@ -13,7 +13,7 @@ type timingsPart struct {
 	Name, Means  string
 	MS           float64
 	Begin, Width float64
-	Tone         string // run: the program itself; gap: time between two clocks
+	Tone         string // good: the program itself; off: time between two clocks
 }
 
 // minWidth keeps short parts visible.
@@ -36,12 +36,12 @@ func waterfallOf(t *api.Times) *waterfall {
 		{"image", "checking permission and pulling the image", "", t.Image},
 		{"create", "creating the container", "", t.Create},
 		{"start", "starting the program", "", t.Start},
-		{"run", "the program itself", "run", t.Run},
+		{"run", "the program itself", "good", t.Run},
 		{"output", "storing the rest of the output", "", t.Output},
 		{"reported", "sending the result to the leader", "", t.Reported},
 		{"recorded", "committing the result", "", t.Recorded},
 		{"answered", "writing the answer", "", t.Answered},
-		{"transfer", "network transfer, between the clocks of two machines", "gap", t.Transfer},
+		{"transfer", "network transfer, between the clocks of two machines", "off", t.Transfer},
 	} {
 		if p.ms != nil {
 			w.Parts = append(w.Parts, timingsPart{Name: p.name, Means: p.means, MS: *p.ms, Tone: p.tone})

@@ -86,6 +86,10 @@ type ListOptions struct {
 	Limit  int      // at most MaxList; 0: DefaultList
 	Cursor string   // TaskList.Next of the previous page
 	Owner  string   // a key, or "*" for all; tasks of other keys require RoleOperate
+	Failed bool     // only finished tasks that neither exited with 0 nor were cancelled
+	Image  string   // without a tag or digest, it matches all of them
+	Node   string   // the name or id of a node on which the task has or had an attempt
+	Batch  string   // the id of the batch of which the task is an item
 }
 
 // List returns one page of tasks, newest first.
@@ -106,11 +110,13 @@ func (o ListOptions) query() url.Values {
 	if o.Limit > 0 {
 		query.Set("limit", strconv.Itoa(o.Limit))
 	}
-	if o.Cursor != "" {
-		query.Set("cursor", o.Cursor)
+	if o.Failed {
+		query.Set("failed", "true")
 	}
-	if o.Owner != "" {
-		query.Set("owner", o.Owner)
+	for name, value := range map[string]string{"cursor": o.Cursor, "owner": o.Owner, "image": o.Image, "node": o.Node, "batch": o.Batch} {
+		if value != "" {
+			query.Set(name, value)
+		}
 	}
 	return query
 }

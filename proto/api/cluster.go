@@ -29,6 +29,8 @@ type Node struct {
 	Version      string            `json:"version,omitempty"`
 	Epoch        uint64            `json:"epoch"`
 	RegisteredAt time.Time         `json:"registered_at,omitzero"`
+	// Recent is zero if no attempt has ended on the node in the last hour.
+	Recent RecentAttempts `json:"recent_attempts,omitzero"`
 }
 
 // Capacity is an amount of CPU and memory.

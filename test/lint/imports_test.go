@@ -83,7 +83,7 @@ func TestImportsPointInward(t *testing.T) {
 		}
 		for _, dep := range p.Deps {
 			for _, bad := range to {
-				if below(dep, bad) {
+				if below(dep, bad) && !(below(from, bad) && below(dep, from)) { // a package may use its own parts
 					t.Errorf("%s depends on %s", from, dep)
 				}
 			}

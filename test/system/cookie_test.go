@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+
+	"ecs/test/harness/browser"
 )
 
 // The browser sends the session to the dashboard only. Signing out also ends a session that an
@@ -39,22 +41,22 @@ func TestDashboardCookieStaysBelowUI(t *testing.T) {
 		},
 	})
 	t.Cleanup(proxy.Close)
-	b := newTab(t, proxy.URL)
+	b := browser.NewTab(t, proxy.URL)
 	for _, earlier := range []bool{true, false} {
 		earlierVersion.Store(earlier)
-		b.signIn(c.Key, c.Secret)
+		b.SignIn(c.Key, c.Secret)
 		earlierVersion.Store(false)
 		sentElsewhere.Store(false)
-		b.do(chromedp.Navigate(proxy.URL + "/docs"))
+		b.Do(chromedp.Navigate(proxy.URL + "/docs"))
 		if got := sentElsewhere.Load(); got != earlier {
 			t.Errorf("the cookie was sent to /docs: got %t, want %t", got, earlier)
 		}
-		b.open("/")
-		b.until("still signed in", "location.pathname === '/ui/cluster'")
-		b.focus("header form button")
-		b.do(chromedp.KeyEvent("\r"))
-		b.holds("main", "You are signed out.")
-		b.open("/ui/tasks")
-		b.until("signed out", "location.pathname === '/ui/sign-in'")
+		b.Open("/")
+		b.Until("still signed in", "location.pathname === '/ui/'")
+		b.Focus("header form button")
+		b.Do(chromedp.KeyEvent("\r"))
+		b.Holds("main", "You are signed out.")
+		b.Open("/ui/tasks")
+		b.Until("signed out", "location.pathname === '/ui/sign-in'")
 	}
 }

@@ -81,12 +81,6 @@ func (c *Callers) Key(p access.Principal, now time.Time) (func(), error) {
 	return c.keys.Take(p.Key, perSecond(max(l.Rate, 0), max(l.Concurrency, 0)), [2]string{"key_rate", "key_concurrency"}, now)
 }
 
-// CountAgain counts another request within the current one.
-func (c *Callers) CountAgain(p access.Principal, now time.Time) error {
-	_, err := c.keys.Take(p.Key, perSecond(max(c.limitsOf(p).Rate, 0), 0), [2]string{"key_rate", "key_concurrency"}, now)
-	return err
-}
-
 // Quota returns how many tasks of a key may wait for a node. 0 means no limit.
 func (c *Callers) Quota(p access.Principal) int { return max(c.limitsOf(p).Quota, 0) }
 

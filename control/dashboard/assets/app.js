@@ -1,9 +1,14 @@
-// Keeps pages up to date. Every page also works without scripts.
-import { followPage } from './live.js';
-import { followOutput } from './output.js';
+// Keeps pages up to date, and follows a link that signs in. Every page also works without scripts.
+import { follow } from './live.js';
+
+const link = document.querySelector('form[data-at-once]');
+if (link instanceof HTMLFormElement) link.submit();
 
 const main = document.getElementById('main');
-if (main?.dataset.live) followPage(main);
+const stale = document.getElementById('stale');
+if (main && stale) follow(main, stale);
 
-const output = document.getElementById('output');
-if (output?.dataset.events) followOutput(output);
+// A page from the back/forward cache would show old data, and repeat the idempotency key of its form.
+addEventListener('pageshow', (shown) => {
+  if (shown.persisted) location.reload();
+});

@@ -1,112 +1,76 @@
-// Keeps a page up to date: when the server reports a change, the page is loaded again
-// and the differences are applied. Unchanged elements are not touched, so that focus,
-// selection and scroll position stay.
+// Keeps a page up to date by loading it again and again. Unlike an event stream, that holds none of the
+// browser's few connections, and continues by itself when a control node or the network is back.
+import { morph } from './morph.js';
 
-// say shows the state of the connection at the bottom of the page.
-export function say(text, tone = '') {
-  const link = document.getElementById('link');
-  link.textContent = text;
-  link.className = tone;
-}
+// The pauses between two updates, in milliseconds. A hidden tab only needs its title updated.
+const [SHORTEST, LONGEST] = [1000, 30000];
+// How long updates are held back after the pointer or the focus has moved in a list.
+const AIMING = 2000;
 
-// fresh loads a page as a document. The browser parses it, so that no script has to turn
-// text into markup.
-export function fresh(address) {
-  return new Promise((resolve, reject) => {
+/**
+ * Loads a page. The browser parses it, so that no script has to turn text into markup.
+ * @param {string} address
+ * @returns {Promise<Document | string>} the page, or a sentence that says why there is none
+ */
+function load(address) {
+  return new Promise((resolve) => {
     const request = new XMLHttpRequest();
     request.responseType = 'document';
-    request.timeout = 15000;
+    request.timeout = 20000;
     request.onload = () => {
-      if (request.status === 200 && request.responseXML && sameFile(request.responseURL, address)) resolve(request.responseXML);
-      else reject(new Error(`status ${request.status}`));
+      const page = request.responseXML;
+      if (new URL(request.responseURL).pathname.endsWith('/sign-in')) resolve('You are signed out. Reload the page to sign in.');
+      else if (request.status === 200 && page?.getElementById('main')) resolve(page);
+      else resolve(page?.querySelector('.fault')?.textContent ?? `The server answers with the status ${request.status}.`);
     };
-    request.onerror = request.ontimeout = () => reject(new Error('no answer'));
+    request.onerror = request.ontimeout = () => resolve('The control node does not answer. The page keeps trying.');
     request.open('GET', address);
     request.send();
   });
 }
 
-// sameFile is false if the request was redirected, for example to the sign-in page.
-function sameFile(a, b) {
-  return new URL(a, location.href).pathname === new URL(b, location.href).pathname;
+/**
+ * Waits, but no longer than until the tab is shown or hidden.
+ * @param {number} milliseconds
+ * @returns {Promise<void>}
+ */
+function pause(milliseconds) {
+  return new Promise((resolve) => {
+    setTimeout(resolve, milliseconds);
+    document.onvisibilitychange = () => resolve();
+  });
 }
 
-// take updates an element from the same element of a newly loaded document.
-export function take(id, from) {
-  const to = document.getElementById(id);
-  const now = from.getElementById(id);
-  if (to && now) morph(to, now);
-}
-
-// morph makes one element equal to another. Children are matched by their id, so that a
-// new row at the top of a table moves the other rows instead of rewriting them.
-function morph(to, from) {
-  for (const { name, value } of from.attributes) {
-    if (to.getAttribute(name) !== value) to.setAttribute(name, value);
-  }
-  for (const { name } of [...to.attributes]) {
-    if (!from.hasAttribute(name)) to.removeAttribute(name);
-  }
-  const wanted = new Set([...from.children].map((e) => e.id).filter(Boolean));
-  let at = to.firstChild;
-  for (const next of [...from.childNodes]) {
-    while (at?.id && at.id !== next.id && !wanted.has(at.id)) {
-      const gone = at;
-      at = at.nextSibling;
-      gone.remove();
-    }
-    const found = next.id ? [...to.children].find((e) => e.id === next.id) : null;
-    if (found && found !== at) to.insertBefore(found, at);
-    const same = found ?? (at && !at.id && at.nodeName === next.nodeName ? at : null);
-    if (!same) {
-      to.insertBefore(document.importNode(next, true), at);
+/**
+ * Updates a page for as long as it has an address in data-live.
+ * @param {HTMLElement} main
+ * @param {HTMLElement} stale shows why the page is out of date
+ */
+export async function follow(main, stale) {
+  let title = document.title;
+  let updated = new Date();
+  let took = 0;
+  // The rows of a busy cluster must not move away while somebody aims at one.
+  let aimed = -Infinity;
+  main.onpointermove = main.onkeyup = (/** @type {Event} */ { target }) => {
+    if (target instanceof Element && target.closest('.list, .rows')) aimed = performance.now();
+  };
+  while (main.dataset.live) {
+    // A page that is expensive for the server is updated less often.
+    await pause(document.hidden ? LONGEST : Math.min(LONGEST, SHORTEST + 10 * took));
+    const began = performance.now();
+    const page = await load(main.dataset.live);
+    took = Math.min(1000, performance.now() - began);
+    if (typeof page === 'string') {
+      const text = `This page shows the state of ${updated.toISOString().slice(11, 19)} UTC. ${page}`;
+      if (stale.textContent !== text) stale.textContent = text;
+      document.title = `(out of date) ${title}`;
       continue;
     }
-    if (same === at) at = at.nextSibling;
-    if (same.nodeType === Node.ELEMENT_NODE) morph(same, next);
-    else if (same.data !== next.data) same.data = next.data;
+    if (performance.now() - aimed < AIMING) continue;
+    morph(main, page.getElementById('main') ?? main);
+    document.title = title = page.title;
+    stale.textContent = '';
+    updated = new Date();
   }
-  while (at) {
-    const gone = at;
-    at = at.nextSibling;
-    gone.remove();
-  }
-}
-
-// followPage opens the page's event stream, and updates the page after each event.
-export function followPage(main) {
-  let asking = false;
-  let again = false;
-  const events = new EventSource(main.dataset.live);
-  const refresh = async () => {
-    if (asking) {
-      again = true;
-      return;
-    }
-    asking = true;
-    do {
-      again = false;
-      try {
-        const page = await fresh(location.href);
-        // Keep what the user is typing.
-        const form = main.querySelector('form.filter');
-        if (form?.contains(document.activeElement)) page.querySelector('form.filter')?.replaceWith(page.importNode(form, true));
-        page.getElementById('main').dataset.live = main.dataset.live;
-        take('main', page);
-        say('Live', 'good');
-      } catch (fault) {
-        say(`This page could not be updated (${fault.message}). Reload it.`, 'bad');
-      }
-    } while (again);
-    asking = false;
-  };
-  events.onopen = () => say('Live', 'good');
-  events.addEventListener('changed', refresh);
-  events.onerror = () => {
-    if (events.readyState === EventSource.CLOSED) say('No longer live: reload this page. You may have to sign in again.', 'bad');
-    else say('Connection lost; reconnecting.', 'warn');
-  };
-  // Browsers limit the number of streams, so a page in the back/forward cache closes its own.
-  addEventListener('pagehide', () => events.close());
-  addEventListener('pageshow', (shown) => { if (shown.persisted) location.reload(); });
 }

@@ -119,7 +119,7 @@ func (s *caller) want(ctx context.Context, status int, into any, method, path, b
 
 // allowedForAllRoles reports whether keys of every role may use the path.
 func allowedForAllRoles(path string) bool {
-	for _, prefix := range []string{"/v1.", "/v2/tasks", "/v2/batches", "/v2/webhooks", "/v2/logs", "/docs", "/openapi.yaml"} {
+	for _, prefix := range []string{"/v1.", "/v2/tasks", "/v2/batches", "/v2/webhooks", "/v2/logs", "/v2/overview", "/v2/dashboard", "/docs", "/openapi.yaml"} {
 		if strings.HasPrefix(path, prefix) {
 			return true
 		}

@@ -106,6 +106,8 @@ func checksOf(t Target) []Check {
 		Check{"listBatches", "list batches", batches.list},
 		Check{"retryBatch", "submit its failed item again", batches.retry},
 		Check{"cancelBatch", "cancel that batch", batches.cancel},
+		Check{"getOverview", "read the overview of the last hour", tasks.overview},
+		Check{"createDashboardLink", "refuse a link to the dashboard with an unknown parameter", tasks.noDashboardLink},
 		Check{"listWebhooks", "list the calls of webhooks that wait", tasks.webhooks},
 		Check{"removeWebhooks", "refuse to remove them with an unknown parameter", tasks.removeNoWebhooks},
 		Check{"listNodes", "list nodes", nodes.nodes},

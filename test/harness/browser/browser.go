@@ -16,7 +16,7 @@ const lifetime = 2 * time.Minute
 // Start returns the context of a tab in a new Chromium, which starts with the first action.
 // The options may add a listener for the tab's events. The browser and its files are removed
 // when the test ends.
-func Start(t *testing.T, options ...chromedp.ContextOption) context.Context {
+func Start(t testing.TB, options ...chromedp.ContextOption) context.Context {
 	t.Helper()
 	// The browser leaves files in TMPDIR. The name is short because the directory
 	// contains sockets.

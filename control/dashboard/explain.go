@@ -1,0 +1,178 @@
+package dashboard
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"ecs/control/dashboard/terminal"
+	"ecs/proto/api"
+)
+
+// badge is a state in words. Its tone gives it a colour and a symbol: good, bad, warn, live, wait or off.
+type badge struct{ Text, Tone string }
+
+// outcomeWords has the outcomes whose names are not plain words.
+var outcomeWords = map[string]string{api.OutcomeOOMKilled: "out of memory", api.OutcomeQueueExpired: "waited too long", api.OutcomeDeadlineExceeded: "past deadline"}
+
+func outcomeBadge(outcome string, exit *int) badge {
+	switch {
+	case outcome == "":
+		return badge{"running", "live"}
+	case outcome == api.OutcomeCancelled:
+		return badge{outcome, "off"}
+	case outcome != api.OutcomeExited || exit == nil:
+		return badge{cmp.Or(outcomeWords[outcome], strings.ReplaceAll(outcome, "_", " ")), "bad"}
+	case *exit == 0:
+		return badge{"succeeded", "good"}
+	}
+	return badge{fmt.Sprintf("failed, exit %d", *exit), "bad"}
+}
+
+func commandOf(s api.Spec) string {
+	return cmp.Or(shell(slices.Concat(s.Entrypoint, s.Command)), "(the image's own command)")
+}
+
+// taskRow puts a task into words.
+type taskRow struct {
+	api.Task
+	Operates bool // the visitor may see nodes and other keys
+}
+
+func (t *request) rows(tasks []api.Task) (rows []taskRow) {
+	for i := range tasks {
+		rows = append(rows, taskRow{tasks[i], t.operates()})
+	}
+	return rows
+}
+
+// Badge returns the task's state.
+func (r taskRow) Badge() badge {
+	switch {
+	case r.Stopping != "":
+		return badge{"stopping", "warn"}
+	case r.State == api.StatePending:
+		return badge{"waiting", "wait"}
+	case r.State == api.StateAssigned:
+		return badge{"starting", "live"}
+	}
+	return outcomeBadge(r.Outcome, r.ExitCode)
+}
+
+// Failed reports whether the task has failed.
+func (r taskRow) Failed() bool { return r.Badge().Tone == "bad" }
+
+// Waited returns how long the task has waited for its first node.
+func (r taskRow) Waited() string {
+	until := cmp.Or(r.FinishedAt, time.Now())
+	if len(r.Attempts) > 0 {
+		until = r.Attempts[0].Placed
+	}
+	return duration(until.Sub(r.SubmittedAt))
+}
+
+// Ran returns how long the program has run in its last attempt, or "" if it has not started.
+func (r taskRow) Ran() string {
+	if r.Times != nil && r.Times.Run != nil && *r.Times.Run > 0 {
+		return durationMS(*r.Times.Run)
+	}
+	if n := len(r.Attempts); n > 0 && r.State != api.StatePending && !r.Attempts[n-1].Started.IsZero() {
+		return duration(cmp.Or(r.Attempts[n-1].Ended, time.Now()).Sub(r.Attempts[n-1].Started))
+	}
+	return ""
+}
+
+// Why says in one sentence what the task is doing, or why it has ended.
+func (r taskRow) Why() string {
+	node := cmp.Or(r.NodeName, r.Node)
+	switch {
+	case r.Finished():
+		return sentence(r.WithNodeNames(r.ending()))
+	case r.Stopping != "":
+		return "The program was asked to stop, and is killed if it has not ended after its grace period."
+	case r.State == api.StateRunning:
+		return sentence("the program is running on " + node)
+	case r.State == api.StateAssigned && r.Spec.AwaitFiles:
+		return sentence("the node " + node + " is getting the image and waits for the task's files")
+	case r.State == api.StateAssigned:
+		return sentence("the node " + node + " is getting the image and starting the container")
+	case r.WaitingBecause != "":
+		return sentence("the task waits because " + r.WithNodeNames(r.WaitingBecause))
+	}
+	return "The task waits for a node."
+}
+
+func (r taskRow) ending() string {
+	var what string
+	switch {
+	case r.Outcome == api.OutcomeOOMKilled:
+		return "the program was killed because it needed more than its " + size(int64(r.Spec.Resources.Memory)) + " of memory"
+	case r.Outcome == api.OutcomeTimedOut:
+		return "the program was stopped at its time limit of " + duration(time.Duration(r.Spec.Timeouts.Run))
+	case r.Outcome == api.OutcomeCancelled && strings.HasPrefix(r.Reason, "cancelled"):
+		return "the task was " + r.Reason
+	case r.Outcome == api.OutcomeCancelled:
+		what = "the task was cancelled"
+	case r.Outcome == api.OutcomeExited && r.Signal != "":
+		what = "the program was ended by the signal " + r.Signal
+	case r.Outcome == api.OutcomeExited && r.ExitCode != nil:
+		what = fmt.Sprintf("the program exited with code %d", *r.ExitCode)
+	case r.Outcome == api.OutcomeNodeLost || r.Outcome == api.OutcomeInterrupted || r.Outcome == api.OutcomeDeadlineExceeded:
+		what = "the task could not finish"
+	default:
+		what = "the program could not start"
+	}
+	return strings.TrimSuffix(what+": "+r.Reason, ": ")
+}
+
+// WithNodeNames replaces the ids of the task's nodes in a text by their names.
+func (r taskRow) WithNodeNames(text string) string {
+	for _, a := range r.Attempts {
+		if a.NodeName != "" && !strings.Contains(a.NodeName, a.Node) {
+			text = strings.ReplaceAll(text, "node "+a.Node, "node "+a.NodeName)
+		}
+	}
+	return text
+}
+
+// ErrorLine returns what errorLine finds, as far as the API has sent the end of the output with the task.
+func (r taskRow) ErrorLine() string { return r.errorLine(inlineEnd(r.Stdout), inlineEnd(r.Stderr)) }
+
+func inlineEnd(s *api.Stream) []byte {
+	if s == nil {
+		return nil
+	}
+	if all, err := s.Content(); err == nil && int64(len(all)) == s.Bytes {
+		return all
+	}
+	tail, _ := s.TailContent() // without it, no line is quoted
+	return tail
+}
+
+var looksLikeError = regexp.MustCompile(`(?i)(error|exception|panic|fatal|fail|failed)\b`)
+
+// errorLine guesses which line says why a program has exited with an error: the last one that looks
+// like an error and is not indented like a stack trace, or else the last one on standard error.
+func (r taskRow) errorLine(stdout, stderr []byte) string {
+	if r.Outcome != api.OutcomeExited || !r.Failed() {
+		return ""
+	}
+	const searched = 4 << 10
+	lines := func(b []byte) []string {
+		return strings.Split(strings.TrimSpace(terminal.Plain(string(b[max(0, len(b)-searched):]))), "\n")
+	}
+	candidates := lines(stderr)
+	last := strings.TrimSpace(candidates[len(candidates)-1])
+	if last == "" {
+		candidates = lines(stdout)
+	}
+	for _, line := range slices.Backward(candidates) {
+		if looksLikeError.MatchString(line) && line[0] != ' ' && line[0] != '\t' {
+			return brief(line)
+		}
+	}
+	return brief(last)
+}

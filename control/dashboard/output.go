@@ -1,0 +1,232 @@
+package dashboard
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ecs/control/dashboard/terminal"
+	"ecs/proto/api"
+)
+
+// A page shows at most this much of each stream. Links lead to the rest.
+const (
+	maxShownBytes = 128 << 10
+	maxShownLines = 2000
+)
+
+// pane is what a task's page shows of one stream: its end, the lines around an offset, or the lines
+// that a search has found.
+type pane struct {
+	Name           string
+	Bytes          int64 // that the program has written
+	Lines          []line
+	Earlier, Later string // URLs of the neighbouring parts, if there are any
+	AtEnd          bool   // it shows the end of the stream
+	Matches        int    // lines that the search has found, including those that are not shown
+	Fault          string // why output is missing
+
+	end    []byte     // of the stream, if it is known
+	resume url.Values // lets the page's next update skip what has scrolled out of it
+}
+
+// line is one line of output.
+type line struct {
+	Offset int64
+	Spans  []span
+	Gap    int64 // bytes before it that were not kept
+}
+
+type span struct {
+	terminal.Span
+	Found bool
+}
+
+// streamReader reads one stream of a task.
+type streamReader struct {
+	caller Caller
+	target string
+	stored *api.Stream // nil while the task has not finished
+}
+
+// copy writes the bytes in [from, to) to w. For a running task it continues beyond to.
+func (s streamReader) copy(ctx context.Context, w io.Writer, from, to int64) error {
+	if s.stored == nil {
+		return s.caller.Read(ctx, fmt.Sprintf("%s&offset=%d", s.target, from), 0, 0, w)
+	}
+	if to = min(to, s.stored.Kept); from >= to {
+		return nil
+	}
+	if head := s.head(); to <= int64(len(head)) {
+		_, err := w.Write(head[from:to])
+		return err
+	}
+	return s.caller.Read(ctx, s.target, from, to-from, w)
+}
+
+// head returns the beginning of a finished stream, which the control nodes have.
+func (s streamReader) head() []byte {
+	if s.stored == nil {
+		return nil
+	}
+	b, _ := s.stored.Content() // the API has just encoded it
+	return b
+}
+
+// tail returns the end of a stream that was longer than what is kept, and its offset.
+func (s streamReader) tail() ([]byte, int64) {
+	if s.stored == nil {
+		return nil, 0
+	}
+	b, _ := s.stored.TailContent() // the API has just encoded it
+	return b, s.stored.TailOffset
+}
+
+// readPane reads the part of a stream that the request asks for.
+func readPane(ctx context.Context, t *request, task *api.Task, name string, stored *api.Stream) *pane {
+	p, q := &pane{Name: name, end: inlineEnd(stored)}, t.r.URL.Query()
+	s := streamReader{t.v, t.subject("tasks") + "/output?stream=" + name, stored}
+	if find := q.Get("find"); find != "" {
+		p.search(ctx, s, find)
+	} else if at, err := strconv.ParseUint(q.Get(name), 10, 62); err == nil {
+		p.showAround(ctx, s, int64(at))
+	} else {
+		skip := fmt.Sprintf("skip-%s-%d", name, len(task.Attempts)) // the next attempt begins at 0 again
+		from, _ := strconv.ParseUint(q.Get(skip), 10, 62)           // 0 when the page is opened
+		p.resume = url.Values{skip: {strconv.FormatInt(p.showEnd(ctx, s, int64(from)), 10)}}
+	}
+	if stored != nil {
+		p.Bytes = stored.Bytes
+	}
+	return p
+}
+
+// showEnd shows the end of the stream, and returns the offset from which it has kept the bytes. For a
+// running task, whose length is unknown, it reads from the given offset.
+func (p *pane) showEnd(ctx context.Context, s streamReader, from int64) int64 {
+	if s.stored != nil {
+		from = max(0, s.stored.Kept-maxShownBytes)
+	}
+	w := p.read(ctx, s, from, math.MaxInt64)
+	if p.Fault == "" && s.stored != nil && !s.stored.Truncated {
+		p.end = w.kept
+	}
+	p.AtEnd = true
+	p.show(s, w, math.MaxInt64, maxShownLines, 0)
+	return w.from
+}
+
+func (p *pane) showAround(ctx context.Context, s streamReader, at int64) {
+	if s.stored != nil {
+		at = min(at, s.stored.Kept)
+	}
+	w := p.read(ctx, s, max(0, at-maxShownBytes/2), at+maxShownBytes/2)
+	p.show(s, w, at, maxShownLines/2, maxShownLines/2)
+}
+
+// read returns the last bytes of [from, to), or the beginning of the stream if its agent does not send them.
+func (p *pane) read(ctx context.Context, s streamReader, from, to int64) *window {
+	w := &window{from: from, to: to, seen: from}
+	if err := s.copy(ctx, w, from, to); err != nil {
+		p.Fault = whyUnreadable(err)
+		if head := s.head(); head != nil {
+			p.Fault += " Only its beginning is shown."
+			return &window{kept: head}
+		}
+	}
+	p.Bytes = w.seen
+	return w
+}
+
+func whyUnreadable(err error) string {
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Detail != "" {
+		return sentence(p.Detail)
+	}
+	return "The node that has the output did not send it whole and in time. Reload the page to try again."
+}
+
+// show takes the lines of a window that are before and after an offset, and links to the rest.
+func (p *pane) show(s streamReader, w *window, at int64, before, after int) {
+	lines := splitLines(w.kept, w.from)
+	if w.from > 0 && len(lines) > 1 && lines[1].Offset-w.from < maxShownBytes/4 {
+		lines = lines[1:] // it is likely to be only the end of a line
+	}
+	middle := slices.IndexFunc(lines, func(l line) bool { return l.Offset >= at })
+	if middle < 0 {
+		middle = len(lines)
+	}
+	end, available := w.from+int64(len(w.kept)), w.seen
+	if middle+after < len(lines) {
+		end, lines = lines[middle+after].Offset, lines[:middle+after]
+	}
+	p.Lines = lines[max(0, middle-before):]
+	if len(p.Lines) > 0 && p.Lines[0].Offset > 0 {
+		p.Earlier = p.Around(p.Lines[0].Offset)
+	}
+	if s.stored != nil && p.Fault == "" {
+		available = s.stored.Kept
+	}
+	if end < available {
+		p.Later = p.Around(end)
+	} else if s.stored != nil && s.stored.Truncated {
+		rest := append(splitLines(s.tail()), line{Offset: s.stored.Bytes})
+		rest[0].Gap = rest[0].Offset - end
+		p.Lines = append(p.Lines, rest...)
+	}
+}
+
+// Around returns the URL of the lines around an offset.
+func (p *pane) Around(offset int64) string { return fmt.Sprintf("?%s=%d#%[1]s-%[2]d", p.Name, offset) }
+
+func splitLines(b []byte, offset int64) (lines []line) {
+	var term terminal.Terminal
+	for raw := range bytes.Lines(b) {
+		l := line{Offset: offset}
+		for _, s := range term.Write(string(raw)) {
+			l.Spans = append(l.Spans, span{Span: s})
+		}
+		lines, offset = append(lines, l), offset+int64(len(raw))
+	}
+	return lines
+}
+
+// window keeps the last maxShownBytes that are written to it before the offset to.
+type window struct {
+	from, to int64 // from is the offset of kept
+	seen     int64 // the offset after all that was written
+	kept     []byte
+}
+
+func (w *window) Write(b []byte) (int, error) {
+	w.kept = append(w.kept, b[:max(0, min(int64(len(b)), w.to-w.seen))]...)
+	w.seen += int64(len(b))
+	if over := len(w.kept) - maxShownBytes; over > 0 {
+		w.kept, w.from = w.kept[over:], w.from+int64(over)
+	}
+	return len(b), nil
+}
+
+// search shows the lines of the whole stream that contain a text, in any case.
+func (p *pane) search(ctx context.Context, s streamReader, text string) {
+	f := &finder{text: strings.ToLower(text)}
+	if err := s.copy(ctx, f, 0, math.MaxInt64); err != nil {
+		p.Fault = whyUnreadable(err) + " The search is incomplete."
+		if f.offset == 0 && len(f.partial) == 0 {
+			_, _ = f.Write(s.head()) // a finder never fails
+		}
+	}
+	f.endLine()
+	p.Bytes = f.offset
+	tail, offset := s.tail()
+	f.offset = offset
+	_, _ = f.Write(tail)
+	f.endLine()
+	p.Lines, p.Matches = f.lines, f.matches
+}

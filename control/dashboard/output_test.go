@@ -1,0 +1,148 @@
+package dashboard
+
+import (
+	"context"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"ecs/control/dashboard/terminal"
+	"ecs/proto/api"
+)
+
+// written is an API that has one stream.
+type written struct {
+	Visit
+	text string
+	read int
+}
+
+func (v *written) Read(_ context.Context, target string, from, n int64, w io.Writer) error {
+	if _, offset, ok := strings.Cut(target, "offset="); ok {
+		from, _ = strconv.ParseInt(offset, 10, 64)
+	}
+	rest := v.text[from:]
+	if n > 0 {
+		rest = rest[:n]
+	}
+	v.read += len(rest)
+	for piece := range slices.Chunk([]byte(rest), 10_000) {
+		w.Write(piece)
+	}
+	return nil
+}
+
+func (v *written) pane(link string, stored *api.Stream) *pane {
+	query, _, _ := strings.Cut(link, "#")
+	return readPane(context.Background(), &request{v: v, r: httptest.NewRequest(http.MethodGet, "/"+query, nil)}, new(api.Task), api.Stdout, stored)
+}
+
+func textOf(lines ...line) string {
+	var b strings.Builder
+	for _, l := range lines {
+		for _, s := range l.Spans {
+			b.WriteString(s.Text)
+		}
+	}
+	return b.String()
+}
+
+func TestLinksLeadThroughAllOfTheOutput(t *testing.T) {
+	for seed, longest := range []int{20, 200, 20_000, 60_000, 400_000} {
+		random := rand.New(rand.NewPCG(uint64(seed), 0))
+		var b strings.Builder
+		for b.Len() < 300_000 {
+			b.WriteString(strings.Repeat(strconv.Itoa(random.IntN(10)), random.IntN(longest)) + "\n")
+		}
+		v := &written{text: b.String()}
+		for _, stored := range []*api.Stream{nil, {Bytes: int64(b.Len()), Kept: int64(b.Len())}} {
+			open := func(link string) (p *pane, from, to int) {
+				p = v.pane(link, stored)
+				text := textOf(p.Lines...)
+				if from = int(p.Lines[0].Offset); !strings.HasPrefix(v.text[from:], text) || len(text) > maxShownBytes || len(p.Lines) > maxShownLines {
+					t.Fatalf("lines up to %d, %s: got %d lines and %d bytes, which are wrong or too many", longest, link, len(p.Lines), len(text))
+				}
+				return p, from, from + len(text)
+			}
+			for link, reached := "", b.Len(); reached > 0; {
+				p, from, to := open(link)
+				if from >= reached || to < reached {
+					t.Fatalf("lines up to %d: %q shows %d to %d, want what is before %d", longest, link, from, to, reached)
+				}
+				link, reached = p.Earlier, from
+			}
+			for link, reached := "?stdout=0", 0; reached < b.Len(); {
+				p, from, to := open(link)
+				if from > reached || to <= reached {
+					t.Fatalf("lines up to %d: %q shows %d to %d, want what is after %d", longest, link, from, to, reached)
+				}
+				link, reached = p.Later, to
+			}
+		}
+	}
+}
+
+func TestUpdatesDoNotReadAllOutputAgain(t *testing.T) {
+	v := &written{text: strings.Repeat("an old line\n", 100_000)}
+	next := v.pane("", nil).resume
+	v.text, v.read = v.text+"new\n", 0
+	if p := v.pane("?"+next.Encode(), nil); v.read > maxShownBytes+4 || !strings.HasSuffix(textOf(p.Lines...), "line\nnew\n") || p.Bytes != int64(len(v.text)) {
+		t.Errorf("read %d bytes, and counted %d", v.read, p.Bytes)
+	}
+}
+
+func TestTruncatedOutputShowsItsGapAndItsEnd(t *testing.T) {
+	stored := &api.Stream{Data: "first\n", Kept: 6, Bytes: 105, Truncated: true, Tail: "last\n", TailOffset: 100}
+	if p := new(written).pane("", stored); textOf(p.Lines...) != "first\nlast\n" || p.Lines[1].Gap != 94 {
+		t.Errorf("got %+v", p.Lines)
+	}
+	if p := new(written).pane("?find=ST", stored); p.Matches != 2 || p.Lines[1].Offset != 100 {
+		t.Errorf("the search has found %+v", p.Lines)
+	}
+}
+
+func TestSearchFindsTextAnywhereInALongLine(t *testing.T) {
+	for at := maxSearchedLine - 8; at <= maxSearchedLine; at++ {
+		if p := (&written{text: strings.Repeat("x", at) + "Needle, and more"}).pane("?find=needle", nil); p.Matches != 1 {
+			t.Errorf("at %d: got %d matches", at, p.Matches)
+		}
+	}
+}
+
+func FuzzSearchMarksWhatItFinds(f *testing.F) {
+	f.Add("an \x1b[31mErr\x1b[0mor\nİstanbul error", "ERROR")
+	f.Add("\xff\u212a\r\n", "k")
+	f.Fuzz(func(t *testing.T, output, text string) {
+		if text == "" || len(output) >= maxSearchedLine {
+			return
+		}
+		for _, l := range (&written{text: output}).pane("?find="+url.QueryEscape(text), nil).Lines {
+			found := textOf(line{Spans: slices.DeleteFunc(slices.Clone(l.Spans), func(s span) bool { return !s.Found })})
+			if found == "" || strings.ReplaceAll(strings.ToLower(found), strings.ToLower(text), "") != "" || !strings.HasPrefix(terminal.Plain(output[l.Offset:]), textOf(l)) {
+				t.Fatalf("got %+v", l)
+			}
+		}
+	})
+}
+
+func TestTheQuotedLineIsTheError(t *testing.T) {
+	failed := taskRow{Task: api.Task{State: api.StateFinished, Outcome: api.OutcomeExited, ExitCode: new(1)}}
+	for _, c := range []struct{ stdout, stderr, want string }{
+		{"", "Traceback:\n  raise KeyError(x)\nKeyError: 1\n", "KeyError: 1"},
+		{"", "TypeError: no\n    at fail (a.js)\n\nNode.js v24\n", "TypeError: no"},
+		{"", "panic: boom\n\ngoroutine 1:\nmain.main()\n\t/a.go:3\n", "panic: boom"},
+		{"error", "sh: x: not found\n\n", "sh: x: not found"},
+		{"ok a\nFAIL b\nok c\n", "", "FAIL b"},
+		{"hello\n", "", ""},
+	} {
+		if got := failed.errorLine([]byte(c.stdout), []byte(c.stderr)); got != c.want {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package dashboard
+
+import (
+	"fmt"
+	"net/url"
+
+	"ecs/proto/api"
+)
+
+const (
+	// Failures need attention if at least failureShare percent of the tasks of the last recentMinutes have failed.
+	recentMinutes = 5
+	failureShare  = 10
+	// maxSickNamed is how many sick nodes the top of the overview names.
+	maxSickNamed = 4
+)
+
+// overviewView is the first page.
+type overviewView struct {
+	api.Overview
+	Concerns          []concern
+	Charts            []chart
+	Now, Failures     []taskRow
+	BatchRows         []batchRow
+	Zones             []zoneView
+	Agents, Accepting int
+}
+
+// concern is something that needs attention, with a link to the page that says more.
+type concern struct {
+	Text       string
+	Link, Path string // Path follows the dashboard's base
+}
+
+type zoneView struct {
+	api.Zone
+	Rows []nodeRow
+}
+
+func overviewPage(t *request) error {
+	v := new(overviewView)
+	if err := t.v.Ask("/v2/overview?"+t.owned(url.Values{}).Encode(), &v.Overview); err != nil {
+		return err
+	}
+	v.Now, v.Failures, v.BatchRows = t.rows(v.RunningTasks), t.rows(v.FailedTasks), batchRows(v.Batches)
+	v.Charts = chartsOf(&v.Overview)
+	if !v.HasLeader {
+		v.concern("the cluster has no leader, so it accepts and places no tasks; if this lasts, most of its control nodes are unreachable", "", "")
+	}
+	if v.Cluster != nil {
+		v.addCluster()
+	}
+	v.judgeTasks()
+	title := "Overview"
+	if n := len(v.Concerns); n > 0 {
+		title = fmt.Sprintf("(%d) %s", n, title)
+	}
+	return t.renderLive("overview", page{Title: title, Nav: "overview", Data: v})
+}
+
+func (v *overviewView) concern(text, link, path string) {
+	v.Concerns = append(v.Concerns, concern{sentence(text), link, path})
+}
+
+func (v *overviewView) addCluster() {
+	for _, w := range v.Cluster.Warnings {
+		v.concern(w, "See the control plane", "cluster")
+	}
+	sick, named := 0, 0
+	for _, z := range v.Cluster.Zones {
+		v.Agents, v.Accepting, sick = v.Agents+z.Agents, v.Accepting+z.Accepting, sick+z.Sick
+		zone := zoneView{Zone: z}
+		for i := range z.Nodes {
+			n := nodeRow{z.Nodes[i]}
+			zone.Rows = append(zone.Rows, n)
+			if n.Sick() && named < maxSickNamed {
+				named++
+				v.concern(n.Why(), "See the node", "nodes/"+url.PathEscape(n.ID))
+			}
+		}
+		v.Zones = append(v.Zones, zone)
+	}
+	if sick > named {
+		v.concern(fmt.Sprintf("altogether, %s nodes are lost, unfit or failing", count(sick)), "See the nodes", "nodes")
+	}
+	if v.Accepting == 0 {
+		v.concern("no node accepts tasks, so new tasks have to wait", "See the nodes", "nodes")
+	}
+}
+
+func (v *overviewView) judgeTasks() {
+	all, failed := 0, 0
+	for _, m := range v.Minutes[max(0, len(v.Minutes)-recentMinutes):] {
+		all, failed = all+finished(m), failed+m.Failed
+	}
+	if percent(failed, all) >= failureShare {
+		v.concern(fmt.Sprintf("%s of %s failed in the last %d minutes", count(failed), plural(all, "task"), recentMinutes), "See the failures", "tasks?failed=true")
+	}
+	// The items of a large batch are meant to wait for each other.
+	if t := v.Stuck; t != nil && (t.Batch == "" || v.Running == 0) {
+		text := "a task that was submitted " + ago(t.SubmittedAt) + " still waits"
+		if t.WaitingBecause != "" {
+			text += ", because " + t.WaitingBecause
+		}
+		v.concern(text, "See the task", "tasks/"+url.PathEscape(t.ID))
+	}
+}
+
+func finished(p api.Period) int { return p.Succeeded + p.Failed + p.Cancelled }
