@@ -13,6 +13,7 @@ import (
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/cluster"
 	"ecs/cmd/ecsctl/contexts"
+	"ecs/cmd/ecsctl/dashboard"
 	"ecs/cmd/ecsctl/dep"
 	"ecs/cmd/ecsctl/dev"
 	"ecs/cmd/ecsctl/images"
@@ -25,7 +26,7 @@ import (
 
 var ecsctl = cli.Program{
 	{Title: "Running tasks", Commands: []cli.Command{
-		run.Command, batch.Command, run.Attach, contexts.Command, images.Command,
+		run.Command, batch.Command, run.Attach, dashboard.Command, contexts.Command, images.Command,
 		tasks.Command, tasks.PS, tasks.Logs, tasks.Inspect, tasks.Wait, tasks.Stop, tasks.Kill, tasks.Copy, tasks.Exec,
 	}},
 	{Title: "Operating a cluster", Commands: []cli.Command{

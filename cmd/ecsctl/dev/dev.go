@@ -155,6 +155,9 @@ func printDev(e *cli.Env, s *devcluster.Status, json bool) error {
 	if err := t.Print(e.Stdout); err != nil {
 		return err
 	}
+	if len(s.Endpoints) > 0 {
+		fmt.Fprintf(e.Stdout, "\nThe dashboard is at %s/ui/, and `ecsctl dashboard` opens it signed in.\n", s.Endpoints[0])
+	}
 	fmt.Fprintf(e.Stdout, "\nFiles are in %s. For other programs, such as curl:\n\n  export ECS_ENDPOINT=%s\n  export ECS_KEY=%s\n  export ECS_SECRET=%s\n",
 		s.Dir, strings.Join(s.Endpoints, ","), s.Key, s.Secret)
 	return nil
