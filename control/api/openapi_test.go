@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -100,7 +101,7 @@ func (d *description) check(method, path, body string, a answer) error {
 			pointer = strings.TrimPrefix(ref, "#")
 		}
 		kind, _, _ := strings.Cut(a.header.Get("Content-Type"), ";")
-		if err := d.typed(pointer, kind, a); err != nil {
+		if err := errors.Join(d.typed(pointer, kind, a), d.explained(response, pointer, a)); err != nil {
 			return fmt.Errorf("%s returns %d: %w", name, a.status, err)
 		}
 		d.mu.Lock()
@@ -118,13 +119,34 @@ func (d *description) check(method, path, body string, a answer) error {
 	return nil
 }
 
-// typed checks the content type of an answer, if the document has any for it.
-func (d *description) typed(pointer, kind string, a answer) error {
+// object returns the part of the document at a JSON pointer.
+func (d *description) object(pointer string) map[string]any {
 	var at any = d.document
 	for _, part := range strings.Split(strings.TrimPrefix(pointer, "/"), "/") {
 		at = at.(map[string]any)[unescape(part)]
 	}
-	content, described := at.(map[string]any)["content"].(map[string]any)
+	return at.(map[string]any)
+}
+
+// explained checks that the description of an error's status names the error's code.
+func (d *description) explained(response map[string]any, pointer string, a answer) error {
+	var p api.Problem
+	if a.status < 400 || json.Unmarshal(a.body, &p) != nil || p.Code == "" {
+		return nil
+	}
+	text, own := response["description"].(string)
+	if !own {
+		text, _ = d.object(pointer)["description"].(string)
+	}
+	if !strings.Contains(text, "`"+string(p.Code)+"`") {
+		return fmt.Errorf("the description of this status does not name the code `%s`", p.Code)
+	}
+	return nil
+}
+
+// typed checks the content type of an answer, if the document has any for it.
+func (d *description) typed(pointer, kind string, a answer) error {
+	content, described := d.object(pointer)["content"].(map[string]any)
 	if _, ok := content[kind]; described && len(a.body) > 0 && !ok {
 		return fmt.Errorf("content type %q is not documented", kind)
 	}
@@ -143,6 +165,15 @@ func (d *description) fits(pointer string, body []byte) error {
 	return schema.Validate(v)
 }
 
+// documentedName returns the method and path of a route as openapi.yaml has them.
+func documentedName(rt route) string {
+	path := regexp.MustCompile(`:([a-z]+)`).ReplaceAllString(rt.path, "{$1}")
+	if strings.HasPrefix(path, "/v1") {
+		path = strings.TrimSuffix(path, "/") // described once, because generators make the same name of both
+	}
+	return rt.method + " " + path
+}
+
 func TestDescriptionNamesEveryRouteAndNoOther(t *testing.T) {
 	d, err := described()
 	if err != nil {
@@ -150,11 +181,7 @@ func TestDescriptionNamesEveryRouteAndNoOther(t *testing.T) {
 	}
 	routed := make(map[string]bool)
 	for _, rt := range new(resources).routes() {
-		path := regexp.MustCompile(`:([a-z]+)`).ReplaceAllString(rt.path, "{$1}")
-		if strings.HasPrefix(path, "/v1") {
-			path = strings.TrimSuffix(path, "/") // described once, because generators make the same name of both
-		}
-		name := rt.method + " " + path
+		name := documentedName(rt)
 		routed[name] = true
 		if _, ok := d.operations[name]; !ok {
 			t.Errorf("%s is served but not documented", name)

@@ -67,16 +67,16 @@ paths:
       responses:
         '200': {$ref: '#/components/responses/FinishedTask'}
         '202': {$ref: '#/components/responses/AcceptedTask'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadTask'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
-        '429': {$ref: '#/components/responses/Limited'}
-        '409': {$ref: '#/components/responses/Problem'}
-        '408': {$ref: '#/components/responses/Problem'}
-        '413': {$ref: '#/components/responses/Problem'}
-        '415': {$ref: '#/components/responses/Problem'}
-        '422': {$ref: '#/components/responses/Problem'}
-        '503': {$ref: '#/components/responses/Later'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key''s role, one of its ceilings or its allowed registries forbid the task; `detail` says which (`forbidden`).'}
+        '429': {$ref: '#/components/responses/Limited', description: 'The key or address sends too many requests (`rate_limited`), too many of the key''s tasks wait (`quota_exceeded`), or too many calls of its webhooks wait (`no_room`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The `Idempotency-Key` was used with another request (`key_conflict`). The request needs a feature that an unfinished upgrade has not enabled yet (`upgrade_pending`).'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '422': {$ref: '#/components/responses/Unschedulable'}
+        '503': {$ref: '#/components/responses/Later', description: 'The queue is full (`queue_full`), there is no leader (`no_leader`), or the node is busy (`busy`). After `outcome_unknown` the task may exist, so repeat the request with the same `Idempotency-Key`.'}
     get:
       tags: [tasks]
       operationId: listTasks
@@ -109,9 +109,9 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TaskList'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key may not run tasks, or `owner` names other keys, which needs the role `operate` (`forbidden`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/tasks/{id}:
@@ -132,11 +132,11 @@ paths:
         - $ref: '#/components/parameters/cid'
       responses:
         '200': {$ref: '#/components/responses/FinishedTask'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
         '429': {$ref: '#/components/responses/Limited'}
-        '404': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/NoTask'}
         '503': {$ref: '#/components/responses/Later'}
 
   /v2/tasks/{id}/cancel:
@@ -157,11 +157,11 @@ paths:
       responses:
         '200': {$ref: '#/components/responses/FinishedTask'}
         '202': {$ref: '#/components/responses/AcceptedTask'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadAction'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
         '429': {$ref: '#/components/responses/Limited'}
-        '404': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/NoTask'}
         '503': {$ref: '#/components/responses/Later'}
 
   /v2/tasks/{id}/output:
@@ -205,14 +205,14 @@ paths:
           description: The range
           headers: *streamHeaders
           content: {application/octet-stream: {}}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
         '429': {$ref: '#/components/responses/Limited'}
-        '404': {$ref: '#/components/responses/Problem'}
-        '410': {$ref: '#/components/responses/Problem'}
-        '416': {$ref: '#/components/responses/Problem'}
-        '503': {$ref: '#/components/responses/Later'}
+        '404': {$ref: '#/components/responses/NoTask'}
+        '410': {$ref: '#/components/responses/OutputLost'}
+        '416': {$ref: '#/components/responses/BadRange'}
+        '503': {$ref: '#/components/responses/Later', description: 'The node that holds the output does not answer (`unreachable`). There is no leader (`no_leader`), the node is busy (`busy`), or the request was not completed in time (`outcome_unknown`).'}
 
   /v2/tasks/{id}/outputs:
     parameters: [{$ref: '#/components/parameters/taskID'}]
@@ -249,15 +249,15 @@ paths:
           description: The range
           headers: *tarHeaders
           content: {application/x-tar: {}}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
         '429': {$ref: '#/components/responses/Limited'}
-        '404': {$ref: '#/components/responses/Problem'}
-        '409': {$ref: '#/components/responses/Problem'}
-        '410': {$ref: '#/components/responses/Problem'}
-        '416': {$ref: '#/components/responses/Problem'}
-        '503': {$ref: '#/components/responses/Later'}
+        '404': {$ref: '#/components/responses/Problem', description: 'There is no such task (`not_found`), or it requested no files or its program never ran (`no_outputs`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has not finished, so its files are not collected yet (`not_finished`).'}
+        '410': {$ref: '#/components/responses/Problem', description: 'The files could not be kept, or were lost with their node (`output_lost`).'}
+        '416': {$ref: '#/components/responses/BadRange'}
+        '503': {$ref: '#/components/responses/Later', description: 'The node that holds the output does not answer (`unreachable`). There is no leader (`no_leader`), the node is busy (`busy`), or the request was not completed in time (`outcome_unknown`).'}
 
   /v2/tasks/{id}/files:
     parameters: [{$ref: '#/components/parameters/taskID'}]
@@ -294,15 +294,15 @@ paths:
         content: {application/x-tar: {}, application/gzip: {}}
       responses:
         '200': {description: 'The files have arrived, and the program starts', content: {application/json: {schema: {$ref: '#/components/schemas/Task'}}}}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/Problem', description: 'The task was not submitted with `await_files`, or the tar is incomplete or not valid (`bad_request`, `invalid_task`).'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
-        '404': {$ref: '#/components/responses/Problem'}
-        '409': {$ref: '#/components/responses/Problem'}
-        '413': {$ref: '#/components/responses/Problem'}
-        '415': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoTask'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task does not wait for files any more (`stale`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
         '429': {$ref: '#/components/responses/Limited'}
-        '503': {$ref: '#/components/responses/Later'}
+        '503': {$ref: '#/components/responses/Later', description: 'The task still waits for a node or its image, so send the files again (`not_ready`). There is no leader (`no_leader`), the node is busy (`busy`), or the request was not completed in time (`outcome_unknown`).'}
 
   /v2/tasks/{id}/events:
     parameters: [{$ref: '#/components/parameters/taskID'}]
@@ -330,11 +330,11 @@ paths:
             text/event-stream:
               schema: {type: string}
         '204': {description: The finished state was already sent}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
         '429': {$ref: '#/components/responses/Limited'}
-        '404': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/NoTask'}
         '503': {$ref: '#/components/responses/Later'}
 
   /v2/tasks/{id}/attach:
@@ -390,17 +390,18 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/AttachMessage'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '429': {$ref: '#/components/responses/Limited'}
         '403':
-          description: The key's role may not attach, or the Origin header names a web page of another site
+          description: The key's role may not attach (`forbidden`), or the Origin header names a web page of another site.
+          x-role: run
           content:
             application/problem+json:
               schema: {$ref: '#/components/schemas/Problem'}
             text/plain:
               schema: {type: string}
-        '404': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/NoTask'}
         '426': {description: The request is not a WebSocket handshake}
         '503': {$ref: '#/components/responses/Later'}
 
@@ -438,15 +439,15 @@ paths:
                   {"args":["Grace"]}
       responses:
         '202': {$ref: '#/components/responses/Batch'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadTask'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
-        '408': {$ref: '#/components/responses/Problem'}
-        '409': {$ref: '#/components/responses/Problem'}
-        '413': {$ref: '#/components/responses/Problem'}
-        '415': {$ref: '#/components/responses/Problem'}
-        '422': {$ref: '#/components/responses/Problem'}
-        '429': {$ref: '#/components/responses/Limited'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key''s role, one of its ceilings or its allowed registries forbid the task; `detail` says which (`forbidden`).'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The `Idempotency-Key` was used with another request (`key_conflict`). The request needs a feature that an unfinished upgrade has not enabled yet (`upgrade_pending`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '422': {$ref: '#/components/responses/Unschedulable'}
+        '429': {$ref: '#/components/responses/Limited', description: 'The key or address sends too many requests (`rate_limited`), or too many unfinished batches or calls of webhooks are stored (`no_room`).'}
         '503': {$ref: '#/components/responses/Later'}
     get:
       tags: [batches]
@@ -463,9 +464,9 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/BatchList'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key may not run tasks, or `owner` names other keys, which needs the role `operate` (`forbidden`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
@@ -480,10 +481,10 @@ paths:
         - $ref: '#/components/parameters/cid'
       responses:
         '200': {$ref: '#/components/responses/Batch'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
-        '404': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoBatch'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
@@ -511,10 +512,10 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/BatchResults'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
-        '404': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoBatch'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
@@ -529,10 +530,10 @@ paths:
         - $ref: '#/components/parameters/cid'
       responses:
         '200': {$ref: '#/components/responses/Batch'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadAction'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
-        '404': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoBatch'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
@@ -548,13 +549,13 @@ paths:
         - $ref: '#/components/parameters/cid'
       responses:
         '202': {$ref: '#/components/responses/Batch'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadAction'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
-        '404': {$ref: '#/components/responses/Problem'}
-        '409': {$ref: '#/components/responses/Problem'}
-        '422': {$ref: '#/components/responses/Problem'}
-        '429': {$ref: '#/components/responses/Limited'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The batch belongs to another key, or the key''s role or ceilings forbid its task (`forbidden`).'}
+        '404': {$ref: '#/components/responses/NoBatch'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The batch has not finished, or all its items have succeeded (`nothing_to_retry`). The `Idempotency-Key` was used with another request (`key_conflict`).'}
+        '422': {$ref: '#/components/responses/Unschedulable'}
+        '429': {$ref: '#/components/responses/Limited', description: 'The key or address sends too many requests (`rate_limited`), or too many unfinished batches or calls of webhooks are stored (`no_room`).'}
         '503': {$ref: '#/components/responses/Later'}
 
   /v2/webhooks:
@@ -574,9 +575,9 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/WebhookList'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key may not run tasks, or `owner` names other keys, which needs the role `operate` (`forbidden`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
     delete:
@@ -593,9 +594,9 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/RemovedWebhooks'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadAction'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key may not run tasks, or `owner` names other keys, which needs the role `operate` (`forbidden`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
 
@@ -612,7 +613,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/NodeList'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsOperate'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/nodes/{id}:
@@ -623,11 +624,11 @@ paths:
       summary: Get a node
       responses:
         '200': {$ref: '#/components/responses/Node'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsOperate'}
         '429': {$ref: '#/components/responses/Limited'}
-        '404': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/NoNode'}
         '503': {$ref: '#/components/responses/Later'}
 
   /v2/nodes/{id}/drain:
@@ -639,11 +640,11 @@ paths:
       description: Running tasks continue. The setting survives restarts of the node.
       responses: &nodeChanged
         '200': {$ref: '#/components/responses/Node'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadAction'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsOperate'}
         '429': {$ref: '#/components/responses/Limited'}
-        '404': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/NoNode'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/nodes/{id}/undrain:
     parameters: [{$ref: '#/components/parameters/nodeID'}]
@@ -672,11 +673,11 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ContainerList'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsOperate'}
         '429': {$ref: '#/components/responses/Limited'}
-        '404': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/NoNode'}
         '503': {$ref: '#/components/responses/Later'}
 
   /v2/images:
@@ -696,11 +697,11 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ImageList'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsOperate'}
         '429': {$ref: '#/components/responses/Limited'}
-        '404': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/NoNode'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/images/warm:
     post:
@@ -728,12 +729,12 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/WarmAnswer'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/Problem', description: 'The body is not one JSON document (`bad_request`), one of its members is wrong (`invalid_task`), or the image''s name is not valid (`image_ref`).'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsOperate'}
         '429': {$ref: '#/components/responses/Limited'}
-        '408': {$ref: '#/components/responses/Problem'}
-        '413': {$ref: '#/components/responses/Problem'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '413': {$ref: '#/components/responses/TooLarge'}
         '503': {$ref: '#/components/responses/Later'}
 
   /v2/nodes/{id}/leave:
@@ -757,12 +758,12 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Leaving'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadAction'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
         '429': {$ref: '#/components/responses/Limited'}
-        '404': {$ref: '#/components/responses/Problem'}
-        '409': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/NoNode'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The control nodes would lose their majority, or the node can''t be reached and `force` is not set (`membership_refused`).'}
         '503': {$ref: '#/components/responses/Later'}
 
   /v2/cluster:
@@ -778,7 +779,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Cluster'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsOperate'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/cluster/snapshot:
@@ -795,9 +796,9 @@ paths:
         '200':
           description: The snapshot
           content: {application/octet-stream: {schema: {type: string, format: binary}}}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadAction'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsBackup'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/cluster/gossip-key:
@@ -819,11 +820,11 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/GossipKey'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadAction'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
         '429': {$ref: '#/components/responses/Limited'}
-        '409': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem', description: 'Another rotation is in progress (`rotation_refused`).'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/cluster/upgrade:
     get:
@@ -840,9 +841,9 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Upgrade'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsOperate'}
         '429': {$ref: '#/components/responses/Limited'}
     post:
       tags: [cluster]
@@ -859,10 +860,10 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Upgrade'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadAction'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
-        '409': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '409': {$ref: '#/components/responses/Problem', description: 'A control node is unreachable or too old; `detail` names it (`upgrade_pending`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/keys:
@@ -880,7 +881,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/KeyList'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
     post:
@@ -905,13 +906,13 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Key'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadBody'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
-        '409': {$ref: '#/components/responses/Problem'}
-        '408': {$ref: '#/components/responses/Problem'}
-        '413': {$ref: '#/components/responses/Problem'}
-        '415': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The cluster has the maximum number of keys (`too_many`). The request needs a feature that an unfinished upgrade has not enabled yet (`upgrade_pending`).'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/keys/{id}:
@@ -938,14 +939,14 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Key'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadBody'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
-        '404': {$ref: '#/components/responses/Problem'}
-        '408': {$ref: '#/components/responses/Problem'}
-        '409': {$ref: '#/components/responses/Problem'}
-        '413': {$ref: '#/components/responses/Problem'}
-        '415': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '404': {$ref: '#/components/responses/NoKey'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The request needs a feature that an unfinished upgrade has not enabled yet (`upgrade_pending`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
     delete:
@@ -962,14 +963,14 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Key'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadAction'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
-        '404': {$ref: '#/components/responses/Problem'}
-        '409': {$ref: '#/components/responses/Problem'}
-        '408': {$ref: '#/components/responses/Problem'}
-        '413': {$ref: '#/components/responses/Problem'}
-        '415': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '404': {$ref: '#/components/responses/NoKey'}
+        '409': {$ref: '#/components/responses/Problem', description: 'It is the only admin key, so create another one first (`last_admin_key`).'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/join/tokens:
@@ -986,9 +987,9 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TokenList'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
     post:
@@ -1012,15 +1013,15 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/IssuedToken'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadBody'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
-        '409': {$ref: '#/components/responses/Problem'}
-        '408': {$ref: '#/components/responses/Problem'}
-        '413': {$ref: '#/components/responses/Problem'}
-        '415': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The maximum number of tokens is open (`too_many`). The request needs a feature that an unfinished upgrade has not enabled yet (`upgrade_pending`).'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
         '429': {$ref: '#/components/responses/Limited'}
-        '503': {$ref: '#/components/responses/Later'}
+        '503': {$ref: '#/components/responses/Later', description: 'This control node does not have the authority''s key (`no_authority`). There is no leader (`no_leader`), the node is busy (`busy`), or the request was not completed in time (`outcome_unknown`).'}
   /v2/join/tokens/{id}:
     parameters: [{name: id, in: path, required: true, description: 'The id, or at least its first 6 digits', schema: {type: string}}]
     delete:
@@ -1036,14 +1037,14 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Token'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadAction'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
-        '404': {$ref: '#/components/responses/Problem'}
-        '409': {$ref: '#/components/responses/Problem'}
-        '408': {$ref: '#/components/responses/Problem'}
-        '413': {$ref: '#/components/responses/Problem'}
-        '415': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '404': {$ref: '#/components/responses/Problem', description: 'No token has this id (`not_found`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'A node has already joined with the token (`stale`).'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/join:
@@ -1069,13 +1070,13 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Admitted'}
-        '400': {$ref: '#/components/responses/Problem'}
-        '403': {$ref: '#/components/responses/Problem'}
-        '408': {$ref: '#/components/responses/Problem'}
-        '413': {$ref: '#/components/responses/Problem'}
-        '415': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '403': {$ref: '#/components/responses/Problem', description: 'The token is unknown, used, expired or for another role (`token_refused`), or the request came without HTTPS (`forbidden`).'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
         '429': {$ref: '#/components/responses/Limited'}
-        '503': {$ref: '#/components/responses/Later'}
+        '503': {$ref: '#/components/responses/Later', description: 'This control node does not have the authority''s key (`no_authority`). There is no leader (`no_leader`), the node is busy (`busy`), or the request was not completed in time (`outcome_unknown`).'}
   /v2/revocations:
     get:
       tags: [cluster]
@@ -1088,7 +1089,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/RevocationList'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
     post:
@@ -1113,14 +1114,14 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Revocation'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadBody'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
-        '404': {$ref: '#/components/responses/Problem'}
-        '409': {$ref: '#/components/responses/Problem'}
-        '408': {$ref: '#/components/responses/Problem'}
-        '413': {$ref: '#/components/responses/Problem'}
-        '415': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '404': {$ref: '#/components/responses/Problem', description: 'The cluster knows no such node, and `force` is not set (`not_found`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The maximum number of certificates is revoked (`too_many`).'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/logs:
@@ -1150,9 +1151,9 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/LogList'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v1.1/tasks:
@@ -1186,20 +1187,20 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TaskResultV1'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadTask'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '429': {$ref: '#/components/responses/Limited'}
-        '403': {description: 'image_denied: the registry refuses the caller''s credentials', content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}}
-        '404': {description: 'image_not_found: missing, or private and no creds given', content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}}
-        '409': {description: cancelled or key_conflict, content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}}
-        '410': {$ref: '#/components/responses/Problem'}
-        '408': {$ref: '#/components/responses/Problem'}
-        '413': {$ref: '#/components/responses/Problem'}
-        '415': {$ref: '#/components/responses/Problem'}
-        '422': {description: start_failed or image_invalid, content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}}
-        '502': {description: 'image_unavailable: no registry can be reached', content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}}
-        '503': {$ref: '#/components/responses/Later'}
-        '504': {description: 'timed_out, pull_timed_out or deadline_exceeded', content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}}
+        '429': {$ref: '#/components/responses/Limited', description: 'The key or address sends too many requests (`rate_limited`), or too many of the key''s tasks wait (`quota_exceeded`).'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key''s role or ceilings forbid the task (`forbidden`), or the registry refuses the caller''s credentials (`image_denied`).'}
+        '404': {$ref: '#/components/responses/Problem', description: 'The image does not exist, or it is private and `creds` is missing (`image_not_found`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task was cancelled (`cancelled`). The `Idempotency-Key` was used with another request (`key_conflict`).'}
+        '410': {$ref: '#/components/responses/OutputLost'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '422': {$ref: '#/components/responses/Problem', description: 'The program could not be started (`start_failed`), or the image can''t be used (`image_invalid`).'}
+        '502': {$ref: '#/components/responses/Problem', description: 'No registry can be reached (`image_unavailable`).'}
+        '503': {$ref: '#/components/responses/Later', description: 'The cluster has no room for the task (`queue_full`, `queue_expired`, `unschedulable`), or its node failed (`node_lost`, `interrupted`, `unreachable`). There is no leader (`no_leader`), the node is busy (`busy`), or the request was not completed in time (`outcome_unknown`).'}
+        '504': {$ref: '#/components/responses/Problem', description: 'The program (`timed_out`), the pull of its image (`pull_timed_out`) or the whole task (`deadline_exceeded`) took too long.'}
   /v1.0/tasks:
     post:
       tags: [v1]
@@ -1229,7 +1230,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/VersionV1'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v1.0/_version:
@@ -1250,7 +1251,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/NoopV1'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v1.0/_noop:
@@ -1275,9 +1276,9 @@ paths:
           content: &healthContent
             application/json:
               schema: {$ref: '#/components/schemas/HealthV1'}
-        '400': {$ref: '#/components/responses/Problem'}
+        '400': {$ref: '#/components/responses/BadParameter'}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
         '429': {$ref: '#/components/responses/Limited'}
         '503':
           description: 'Red: no agent can run a task, or this node cannot answer'
@@ -1298,7 +1299,7 @@ paths:
       responses:
         '200': {description: Metrics, content: {text/plain: {}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
-        '403': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/NeedsOperate'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /openapi.yaml:
@@ -1385,20 +1386,79 @@ components:
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Node'}
+    # The description of an error names its codes. An operation may replace it, beside its $ref.
     Problem:
-      description: An error
-      content:
+      description: The request is refused for a reason that only this operation has.
+      content: &problem
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
+    BadParameter:
+      description: 'A parameter is unknown, or a parameter or header has a wrong value (`bad_request`).'
+      content: *problem
+    BadAction:
+      description: 'A parameter is unknown or wrong, or the body is neither empty nor `{}` (`bad_request`, `invalid_task`).'
+      content: *problem
+    BadBody:
+      description: 'The body is not one JSON document, or a parameter is wrong (`bad_request`). Or members of the body are wrong, and `errors` names each (`invalid_task`).'
+      content: *problem
+    BadTask:
+      description: 'The body is not valid JSON, or a parameter is wrong (`bad_request`). Members of the task are wrong, and `errors` names each (`invalid_task`). The image is not named by repository and tag or digest (`image_ref`).'
+      content: *problem
+    NeedsRun:
+      description: 'The key has none of the roles `run`, `operate` and `admin` (`forbidden`).'
+      x-role: run
+      content: *problem
+    NeedsOperate:
+      description: 'The key has neither the role `operate` nor `admin` (`forbidden`).'
+      x-role: operate
+      content: *problem
+    NeedsBackup:
+      description: 'The key has neither the role `backup` nor `admin` (`forbidden`).'
+      x-role: backup
+      content: *problem
+    NeedsAdmin:
+      description: 'The key does not have the role `admin` (`forbidden`).'
+      x-role: admin
+      content: *problem
+    NoTask:
+      description: 'The task does not exist, was deleted, or belongs to another key (`not_found`).'
+      content: *problem
+    NoBatch:
+      description: 'The batch does not exist, was deleted, or belongs to another key (`not_found`).'
+      content: *problem
+    NoNode:
+      description: 'No node has this id or name (`not_found`).'
+      content: *problem
+    NoKey:
+      description: 'The cluster stores no such key; keys of an htpasswd file can''t be changed here (`not_found`).'
+      content: *problem
+    TooSlow:
+      description: 'The body did not arrive in the time allowed for its size, and nothing was done (`too_slow`).'
+      content: *problem
+    TooLarge:
+      description: 'The body, or a value in it, exceeds its limit; `detail` names the limit (`too_large`).'
+      content: *problem
+    Encoded:
+      description: 'The request has a `Content-Encoding`; send the body without one (`unsupported_encoding`).'
+      content: *problem
+    OutputLost:
+      description: 'The task''s result is still valid, but its output is no longer available (`output_lost`).'
+      content: *problem
+    BadRange:
+      description: 'The range starts beyond the end of what was kept (`range_not_satisfiable`).'
+      content: *problem
+    Unschedulable:
+      description: 'No node could ever run the task, for example because none has that much memory (`unschedulable`).'
+      content: *problem
     Unauthorized:
-      description: 'The key or secret is missing or not valid; `detail` says which'
+      description: 'The key or secret is missing or not valid; `detail` says which (`unauthorized`).'
       headers:
         WWW-Authenticate: {schema: {type: string}}
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Limited:
-      description: 'A limit of the key or of the address is reached; `limit` names it, except with the code `no_room`'
+      description: 'A limit of the key or of the address is reached; `limit` names it (`rate_limited`).'
       headers:
         Retry-After:
           description: >-
@@ -1410,7 +1470,7 @@ components:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
     Later:
-      description: Temporarily unavailable; try again or use another node
+      description: 'There is no leader (`no_leader`), the node is busy (`busy`), or the request was not completed in time (`outcome_unknown`). Try again, or use another node.'
       headers:
         Retry-After: {description: 'After how many seconds to try again, as for status 429', schema: {type: integer}}
       content:
