@@ -4,12 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"html"
 	"io"
 	"maps"
 	"net/http"
-	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -234,54 +231,16 @@ func TestExamplesAreAccepted(t *testing.T) {
 	}
 }
 
-func TestDocsShowEveryOperationWithoutExternalResources(t *testing.T) {
-	d, err := described()
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := newWorld(t)
-	a := w.do(http.MethodGet, "/docs", "", "Authorization", "")
-	page := string(a.body)
-	for name := range d.operations {
-		method, path, _ := strings.Cut(name, " ")
-		if !strings.Contains(page, "<code>"+method+" "+path+"</code>") {
-			t.Errorf("the page lacks %s", name)
+func TestDocsShowEveryOperationWithItsRole(t *testing.T) {
+	page := string(newWorld(t).do(http.MethodGet, "/docs", "", "Authorization", "").body)
+	for _, rt := range new(resources).routes() {
+		want := "Role: " + string(roleFor(rt))
+		if rt.open {
+			want = "Needs no key"
 		}
-	}
-	if n := strings.Count(page, " in the benchmark.") + strings.Count(page, "Not measured."); n != len(d.operations) {
-		t.Errorf("%d of %d operations have a note about their latency", n, len(d.operations))
-	}
-	if !strings.Contains(page, `-d &#39;{&#34;command&#34;:[&#34;echo&#34;,&#34;hello&#34;],&#34;image&#34;:&#34;ecs-demo/busybox:1&#34;}&#39;`) {
-		t.Error("the page lacks the example's call")
-	}
-	for _, never := range []string{"<script", "http://", "https://", " style=", "onclick"} {
-		if i := strings.Index(page, never); i >= 0 && !strings.Contains(page[max(0, i-60):min(len(page), i+60)], "ECS_ENDPOINT") {
-			t.Errorf("the page contains %q: ...%s", never, page[max(0, i-40):min(len(page), i+40)])
-		}
-	}
-	if csp := a.header.Get("Content-Security-Policy"); !strings.HasPrefix(csp, "default-src 'none';") || strings.Contains(csp, "unsafe") {
-		t.Errorf("got policy %q", csp)
-	}
-}
-
-// The first example waits for its answer, and each works with several control nodes in
-// ECS_ENDPOINT.
-func TestExamplesOfTheDocumentationCanBePasted(t *testing.T) {
-	a := newWorld(t).do(http.MethodGet, "/docs", "", "Authorization", "")
-	examples := regexp.MustCompile(`(?s)<pre>(curl .*?)</pre>`).FindAllStringSubmatch(string(a.body), -1)
-	if len(examples) < 4 {
-		t.Fatalf("got %d examples", len(examples))
-	}
-	for i, example := range examples {
-		shell := exec.Command("sh", "-c", "curl() { printf '%s\n' \"$@\"; }\n"+html.UnescapeString(example[1]))
-		shell.Env = []string{"ECS_ENDPOINT=https://a:1,https://b:2", "ECS_KEY=k", "ECS_SECRET=s"}
-		out, err := shell.Output()
-		args := strings.Split(string(out), "\n")
-		if err != nil || !slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "https://a:1/v") }) || strings.Contains(string(out), "b:2") {
-			t.Errorf("%s calls curl with %q, %v", example[1], args, err)
-		}
-		if i == 0 && !slices.Contains(args, "https://a:1/v2/tasks?wait=60s") {
-			t.Errorf("the first example does not wait: %q", args)
+		_, article, _ := strings.Cut(page, `data-call="`+documentedName(rt)+`"`)
+		if article, _, _ = strings.Cut(article, "</article>"); !strings.Contains(article, want) {
+			t.Errorf("the page of %s is missing, or does not say %q", documentedName(rt), want)
 		}
 	}
 }

@@ -19,11 +19,11 @@ info:
 servers: [{url: /, description: The control node or load balancer that serves this file}]
 security: [{basic: []}]
 tags:
-  - {name: tasks, description: Run and watch tasks}
-  - {name: batches, description: Run one task for each of many items}
-  - {name: cluster, description: Nodes and control nodes}
-  - {name: v1, description: 'The API of the first ECS, for existing clients'}
-  - {name: service, description: About the service itself}
+  - {name: tasks, x-displayName: Tasks, description: 'A task is one command in a new container. Run it, watch it, and fetch what it has left.'}
+  - {name: batches, x-displayName: Batches, description: 'A batch runs one task for each of many items, and keeps one result for each.'}
+  - {name: cluster, x-displayName: Cluster, description: 'Look at the nodes, add and remove them, and maintain the cluster.'}
+  - {name: service, x-displayName: Keys and service, description: 'API keys, logs, metrics and the description of the service itself.'}
+  - {name: v1, x-displayName: API v1, description: 'The API of the first ECS, for existing clients.'}
 
 paths:
   /v2/tasks:
@@ -51,11 +51,9 @@ paths:
             examples:
               hello:
                 summary: Run a command and wait for its answer
-                x-query: '?wait=60s'
                 value: {image: 'ecs-demo/busybox:1', command: [echo, hello]}
-              with_input: # after hello, because /docs sorts them
+              with_input:
                 summary: 'A program that reads standard input, with its own limits and a file to keep'
-                x-query: '?wait=60s'
                 value:
                   image: 'ecs-demo/busybox:1'
                   command: [sh, -c, 'cat >/tmp/copy']
@@ -80,8 +78,8 @@ paths:
     get:
       tags: [tasks]
       operationId: listTasks
-      summary: 'List tasks, newest first'
-      description: 'The caller''s own tasks, for an operator also those of other keys. One page examines at most 2,000 tasks, so a page may be short or empty and still have a next one.'
+      summary: List tasks
+      description: 'The newest come first. The caller''s own tasks, for an operator also those of other keys. One page examines at most 2,000 tasks, so a page may be short or empty and still have a next one.'
       parameters:
         - name: state
           in: query
@@ -97,6 +95,7 @@ paths:
           schema: {type: string}
         - name: limit
           in: query
+          description: The most entries on one page.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
         - name: cursor
           in: query
@@ -119,7 +118,7 @@ paths:
     get:
       tags: [tasks]
       operationId: getTask
-      summary: 'Get a task, optionally wait until it has finished'
+      summary: Get or wait for a task
       description: |
         Without `wait` and `max_inline` the answer holds the first 8 KiB of each stream.
 
@@ -169,8 +168,9 @@ paths:
     get:
       tags: [tasks]
       operationId: getOutput
-      summary: 'Read one stream, exactly as the program wrote it'
+      summary: Read stdout or stderr
       description: |
+        Returns one stream, exactly as the program wrote it.
         For a finished task: the kept bytes, all or one range. For an unfinished one: the
         output so far, or with `follow` everything as it appears until the task has
         finished. Size, hash and truncation then come as trailers; an answer that ends
@@ -178,9 +178,11 @@ paths:
       parameters:
         - name: stream
           in: query
+          description: The stream to read.
           schema: {enum: [stdout, stderr], default: stdout}
         - name: follow
           in: query
+          description: Keeps the answer open until the task has finished.
           schema: {enum: ['true', 'false'], default: 'false'}
         - name: offset
           in: query
@@ -219,8 +221,9 @@ paths:
     get:
       tags: [tasks]
       operationId: getOutputs
-      summary: 'Fetch the files that a finished task left, as one tar'
+      summary: Fetch result files
       description: |
+        The files that a finished task has left are one tar.
         Returns all of it or one range. Names are the paths of `outputs` without the leading
         slash. Entries are files, directories, symbolic and hard links, with the mode and
         the numeric owner they had in the container; devices and pipes are left out. The
@@ -264,7 +267,7 @@ paths:
     put:
       tags: [tasks]
       operationId: sendFiles
-      summary: 'Send the files for which a task waits'
+      summary: Send files to a task
       description: |
         The program of a task with `await_files` starts once this request has delivered a tar.
         For example, `tar c src | curl -T - .../v2/tasks/{id}/files` creates `/src` in the
@@ -309,9 +312,10 @@ paths:
     get:
       tags: [tasks]
       operationId: watchTask
-      summary: Watch a task as server-sent events
+      summary: Watch a task
       description: |
-        `state` events carry a Task without output, `output` events an OutputEvent. Pieces
+        The answer is a stream of server-sent events.
+        `state` events carry a `Task` without output, `output` events an `OutputEvent`. Pieces
         of one stream arrive in order; those of a higher attempt start again at offset 0.
         The last event is the state of the finished task. A comment is sent every 15 s.
         `Last-Event-ID` continues after that event; if no more events will follow, the
@@ -321,6 +325,7 @@ paths:
         - $ref: '#/components/parameters/attached'
         - name: Last-Event-ID
           in: header
+          description: The id of the last event that the caller has.
           schema: {type: string}
         - $ref: '#/components/parameters/cid'
       responses:
@@ -342,7 +347,7 @@ paths:
     get:
       tags: [tasks]
       operationId: attachTask
-      summary: 'Attach to a task, as a WebSocket'
+      summary: Attach over a WebSocket
       description: |
         Delivers live output, and sends input to a program with `open_stdin` or `tty`. Any
         control node can serve it; the subprotocol is `attach.v2.ecs`. If the task is still
@@ -359,7 +364,7 @@ paths:
         | 3 | both | one JSON object, below |
 
         The caller sends one of `{"resize":{"rows":24,"cols":80}}`, `{"signal":"INT"}` and
-        `{"close_stdin":true}`. The service sends an AttachMessage with one of `state` (of
+        `{"close_stdin":true}`. The service sends an `AttachMessage` with one of `state` (of
         an unfinished task, and why it waits), `attempt` (whose output follows; a higher one
         starts again at offset 0), `stdin`, `error` and `exit` (the finished task without
         its output; always the last message, after all output).
@@ -409,8 +414,9 @@ paths:
     post:
       tags: [batches]
       operationId: submitBatch
-      summary: Run one task for each of many items
+      summary: Submit a batch
       description: |
+        Runs one task for each of many items.
         The body has one JSON object on each line: first a `BatchRequest`, then a `BatchItem` for each
         of up to 1,000,000 items. Empty lines are skipped. A line may have 256 KiB, not counting the
         task's `files_tar` of up to 32 MiB, and the body 1 GiB.
@@ -452,10 +458,11 @@ paths:
     get:
       tags: [batches]
       operationId: listBatches
-      summary: 'List batches, newest first'
+      summary: List batches
+      description: The newest come first.
       parameters:
         - {name: owner, in: query, description: 'A key, or `*` for all. Batches of other keys require the role `operate`.', schema: {type: string}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: limit, in: query, description: The most entries on one page., schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
         - {name: cursor, in: query, description: '`next_cursor` of the previous page.', schema: {type: string}}
         - $ref: '#/components/parameters/cid'
       responses:
@@ -475,7 +482,8 @@ paths:
     get:
       tags: [batches]
       operationId: getBatch
-      summary: 'Get a batch and its counts, optionally wait until it has finished'
+      summary: Get or wait for a batch
+      description: Returns the batch with its counts. With `wait`, the answer comes when it has finished or the time is up.
       parameters:
         - $ref: '#/components/parameters/wait'
         - $ref: '#/components/parameters/cid'
@@ -493,7 +501,7 @@ paths:
     get:
       tags: [batches]
       operationId: getBatchResults
-      summary: Get the results of a batch as its items end
+      summary: Get the results of a batch
       description: |
         Each item has exactly one result. Results are numbered from 1 in the order of their ends, and
         these positions are the same on every control node. To get all, repeat the request with `after`
@@ -501,7 +509,7 @@ paths:
         answer waits until another item has ended. A page may be empty although more results follow.
       parameters:
         - {name: after, in: query, description: Only results after this position, schema: {type: integer, minimum: 0, default: 0}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}
+        - {name: limit, in: query, description: The most entries on one page., schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}
         - {name: unsuccessful, in: query, description: Only results of items that failed or were cancelled, schema: {type: boolean, default: false}}
         - {name: max_inline, in: query, description: 'How much of each stream a result holds; by default 1MiB, at most 64MiB.', schema: {$ref: '#/components/schemas/Size'}}
         - $ref: '#/components/parameters/wait'
@@ -524,8 +532,8 @@ paths:
     post:
       tags: [batches]
       operationId: cancelBatch
-      summary: Cancel all unfinished items of a batch
-      description: 'Running programs get their stop signal, and the batch finishes when they have ended. Cancelling a finished batch changes nothing.'
+      summary: Cancel a batch
+      description: 'Cancels all unfinished items. Running programs get their stop signal, and the batch finishes when they have ended. Cancelling a finished batch changes nothing.'
       parameters:
         - $ref: '#/components/parameters/cid'
       responses:
@@ -542,8 +550,8 @@ paths:
     post:
       tags: [batches]
       operationId: retryBatch
-      summary: Submit the items that failed or were cancelled as a new batch
-      description: 'The answer is 409 `nothing_to_retry` if the batch has not finished, or all its items have succeeded. Only the owner of a batch may retry it.'
+      summary: Retry a batch
+      description: 'Submits the items that failed or were cancelled as a new batch. The answer is 409 `nothing_to_retry` if the batch has not finished, or all its items have succeeded. Only the owner of a batch may retry it.'
       parameters:
         - $ref: '#/components/parameters/idempotencyKey'
         - $ref: '#/components/parameters/cid'
@@ -562,11 +570,11 @@ paths:
     get:
       tags: [tasks]
       operationId: listWebhooks
-      summary: 'List the calls of webhooks that wait, oldest first'
-      description: 'The events of the caller that their receivers have not accepted yet, for an operator also those of other keys. URLs and secrets are never returned.'
+      summary: List waiting webhooks
+      description: 'The oldest calls come first. The events of the caller that their receivers have not accepted yet, for an operator also those of other keys. URLs and secrets are never returned.'
       parameters:
         - {name: owner, in: query, description: 'A key, or `*` for all. Other keys require the role `operate`.', schema: {type: string}}
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - {name: limit, in: query, description: The most entries on one page., schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
         - {name: cursor, in: query, description: '`next_cursor` of the previous page.', schema: {type: string}}
         - $ref: '#/components/parameters/cid'
       responses:
@@ -583,8 +591,8 @@ paths:
     delete:
       tags: [tasks]
       operationId: removeWebhooks
-      summary: Drop all calls of webhooks that wait
-      description: 'The receivers get no further call for these events. For a key in a team, they are those of the whole team. Tasks and batches that finish later still add theirs.'
+      summary: Drop waiting webhooks
+      description: 'Drops all calls of webhooks that wait. The receivers get no further call for these events. For a key in a team, they are those of the whole team. Tasks and batches that finish later still add theirs.'
       parameters:
         - {name: owner, in: query, description: 'A key, `team:NAME`, or `*` for all. Other keys require the role `operate`.', schema: {type: string}}
         - $ref: '#/components/parameters/cid'
@@ -604,7 +612,8 @@ paths:
     get:
       tags: [cluster]
       operationId: listNodes
-      summary: List the nodes that run tasks
+      summary: List nodes
+      description: Lists the nodes that run tasks. `GET /v2/cluster` also has the control nodes.
       parameters: [{$ref: '#/components/parameters/cid'}]
       responses:
         '200':
@@ -636,8 +645,8 @@ paths:
     post:
       tags: [cluster]
       operationId: drainNode
-      summary: Stop placing new tasks on a node
-      description: Running tasks continue. The setting survives restarts of the node.
+      summary: Drain a node
+      description: No new tasks are placed on the node. Running tasks continue. The setting survives restarts of the node.
       responses: &nodeChanged
         '200': {$ref: '#/components/responses/Node'}
         '400': {$ref: '#/components/responses/BadAction'}
@@ -651,15 +660,17 @@ paths:
     post:
       tags: [cluster]
       operationId: undrainNode
-      summary: Allow new tasks on a node again
+      summary: Undrain a node
+      description: Allows new tasks on the node again.
       responses: *nodeChanged
 
   /v2/containers:
     get:
       tags: [cluster]
       operationId: listContainers
-      summary: List the running containers, with their use of CPU and memory
+      summary: List running containers
       description: |
+        Each comes with its use of CPU and memory.
         Needs the role operate, because it shows the tasks of all keys. The agents measure for one
         second. An agent that does not answer within 5 s, or whose release does not have this
         operation, is listed in `unlisted`. Nodes that are lost or have left run no tasks, and are
@@ -684,8 +695,9 @@ paths:
     get:
       tags: [cluster]
       operationId: listImages
-      summary: List the images that nodes have
+      summary: List images
       description: |
+        Lists the images that nodes have.
         Sorted by name: at most 1,000, and all that have a prewarm request, as agents
         reported some seconds ago.
       parameters:
@@ -707,8 +719,9 @@ paths:
     post:
       tags: [cluster]
       operationId: warmImage
-      summary: 'Request warm containers, which are started before tasks need them'
+      summary: Request warm containers
       description: |
+        Warm containers are started before tasks need them. The request is for
         `count` containers in the whole cluster, for tasks that set the image and leave
         every other fixed property of a container (resources, network, capabilities) at its
         default. It replaces the earlier prewarm request for the image; 0 removes it. Nodes
@@ -723,6 +736,8 @@ paths:
         content:
           application/json:
             schema: {$ref: '#/components/schemas/WarmRequest'}
+            examples:
+              two: {value: {image: 'ecs-demo/busybox:1', count: 2}}
       responses:
         '200':
           description: The request is committed
@@ -742,15 +757,17 @@ paths:
     post:
       tags: [cluster]
       operationId: leaveNode
-      summary: Have a node leave the cluster in an orderly way
+      summary: Remove a node
       description: |
-        An agent or a control node, by id or name. The answer says what happens next. The
+        Has a node leave the cluster in an orderly way.
+        It may be an agent or a control node, by id or name. The answer says what happens next. The
         node has left when it is no longer a member (GET /v2/cluster). The answer is 409
         `membership_refused` if the control nodes would lose their majority, or if the node
         can't be reached: `force` then removes it.
       parameters:
         - name: force
           in: query
+          description: Also removes a node that can't be reached.
           schema: {type: boolean, default: false}
       responses:
         '200':
@@ -770,7 +787,8 @@ paths:
     get:
       tags: [cluster]
       operationId: getCluster
-      summary: The cluster as the answering node sees it
+      summary: Get the cluster
+      description: Returns the cluster as the answering node sees it.
       parameters: [{$ref: '#/components/parameters/cid'}]
       responses:
         '200':
@@ -786,9 +804,10 @@ paths:
     post:
       tags: [cluster]
       operationId: saveCluster
-      summary: Save a snapshot of the replicated state
+      summary: Save a snapshot
       description: |
-        All tasks, nodes and settings, as of a moment after the request arrived, with a
+        Returns the replicated state.
+        It has all tasks, nodes and settings, as of a moment after the request arrived, with a
         checksum at the end, for `ecsctl cluster restore`. Of each output stream it holds
         only the first 8 KiB. The secrets of unfinished tasks are included in encrypted
         form, and so are the hashes of API keys and join tokens.
@@ -805,7 +824,7 @@ paths:
     post:
       tags: [cluster]
       operationId: rotateGossipKey
-      summary: Rotate the key that encrypts gossip
+      summary: Rotate the gossip key
       description: |
         Requires the role `admin`. A new key is generated and sent to every node over mutual
         TLS. It encrypts gossip once all nodes have confirmed it, and the old key is removed
@@ -830,7 +849,7 @@ paths:
     get:
       tags: [cluster]
       operationId: upgradeStatus
-      summary: Get the progress of an upgrade of the cluster
+      summary: Follow an upgrade
       description: |
         Requires the role `operate`. Returns each node's version, the log version that the cluster
         uses, whether control nodes can still go back to the previous version, and the next
@@ -848,8 +867,9 @@ paths:
     post:
       tags: [cluster]
       operationId: finalizeUpgrade
-      summary: Enable the features of the new version
+      summary: Finalize an upgrade
       description: |
+        Enables the features of the new version.
         Requires the role `admin`. The cluster switches to the newest log version that every
         control node knows. After that no control node can go back to the previous version.
         The answer 409 `upgrade_pending` names a control node that is unreachable or too
@@ -870,8 +890,9 @@ paths:
     get:
       tags: [service]
       operationId: listKeys
-      summary: 'List the stored API keys, including revoked ones'
+      summary: List API keys
       description: |
+        Lists the stored keys, including revoked ones.
         Requires the role `admin`. Keys of an htpasswd file are not included. The newest
         1,000 revoked keys are kept.
       responses:
@@ -916,11 +937,11 @@ paths:
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/keys/{id}:
-    parameters: [{name: id, in: path, required: true, schema: {type: string}}]
+    parameters: [{name: id, in: path, required: true, description: The id of the key., schema: {type: string}}]
     patch:
       tags: [service]
       operationId: updateKey
-      summary: Change the limits and ceilings of an API key
+      summary: Change the limits of a key
       description: |
         Requires the role `admin`. A JSON merge patch (RFC 7396): members that are absent stay as they
         are, and `null` restores the default. Running tasks continue. Ceilings and weight change for
@@ -952,8 +973,9 @@ paths:
     delete:
       tags: [service]
       operationId: revokeKey
-      summary: 'Revoke an API key, at once and permanently'
+      summary: Revoke an API key
       description: |
+        The key becomes invalid at once and permanently.
         Requires the role `admin`. The key's tasks continue; cancel them if necessary.
         Revoking the key again changes nothing. The answer is 409 `last_admin_key` for the
         only admin key.
@@ -977,8 +999,9 @@ paths:
     get:
       tags: [cluster]
       operationId: listJoinTokens
-      summary: 'List the stored join tokens, without their secrets'
+      summary: List join tokens
       description: |
+        Their secrets are not included.
         Requires the role `admin`. Used, withdrawn and expired tokens are listed until newer
         ones replace them.
       responses:
@@ -1027,7 +1050,7 @@ paths:
     delete:
       tags: [cluster]
       operationId: withdrawJoinToken
-      summary: Make a join token invalid
+      summary: Withdraw a join token
       description: |
         Requires the role `admin`. Withdrawing it again changes nothing. The answer is 409
         `stale` if a node has already used the token: revoke its certificates then.
@@ -1052,8 +1075,9 @@ paths:
       tags: [cluster]
       security: []
       operationId: joinCluster
-      summary: 'Get a new node''s first certificate with a join token'
+      summary: Join the cluster
       description: |
+        Exchanges a join token for the first certificate of a new node.
         Needs no API key, because the join token authorises the request. It requires HTTPS,
         except from the control node's own machine. The node's id is derived from its public
         key. The same request may be repeated while the token is valid. Protect a token for
@@ -1081,7 +1105,7 @@ paths:
     get:
       tags: [cluster]
       operationId: listRevocations
-      summary: List the revoked certificates
+      summary: List revoked certificates
       responses:
         '200':
           description: All of them
@@ -1095,8 +1119,9 @@ paths:
     post:
       tags: [cluster]
       operationId: revokeCertificate
-      summary: 'Revoke one certificate, or all that a node has so far'
+      summary: Revoke certificates
       description: |
+        Revokes one certificate, or all that a node has so far.
         Requires the role `admin`. Every control node refuses a revoked certificate on all
         its ports as soon as the revocation has reached it, and closes the connections that
         were opened with it. To return to the cluster, the node needs a new join token.
@@ -1128,8 +1153,9 @@ paths:
     get:
       tags: [service]
       operationId: findLogs
-      summary: Collect the log lines of one request from all nodes
+      summary: Find the logs of a request
       description: |
+        Collects the log lines of one request from all nodes.
         Callers get the lines of their own requests and tasks, operators those of everyone.
         Nodes keep the last few MiB of their logs in memory. A node that does not answer
         within 3 s is listed in `silent`. Lines are ordered by the clocks of the nodes that
@@ -1160,8 +1186,9 @@ paths:
     post:
       tags: [v1]
       operationId: runTaskV11
-      summary: Run a task and wait until it has finished
+      summary: Run a task (1.1)
       description: |
+        The answer comes when the task has finished.
         Tasks have network access (egress), Docker's default capabilities and 1 GiB of
         memory, and keep up to 64 MiB of each stream. If a stream was truncated, the answer
         carries `X-ECS-Truncated`. With an `Idempotency-Key` the same request may be
@@ -1205,8 +1232,8 @@ paths:
     post:
       tags: [v1]
       operationId: runTaskV10
-      summary: Run a task and wait until it has finished; the tag is a separate member
-      description: The path may end with a slash.
+      summary: Run a task (1.0)
+      description: Like `POST /v1.1/tasks`, but the tag is a separate member. The path may end with a slash.
       parameters: *v1parameters
       requestBody:
         required: true
@@ -1222,7 +1249,7 @@ paths:
     get:
       tags: [v1]
       operationId: getVersionV11
-      summary: 'The service''s version'
+      summary: Get the version (1.1)
       responses: &versionResponses
         '200':
           description: The version
@@ -1237,13 +1264,14 @@ paths:
     get:
       tags: [v1]
       operationId: getVersionV10
-      summary: 'The service''s version'
+      summary: Get the version (1.0)
       responses: *versionResponses
   /v1.1/_noop:
     get:
       tags: [v1]
       operationId: doNothingV11
-      summary: 'Do nothing, to measure the round trip'
+      summary: Do nothing (1.1)
+      description: Use it to measure the round trip.
       responses: &noopResponses
         '200':
           description: An empty result
@@ -1258,13 +1286,14 @@ paths:
     get:
       tags: [v1]
       operationId: doNothingV10
-      summary: 'Do nothing, to measure the round trip'
+      summary: Do nothing (1.0)
+      description: Use it to measure the round trip.
       responses: *noopResponses
   /v1.1/_health:
     get:
       tags: [v1]
       operationId: getHealthV11
-      summary: 'The service''s health'
+      summary: Get the health (1.1)
       parameters: &healthParameters
         - name: quick
           in: query
@@ -1287,7 +1316,7 @@ paths:
     get:
       tags: [v1]
       operationId: getHealthV10
-      summary: 'The service''s health'
+      summary: Get the health (1.0)
       parameters: *healthParameters
       responses: *healthResponses
 
@@ -1295,7 +1324,7 @@ paths:
     get:
       tags: [service]
       operationId: getMetrics
-      summary: Metrics for Prometheus
+      summary: Get Prometheus metrics
       responses:
         '200': {description: Metrics, content: {text/plain: {}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1303,16 +1332,17 @@ paths:
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /openapi.yaml:
-    get: {tags: [service], operationId: getDescription, security: [], summary: This description, responses: {'200': {description: OpenAPI 3.1, content: {application/yaml: {}}}, '429': {$ref: '#/components/responses/Limited'}}}
+    get: {tags: [service], operationId: getDescription, security: [], summary: Get the OpenAPI file, responses: {'200': {description: OpenAPI 3.1, content: {application/yaml: {}}}, '429': {$ref: '#/components/responses/Limited'}}}
   /docs:
-    get: {tags: [service], operationId: getDocumentation, security: [], summary: Documentation as a web page, responses: {'200': {description: A page, content: {text/html: {}}}, '429': {$ref: '#/components/responses/Limited'}}}
+    get: {tags: [service], operationId: getDocumentation, security: [], summary: Get the API reference, responses: {'200': {description: A page, content: {text/html: {}}}, '429': {$ref: '#/components/responses/Limited'}}}
   /:
     get:
       tags: [service]
       operationId: getIndex
       security: []
-      summary: Links to the documentation; browsers are redirected to the dashboard
+      summary: Get the index
       description: |
+        Returns links to the documentation.
         A client that accepts `text/html` is redirected to the dashboard under `/ui/`. It
         shows the cluster by zone, tasks with their durations and live output, and the log
         lines of one request. It shows what the key that signs in may read through these
@@ -1327,8 +1357,8 @@ components:
     basic: {type: http, scheme: basic, description: Key and secret.}
 
   parameters:
-    taskID: {name: id, in: path, required: true, schema: {type: string}}
-    batchID: {name: id, in: path, required: true, schema: {type: string}}
+    taskID: {name: id, in: path, required: true, description: The id of the task., schema: {type: string}}
+    batchID: {name: id, in: path, required: true, description: The id of the batch., schema: {type: string}}
     nodeID: {name: id, in: path, required: true, description: 'The node''s id or name.', schema: {type: string}}
     wait:
       name: wait
@@ -1359,6 +1389,7 @@ components:
     cid:
       name: X-Correlation-ID
       in: header
+      description: Names the request in the logs. By default it gets a new id.
       schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,64}$'}
 
   responses:
@@ -1535,6 +1566,22 @@ components:
     State: {enum: [pending, assigned, running, finished]}
     Outcome:
       enum: [exited, timed_out, oom_killed, cancelled, image_not_found, image_denied, image_unavailable, image_invalid, pull_timed_out, start_failed, queue_expired, deadline_exceeded, interrupted, node_lost]
+      description: How a finished task has ended
+      x-enumDescriptions:
+        exited: The program exited, with the code in `exit_code`.
+        timed_out: The program was still running after `timeouts.run`.
+        oom_killed: The program exceeded its memory limit.
+        cancelled: A caller cancelled the task.
+        image_not_found: The image does not exist.
+        image_denied: The registry refused access to the image.
+        image_unavailable: The registry could not be reached.
+        image_invalid: The image can't be used.
+        pull_timed_out: Pulling the image took longer than `timeouts.pull`.
+        start_failed: The program could not be started, for example because the command does not exist.
+        queue_expired: No node became free within `timeouts.queue`.
+        deadline_exceeded: The task, including waiting and retries, took longer than `timeouts.total`.
+        interrupted: A fault on the node interrupted the task, and it had no retries left.
+        node_lost: The node was lost, and the task had no retries left.
 
     TaskRequest:
       type: object
@@ -1614,6 +1661,7 @@ components:
             others are kept. A sparse file counts with its whole length. A path that is a
             symbolic link is followed. A path that does not exist is not an error.
         resources:
+          description: What the task reserves, and its limits
           type: object
           additionalProperties: false
           properties:
@@ -1632,16 +1680,18 @@ components:
         network: {enum: [none, egress], description: 'Default none. With `egress` the program can connect to others.'}
         isolation: {enum: [default, gvisor], description: 'With `gvisor` the program does not use its machine''s kernel directly. The task needs a node that has gVisor.'}
         timeouts:
+          description: How long each step of the task may take
           type: object
           additionalProperties: false
           properties:
-            queue: {$ref: '#/components/schemas/Duration', description: 'Default 24h, with wait 60s'}
-            pull: {$ref: '#/components/schemas/Duration', description: Default 5m}
-            run: {$ref: '#/components/schemas/Duration', description: Default 5m}
-            total: {$ref: '#/components/schemas/Duration', description: Default none}
+            queue: {$ref: '#/components/schemas/Duration', description: 'Waiting for a node; default 24h, with `wait` 60s'}
+            pull: {$ref: '#/components/schemas/Duration', description: Pulling the image; default 5m}
+            run: {$ref: '#/components/schemas/Duration', description: Running the program; default 5m}
+            total: {$ref: '#/components/schemas/Duration', description: The whole task with all attempts; default none}
             grace: {$ref: '#/components/schemas/Duration', description: 'How long the program may run after its `stop_signal` before it is killed. Default 10s, at most 1h; 0s kills it at once. It never reaches beyond the lease.'}
         stop_signal: {type: string, description: 'The signal that the program gets when it reaches `timeouts.run` or `timeouts.total`, or is cancelled: a name or a number. Default: the image''s STOPSIGNAL, or SIGTERM. Only the main process gets it.'}
         retry:
+          description: When the task is run again
           type: object
           additionalProperties: false
           properties:
@@ -1665,13 +1715,14 @@ components:
               items: {type: integer, minimum: 1, maximum: 255}
               description: 'The exit codes after which the program is run again; default: all but 0. 137 includes `oom_killed`, 124 includes `timed_out`. Only with `program`.'
             backoff: {$ref: '#/components/schemas/Duration', description: 'The pause before the program is run again, 1ms to 1h, default 1s. It doubles each time up to 5m; up to half of it is added at random. Only with `program`.'}
-        delivery: {enum: [at_least_once, at_most_once], description: 'Default at_least_once, with `open_stdin` at_most_once.'}
+        delivery: {enum: [at_least_once, at_most_once], description: 'Whether the program may be started again after a failure of the service. Default `at_least_once`, with `open_stdin` `at_most_once`.'}
         lease: {$ref: '#/components/schemas/Duration', description: 'How long the program may run without contact between its agent and the control nodes, 10s to 10m. Default 10s, with at_most_once 5m.'}
         placement:
+          description: Which nodes may run the task
           type: object
           additionalProperties: false
           properties:
-            zones: {type: array, maxItems: 32, items: {type: string}}
+            zones: {type: array, maxItems: 32, items: {type: string}, description: 'Only nodes in one of these zones'}
             spread: {enum: [spread, pack], description: 'Whether to prefer the emptiest or the fullest node with enough free capacity; default spread'}
             constraints:
               type: array
@@ -1682,10 +1733,11 @@ components:
                 `arch in (amd64,arm64)`, `arch notin (arm)`, `gpu` (it has the label), `!spot` (it does not).
                 Every node has the labels `node.name` and `node.zone`, and a reserved one `node.team`.
         priority: {type: integer, minimum: -100, maximum: 100, description: 'Orders the waiting tasks of one key, the highest first; default 0. Tasks of other keys are not affected.'}
-        registry_auth: {$ref: '#/components/schemas/RegistryAuth'}
+        registry_auth: {$ref: '#/components/schemas/RegistryAuth', description: 'The caller''s login at the registry of the image'}
         max_output: {$ref: '#/components/schemas/Size', description: 'How much of each stream is kept; default 1MiB, at most 64MiB'}
         max_inline: {$ref: '#/components/schemas/Size', description: 'How much of each stream the answer holds; default 1MiB, at most 64MiB'}
         labels:
+          description: Names and values by which `GET /v2/tasks` finds the task
           type: object
           maxProperties: 32
           additionalProperties: {type: string, maxLength: 256}
@@ -1757,24 +1809,24 @@ components:
       additionalProperties: false
       required: [id, cid, state, attempts, spec, submitted_at]
       properties:
-        id: {type: string}
+        id: {type: string, description: 'Names the task in other calls'}
         owner: {type: string, description: 'The key it belongs to, or `team:NAME`'}
         submitted_by: {type: string, description: 'The key that submitted the task of a team'}
         cid: {type: string, description: Correlation id of the request that created it}
         trace_id: {type: string, pattern: '^[0-9a-f]{32}$', description: W3C trace id of that request}
-        idempotency_key: {type: string}
+        idempotency_key: {type: string, description: 'The `Idempotency-Key` of that request'}
         batch: {type: string, description: The batch of which the task is an item}
         state: {$ref: '#/components/schemas/State'}
         outcome: {$ref: '#/components/schemas/Outcome'}
-        exit_code: {type: integer}
+        exit_code: {type: integer, description: 'The program''s exit code'}
         stop_exit_code: {type: integer, description: 'The exit code of a program that ended by itself after its stop signal. `exit_code` is absent then, because the program did not finish its work.'}
         exceeded: {enum: [disk], description: 'The program was killed because it had written more into its container''s files than `resources.disk` allows, or than its node had room for. The outcome is `exited` then, with exit code 137.'}
-        signal: {type: string}
-        reason: {type: string}
+        signal: {type: string, description: 'The signal that ended the program'}
+        reason: {type: string, description: 'Why the task has this outcome, for people'}
         hint: {type: string, description: 'What a program that failed may have lacked, judged by what it wrote to stderr. For people; absent in lists and events.'}
         stopping: {$ref: '#/components/schemas/Outcome', description: The outcome that an unfinished task was asked to end with}
-        stdout: {$ref: '#/components/schemas/Stream'}
-        stderr: {$ref: '#/components/schemas/Stream'}
+        stdout: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard output'}
+        stderr: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard error'}
         output_incomplete: {type: boolean, description: 'Some of the output that was requested inline or followed is no longer available, so the answer is incomplete. This includes output of an earlier attempt.'}
         outputs: {$ref: '#/components/schemas/Outputs', description: 'Present once the task has finished, if it requested any and its program ran'}
         usage:
@@ -1787,12 +1839,12 @@ components:
             memory_peak: {$ref: '#/components/schemas/Size', description: 'The highest use of memory, with cached files and the start of the container. Absent on nodes with cgroup v2 and a kernel before 5.19.'}
             oom_kills: {type: integer, description: 'Processes that were killed because memory ran out. The program may have continued.'}
             pids_refused: {type: integer, description: 'Processes and threads that were refused at the limit `resources.pids`'}
-        image_digest: {type: string}
+        image_digest: {type: string, description: 'The image that ran'}
         image_user: {type: string, description: 'The user that the image names, if the task names none and it ran'}
         node: {type: string, description: Its permanent id}
         node_name: {type: string, description: 'Absent if the cluster no longer knows the node'}
-        zone: {type: string}
-        attempts: {type: array, items: {$ref: '#/components/schemas/Attempt'}}
+        zone: {type: string, description: 'The zone of that node'}
+        attempts: {type: array, items: {$ref: '#/components/schemas/Attempt'}, description: 'One for each time that the task was placed on a node'}
         submitted_at: {type: string, format: date-time}
         finished_at: {type: string, format: date-time}
         times: {$ref: '#/components/schemas/Times'}
@@ -1808,7 +1860,7 @@ components:
             before the program started (`ended`). Absent if the node starts no warm
             containers, because its `--warm-count` is 0.
         not_before: {type: string, format: date-time, description: 'The earliest time at which a `pending` task whose program failed may be placed again.'}
-        waiting_because: {type: string}
+        waiting_because: {type: string, description: 'Why the task has not started, for people'}
         queue_position: {type: integer, minimum: 1, description: 'Position among the waiting tasks of its key; absent while the task waits for `not_before`.'}
         spec: {$ref: '#/components/schemas/Spec'}
 
@@ -1953,7 +2005,7 @@ components:
       required: [tasks]
       properties:
         tasks: {type: array, items: {$ref: '#/components/schemas/Task'}}
-        next_cursor: {type: string}
+        next_cursor: {type: string, description: 'The `cursor` of the next page; absent on the last one'}
 
     BatchRequest:
       type: object
@@ -2011,7 +2063,7 @@ components:
       required: [batches]
       properties:
         batches: {type: array, items: {$ref: '#/components/schemas/Batch'}}
-        next_cursor: {type: string}
+        next_cursor: {type: string, description: 'The `cursor` of the next page; absent on the last one'}
 
     BatchResults:
       type: object
@@ -2092,7 +2144,7 @@ components:
               last_error: {type: string, description: Why the last of them failed}
               next_try_at: {type: string, format: date-time, description: The earliest time of the next call}
         waiting: {type: integer, description: The deliveries on all pages together}
-        next_cursor: {type: string}
+        next_cursor: {type: string, description: 'The `cursor` of the next page; absent on the last one'}
 
     RemovedWebhooks:
       type: object
@@ -2385,6 +2437,7 @@ components:
         capabilities: &capabilities {type: array, maxItems: 100, items: {type: string}, description: 'That a task may add; empty: none'}
         weight: &weight {type: integer, minimum: 0, maximum: 1000, description: 'Part in the fair order: a key with 2 gets twice as much as one with 1, the default'}
     KeyChange:
+      description: The members mean the same as in a `KeyRequest`.
       type: object
       additionalProperties: false
       minProperties: 1
@@ -2529,15 +2582,16 @@ components:
       type: object
       required: [type, title, status, code, cid]
       properties:
-        type: {type: string}
-        title: {type: string}
-        status: {type: integer}
-        detail: {type: string}
+        type: {type: string, description: 'The link to the explanation of the code'}
+        title: {type: string, description: 'The kind of error, for people'}
+        status: {type: integer, description: 'The HTTP status'}
+        detail: {type: string, description: 'What is wrong with this request, for people'}
         code:
           description: 'A code that /docs lists, or in v1 the outcome of the task'
           type: string
-        cid: {type: string}
+        cid: {type: string, description: 'The correlation id, with which `GET /v2/logs` finds the log lines'}
         errors:
+          description: Every fault of the request
           type: array
           items:
             type: object
@@ -2550,6 +2604,7 @@ components:
         task: {type: string, description: The task that the error is about}
         batch: {type: string, description: The batch that the error is about}
         lost:
+          description: The output that is no longer available
           type: object
           required: [stream, bytes, kept, sha256]
           properties:

@@ -1,0 +1,112 @@
+# Examples of the calls for keys, the service and API v1. The type recipe in ../examples.go explains the members.
+
+makeKey:
+  - body: crawler
+    go: |
+      made, err := client.MakeKey(ctx, api.KeyRequest{
+          Name:  "crawler",
+          Role:  "run",
+          Rate:  new(50),
+          Quota: new(1000),
+      })
+      CHECK
+      fmt.Println(made.ID, made.Secret)
+    status: 201
+    answer:
+      id: &key 189d9b47c2b77e4f27d91483b35551d9
+      secret: c5d9b2c0…
+      name: crawler
+      role: run
+      rate: 50
+      quota: 1000
+      created_at: &now 2026-12-28T14:16:13.108Z
+      created_by: &admin 1212c848e9aa68796fd298f46a041392
+
+listKeys:
+  - go: |
+      keys, err := client.Keys(ctx)
+      CHECK
+      for _, k := range keys {
+          fmt.Println(k.ID, k.Name, k.Role)
+      }
+    answer: {keys: [{id: *key, name: crawler, role: run, created_at: *now, created_by: *admin}]}
+
+updateKey:
+  - path: /v2/keys/$KEY_ID
+    body: smaller
+    go: |
+      id := os.Getenv("KEY_ID")
+      _, err = client.UpdateKey(ctx, id, api.KeyChange{
+          "max_running": 20,
+          "max_memory":  "16GiB",
+          "max_run":     nil,
+      })
+      CHECK
+    answer: {id: *key, name: crawler, role: run, max_running: 20, max_memory: 16GiB, created_at: *now}
+
+revokeKey:
+  - path: /v2/keys/$KEY_ID
+    go: |
+      revoked, err := client.RevokeKey(ctx, os.Getenv("KEY_ID"))
+      CHECK
+      fmt.Println(revoked.RevokedAt)
+    answer: {id: *key, name: crawler, role: run, created_at: *now, revoked_at: 2026-12-30T09:02:41.550Z, revoked_by: *admin}
+
+findLogs:
+  - note: '`CID` is the member `cid` of a task or of an error.'
+    path: /v2/logs?cid=$CID
+    go: |
+      found, err := client.Logs(ctx, os.Getenv("CID"), 100)
+      CHECK
+      for _, line := range found.Lines {
+          fmt.Println(string(line))
+      }
+    answer:
+      cid: &cid 01mayg4hrh5w0c7tq2e9zk3b6d
+      lines:
+        - {time: *now, level: INFO, msg: task ended, daemon: ecs-control, node: 01MAYG4GADT3SKR5N3C5TTRVAM, task: 01mayg4hrjhfs3g8jmj474n5s3, cid: *cid}
+      truncated: false
+      asked: 6
+      silent: []
+
+getMetrics:
+  - answer: |
+      …
+      # TYPE ecs_agents gauge
+      ecs_agents{status="draining"} …
+      ecs_agents{status="lost"} …
+      ecs_agents{status="ready"} …
+
+getDescription:
+  - answer: |
+      openapi: 3.1.0
+      info:
+        title: ECS, the Ephemeral Container Service
+      …
+
+getDocumentation:
+  - answer: |
+      <!doctype html>
+      …
+
+getIndex:
+  - answer: {version: dev, documentation: /docs, openapi: /openapi.yaml, dashboard: /ui/}
+
+runTaskV11: &run
+  - {body: hello, status: 201, answer: {exitCode: 0, stdout: aGVsbG8K, stderr: ''}}
+runTaskV10: *run
+
+getVersionV11:
+  - answer: {version: dev, links: {self: {href: 'https://ecs.example.com/v1.1/_version'}}}
+getVersionV10:
+  - answer: {version: dev, links: {self: {href: 'https://ecs.example.com/v1.0/_version'}}}
+
+doNothingV11:
+  - answer: {links: {self: {href: 'https://ecs.example.com/v1.1/_noop'}}}
+doNothingV10:
+  - answer: {links: {self: {href: 'https://ecs.example.com/v1.0/_noop'}}}
+
+getHealthV11:
+  - answer: {status: green, details: {}, links: {self: {href: 'https://ecs.example.com/v1.1/_health'}}}
+getHealthV10:
+  - answer: {status: green, details: {}, links: {self: {href: 'https://ecs.example.com/v1.0/_health'}}}
