@@ -1,0 +1,129 @@
+//go:build full
+
+package apidocs
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
+	"ecs/test/images"
+)
+
+// stage is a cluster with everything that the examples refer to, and with an entry in every list.
+type stage struct {
+	*harness.Cluster
+	common []string // the variables that all examples get
+}
+
+// spareNodes has a node for each language that its examples may drain and remove. Tasks run on a1.
+var spareNodes = map[string]string{"curl": "a2", "Python": "a3", "Go": "a4"}
+
+var sleeper = api.TaskRequest{Image: images.Demo, Command: []string{"sleep", "300"}}
+
+func newStage(t *testing.T) *stage {
+	t.Helper()
+	harness.Prepare(t)
+	if err := images.EnsureDemo(t.Context(), harness.Engine); err != nil {
+		t.Fatal(err)
+	}
+	s := &stage{Cluster: harness.Own(t, "--controls", "1", "--agents", "4", "--agent-cpus", "4", "--agent-memory", "4GiB", "--webhook-allow", "127.0.0.1")}
+	for _, node := range spareNodes {
+		ask[api.Node](t, s, "POST /v2/nodes/"+node+"/drain", nil)
+	}
+	refusing := httptest.NewServer(http.NotFoundHandler()) // so that the webhook keeps waiting
+	t.Cleanup(refusing.Close)
+	task := s.Run(t, 0, api.TaskRequest{Image: images.Demo, Command: harness.Sh("echo hello | tee /tmp/copy"), Outputs: []string{"/tmp/copy"},
+		Webhook: &api.Webhook{URL: refusing.URL, Secret: "whsec_" + strings.Repeat("A", 32)}})
+	batch := s.batch(t, "echo hello; exit 1") // fails, so that it can be retried
+	ask[api.Batch](t, s, "GET /v2/batches/"+batch+"?wait=60s", nil)
+	ask[api.WarmAnswer](t, s, "POST /v2/images/warm", api.WarmRequest{Image: images.Demo, Count: 1})
+	ask[api.Revocation](t, s, "POST /v2/revocations", api.RevocationRequest{Serial: "01"})
+	s.key(t)
+	s.token(t)
+	s.common = []string{"TASK_ID=" + task.ID, "CID=" + task.CID, "BATCH_ID=" + batch}
+	return s
+}
+
+// variables returns the environment of an example. One that uses something up gets its own.
+func (s *stage) variables(t *testing.T, e example) []string {
+	t.Helper()
+	env := append([]string{"NODE=" + spareNodes[e.language]}, s.common...)
+	switch e.call {
+	case "POST /v2/tasks/{id}/cancel", "GET /v2/containers":
+		id := s.Start(t, 0, sleeper).ID
+		t.Cleanup(func() { ask[api.Task](t, s, "POST /v2/tasks/"+id+"/cancel?grace=0s", nil) })
+		harness.Within(t, time.Minute, "the task runs", func() bool { return s.Task(0, id).State == api.StateRunning })
+		return append(env, "TASK_ID="+id)
+	case "PUT /v2/tasks/{id}/files":
+		id := s.Start(t, 0, api.TaskRequest{Image: images.Demo, Command: []string{"true"}, AwaitFiles: true}).ID
+		t.Cleanup(func() { ask[api.Task](t, s, "POST /v2/tasks/"+id+"/cancel?grace=0s", nil) })
+		return append(env, "TASK_ID="+id)
+	case "POST /v2/batches/{id}/cancel":
+		return append(env, "BATCH_ID="+s.batch(t, "exec sleep 300"))
+	case "PATCH /v2/keys/{id}", "DELETE /v2/keys/{id}":
+		return append(env, "KEY_ID="+s.key(t))
+	case "DELETE /v2/join/tokens/{id}":
+		return append(env, fmt.Sprintf("TOKEN_ID=%x", s.token(t).Hash()))
+	case "POST /v2/join":
+		return append(env, "JOIN_TOKEN="+s.token(t).String(), "CSR="+certificateRequest(t))
+	case "POST /v2/cluster/gossip-key":
+		harness.Within(t, 2*time.Minute, "the previous rotation ends", func() bool {
+			return ask[api.Cluster](t, s, "GET /v2/cluster", nil).GossipKey.Step == ""
+		})
+	}
+	return env
+}
+
+// ask makes a call that has to succeed.
+func ask[T any](t *testing.T, s *stage, call string, body any) T {
+	t.Helper()
+	method, path, _ := strings.Cut(call, " ")
+	status, _, answer := s.Call(0, method, path, body)
+	if status/100 != 2 {
+		t.Fatalf("%s: got %d %s", call, status, answer)
+	}
+	return harness.DecodeJSON[T](t, answer)
+}
+
+func (s *stage) batch(t *testing.T, script string) (id string) {
+	t.Helper()
+	lines := fmt.Sprintf(`{"task":{"image":%q,"command":["sh","-c"]}}`+"\n"+`{"args":[%q]}`, images.Demo, script)
+	return ask[api.Batch](t, s, "POST /v2/batches", lines).ID
+}
+
+func (s *stage) key(t *testing.T) (id string) {
+	t.Helper()
+	return ask[api.Key](t, s, "POST /v2/keys", api.KeyRequest{Name: "crawler", Role: api.RoleRun}).ID
+}
+
+func (s *stage) token(t *testing.T) api.JoinToken {
+	t.Helper()
+	token, err := api.ParseJoinToken(ask[api.IssuedToken](t, s, "POST /v2/join/tokens", api.TokenRequest{Role: "agent"}).Token)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return token
+}
+
+func certificateRequest(t *testing.T) string {
+	t.Helper()
+	_, key, err := ed25519.GenerateKey(rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	der, err := x509.CreateCertificateRequest(rand.Reader, new(x509.CertificateRequest), key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}))
+}
