@@ -79,7 +79,7 @@ paths:
       tags: [tasks]
       operationId: listTasks
       summary: List tasks
-      description: 'The newest come first. The caller''s own tasks, for an operator also those of other keys. One page examines at most 2,000 tasks, so a page may be short or empty and still have a next one.'
+      description: 'The newest come first. The caller''s own tasks, for an operator also those of other keys. All filters must match. The work for one page is limited, so a page may be short or empty and still have a next one.'
       parameters:
         - name: state
           in: query
@@ -89,6 +89,22 @@ paths:
           in: query
           description: '`key=value`, or `key` for any value. Repeated: all must match.'
           schema: {type: array, items: {type: string}}
+        - name: failed
+          in: query
+          description: '`true` lists only tasks that have finished, did not exit with 0, and were not cancelled. `false` lists all others.'
+          schema: {type: boolean}
+        - name: image
+          in: query
+          description: 'The image of the task. A name without a tag or digest matches all of them.'
+          schema: {type: string}
+        - name: node
+          in: query
+          description: 'The name or id of a node on which the task has or had an attempt. A node that the cluster no longer knows is found only by its id.'
+          schema: {type: string}
+        - name: batch
+          in: query
+          description: The id of the batch of which the task is an item.
+          schema: {type: string}
         - name: owner
           in: query
           description: 'A key, or `*` for all. Tasks of other keys require the role `operate`.'
@@ -1149,6 +1165,44 @@ paths:
         '415': {$ref: '#/components/responses/Encoded'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
+  /v2/overview:
+    get:
+      tags: [service]
+      operationId: getOverview
+      summary: Get the overview
+      description: |
+        Sums up the caller's tasks now and in the last hour, as the dashboard shows them. Operators also get the
+        nodes by zone. The answering node needs no leader for this. If it has restarted within the hour, it may
+        not count tasks that had been deleted by then.
+      parameters:
+        - name: owner
+          in: query
+          description: 'A key, or `*` for all. Tasks of other keys require the role `operate`.'
+          schema: {type: string}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {description: The overview., content: {application/json: {schema: {$ref: '#/components/schemas/Overview'}}}}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key may not run tasks, or `owner` names other keys, which needs the role `operate` (`forbidden`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/dashboard/links:
+    post:
+      tags: [service]
+      operationId: createDashboardLink
+      summary: Create a sign-in link
+      description: Returns a link that signs a browser in to the dashboard with the caller's key. It works once, for a minute, on any control node.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '201': {description: The link., content: {application/json: {schema: {$ref: '#/components/schemas/DashboardLink'}}}}
+        '400': {$ref: '#/components/responses/BadAction'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The key has created 20 links in the last minute (`too_many`), or an upgrade of the control nodes has not been finalized (`upgrade_pending`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
   /v2/logs:
     get:
       tags: [service]
@@ -1344,9 +1398,7 @@ paths:
       description: |
         Returns links to the documentation.
         A client that accepts `text/html` is redirected to the dashboard under `/ui/`. It
-        shows the cluster by zone, tasks with their durations and live output, and the log
-        lines of one request. It shows what the key that signs in may read through these
-        routes, and changes nothing. Its URLs are for people and may change.
+        shows and does what these routes allow the key that signs in. Its URLs are for people and may change.
       responses:
         '200': {description: Paths, content: {application/json: {schema: {$ref: '#/components/schemas/Index'}}}}
         '303': {description: Redirect to the dashboard}
@@ -2198,12 +2250,88 @@ components:
         version: {type: string}
         epoch: {type: integer, description: Lease epoch of the current registration}
         registered_at: {type: string, format: date-time}
+        recent_attempts:
+          type: object
+          additionalProperties: false
+          description: How up to 20 of its last attempts have ended. It is absent if none has ended in the last hour.
+          required: [ended, failed, suspect]
+          properties:
+            ended: {type: integer, description: 'Their number, without those that were cancelled or lost with the node.'}
+            failed: {type: integer, description: Those that did not exit with 0.}
+            suspect: {type: boolean, description: 'At least 5 and three quarters of them have failed, while the other nodes went on working and failed at most a quarter of theirs.'}
     NodeList:
       type: object
       additionalProperties: false
       required: [nodes]
       properties:
         nodes: {type: array, items: {$ref: '#/components/schemas/Node'}}
+
+    Overview:
+      type: object
+      additionalProperties: false
+      required: [time, has_leader, minutes, hour, waiting, running, reserved, running_tasks, failed_tasks, batches]
+      properties:
+        time: {type: string, format: date-time, description: The clock of the answering node.}
+        has_leader: {type: boolean, description: 'Whether the answering node knows a leader. If not, the rest may be outdated.'}
+        minutes: {type: array, items: {$ref: '#/components/schemas/Period'}, description: 'The last 60 minutes, the current one last.'}
+        hour: {$ref: '#/components/schemas/Period', description: The total of these minutes.}
+        waiting: {type: integer, description: How many tasks wait for a node or for a retry.}
+        running: {type: integer, description: 'How many tasks are assigned to a node, or run there.'}
+        reserved: {$ref: '#/components/schemas/Capacity', description: What those have reserved.}
+        stuck: {$ref: '#/components/schemas/Task', description: 'The task at the front of the queue, if it has waited there for more than 30 seconds.'}
+        running_tasks: {type: array, items: {$ref: '#/components/schemas/Task'}, description: The 6 oldest running tasks.}
+        failed_tasks: {type: array, items: {$ref: '#/components/schemas/Task'}, description: 'The last 6 failures of the hour, with the beginning of their output.'}
+        batches: {type: array, items: {$ref: '#/components/schemas/Batch'}, description: 'Up to 6 batches: the unfinished ones first, and otherwise the newest.'}
+        cluster:
+          type: object
+          additionalProperties: false
+          description: Only for the role `operate` and above.
+          required: [name, zones]
+          properties:
+            name: {type: string, description: The name of the cluster.}
+            warnings: {type: array, items: {type: string}, description: 'Sentences for people about control nodes, certificates, disks, the scaler, and agents that cannot register.'}
+            zones: {type: array, items: {$ref: '#/components/schemas/Zone'}, description: 'The zones that have agents, by name.'}
+    Period:
+      type: object
+      additionalProperties: false
+      description: A task counts in the period in which it finished, and its resources count in the periods in which it had them.
+      required: [start, succeeded, failed, cancelled, reserved, used]
+      properties:
+        start: {type: string, format: date-time, description: When the period began.}
+        succeeded: {type: integer, description: Tasks that exited with 0.}
+        failed: {type: integer, description: Tasks that neither succeeded nor were cancelled.}
+        cancelled: {type: integer, description: Tasks that were cancelled.}
+        waited: {$ref: '#/components/schemas/Percentiles', description: The time from a task's submission until it first got a node.}
+        ran: {$ref: '#/components/schemas/Percentiles', description: The run time of the programs.}
+        reserved: {$ref: '#/components/schemas/Capacity', description: 'What tasks had reserved, on average.'}
+        used: {$ref: '#/components/schemas/Capacity', description: 'What the tasks that have finished by now used on average, from their processor time and their peak of memory.'}
+    Percentiles:
+      type: object
+      additionalProperties: false
+      description: Durations in milliseconds, with an error of at most 5%.
+      required: [p50_ms, p95_ms]
+      properties:
+        p50_ms: {type: number, description: The median.}
+        p95_ms: {type: number, description: The 95th percentile.}
+    Zone:
+      type: object
+      additionalProperties: false
+      required: [name, agents, accepting, sick, capacity, reserved, nodes]
+      properties:
+        name: {type: string, description: The name of the zone.}
+        agents: {type: integer, description: Its agents that have not left.}
+        accepting: {type: integer, description: Those that accept new tasks.}
+        sick: {type: integer, description: 'Those that are lost or unfit, or whose `recent_attempts` are suspect.'}
+        capacity: {$ref: '#/components/schemas/Capacity', description: The total of the agents that are not lost.}
+        reserved: {$ref: '#/components/schemas/Capacity', description: The reserved part of that.}
+        nodes: {type: array, items: {$ref: '#/components/schemas/Node'}, description: 'Up to 4 agents: first the sick ones, then those that drain, then by name.'}
+    DashboardLink:
+      type: object
+      additionalProperties: false
+      required: [path, expires_at]
+      properties:
+        path: {type: string, description: Append it to the address of a control node.}
+        expires_at: {type: string, format: date-time, description: When the link stops working.}
 
     ContainerList:
       type: object

@@ -110,3 +110,28 @@ getHealthV11:
   - answer: {status: green, details: {}, links: {self: {href: 'https://ecs.example.com/v1.1/_health'}}}
 getHealthV10:
   - answer: {status: green, details: {}, links: {self: {href: 'https://ecs.example.com/v1.0/_health'}}}
+
+getOverview:
+  - go: |
+      overview, err := client.Overview(ctx, "")
+      CHECK
+      fmt.Println(overview.Running, overview.Hour.Failed)
+    answer:
+      time: 2026-12-28T14:16:12.671Z
+      has_leader: true
+      minutes: [{start: 2026-12-28T13:17:00Z, succeeded: 98, failed: 0, cancelled: 0, reserved: {cpu: 4, memory: 4GiB}, used: {cpu: 2.5, memory: 1GiB}}]
+      hour: {start: 2026-12-28T13:17:00Z, succeeded: 6120, failed: 0, cancelled: 2, reserved: {cpu: 5, memory: 5GiB}, used: {cpu: 3, memory: 2GiB}}
+      waiting: 0
+      running: 0
+      reserved: {cpu: 0, memory: '0'}
+      running_tasks: []
+      failed_tasks: []
+      batches: []
+
+createDashboardLink:
+  - status: 201
+    go: |
+      address, err := client.DashboardURL(ctx)
+      CHECK
+      fmt.Println(address)
+    answer: {path: '/ui/sign-in?link=5XQ7KD2MJW4TZB6HCN3RVFYALP', expires_at: 2026-12-28T14:17:12.671Z}
