@@ -71,7 +71,7 @@ test-all: ## all tests, as root: also the race detector, machines, upgrades, the
 .PHONY: check
 check: export GOGC := 400
 check: export GOMEMLIMIT := 4GiB
-check: check-python ## gofmt, vet, staticcheck, tidy go.mod, and check-python
+check: check-python check-js ## gofmt, vet, staticcheck, tidy go.mod, check-python and check-js
 	@test/scripts/setup/go.sh
 	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$unformatted" ] || { echo "gofmt would change:" $$unformatted; exit 1; }
 	$(GO) vet -tags full,measure ./...
@@ -85,17 +85,33 @@ check-python: ## flake8 on all Python code, and mypy on the client
 	flake8 $$(git ls-files -co --exclude-standard '*.py')
 	cd proto/python && mypy --cache-dir /dev/null ecs wheel_backend.py tests/typed_use.py
 
+.PHONY: check-js
+check-js: ## ESLint and TypeScript's checker on the scripts of the web pages
+	@test/scripts/check-js
+
 # What a run of `make bench` measures and writes; see `bin/tools/load -h`.
 BENCH ?= -json docs/bench.json -svg docs/bench.svg
 
 .PHONY: bench
-bench: build ## measure ECS beside the raw engine and its peers (BENCH='-quick -only ...', PEER_NOMAD=path)
+bench: build bench-dashboard ## measure ECS beside the raw engine and its peers (BENCH='-quick -only ...', PEER_NOMAD=path)
 	@test/scripts/setup/engine.sh up
 	@test/scripts/setup/busybox.sh
 	@test/scripts/setup/tools.sh crun bwrap
 	$(GO) build -o bin/tools/ ./test/bench/load
 	bin/tools/load $(BENCH) $(if $(PEER_NOMAD),-nomad $(PEER_NOMAD))
 	$(GO) run ./test/bench/load/describe docs/bench.json proto/api/openapi.yaml
+
+.PHONY: bench-dashboard
+bench-dashboard: ## compare how fast the overview opens in a very large cluster and in a small one
+	@test/scripts/setup/tools.sh chromium
+	$(GO) test -tags full -run '^$$' -bench . -benchtime 50x ./test/system/screens
+
+.PHONY: screenshot
+screenshot: ## regenerate docs/dashboard.png, and put pictures of all pages of the dashboard into bin/screenshots/
+	@test/scripts/setup/tools.sh chromium fonts-inter fonts-jetbrains-mono
+	mkdir -p bin/screenshots
+	$(GO) test -tags full -count 1 ./test/system/screens -screenshots "$(CURDIR)/bin/screenshots"
+	cp bin/screenshots/busy-readme.png docs/dashboard.png
 
 # How long `make soak` takes; see `bin/tools/load soak -h`.
 SOAK ?= -tasks 20000 -span 1h

@@ -11,6 +11,7 @@ for program; do
 	if command -v "$program" >/dev/null; then continue; fi
 	# This one is a module, without which Debian's Python creates no virtual environment.
 	if [ "$program" = python3-venv ] && python3 -c 'import ensurepip, venv' 2>/dev/null; then continue; fi
+	if [[ $program = fonts-* ]] && dpkg -s "$program" >/dev/null 2>&1; then continue; fi
 	case $program in
 	bwrap) packages+=(bubblewrap) ;;
 	chromium) command -v google-chrome >/dev/null || packages+=(chromium fonts-dejavu-core) ;;
