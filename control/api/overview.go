@@ -77,20 +77,32 @@ func (h *overviewHandler) addTasks(v *api.Overview, sn *state.Snapshot, owner st
 
 // addQueue adds the waiting tasks.
 func (h *overviewHandler) addQueue(ctx context.Context, v *api.Overview, sn *state.Snapshot, owner string) {
-	own, first := sn.WaitingOf(owner), sn.First(owner)
+	own := sn.WaitingOf(owner)
 	v.Waiting = own.Tasks + own.BackingOff
 	if owner == allOwners {
 		v.Waiting = sn.Counts().Pending + sn.Counts().BackingOff
-		for first = range sn.Pending() {
-			break
-		}
 	}
-	if first != nil && v.Time.Sub(state.QueuedSince(first)) > stuckAfter {
+	if first := firstStuck(sn, owner, v.Time); first != nil {
 		v.Stuck = new(codec.RenderTask(first, sn))
 		if v.HasLeader {
 			v.Stuck.WaitingBecause, v.Stuck.QueuePosition = h.state.WhyPending(ctx, first)
 		}
 	}
+}
+
+// firstStuck returns the oldest task that has waited for too long, or nil. It passes over the items of
+// batches that are making progress, because those are meant to wait for each other.
+func firstStuck(sn *state.Snapshot, owner string, now time.Time) *task.Task {
+	progressing := make(map[task.ID]bool)
+	for b := range sn.Batches() {
+		progressing[b.ID()] = b.Running > 0
+	}
+	for t := range sn.Pending() {
+		if (owner == allOwners || t.Owner == owner) && !progressing[t.Batch] && now.Sub(state.QueuedSince(t)) > stuckAfter {
+			return t
+		}
+	}
+	return nil
 }
 
 // keepFirst inserts v into a sorted list, and cuts that to n elements.

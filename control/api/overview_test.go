@@ -46,10 +46,12 @@ func TestListsFilterByFailureImageAndNode(t *testing.T) {
 		}
 	}
 	w.problem(w.do(http.MethodGet, "/v2/tasks?failed=yes", ""), http.StatusBadRequest, api.CodeBadRequest)
-	for i := range maxScanned {
+	for i := range 2 * maxScanned {
 		id := task.ID(fmt.Sprint("later", i))
 		w.apply(state.Submit{Task: &task.Task{ID: id, Owner: alice, State: task.Pending, Spec: task.Spec{Image: "busybox:1"}}})
-		w.apply(state.Stop{Task: id, Outcome: task.Cancelled})
+		if i%2 == 0 {
+			w.apply(state.Stop{Task: id, Outcome: task.Cancelled})
+		}
 	}
 	if got := decodeAs[api.TaskList](t, w.do(http.MethodGet, "/v2/tasks?failed=true", "")); idsOf(got.Tasks) != "t3 t2" || got.Next != "" {
 		t.Errorf("behind many other tasks, the first page has %q", idsOf(got.Tasks))
@@ -93,5 +95,19 @@ func TestOverviewHasWhatTheKeyMaySee(t *testing.T) {
 	if o.HasLeader || z.Agents != 11 || z.Accepting != 9 || z.Sick != 1 || z.Capacity.CPU != 73_000 ||
 		!slices.EqualFunc(z.Nodes, []string{"n8", "n5", "a1", "n0"}, func(n api.Node, id string) bool { return n.ID == id }) {
 		t.Errorf("got a leader: %t, and the zone %+v", o.HasLeader, z)
+	}
+}
+
+func TestItemsOfABatchHideNoStuckTask(t *testing.T) {
+	w := newWorld(t)
+	b := &state.Batch{Items: 2, Parallel: 2, PieceCount: 1, PieceBytes: 1,
+		Template: &task.Task{ID: task.ID(strings.Repeat("b", state.BatchIDLength)), Owner: alice, State: task.Pending, Spec: task.Spec{Image: "busybox:1"}}}
+	w.apply(state.StoreBatch{ID: b.ID(), Begin: b, Pieces: []state.Piece{{Sealed: []byte{0}}}})
+	w.apply(state.StartItems{Batch: b.ID(), Items: make([]state.StartedItem, 2)})
+	for _, want := range []task.ID{b.ItemID(0), w.submitted(`{"image":"busybox:1"}`)} {
+		if got := firstStuck(w.Snapshot(), alice, time.Now().Add(time.Minute)); got == nil || got.ID != want {
+			t.Fatalf("got %+v, want %s", got, want)
+		}
+		w.start(want)
 	}
 }

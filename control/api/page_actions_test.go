@@ -93,9 +93,10 @@ func TestLinkSignsInOnceAndOnlyByAForm(t *testing.T) {
 	link := decodeAs[api.DashboardLink](t, w.do(http.MethodPost, "/v2/dashboard/links", ""))
 	_, form, _ := strings.Cut(link.Path, "?")
 	b := w.browser()
-	w.shows(b.get(link.Path), http.StatusOK, "data-at-once")
-	if a := b.do(http.MethodGet, link.Path, "", "Sec-Fetch-Site", "cross-site"); strings.Contains(string(a.body), "data-at-once") {
-		t.Error("a link on another site signs in without a click")
+	for site, want := range map[string]bool{"none": true, "cross-site": false, "": false} {
+		if a := b.do(http.MethodGet, link.Path, "", "Sec-Fetch-Site", site); strings.Contains(string(a.body), "data-at-once") != want {
+			t.Errorf("from the site %q, want the link to sign in without a click: %t", site, want)
+		}
 	}
 	b.act("/ui/sign-in", form)
 	w.shows(b.get("/ui/"), http.StatusOK, "<code>alice</code> (run)")
@@ -114,7 +115,7 @@ func TestTaskPageOpensWithoutItsAgent(t *testing.T) {
 	b := w.signedIn(alice)
 	w.shows(b.get("/ui/tasks/"+id), http.StatusOK, "the very end", "Show earlier output")
 	w.stream(task.ID(id), api.Stdout).err = &task.Error{Code: task.CodeOutputLost, Message: "its node is gone"}
-	w.shows(b.get("/ui/tasks/"+id), http.StatusOK, "the beginning", "Only its beginning is shown.")
+	w.shows(b.get("/ui/tasks/"+id), http.StatusOK, "the beginning", "The page shows what the control nodes have of it.")
 	w.shows(b.get("/ui/tasks/"+id+"?find=begin"), http.StatusOK, "<mark>begin</mark>", "The search is incomplete.")
 }
 
@@ -143,6 +144,8 @@ func TestResultFilesAreSavedUnderHarmlessNames(t *testing.T) {
 		}
 	}
 	w.shows(b.get(at+"3"), http.StatusNotFound, "no such file")
+	w.stream(id, api.OutputsTar).err = &task.Error{Code: task.CodeOutputLost, Message: "its node is gone"}
+	w.shows(b.get(at+"0"), http.StatusGone, "output_lost")
 }
 
 func TestNamesOfNodesStayText(t *testing.T) {
@@ -157,4 +160,12 @@ func TestNamesOfNodesStayText(t *testing.T) {
 			t.Errorf("the page %q has the name as it is", page)
 		}
 	}
+}
+
+func TestRunningTaskSaysThatItsOutputIsFull(t *testing.T) {
+	w := newWorld(t, withPages)
+	id := w.submitted(`{"image":"busybox:1","max_output":4}`)
+	w.start(id)
+	w.print(id, api.Stdout, "full", false)
+	w.shows(w.signedIn(alice).get("/ui/tasks/"+string(id)), http.StatusOK, "newer lines are not kept")
 }

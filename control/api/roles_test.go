@@ -73,6 +73,10 @@ func (k keyPerRole) Authenticate(_ context.Context, a auth.Attempt) (access.Prin
 	return who, nil
 }
 
+func (keyPerRole) Holder(string) (access.Principal, string, bool) {
+	return access.Principal{}, "", true
+}
+
 func (keyPerRole) StillValid(access.Principal) bool { return true }
 
 // TestRoutesNeedTheirRoles sends a request to every route with every role, and without a key.

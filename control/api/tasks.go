@@ -132,7 +132,7 @@ const (
 	// maxScanned is how many tasks are examined for one page of a list. Reading a
 	// finished task takes a few microseconds.
 	maxScanned = 2000
-	// maxLive is up to how many tasks on nodes are examined at once, which takes some
+	// maxLive is up to how many unfinished tasks are examined at once, which takes some
 	// milliseconds.
 	maxLive = 20_000
 	// maxReadBytes limits the stored size of the examined tasks, except the last one.
@@ -157,14 +157,19 @@ func (h *taskHandler) list(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	page := api.TaskList{Tasks: make([]api.Task, 0, min(f.limit, api.DefaultList))}
-	examined, last := 0, uint64(0)
+	examined, passed, last := 0, 0, uint64(0)
 	read, size := int64(0), int64(0)
 	for t := range tasks {
 		if len(page.Tasks) == f.limit || examined == maxScanned || read > maxReadBytes || size > maxPageBytes {
 			page.Next = strconv.FormatUint(last, 36)
 			break
 		}
-		examined, last = examined+1, t.Seq
+		last = t.Seq
+		if t.State != task.Finished && passed < maxLive && !f.matches(t) {
+			passed++ // this costs little, and the queue of one batch must not hide the failures behind it
+			continue
+		}
+		examined++
 		cost := state.Size(t)
 		read += cost
 		if f.matches(t) {

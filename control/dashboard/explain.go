@@ -120,7 +120,8 @@ func (r taskRow) ending() string {
 		what = "the program was ended by the signal " + r.Signal
 	case r.Outcome == api.OutcomeExited && r.ExitCode != nil:
 		what = fmt.Sprintf("the program exited with code %d", *r.ExitCode)
-	case r.Outcome == api.OutcomeNodeLost || r.Outcome == api.OutcomeInterrupted || r.Outcome == api.OutcomeDeadlineExceeded:
+	case r.Outcome == api.OutcomeNodeLost || r.Outcome == api.OutcomeInterrupted || r.Outcome == api.OutcomeDeadlineExceeded,
+		r.Outcome == api.OutcomeQueueExpired && len(r.Attempts) > 0:
 		what = "the task could not finish"
 	default:
 		what = "the program could not start"

@@ -22,14 +22,22 @@ const (
 	// maxEntries is how many entries of a task's archive are read for its page.
 	maxEntries = 200
 	// readAhead is how many bytes of the archive are fetched at once.
-	readAhead = 64 << 10
+	readAhead = 8 << 10
 )
 
 // fileList is the regular files among the results of a task.
 type fileList struct {
 	Files []file
 	More  bool // the archive has further entries
-	Fault string
+	err   error
+}
+
+// Fault says why the list is incomplete, or returns "".
+func (l fileList) Fault() string {
+	if l.err == nil {
+		return ""
+	}
+	return whyUnreadable(l.err)
 }
 
 type file struct {
@@ -38,8 +46,9 @@ type file struct {
 	offset int64 // of its content in the archive
 }
 
-// listFiles reads the headers of a task's archive, and skips the content between them. o may be nil.
-func listFiles(ctx context.Context, t *request, o *api.Outputs) (list fileList) {
+// listFiles reads the headers of a task's archive for at most that many files, and skips
+// the content between them. o may be nil.
+func listFiles(ctx context.Context, t *request, o *api.Outputs, most int) (list fileList) {
 	if o == nil || o.Lost != "" {
 		return list
 	}
@@ -53,9 +62,9 @@ func listFiles(ctx context.Context, t *request, o *api.Outputs) (list fileList) 
 		case errors.Is(err, io.EOF):
 			return list
 		case err != nil:
-			list.Fault = whyUnreadable(err)
+			list.err = err
 			return list
-		case read == maxEntries:
+		case read == maxEntries || len(list.Files) == most:
 			list.More = true
 			return list
 		case h.Typeflag == tar.TypeReg:
@@ -118,10 +127,10 @@ func downloadFile(t *request) error {
 	if err := t.v.Ask(t.subject("tasks")+"?max_inline=0", &task); err != nil {
 		return err
 	}
-	list := listFiles(t.r.Context(), t, task.Outputs)
 	i, err := strconv.Atoi(t.r.URL.Query().Get("number"))
+	list := listFiles(t.r.Context(), t, task.Outputs, i+1)
 	if err != nil || i < 0 || i >= len(list.Files) {
-		return notFound(cmp.Or(list.Fault, "the task has no such file"))
+		return cmp.Or(list.err, notFound("the task has no such file"))
 	}
 	f := list.Files[i]
 	return download(t, f.Name, func() error {

@@ -20,6 +20,8 @@ import (
 const (
 	maxShownBytes = 128 << 10
 	maxShownLines = 2000
+	// maxShownSpans limits the changes of style. Earlier lines lose their colours.
+	maxShownSpans = 10_000
 )
 
 // pane is what a task's page shows of one stream: its end, the lines around an offset, or the lines
@@ -41,7 +43,7 @@ type pane struct {
 type line struct {
 	Offset int64
 	Spans  []span
-	Gap    int64 // bytes before it that were not kept
+	Gap    int64 // bytes before it that are missing
 }
 
 type span struct {
@@ -104,8 +106,30 @@ func readPane(ctx context.Context, t *request, task *api.Task, name string, stor
 	}
 	if stored != nil {
 		p.Bytes = stored.Bytes
+	} else if limit := int64(task.Spec.MaxOutput); limit > 0 && p.Bytes >= limit {
+		p.Fault = "The output has reached the task's max_output of " + size(limit) + ", so newer lines are not kept. The last ones appear when the task ends."
 	}
+	limitSpans(p.Lines)
 	return p
+}
+
+func limitSpans(lines []line) {
+	total := 0
+	for i, l := range slices.Backward(lines) {
+		if total += len(l.Spans); total > maxShownSpans {
+			lines[i].Spans = []span{{Span: terminal.Span{Text: textOf(l)}}}
+		}
+	}
+}
+
+func textOf(lines ...line) string {
+	var b strings.Builder
+	for _, l := range lines {
+		for _, s := range l.Spans {
+			b.WriteString(s.Text)
+		}
+	}
+	return b.String()
 }
 
 // showEnd shows the end of the stream, and returns the offset from which it has kept the bytes. For a
@@ -133,11 +157,13 @@ func (p *pane) showAround(ctx context.Context, s streamReader, at int64) {
 
 // read returns the last bytes of [from, to), or the beginning of the stream if its agent does not send them.
 func (p *pane) read(ctx context.Context, s streamReader, from, to int64) *window {
-	w := &window{from: from, to: to, seen: from}
-	if err := s.copy(ctx, w, from, to); err != nil {
+	ctx, enough := context.WithCancel(ctx)
+	defer enough()
+	w := &window{from: from, to: to, seen: from, enough: enough}
+	if err := s.copy(ctx, w, from, to); err != nil && w.seen <= to {
 		p.Fault = whyUnreadable(err)
 		if head := s.head(); head != nil {
-			p.Fault += " Only its beginning is shown."
+			p.Fault += " The page shows what the control nodes have of it."
 			return &window{kept: head}
 		}
 	}
@@ -185,9 +211,24 @@ func (p *pane) show(s streamReader, w *window, at int64, before, after int) {
 // Around returns the URL of the lines around an offset.
 func (p *pane) Around(offset int64) string { return fmt.Sprintf("?%s=%d#%[1]s-%[2]d", p.Name, offset) }
 
+// firstLine returns the first line of b with its end, if it has one. A carriage return ends a line, too,
+// because the page shows each state of a progress bar on a line of its own.
+func firstLine(b []byte) (raw []byte, ended bool) {
+	i := slices.IndexFunc(b, func(c byte) bool { return c == '\n' || c == '\r' })
+	switch {
+	case i < 0:
+		return b, false
+	case bytes.HasPrefix(b[i:], []byte("\r\n")):
+		i++
+	}
+	return b[:i+1], true
+}
+
 func splitLines(b []byte, offset int64) (lines []line) {
 	var term terminal.Terminal
-	for raw := range bytes.Lines(b) {
+	for len(b) > 0 {
+		raw, _ := firstLine(b)
+		b = b[len(raw):]
 		l := line{Offset: offset}
 		for _, s := range term.Write(string(raw)) {
 			l.Spans = append(l.Spans, span{Span: s})
@@ -202,31 +243,16 @@ type window struct {
 	from, to int64 // from is the offset of kept
 	seen     int64 // the offset after all that was written
 	kept     []byte
+	enough   func() // is called once bytes beyond to have come
 }
 
 func (w *window) Write(b []byte) (int, error) {
 	w.kept = append(w.kept, b[:max(0, min(int64(len(b)), w.to-w.seen))]...)
-	w.seen += int64(len(b))
+	if w.seen += int64(len(b)); w.seen > w.to {
+		w.enough()
+	}
 	if over := len(w.kept) - maxShownBytes; over > 0 {
 		w.kept, w.from = w.kept[over:], w.from+int64(over)
 	}
 	return len(b), nil
-}
-
-// search shows the lines of the whole stream that contain a text, in any case.
-func (p *pane) search(ctx context.Context, s streamReader, text string) {
-	f := &finder{text: strings.ToLower(text)}
-	if err := s.copy(ctx, f, 0, math.MaxInt64); err != nil {
-		p.Fault = whyUnreadable(err) + " The search is incomplete."
-		if f.offset == 0 && len(f.partial) == 0 {
-			_, _ = f.Write(s.head()) // a finder never fails
-		}
-	}
-	f.endLine()
-	p.Bytes = f.offset
-	tail, offset := s.tail()
-	f.offset = offset
-	_, _ = f.Write(tail)
-	f.endLine()
-	p.Lines, p.Matches = f.lines, f.matches
 }

@@ -43,16 +43,6 @@ func (v *written) pane(link string, stored *api.Stream) *pane {
 	return readPane(context.Background(), &request{v: v, r: httptest.NewRequest(http.MethodGet, "/"+query, nil)}, new(api.Task), api.Stdout, stored)
 }
 
-func textOf(lines ...line) string {
-	var b strings.Builder
-	for _, l := range lines {
-		for _, s := range l.Spans {
-			b.WriteString(s.Text)
-		}
-	}
-	return b.String()
-}
-
 func TestLinksLeadThroughAllOfTheOutput(t *testing.T) {
 	for seed, longest := range []int{20, 200, 20_000, 60_000, 400_000} {
 		random := rand.New(rand.NewPCG(uint64(seed), 0))
@@ -119,7 +109,7 @@ func FuzzSearchMarksWhatItFinds(f *testing.F) {
 	f.Add("an \x1b[31mErr\x1b[0mor\nİstanbul error", "ERROR")
 	f.Add("\xff\u212a\r\n", "k")
 	f.Fuzz(func(t *testing.T, output, text string) {
-		if text == "" || len(output) >= maxSearchedLine {
+		if text == "" || len(output) >= maxShownSpans/8 {
 			return
 		}
 		for _, l := range (&written{text: output}).pane("?find="+url.QueryEscape(text), nil).Lines {
@@ -144,5 +134,16 @@ func TestTheQuotedLineIsTheError(t *testing.T) {
 		if got := failed.errorLine([]byte(c.stdout), []byte(c.stderr)); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
+	}
+}
+
+func TestProgressBarsAndColoursAreLimitedToo(t *testing.T) {
+	v := &written{text: strings.Repeat(strings.Repeat("\x1b[31mx\x1b[32mx", 5)+"\r", 5000)}
+	spans := 0
+	for _, l := range v.pane("", nil).Lines {
+		spans += len(l.Spans)
+	}
+	if found := v.pane("?find=x", nil).Matches; found != 5000 || spans > maxShownSpans+maxShownLines {
+		t.Errorf("got %d matching lines and %d spans", found, spans)
 	}
 }

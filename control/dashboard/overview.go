@@ -96,8 +96,7 @@ func (v *overviewView) judgeTasks() {
 	if percent(failed, all) >= failureShare {
 		v.concern(fmt.Sprintf("%s of %s failed in the last %d minutes", count(failed), plural(all, "task"), recentMinutes), "See the failures", "tasks?failed=true")
 	}
-	// The items of a large batch are meant to wait for each other.
-	if t := v.Stuck; t != nil && (t.Batch == "" || v.Running == 0) {
+	if t := v.Stuck; t != nil {
 		text := "a task that was submitted " + ago(t.SubmittedAt) + " still waits"
 		if t.WaitingBecause != "" {
 			text += ", because " + t.WaitingBecause

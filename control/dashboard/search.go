@@ -1,7 +1,8 @@
 package dashboard
 
 import (
-	"bytes"
+	"context"
+	"math"
 	"strings"
 	"unicode/utf8"
 
@@ -10,6 +11,24 @@ import (
 
 // maxSearchedLine is the length in bytes beyond which a line is searched in pieces.
 const maxSearchedLine = 32 << 10
+
+// search shows the lines of the whole stream that contain a text, in any case.
+func (p *pane) search(ctx context.Context, s streamReader, text string) {
+	f := &finder{text: strings.ToLower(text)}
+	if err := s.copy(ctx, f, 0, math.MaxInt64); err != nil {
+		p.Fault = whyUnreadable(err) + " The search is incomplete."
+		if f.offset == 0 && len(f.partial) == 0 {
+			_, _ = f.Write(s.head()) // a finder never fails
+		}
+	}
+	f.endLine()
+	p.Bytes = f.offset
+	tail, offset := s.tail()
+	f.offset = offset
+	_, _ = f.Write(tail)
+	f.endLine()
+	p.Lines, p.Matches = f.lines, f.matches
+}
 
 // finder collects the lines that contain a text, of the stream that is written to it. It compares what the
 // page would show, so colours within the text do not matter.
@@ -25,12 +44,9 @@ type finder struct {
 
 func (f *finder) Write(b []byte) (int, error) {
 	for rest := b; len(rest) > 0; {
-		piece := rest[:min(len(rest), maxSearchedLine-len(f.partial))]
-		if i := bytes.IndexByte(piece, '\n'); i >= 0 {
-			piece = piece[:i+1]
-		}
+		piece, ended := firstLine(rest[:min(len(rest), maxSearchedLine-len(f.partial))])
 		f.partial, rest = append(f.partial, piece...), rest[len(piece):]
-		if piece[len(piece)-1] == '\n' {
+		if ended {
 			f.endLine()
 		} else if len(f.partial) == maxSearchedLine {
 			f.endPiece(min(len(f.text)-1, maxSearchedLine/2))

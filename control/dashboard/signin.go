@@ -1,7 +1,6 @@
 package dashboard
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -22,7 +21,7 @@ type signIn struct {
 	// Link is the secret of a link from ecsctl. The page posts it, so that a program that only fetches the
 	// link, such as a chat's preview, does not use it up.
 	Link string
-	// AtOnce makes the page post it without a click. That is not done if the link was on a web page, which
+	// AtOnce makes the page post it without a click. That is not done if the link may be on a web page, which
 	// could otherwise sign its visitors in with a key of its own.
 	AtOnce bool
 }
@@ -31,7 +30,7 @@ func signInPage(t *request) error {
 	s := signIn{Next: t.next(t.r.URL.Query().Get("next")), Link: t.r.URL.Query().Get("link")}
 	switch {
 	case s.Link != "":
-		s.AtOnce = t.r.Referer() == "" && cmp.Or(t.r.Header.Get("Sec-Fetch-Site"), "none") == "none"
+		s.AtOnce = t.r.Header.Get("Sec-Fetch-Site") == "none"
 	case t.known:
 		t.redirect(s.Next)
 		return nil
@@ -81,7 +80,7 @@ func submitSignIn(t *request) error {
 	t.w.Header().Del("WWW-Authenticate") // it would make the browser open its own password dialog
 	s.Fault = sentence(p.Detail)
 	switch {
-	case link != "":
+	case link != "" && p.Code == api.CodeUnauthorized:
 		s.Fault += " Run “ecsctl dashboard” again for a new one."
 	case p.Code == api.CodeUnauthorized:
 		s.Fault = "Key and secret do not belong together, or the key was revoked. Check whether the secret is complete. It was shown only once, when the key was created."

@@ -78,7 +78,7 @@ func (v *taskView) readOutput(t *request) (live string) {
 	if len(stderr.Lines) > 0 && (v.Failed() || len(stdout.Lines) == 0) {
 		v.Panes = []*pane{stderr, stdout}
 	}
-	v.Files = listFiles(ctx, t, v.Outputs)
+	v.Files = listFiles(ctx, t, v.Outputs, maxEntries)
 	if v.Finished() || !stdout.AtEnd || !stderr.AtEnd {
 		return ""
 	}

@@ -84,7 +84,7 @@ func TestOnlyANodeThatFailsAloneIsSuspect(t *testing.T) {
 	// A letter is an attempt on that node, and a capital one has failed.
 	for attempts, want := range map[string]bool{
 		"AbAbAbAbAb": true, "aAbAcAbAcAb": true, "AbAbAbAbb": false, "AAAAAAAA": false, "bbbbbbAAAAAA": false,
-		"AbBAbBAbBAbBAbB": false, "AbAbAbAbAbaa": false,
+		"AbBAbBAbBAbBAbB": false, "AbAbAbAbAbaa": false, "ACbACbACbACbACb": true,
 	} {
 		h := New(func() time.Time { return noon })
 		for _, c := range attempts {

@@ -2,6 +2,7 @@ package history
 
 import (
 	"math/bits"
+	"slices"
 
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -23,12 +24,20 @@ type nodeRecord struct {
 	ignored int
 }
 
-// countAttempts adds the attempts of a finished task to the records of their nodes. It leaves out
-// those that were cancelled or lost with their node, which say nothing about how it runs programs.
+// mostlyFails reports whether at least three quarters of enough attempts have failed.
+func (r nodeRecord) mostlyFails() bool {
+	failed := bits.OnesCount32(r.failed)
+	return failed >= fewestAttempts && 4*failed >= 3*r.ended
+}
+
+// sayNothing are the outcomes that say nothing about how a node runs programs.
+var sayNothing = []task.Outcome{task.Cancelled, task.NodeLost, task.ImageNotFound, task.ImageDenied, task.ImageInvalid}
+
+// countAttempts adds the attempts of a finished task to the records of their nodes.
 func (h *History) countAttempts(t *task.Task) {
 	for i := range t.Attempts {
 		a := &t.Attempts[i]
-		if a.Outcome == task.Cancelled || a.Outcome == task.NodeLost {
+		if slices.Contains(sayNothing, a.Outcome) || minuteOf(a.EndedAt) < h.first {
 			continue
 		}
 		r := h.nodes[a.Node]
@@ -53,14 +62,15 @@ func (h *History) Nodes() map[task.NodeID]api.RecentAttempts {
 	h.forgetOld(h.now())
 	ended, failed := 0, 0
 	for _, r := range h.nodes {
-		ended, failed = ended+r.ended, failed+bits.OnesCount32(r.failed)
+		if !r.mostlyFails() { // two bad nodes must not excuse each other
+			ended, failed = ended+r.ended, failed+bits.OnesCount32(r.failed)
+		}
 	}
 	all := make(map[task.NodeID]api.RecentAttempts, len(h.nodes))
 	for id, r := range h.nodes {
 		own := api.RecentAttempts{Ended: r.ended, Failed: bits.OnesCount32(r.failed)}
 		// If the other nodes fail too, or have run nothing in the meantime, the tasks are the likelier cause.
-		own.Suspect = own.Failed >= fewestAttempts && 4*own.Failed >= 3*own.Ended &&
-			h.successes-r.ignored >= fewestAttempts && 4*(failed-own.Failed) <= ended-own.Ended
+		own.Suspect = r.mostlyFails() && ended > 0 && 4*failed <= ended && h.successes-r.ignored >= fewestAttempts
 		all[id] = own
 	}
 	return all

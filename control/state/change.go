@@ -179,16 +179,24 @@ func (c *change) liveTask(id task.AttemptID) *task.Task {
 
 // add inserts a new task.
 func (c *change) add(t *task.Task) {
-	n := toFixedID(t.ID)
-	c.accepted.insert(seqEntry{seq: t.Seq, id: n})
-	c.owners.insert(ownedBy(t.Owner, t.Seq))
+	c.list(t)
 	if t.Key != "" {
 		k := keyOf(t.Owner, t.Key)
-		k.id = n
+		k.id = toFixedID(t.ID)
 		c.keys.insert(k)
 	}
 	c.store(t)
 	c.addToIndexes(t)
+}
+
+// list enters a task into the indexes by Seq, or updates its entries.
+func (c *change) list(t *task.Task) {
+	owned := ownedBy(t.Owner, t.Seq)
+	if t.State == task.Finished {
+		owned.traits = traitsOf(t)
+	}
+	c.owners.insert(owned)
+	c.accepted.insert(seqEntry{seq: t.Seq, id: toFixedID(t.ID), traits: owned.traits})
 }
 
 // put replaces a task by its changed copy.
@@ -202,6 +210,7 @@ func (c *change) put(old, t *task.Task) {
 	}
 	if t.State == task.Finished {
 		c.removeUnfinished(t)
+		c.list(t)
 	}
 	c.store(t)
 }

@@ -32,8 +32,9 @@ func (a timeEntry) less(b timeEntry) bool {
 
 // seqEntry finds a task by its Seq.
 type seqEntry struct {
-	seq uint64
-	id  fixedID
+	seq    uint64
+	id     fixedID
+	traits Traits // 0 until the task has finished
 }
 
 func (a seqEntry) less(b seqEntry) bool { return a.seq < b.seq }
@@ -48,12 +49,15 @@ func (a pendingEntry) less(b pendingEntry) bool { return a.seq < b.seq }
 
 // ownerEntry is a task's entry in the index by owner. owner is a hash that is only valid
 // in this process, and two owners may have the same one.
-type ownerEntry struct{ owner, seq uint64 }
+type ownerEntry struct {
+	owner, seq uint64
+	traits     Traits // as in seqEntry
+}
 
 var ownerSeed = maphash.MakeSeed()
 
 func ownedBy(owner string, seq uint64) ownerEntry {
-	return ownerEntry{maphash.String(ownerSeed, owner), seq}
+	return ownerEntry{owner: maphash.String(ownerSeed, owner), seq: seq}
 }
 
 func (a ownerEntry) less(b ownerEntry) bool {

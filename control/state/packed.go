@@ -16,7 +16,6 @@ import (
 // the garbage collector would have to scan.
 type packedTask struct {
 	id      fixedID
-	traits  Traits
 	message []byte // never changed; equal tasks have equal bytes, because snapshots contain them
 }
 
@@ -38,7 +37,7 @@ func pack(t *task.Task) packedTask {
 	if err != nil {
 		panic(fmt.Sprintf("pack task %s: %v", t.ID, err)) // impossible: it was unmarshalled from such messages
 	}
-	return packedTask{id: toFixedID(t.ID), traits: traitsOf(t), message: message}
+	return packedTask{id: toFixedID(t.ID), message: message}
 }
 
 func (a packedTask) unmarshal() *ecsv1.Task {

@@ -193,14 +193,13 @@ func (sn *Snapshot) ByKey(owner, key string) *task.Task {
 }
 
 // Newest iterates over the tasks accepted before the given Seq, latest first; 0 starts
-// with the latest of all. It skips most tasks that lack one of the traits. Every other finished task
+// with the latest of all. It skips most finished tasks that lack one of the traits. Every other one
 // is unmarshalled, see Task.
 func (sn *Snapshot) Newest(before uint64, traits ...Traits) iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
 		// For 0 this wraps around to the greatest possible Seq.
 		sn.accepted.Descend(seqEntry{seq: before - 1}, func(a seqEntry) bool {
-			t := sn.withTraits(a.id, traits)
-			return t == nil || yield(t)
+			return a.traits.lack(traits) || yield(sn.byFixedID(a.id))
 		})
 	}
 }
@@ -214,9 +213,11 @@ func (sn *Snapshot) NewestOf(owner string, before uint64, traits ...Traits) iter
 			if o.owner != last.owner {
 				return false
 			}
-			a, _ := sn.accepted.Get(seqEntry{seq: o.seq})
-			t := sn.withTraits(a.id, traits)
-			return t == nil || t.Owner != owner || yield(t)
+			if o.traits.lack(traits) {
+				return true
+			}
+			t := sn.bySeq(o.seq)
+			return t.Owner != owner || yield(t)
 		})
 	}
 }

@@ -2,6 +2,7 @@ package state
 
 import (
 	"hash/maphash"
+	"slices"
 
 	"ecs/internal/task"
 )
@@ -59,23 +60,7 @@ func traitsOf(t *task.Task) Traits {
 	return all
 }
 
-func (all Traits) include(wanted []Traits) bool {
-	for _, w := range wanted {
-		if all&w != w {
-			return false
-		}
-	}
-	return true
-}
-
-// withTraits returns a known task, or nil if it certainly lacks one of the traits.
-func (sn *Snapshot) withTraits(id fixedID, wanted []Traits) *task.Task {
-	if t, ok := sn.tasks.Get(id[:]); ok {
-		if len(wanted) == 0 || traitsOf(t).include(wanted) {
-			return t
-		}
-	} else if p, _ := sn.packed.Get(packedTask{id: id}); p.traits.include(wanted) {
-		return p.unpack()
-	}
-	return nil
+// lack reports whether a task certainly lacks one of the wanted traits. Zero traits are unknown.
+func (all Traits) lack(wanted []Traits) bool {
+	return all != 0 && slices.ContainsFunc(wanted, func(w Traits) bool { return all&w != w })
 }

@@ -19,7 +19,8 @@ type Overview struct {
 	Waiting  int      `json:"waiting"`  // tasks that wait for a node or for a retry
 	Running  int      `json:"running"`  // tasks that are assigned to a node, or run there
 	Reserved Capacity `json:"reserved"` // by those
-	// Stuck is the task at the front of the queue, if it has waited there for more than 30 seconds.
+	// Stuck is the oldest task that has waited for a node for more than 30 seconds. Items do not count
+	// while others of their batch run.
 	Stuck *Task `json:"stuck,omitempty"`
 	// RunningTasks are the 6 oldest running tasks, and FailedTasks the last 6 failures of the hour.
 	RunningTasks []Task `json:"running_tasks"`
