@@ -450,8 +450,8 @@ paths:
             schema:
               type: string
               description: 'A `BatchRequest` on the first line, and a `BatchItem` on each further line'
-              x-first-line: {$ref: '#/components/schemas/BatchRequest'}
-              x-further-lines: {$ref: '#/components/schemas/BatchItem'}
+              x-first-line: {$ref: '#/components/schemas/BatchRequest', description: 'The task that all items have in common, and the settings of the batch'}
+              x-further-lines: {$ref: '#/components/schemas/BatchItem', description: 'One line for each item, with what its task has of its own'}
             examples:
               hello:
                 summary: Greet two people
@@ -1536,7 +1536,7 @@ components:
     Unauthorized:
       description: 'The key or secret is missing or not valid; `detail` says which (`unauthorized`).'
       headers:
-        WWW-Authenticate: {schema: {type: string}}
+        WWW-Authenticate: {schema: {type: string}, description: 'Asks for HTTP Basic authentication in the realm `ecs`'}
       content:
         application/problem+json:
           schema: {$ref: '#/components/schemas/Problem'}
@@ -1566,7 +1566,7 @@ components:
       additionalProperties: false
       required: [version, documentation, openapi]
       properties:
-        version: {type: string}
+        version: {type: string, description: 'The version of ECS on the answering node'}
         documentation: {type: string, description: A path.}
         openapi: {type: string, description: A path.}
         dashboard: {type: string, description: A path; absent if the node serves no dashboard.}
@@ -1575,7 +1575,7 @@ components:
       additionalProperties: false
       required: [cid, lines, truncated, asked, silent]
       properties:
-        cid: {type: string}
+        cid: {type: string, description: 'The correlation id that was searched for'}
         lines:
           type: array
           description: Oldest first. Lines may have more members than these.
@@ -1583,15 +1583,15 @@ components:
             type: object
             required: [time, level, msg, cid]
             properties:
-              time: {type: string, format: date-time}
-              level: {enum: [DEBUG, INFO, WARN, ERROR]}
-              msg: {type: string}
-              cid: {type: string}
+              time: {type: string, format: date-time, description: 'When the line was written, by the clock of its node'}
+              level: {enum: [DEBUG, INFO, WARN, ERROR], description: 'How serious the event is'}
+              msg: {type: string, description: 'What happened, for people'}
+              cid: {type: string, description: 'Correlation id of the request that caused the line'}
               node: {type: string, description: The node that wrote the line.}
-              daemon: {type: string}
-              owner: {type: string}
-              task: {type: string}
-              attempt: {type: integer}
+              daemon: {type: string, description: 'The program that wrote the line, such as `ecs-control`'}
+              owner: {type: string, description: 'The key or team that the request or task belongs to, if any'}
+              task: {type: string, description: 'The id of the task that the line is about, if any'}
+              attempt: {type: integer, description: 'The number of the attempt that the line is about, if any'}
               trace: {type: string, description: W3C trace id.}
         truncated: {type: boolean, description: Older lines were left out.}
         asked: {type: integer, description: How many nodes were asked.}
@@ -1603,9 +1603,9 @@ components:
             additionalProperties: false
             required: [node, role, detail]
             properties:
-              node: {type: string}
-              role: {enum: [control, agent]}
-              detail: {type: string}
+              node: {type: string, description: 'The permanent id of the node'}
+              role: {enum: [control, agent], description: 'Whether the node manages the cluster (`control`) or runs tasks (`agent`)'}
+              detail: {type: string, description: 'Why its lines are missing, for people'}
     Duration: {type: string, description: 'A duration in Go''s format', examples: [90s, 5m, 1h30m]}
     Size:
       description: 'Bytes, as a number or with a unit (KiB, MiB, GiB, TiB, KB, MB, GB, TB, B). Answers use the largest binary unit that divides it.'
@@ -1666,8 +1666,8 @@ components:
           additionalProperties: false
           description: 'The terminal''s size when the program starts; default 24 rows and 80 columns. Only with `tty`.'
           properties:
-            rows: {type: integer, minimum: 1, maximum: 65535}
-            cols: {type: integer, minimum: 1, maximum: 65535}
+            rows: {type: integer, minimum: 1, maximum: 65535, description: 'Height in lines'}
+            cols: {type: integer, minimum: 1, maximum: 65535, description: 'Width in characters'}
         tty: {type: boolean, description: 'Gives the program a terminal; all its output is stdout. The default of `max_output` is 64MiB then.'}
         files:
           type: array
@@ -1804,25 +1804,28 @@ components:
       maxProperties: 1
       properties:
         resize:
+          description: 'From the caller: the new size of the program''s terminal'
           type: object
           required: [rows, cols]
-          properties: {rows: {type: integer, minimum: 1, maximum: 65535}, cols: {type: integer, minimum: 1, maximum: 65535}}
+          properties: {rows: {type: integer, minimum: 1, maximum: 65535, description: 'Height in lines'}, cols: {type: integer, minimum: 1, maximum: 65535, description: 'Width in characters'}}
         signal: {type: string, description: 'INT, TERM, ..., with or without SIG'}
-        close_stdin: {type: boolean}
+        close_stdin: {type: boolean, description: 'From the caller: `true` ends the program''s standard input'}
         state:
+          description: 'From the service: the progress of the unfinished task'
           type: object
           required: [state]
           properties:
-            state: {$ref: '#/components/schemas/State'}
-            stopping: {$ref: '#/components/schemas/Outcome'}
-            waiting_because: {type: string}
-            queue_position: {type: integer}
-        attempt: {type: integer, minimum: 1}
+            state: {$ref: '#/components/schemas/State', description: 'How far the task is. It is `pending` while it waits for a node or a retry, and `assigned` while its node prepares the start.'}
+            stopping: {$ref: '#/components/schemas/Outcome', description: 'The outcome that the task was asked to end with'}
+            waiting_because: {type: string, description: 'Why the task has not started, for people'}
+            queue_position: {type: integer, description: 'Position among the waiting tasks of its key; 1 is the next'}
+        attempt: {type: integer, minimum: 1, description: 'From the service: the attempt whose output follows. A higher one starts again at offset 0.'}
         stdin:
+          description: 'From the service: what happened to the input that was sent'
           type: object
           required: [taken]
           properties:
-            taken: {type: integer}
+            taken: {type: integer, description: 'Bytes of this writer that were written to the program''s standard input. At most 256 KiB may be sent beyond them.'}
             ended: {type: boolean, description: The end of the input was delivered to the program}
             closed: {type: boolean, description: The program accepts no (more) input}
             refused: {type: boolean, description: 'The input was closed before the first byte of this writer arrived, for example by another writer'}
@@ -1831,10 +1834,10 @@ components:
           description: 'Output is missing, because the program did not wait any longer'
           required: [stream, offset]
           properties:
-            stream: {enum: [stdout, stderr]}
+            stream: {enum: [stdout, stderr], description: 'The stream in which bytes are missing'}
             offset: {type: integer, description: 'Offset of the next byte of the stream'}
-        exit: {$ref: '#/components/schemas/Task'}
-        error: {$ref: '#/components/schemas/Problem'}
+        exit: {$ref: '#/components/schemas/Task', description: 'From the service: the finished task without its output. It is the last message.'}
+        error: {$ref: '#/components/schemas/Problem', description: 'From the service: what it refused, or why it can''t continue'}
 
     Content:
       description: 'A plain string, or bytes in an encoding.'
@@ -1845,16 +1848,16 @@ components:
           required: [data]
           properties:
             encoding: {enum: [utf-8, base64], description: Default utf-8}
-            data: {type: string}
+            data: {type: string, description: 'The bytes, as text or in base64, as `encoding` says'}
 
     RegistryAuth:
       type: object
       additionalProperties: false
       required: [username, password]
       properties:
-        username: {type: string, minLength: 1}
-        password: {type: string, minLength: 1}
-        email: {type: string}
+        username: {type: string, minLength: 1, description: 'The name of the account at the registry'}
+        password: {type: string, minLength: 1, description: 'Its password or access token, stored encrypted and never returned'}
+        email: {type: string, description: 'The email address of the account; not needed to log in'}
 
     Task:
       type: object
@@ -1868,7 +1871,7 @@ components:
         trace_id: {type: string, pattern: '^[0-9a-f]{32}$', description: W3C trace id of that request}
         idempotency_key: {type: string, description: 'The `Idempotency-Key` of that request'}
         batch: {type: string, description: The batch of which the task is an item}
-        state: {$ref: '#/components/schemas/State'}
+        state: {$ref: '#/components/schemas/State', description: 'How far the task is. It is `pending` while it waits for a node or a retry, and `assigned` while its node prepares the start.'}
         outcome: {$ref: '#/components/schemas/Outcome'}
         exit_code: {type: integer, description: 'The program''s exit code'}
         stop_exit_code: {type: integer, description: 'The exit code of a program that ended by itself after its stop signal. `exit_code` is absent then, because the program did not finish its work.'}
@@ -1897,8 +1900,8 @@ components:
         node_name: {type: string, description: 'Absent if the cluster no longer knows the node'}
         zone: {type: string, description: 'The zone of that node'}
         attempts: {type: array, items: {$ref: '#/components/schemas/Attempt'}, description: 'One for each time that the task was placed on a node'}
-        submitted_at: {type: string, format: date-time}
-        finished_at: {type: string, format: date-time}
+        submitted_at: {type: string, format: date-time, description: 'When the cluster accepted the task'}
+        finished_at: {type: string, format: date-time, description: 'When the task got its outcome; absent until then'}
         times: {$ref: '#/components/schemas/Times'}
         overhead_ms: {type: number, minimum: 0, description: 'Total minus the program''s own run time'}
         warm:
@@ -1921,14 +1924,14 @@ components:
       additionalProperties: false
       required: [bytes, kept, sha256, truncated]
       properties:
-        encoding: {enum: [utf-8, base64]}
+        encoding: {enum: [utf-8, base64], description: 'How `data` is encoded: `base64` if the bytes are not valid UTF-8'}
         data: {type: string, description: 'The beginning of the kept bytes; complete if its length is `kept`. Absent in lists and events.'}
         bytes: {type: integer, minimum: 0, description: Bytes that the program wrote}
         kept: {type: integer, minimum: 0, description: Number of those bytes that were kept}
         sha256: {type: string, pattern: '^[0-9a-f]{64}$', description: Hash of the kept bytes}
-        truncated: {type: boolean}
+        truncated: {type: boolean, description: 'The program wrote more than was kept'}
         tail: {type: string, description: 'The end of a truncated stream, at most 4 KiB. Absent in lists and events.'}
-        tail_encoding: {type: string, enum: [utf-8, base64]}
+        tail_encoding: {type: string, enum: [utf-8, base64], description: 'How `tail` is encoded; absent if there is no tail'}
         tail_offset: {type: integer, minimum: 0, description: 'Where `tail` begins in what the program wrote. The bytes from `kept` to here are lost.'}
 
     Outputs:
@@ -1961,16 +1964,16 @@ components:
       additionalProperties: false
       required: [number, node, zone]
       properties:
-        number: {type: integer, minimum: 1}
-        node: {type: string}
-        node_name: {type: string}
-        zone: {type: string}
-        outcome: {$ref: '#/components/schemas/Outcome'}
-        exit_code: {type: integer}
-        reason: {type: string}
-        placed: {type: string, format: date-time}
-        started: {type: string, format: date-time}
-        ended: {type: string, format: date-time}
+        number: {type: integer, minimum: 1, description: 'Counts the attempts of the task from 1'}
+        node: {type: string, description: 'The permanent id of the node'}
+        node_name: {type: string, description: 'The name of that node; absent if the cluster no longer knows it'}
+        zone: {type: string, description: 'The zone of that node'}
+        outcome: {$ref: '#/components/schemas/Outcome', description: 'How the attempt has ended; absent until then'}
+        exit_code: {type: integer, description: 'The program''s exit code; absent unless it ended by itself'}
+        reason: {type: string, description: 'Why the attempt has this outcome, for people'}
+        placed: {type: string, format: date-time, description: 'When the attempt got its node, by the leader''s clock'}
+        started: {type: string, format: date-time, description: 'When the program started, by the agent''s clock; absent if no start was reported'}
+        ended: {type: string, format: date-time, description: 'When the end was recorded, by the leader''s clock; absent until then'}
         retry_at: {type: string, format: date-time, description: The earliest time of the next attempt after the program failed}
 
     Times:
@@ -1986,17 +1989,17 @@ components:
       additionalProperties: false
       required: [image, resources, network, timeouts, retry, delivery, lease, placement, max_output, retention]
       properties:
-        image: {type: string}
+        image: {type: string, description: 'Repository with tag or digest'}
         pull: {enum: [always, never], description: Absent for missing}
-        command: {type: array, items: {type: string}}
-        entrypoint: {type: array, items: {type: string}}
-        env: {type: array, items: {type: string}}
+        command: {type: array, items: {type: string}, description: 'Replaces the image''s CMD; absent if the task sets none'}
+        entrypoint: {type: array, items: {type: string}, description: 'Replaces the image''s ENTRYPOINT, and an empty list removes it; absent: the image''s'}
+        env: {type: array, items: {type: string}, description: 'Environment variables as `KEY=value`, without the secret ones'}
         secret_env: {type: array, items: {type: string}, description: Names only}
-        workdir: {type: string}
-        user: {type: string}
+        workdir: {type: string, description: 'The directory in which the program starts; absent: the image''s'}
+        user: {type: string, description: 'Name or id of the program''s user, optionally with a group; absent: the image''s'}
         stdin_bytes: {type: integer, description: Size of stdin as submitted}
-        open_stdin: {type: boolean}
-        tty: {type: boolean}
+        open_stdin: {type: boolean, description: 'Standard input stays open for callers that attach'}
+        tty: {type: boolean, description: 'The program has a terminal, so all its output is stdout'}
         files:
           type: array
           description: Without their content
@@ -2005,58 +2008,62 @@ components:
             additionalProperties: false
             required: [path, mode, bytes]
             properties:
-              path: {type: string}
-              mode: {type: string}
-              bytes: {type: integer}
+              path: {type: string, description: 'Absolute path in the container'}
+              mode: {type: string, description: 'Permission bits in octal'}
+              bytes: {type: integer, description: 'Size of the content'}
         files_tar_bytes: {type: integer, description: Size of files_tar as submitted}
-        await_files: {type: boolean}
-        outputs: {type: array, items: {type: string}}
+        await_files: {type: boolean, description: 'The program starts once `PUT /v2/tasks/{id}/files` has sent its files'}
+        outputs: {type: array, items: {type: string}, description: 'Paths of the files and directories to keep when the program has ended'}
         stop_signal: {type: string, description: 'Absent: the image''s, or SIGTERM'}
         resources:
+          description: 'What the task reserves, and its limits'
           type: object
           additionalProperties: false
           properties:
-            cpu: {$ref: '#/components/schemas/CPU'}
-            cpu_limit: {$ref: '#/components/schemas/CPU'}
-            memory: {$ref: '#/components/schemas/Size'}
-            pids: {type: integer}
+            cpu: {$ref: '#/components/schemas/CPU', description: 'Reserved cores'}
+            cpu_limit: {$ref: '#/components/schemas/CPU', description: 'The most cores that it may use'}
+            memory: {$ref: '#/components/schemas/Size', description: 'Reservation and limit'}
+            pids: {type: integer, description: 'How many processes and threads it may have'}
             shm: {$ref: '#/components/schemas/Size', description: 'Absent: as large as memory'}
             disk: {$ref: '#/components/schemas/Size', description: 'Absent: as much as the node has room for'}
-        ulimits: {type: array, items: {type: string}}
-        capabilities: {enum: [docker]}
-        cap_add: {type: array, items: {type: string}}
-        network: {enum: [none, egress]}
+        ulimits: {type: array, items: {type: string}, description: 'Limits of each process, as for `docker run --ulimit`'}
+        capabilities: {enum: [docker], description: 'The program has the capabilities that Docker gives every container, if it runs as root; absent: only those of `cap_add`'}
+        cap_add: {type: array, items: {type: string}, description: 'Further Linux capabilities, such as `NET_RAW`'}
+        network: {enum: [none, egress], description: 'With `egress` the program can connect to others'}
         isolation: {enum: [gvisor], description: Absent for the default}
         timeouts:
+          description: 'The durations `queue`, `pull`, `run`, `total` and `grace`, as in a `TaskRequest`. `total` is absent if there is no such limit.'
           type: object
           additionalProperties: {$ref: '#/components/schemas/Duration'}
         retry:
+          description: 'When the task is run again'
           type: object
           properties:
-            infrastructure: {type: integer}
-            program: {type: integer}
-            on_exit_codes: {type: array, items: {type: integer}}
-            backoff: {$ref: '#/components/schemas/Duration'}
-        delivery: {enum: [at_least_once, at_most_once]}
-        lease: {$ref: '#/components/schemas/Duration'}
+            infrastructure: {type: integer, description: 'How often an attempt that was lost to a failure of the service is repeated'}
+            program: {type: integer, description: 'How often a program that failed is run again; absent: never'}
+            on_exit_codes: {type: array, items: {type: integer}, description: 'The exit codes after which the program is run again; absent: all but 0'}
+            backoff: {$ref: '#/components/schemas/Duration', description: 'The first pause before the program is run again. It doubles each time up to 5m.'}
+        delivery: {enum: [at_least_once, at_most_once], description: 'Whether the program may be started again after a failure of the service'}
+        lease: {$ref: '#/components/schemas/Duration', description: 'How long the program may run without contact between its agent and the control nodes'}
         placement:
+          description: 'Which nodes may run the task'
           type: object
           properties:
-            zones: {type: array, items: {type: string}}
-            spread: {enum: [spread, pack]}
-            constraints: {type: array, items: {type: string}}
-        priority: {type: integer}
-        has_registry_auth: {type: boolean}
-        max_output: {$ref: '#/components/schemas/Size'}
-        labels: {type: object, additionalProperties: {type: string}}
-        retention: {$ref: '#/components/schemas/Duration'}
+            zones: {type: array, items: {type: string}, description: 'Only nodes in one of these zones; absent: any zone'}
+            spread: {enum: [spread, pack], description: 'Whether the emptiest (`spread`) or the fullest (`pack`) node with enough room is preferred'}
+            constraints: {type: array, items: {type: string}, description: 'Conditions on the labels of the node, all of which must hold'}
+        priority: {type: integer, description: 'Orders the waiting tasks of one key, the highest first; absent: 0'}
+        has_registry_auth: {type: boolean, description: 'The task came with a login for the registry, which is never returned'}
+        max_output: {$ref: '#/components/schemas/Size', description: 'How much of each stream is kept'}
+        labels: {type: object, additionalProperties: {type: string}, description: 'Names and values by which `GET /v2/tasks` finds the task'}
+        retention: {$ref: '#/components/schemas/Duration', description: 'How long the finished task is kept at most'}
 
     TaskList:
       type: object
       additionalProperties: false
       required: [tasks]
       properties:
-        tasks: {type: array, items: {$ref: '#/components/schemas/Task'}}
+        tasks: {type: array, items: {$ref: '#/components/schemas/Task'}, description: 'One page of tasks, the newest first, without their output'}
         next_cursor: {type: string, description: 'The `cursor` of the next page; absent on the last one'}
 
     BatchRequest:
@@ -2081,19 +2088,19 @@ components:
       additionalProperties: false
       required: [id, owner, cid, state, counts, parallel, submitted_at, spec]
       properties:
-        id: {type: string}
+        id: {type: string, description: 'Names the batch in other calls'}
         owner: {type: string, description: 'The key it belongs to, or `team:NAME`'}
         submitted_by: {type: string, description: The key that submitted the batch of a team}
         cid: {type: string, description: Correlation id of the request that created it}
-        idempotency_key: {type: string}
+        idempotency_key: {type: string, description: 'The `Idempotency-Key` with which it was submitted; absent if there was none'}
         state: {enum: [uploading, running, finished], description: 'No item runs while the batch is `uploading`. It is `finished` when every item has its result.'}
-        cancelled: {type: boolean}
+        cancelled: {type: boolean, description: 'The batch was cancelled. It finishes when its programs have ended.'}
         counts: {$ref: '#/components/schemas/BatchCounts'}
-        parallel: {type: integer}
+        parallel: {type: integer, description: 'How many items may be unfinished tasks at once'}
         retry_of: {type: string, description: The batch whose unsuccessful items this one repeats}
         waiting_because: {type: string, description: 'Why the next item waits, while none is running'}
-        submitted_at: {type: string, format: date-time}
-        finished_at: {type: string, format: date-time}
+        submitted_at: {type: string, format: date-time, description: 'When the cluster accepted the batch'}
+        finished_at: {type: string, format: date-time, description: 'When the last item got its result; absent until then'}
         spec: {$ref: '#/components/schemas/Spec'}
 
     BatchCounts:
@@ -2102,19 +2109,19 @@ components:
       description: 'The other numbers add up to `items`.'
       required: [items, waiting, running, succeeded, failed, cancelled]
       properties:
-        items: {type: integer}
+        items: {type: integer, description: 'How many items the batch has'}
         waiting: {type: integer, description: 'For their turn, for a node or for a retry'}
         running: {type: integer, description: 'Assigned to a node, or running there'}
         succeeded: {type: integer, description: Exited with 0}
         failed: {type: integer, description: Neither succeeded nor were cancelled}
-        cancelled: {type: integer}
+        cancelled: {type: integer, description: 'Ended with the outcome `cancelled`'}
 
     BatchList:
       type: object
       additionalProperties: false
       required: [batches]
       properties:
-        batches: {type: array, items: {$ref: '#/components/schemas/Batch'}}
+        batches: {type: array, items: {$ref: '#/components/schemas/Batch'}, description: 'One page of batches, the newest first'}
         next_cursor: {type: string, description: 'The `cursor` of the next page; absent on the last one'}
 
     BatchResults:
@@ -2122,7 +2129,7 @@ components:
       additionalProperties: false
       required: [results, next, counts]
       properties:
-        results: {type: array, items: {$ref: '#/components/schemas/BatchResult'}}
+        results: {type: array, items: {$ref: '#/components/schemas/BatchResult'}, description: 'One page of results, in the order in which their items ended'}
         next: {type: integer, description: 'The value of `after` for the next page'}
         counts: {$ref: '#/components/schemas/BatchCounts'}
 
@@ -2134,16 +2141,16 @@ components:
         position: {type: integer, minimum: 1, description: Counts the results in the order of their ends}
         index: {type: integer, minimum: 0, description: Counts the items in the order of the request}
         original_index: {type: integer, minimum: 0, description: 'The item''s index in the batch that was submitted, before any retry'}
-        args: {type: array, items: {type: string}}
+        args: {type: array, items: {type: string}, description: 'What the item appended to the task''s `command`'}
         task: {type: string, description: 'The id of the item''s task. Absent if the batch ended before the item''s turn.'}
         outcome: {$ref: '#/components/schemas/Outcome'}
-        exit_code: {type: integer}
+        exit_code: {type: integer, description: 'The program''s exit code; absent unless it ended by itself'}
         forgotten: {type: boolean, description: 'The record of the task was deleted, and with it the following members.'}
-        signal: {type: string}
-        reason: {type: string}
-        hint: {type: string}
-        stdout: {$ref: '#/components/schemas/Stream'}
-        stderr: {$ref: '#/components/schemas/Stream'}
+        signal: {type: string, description: 'The signal that ended the program, if one did'}
+        reason: {type: string, description: 'Why the item has this outcome, for people'}
+        hint: {type: string, description: 'What a program that failed may have lacked, for people'}
+        stdout: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard output, up to `max_inline`'}
+        stderr: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard error, up to `max_inline`'}
         output_incomplete: {type: boolean, description: 'Some output could not be fetched for this answer. Ask the task for it.'}
         outputs: {$ref: '#/components/schemas/Outputs'}
 
@@ -2164,15 +2171,16 @@ components:
       additionalProperties: false
       required: [type, timestamp, data]
       properties:
-        type: {enum: [task.finished, batch.finished]}
+        type: {enum: [task.finished, batch.finished], description: 'Whether a task or a batch has finished'}
         timestamp: {type: string, format: date-time, description: When the task or batch finished}
         data:
+          description: 'Which task or batch it is and how it ended, without output'
           type: object
           additionalProperties: false
           required: [id]
           properties:
             id: {type: string, description: 'Of the task or batch. It is also the header `webhook-id`.'}
-            idempotency_key: {type: string}
+            idempotency_key: {type: string, description: 'The `Idempotency-Key` with which it was submitted; absent if there was none'}
             outcome: {$ref: '#/components/schemas/Outcome', description: Only of a task}
             exit_code: {type: integer, description: Only of a task}
             counts: {$ref: '#/components/schemas/BatchCounts', description: Only of a batch}
@@ -2183,14 +2191,15 @@ components:
       required: [deliveries, waiting]
       properties:
         deliveries:
+          description: 'One page of the events that their receivers have not accepted yet, the oldest first'
           type: array
           items:
             type: object
             additionalProperties: false
             required: [owner, event, expires_at]
             properties:
-              owner: {type: string}
-              event: {$ref: '#/components/schemas/WebhookEvent'}
+              owner: {type: string, description: 'The key that the task or batch belongs to, or `team:NAME`'}
+              event: {$ref: '#/components/schemas/WebhookEvent', description: 'The body that the receiver gets'}
               expires_at: {type: string, format: date-time, description: A call that fails after this time is not repeated.}
               tries: {type: integer, description: 'Calls that have failed since the last change of leader. Absent if there are none, or the leader does not answer.'}
               last_error: {type: string, description: Why the last of them failed}
@@ -2210,11 +2219,11 @@ components:
       additionalProperties: false
       required: [attempt, stream, offset, encoding, data]
       properties:
-        attempt: {type: integer, minimum: 1}
-        stream: {enum: [stdout, stderr]}
-        offset: {type: integer, minimum: 0}
-        encoding: {enum: [utf-8, base64]}
-        data: {type: string}
+        attempt: {type: integer, minimum: 1, description: 'The attempt that wrote this piece. A higher one starts again at offset 0.'}
+        stream: {enum: [stdout, stderr], description: 'The stream that this piece belongs to'}
+        offset: {type: integer, minimum: 0, description: 'Where this piece begins in its stream, in bytes'}
+        encoding: {enum: [utf-8, base64], description: 'How `data` is encoded. It may differ from piece to piece.'}
+        data: {type: string, description: 'The bytes, as text or in base64, as `encoding` says'}
 
     Capacity:
       type: object
@@ -2228,15 +2237,15 @@ components:
       additionalProperties: false
       required: [id, name, zone, status, drain, capacity, reserved, free, attempts, epoch]
       properties:
-        id: {type: string}
-        name: {type: string}
-        zone: {type: string}
-        status: {enum: [ready, draining, lost, left]}
+        id: {type: string, description: 'The permanent id of the node'}
+        name: {type: string, description: 'A name for people. Calls accept it instead of the id if only one node has it.'}
+        zone: {type: string, description: 'Where the node is, for `placement.zones`'}
+        status: {enum: [ready, draining, lost, left], description: '`ready`: registered. `draining`: continues its tasks and accepts no new ones. `lost`: its lease has expired. `left`: it ended its tasks and gave up its lease.'}
         drain: {type: boolean, description: An operator wants no new tasks on it}
         unfit: {type: string, description: Why it can accept no task now}
-        capacity: {$ref: '#/components/schemas/Capacity'}
-        reserved: {$ref: '#/components/schemas/Capacity'}
-        free: {$ref: '#/components/schemas/Capacity'}
+        capacity: {$ref: '#/components/schemas/Capacity', description: 'The CPU and memory that it offers to tasks'}
+        reserved: {$ref: '#/components/schemas/Capacity', description: 'What its current attempts have reserved, whether they use it or not'}
+        free: {$ref: '#/components/schemas/Capacity', description: '`capacity` minus `reserved`'}
         attempts: {type: integer, minimum: 0, description: Number of running attempts}
         labels: {type: object, additionalProperties: {type: string}, description: 'Set by the operator, for `placement.constraints`'}
         team: {type: string, description: The only team whose tasks it runs}
@@ -2246,10 +2255,10 @@ components:
           description: |
             Properties that the agent reported when it registered: `egress` is `true` if
             tasks can have a network, `gvisor` if they can have that isolation, and `warm_slots` is how many warm containers it may start.
-        engine: {type: string}
-        version: {type: string}
+        engine: {type: string, description: 'Its container engine and that engine''s version, for people'}
+        version: {type: string, description: 'The version of ECS that its agent runs'}
         epoch: {type: integer, description: Lease epoch of the current registration}
-        registered_at: {type: string, format: date-time}
+        registered_at: {type: string, format: date-time, description: 'When its agent last registered'}
         recent_attempts:
           type: object
           additionalProperties: false
@@ -2264,7 +2273,7 @@ components:
       additionalProperties: false
       required: [nodes]
       properties:
-        nodes: {type: array, items: {$ref: '#/components/schemas/Node'}}
+        nodes: {type: array, items: {$ref: '#/components/schemas/Node'}, description: 'Every agent that the cluster knows, by id'}
 
     Overview:
       type: object
@@ -2347,8 +2356,8 @@ components:
             additionalProperties: false
             required: [node, node_name, detail]
             properties:
-              node: {type: string}
-              node_name: {type: string}
+              node: {type: string, description: 'The permanent id of the node'}
+              node_name: {type: string, description: 'The name of that node, for people'}
               detail: {type: string, description: 'Why, for people'}
     Container:
       type: object
@@ -2357,11 +2366,11 @@ components:
       description: The container of a running attempt. A number that its agent can't find out is 0.
       properties:
         id: {type: string, description: 'Docker Engine''s id, or the agent''s if it started the container directly. The name of the cgroup contains it.'}
-        node: {type: string}
-        node_name: {type: string}
-        task: {type: string}
-        attempt: {type: integer}
-        image: {type: string}
+        node: {type: string, description: 'The permanent id of the node'}
+        node_name: {type: string, description: 'The name of that node, for people'}
+        task: {type: string, description: 'The id of the task that runs in it'}
+        attempt: {type: integer, description: 'The number of that task''s attempt, from 1'}
+        image: {type: string, description: 'The image as the task names it'}
         pid: {type: integer, description: 'The process id on the node of the container''s init, or of the sandbox for a task in gVisor'}
         cpu: {type: number, description: Cores in use during the last second}
         cpu_time: {$ref: '#/components/schemas/Duration', description: Processor time since the program's start}
@@ -2373,7 +2382,7 @@ components:
       additionalProperties: false
       required: [images]
       properties:
-        images: {type: array, items: {$ref: '#/components/schemas/Image'}}
+        images: {type: array, items: {$ref: '#/components/schemas/Image'}, description: 'The images that nodes have or that have a prewarm request, by name'}
         more: {type: boolean, description: There are more images than fit here}
         notes: {$ref: '#/components/schemas/WishNotes'}
     WishNotes:
@@ -2385,7 +2394,7 @@ components:
       additionalProperties: false
       required: [image, nodes, parked]
       properties:
-        image: {type: string}
+        image: {type: string, description: 'Repository with tag or digest'}
         nodes: {type: integer, description: Number of connected nodes that have it}
         warm: {type: integer, description: 'Requested warm containers in the whole cluster; absent: none'}
         parked: {type: integer, description: Number of those that are ready}
@@ -2394,15 +2403,15 @@ components:
       additionalProperties: false
       required: [image, count]
       properties:
-        image: {type: string}
-        count: {type: integer, minimum: 0, maximum: 4096}
+        image: {type: string, description: 'The image of the warm containers, named as in a task'}
+        count: {type: integer, minimum: 0, maximum: 4096, description: 'How many warm containers the whole cluster should keep; 0 removes the request'}
     WarmAnswer:
       type: object
       additionalProperties: false
       required: [image, count]
       properties:
-        image: {type: string}
-        count: {type: integer, minimum: 0, maximum: 4096}
+        image: {type: string, description: 'The image of the warm containers, named as in a task'}
+        count: {type: integer, minimum: 0, maximum: 4096, description: 'How many warm containers are now requested. They may not be ready yet.'}
         notes: {$ref: '#/components/schemas/WishNotes'}
 
     Leaving:
@@ -2410,8 +2419,8 @@ components:
       additionalProperties: false
       required: [node, role, detail]
       properties:
-        node: {type: string}
-        role: {enum: [control, agent]}
+        node: {type: string, description: 'The permanent id of the node'}
+        role: {enum: [control, agent], description: 'Whether the node manages the cluster (`control`) or runs tasks (`agent`)'}
         detail: {type: string, description: 'What happens next, for people'}
     Upgrade:
       type: object
@@ -2425,16 +2434,17 @@ components:
         finalize_at: {type: string, format: date-time, description: 'When the leader switches to the newer log version automatically, if it does'}
         next: {type: string, description: 'The next step, for people'}
         nodes:
+          description: 'The control nodes and agents, with their versions'
           type: array
           items:
             type: object
             additionalProperties: false
             required: [id, role, seen]
             properties:
-              id: {type: string}
-              name: {type: string}
-              role: {enum: [control, agent]}
-              version: {type: string}
+              id: {type: string, description: 'The permanent id of the node'}
+              name: {type: string, description: 'The name of the node; absent if it is not known'}
+              role: {enum: [control, agent], description: 'Whether the node manages the cluster (`control`) or runs tasks (`agent`)'}
+              version: {type: string, description: 'The version of ECS that it runs; absent if the node was not seen yet'}
               rules: {type: integer, description: The newest log version that it knows}
               seen: {type: boolean, description: It is reachable now}
     GossipKey:
@@ -2446,9 +2456,9 @@ components:
         id: {type: string, description: A hash of the key that encrypts gossip}
         next: {type: string, description: Id of the new key during a rotation}
         step: {enum: [add, use, remove], description: 'Absent: no rotation is in progress'}
-        started_at: {type: string, format: date-time}
-        started_by: {type: string}
-        ended_at: {type: string, format: date-time}
+        started_at: {type: string, format: date-time, description: 'When the last rotation began; absent if there was none'}
+        started_by: {type: string, description: 'The API key that started that rotation'}
+        ended_at: {type: string, format: date-time, description: 'When that rotation ended; absent until then'}
         waiting:
           type: array
           description: Nodes that have not confirmed the newest key ring
@@ -2457,9 +2467,9 @@ components:
             additionalProperties: false
             required: [id, role]
             properties:
-              id: {type: string}
-              name: {type: string}
-              role: {enum: [control, agent]}
+              id: {type: string, description: 'The permanent id of the node'}
+              name: {type: string, description: 'The name of the node; absent if it is not known'}
+              role: {enum: [control, agent], description: 'Whether the node manages the cluster (`control`) or runs tasks (`agent`)'}
               gone: {type: boolean, description: It is unreachable}
         skipped: {type: array, items: {type: string}, description: Ids of unreachable nodes; they get the keys when they return}
 
@@ -2468,15 +2478,16 @@ components:
       additionalProperties: false
       required: [name, node, version, term, applied, voters, members, tasks, health, demand, gossip_key]
       properties:
-        name: {type: string}
+        name: {type: string, description: 'The name of the cluster, which all its nodes share'}
         demand:
+          description: 'What the cluster lacks to run the waiting tasks'
           type: object
           additionalProperties: false
           required: [agents]
           properties:
             agents: {type: integer, description: 'How many more agents, as large as most present ones, would empty the queue'}
             scaler_error: {type: string, description: 'Why a cluster on Compute Engine cannot add or remove machines now; absent if it can'}
-        gossip_key: {$ref: '#/components/schemas/GossipKey'}
+        gossip_key: {$ref: '#/components/schemas/GossipKey', description: 'Which key encrypts gossip, and the progress of its last rotation'}
         comparison:
           type: object
           description: >-
@@ -2485,65 +2496,70 @@ components:
           additionalProperties: false
           required: [time, index]
           properties:
-            time: {type: string, format: date-time}
+            time: {type: string, format: date-time, description: 'When the states were compared'}
             index: {type: integer, description: Log index at which the states were compared}
-            equal: {type: array, items: {type: string}}
+            equal: {type: array, items: {type: string}, description: 'Nodes whose states agree'}
             different: {type: array, items: {type: string}, description: Nodes that differ from a majority of the voters. They heal by themselves.}
             undecided: {type: array, items: {type: string}, description: Nodes that differ from each other while no state has a majority}
             skipped: {type: array, items: {type: string}, description: 'Nodes that were down or behind, ran another version than the leader, or had no other node to be compared with'}
         node: {type: string, description: The answering node}
-        version: {type: string}
+        version: {type: string, description: 'The version of ECS on the answering node'}
         leader: {type: string, description: Absent if none is known}
-        term: {type: integer}
+        term: {type: integer, description: 'The Raft term, which grows with each election'}
         applied: {type: integer, description: Log index of the state that the answer shows}
         voters:
+          description: 'The control nodes in Raft''s configuration, including those that are down'
           type: array
           items:
             type: object
             additionalProperties: false
             required: [id, addr, voter, leader]
             properties:
-              id: {type: string}
-              addr: {type: string}
+              id: {type: string, description: 'The permanent id of the node'}
+              addr: {type: string, description: 'Its Raft address, as host:port'}
               name: {type: string, description: Absent for a node that was down before the answering node started}
-              voter: {type: boolean}
-              leader: {type: boolean}
+              voter: {type: boolean, description: 'It counts for the majority. Otherwise it only receives the log.'}
+              leader: {type: boolean, description: 'The answering node knows it as the leader'}
         members:
+          description: 'The control nodes and agents that gossip reports now'
           type: array
           items:
             type: object
             additionalProperties: false
             required: [id, role, zone, version]
             properties:
-              id: {type: string}
+              id: {type: string, description: 'The permanent id of the node'}
               name: {type: string, description: Absent for an agent that has not registered yet}
-              role: {enum: [control, agent]}
-              zone: {type: string}
-              version: {type: string}
+              role: {enum: [control, agent], description: 'Whether the node manages the cluster (`control`) or runs tasks (`agent`)'}
+              zone: {type: string, description: 'The zone that the node announces'}
+              version: {type: string, description: 'The version of ECS that it runs'}
               http: {type: string, description: 'host:port of a control node'}
-              draining: {type: boolean}
+              draining: {type: boolean, description: 'It has announced that it takes no new work, for example because it is stopping'}
               problem: {type: string, description: 'Why an agent can''t register yet'}
         tasks:
+          description: 'Numbers of stored tasks: `pending` (wait for a node), `backing_off` (wait for a retry), `live` (assigned or running) and `finished`. `pending_bytes` and `finished_bytes` estimate the memory of their records.'
           type: object
           additionalProperties: {type: integer, minimum: 0}
         health:
+          description: 'The health of the answering node'
           type: object
           additionalProperties: false
           required: [ready]
           properties:
-            ready: {type: boolean}
-            reasons: {type: array, items: {type: string}}
+            ready: {type: boolean, description: 'It can accept tasks and answer requests'}
+            reasons: {type: array, items: {type: string}, description: 'Why it is not ready, for people; absent if it is'}
             warnings: {type: array, items: {type: string}, description: 'What needs attention soon, on this node or another one, such as a certificate that expires within 7 days'}
             checks:
+              description: 'The result of each check. Not every failed one makes the node unready.'
               type: array
               items:
                 type: object
                 additionalProperties: false
                 required: [name, ok]
                 properties:
-                  name: {type: string}
-                  ok: {type: boolean}
-                  detail: {type: string}
+                  name: {type: string, description: 'What was checked, such as `raft`, `disk` or `certificate`'}
+                  ok: {type: boolean, description: 'The check has passed'}
+                  detail: {type: string, description: 'What the check found, for people'}
 
     KeyRequest:
       type: object
@@ -2570,17 +2586,17 @@ components:
       additionalProperties: false
       minProperties: 1
       properties:
-        rate: {type: [integer, 'null']}
-        concurrency: {type: [integer, 'null']}
-        quota: {type: [integer, 'null']}
-        max_running: {type: [integer, 'null']}
-        max_cpu: {type: [number, string, 'null']}
-        max_memory: {type: [string, integer, 'null']}
-        max_run: {type: [string, 'null']}
-        networks: {type: [array, 'null'], items: {enum: [none, egress]}}
-        registries: {type: [array, 'null'], items: {type: string}}
-        capabilities: {type: [array, 'null'], items: {type: string}}
-        weight: {type: [integer, 'null']}
+        rate: {type: [integer, 'null'], description: 'Requests per second, at each control node; null: the default, 0: no limit'}
+        concurrency: {type: [integer, 'null'], description: 'Concurrent requests, at each control node; null: the default, 0: no limit'}
+        quota: {type: [integer, 'null'], description: 'Tasks that may wait for a node; null: the default, 0: no limit'}
+        max_running: {type: [integer, 'null'], description: 'Tasks that run at the same time; null: no limit'}
+        max_cpu: {type: [number, string, 'null'], description: 'Cores that the running tasks reserve together; null: no limit'}
+        max_memory: {type: [string, integer, 'null'], description: 'Memory that the running tasks have together, in bytes or with a unit; null: no limit'}
+        max_run: {type: [string, 'null'], description: 'The highest `timeouts.run` of a task, such as `10m`; null: no limit'}
+        networks: {type: [array, 'null'], items: {enum: [none, egress]}, description: 'The networks that a task may use, always including `none`; null: no limit'}
+        registries: {type: [array, 'null'], items: {type: string}, description: 'HOST[:PORT][/PATH] of which a task may run images; null: the key has no limit of its own'}
+        capabilities: {type: [array, 'null'], items: {type: string}, description: 'The capabilities that a task may add; empty: none, null: all that the cluster allows'}
+        weight: {type: [integer, 'null'], description: 'Part in the fair order: a key with 2 gets twice as much as one with 1; null: 1'}
     Role:
       description: '`run`: its own tasks. `operate`: also sees and cancels all tasks, sees nodes and drains them. `admin`: also manages keys and the cluster. `backup`: only saves the replicated state.'
       enum: [run, operate, admin, backup]
@@ -2590,7 +2606,7 @@ components:
       required: [id, role]
       properties:
         id: {type: string, description: The user name in HTTP Basic authentication}
-        name: {type: string}
+        name: {type: string, description: 'A name for people; absent if it was given none'}
         role: {$ref: '#/components/schemas/Role'}
         team: *team
         secret: {type: string, description: Only in the answer that created the key}
@@ -2605,16 +2621,16 @@ components:
         registries: *registries
         capabilities: *capabilities
         weight: *weight
-        created_at: {type: string, format: date-time}
-        created_by: {type: string}
-        revoked_at: {type: string, format: date-time}
-        revoked_by: {type: string}
+        created_at: {type: string, format: date-time, description: 'When the cluster stored the key'}
+        created_by: {type: string, description: 'The key that created it'}
+        revoked_at: {type: string, format: date-time, description: 'When it was revoked; absent while it is valid'}
+        revoked_by: {type: string, description: 'The key that revoked it'}
     TokenRequest:
       type: object
       additionalProperties: false
       required: [role]
       properties:
-        role: {$ref: '#/components/schemas/NodeRole'}
+        role: {$ref: '#/components/schemas/NodeRole', description: 'The kind of node that may join with the token'}
         ttl: {allOf: [{$ref: '#/components/schemas/Duration'}], description: 'How long it is valid: 15m by default, at most a year'}
         uses: {type: integer, minimum: 1, maximum: 1000, description: How many nodes may use it; default 1}
     NodeRole: {enum: [control, agent]}
@@ -2623,9 +2639,9 @@ components:
       additionalProperties: false
       required: [token, role, expires_at]
       properties:
-        token: {type: string}
-        role: {$ref: '#/components/schemas/NodeRole'}
-        expires_at: {type: string, format: date-time}
+        token: {type: string, description: 'The secret text with which a node joins. It is only in this answer.'}
+        role: {$ref: '#/components/schemas/NodeRole', description: 'The kind of node that may join with the token'}
+        expires_at: {type: string, format: date-time, description: 'After this time no node can join with it'}
         uses: {type: integer, description: 'How many nodes may use it; absent: one'}
     Token:
       type: object
@@ -2633,11 +2649,11 @@ components:
       required: [id, role, state, created_at, expires_at]
       properties:
         id: {type: string, description: 'SHA-256 of its secret, hexadecimal'}
-        role: {$ref: '#/components/schemas/NodeRole'}
+        role: {$ref: '#/components/schemas/NodeRole', description: 'The kind of node that may join with the token'}
         state: {enum: [open, used, expired, withdrawn, void], description: '`void`: the key that created it may no longer create tokens'}
-        created_at: {type: string, format: date-time}
+        created_at: {type: string, format: date-time, description: 'When the token was issued'}
         created_by: {type: string, description: The key that created it}
-        expires_at: {type: string, format: date-time}
+        expires_at: {type: string, format: date-time, description: 'After this time no node can join with it'}
         spent_at: {type: string, format: date-time, description: When it was used or withdrawn}
         node: {type: string, description: The id of the node that used it}
         uses: {type: integer, description: 'How many nodes may use it; absent: one'}
@@ -2647,21 +2663,21 @@ components:
       additionalProperties: false
       required: [tokens]
       properties:
-        tokens: {type: array, items: {$ref: '#/components/schemas/Token'}}
+        tokens: {type: array, items: {$ref: '#/components/schemas/Token'}, description: 'The join tokens without their secrets, including recent ones that are no longer valid'}
     Admission:
       type: object
       additionalProperties: false
       required: [role, request]
       description: 'Either `token` or `identity`, not both.'
       properties:
-        token: {type: string}
+        token: {type: string, description: 'A join token from `POST /v2/join/tokens`'}
         identity:
           type: string
           description: |
             The signed identity of a Google Compute Engine instance, from its metadata server with `format=full`, if the
             control node's settings admit instances. Its audience must be `ecs/CLUSTER/ROLE/HASH`, where HASH is the
             SHA-256 of the request's public key (SubjectPublicKeyInfo, DER) in hexadecimal.
-        role: {$ref: '#/components/schemas/NodeRole'}
+        role: {$ref: '#/components/schemas/NodeRole', description: 'What the node joins as. The token or identity must be for this role.'}
         request: {type: string, description: 'A certificate request, PEM. Only its public key is used: ECDSA P-256 or P-384, or Ed25519.'}
         authority_key: {type: boolean, description: 'For control nodes only: also return the authority''s private key, so that the node can admit others'}
     Admitted:
@@ -2669,7 +2685,7 @@ components:
       additionalProperties: false
       required: [cluster, node, certificate, authority, gossip_key, join]
       properties:
-        cluster: {type: string}
+        cluster: {type: string, description: 'The name of the cluster that admitted the node'}
         node: {type: string, description: Its permanent id}
         certificate: {type: string, description: PEM}
         authority: {type: string, description: 'The cluster''s authority, PEM. It must match the hash in the token.'}
@@ -2690,22 +2706,22 @@ components:
       type: object
       additionalProperties: false
       properties:
-        node: {type: string}
-        serial: {type: string}
-        revoked_at: {type: string, format: date-time}
-        revoked_by: {type: string}
+        node: {type: string, description: 'The id of the node whose certificates are all revoked; absent if `serial` is set'}
+        serial: {type: string, description: 'The serial number of one revoked certificate, in hexadecimal; absent if `node` is set'}
+        revoked_at: {type: string, format: date-time, description: 'When the cluster stored the revocation'}
+        revoked_by: {type: string, description: 'The key that requested it'}
     RevocationList:
       type: object
       additionalProperties: false
       required: [revocations]
       properties:
-        revocations: {type: array, items: {$ref: '#/components/schemas/Revocation'}}
+        revocations: {type: array, items: {$ref: '#/components/schemas/Revocation'}, description: 'All revoked nodes and single certificates'}
     KeyList:
       type: object
       additionalProperties: false
       required: [keys]
       properties:
-        keys: {type: array, items: {$ref: '#/components/schemas/Key'}}
+        keys: {type: array, items: {$ref: '#/components/schemas/Key'}, description: 'The stored keys by id, including revoked ones, without secrets'}
     Problem:
       type: object
       required: [type, title, status, code, cid]
@@ -2727,7 +2743,7 @@ components:
             properties:
               pointer: {type: string, description: RFC 6901 pointer into the body}
               parameter: {type: string, description: Header or query parameter}
-              detail: {type: string}
+              detail: {type: string, description: 'What is wrong with this value, for people'}
         limit: {enum: [key_rate, key_concurrency, key_quota, address_rate, address_concurrency, docs_rate, docs_concurrency, logs_concurrency, guesses], description: The limit that was reached}
         task: {type: string, description: The task that the error is about}
         batch: {type: string, description: The batch that the error is about}
@@ -2736,69 +2752,70 @@ components:
           type: object
           required: [stream, bytes, kept, sha256]
           properties:
-            stream: {enum: [stdout, stderr, outputs]}
-            bytes: {type: integer}
-            kept: {type: integer}
-            sha256: {type: string}
+            stream: {enum: [stdout, stderr, outputs], description: 'What was lost; `outputs` is the tar of result files'}
+            bytes: {type: integer, description: 'Bytes that the program wrote, or the size of the tar'}
+            kept: {type: integer, description: 'Number of those bytes that had been kept'}
+            sha256: {type: string, description: 'Hash of the kept bytes in hex'}
 
     TaskRequestV11:
       type: object
       additionalProperties: false
       required: [docker_image, cmd]
       properties:
-        docker_image: {type: string, examples: ['busybox:1']}
-        cmd: {type: array, minItems: 1, items: {type: string}}
-        creds: {$ref: '#/components/schemas/RegistryAuth'}
+        docker_image: {type: string, examples: ['busybox:1'], description: 'Repository with tag or digest'}
+        cmd: {type: array, minItems: 1, items: {type: string}, description: 'The command and its arguments. It replaces the image''s CMD.'}
+        creds: {$ref: '#/components/schemas/RegistryAuth', description: 'The caller''s login at the registry, for a private image'}
     TaskRequestV10:
       type: object
       additionalProperties: false
       required: [docker_image, tag, cmd]
       properties:
-        docker_image: {type: string, examples: [xubuntu]}
-        tag: {type: string, examples: [latest]}
-        cmd: {type: array, minItems: 1, items: {type: string}}
-        creds: {$ref: '#/components/schemas/RegistryAuth'}
+        docker_image: {type: string, examples: [xubuntu], description: 'The repository of the image, without a tag'}
+        tag: {type: string, examples: [latest], description: 'The tag of the image, not a digest'}
+        cmd: {type: array, minItems: 1, items: {type: string}, description: 'The command and its arguments. It replaces the image''s CMD.'}
+        creds: {$ref: '#/components/schemas/RegistryAuth', description: 'The caller''s login at the registry, for a private image'}
     TaskResultV1:
       type: object
       additionalProperties: false
       required: [exitCode, stdout, stderr]
       properties:
-        exitCode: {type: integer}
-        stdout: {type: string, contentEncoding: base64}
-        stderr: {type: string, contentEncoding: base64}
+        exitCode: {type: integer, description: 'The program''s exit code; 137 if it ran out of memory'}
+        stdout: {type: string, contentEncoding: base64, description: 'Standard output in base64. `X-ECS-Truncated` says if it was cut.'}
+        stderr: {type: string, contentEncoding: base64, description: 'Standard error in base64. `X-ECS-Truncated` says if it was cut.'}
     LinksV1:
       type: object
       required: [self]
       properties:
-        self: {type: object, required: [href], properties: {href: {type: string}}}
+        self: {type: object, required: [href], properties: {href: {type: string, description: 'The absolute URL of the request without its query, as in the header `Location`'}}, description: 'The link to the route that answered'}
     NoopV1:
       type: object
       additionalProperties: false
       required: [links]
       properties:
-        links: {$ref: '#/components/schemas/LinksV1'}
+        links: {$ref: '#/components/schemas/LinksV1', description: 'Holds the link to this route'}
     VersionV1:
       type: object
       additionalProperties: false
       required: [version, links]
       properties:
-        version: {type: string}
-        links: {$ref: '#/components/schemas/LinksV1'}
+        version: {type: string, description: 'The version of ECS on the answering node'}
+        links: {$ref: '#/components/schemas/LinksV1', description: 'Holds the link to this route'}
     HealthV1:
       type: object
       additionalProperties: false
       required: [status, details, links]
       properties:
-        status: {enum: [green, red]}
+        status: {enum: [green, red], description: '`red` if the answering node is not ready or no agent accepts tasks'}
         details:
+          description: 'The `status` and `details` of each part, by its name; empty unless `quick` is `false`'
           type: object
           additionalProperties:
             type: object
             required: [status]
             properties:
-              status: {enum: [green, red]}
-              details: {type: object, additionalProperties: {type: string}}
-        links: {$ref: '#/components/schemas/LinksV1'}
+              status: {enum: [green, red], description: 'The health of this part. It may be `red` while the whole is `green`.'}
+              details: {type: object, additionalProperties: {type: string}, description: 'What the check found. Operators see more than other keys.'}
+        links: {$ref: '#/components/schemas/LinksV1', description: 'Holds the link to this route'}
 
 # From docs/bench.json, by `make bench`.
 x-latency-on: '2 cores (AMD EPYC), 23 GiB, Linux 7.3.0-fc-v793, go1.26.8, load 0.6 before the run; Docker 20.10.24+dfsg1, cgroup v1; 2026-12-26'

@@ -112,3 +112,20 @@ func TestAnIncompleteOperationIsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryRowHasADescription(t *testing.T) {
+	// A description is the paragraph with which the second cell begins.
+	row := regexp.MustCompile(`<th scope="row"><code>(.*?)</code>.*\s*<td>(<p>)?`)
+	page := serve(t, "").Body.String()
+	if !row.MatchString(page) {
+		t.Fatal("found no rows of fields")
+	}
+	for article := range strings.SplitSeq(page, `<article id="`) {
+		id, _, _ := strings.Cut(article, `"`)
+		for _, cells := range row.FindAllStringSubmatch(article, -1) {
+			if cells[2] == "" {
+				t.Errorf("%s on the page %s has no description; add one to openapi.yaml", cells[1], id)
+			}
+		}
+	}
+}
