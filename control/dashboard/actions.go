@@ -103,6 +103,9 @@ func submitRun(t *request) error {
 		return err
 	}
 	for _, fault := range p.Errors {
+		if fault.Pointer == "/resources/memory" && strings.Trim(f.Memory, "0123456789") == "" && p.Code != api.CodeForbidden {
+			fault.Detail = "a number alone means bytes; add a unit, as in 512MiB"
+		}
 		if name := runFields[fault.Pointer]; name != "" {
 			f.Faults = append(f.Faults, name+": "+fault.Detail)
 		}

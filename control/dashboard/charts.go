@@ -75,7 +75,7 @@ func chartsOf(o *api.Overview) []chart {
 	return []chart{
 		chart{Title: "Finished tasks", Tone: "good", Figure: count(finished(o.Hour)), Note: "in the last hour"}.draw(o, inTasks,
 			series{Name: "per minute", value: func(p api.Period) float64 { return float64(finished(p)) }}),
-		chart{Title: "Failed tasks", Tone: "bad", Figure: count(o.Hour.Failed), Note: fmt.Sprintf("%g%% of the finished ones", percent(o.Hour.Failed, finished(o.Hour)))}.draw(o, inFailures,
+		chart{Title: "Failed tasks", Tone: "bad", Figure: count(o.Hour.Failed), Note: fmt.Sprintf("(%g%% of the finished ones)", percent(o.Hour.Failed, finished(o.Hour)))}.draw(o, inFailures,
 			series{Name: "per minute", value: func(p api.Period) float64 { return float64(p.Failed) }}),
 		timeChart("Waiting time", o, func(p api.Period) *api.Percentiles { return p.Waited }),
 		timeChart("Run time", o, func(p api.Period) *api.Percentiles { return p.Ran }),

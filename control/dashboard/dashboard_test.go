@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"ecs/proto/api"
 )
@@ -99,5 +100,14 @@ func TestNumbersAreFormattedForPeople(t *testing.T) {
 		if c.got != c.want {
 			t.Errorf("got %q, want %q", c.got, c.want)
 		}
+	}
+}
+
+func TestWaitingIncludesTheTimeBetweenAttempts(t *testing.T) {
+	at := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
+	r := taskRow{Task: api.Task{State: api.StateFinished, SubmittedAt: at(0), FinishedAt: at(50),
+		Attempts: []api.Attempt{{Placed: at(2), Ended: at(10)}, {Placed: at(30), Started: at(35), Ended: at(50)}}}}
+	if r.Waited() != "22 s" || r.Ran() != "15 s" {
+		t.Errorf("it has waited %s and run %s", r.Waited(), r.Ran())
 	}
 }

@@ -3,6 +3,7 @@ package dashboard
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -65,13 +66,24 @@ func (r taskRow) Badge() badge {
 // Failed reports whether the task has failed.
 func (r taskRow) Failed() bool { return r.Badge().Tone == "bad" }
 
-// Waited returns how long the task has waited for its first node.
-func (r taskRow) Waited() string {
-	until := cmp.Or(r.FinishedAt, time.Now())
-	if len(r.Attempts) > 0 {
-		until = r.Attempts[0].Placed
+// Label returns the label that is most likely to name the task, as name=value, or "" if it has none.
+func (r taskRow) Label() string {
+	for _, name := range append([]string{"name", "job"}, slices.Sorted(maps.Keys(r.Spec.Labels))...) {
+		if value, ok := r.Spec.Labels[name]; ok {
+			return brief(terminal.Plain(name + "=" + value))
+		}
 	}
-	return duration(until.Sub(r.SubmittedAt))
+	return ""
+}
+
+// Waited returns how long the task has been without a node, before and between its attempts.
+func (r taskRow) Waited() string {
+	end := cmp.Or(r.FinishedAt, time.Now())
+	waited := end.Sub(r.SubmittedAt)
+	for _, a := range r.Attempts {
+		waited -= cmp.Or(a.Ended, end).Sub(a.Placed)
+	}
+	return duration(waited)
 }
 
 // Ran returns how long the program has run in its last attempt, or "" if it has not started.

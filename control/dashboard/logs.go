@@ -19,7 +19,18 @@ type logsView struct {
 	Asked bool // false: show only the form
 	Fault string
 	api.LogList
-	Lines []logLine
+	Lines   []logLine
+	members []api.Member
+}
+
+// Name returns the name of a node if the key may know it, and otherwise the end of its id.
+func (v *logsView) Name(id string) string {
+	for _, m := range v.members {
+		if m.ID == id && m.Name != "" {
+			return terminal.Plain(m.Name)
+		}
+	}
+	return short(id)
 }
 
 // logLine is one log line, split into its parts.
@@ -42,6 +53,13 @@ func logsPage(t *request) error {
 		} else if err != nil {
 			return err
 		}
+	}
+	if v.Asked && t.operates() {
+		var cluster api.Cluster
+		if err := t.v.Ask("/v2/cluster", &cluster); err != nil {
+			return err
+		}
+		v.members = cluster.Members
 	}
 	for _, text := range v.LogList.Lines {
 		line, err := t.line(text)

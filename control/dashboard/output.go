@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -171,9 +172,12 @@ func (p *pane) read(ctx context.Context, s streamReader, from, to int64) *window
 	return w
 }
 
+// aboutOutput is how the API's messages name their subject, which a task's page need not repeat.
+var aboutOutput = regexp.MustCompile(`^output of task \S+:`)
+
 func whyUnreadable(err error) string {
 	if p, ok := errors.AsType[*api.Problem](err); ok && p.Detail != "" {
-		return sentence(p.Detail)
+		return sentence(aboutOutput.ReplaceAllString(p.Detail, "this output can't be read:"))
 	}
 	return "The node that has the output did not send it whole and in time. Reload the page to try again."
 }

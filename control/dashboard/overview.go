@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 
@@ -97,7 +98,8 @@ func (v *overviewView) judgeTasks() {
 		v.concern(fmt.Sprintf("%s of %s failed in the last %d minutes", count(failed), plural(all, "task"), recentMinutes), "See the failures", "tasks?failed=true")
 	}
 	if t := v.Stuck; t != nil {
-		text := "a task that was submitted " + ago(t.SubmittedAt) + " still waits"
+		row := taskRow{Task: *t}
+		text := "the task " + cmp.Or(row.Label(), short(t.ID)) + " has waited for " + row.Waited()
 		if t.WaitingBecause != "" {
 			text += ", because " + t.WaitingBecause
 		}

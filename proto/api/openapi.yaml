@@ -23,7 +23,7 @@ tags:
   - {name: batches, x-displayName: Batches, description: 'A batch runs one task for each of many items, and keeps one result for each.'}
   - {name: cluster, x-displayName: Cluster, description: 'Look at the nodes, add and remove them, and maintain the cluster.'}
   - {name: service, x-displayName: Keys and service, description: 'API keys, logs, metrics and the description of the service itself.'}
-  - {name: v1, x-displayName: API v1, description: 'The API of the first ECS, for existing clients.'}
+  - {name: v1, x-displayName: Earlier API (v1), description: 'The API of the first ECS, for existing clients.'}
 
 paths:
   /v2/tasks:
@@ -2265,7 +2265,7 @@ components:
           description: How up to 20 of its last attempts have ended. It is absent if none has ended in the last hour.
           required: [ended, failed, suspect]
           properties:
-            ended: {type: integer, description: 'Their number, without those that were cancelled or lost with the node.'}
+            ended: {type: integer, description: 'Their number, without those that were cancelled, were lost with the node, or had a missing, denied or invalid image.'}
             failed: {type: integer, description: Those that did not exit with 0.}
             suspect: {type: boolean, description: 'At least 5 and three quarters of them have failed, while the other nodes went on working and failed at most a quarter of theirs.'}
     NodeList:
@@ -2287,7 +2287,7 @@ components:
         waiting: {type: integer, description: How many tasks wait for a node or for a retry.}
         running: {type: integer, description: 'How many tasks are assigned to a node, or run there.'}
         reserved: {$ref: '#/components/schemas/Capacity', description: What those have reserved.}
-        stuck: {$ref: '#/components/schemas/Task', description: 'The task at the front of the queue, if it has waited there for more than 30 seconds.'}
+        stuck: {$ref: '#/components/schemas/Task', description: 'The oldest task that has waited for a node for more than 30 seconds. An item does not count while others of its batch run.'}
         running_tasks: {type: array, items: {$ref: '#/components/schemas/Task'}, description: The 6 oldest running tasks.}
         failed_tasks: {type: array, items: {$ref: '#/components/schemas/Task'}, description: 'The last 6 failures of the hour, with the beginning of their output.'}
         batches: {type: array, items: {$ref: '#/components/schemas/Batch'}, description: 'Up to 6 batches: the unfinished ones first, and otherwise the newest.'}

@@ -70,7 +70,7 @@ func TestEveryPageInLightDarkAndOnAPhone(t *testing.T) {
 		"empty": {"Everything is all right"},
 		"busy":  {"Everything is all right"},
 		"failing": {"things need attention", "worker-5 failed 20 of its last 20", "worker-8 can't run tasks: the disk", "worker-9 has stopped answering",
-			"control-3 is unreachable", "failed in the last 5 minutes", "still waits, because 0 of 9"},
+			"control-3 is unreachable", "failed in the last 5 minutes", "job=etl has waited for", "because 0 of 9"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := scene.New(t, 9)
