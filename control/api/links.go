@@ -52,7 +52,7 @@ func (h *linkHandler) redeem(ctx context.Context, secret string) (access.Princip
 	if err := h.state.sync(ctx); err != nil {
 		return access.Principal{}, err
 	}
-	// These checks keep strangers from writing to the log.
+	// These checks keep unauthenticated clients from writing to the log.
 	t := h.state.Snapshot().Token(sha256.Sum256([]byte(secret)))
 	if t == nil || t.Role != state.RoleLink || !t.SpentAt.IsZero() || !h.now().Before(t.ExpiresAt) {
 		return access.Principal{}, invalid

@@ -235,7 +235,7 @@ func TestDashboardShowsAKeyItsOwnAndSignsOut(t *testing.T) {
 
 func TestDashboardLinkSignsInOnce(t *testing.T) {
 	c := sharedCluster(t)
-	// The pipe makes the script wait until ecsctl has started this stand-in for a browser.
+	// The pipe makes the script wait until ecsctl has started this fake browser.
 	dir := t.TempDir()
 	c.Script(t, `cd `+dir+`; mkfifo pipe; echo 'echo "$1" >pipe' >browser; BROWSER='sh browser' ecsctl dashboard >link && cmp pipe link`).Prints(t, "")
 	link, err := os.ReadFile(filepath.Join(dir, "link"))
