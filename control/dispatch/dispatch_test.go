@@ -170,7 +170,8 @@ func (b *bench) connectWithLogVersion(id string, logVersion uint32, epoch uint64
 	ctx, cancel := context.WithCancel(context.WithValue(b.ctx, peerKey{}, id))
 	a := &fakeAgent{ctx: ctx, in: make(chan *ecsv1.AgentMessage, 10), done: make(chan struct{})}
 	a.cut = func() { cancel(); <-a.done }
-	node := wire.FromNode(&task.Node{ID: task.NodeID(id), Name: id, Zone: "z", OutputAddr: id + ":7451", Capacity: task.Capacity{MilliCPU: 4000, Memory: 4 << 30}})
+	node := wire.FromNode(&task.Node{ID: task.NodeID(id), Name: id, Zone: "z", OutputAddr: id + ":7451", Capacity: task.Capacity{MilliCPU: 4000, Memory: 4 << 30},
+		Attributes: map[string]string{task.AttributeExec: "true"}})
 	hello := &ecsv1.Hello{Node: node, Epoch: epoch, Rules: logVersion}
 	for _, attempt := range running {
 		hello.Running = append(hello.Running, wire.FromAttemptID(attempt))

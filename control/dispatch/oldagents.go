@@ -97,6 +97,8 @@ func addFile(files []task.File, f task.File) []task.File {
 // ignore, or "". A newer agent may still run the task.
 func lacking(s *task.Spec, logVersion uint32) string {
 	switch {
+	case logVersion < state.LogVersionExec && s.Exec:
+		return "run commands in a task's container (exec, idle)"
 	case logVersion < state.LogVersionFilesTar && s.Pull != "":
 		return "follow a task's pull policy (pull)"
 	case logVersion < state.LogVersionFilesTar && s.FilesTarSize > 0:

@@ -116,6 +116,7 @@ func TestAgentsGetOnlyWhatTheirRulesHave(t *testing.T) {
 		"files for an older agent":  {spec: withTar(files), logVersion: 6, want: withTar(nil, task.File{Path: "/a", Mode: 0o644, Content: []byte("x"), Size: 1})},
 		"a link for an older agent": {spec: withTar(link), logVersion: 6, lacks: "(files_tar)"},
 		"always for an older agent": {spec: task.Spec{Pull: task.PullAlways}, logVersion: 6, lacks: "(pull)"},
+		"exec for an older agent":   {spec: task.Spec{Exec: true}, logVersion: 6, lacks: "(exec, idle)"},
 		"never for the first one":   {spec: task.Spec{Pull: task.PullNever}, lacks: "(pull)"},
 	} {
 		leading(t, func(b *bench) {

@@ -108,6 +108,23 @@ func (in *Intake) Stop(ctx context.Context, id task.ID, owner string, outcome ta
 	return d.Task, in.peers.Applied(ctx, d)
 }
 
+// MoveDeadline moves the deadline of a task, and returns the task.
+func (in *Intake) MoveDeadline(ctx context.Context, move state.MoveDeadline) (*task.Task, error) {
+	if in.store.Snapshot().LogVersion() < state.LogVersionExec {
+		if err := in.peers.Sync(ctx); err != nil { // this node may only be behind the cluster
+			return nil, fmt.Errorf("move the deadline of task %s: %w", move.Task, err)
+		}
+		if in.store.Snapshot().LogVersion() < state.LogVersionExec { // an older control node could not read the command
+			return nil, state.ErrLogVersionPending("moving a deadline")
+		}
+	}
+	d, err := in.peers.Commit(ctx, move, "move the deadline of task "+string(move.Task))
+	if err != nil {
+		return nil, err
+	}
+	return d.Task, in.peers.Applied(ctx, d)
+}
+
 // Refuse returns an error if this node already knows that a new task of the owner would be
 // refused. That is much cheaper than a log entry, and callers that keep retrying could cause
 // thousands of those a second. key is the request's idempotency key: a repeated request is not

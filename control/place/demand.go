@@ -14,8 +14,8 @@ const demandTasks, demandSizes = 10_000, 500
 
 // Demand returns how many more agents the cluster needs so that no task waits for capacity. The
 // new agents are assumed to be as large as most present ones. Tasks that don't fit on such an
-// agent are ignored. So are reserved nodes, and tasks that ask for a label or an isolation that
-// some agents lack. Without any agent, the result is 1 as soon as a task waits. In a long queue,
+// agent are ignored. So are reserved nodes, and tasks that ask for a label, an isolation or
+// exec that some agents lack. Without any agent, the result is 1 as soon as a task waits. In a long queue,
 // only the first demandTasks tasks and demandSizes sizes count, so the result may be too low.
 //
 // It packs the largest tasks first, into the free capacity of the present agents and then into
@@ -102,18 +102,21 @@ func waiting(sn *state.Snapshot, usual task.Capacity) []wanted {
 	return all
 }
 
-// common remembers which constraints and isolations all agents offer that are not reserved.
+// common remembers which constraints, isolations and features all agents offer that are not reserved.
 type common map[string]bool
 
 // has reports whether a new agent, if it is like the others, has what a task asks for.
 func (c common) has(sn *state.Snapshot, t *task.Task) bool {
 	key := t.Spec.Placement.ConstraintsKey() + string(t.Spec.Isolation)
+	if t.Spec.Exec {
+		key += "+exec"
+	}
 	if all, known := c[key]; key == "" || known || len(c) >= maxMisses {
 		return all || key == ""
 	}
 	c[key] = false
 	for n := range sn.Nodes() {
-		if n.Status != task.Left && n.Team() == "" && (!n.Offers(t.Spec.Isolation) || n.Unmet(t.Spec.Placement.Constraints) != nil) {
+		if n.Status != task.Left && n.Team() == "" && (!n.Offers(t.Spec.Isolation) || t.Spec.Exec && !n.OffersExec() || n.Unmet(t.Spec.Placement.Constraints) != nil) {
 			return false
 		}
 	}

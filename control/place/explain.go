@@ -91,6 +91,7 @@ const (
 	reserved  obstacle = "reserved"
 	unmet     obstacle = "constraint"
 	noGVisor  obstacle = "gvisor"
+	noExec    obstacle = "exec"
 	tooSmall  obstacle = "small"
 	full      obstacle = "full"
 	crowded   obstacle = "crowded"
@@ -106,6 +107,8 @@ func permanentObstacle(n *task.Node, t *task.Task) obstacle {
 		return unmet
 	case !n.Offers(s.Isolation):
 		return noGVisor
+	case s.Exec && !n.OffersExec():
+		return noExec
 	case len(zones) > 0 && !slices.Contains(zones, n.Zone):
 		return wrongZone
 	case s.Network == task.NetworkEgress && !hasEgress(n):
@@ -221,6 +224,7 @@ func (f *tally) sentence(s *task.Spec) string {
 	say(unfit, "can't run tasks", "can't run tasks", fmt.Sprintf(" (%s)", f.reason))
 	say(noEgress, "has no egress network", "have no egress network", "")
 	say(noGVisor, "has no gVisor", "have no gVisor", "")
+	say(noExec, "can't run commands in a task", "can't run commands in a task", " (exec and idle need an agent of the current version with ecs-helper)")
 	say(unmet, "does not meet its constraints", "do not meet its constraints", " ("+strings.Join(f.unmet, "; ")+")")
 	say(reserved, "is reserved for another team", "are reserved for other teams", "")
 	say(wrongZone, "is in another zone", "are in other zones", fmt.Sprintf(" (it asks for %s)", strings.Join(s.Placement.Zones, ", ")))

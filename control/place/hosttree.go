@@ -31,12 +31,15 @@ type host struct {
 // features is what only some nodes offer, one bit each.
 type features uint8
 
-func featuresOf(egress, gvisor bool) (f features) {
+func featuresOf(egress, gvisor, exec bool) (f features) {
 	if egress {
 		f |= 1
 	}
 	if gvisor {
 		f |= 2
+	}
+	if exec {
+		f |= 4
 	}
 	return f
 }

@@ -31,6 +31,27 @@ func TestRefusalNamesWhatNodesLack(t *testing.T) {
 	}
 }
 
+func TestATaskWithExecWaitsForANodeThatOffersIt(t *testing.T) {
+	w := newWorld(t)
+	w.node("a", "z")
+	exec := func(s *task.Spec) { s.Exec = true }
+	ok, got := place.Possible(w.sn(), aTask("t", exec))
+	if want := "0 of 1 node can run it: 1 can't run commands in a task (exec and idle need an agent of the current version with ecs-helper)"; ok || got != want {
+		t.Errorf("got %v, %q; want %q", ok, got, want)
+	}
+	w.submit("t", exec)
+	w.submit("plain") // it must not wait behind the first
+	p := place.NewPlanner(w.sn(), place.Hints{})
+	if got := p.Place(0); len(got) != 1 || got[0].Task != "plain" || place.Demand(w.sn()) != 0 {
+		t.Fatalf("without such a node: got %v and a demand of %d agents", got, place.Demand(w.sn()))
+	}
+	w.node("b", "z", attribute(task.AttributeExec, "true"))
+	p.Update(w.sn())
+	if got := p.Place(0); !slices.ContainsFunc(got, func(d state.Decision) bool { return d.Task == "t" && d.Node == "b" }) {
+		t.Errorf("with such a node: got %v", got)
+	}
+}
+
 func TestLabelsThatChangeAreNoticed(t *testing.T) {
 	w := newWorld(t)
 	w.node("a", "z")

@@ -31,7 +31,7 @@ func draw(t testing.TB, seed uint64) (*world, place.Hints) {
 				}
 				if seed%3 == 0 {
 					n.Attributes = map[string]string{task.AttributeEgress: "true", "label.disk": oneOf(rng, "", "ssd", "hdd"),
-						task.AttributeTeam: oneOf(rng, "", "", "x", "y"), task.AttributeGVisor: oneOf(rng, "", "true")}
+						task.AttributeTeam: oneOf(rng, "", "", "x", "y"), task.AttributeGVisor: oneOf(rng, "", "true"), task.AttributeExec: oneOf(rng, "", "true")}
 				}
 			})
 		h.Images[id] = map[string]bool{"i0": rng.IntN(2) == 0, "i1": rng.IntN(8) == 0}
@@ -50,6 +50,7 @@ func draw(t testing.TB, seed uint64) (*world, place.Hints) {
 			s.Network = task.NetworkEgress
 		}
 		if seed%3 == 0 && rng.IntN(2) == 0 {
+			s.Exec = rng.IntN(3) == 0
 			s.Isolation = oneOf(rng, "", "", task.IsolationGVisor)
 			s.Placement.Constraints = []task.Constraint{{Label: "disk", Values: oneOf(rng, nil, []string{"ssd"}), Not: rng.IntN(2) == 0}}
 		}
@@ -267,7 +268,7 @@ func takes(n *task.Node, h place.Hints, t *task.Task) bool {
 	zones := t.Spec.Placement.Zones
 	return n.AcceptsTasks() && !h.Avoid[n.ID] && n.HasCapacity(t.Spec.Resources) &&
 		(n.Team() == "" || "team:"+n.Team() == t.Owner) && n.Offers(t.Spec.Isolation) && n.Unmet(t.Spec.Placement.Constraints) == nil &&
-		(len(zones) == 0 || slices.Contains(zones, n.Zone)) &&
+		(len(zones) == 0 || slices.Contains(zones, n.Zone)) && (!t.Spec.Exec || n.Attributes[task.AttributeExec] == "true") &&
 		(t.Spec.Network != task.NetworkEgress || n.Attributes[task.AttributeEgress] == "true")
 }
 

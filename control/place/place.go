@@ -14,8 +14,8 @@
 // The task's node is chosen by these rules, in this order:
 //
 //  1. The node must accept tasks, must not be suspected by gossip, must be in one of the
-//     task's zones, must have the network and isolation that the task needs, must meet its
-//     constraints, must not be reserved for another team, and must have enough free capacity.
+//     task's zones, must have the network, isolation and exec that the task needs, must meet
+//     its constraints, must not be reserved for another team, and must have enough free capacity.
 //  2. Nodes where an attempt of the task was lost or failed are used last. Other nodes in
 //     a zone where a node was lost during an attempt come second to last.
 //  3. Among the remaining nodes, those that are reserved for the task's team come first.
@@ -109,7 +109,7 @@ type need struct {
 
 func needOf(s *task.Spec) need {
 	return need{cpu: s.Resources.MilliCPU, memory: s.Resources.Memory, pids: s.Resources.Pids,
-		features: featuresOf(s.Network == task.NetworkEgress, s.Isolation == task.IsolationGVisor), constraints: s.Placement.ConstraintsKey()}
+		features: featuresOf(s.Network == task.NetworkEgress, s.Isolation == task.IsolationGVisor, s.Exec), constraints: s.Placement.ConstraintsKey()}
 }
 
 // poolOf returns host.pool for a node.
@@ -137,7 +137,7 @@ func newCluster(sn *state.Snapshot, h Hints, steps *int) *cluster {
 		}
 		z.live += n.Attempts
 		s := &host{node: n, zone: z, rank: len(hosts[z]), pool: c.poolOf(n),
-			features: featuresOf(hasEgress(n), n.Offers(task.IsolationGVisor)), images: h.Images[n.ID]}
+			features: featuresOf(hasEgress(n), n.Offers(task.IsolationGVisor), n.OffersExec()), images: h.Images[n.ID]}
 		s.update()
 		c.hosts[n.ID] = s
 		if n.Status != task.Lost && n.Status != task.Left {

@@ -87,11 +87,10 @@ func (s *Scheduler) due(ctx context.Context, sn *state.Snapshot, now time.Time) 
 			next = 0 // continue at once in the next round
 			break
 		}
-		total := t.Spec.Timeouts.Total
 		switch {
 		case t.State == task.Finished:
 			old = append(old, t.ID)
-		case total > 0 && !now.Before(t.SubmittedAt.Add(total)):
+		case t.Overdue(now):
 			late = append(late, t.ID)
 		case t.BackingOff:
 			if queueHasSpace(sn, len(again)) {

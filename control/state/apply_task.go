@@ -36,7 +36,7 @@ func (cmd Submit) apply(c *change) Outcome {
 	t.State = task.Pending
 	t.SubmittedAt = c.now
 	t.StopAs, t.StopReason, t.StopGrace, t.BackingOff, t.Attempts, t.Result = "", "", 0, false, nil, nil
-	t.FinishedAt, t.Repository, t.Batch = time.Time{}, "", ""
+	t.FinishedAt, t.MovedDeadline, t.Repository, t.Batch = time.Time{}, time.Time{}, "", ""
 	queue := c.occupied(t.Owner)
 	if err := queue.refuseRetries(cmd.Quota); err != nil {
 		return Outcome{Err: err}
@@ -122,6 +122,9 @@ func (c *change) decisionValid(d Decision, t *task.Task, n *task.Node) bool {
 	if c.logVersion >= LogVersionLabels && (!OpenTo(n, t.Owner) || !n.Offers(t.Spec.Isolation) || n.Unmet(t.Spec.Placement.Constraints) != nil) {
 		return false
 	}
+	if c.logVersion >= LogVersionExec && t.Spec.Exec && !n.OffersExec() {
+		return false
+	}
 	return t.State == task.Pending && !t.BackingOff && t.StopAs == "" && d.Attempt == len(t.Attempts)+1 &&
 		n.AcceptsTasks() && n.Epoch == d.Epoch && fits && c.ceilingReached(t) == ""
 }
@@ -189,6 +192,12 @@ func (cmd Stop) apply(c *change) Outcome {
 	}
 	if t.State == task.Finished || t.StopAs != "" {
 		return Outcome{Task: c.shortenGrace(t, cmd.Grace)} // the first request decides on the outcome
+	}
+	if cmd.Outcome == task.DeadlineExceeded && !t.MovedDeadline.IsZero() {
+		if !t.Overdue(c.now) {
+			return Outcome{Task: t, Existed: true} // the proposer saw the deadline before it was moved
+		}
+		cmd.Reason = cmp.Or(cmd.Reason, "the deadline that the task's owner had set was reached")
 	}
 	next := *t
 	next.StopAs = cmd.Outcome

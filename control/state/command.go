@@ -11,6 +11,7 @@ import (
 // uses that and no clock.
 //
 // Every command may be applied twice: the second time it changes nothing or is refused.
+// Only those that depend on the time, such as MoveDeadline, can have another effect then.
 type Command interface {
 	// apply decides on the command and makes the change. It reads only its receiver and
 	// c.
@@ -72,7 +73,8 @@ type Finish struct {
 }
 
 // Stop asks for an unfinished task to end with the given outcome (Cancelled or
-// DeadlineExceeded). A pending task ends at once.
+// DeadlineExceeded). A pending task ends at once. DeadlineExceeded has no effect on a task
+// whose deadline was moved and has not passed.
 type Stop struct {
 	Task    task.ID
 	Outcome task.Outcome
@@ -173,8 +175,8 @@ type GoneNode struct {
 // Outcome is the result of applying one command. It is the same on every replica.
 type Outcome struct {
 	Index uint64 // of the log entry with the command
-	// Task is the task after Submit, Progress, Finish, Stop and LoseAttempt. It is also
-	// set after a refusal, if the task is known.
+	// Task is the task after Submit, Progress, Finish, Stop, MoveDeadline and LoseAttempt. It is
+	// also set after a refusal, if the task is known.
 	Task    *task.Task
 	Existed bool       // no effect: it was applied before; Submit: the task exists
 	Node    *task.Node // after Register, LoseNode and SetNode

@@ -57,7 +57,7 @@ func (c *change) retry(t *task.Task, r *task.Result) bool {
 		return false
 	default:
 		at := c.now.Add(t.Spec.Pause(t.ID, failed))
-		if total := t.Spec.Timeouts.Total; total > 0 && !at.Before(t.SubmittedAt.Add(total)) {
+		if t.Overdue(at) {
 			return false // this attempt's result is more useful than "over its total limit"
 		}
 		last := &t.Attempts[len(t.Attempts)-1]
@@ -72,8 +72,7 @@ func (c *change) retry(t *task.Task, r *task.Result) bool {
 // leaves no time for that.
 func (c *change) backOffLost(t *task.Task, lost int) {
 	at := c.now.Add(t.Spec.InfrastructurePause(t.ID, lost))
-	total := t.Spec.Timeouts.Total
-	if at.After(c.now) && (total == 0 || at.Before(t.SubmittedAt.Add(total))) {
+	if at.After(c.now) && !t.Overdue(at) {
 		t.Attempts[len(t.Attempts)-1].RetryAt = at
 		t.BackingOff = true
 	}

@@ -17,6 +17,8 @@ func (m *model) command() state.Command {
 		return m.submit()
 	case n < 44:
 		return m.place()
+	case n < 47:
+		return state.MoveDeadline{Task: m.someTask(), Owner: pick(m, "ann", "bob"), In: pick(m, time.Second, time.Minute, time.Hour), OnlyLater: m.rng.IntN(3) == 0}
 	case n < 54:
 		return state.Progress{AttemptID: m.attemptID(), StartedAt: m.w.now}
 	case n < 72:

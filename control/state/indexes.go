@@ -187,9 +187,7 @@ func Deadline(t *task.Task) (time.Time, bool) {
 	case t.StopAs != "":
 		return at, false // it was asked to stop already
 	}
-	if limits.Total > 0 {
-		at = t.SubmittedAt.Add(limits.Total)
-	}
+	at = t.Deadline()
 	if t.BackingOff {
 		if again := t.RetryAt(); at.IsZero() || again.Before(at) {
 			at = again

@@ -10,7 +10,7 @@ import (
 	"ecs/test/simulation/mistake"
 )
 
-// The full tier runs more seeds, except with the race detector: the model test has no concurrency, and takes ten
+// `make test-long` runs more seeds, except with the race detector: the model test has no concurrency, and takes ten
 // times as long with it.
 func init() { *seeds = 8 }
 

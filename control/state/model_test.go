@@ -275,6 +275,22 @@ func (m *model) decided(before *state.Snapshot, c state.Command, out state.Outco
 		if got, want := out.Err == nil, live(c.AttemptID); got != want {
 			m.Errorf("loss of %+v: accepted %v, live %v", c.AttemptID, got, want)
 		}
+	case state.MoveDeadline:
+		old, now := before.Task(c.Task), m.w.sn().Task(c.Task)
+		switch {
+		case out.Err != nil || out.Existed:
+			if old != nil && !alike(old, now) {
+				m.Errorf("%+v had no effect, but changed the task to %+v", c, now)
+			}
+		case old.Owner != c.Owner, old.StopAs != "", !now.Deadline().Equal(m.w.now.Add(c.In)), c.OnlyLater && now.Deadline().Before(old.Deadline()),
+			c.In > old.Spec.Timeouts.Run:
+			m.Errorf("%+v has moved the deadline of %+v to %v", c, old, now.Deadline())
+		}
+	case state.Stop:
+		old := before.Task(c.Task)
+		if c.Outcome == task.DeadlineExceeded && old != nil && old.MovedDeadline.After(m.w.now) && m.w.task(c.Task).StopAs != old.StopAs {
+			m.Errorf("task %s was stopped before its deadline, %v", c.Task, old.MovedDeadline)
+		}
 	case state.Submit:
 		known := before.Task(c.Task.ID)
 		if known == nil && c.Task.Key != "" {
@@ -336,8 +352,15 @@ func (m *model) again(c state.Command) {
 	if submit, ok := c.(state.Submit); ok && before.Task(submit.Task.ID) == nil {
 		return // the queue was full, and may have space now
 	}
-	if _, ok := c.(state.Resume); ok {
+	switch c := c.(type) {
+	case state.Resume:
 		return // more backoffs may have ended in the meantime
+	case state.MoveDeadline:
+		return // it counts from the time of the entry
+	case state.Stop:
+		if t := before.Task(c.Task); t != nil && !t.MovedDeadline.IsZero() {
+			return // the deadline may have passed in the meantime
+		}
 	}
 	m.apply(before, []state.Command{c})
 	for t := range before.Newest(0) {
@@ -374,7 +397,7 @@ func (m *model) replicas(restore bool) {
 func (m *model) enough() {
 	for _, what := range []string{
 		"state.Submit", "state.Submit refused", "state.Register", "placed", "placed at once", "state.Progress", "state.Progress refused",
-		"state.Finish", "state.Finish refused", "state.Stop", "state.LoseNode", "state.LoseNode refused", "lost",
+		"state.Finish", "state.Finish refused", "state.Stop", "state.MoveDeadline", "state.MoveDeadline refused", "state.LoseNode", "state.LoseNode refused", "lost",
 		"state.LoseAttempt", "state.LoseAttempt refused", "state.SetNode", "state.Expire", "forgotten", "restored",
 		"state.PutKey", "state.PutKey refused", "state.RevokeKey", "state.UpdateKey", "state.PutToken", "state.SpendToken", "state.SpendToken refused", "state.RevokeCertificate", "over quota",
 		"state.RotateGossipKey", "state.RotateGossipKey refused", "state.ConfirmGossipKey", "state.AdvanceGossipKey",

@@ -72,6 +72,7 @@ func writeReplay(t *testing.T, name string) string {
 		m.w.all(m.batchCommand(), m.batchCommand(), m.command())
 	}
 	addDeliveries(m.w)
+	addMovedDeadlines(m.w)
 	var log bytes.Buffer
 	for _, e := range m.w.log {
 		log.Write(binary.AppendUvarint(nil, uint64(len(e))))
@@ -90,6 +91,13 @@ func writeReplay(t *testing.T, name string) string {
 		t.Logf("wrote %s", path)
 	}
 	return name
+}
+
+// addMovedDeadlines moves the deadline of an idle task in each way, and stops it too early.
+func addMovedDeadlines(w *world) {
+	w.submit("idle", limited(time.Hour, time.Second), func(t *task.Task) { t.Spec.Exec, t.Spec.Idle = true, true })
+	w.all(move("idle", time.Hour), move("idle", time.Minute), move("idle", 2*time.Hour),
+		state.MoveDeadline{Task: "idle", Owner: "ann", In: time.Second, OnlyLater: true}, state.Stop{Task: "idle", Outcome: task.DeadlineExceeded})
 }
 
 // addTasksAtCeilings submits a task that is just within its ceilings, and one beyond each of them.

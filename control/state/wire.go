@@ -43,6 +43,8 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 			Bill:      wire.FromTimings(c.Timings),
 			StartedAt: wire.FromTime(c.StartedAt),
 		}}
+	case MoveDeadline:
+		m.Kind = &ecsv1.Command_MoveDeadline{MoveDeadline: &ecsv1.MoveDeadline{Task: string(c.Task), Owner: c.Owner, In: int64(c.In), OnlyLater: c.OnlyLater}}
 	case Stop:
 		m.Kind = &ecsv1.Command_Stop{Stop: &ecsv1.Stop{
 			Task:    string(c.Task),
@@ -137,6 +139,9 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 			c.Result = *r
 		}
 		return c, now, nil
+	case *ecsv1.Command_MoveDeadline:
+		d := k.MoveDeadline
+		return MoveDeadline{Task: task.ID(d.GetTask()), Owner: d.GetOwner(), In: time.Duration(d.GetIn()), OnlyLater: d.GetOnlyLater()}, now, nil
 	case *ecsv1.Command_Stop:
 		return Stop{
 			Task:    task.ID(k.Stop.GetTask()),

@@ -10,6 +10,10 @@ import (
 // TTYSize and AwaitReader are cleared instead, because the task works without them.
 func CheckOptions(s *task.Spec, logVersion uint32) error {
 	switch {
+	case logVersion < state.LogVersionExec && s.Idle:
+		return state.ErrLogVersionPending("idle")
+	case logVersion < state.LogVersionExec && s.Exec:
+		return state.ErrLogVersionPending("exec")
 	case logVersion < state.LogVersionFilesTar && s.Pull != "":
 		return state.ErrLogVersionPending("pull")
 	case logVersion < state.LogVersionFilesTar && s.FilesTarSize > 0:

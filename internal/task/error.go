@@ -32,6 +32,7 @@ const (
 
 	CodeNothingToRetry Code = "nothing_to_retry" // the batch has not finished, or has no unsuccessful item
 	CodeNoRoom         Code = "no_room"          // too many batches or waiting webhooks are stored; retry later
+	CodeNotRunning     Code = "not_running"      // the task has finished or is being stopped
 )
 
 // Fault is one error in a request.

@@ -9,7 +9,7 @@ import (
 // equal needs fit on the same nodes.
 type Need struct {
 	MilliCPU, Memory, Pids int64
-	Egress                 bool
+	Egress, Exec           bool
 	Zones                  string // the allowed zones, sorted and separated by commas; empty: all
 	Isolation              Isolation
 	Constraints            string // see Placement.ConstraintsKey
@@ -18,7 +18,7 @@ type Need struct {
 // Need returns the task's need.
 func (s *Spec) Need() Need {
 	n := Need{MilliCPU: s.Resources.MilliCPU, Memory: s.Resources.Memory, Pids: s.Resources.Pids, Egress: s.Network == NetworkEgress,
-		Isolation: s.Isolation, Constraints: s.Placement.ConstraintsKey()}
+		Exec: s.Exec, Isolation: s.Isolation, Constraints: s.Placement.ConstraintsKey()}
 	if zones := s.Placement.Zones; len(zones) > 0 {
 		n.Zones = strings.Join(slices.Sorted(slices.Values(zones)), ",")
 	}

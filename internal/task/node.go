@@ -99,8 +99,14 @@ const (
 	AttributeDirectWhy = "direct_why" // why it does not although it may, for people
 )
 
+// AttributeExec is the registration attribute that is "true" for a node that can run tasks with Spec.Exec.
+const AttributeExec = "exec"
+
 // Team returns the team for which the node is reserved, or "".
 func (n *Node) Team() string { return n.Attributes[AttributeTeam] }
+
+// OffersExec reports whether the node can run tasks with Spec.Exec.
+func (n *Node) OffersExec() bool { return n.Attributes[AttributeExec] == "true" }
 
 // Offers reports whether the node can isolate a task in that way.
 func (n *Node) Offers(i Isolation) bool {

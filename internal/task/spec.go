@@ -70,6 +70,10 @@ type Spec struct {
 	// StopSignal is the name of the signal that asks the program to end. Empty: the
 	// image's, or SIGTERM.
 	StopSignal string
+	// Exec lets the owner run commands in the container, copy files and connect to ports while the task runs.
+	Exec bool
+	// Idle means that the task has no program of its own, and runs until it is stopped. It implies Exec.
+	Idle bool
 
 	// FilesTar is a tar, plain or compressed with gzip, that is unpacked before Files are written.
 	// No control node has checked it.
@@ -249,6 +253,7 @@ const (
 	DefaultPull         = 5 * time.Minute
 	DefaultRun          = 5 * time.Minute
 	DefaultGrace        = 10 * time.Second
+	DefaultIdleTotal    = time.Hour // of a task with Idle
 	NoGrace             = time.Duration(-1)
 
 	// A machine may pause, as in a live migration of a cloud. With DefaultLease its tasks survive
@@ -285,6 +290,10 @@ const (
 	MaxFileMode  = 0o777
 	FileMode     = 0o644 // default mode
 
+	// A task with Exec needs at least this much, because ecs-helper runs in its container.
+	MinExecMemory = 32 << 20
+	MinExecPids   = 32
+
 	// These are the limits on the files that a task with AwaitFiles can be sent, packed and unpacked.
 	MaxSentBytes   = 4 << 30
 	MaxSentEntries = 1 << 20
@@ -303,6 +312,13 @@ func (s Spec) WithDefaults(api API, waiting bool) Spec {
 	if s.OpenStdin {
 		// Input that was sent to a lost attempt can't be sent again.
 		setDefault(&s.Delivery, AtMostOnce)
+	}
+	if s.Idle {
+		s.Exec, s.Delivery = true, AtMostOnce
+		// The deadline, which the owner can move, ends an idle task. The run limit only bounds that.
+		setDefault(&s.Timeouts.Run, MaxTimeout)
+		setDefault(&s.Timeouts.Total, min(DefaultIdleTotal, s.Timeouts.Run))
+		setDefault(&s.Timeouts.Grace, NoGrace) // it has no program that needs time to end
 	}
 	setDefault(&s.MaxOutput, DefaultMaxOutput)
 	setDefault(&s.Timeouts.Pull, DefaultPull)

@@ -166,7 +166,24 @@ type Task struct {
 
 	SubmittedAt time.Time // leader's wall clock when proposed
 	FinishedAt  time.Time
-	Timings     Timings
+	// MovedDeadline replaces the deadline that the spec's Timeouts.Total sets, if it is not zero.
+	MovedDeadline time.Time
+	Timings       Timings
+}
+
+// Deadline returns when the task is stopped as DeadlineExceeded, by the leader's wall clock. It is zero
+// if the task has no deadline.
+func (t *Task) Deadline() time.Time {
+	if total := t.Spec.Timeouts.Total; total > 0 && t.MovedDeadline.IsZero() {
+		return t.SubmittedAt.Add(total)
+	}
+	return t.MovedDeadline
+}
+
+// Overdue reports whether the task has a deadline that has passed at the given time.
+func (t *Task) Overdue(at time.Time) bool {
+	deadline := t.Deadline()
+	return !deadline.IsZero() && !at.Before(deadline)
 }
 
 // Live returns the attempt that has or may have a container, or nil.

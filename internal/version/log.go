@@ -15,5 +15,5 @@ package version
 //	   ids are reserved
 //	6  constraints, reserved nodes and gVisor; an agent that restarts can change its labels
 //	7  tasks have a pull policy and a tar of files; the log decides on the ceilings of a new task;
-//	   batches; webhooks; links to the dashboard
+//	   batches; webhooks; links to the dashboard; tasks with exec or idle; deadlines can be moved
 const Log = 7

@@ -10,7 +10,7 @@ import (
 	"ecs/test/simulation/mistake"
 )
 
-// The full tier runs more seeds, which take about two minutes on two cores. These seeds are left out under
+// `make test-long` runs more seeds, which take a few minutes on two cores. These seeds are left out under
 // the race detector, which makes a run ten times as slow.
 func init() { *seeds = 100 }
 

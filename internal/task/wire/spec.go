@@ -62,6 +62,8 @@ func FromSpec(s task.Spec) *ecsv1.Spec {
 		StopSignal:            s.StopSignal,
 		AwaitFiles:            s.AwaitFiles,
 		AwaitReader:           s.AwaitReader,
+		Exec:                  s.Exec,
+		Idle:                  s.Idle,
 	}
 }
 
@@ -125,6 +127,8 @@ func ToSpec(m *ecsv1.Spec) task.Spec {
 		StopSignal:     m.GetStopSignal(),
 		AwaitFiles:     m.GetAwaitFiles(),
 		AwaitReader:    m.GetAwaitReader(),
+		Exec:           m.GetExec(),
+		Idle:           m.GetIdle(),
 	}
 	if s.Entrypoint == nil && m.GetHasEntrypoint() {
 		s.Entrypoint = []string{} // removes the image's, unlike nil

@@ -44,14 +44,15 @@ type Task struct {
 	SubmittedAt   int64                  `protobuf:"varint,13,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
 	FinishedAt    int64                  `protobuf:"varint,14,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	Bill          *Bill                  `protobuf:"bytes,15,opt,name=bill,proto3" json:"bill,omitempty"`
-	BackingOff    bool                   `protobuf:"varint,16,opt,name=backing_off,json=backingOff,proto3" json:"backing_off,omitempty"`   // pending, but not before the last attempt's retry_at
-	Trace         string                 `protobuf:"bytes,17,opt,name=trace,proto3" json:"trace,omitempty"`                                // W3C traceparent of the request that created it
-	StopReason    string                 `protobuf:"bytes,18,opt,name=stop_reason,json=stopReason,proto3" json:"stop_reason,omitempty"`    // why it was asked to stop, since rules 3
-	StopGrace     int64                  `protobuf:"varint,19,opt,name=stop_grace,json=stopGrace,proto3" json:"stop_grace,omitempty"`      // since rules 5, for this stop: 0: the spec's grace, -1: none
-	SubmittedBy   string                 `protobuf:"bytes,80,opt,name=submitted_by,json=submittedBy,proto3" json:"submitted_by,omitempty"` // since rules 5, the API key, if the owner is a team
-	Repository    string                 `protobuf:"bytes,81,opt,name=repository,proto3" json:"repository,omitempty"`                      // since rules 7, only in Submit: registry and path of the image
-	Batch         string                 `protobuf:"bytes,110,opt,name=batch,proto3" json:"batch,omitempty"`                               // since rules 7, the batch of which the task is an item
-	Webhook       []byte                 `protobuf:"bytes,120,opt,name=webhook,proto3" json:"webhook,omitempty"`                           // since rules 7, an encrypted WebhookTarget; moves into a Delivery when the task finishes
+	BackingOff    bool                   `protobuf:"varint,16,opt,name=backing_off,json=backingOff,proto3" json:"backing_off,omitempty"`           // pending, but not before the last attempt's retry_at
+	Trace         string                 `protobuf:"bytes,17,opt,name=trace,proto3" json:"trace,omitempty"`                                        // W3C traceparent of the request that created it
+	StopReason    string                 `protobuf:"bytes,18,opt,name=stop_reason,json=stopReason,proto3" json:"stop_reason,omitempty"`            // why it was asked to stop, since rules 3
+	StopGrace     int64                  `protobuf:"varint,19,opt,name=stop_grace,json=stopGrace,proto3" json:"stop_grace,omitempty"`              // since rules 5, for this stop: 0: the spec's grace, -1: none
+	SubmittedBy   string                 `protobuf:"bytes,80,opt,name=submitted_by,json=submittedBy,proto3" json:"submitted_by,omitempty"`         // since rules 5, the API key, if the owner is a team
+	Repository    string                 `protobuf:"bytes,81,opt,name=repository,proto3" json:"repository,omitempty"`                              // since rules 7, only in Submit: registry and path of the image
+	Batch         string                 `protobuf:"bytes,110,opt,name=batch,proto3" json:"batch,omitempty"`                                       // since rules 7, the batch of which the task is an item
+	Webhook       []byte                 `protobuf:"bytes,120,opt,name=webhook,proto3" json:"webhook,omitempty"`                                   // since rules 7, an encrypted WebhookTarget; moves into a Delivery when the task finishes
+	MovedDeadline int64                  `protobuf:"varint,140,opt,name=moved_deadline,json=movedDeadline,proto3" json:"moved_deadline,omitempty"` // since log version 7; 0: the spec's total_timeout applies
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -247,6 +248,13 @@ func (x *Task) GetWebhook() []byte {
 	return nil
 }
 
+func (x *Task) GetMovedDeadline() int64 {
+	if x != nil {
+		return x.MovedDeadline
+	}
+	return 0
+}
+
 type Spec struct {
 	state                 protoimpl.MessageState `protogen:"open.v1"`
 	Image                 string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
@@ -301,6 +309,8 @@ type Spec struct {
 	Pull                  string                 `protobuf:"bytes,103,opt,name=pull,proto3" json:"pull,omitempty"`                                        // since rules 7; empty: only if the image is missing
 	FilesTar              []byte                 `protobuf:"bytes,104,opt,name=files_tar,json=filesTar,proto3" json:"files_tar,omitempty"`                // since rules 7; only on the way to the agent, see Secrets
 	FilesTarSize          int64                  `protobuf:"varint,105,opt,name=files_tar_size,json=filesTarSize,proto3" json:"files_tar_size,omitempty"` // since rules 7
+	Exec                  bool                   `protobuf:"varint,106,opt,name=exec,proto3" json:"exec,omitempty"`                                       // since log version 7
+	Idle                  bool                   `protobuf:"varint,107,opt,name=idle,proto3" json:"idle,omitempty"`                                       // since log version 7
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -697,6 +707,20 @@ func (x *Spec) GetFilesTarSize() int64 {
 		return x.FilesTarSize
 	}
 	return 0
+}
+
+func (x *Spec) GetExec() bool {
+	if x != nil {
+		return x.Exec
+	}
+	return false
+}
+
+func (x *Spec) GetIdle() bool {
+	if x != nil {
+		return x.Idle
+	}
+	return false
 }
 
 // Constraint is a condition on a label of a node; see task.Constraint.
@@ -1993,6 +2017,7 @@ type Command struct {
 	//	*Command_StartItems
 	//	*Command_StopBatch
 	//	*Command_ForgetBatches
+	//	*Command_MoveDeadline
 	Kind isCommand_Kind `protobuf_oneof:"kind"`
 	// The version of the rules with which the command is applied, so that old entries keep
 	// their original effect. Package version lists the rules.
@@ -2324,6 +2349,15 @@ func (x *Command) GetForgetBatches() *ForgetBatches {
 	return nil
 }
 
+func (x *Command) GetMoveDeadline() *MoveDeadline {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_MoveDeadline); ok {
+			return x.MoveDeadline
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetRules() uint32 {
 	if x != nil {
 		return x.Rules
@@ -2459,6 +2493,10 @@ type Command_ForgetBatches struct {
 	ForgetBatches *ForgetBatches `protobuf:"bytes,113,opt,name=forget_batches,json=forgetBatches,proto3,oneof"`
 }
 
+type Command_MoveDeadline struct {
+	MoveDeadline *MoveDeadline `protobuf:"bytes,140,opt,name=move_deadline,json=moveDeadline,proto3,oneof"`
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Register) isCommand_Kind() {}
@@ -2520,6 +2558,8 @@ func (*Command_StartItems) isCommand_Kind() {}
 func (*Command_StopBatch) isCommand_Kind() {}
 
 func (*Command_ForgetBatches) isCommand_Kind() {}
+
+func (*Command_MoveDeadline) isCommand_Kind() {}
 
 // UseRules switches the cluster to newer rules, which every control node must know. After
 // this entry, entries, snapshots and messages may use the features of these rules.
@@ -3096,6 +3136,75 @@ func (x *Stop) GetGrace() int64 {
 	return 0
 }
 
+// MoveDeadline sets the deadline of a task to `in` from now. Since log version 7.
+type MoveDeadline struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	In            int64                  `protobuf:"varint,3,opt,name=in,proto3" json:"in,omitempty"`
+	OnlyLater     bool                   `protobuf:"varint,4,opt,name=only_later,json=onlyLater,proto3" json:"only_later,omitempty"` // a later deadline is kept
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveDeadline) Reset() {
+	*x = MoveDeadline{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveDeadline) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveDeadline) ProtoMessage() {}
+
+func (x *MoveDeadline) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveDeadline.ProtoReflect.Descriptor instead.
+func (*MoveDeadline) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *MoveDeadline) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *MoveDeadline) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *MoveDeadline) GetIn() int64 {
+	if x != nil {
+		return x.In
+	}
+	return 0
+}
+
+func (x *MoveDeadline) GetOnlyLater() bool {
+	if x != nil {
+		return x.OnlyLater
+	}
+	return false
+}
+
 // LoseNode ends a node's epoch and every attempt whose lease is not longer than `lease`.
 type LoseNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3109,7 +3218,7 @@ type LoseNode struct {
 
 func (x *LoseNode) Reset() {
 	*x = LoseNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[25]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3230,7 @@ func (x *LoseNode) String() string {
 func (*LoseNode) ProtoMessage() {}
 
 func (x *LoseNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[25]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3243,7 @@ func (x *LoseNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoseNode.ProtoReflect.Descriptor instead.
 func (*LoseNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{25}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LoseNode) GetNode() string {
@@ -3176,7 +3285,7 @@ type LoseAttempt struct {
 
 func (x *LoseAttempt) Reset() {
 	*x = LoseAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[26]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3188,7 +3297,7 @@ func (x *LoseAttempt) String() string {
 func (*LoseAttempt) ProtoMessage() {}
 
 func (x *LoseAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[26]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3201,7 +3310,7 @@ func (x *LoseAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoseAttempt.ProtoReflect.Descriptor instead.
 func (*LoseAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{26}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LoseAttempt) GetToken() *Token {
@@ -3234,7 +3343,7 @@ type SetNode struct {
 
 func (x *SetNode) Reset() {
 	*x = SetNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[27]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3246,7 +3355,7 @@ func (x *SetNode) String() string {
 func (*SetNode) ProtoMessage() {}
 
 func (x *SetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[27]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3259,7 +3368,7 @@ func (x *SetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNode.ProtoReflect.Descriptor instead.
 func (*SetNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{27}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetNode) GetNode() string {
@@ -3323,7 +3432,7 @@ type Expire struct {
 
 func (x *Expire) Reset() {
 	*x = Expire{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[28]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3335,7 +3444,7 @@ func (x *Expire) String() string {
 func (*Expire) ProtoMessage() {}
 
 func (x *Expire) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[28]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3348,7 +3457,7 @@ func (x *Expire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expire.ProtoReflect.Descriptor instead.
 func (*Expire) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{28}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Expire) GetTasks() []string {
@@ -3375,7 +3484,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[29]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3387,7 +3496,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[29]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3400,7 +3509,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{29}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Forget) GetTasks() []string {
@@ -3425,7 +3534,7 @@ type Wish struct {
 
 func (x *Wish) Reset() {
 	*x = Wish{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[30]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3437,7 +3546,7 @@ func (x *Wish) String() string {
 func (*Wish) ProtoMessage() {}
 
 func (x *Wish) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[30]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3450,7 +3559,7 @@ func (x *Wish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wish.ProtoReflect.Descriptor instead.
 func (*Wish) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{30}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Wish) GetSpec() *Spec {
@@ -3495,7 +3604,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3507,7 +3616,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[31]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3520,7 +3629,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{31}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Batch) GetTemplate() *Task {
@@ -3617,7 +3726,7 @@ type BatchPiece struct {
 
 func (x *BatchPiece) Reset() {
 	*x = BatchPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3629,7 +3738,7 @@ func (x *BatchPiece) String() string {
 func (*BatchPiece) ProtoMessage() {}
 
 func (x *BatchPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[32]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3642,7 +3751,7 @@ func (x *BatchPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchPiece.ProtoReflect.Descriptor instead.
 func (*BatchPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{32}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *BatchPiece) GetFirst() uint32 {
@@ -3668,7 +3777,7 @@ type BatchItems struct {
 
 func (x *BatchItems) Reset() {
 	*x = BatchItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3680,7 +3789,7 @@ func (x *BatchItems) String() string {
 func (*BatchItems) ProtoMessage() {}
 
 func (x *BatchItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[33]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3693,7 +3802,7 @@ func (x *BatchItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchItems.ProtoReflect.Descriptor instead.
 func (*BatchItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{33}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *BatchItems) GetItems() []*BatchItem {
@@ -3716,7 +3825,7 @@ type BatchItem struct {
 
 func (x *BatchItem) Reset() {
 	*x = BatchItem{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3728,7 +3837,7 @@ func (x *BatchItem) String() string {
 func (*BatchItem) ProtoMessage() {}
 
 func (x *BatchItem) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3741,7 +3850,7 @@ func (x *BatchItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchItem.ProtoReflect.Descriptor instead.
 func (*BatchItem) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{34}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *BatchItem) GetArgs() []string {
@@ -3788,7 +3897,7 @@ type BatchEnds struct {
 
 func (x *BatchEnds) Reset() {
 	*x = BatchEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3800,7 +3909,7 @@ func (x *BatchEnds) String() string {
 func (*BatchEnds) ProtoMessage() {}
 
 func (x *BatchEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3813,7 +3922,7 @@ func (x *BatchEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchEnds.ProtoReflect.Descriptor instead.
 func (*BatchEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{35}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *BatchEnds) GetEnds() []uint64 {
@@ -3835,7 +3944,7 @@ type StoreBatch struct {
 
 func (x *StoreBatch) Reset() {
 	*x = StoreBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3847,7 +3956,7 @@ func (x *StoreBatch) String() string {
 func (*StoreBatch) ProtoMessage() {}
 
 func (x *StoreBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3860,7 +3969,7 @@ func (x *StoreBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreBatch.ProtoReflect.Descriptor instead.
 func (*StoreBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{36}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *StoreBatch) GetId() string {
@@ -3902,7 +4011,7 @@ type StartItems struct {
 
 func (x *StartItems) Reset() {
 	*x = StartItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3914,7 +4023,7 @@ func (x *StartItems) String() string {
 func (*StartItems) ProtoMessage() {}
 
 func (x *StartItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3927,7 +4036,7 @@ func (x *StartItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartItems.ProtoReflect.Descriptor instead.
 func (*StartItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{37}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *StartItems) GetBatch() string {
@@ -3963,7 +4072,7 @@ type StartedItem struct {
 
 func (x *StartedItem) Reset() {
 	*x = StartedItem{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3975,7 +4084,7 @@ func (x *StartedItem) String() string {
 func (*StartedItem) ProtoMessage() {}
 
 func (x *StartedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3988,7 +4097,7 @@ func (x *StartedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartedItem.ProtoReflect.Descriptor instead.
 func (*StartedItem) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{38}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *StartedItem) GetArgs() []string {
@@ -4030,7 +4139,7 @@ type StopBatch struct {
 
 func (x *StopBatch) Reset() {
 	*x = StopBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4042,7 +4151,7 @@ func (x *StopBatch) String() string {
 func (*StopBatch) ProtoMessage() {}
 
 func (x *StopBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4055,7 +4164,7 @@ func (x *StopBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopBatch.ProtoReflect.Descriptor instead.
 func (*StopBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{39}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *StopBatch) GetBatch() string {
@@ -4088,7 +4197,7 @@ type ForgetBatches struct {
 
 func (x *ForgetBatches) Reset() {
 	*x = ForgetBatches{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4100,7 +4209,7 @@ func (x *ForgetBatches) String() string {
 func (*ForgetBatches) ProtoMessage() {}
 
 func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4113,7 +4222,7 @@ func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBatches.ProtoReflect.Descriptor instead.
 func (*ForgetBatches) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{40}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ForgetBatches) GetBatches() []string {
@@ -4136,7 +4245,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4148,7 +4257,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4161,7 +4270,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{41}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Resume) GetTasks() []string {
@@ -4189,7 +4298,7 @@ type Waited struct {
 
 func (x *Waited) Reset() {
 	*x = Waited{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4201,7 +4310,7 @@ func (x *Waited) String() string {
 func (*Waited) ProtoMessage() {}
 
 func (x *Waited) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4214,7 +4323,7 @@ func (x *Waited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waited.ProtoReflect.Descriptor instead.
 func (*Waited) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{42}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Waited) GetTask() string {
@@ -4241,7 +4350,7 @@ type Found struct {
 
 func (x *Found) Reset() {
 	*x = Found{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4253,7 +4362,7 @@ func (x *Found) String() string {
 func (*Found) ProtoMessage() {}
 
 func (x *Found) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4266,7 +4375,7 @@ func (x *Found) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Found.ProtoReflect.Descriptor instead.
 func (*Found) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{43}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Found) GetCluster() string {
@@ -4287,7 +4396,7 @@ type ForgetNodes struct {
 
 func (x *ForgetNodes) Reset() {
 	*x = ForgetNodes{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4299,7 +4408,7 @@ func (x *ForgetNodes) String() string {
 func (*ForgetNodes) ProtoMessage() {}
 
 func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4312,7 +4421,7 @@ func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNodes.ProtoReflect.Descriptor instead.
 func (*ForgetNodes) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{44}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ForgetNodes) GetNodes() []*GoneNode {
@@ -4332,7 +4441,7 @@ type GoneNode struct {
 
 func (x *GoneNode) Reset() {
 	*x = GoneNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4344,7 +4453,7 @@ func (x *GoneNode) String() string {
 func (*GoneNode) ProtoMessage() {}
 
 func (x *GoneNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4357,7 +4466,7 @@ func (x *GoneNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoneNode.ProtoReflect.Descriptor instead.
 func (*GoneNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{45}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GoneNode) GetNode() string {
@@ -4385,7 +4494,7 @@ type MoveOutputs struct {
 
 func (x *MoveOutputs) Reset() {
 	*x = MoveOutputs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4397,7 +4506,7 @@ func (x *MoveOutputs) String() string {
 func (*MoveOutputs) ProtoMessage() {}
 
 func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4410,7 +4519,7 @@ func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveOutputs.ProtoReflect.Descriptor instead.
 func (*MoveOutputs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{46}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *MoveOutputs) GetMoves() []*MovedOutput {
@@ -4433,7 +4542,7 @@ type MovedOutput struct {
 
 func (x *MovedOutput) Reset() {
 	*x = MovedOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4445,7 +4554,7 @@ func (x *MovedOutput) String() string {
 func (*MovedOutput) ProtoMessage() {}
 
 func (x *MovedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4458,7 +4567,7 @@ func (x *MovedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedOutput.ProtoReflect.Descriptor instead.
 func (*MovedOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{47}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *MovedOutput) GetTask() string {
@@ -4507,7 +4616,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4519,7 +4628,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4532,7 +4641,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{48}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PutKey) GetKey() *APIKey {
@@ -4560,7 +4669,7 @@ type RevokeKey struct {
 
 func (x *RevokeKey) Reset() {
 	*x = RevokeKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4572,7 +4681,7 @@ func (x *RevokeKey) String() string {
 func (*RevokeKey) ProtoMessage() {}
 
 func (x *RevokeKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4585,7 +4694,7 @@ func (x *RevokeKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKey.ProtoReflect.Descriptor instead.
 func (*RevokeKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{49}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RevokeKey) GetId() string {
@@ -4613,7 +4722,7 @@ type UpdateKey struct {
 
 func (x *UpdateKey) Reset() {
 	*x = UpdateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4625,7 +4734,7 @@ func (x *UpdateKey) String() string {
 func (*UpdateKey) ProtoMessage() {}
 
 func (x *UpdateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4638,7 +4747,7 @@ func (x *UpdateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKey.ProtoReflect.Descriptor instead.
 func (*UpdateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{50}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *UpdateKey) GetKey() *APIKey {
@@ -4666,7 +4775,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4678,7 +4787,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4691,7 +4800,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{51}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PutToken) GetToken() *JoinToken {
@@ -4722,7 +4831,7 @@ type SpendToken struct {
 
 func (x *SpendToken) Reset() {
 	*x = SpendToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4734,7 +4843,7 @@ func (x *SpendToken) String() string {
 func (*SpendToken) ProtoMessage() {}
 
 func (x *SpendToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4747,7 +4856,7 @@ func (x *SpendToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpendToken.ProtoReflect.Descriptor instead.
 func (*SpendToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{52}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SpendToken) GetHash() []byte {
@@ -4789,7 +4898,7 @@ type RevokeCertificate struct {
 
 func (x *RevokeCertificate) Reset() {
 	*x = RevokeCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4801,7 +4910,7 @@ func (x *RevokeCertificate) String() string {
 func (*RevokeCertificate) ProtoMessage() {}
 
 func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4814,7 +4923,7 @@ func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificate.ProtoReflect.Descriptor instead.
 func (*RevokeCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{53}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RevokeCertificate) GetCertificate() *RevokedCertificate {
@@ -4839,7 +4948,7 @@ type RotateGossipKey struct {
 
 func (x *RotateGossipKey) Reset() {
 	*x = RotateGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4851,7 +4960,7 @@ func (x *RotateGossipKey) String() string {
 func (*RotateGossipKey) ProtoMessage() {}
 
 func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4864,7 +4973,7 @@ func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKey.ProtoReflect.Descriptor instead.
 func (*RotateGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RotateGossipKey) GetOld() *GossipKey {
@@ -4907,7 +5016,7 @@ type ConfirmGossipKey struct {
 
 func (x *ConfirmGossipKey) Reset() {
 	*x = ConfirmGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4919,7 +5028,7 @@ func (x *ConfirmGossipKey) String() string {
 func (*ConfirmGossipKey) ProtoMessage() {}
 
 func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4932,7 +5041,7 @@ func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmGossipKey.ProtoReflect.Descriptor instead.
 func (*ConfirmGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ConfirmGossipKey) GetNode() string {
@@ -4962,7 +5071,7 @@ type AdvanceGossipKey struct {
 
 func (x *AdvanceGossipKey) Reset() {
 	*x = AdvanceGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4974,7 +5083,7 @@ func (x *AdvanceGossipKey) String() string {
 func (*AdvanceGossipKey) ProtoMessage() {}
 
 func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4987,7 +5096,7 @@ func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceGossipKey.ProtoReflect.Descriptor instead.
 func (*AdvanceGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *AdvanceGossipKey) GetVersion() uint64 {
@@ -5022,7 +5131,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5034,7 +5143,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5047,7 +5156,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GossipKey) GetId() string {
@@ -5080,7 +5189,7 @@ type GossipKeys struct {
 
 func (x *GossipKeys) Reset() {
 	*x = GossipKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5092,7 +5201,7 @@ func (x *GossipKeys) String() string {
 func (*GossipKeys) ProtoMessage() {}
 
 func (x *GossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5105,7 +5214,7 @@ func (x *GossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeys.ProtoReflect.Descriptor instead.
 func (*GossipKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GossipKeys) GetVersion() uint64 {
@@ -5168,7 +5277,7 @@ type GossipHolder struct {
 
 func (x *GossipHolder) Reset() {
 	*x = GossipHolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5180,7 +5289,7 @@ func (x *GossipHolder) String() string {
 func (*GossipHolder) ProtoMessage() {}
 
 func (x *GossipHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5193,7 +5302,7 @@ func (x *GossipHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHolder.ProtoReflect.Descriptor instead.
 func (*GossipHolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GossipHolder) GetNode() string {
@@ -5232,7 +5341,7 @@ type APIKey struct {
 
 func (x *APIKey) Reset() {
 	*x = APIKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5244,7 +5353,7 @@ func (x *APIKey) String() string {
 func (*APIKey) ProtoMessage() {}
 
 func (x *APIKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5257,7 +5366,7 @@ func (x *APIKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APIKey.ProtoReflect.Descriptor instead.
 func (*APIKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *APIKey) GetId() string {
@@ -5368,7 +5477,7 @@ type Ceilings struct {
 
 func (x *Ceilings) Reset() {
 	*x = Ceilings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5380,7 +5489,7 @@ func (x *Ceilings) String() string {
 func (*Ceilings) ProtoMessage() {}
 
 func (x *Ceilings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5393,7 +5502,7 @@ func (x *Ceilings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ceilings.ProtoReflect.Descriptor instead.
 func (*Ceilings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Ceilings) GetRunning() int64 {
@@ -5462,7 +5571,7 @@ type Names struct {
 
 func (x *Names) Reset() {
 	*x = Names{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5474,7 +5583,7 @@ func (x *Names) String() string {
 func (*Names) ProtoMessage() {}
 
 func (x *Names) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5487,7 +5596,7 @@ func (x *Names) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Names.ProtoReflect.Descriptor instead.
 func (*Names) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Names) GetNames() []string {
@@ -5518,7 +5627,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5530,7 +5639,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5543,7 +5652,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -5628,7 +5737,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5640,7 +5749,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5653,7 +5762,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *TokenUse) GetNode() string {
@@ -5691,7 +5800,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5703,7 +5812,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5716,7 +5825,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RevokedCertificate) GetSerial() string {
@@ -5781,7 +5890,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5793,7 +5902,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5806,7 +5915,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -6042,7 +6151,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6054,7 +6163,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6067,7 +6176,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -6207,7 +6316,7 @@ type WebhookTarget struct {
 
 func (x *WebhookTarget) Reset() {
 	*x = WebhookTarget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6219,7 +6328,7 @@ func (x *WebhookTarget) String() string {
 func (*WebhookTarget) ProtoMessage() {}
 
 func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6232,7 +6341,7 @@ func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookTarget.ProtoReflect.Descriptor instead.
 func (*WebhookTarget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *WebhookTarget) GetUrl() string {
@@ -6266,7 +6375,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6278,7 +6387,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6291,7 +6400,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Delivery) GetId() *DeliveryID {
@@ -6360,7 +6469,7 @@ type DeliveryID struct {
 
 func (x *DeliveryID) Reset() {
 	*x = DeliveryID{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6372,7 +6481,7 @@ func (x *DeliveryID) String() string {
 func (*DeliveryID) ProtoMessage() {}
 
 func (x *DeliveryID) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6385,7 +6494,7 @@ func (x *DeliveryID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryID.ProtoReflect.Descriptor instead.
 func (*DeliveryID) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DeliveryID) GetIndex() uint64 {
@@ -6414,7 +6523,7 @@ type ItemEnds struct {
 
 func (x *ItemEnds) Reset() {
 	*x = ItemEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6426,7 +6535,7 @@ func (x *ItemEnds) String() string {
 func (*ItemEnds) ProtoMessage() {}
 
 func (x *ItemEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6439,7 +6548,7 @@ func (x *ItemEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemEnds.ProtoReflect.Descriptor instead.
 func (*ItemEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ItemEnds) GetSucceeded() int64 {
@@ -6473,7 +6582,7 @@ type RemoveDeliveries struct {
 
 func (x *RemoveDeliveries) Reset() {
 	*x = RemoveDeliveries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6485,7 +6594,7 @@ func (x *RemoveDeliveries) String() string {
 func (*RemoveDeliveries) ProtoMessage() {}
 
 func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6498,7 +6607,7 @@ func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeliveries.ProtoReflect.Descriptor instead.
 func (*RemoveDeliveries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RemoveDeliveries) GetIds() []*DeliveryID {
@@ -6518,7 +6627,7 @@ type TriesRequest struct {
 
 func (x *TriesRequest) Reset() {
 	*x = TriesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6530,7 +6639,7 @@ func (x *TriesRequest) String() string {
 func (*TriesRequest) ProtoMessage() {}
 
 func (x *TriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6543,7 +6652,7 @@ func (x *TriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesRequest.ProtoReflect.Descriptor instead.
 func (*TriesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *TriesRequest) GetOf() []string {
@@ -6563,7 +6672,7 @@ type TriesAnswer struct {
 
 func (x *TriesAnswer) Reset() {
 	*x = TriesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6575,7 +6684,7 @@ func (x *TriesAnswer) String() string {
 func (*TriesAnswer) ProtoMessage() {}
 
 func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6588,7 +6697,7 @@ func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesAnswer.ProtoReflect.Descriptor instead.
 func (*TriesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *TriesAnswer) GetTries() map[string]*DeliveryTries {
@@ -6617,7 +6726,7 @@ type DeliveryTries struct {
 
 func (x *DeliveryTries) Reset() {
 	*x = DeliveryTries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6629,7 +6738,7 @@ func (x *DeliveryTries) String() string {
 func (*DeliveryTries) ProtoMessage() {}
 
 func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6642,7 +6751,7 @@ func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryTries.ProtoReflect.Descriptor instead.
 func (*DeliveryTries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *DeliveryTries) GetCount() int32 {
@@ -6696,7 +6805,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6708,7 +6817,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6721,7 +6830,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Member) GetId() string {
@@ -6889,7 +6998,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6901,7 +7010,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6914,7 +7023,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *AgentMessage) GetKind() isAgentMessage_Kind {
@@ -7033,7 +7142,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7045,7 +7154,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7058,7 +7167,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Hello) GetNode() *Node {
@@ -7108,7 +7217,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7120,7 +7229,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7133,7 +7242,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Heartbeat) GetNumber() uint64 {
@@ -7203,7 +7312,7 @@ type Parked struct {
 
 func (x *Parked) Reset() {
 	*x = Parked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7215,7 +7324,7 @@ func (x *Parked) String() string {
 func (*Parked) ProtoMessage() {}
 
 func (x *Parked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7228,7 +7337,7 @@ func (x *Parked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parked.ProtoReflect.Descriptor instead.
 func (*Parked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Parked) GetShape() uint64 {
@@ -7258,7 +7367,7 @@ type AttemptStatus struct {
 
 func (x *AttemptStatus) Reset() {
 	*x = AttemptStatus{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7270,7 +7379,7 @@ func (x *AttemptStatus) String() string {
 func (*AttemptStatus) ProtoMessage() {}
 
 func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7283,7 +7392,7 @@ func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptStatus.ProtoReflect.Descriptor instead.
 func (*AttemptStatus) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *AttemptStatus) GetToken() *Token {
@@ -7324,7 +7433,7 @@ type HandOn struct {
 
 func (x *HandOn) Reset() {
 	*x = HandOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7336,7 +7445,7 @@ func (x *HandOn) String() string {
 func (*HandOn) ProtoMessage() {}
 
 func (x *HandOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7349,7 +7458,7 @@ func (x *HandOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOn.ProtoReflect.Descriptor instead.
 func (*HandOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
 }
 
 // Taken answers a Take. Without a problem, all of the output is stored on this node and
@@ -7368,7 +7477,7 @@ type Taken struct {
 
 func (x *Taken) Reset() {
 	*x = Taken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7380,7 +7489,7 @@ func (x *Taken) String() string {
 func (*Taken) ProtoMessage() {}
 
 func (x *Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7393,7 +7502,7 @@ func (x *Taken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taken.ProtoReflect.Descriptor instead.
 func (*Taken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Taken) GetToken() *Token {
@@ -7447,7 +7556,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7459,7 +7568,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7472,7 +7581,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
 }
 
 // ControlMessage is a message from the leader in a session.
@@ -7501,7 +7610,7 @@ type ControlMessage struct {
 
 func (x *ControlMessage) Reset() {
 	*x = ControlMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7513,7 +7622,7 @@ func (x *ControlMessage) String() string {
 func (*ControlMessage) ProtoMessage() {}
 
 func (x *ControlMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7526,7 +7635,7 @@ func (x *ControlMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlMessage.ProtoReflect.Descriptor instead.
 func (*ControlMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ControlMessage) GetTerm() uint64 {
@@ -7746,7 +7855,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7758,7 +7867,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7771,7 +7880,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Grant) GetToken() *Token {
@@ -7805,7 +7914,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7817,7 +7926,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7830,7 +7939,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Take) GetToken() *Token {
@@ -7893,7 +8002,7 @@ type CallOff struct {
 
 func (x *CallOff) Reset() {
 	*x = CallOff{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7905,7 +8014,7 @@ func (x *CallOff) String() string {
 func (*CallOff) ProtoMessage() {}
 
 func (x *CallOff) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7918,7 +8027,7 @@ func (x *CallOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallOff.ProtoReflect.Descriptor instead.
 func (*CallOff) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *CallOff) GetToken() *Token {
@@ -7940,7 +8049,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7952,7 +8061,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7965,7 +8074,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Held) GetBytes() int64 {
@@ -8004,7 +8113,7 @@ type HandedOn struct {
 
 func (x *HandedOn) Reset() {
 	*x = HandedOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8016,7 +8125,7 @@ func (x *HandedOn) String() string {
 func (*HandedOn) ProtoMessage() {}
 
 func (x *HandedOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8029,7 +8138,7 @@ func (x *HandedOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandedOn.ProtoReflect.Descriptor instead.
 func (*HandedOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *HandedOn) GetTotal() uint32 {
@@ -8083,7 +8192,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8095,7 +8204,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8108,7 +8217,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
 }
 
 // Welcome answers Hello. Attempts in `forget` do not (or no longer) belong to the agent:
@@ -8123,7 +8232,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8135,7 +8244,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8148,7 +8257,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Welcome) GetForget() []*Token {
@@ -8176,7 +8285,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8188,7 +8297,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8201,7 +8310,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *HeartbeatAnswer) GetNumber() uint64 {
@@ -8240,7 +8349,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8252,7 +8361,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8265,7 +8374,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Assignment) GetToken() *Token {
@@ -8323,7 +8432,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8335,7 +8444,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8348,7 +8457,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -8392,7 +8501,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8404,7 +8513,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8417,7 +8526,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -8452,7 +8561,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8464,7 +8573,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8477,7 +8586,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Redirect) GetId() string {
@@ -8506,7 +8615,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8518,7 +8627,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8531,7 +8640,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -8562,7 +8671,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8574,7 +8683,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8587,7 +8696,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -8645,7 +8754,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8657,7 +8766,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8670,7 +8779,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -8719,7 +8828,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8731,7 +8840,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8744,7 +8853,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -8769,7 +8878,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8781,7 +8890,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8794,7 +8903,60 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+}
+
+// TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
+type TunnelPiece struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"` // only in the first message of the control node
+	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TunnelPiece) Reset() {
+	*x = TunnelPiece{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TunnelPiece) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TunnelPiece) ProtoMessage() {}
+
+func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
+func (*TunnelPiece) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+}
+
+func (x *TunnelPiece) GetToken() *Token {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+func (x *TunnelPiece) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
 }
 
 // AttachInput is what a control node forwards to a running attempt. Messages of the same
@@ -8818,7 +8980,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8830,7 +8992,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8843,7 +9005,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -8929,7 +9091,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8941,7 +9103,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8954,7 +9116,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -8988,7 +9150,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9000,7 +9162,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9013,7 +9175,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -9042,7 +9204,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9054,7 +9216,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9067,7 +9229,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -9095,7 +9257,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9107,7 +9269,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9120,7 +9282,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -9139,7 +9301,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9151,7 +9313,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9164,7 +9326,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -9189,7 +9351,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9201,7 +9363,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9214,7 +9376,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -9276,7 +9438,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9288,7 +9450,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9301,7 +9463,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -9325,7 +9487,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9337,7 +9499,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9350,7 +9512,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -9407,7 +9569,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9419,7 +9581,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9432,7 +9594,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Refusal) GetCode() string {
@@ -9464,7 +9626,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9476,7 +9638,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9489,7 +9651,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 type ReadIndexAnswer struct {
@@ -9502,7 +9664,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9514,7 +9676,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9527,7 +9689,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -9554,7 +9716,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9566,7 +9728,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9579,7 +9741,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -9600,7 +9762,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9612,7 +9774,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9625,7 +9787,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -9659,7 +9821,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9671,7 +9833,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9684,7 +9846,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -9705,7 +9867,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9717,7 +9879,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9730,7 +9892,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -9767,7 +9929,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9779,7 +9941,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9792,7 +9954,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -9833,7 +9995,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9845,7 +10007,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9858,7 +10020,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -9922,7 +10084,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9934,7 +10096,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9947,7 +10109,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -9994,7 +10156,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10006,7 +10168,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10019,7 +10181,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -10060,7 +10222,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10072,7 +10234,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10085,7 +10247,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -10112,7 +10274,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10124,7 +10286,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10137,7 +10299,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 type UpgradeAnswer struct {
@@ -10150,7 +10312,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10162,7 +10324,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10175,7 +10337,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -10201,7 +10363,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10213,7 +10375,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10226,7 +10388,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 type GoAnswer struct {
@@ -10238,7 +10400,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10250,7 +10412,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10263,7 +10425,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -10284,7 +10446,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10296,7 +10458,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10309,7 +10471,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -10335,7 +10497,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10347,7 +10509,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10360,7 +10522,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -10385,7 +10547,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10397,7 +10559,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10410,7 +10572,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -10463,7 +10625,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10475,7 +10637,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10488,7 +10650,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 // ContainersRequest asks an agent for the containers in which programs run.
@@ -10500,7 +10662,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10512,7 +10674,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10525,7 +10687,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 type ContainersAnswer struct {
@@ -10537,7 +10699,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10549,7 +10711,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10562,7 +10724,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -10590,7 +10752,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10602,7 +10764,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10615,7 +10777,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -10687,7 +10849,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10699,7 +10861,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10712,7 +10874,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -10754,7 +10916,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10766,7 +10928,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10779,7 +10941,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -10813,7 +10975,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10825,7 +10987,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10838,7 +11000,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -10858,7 +11020,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10870,7 +11032,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10883,7 +11045,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -10909,7 +11071,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10921,7 +11083,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10934,7 +11096,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -10950,7 +11112,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10962,7 +11124,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10975,7 +11137,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -11010,7 +11172,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11022,7 +11184,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11035,7 +11197,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -11058,7 +11220,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11070,7 +11232,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11083,7 +11245,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -11111,7 +11273,7 @@ var File_ecs_v1_ecs_proto protoreflect.FileDescriptor
 
 const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
-	"\x10ecs/v1/ecs.proto\x12\x06ecs.v1\"\x85\x05\n" +
+	"\x10ecs/v1/ecs.proto\x12\x06ecs.v1\"\xad\x05\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03cid\x18\x02 \x01(\tR\x03cid\x12\x14\n" +
@@ -11142,7 +11304,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"repository\x18Q \x01(\tR\n" +
 	"repository\x12\x14\n" +
 	"\x05batch\x18n \x01(\tR\x05batch\x12\x18\n" +
-	"\awebhook\x18x \x01(\fR\awebhook\"\x8f\r\n" +
+	"\awebhook\x18x \x01(\fR\awebhook\x12&\n" +
+	"\x0emoved_deadline\x18\x8c\x01 \x01(\x03R\rmovedDeadline\"\xb7\r\n" +
 	"\x04Spec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x1e\n" +
@@ -11204,7 +11367,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\tisolation\x18f \x01(\tR\tisolation\x12\x12\n" +
 	"\x04pull\x18g \x01(\tR\x04pull\x12\x1b\n" +
 	"\tfiles_tar\x18h \x01(\fR\bfilesTar\x12$\n" +
-	"\x0efiles_tar_size\x18i \x01(\x03R\ffilesTarSize\x1a9\n" +
+	"\x0efiles_tar_size\x18i \x01(\x03R\ffilesTarSize\x12\x12\n" +
+	"\x04exec\x18j \x01(\bR\x04exec\x12\x12\n" +
+	"\x04idle\x18k \x01(\bR\x04idle\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"L\n" +
@@ -11335,7 +11500,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"4\n" +
 	"\x05Entry\x12+\n" +
-	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\x8c\r\n" +
+	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xca\r\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12(\n" +
 	"\x06submit\x18\x02 \x01(\v2\x0e.ecs.v1.SubmitH\x00R\x06submit\x12.\n" +
@@ -11375,7 +11540,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"startItems\x122\n" +
 	"\n" +
 	"stop_batch\x18p \x01(\v2\x11.ecs.v1.StopBatchH\x00R\tstopBatch\x12>\n" +
-	"\x0eforget_batches\x18q \x01(\v2\x15.ecs.v1.ForgetBatchesH\x00R\rforgetBatches\x12\x14\n" +
+	"\x0eforget_batches\x18q \x01(\v2\x15.ecs.v1.ForgetBatchesH\x00R\rforgetBatches\x12<\n" +
+	"\rmove_deadline\x18\x8c\x01 \x01(\v2\x14.ecs.v1.MoveDeadlineH\x00R\fmoveDeadline\x12\x14\n" +
 	"\x05rules\x18\x16 \x01(\rR\x05rulesB\x06\n" +
 	"\x04kind\":\n" +
 	"\bUseRules\x12\x14\n" +
@@ -11419,7 +11585,13 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05owner\x18\x04 \x01(\tR\x05owner\x12\x14\n" +
-	"\x05grace\x18\x05 \x01(\x03R\x05grace\"^\n" +
+	"\x05grace\x18\x05 \x01(\x03R\x05grace\"g\n" +
+	"\fMoveDeadline\x12\x12\n" +
+	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x0e\n" +
+	"\x02in\x18\x03 \x01(\x03R\x02in\x12\x1d\n" +
+	"\n" +
+	"only_later\x18\x04 \x01(\bR\tonlyLater\"^\n" +
 	"\bLoseNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +
@@ -11871,7 +12043,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"FilesPiece\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"\r\n" +
-	"\vFilesStored\"\xc3\x01\n" +
+	"\vFilesStored\"F\n" +
+	"\vTunnelPiece\x12#\n" +
+	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"\xc3\x01\n" +
 	"\vAttachInput\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x16\n" +
 	"\x06writer\x18\x02 \x01(\tR\x06writer\x12'\n" +
@@ -12036,7 +12211,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 146)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 148)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                // 0: ecs.v1.Task
 	(*Spec)(nil),                // 1: ecs.v1.Spec
@@ -12063,144 +12238,146 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Progress)(nil),            // 22: ecs.v1.Progress
 	(*Finish)(nil),              // 23: ecs.v1.Finish
 	(*Stop)(nil),                // 24: ecs.v1.Stop
-	(*LoseNode)(nil),            // 25: ecs.v1.LoseNode
-	(*LoseAttempt)(nil),         // 26: ecs.v1.LoseAttempt
-	(*SetNode)(nil),             // 27: ecs.v1.SetNode
-	(*Expire)(nil),              // 28: ecs.v1.Expire
-	(*Forget)(nil),              // 29: ecs.v1.Forget
-	(*Wish)(nil),                // 30: ecs.v1.Wish
-	(*Batch)(nil),               // 31: ecs.v1.Batch
-	(*BatchPiece)(nil),          // 32: ecs.v1.BatchPiece
-	(*BatchItems)(nil),          // 33: ecs.v1.BatchItems
-	(*BatchItem)(nil),           // 34: ecs.v1.BatchItem
-	(*BatchEnds)(nil),           // 35: ecs.v1.BatchEnds
-	(*StoreBatch)(nil),          // 36: ecs.v1.StoreBatch
-	(*StartItems)(nil),          // 37: ecs.v1.StartItems
-	(*StartedItem)(nil),         // 38: ecs.v1.StartedItem
-	(*StopBatch)(nil),           // 39: ecs.v1.StopBatch
-	(*ForgetBatches)(nil),       // 40: ecs.v1.ForgetBatches
-	(*Resume)(nil),              // 41: ecs.v1.Resume
-	(*Waited)(nil),              // 42: ecs.v1.Waited
-	(*Found)(nil),               // 43: ecs.v1.Found
-	(*ForgetNodes)(nil),         // 44: ecs.v1.ForgetNodes
-	(*GoneNode)(nil),            // 45: ecs.v1.GoneNode
-	(*MoveOutputs)(nil),         // 46: ecs.v1.MoveOutputs
-	(*MovedOutput)(nil),         // 47: ecs.v1.MovedOutput
-	(*PutKey)(nil),              // 48: ecs.v1.PutKey
-	(*RevokeKey)(nil),           // 49: ecs.v1.RevokeKey
-	(*UpdateKey)(nil),           // 50: ecs.v1.UpdateKey
-	(*PutToken)(nil),            // 51: ecs.v1.PutToken
-	(*SpendToken)(nil),          // 52: ecs.v1.SpendToken
-	(*RevokeCertificate)(nil),   // 53: ecs.v1.RevokeCertificate
-	(*RotateGossipKey)(nil),     // 54: ecs.v1.RotateGossipKey
-	(*ConfirmGossipKey)(nil),    // 55: ecs.v1.ConfirmGossipKey
-	(*AdvanceGossipKey)(nil),    // 56: ecs.v1.AdvanceGossipKey
-	(*GossipKey)(nil),           // 57: ecs.v1.GossipKey
-	(*GossipKeys)(nil),          // 58: ecs.v1.GossipKeys
-	(*GossipHolder)(nil),        // 59: ecs.v1.GossipHolder
-	(*APIKey)(nil),              // 60: ecs.v1.APIKey
-	(*Ceilings)(nil),            // 61: ecs.v1.Ceilings
-	(*Names)(nil),               // 62: ecs.v1.Names
-	(*JoinToken)(nil),           // 63: ecs.v1.JoinToken
-	(*TokenUse)(nil),            // 64: ecs.v1.TokenUse
-	(*RevokedCertificate)(nil),  // 65: ecs.v1.RevokedCertificate
-	(*SnapshotRecord)(nil),      // 66: ecs.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),      // 67: ecs.v1.SnapshotHeader
-	(*WebhookTarget)(nil),       // 68: ecs.v1.WebhookTarget
-	(*Delivery)(nil),            // 69: ecs.v1.Delivery
-	(*DeliveryID)(nil),          // 70: ecs.v1.DeliveryID
-	(*ItemEnds)(nil),            // 71: ecs.v1.ItemEnds
-	(*RemoveDeliveries)(nil),    // 72: ecs.v1.RemoveDeliveries
-	(*TriesRequest)(nil),        // 73: ecs.v1.TriesRequest
-	(*TriesAnswer)(nil),         // 74: ecs.v1.TriesAnswer
-	(*DeliveryTries)(nil),       // 75: ecs.v1.DeliveryTries
-	(*Member)(nil),              // 76: ecs.v1.Member
-	(*AgentMessage)(nil),        // 77: ecs.v1.AgentMessage
-	(*Hello)(nil),               // 78: ecs.v1.Hello
-	(*Heartbeat)(nil),           // 79: ecs.v1.Heartbeat
-	(*Parked)(nil),              // 80: ecs.v1.Parked
-	(*AttemptStatus)(nil),       // 81: ecs.v1.AttemptStatus
-	(*HandOn)(nil),              // 82: ecs.v1.HandOn
-	(*Taken)(nil),               // 83: ecs.v1.Taken
-	(*Goodbye)(nil),             // 84: ecs.v1.Goodbye
-	(*ControlMessage)(nil),      // 85: ecs.v1.ControlMessage
-	(*Grant)(nil),               // 86: ecs.v1.Grant
-	(*Take)(nil),                // 87: ecs.v1.Take
-	(*CallOff)(nil),             // 88: ecs.v1.CallOff
-	(*Held)(nil),                // 89: ecs.v1.Held
-	(*HandedOn)(nil),            // 90: ecs.v1.HandedOn
-	(*Leave)(nil),               // 91: ecs.v1.Leave
-	(*Welcome)(nil),             // 92: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),     // 93: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),          // 94: ecs.v1.Assignment
-	(*StopAttempt)(nil),         // 95: ecs.v1.StopAttempt
-	(*StatusAnswer)(nil),        // 96: ecs.v1.StatusAnswer
-	(*Redirect)(nil),            // 97: ecs.v1.Redirect
-	(*Refused)(nil),             // 98: ecs.v1.Refused
-	(*OutputRequest)(nil),       // 99: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),         // 100: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),          // 101: ecs.v1.FilesPiece
-	(*FilesStored)(nil),         // 102: ecs.v1.FilesStored
-	(*AttachInput)(nil),         // 103: ecs.v1.AttachInput
-	(*InputData)(nil),           // 104: ecs.v1.InputData
-	(*WindowSize)(nil),          // 105: ecs.v1.WindowSize
-	(*AttachAck)(nil),           // 106: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),      // 107: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),       // 108: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),           // 109: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),      // 110: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),       // 111: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),             // 112: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),    // 113: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),     // 114: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),      // 115: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),       // 116: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),       // 117: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),        // 118: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),          // 119: ecs.v1.ImageCount
-	(*JoinRequest)(nil),         // 120: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),          // 121: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),        // 122: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),         // 123: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),      // 124: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),       // 125: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),           // 126: ecs.v1.GoRequest
-	(*GoAnswer)(nil),            // 127: ecs.v1.GoAnswer
-	(*HashRequest)(nil),         // 128: ecs.v1.HashRequest
-	(*HashAnswer)(nil),          // 129: ecs.v1.HashAnswer
-	(*Comparison)(nil),          // 130: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),      // 131: ecs.v1.ComparedAnswer
-	(*ContainersRequest)(nil),   // 132: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),    // 133: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),    // 134: ecs.v1.RunningContainer
-	(*LogRequest)(nil),          // 135: ecs.v1.LogRequest
-	(*LogAnswer)(nil),           // 136: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),        // 137: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),         // 138: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),        // 139: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil), // 140: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),          // 141: ecs.v1.GossipHeld
-	(*GossipRing)(nil),          // 142: ecs.v1.GossipRing
-	nil,                         // 143: ecs.v1.Spec.LabelsEntry
-	nil,                         // 144: ecs.v1.Node.AttributesEntry
-	nil,                         // 145: ecs.v1.TriesAnswer.TriesEntry
+	(*MoveDeadline)(nil),        // 25: ecs.v1.MoveDeadline
+	(*LoseNode)(nil),            // 26: ecs.v1.LoseNode
+	(*LoseAttempt)(nil),         // 27: ecs.v1.LoseAttempt
+	(*SetNode)(nil),             // 28: ecs.v1.SetNode
+	(*Expire)(nil),              // 29: ecs.v1.Expire
+	(*Forget)(nil),              // 30: ecs.v1.Forget
+	(*Wish)(nil),                // 31: ecs.v1.Wish
+	(*Batch)(nil),               // 32: ecs.v1.Batch
+	(*BatchPiece)(nil),          // 33: ecs.v1.BatchPiece
+	(*BatchItems)(nil),          // 34: ecs.v1.BatchItems
+	(*BatchItem)(nil),           // 35: ecs.v1.BatchItem
+	(*BatchEnds)(nil),           // 36: ecs.v1.BatchEnds
+	(*StoreBatch)(nil),          // 37: ecs.v1.StoreBatch
+	(*StartItems)(nil),          // 38: ecs.v1.StartItems
+	(*StartedItem)(nil),         // 39: ecs.v1.StartedItem
+	(*StopBatch)(nil),           // 40: ecs.v1.StopBatch
+	(*ForgetBatches)(nil),       // 41: ecs.v1.ForgetBatches
+	(*Resume)(nil),              // 42: ecs.v1.Resume
+	(*Waited)(nil),              // 43: ecs.v1.Waited
+	(*Found)(nil),               // 44: ecs.v1.Found
+	(*ForgetNodes)(nil),         // 45: ecs.v1.ForgetNodes
+	(*GoneNode)(nil),            // 46: ecs.v1.GoneNode
+	(*MoveOutputs)(nil),         // 47: ecs.v1.MoveOutputs
+	(*MovedOutput)(nil),         // 48: ecs.v1.MovedOutput
+	(*PutKey)(nil),              // 49: ecs.v1.PutKey
+	(*RevokeKey)(nil),           // 50: ecs.v1.RevokeKey
+	(*UpdateKey)(nil),           // 51: ecs.v1.UpdateKey
+	(*PutToken)(nil),            // 52: ecs.v1.PutToken
+	(*SpendToken)(nil),          // 53: ecs.v1.SpendToken
+	(*RevokeCertificate)(nil),   // 54: ecs.v1.RevokeCertificate
+	(*RotateGossipKey)(nil),     // 55: ecs.v1.RotateGossipKey
+	(*ConfirmGossipKey)(nil),    // 56: ecs.v1.ConfirmGossipKey
+	(*AdvanceGossipKey)(nil),    // 57: ecs.v1.AdvanceGossipKey
+	(*GossipKey)(nil),           // 58: ecs.v1.GossipKey
+	(*GossipKeys)(nil),          // 59: ecs.v1.GossipKeys
+	(*GossipHolder)(nil),        // 60: ecs.v1.GossipHolder
+	(*APIKey)(nil),              // 61: ecs.v1.APIKey
+	(*Ceilings)(nil),            // 62: ecs.v1.Ceilings
+	(*Names)(nil),               // 63: ecs.v1.Names
+	(*JoinToken)(nil),           // 64: ecs.v1.JoinToken
+	(*TokenUse)(nil),            // 65: ecs.v1.TokenUse
+	(*RevokedCertificate)(nil),  // 66: ecs.v1.RevokedCertificate
+	(*SnapshotRecord)(nil),      // 67: ecs.v1.SnapshotRecord
+	(*SnapshotHeader)(nil),      // 68: ecs.v1.SnapshotHeader
+	(*WebhookTarget)(nil),       // 69: ecs.v1.WebhookTarget
+	(*Delivery)(nil),            // 70: ecs.v1.Delivery
+	(*DeliveryID)(nil),          // 71: ecs.v1.DeliveryID
+	(*ItemEnds)(nil),            // 72: ecs.v1.ItemEnds
+	(*RemoveDeliveries)(nil),    // 73: ecs.v1.RemoveDeliveries
+	(*TriesRequest)(nil),        // 74: ecs.v1.TriesRequest
+	(*TriesAnswer)(nil),         // 75: ecs.v1.TriesAnswer
+	(*DeliveryTries)(nil),       // 76: ecs.v1.DeliveryTries
+	(*Member)(nil),              // 77: ecs.v1.Member
+	(*AgentMessage)(nil),        // 78: ecs.v1.AgentMessage
+	(*Hello)(nil),               // 79: ecs.v1.Hello
+	(*Heartbeat)(nil),           // 80: ecs.v1.Heartbeat
+	(*Parked)(nil),              // 81: ecs.v1.Parked
+	(*AttemptStatus)(nil),       // 82: ecs.v1.AttemptStatus
+	(*HandOn)(nil),              // 83: ecs.v1.HandOn
+	(*Taken)(nil),               // 84: ecs.v1.Taken
+	(*Goodbye)(nil),             // 85: ecs.v1.Goodbye
+	(*ControlMessage)(nil),      // 86: ecs.v1.ControlMessage
+	(*Grant)(nil),               // 87: ecs.v1.Grant
+	(*Take)(nil),                // 88: ecs.v1.Take
+	(*CallOff)(nil),             // 89: ecs.v1.CallOff
+	(*Held)(nil),                // 90: ecs.v1.Held
+	(*HandedOn)(nil),            // 91: ecs.v1.HandedOn
+	(*Leave)(nil),               // 92: ecs.v1.Leave
+	(*Welcome)(nil),             // 93: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),     // 94: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),          // 95: ecs.v1.Assignment
+	(*StopAttempt)(nil),         // 96: ecs.v1.StopAttempt
+	(*StatusAnswer)(nil),        // 97: ecs.v1.StatusAnswer
+	(*Redirect)(nil),            // 98: ecs.v1.Redirect
+	(*Refused)(nil),             // 99: ecs.v1.Refused
+	(*OutputRequest)(nil),       // 100: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),         // 101: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),          // 102: ecs.v1.FilesPiece
+	(*FilesStored)(nil),         // 103: ecs.v1.FilesStored
+	(*TunnelPiece)(nil),         // 104: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),         // 105: ecs.v1.AttachInput
+	(*InputData)(nil),           // 106: ecs.v1.InputData
+	(*WindowSize)(nil),          // 107: ecs.v1.WindowSize
+	(*AttachAck)(nil),           // 108: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),      // 109: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),       // 110: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),           // 111: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),      // 112: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),       // 113: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),             // 114: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),    // 115: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),     // 116: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),      // 117: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),       // 118: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),       // 119: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),        // 120: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),          // 121: ecs.v1.ImageCount
+	(*JoinRequest)(nil),         // 122: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),          // 123: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),        // 124: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),         // 125: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),      // 126: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),       // 127: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),           // 128: ecs.v1.GoRequest
+	(*GoAnswer)(nil),            // 129: ecs.v1.GoAnswer
+	(*HashRequest)(nil),         // 130: ecs.v1.HashRequest
+	(*HashAnswer)(nil),          // 131: ecs.v1.HashAnswer
+	(*Comparison)(nil),          // 132: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),      // 133: ecs.v1.ComparedAnswer
+	(*ContainersRequest)(nil),   // 134: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),    // 135: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),    // 136: ecs.v1.RunningContainer
+	(*LogRequest)(nil),          // 137: ecs.v1.LogRequest
+	(*LogAnswer)(nil),           // 138: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),        // 139: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),         // 140: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),        // 141: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil), // 142: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),          // 143: ecs.v1.GossipHeld
+	(*GossipRing)(nil),          // 144: ecs.v1.GossipRing
+	nil,                         // 145: ecs.v1.Spec.LabelsEntry
+	nil,                         // 146: ecs.v1.Node.AttributesEntry
+	nil,                         // 147: ecs.v1.TriesAnswer.TriesEntry
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
 	6,   // 1: ecs.v1.Task.attempts:type_name -> ecs.v1.Attempt
 	7,   // 2: ecs.v1.Task.result:type_name -> ecs.v1.Result
 	12,  // 3: ecs.v1.Task.bill:type_name -> ecs.v1.Bill
-	143, // 4: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	145, // 4: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	4,   // 5: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	3,   // 6: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	105, // 7: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	107, // 7: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	2,   // 8: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	11,  // 9: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
 	11,  // 10: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
 	9,   // 11: ecs.v1.Result.outputs:type_name -> ecs.v1.Outputs
 	8,   // 12: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	10,  // 13: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	144, // 14: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	146, // 14: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	15,  // 15: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	17,  // 16: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
 	18,  // 17: ecs.v1.Command.register:type_name -> ecs.v1.Register
@@ -12208,151 +12385,153 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	22,  // 19: ecs.v1.Command.progress:type_name -> ecs.v1.Progress
 	23,  // 20: ecs.v1.Command.finish:type_name -> ecs.v1.Finish
 	24,  // 21: ecs.v1.Command.stop:type_name -> ecs.v1.Stop
-	25,  // 22: ecs.v1.Command.lose_node:type_name -> ecs.v1.LoseNode
-	26,  // 23: ecs.v1.Command.lose_attempt:type_name -> ecs.v1.LoseAttempt
-	27,  // 24: ecs.v1.Command.set_node:type_name -> ecs.v1.SetNode
-	28,  // 25: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
-	29,  // 26: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
-	30,  // 27: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
-	41,  // 28: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
-	43,  // 29: ecs.v1.Command.found:type_name -> ecs.v1.Found
-	44,  // 30: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
-	48,  // 31: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
-	49,  // 32: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
-	51,  // 33: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
-	52,  // 34: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
-	53,  // 35: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
-	46,  // 36: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
-	54,  // 37: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
-	55,  // 38: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
-	56,  // 39: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
-	72,  // 40: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
+	26,  // 22: ecs.v1.Command.lose_node:type_name -> ecs.v1.LoseNode
+	27,  // 23: ecs.v1.Command.lose_attempt:type_name -> ecs.v1.LoseAttempt
+	28,  // 24: ecs.v1.Command.set_node:type_name -> ecs.v1.SetNode
+	29,  // 25: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
+	30,  // 26: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
+	31,  // 27: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
+	42,  // 28: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
+	44,  // 29: ecs.v1.Command.found:type_name -> ecs.v1.Found
+	45,  // 30: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
+	49,  // 31: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
+	50,  // 32: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
+	52,  // 33: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
+	53,  // 34: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
+	54,  // 35: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
+	47,  // 36: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
+	55,  // 37: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
+	56,  // 38: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
+	57,  // 39: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
+	73,  // 40: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
 	16,  // 41: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
-	50,  // 42: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
-	36,  // 43: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
-	37,  // 44: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
-	39,  // 45: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
-	40,  // 46: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
-	0,   // 47: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	13,  // 48: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	19,  // 49: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	21,  // 50: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	19,  // 51: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	19,  // 52: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	7,   // 53: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	12,  // 54: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	19,  // 55: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	13,  // 56: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	1,   // 57: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	0,   // 58: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	34,  // 59: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	31,  // 60: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
-	32,  // 61: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
-	38,  // 62: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
-	42,  // 63: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	45,  // 64: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	47,  // 65: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	60,  // 66: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	60,  // 67: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	63,  // 68: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	65,  // 69: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	57,  // 70: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	57,  // 71: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	57,  // 72: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	61,  // 73: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	62,  // 74: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	62,  // 75: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	62,  // 76: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	64,  // 77: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	67,  // 78: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	13,  // 79: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 80: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	30,  // 81: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	60,  // 82: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	63,  // 83: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	65,  // 84: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	69,  // 85: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
-	58,  // 86: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	59,  // 87: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	31,  // 88: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
-	32,  // 89: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
-	35,  // 90: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
-	70,  // 91: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	71,  // 92: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	70,  // 93: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	145, // 94: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	112, // 95: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	78,  // 96: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	79,  // 97: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	81,  // 98: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	84,  // 99: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	82,  // 100: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	83,  // 101: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	13,  // 102: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	19,  // 103: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	80,  // 104: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	19,  // 105: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	7,   // 106: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	12,  // 107: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	19,  // 108: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	92,  // 109: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	93,  // 110: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	94,  // 111: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	95,  // 112: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	96,  // 113: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	97,  // 114: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	98,  // 115: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	91,  // 116: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	86,  // 117: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	87,  // 118: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	90,  // 119: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	88,  // 120: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	19,  // 121: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	19,  // 122: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	89,  // 123: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	89,  // 124: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	89,  // 125: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	19,  // 126: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	19,  // 127: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	30,  // 128: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	19,  // 129: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	1,   // 130: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	5,   // 131: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	19,  // 132: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	19,  // 133: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	19,  // 134: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	19,  // 135: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	19,  // 136: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	104, // 137: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	105, // 138: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	15,  // 139: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	109, // 140: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 141: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	13,  // 142: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	112, // 143: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	15,  // 144: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 145: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	13,  // 146: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	112, // 147: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	112, // 148: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	112, // 149: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	119, // 150: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	112, // 151: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	112, // 152: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	112, // 153: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	112, // 154: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	112, // 155: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	134, // 156: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	19,  // 157: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	112, // 158: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	65,  // 159: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	112, // 160: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	75,  // 161: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	162, // [162:162] is the sub-list for method output_type
-	162, // [162:162] is the sub-list for method input_type
-	162, // [162:162] is the sub-list for extension type_name
-	162, // [162:162] is the sub-list for extension extendee
-	0,   // [0:162] is the sub-list for field type_name
+	51,  // 42: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
+	37,  // 43: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
+	38,  // 44: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
+	40,  // 45: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
+	41,  // 46: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
+	25,  // 47: ecs.v1.Command.move_deadline:type_name -> ecs.v1.MoveDeadline
+	0,   // 48: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	13,  // 49: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	19,  // 50: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	21,  // 51: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	19,  // 52: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	19,  // 53: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	7,   // 54: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	12,  // 55: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	19,  // 56: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	13,  // 57: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	1,   // 58: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	0,   // 59: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	35,  // 60: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	32,  // 61: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	33,  // 62: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	39,  // 63: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	43,  // 64: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	46,  // 65: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	48,  // 66: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	61,  // 67: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	61,  // 68: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	64,  // 69: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	66,  // 70: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	58,  // 71: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	58,  // 72: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	58,  // 73: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	62,  // 74: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	63,  // 75: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	63,  // 76: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	63,  // 77: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	65,  // 78: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	68,  // 79: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	13,  // 80: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 81: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	31,  // 82: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	61,  // 83: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	64,  // 84: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	66,  // 85: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	70,  // 86: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	59,  // 87: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	60,  // 88: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	32,  // 89: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	33,  // 90: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	36,  // 91: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	71,  // 92: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	72,  // 93: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	71,  // 94: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	147, // 95: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	114, // 96: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	79,  // 97: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	80,  // 98: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	82,  // 99: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	85,  // 100: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	83,  // 101: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	84,  // 102: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	13,  // 103: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	19,  // 104: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	81,  // 105: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	19,  // 106: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	7,   // 107: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	12,  // 108: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	19,  // 109: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	93,  // 110: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	94,  // 111: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	95,  // 112: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	96,  // 113: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	97,  // 114: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	98,  // 115: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	99,  // 116: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	92,  // 117: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	87,  // 118: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	88,  // 119: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	91,  // 120: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	89,  // 121: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	19,  // 122: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	19,  // 123: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	90,  // 124: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	90,  // 125: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	90,  // 126: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	19,  // 127: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	19,  // 128: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	31,  // 129: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	19,  // 130: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	1,   // 131: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	5,   // 132: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	19,  // 133: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	19,  // 134: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	19,  // 135: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	19,  // 136: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	19,  // 137: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	19,  // 138: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	106, // 139: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	107, // 140: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	15,  // 141: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	111, // 142: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 143: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	13,  // 144: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	114, // 145: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	15,  // 146: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 147: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	13,  // 148: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	114, // 149: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	114, // 150: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	114, // 151: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	121, // 152: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	114, // 153: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	114, // 154: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	114, // 155: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	114, // 156: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	114, // 157: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	136, // 158: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	19,  // 159: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	114, // 160: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	66,  // 161: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	114, // 162: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	76,  // 163: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	164, // [164:164] is the sub-list for method output_type
+	164, // [164:164] is the sub-list for method input_type
+	164, // [164:164] is the sub-list for extension type_name
+	164, // [164:164] is the sub-list for extension extendee
+	0,   // [0:164] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -12393,8 +12572,9 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_StartItems)(nil),
 		(*Command_StopBatch)(nil),
 		(*Command_ForgetBatches)(nil),
+		(*Command_MoveDeadline)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[66].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[67].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Task)(nil),
@@ -12409,8 +12589,8 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_BatchPiece)(nil),
 		(*SnapshotRecord_BatchEnds)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[69].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[77].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[70].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[78].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
@@ -12418,7 +12598,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[85].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[86].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
 		(*ControlMessage_Assignment)(nil),
@@ -12432,7 +12612,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_HandedOn)(nil),
 		(*ControlMessage_CallOff)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[103].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[105].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -12443,7 +12623,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   146,
+			NumMessages:   148,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

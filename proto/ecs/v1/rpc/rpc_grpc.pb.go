@@ -724,6 +724,7 @@ var Output_ServiceDesc = grpc.ServiceDesc{
 const (
 	Attach_Attach_FullMethodName    = "/ecs.v1.rpc.Attach/Attach"
 	Attach_SendFiles_FullMethodName = "/ecs.v1.rpc.Attach/SendFiles"
+	Attach_Tunnel_FullMethodName    = "/ecs.v1.rpc.Attach/Tunnel"
 )
 
 // AttachClient is the client API for Attach service.
@@ -738,6 +739,10 @@ type AttachClient interface {
 	// SendFiles delivers the tar that an attempt waits for. The first message names the attempt.
 	// The agent sends its header once the attempt is ready; the rest must not come before that.
 	SendFiles(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[v1.FilesPiece, v1.FilesStored], error)
+	// Tunnel carries one call to the helper in an attempt's container. It waits a few seconds for an
+	// attempt that is about to run, and then fails with NotFound. FailedPrecondition means that the
+	// container has no helper, and ResourceExhausted that it has too many calls.
+	Tunnel(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[v1.TunnelPiece, v1.TunnelPiece], error)
 }
 
 type attachClient struct {
@@ -774,6 +779,19 @@ func (c *attachClient) SendFiles(ctx context.Context, opts ...grpc.CallOption) (
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Attach_SendFilesClient = grpc.ClientStreamingClient[v1.FilesPiece, v1.FilesStored]
 
+func (c *attachClient) Tunnel(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[v1.TunnelPiece, v1.TunnelPiece], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Attach_ServiceDesc.Streams[2], Attach_Tunnel_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[v1.TunnelPiece, v1.TunnelPiece]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Attach_TunnelClient = grpc.BidiStreamingClient[v1.TunnelPiece, v1.TunnelPiece]
+
 // AttachServer is the server API for Attach service.
 // All implementations must embed UnimplementedAttachServer
 // for forward compatibility.
@@ -786,6 +804,10 @@ type AttachServer interface {
 	// SendFiles delivers the tar that an attempt waits for. The first message names the attempt.
 	// The agent sends its header once the attempt is ready; the rest must not come before that.
 	SendFiles(grpc.ClientStreamingServer[v1.FilesPiece, v1.FilesStored]) error
+	// Tunnel carries one call to the helper in an attempt's container. It waits a few seconds for an
+	// attempt that is about to run, and then fails with NotFound. FailedPrecondition means that the
+	// container has no helper, and ResourceExhausted that it has too many calls.
+	Tunnel(grpc.BidiStreamingServer[v1.TunnelPiece, v1.TunnelPiece]) error
 	mustEmbedUnimplementedAttachServer()
 }
 
@@ -801,6 +823,9 @@ func (UnimplementedAttachServer) Attach(grpc.BidiStreamingServer[v1.AttachInput,
 }
 func (UnimplementedAttachServer) SendFiles(grpc.ClientStreamingServer[v1.FilesPiece, v1.FilesStored]) error {
 	return status.Error(codes.Unimplemented, "method SendFiles not implemented")
+}
+func (UnimplementedAttachServer) Tunnel(grpc.BidiStreamingServer[v1.TunnelPiece, v1.TunnelPiece]) error {
+	return status.Error(codes.Unimplemented, "method Tunnel not implemented")
 }
 func (UnimplementedAttachServer) mustEmbedUnimplementedAttachServer() {}
 func (UnimplementedAttachServer) testEmbeddedByValue()                {}
@@ -837,6 +862,13 @@ func _Attach_SendFiles_Handler(srv interface{}, stream grpc.ServerStream) error 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Attach_SendFilesServer = grpc.ClientStreamingServer[v1.FilesPiece, v1.FilesStored]
 
+func _Attach_Tunnel_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(AttachServer).Tunnel(&grpc.GenericServerStream[v1.TunnelPiece, v1.TunnelPiece]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Attach_TunnelServer = grpc.BidiStreamingServer[v1.TunnelPiece, v1.TunnelPiece]
+
 // Attach_ServiceDesc is the grpc.ServiceDesc for Attach service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -854,6 +886,12 @@ var Attach_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "SendFiles",
 			Handler:       _Attach_SendFiles_Handler,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Tunnel",
+			Handler:       _Attach_Tunnel_Handler,
+			ServerStreams: true,
 			ClientStreams: true,
 		},
 	},
