@@ -22,7 +22,7 @@ const BatchType = "application/x-ndjson"
 
 // BatchRequest is the first line of the body of POST /v2/batches. Each further line is a BatchItem.
 type BatchRequest struct {
-	// Task is what all items have in common. It can't have OpenStdin, AwaitFiles or Webhook. Its FilesTar may
+	// Task is what all items have in common. It can't have OpenStdin, AwaitFiles, Idle or Webhook. Its FilesTar may
 	// have up to MaxBatchFiles bytes, and is stored once.
 	Task TaskRequest `json:"task"`
 	// Parallel is how many items may be unfinished tasks at once. Zero: MaxBatchParallel.

@@ -46,6 +46,16 @@ const (
 
 	CodeNothingToRetry Code = "nothing_to_retry"
 	CodeNoRoom         Code = "no_room"
+
+	CodeNotRunning       Code = "not_running"
+	CodeNoExec           Code = "no_exec"
+	CodeNoProgram        Code = "no_program"
+	CodeNotExecutable    Code = "not_executable"
+	CodeNoPath           Code = "no_path"
+	CodePermissionDenied Code = "permission_denied"
+	CodeNoSpace          Code = "no_space"
+	CodePortClosed       Code = "port_closed"
+	CodeInputClosed      Code = "input_closed"
 )
 
 // CodeInfo describes a code and its HTTP status.
@@ -82,7 +92,7 @@ func Codes() []CodeInfo {
 		{CodeLastAdmin, http.StatusConflict, "It is the last admin key", false,
 			"Without it no one could create keys. Create another admin key first."},
 		{CodeTooMany, http.StatusConflict, "The maximum number exists already", false,
-			"The cluster stores a limited number of these. Remove some first."},
+			"The cluster stores a limited number of these, and a task has a limited number of commands and calls. Remove or end some first."},
 		{CodeToken, http.StatusForbidden, "The join token is refused", false,
 			"It is unknown, used, expired, or for a node with another role. Create a new one with ecsctl ca token."},
 		{CodeNoAuthority, http.StatusServiceUnavailable, "This node can't sign certificates", true,
@@ -93,12 +103,30 @@ func Codes() []CodeInfo {
 			"The task requested none, or its program never ran."},
 		{CodeNotFinished, http.StatusConflict, "The task has not finished", false,
 			"This is available once the task has finished. Wait for that with GET /v2/tasks/{id}?wait."},
+		{CodeNotRunning, http.StatusConflict, "The task does not run any more", false,
+			"Commands, files and ports exist only while the task runs; the detail says how it ended, for example that its machine was lost."},
+		{CodeNoExec, http.StatusConflict, "The task takes no commands", false,
+			"It was submitted without exec or idle, or the helper in its container no longer works; the detail says which."},
+		{CodeNoProgram, http.StatusUnprocessableEntity, "The command's program does not exist", false,
+			"The container has no such file, and none of that name in the directories of PATH. Nothing was started."},
+		{CodeNotExecutable, http.StatusUnprocessableEntity, "The command's program cannot be executed", false,
+			"The file exists, but the user may not execute it, or it is no program. Nothing was started."},
+		{CodeInputClosed, http.StatusConflict, "The command takes no more input", false,
+			"It was started without open_stdin, its input was closed, or it has ended."},
+		{CodeNoPath, http.StatusNotFound, "No such file or directory", false,
+			"The task runs, but the path does not exist in its container."},
+		{CodePermissionDenied, http.StatusConflict, "The user in the container may not do that", false,
+			"The file's permissions or a read-only file system forbid it. Name another user, or another path."},
+		{CodeNoSpace, http.StatusInsufficientStorage, "The container has no room for the file", false,
+			"Its file system is full, and a part of the file may have been written. Remove files, or give the task more disk."},
+		{CodePortClosed, http.StatusConflict, "Nothing listens at the port", false,
+			"No program in the container accepts connections at that port of its loopback address."},
 		{CodeNothingToRetry, http.StatusConflict, "The batch can't be retried", false,
 			"The batch has not finished, or all of its items have succeeded; the detail says which."},
 		{CodeNotAllowed, http.StatusMethodNotAllowed, "Method not allowed", false,
 			"The path does not support this method; the Allow header lists the methods that it supports."},
 		{CodeKeyConflict, http.StatusConflict, "The idempotency key was used before", false,
-			"An earlier request had the same Idempotency-Key and another body. If it made a task, the member task names it."},
+			"An earlier request had the same Idempotency-Key and another body. If it made a task, the member task names it. For a command, the same holds for its name."},
 		{CodeStale, http.StatusConflict, "The change came too late", false,
 			"What the request refers to has changed since."},
 		{CodeOutputLost, http.StatusGone, "The output is gone", false,
@@ -127,10 +155,10 @@ func Codes() []CodeInfo {
 			"The cluster has the maximum number of waiting tasks; the task was not accepted."},
 		{CodeBusy, http.StatusServiceUnavailable, "The node is busy", true,
 			"This node is preparing the maximum number of answers, checking the maximum number of secrets, or gets tasks faster than they can be stored. Try again, or use another node."},
-		{CodeUnreachable, http.StatusServiceUnavailable, "The output cannot be reached", true,
-			"The node that holds the output does not answer at the moment."},
-		{CodeNotReady, http.StatusServiceUnavailable, "The task is not ready for its files", true,
-			"It waits for a node or for its image, or its node does not answer at the moment; the detail says which. Send the files again."},
+		{CodeUnreachable, http.StatusServiceUnavailable, "The task's node cannot be reached", true,
+			"The node that runs the task, or holds its output, does not answer at the moment."},
+		{CodeNotReady, http.StatusServiceUnavailable, "The task is not ready", true,
+			"It waits for a node or for its image, or its node does not answer at the moment; the detail says which. Send the request again."},
 		{CodeNoLeader, http.StatusServiceUnavailable, "No leader", true,
 			"The control nodes have no leader at the moment; nothing was changed."},
 		{CodeUnknown, http.StatusServiceUnavailable, "It is not known whether the change was made", true,

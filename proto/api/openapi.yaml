@@ -20,6 +20,7 @@ servers: [{url: /, description: The control node or load balancer that serves th
 security: [{basic: []}]
 tags:
   - {name: tasks, x-displayName: Tasks, description: 'A task is one command in a new container. Run it, watch it, and fetch what it has left.'}
+  - {name: sandboxes, x-displayName: Sandboxes, description: 'Run commands, use files and connect to ports in a task while it runs.'}
   - {name: batches, x-displayName: Batches, description: 'A batch runs one task for each of many items, and keeps one result for each.'}
   - {name: cluster, x-displayName: Cluster, description: 'Look at the nodes, add and remove them, and maintain the cluster.'}
   - {name: service, x-displayName: Keys and service, description: 'API keys, logs, metrics and the description of the service itself.'}
@@ -177,6 +178,47 @@ paths:
         '403': {$ref: '#/components/responses/NeedsRun'}
         '429': {$ref: '#/components/responses/Limited'}
         '404': {$ref: '#/components/responses/NoTask'}
+        '503': {$ref: '#/components/responses/Later'}
+
+  /v2/tasks/{id}/deadline:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    post:
+      tags: [tasks]
+      operationId: setDeadline
+      summary: Move the deadline of a task
+      description: |
+        Sets the time at which an unfinished task is stopped with the outcome `deadline_exceeded`.
+        It replaces the deadline that `timeouts.total` has set, and may be earlier or later. A later
+        deadline must be within the task's `timeouts.run`, which counts from its start and never
+        changes, and within the ceiling of its key. Only the task's key or team may move it.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [in]
+              properties:
+                in: {$ref: '#/components/schemas/Duration', description: 'The time from now until the new deadline, at most 168h'}
+            examples:
+              two_minutes: {value: {in: 2m}}
+      responses:
+        '200':
+          description: The task with its new `deadline`
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Task'}
+        '400': {$ref: '#/components/responses/Problem', description: 'The body is not one JSON document (`bad_request`), or `in` is wrong or beyond the task''s run limit (`invalid_task`).'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key has none of the roles `run`, `operate` and `admin`, or the deadline is beyond its ceiling (`forbidden`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '404': {$ref: '#/components/responses/NoTask'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has finished or is being stopped (`not_running`), or the upgrade of the cluster is not finalized (`upgrade_pending`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
         '503': {$ref: '#/components/responses/Later'}
 
   /v2/tasks/{id}/output:
@@ -425,6 +467,409 @@ paths:
         '404': {$ref: '#/components/responses/NoTask'}
         '426': {description: The request is not a WebSocket handshake}
         '503': {$ref: '#/components/responses/Later'}
+
+  /v2/tasks/{id}/exec:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    post:
+      tags: [sandboxes]
+      operationId: runCommand
+      summary: Run a command
+      description: |
+        Starts a command in a task that was submitted with `exec` or `idle`. It shares the task's
+        files, limits, network and isolation. With `wait` the answer is 200 with its exit code and
+        the last MiB of each stream. If the time is up first, or the node shuts down, it is 202.
+        If the caller disconnects, the command continues.
+
+        A request with the `name` of an earlier command finds that command and starts no second
+        one, on any node. So give every command a name, or an `Idempotency-Key`, and repeat the
+        request after a broken connection or a 503. A task runs at most 256 commands at once, and
+        remembers the last 10,000.
+
+        These rules hold for all calls on commands, files and ports. Only the task's key or team
+        may make them, and they work without a leader. They wait up to 20 s for a task that has not
+        started, and up to 10 s for an agent that restarts. They end when the task finishes.
+      parameters:
+        - $ref: '#/components/parameters/commandWait'
+        - {name: Idempotency-Key, in: header, description: 'If the body has no `name`, the name is derived from this key.', schema: {type: string, minLength: 1, maxLength: 255}}
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        description: 'At most 256 KiB, not compressed.'
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ExecRequest'}
+            examples:
+              hello:
+                summary: Run a command and wait for its answer
+                value: {command: [echo, hello]}
+              background:
+                summary: Start a command that reads input
+                value: {command: [cat], name: copier, open_stdin: true}
+      responses:
+        '200': {$ref: '#/components/responses/Command'}
+        '202': {$ref: '#/components/responses/Command', description: 'The command, which still runs'}
+        '400': {$ref: '#/components/responses/Problem', description: 'The body is not one JSON document, a parameter is wrong, or the container has no such user or directory (`bad_request`). Or members of the body are wrong, and `errors` names each (`invalid_task`).'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoTask'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has finished (`not_running`), takes no commands (`no_exec`), or has too many commands or processes (`too_many`). The name belongs to another command (`key_conflict`), or the container cannot run anything as this user (`permission_denied`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '422': {$ref: '#/components/responses/Problem', description: 'The program does not exist (`no_program`), or cannot be executed (`not_executable`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+    get:
+      tags: [sandboxes]
+      operationId: listCommands
+      summary: List running commands
+      description: |
+        The commands are listed oldest first, and without their output. The task's own program is not among them.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {description: 'The commands', content: {application/json: {schema: {$ref: '#/components/schemas/ExecList'}}}}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoTask'}
+        '409': {$ref: '#/components/responses/NotRunning'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
+  /v2/tasks/{id}/exec/{name}:
+    parameters: [{$ref: '#/components/parameters/taskID'}, {$ref: '#/components/parameters/commandName'}]
+    get:
+      tags: [sandboxes]
+      operationId: getCommand
+      summary: Get a command
+      description: |
+        Returns a command with the last MiB of each stream. Less is kept while many commands write
+        much, and old commands lose their output to new ones. The command does not wait for this reader.
+      parameters:
+        - $ref: '#/components/parameters/commandWait'
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {$ref: '#/components/responses/Command'}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoCommand'}
+        '409': {$ref: '#/components/responses/NotRunning'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
+  /v2/tasks/{id}/exec/{name}/output:
+    parameters: [{$ref: '#/components/parameters/taskID'}, {$ref: '#/components/parameters/commandName'}]
+    get:
+      tags: [sandboxes]
+      operationId: followCommand
+      summary: Follow the output of a command
+      description: |
+        The answer has one `ExecEvent` in each line, as the output appears. The last line has `exit`
+        or `error`. The line `{}` is sent every 15 s, so that proxies keep the connection.
+
+        The command waits while the caller is behind. A caller that takes nothing for two minutes
+        is disconnected. Without a reader, old output is overwritten, unless the command has
+        `await_reader`; a piece then begins beyond the end of the previous one. After a broken
+        connection or an `error` with the status 503, continue at any node with the offsets reached.
+      parameters:
+        - {name: stdout, in: query, description: Bytes of it that the caller already has, schema: {type: integer, minimum: 0, default: 0}}
+        - {name: stderr, in: query, description: Bytes of it that the caller already has, schema: {type: integer, minimum: 0, default: 0}}
+        - {name: reader, in: query, description: 'Identifies the caller across its connections. The command stops waiting for an earlier call with the same value, whose connection may have broken unnoticed.', schema: {type: string, maxLength: 64, pattern: '^[A-Za-z0-9._-]+$'}}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {description: The output, content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/ExecEvent'}}}}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoCommand'}
+        '409': {$ref: '#/components/responses/NotRunning'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
+  /v2/tasks/{id}/exec/{name}/input:
+    parameters: [{$ref: '#/components/parameters/taskID'}, {$ref: '#/components/parameters/commandName'}]
+    post:
+      tags: [sandboxes]
+      operationId: sendInput
+      summary: Send input to a command
+      description: |
+        Writes the body to the standard input of a command with `open_stdin`. The answer comes when
+        all of it is written, so the request blocks while the command does not read.
+      parameters:
+        - {name: offset, in: query, description: 'How many bytes earlier calls have sent, so that a repeated request writes nothing twice. By default the body is appended.', schema: {type: integer, minimum: 0}}
+        - {name: close, in: query, description: Closes the input after the body., schema: {enum: ['true', 'false'], default: 'false'}}
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        description: 'Any number of bytes, with pauses of at most 30 s.'
+        content: {application/octet-stream: {}}
+      responses:
+        '200': {description: 'The input is written', content: {application/json: {schema: {$ref: '#/components/schemas/ExecInput'}}}}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoCommand'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The command takes no more input (`input_closed`). The task has finished (`not_running`), takes no commands (`no_exec`), or has too many calls in progress (`too_many`).'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
+  /v2/tasks/{id}/exec/{name}/signal:
+    parameters: [{$ref: '#/components/parameters/taskID'}, {$ref: '#/components/parameters/commandName'}]
+    post:
+      tags: [sandboxes]
+      operationId: signalCommand
+      summary: Signal a command
+      description: |
+        Sends a signal to the process group of a running command.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SignalRequest'}
+            examples:
+              term:
+                summary: Ask it to end
+                value: {signal: TERM}
+      responses:
+        '204': {description: The signal is sent}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoCommand'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/NotRunning'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
+  /v2/tasks/{id}/exec/{name}/resize:
+    parameters: [{$ref: '#/components/parameters/taskID'}, {$ref: '#/components/parameters/commandName'}]
+    post:
+      tags: [sandboxes]
+      operationId: resizeCommand
+      summary: Resize a terminal
+      description: |
+        Sets the size of the terminal of a running command with `tty`.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ResizeRequest'}
+            examples:
+              wide:
+                summary: A wide terminal
+                value: {rows: 40, cols: 132}
+      responses:
+        '204': {description: The terminal has the size}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoCommand'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/NotRunning'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
+  /v2/tasks/{id}/file:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    get:
+      tags: [sandboxes]
+      operationId: readFile
+      summary: Read a file
+      description: |
+        Returns a regular file, following links. If reading fails midway, the connection is aborted.
+      parameters:
+        - $ref: '#/components/parameters/filePath'
+        - $ref: '#/components/parameters/fileUser'
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {description: 'The bytes', content: {application/octet-stream: {}}}
+        '400': {$ref: '#/components/responses/BadFile'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoPath'}
+        '409': {$ref: '#/components/responses/NoAccess'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+    put:
+      tags: [sandboxes]
+      operationId: writeFile
+      summary: Write a file
+      description: |
+        Creates or overwrites a regular file, following links, and creates the directories above it.
+        After a broken connection a part may have been written, so repeat the request as a whole.
+      parameters:
+        - $ref: '#/components/parameters/filePath'
+        - $ref: '#/components/parameters/fileUser'
+        - {name: mode, in: query, description: 'Permission bits in octal, from 0001 to 0777. By default a new file gets 0644, and an existing one keeps its mode.', schema: {type: string, examples: ['0755']}}
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        description: 'Any number of bytes, with pauses of at most 30 s.'
+        content: {application/octet-stream: {}}
+      responses:
+        '200': {description: 'The file', content: {application/json: {schema: {$ref: '#/components/schemas/FileEntry'}}}}
+        '400': {$ref: '#/components/responses/BadFile'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoPath'}
+        '409': {$ref: '#/components/responses/NoAccess'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+        '507': {$ref: '#/components/responses/NoSpace'}
+    delete:
+      tags: [sandboxes]
+      operationId: removeFile
+      summary: Remove a file or directory
+      description: |
+        A directory is removed with everything in it. A missing path is no error.
+      parameters:
+        - $ref: '#/components/parameters/filePath'
+        - $ref: '#/components/parameters/fileUser'
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '204': {description: The path does not exist any more}
+        '400': {$ref: '#/components/responses/BadFile'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoPath'}
+        '409': {$ref: '#/components/responses/NoAccess'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
+  /v2/tasks/{id}/stat:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    get:
+      tags: [sandboxes]
+      operationId: statFile
+      summary: Describe a file
+      description: |
+        A symbolic link is described itself.
+      parameters:
+        - $ref: '#/components/parameters/filePath'
+        - $ref: '#/components/parameters/fileUser'
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {description: 'The file', content: {application/json: {schema: {$ref: '#/components/schemas/FileEntry'}}}}
+        '400': {$ref: '#/components/responses/BadFile'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoPath'}
+        '409': {$ref: '#/components/responses/NoAccess'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
+  /v2/tasks/{id}/directory:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    get:
+      tags: [sandboxes]
+      operationId: listDirectory
+      summary: List a directory
+      description: |
+        The entries are in the order of their paths. A link at the path itself is followed, but none
+        below it. A list of more than 100,000 entries or 32 MiB is refused.
+      parameters:
+        - $ref: '#/components/parameters/filePath'
+        - $ref: '#/components/parameters/fileUser'
+        - {name: depth, in: query, description: How many levels of directories are listed., schema: {type: integer, minimum: 1, maximum: 1000, default: 1}}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {description: 'The entries', content: {application/json: {schema: {$ref: '#/components/schemas/FileList'}}}}
+        '400': {$ref: '#/components/responses/BadFile'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoPath'}
+        '409': {$ref: '#/components/responses/NoAccess'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
+  /v2/tasks/{id}/archive:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    get:
+      tags: [sandboxes]
+      operationId: packFiles
+      summary: Fetch files as a tar
+      description: |
+        Returns a tar of a file or directory, whose names begin with the last element of the path. If
+        packing fails midway, the connection is aborted. The content comes from the task and is not
+        trusted: extract it with a tool that follows no link out of its directory, such as `ecsctl cp`.
+      parameters:
+        - $ref: '#/components/parameters/filePath'
+        - $ref: '#/components/parameters/fileUser'
+        - {name: follow, in: query, description: Follows a link at the path itself. Links below it are never followed., schema: {enum: ['true', 'false'], default: 'false'}}
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {description: 'The tar', content: {application/octet-stream: {}}}
+        '400': {$ref: '#/components/responses/BadFile'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoPath'}
+        '409': {$ref: '#/components/responses/NoAccess'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+    put:
+      tags: [sandboxes]
+      operationId: unpackFiles
+      summary: Send files as a tar
+      description: |
+        Creates the files, directories and links of a tar below the path, which is created if it is
+        missing. They keep their modes and times, and belong to the user.
+      parameters:
+        - $ref: '#/components/parameters/filePath'
+        - $ref: '#/components/parameters/fileUser'
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        description: 'A tar of any size, not compressed, with pauses of at most 30 s.'
+        content: {application/x-tar: {}}
+      responses:
+        '204': {description: The files are unpacked}
+        '400': {$ref: '#/components/responses/BadFile'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoPath'}
+        '409': {$ref: '#/components/responses/NoAccess'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+        '507': {$ref: '#/components/responses/NoSpace'}
+
+  /v2/tasks/{id}/ports/{port}:
+    parameters: [{$ref: '#/components/parameters/taskID'}, {$ref: '#/components/parameters/port'}]
+    get:
+      tags: [sandboxes]
+      operationId: connectPort
+      summary: Connect to a port
+      description: |
+        Opens a WebSocket that is connected to a TCP port at the container's loopback address. This
+        also works in a task without a network.
+
+        Every message is binary and carries bytes of the connection. An empty message ends its
+        direction. The service closes with 1000 when both directions have ended. A connection that
+        ends without an empty message from the service has broken, and cannot be resumed. It is also
+        ended if one side takes no bytes for two minutes. The service sends no pings.
+
+        Send an empty message before you close the WebSocket. Otherwise the program's connection is
+        reset, and your last bytes may be lost.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '101': {description: Connected}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {description: 'The key''s role may not connect (`forbidden`), or the Origin header names a web page of another site.', x-role: run, content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}, text/plain: {schema: {type: string}}}}
+        '404': {$ref: '#/components/responses/NoTask'}
+        '409': {$ref: '#/components/responses/Problem', description: 'Nothing listens at the port (`port_closed`). The task has finished (`not_running`), takes no commands (`no_exec`), or has too many calls in progress (`too_many`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
 
   /v2/batches:
     post:
@@ -1410,6 +1855,11 @@ components:
 
   parameters:
     taskID: {name: id, in: path, required: true, description: The id of the task., schema: {type: string}}
+    commandName: {name: name, in: path, required: true, description: The name of the command., schema: {type: string}}
+    commandWait: {name: wait, in: query, allowEmptyValue: true, description: 'How long to wait until the command has ended, at most 1h; without a value 60s.', schema: {$ref: '#/components/schemas/Duration'}}
+    filePath: {name: path, in: query, required: true, description: 'The path in the container, in UTF-8. It may be relative to the task''s working directory, or begin with `~` for the user''s home.', schema: {type: string, maxLength: 4095}}
+    fileUser: {name: user, in: query, description: 'The user with whose rights the file is used: a name or uid, optionally with `:group`. Default: the task''s.', schema: {type: string}}
+    port: {name: port, in: path, required: true, description: The TCP port., schema: {type: integer, minimum: 1, maximum: 65535}}
     batchID: {name: id, in: path, required: true, description: The id of the batch., schema: {type: string}}
     nodeID: {name: id, in: path, required: true, description: 'The node''s id or name.', schema: {type: string}}
     wait:
@@ -1469,6 +1919,13 @@ components:
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Node'}
+    Command:
+      description: The command
+      headers:
+        Location: {description: 'The URL of the command, in the answer to the request that starts it', schema: {type: string}}
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Exec'}
     # The description of an error names its codes. An operation may replace it, beside its $ref.
     Problem:
       description: The request is refused for a reason that only this operation has.
@@ -1505,6 +1962,29 @@ components:
       content: *problem
     NoTask:
       description: 'The task does not exist, was deleted, or belongs to another key (`not_found`).'
+      content: *problem
+    NoCommand:
+      description: 'There is no such task or command, or the command has ended and the call needs one that runs (`not_found`).'
+      content: *problem
+    NoPath:
+      description: 'There is no such task (`not_found`), or its container has no such path (`no_path`).'
+      content: *problem
+    BadFile:
+      description: 'A parameter is wrong, the container has no such user, or the call does not fit the file, such as reading a directory (`bad_request`, `invalid_task`).'
+      content: *problem
+    NotRunning:
+      description: 'The task has finished (`not_running`), takes no commands (`no_exec`), or has too many calls in progress (`too_many`).'
+      content: *problem
+    NoAccess:
+      description: 'The user may not use the file in this way (`permission_denied`). The task has finished (`not_running`), takes no commands (`no_exec`), or has too many calls in progress (`too_many`).'
+      content: *problem
+    NoSpace:
+      description: 'The file system in the container is full (`no_space`).'
+      content: *problem
+    NotReached:
+      description: 'The task still waits for a node or its image (`not_ready`), or its machine does not answer (`unreachable`). This node is busy or shuts down (`busy`), or it does not know the task and has no leader to ask (`no_leader`, `outcome_unknown`). Try again.'
+      headers:
+        Retry-After: {description: After how many seconds to try again, schema: {type: integer}}
       content: *problem
     NoBatch:
       description: 'The batch does not exist, was deleted, or belongs to another key (`not_found`).'
@@ -1690,6 +2170,18 @@ components:
             the task's node checks it: a bad one ends the task as `start_failed`. Not together with
             `await_files`.
         await_files: {type: boolean, description: 'The program starts once `PUT /v2/tasks/{id}/files` has sent further files, up to 4 GiB.'}
+        exec:
+          type: boolean
+          description: |
+            Lets the task's key or team run commands in its container, copy files and connect to ports while
+            it runs. The task needs at least 32MiB of memory and 32 pids.
+        idle:
+          type: boolean
+          description: |
+            The task has no program of its own, and runs until it is cancelled or reaches its `deadline`. This
+            implies `exec` and `at_most_once`. It cannot be combined with `command`, `entrypoint`, `stdin`,
+            `open_stdin`, `tty` or `retry`, and is not possible in a batch. The defaults of `timeouts` change:
+            `total` is 1h, `run` is the longest that the key may ask for, and `grace` is 0s.
         files_digest:
           type: string
           maxLength: 128
@@ -1850,6 +2342,110 @@ components:
             encoding: {enum: [utf-8, base64], description: Default utf-8}
             data: {type: string, description: 'The bytes, as text or in base64, as `encoding` says'}
 
+    ExecRequest:
+      type: object
+      additionalProperties: false
+      required: [command]
+      properties:
+        command: {type: array, minItems: 1, items: {type: string}, description: 'The program and its arguments. Neither a shell nor the image''s entry point is used.'}
+        name: {type: string, maxLength: 128, pattern: '^[A-Za-z0-9_-][A-Za-z0-9._-]*$', description: 'Identifies the command in its task. Default: derived from `Idempotency-Key`, or random.'}
+        env: {type: array, items: {type: string}, description: 'Variables as `KEY=value`, in addition to the task''s.'}
+        workdir: {type: string, description: 'A directory that exists. It may be relative to the task''s, which is the default, or begin with `~`.'}
+        user: {type: string, description: 'A name or uid, optionally with `:group`. Default: the task''s.'}
+        stdin: {$ref: '#/components/schemas/Content', description: 'All of the standard input, or with `open_stdin` its beginning.'}
+        open_stdin: {type: boolean, description: 'Keeps the standard input open for `POST /v2/tasks/{id}/exec/{name}/input`.'}
+        tty: {type: boolean, description: 'Gives the command a terminal. All output is then standard output.'}
+        tty_size:
+          type: object
+          additionalProperties: false
+          description: The size of the terminal when the command starts.
+          properties:
+            rows: {type: integer, minimum: 1, maximum: 65535, default: 24, description: The height in characters}
+            cols: {type: integer, minimum: 1, maximum: 65535, default: 80, description: The width in characters}
+        timeout: {$ref: '#/components/schemas/Duration', description: 'How long the command may run before its process group is killed. Default: as long as the task.'}
+        await_reader: {type: boolean, description: 'Announces that the output will be followed. The command waits up to a minute for its next reader before output is overwritten.'}
+    Exec:
+      type: object
+      description: A command in a running task.
+      required: [name, pid, state, started_at, stdout, stderr]
+      properties:
+        name: {type: string, description: Identifies the command in its task}
+        pid: {type: integer, description: Its process id in the container}
+        command: {type: array, items: {type: string}, description: 'As requested, but cut after 4 KiB. Like `user` and `workdir`, it is dropped together with old output.'}
+        user: {type: string, description: As requested}
+        workdir: {type: string, description: As requested}
+        tty: {type: boolean, description: Whether it has a terminal}
+        state: {enum: [running, finished], description: Whether it has ended}
+        started_at: {type: string, format: date-time, description: When it started}
+        finished_at: {type: string, format: date-time, description: When it ended}
+        exit_code: {type: integer, description: 'Set once it has ended. After a signal it is 128 plus the signal''s number.'}
+        signal: {type: string, description: The signal that ended it, examples: [SIGKILL]}
+        timed_out: {type: boolean, description: It was killed at its `timeout`}
+        stdout: {$ref: '#/components/schemas/ExecOutput', description: Its standard output}
+        stderr: {$ref: '#/components/schemas/ExecOutput', description: Its standard error}
+    ExecOutput:
+      type: object
+      description: 'The end of one stream of a command. In lists and in `exit`, `data` is empty.'
+      required: [encoding, data, bytes, offset, truncated]
+      properties:
+        encoding: {enum: [utf-8, base64], description: Bytes that are not valid UTF-8 are sent in base64}
+        data: {type: string, description: At most the last MiB}
+        bytes: {type: integer, description: How many bytes the command has written}
+        offset: {type: integer, description: The position of the first byte of `data` in the stream}
+        truncated: {type: boolean, description: '`data` is not all of the stream'}
+    ExecList:
+      type: object
+      required: [commands]
+      properties:
+        commands: {type: array, items: {$ref: '#/components/schemas/Exec'}, description: 'The commands that run, oldest first'}
+    ExecEvent:
+      type: object
+      description: 'One line: a piece of output, the end, an error, or nothing.'
+      properties:
+        stream: {enum: [stdout, stderr], description: The stream of a piece}
+        offset: {type: integer, description: The position of the piece in its stream}
+        encoding: {enum: [utf-8, base64], description: The encoding of `data`}
+        data: {type: string, description: At most 32 KiB of output}
+        exit: {$ref: '#/components/schemas/Exec', description: 'The command, which has ended'}
+        error: {$ref: '#/components/schemas/Problem', description: Why the output cannot be followed further}
+    ExecInput:
+      type: object
+      required: [taken]
+      properties:
+        taken: {type: integer, description: 'How many bytes all calls have sent, which is the `offset` of the next one'}
+    SignalRequest:
+      type: object
+      additionalProperties: false
+      required: [signal]
+      properties:
+        signal: {type: string, description: 'The name, with or without SIG, or the number', examples: [TERM]}
+    ResizeRequest:
+      type: object
+      additionalProperties: false
+      required: [rows, cols]
+      properties:
+        rows: {type: integer, minimum: 1, maximum: 65535, description: The height in characters}
+        cols: {type: integer, minimum: 1, maximum: 65535, description: The width in characters}
+    FileEntry:
+      type: object
+      description: A file in a running task.
+      required: [path, type, size, mode, owner, group, modified_at]
+      properties:
+        path: {type: string, description: The absolute path}
+        type: {enum: [file, directory, symlink, other], description: The kind of file}
+        size: {type: integer, description: In bytes}
+        mode: {type: string, description: The permission bits in octal, examples: ['0644']}
+        owner: {type: string, description: 'The user''s name, or the number if the container has no name for it'}
+        group: {type: string, description: 'The group''s name or number'}
+        modified_at: {type: string, format: date-time, description: When its content last changed}
+        link: {type: string, description: The target of a symbolic link}
+        links_to_directory: {type: boolean, description: The link leads to a directory}
+    FileList:
+      type: object
+      required: [entries]
+      properties:
+        entries: {type: array, items: {$ref: '#/components/schemas/FileEntry'}, description: 'What is in the directory, in the order of the paths'}
+
     RegistryAuth:
       type: object
       additionalProperties: false
@@ -1880,6 +2476,7 @@ components:
         reason: {type: string, description: 'Why the task has this outcome, for people'}
         hint: {type: string, description: 'What a program that failed may have lacked, judged by what it wrote to stderr. For people; absent in lists and events.'}
         stopping: {$ref: '#/components/schemas/Outcome', description: The outcome that an unfinished task was asked to end with}
+        deadline: {type: string, format: date-time, description: 'When the task is stopped with the outcome `deadline_exceeded` unless it has finished before. `timeouts.total` sets it, and `POST /v2/tasks/{id}/deadline` moves it.'}
         stdout: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard output'}
         stderr: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard error'}
         output_incomplete: {type: boolean, description: 'Some of the output that was requested inline or followed is no longer available, so the answer is incomplete. This includes output of an earlier attempt.'}
@@ -2013,6 +2610,8 @@ components:
               bytes: {type: integer, description: 'Size of the content'}
         files_tar_bytes: {type: integer, description: Size of files_tar as submitted}
         await_files: {type: boolean, description: 'The program starts once `PUT /v2/tasks/{id}/files` has sent its files'}
+        exec: {type: boolean, description: 'Commands can be run in the container while the task runs'}
+        idle: {type: boolean, description: 'The task has no program of its own'}
         outputs: {type: array, items: {type: string}, description: 'Paths of the files and directories to keep when the program has ended'}
         stop_signal: {type: string, description: 'Absent: the image''s, or SIGTERM'}
         resources:

@@ -33,6 +33,12 @@ type TaskRequest struct {
 	// AwaitFiles. It stands for them when requests with the same idempotency key are compared.
 	FilesDigest string `json:"files_digest,omitempty"`
 
+	// Exec lets the task's owner run commands in its container, copy files and connect to ports while it runs.
+	Exec bool `json:"exec,omitempty"`
+	// Idle means that the task has no program of its own, and runs until it is cancelled or reaches its
+	// deadline. It implies Exec and at_most_once. Timeouts.Total is then one hour by default.
+	Idle bool `json:"idle,omitempty"`
+
 	Outputs []string `json:"outputs,omitempty"` // paths to keep when the program has ended
 
 	// StopSignal is sent to the program at its time limits and when the task is cancelled.
@@ -111,7 +117,7 @@ type Resources struct {
 	Disk Size `json:"disk,omitzero"`
 }
 
-// Timeouts are the time limits of a task. Zero is the default; Total has none.
+// Timeouts are the time limits of a task. Zero is the default. Total has one only for an idle task.
 type Timeouts struct {
 	Queue Duration `json:"queue,omitzero"`
 	Pull  Duration `json:"pull,omitzero"`
@@ -178,6 +184,8 @@ type Spec struct {
 	Files           []SpecFile        `json:"files,omitempty"`
 	FilesTarBytes   int64             `json:"files_tar_bytes,omitempty"`
 	AwaitFiles      bool              `json:"await_files,omitempty"`
+	Exec            bool              `json:"exec,omitempty"`
+	Idle            bool              `json:"idle,omitempty"`
 	Outputs         []string          `json:"outputs,omitempty"`
 	StopSignal      string            `json:"stop_signal,omitempty"` // empty: the image's, or SIGTERM
 	Resources       Resources         `json:"resources"`
@@ -222,6 +230,9 @@ type Task struct {
 	Hint string `json:"hint,omitempty"`
 	// Stopping is the outcome an unfinished task was asked to end with.
 	Stopping string `json:"stopping,omitempty"`
+	// Deadline is when the task is stopped unless it has finished before. Timeouts.Total sets it, and
+	// Client.SetDeadline moves it. It is zero if there is none.
+	Deadline time.Time `json:"deadline,omitzero"`
 
 	Stdout *Stream `json:"stdout,omitempty"`
 	Stderr *Stream `json:"stderr,omitempty"`
@@ -362,26 +373,6 @@ type Attempt struct {
 	// RetryAt is the earliest time of the next attempt if the program is run again after
 	// a pause.
 	RetryAt time.Time `json:"retry_at,omitzero"`
-}
-
-// Times are the durations of a task's steps in milliseconds. A step that the answering
-// node cannot know is nil.
-type Times struct {
-	Accepted  *float64 `json:"accepted_ms,omitempty"`  // request read until proposed
-	Committed *float64 `json:"committed_ms,omitempty"` // proposed until committed
-	Queued    *float64 `json:"queued_ms,omitempty"`    // until a node was chosen
-	Placed    *float64 `json:"placed_ms,omitempty"`    // until the placement was committed
-	Assigned  *float64 `json:"assigned_ms,omitempty"`  // until the attempt was sent to the agent
-	Image     *float64 `json:"image_ms,omitempty"`     // credentials check and pull
-	Create    *float64 `json:"create_ms,omitempty"`    // container created
-	Start     *float64 `json:"start_ms,omitempty"`     // until the program ran
-	Run       *float64 `json:"run_ms,omitempty"`       // the program itself
-	Output    *float64 `json:"output_ms,omitempty"`    // from its end until all output and files were kept
-	Reported  *float64 `json:"reported_ms,omitempty"`  // until the result was sent
-	Recorded  *float64 `json:"recorded_ms,omitempty"`  // until the result was committed
-	Transfer  *float64 `json:"transfer_ms,omitempty"`  // between the clocks of two machines
-	Answered  *float64 `json:"answered_ms,omitempty"`  // until the answer was written
-	Total     *float64 `json:"total_ms,omitempty"`
 }
 
 // TaskList is one page of tasks, newest first.
