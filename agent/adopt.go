@@ -49,7 +49,7 @@ func (a *Agent) recover() error {
 }
 
 // discard deletes the data of attempts that were not adopted, once their containers are
-// removed.
+// removed. There are no such attempts if the registration can be resumed.
 func (a *Agent) discard() error {
 	a.lease.Save()
 	for _, record := range a.unwanted {

@@ -250,7 +250,7 @@ func (a *Agent) died(ctx context.Context) error {
 }
 
 // prepare waits until the engine works, adopts the attempts of an earlier process and
-// removes all other containers: a Hello must name every attempt that runs on the node. It
+// ends all other attempts: a Hello must name every attempt that runs on the node. It
 // returns false if ctx ended before.
 func (a *Agent) prepare(ctx context.Context) bool {
 	pauses := wait.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}
@@ -288,7 +288,12 @@ func (a *Agent) inspect(ctx context.Context) error {
 		return fmt.Errorf("probe the engine: %w", err)
 	}
 	a.health.SetEngine(engine)
-	if err := a.reap(ctx); err != nil {
+	if a.lease.Resumable() {
+		// The journal was complete and all its attempts were adopted. In every other container, the program
+		// was never started or its attempt is over. The session does not wait for the removal of these
+		// containers, which can outlast the lease on a busy machine.
+		wait.Notify(a.supervisor.leftovers)
+	} else if err := a.reap(ctx); err != nil {
 		return fmt.Errorf("remove containers of an earlier run: %w", err)
 	}
 	if err := a.discard(); err != nil {

@@ -2,12 +2,15 @@ package agent
 
 import (
 	"context"
+	"io"
 	"syscall"
+	"time"
 
 	"ecs/agent/files"
 	"ecs/agent/output"
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 var _ output.Attempts = (*Agent)(nil)
@@ -50,6 +53,25 @@ func (a *Agent) SendFiles(ctx context.Context, id task.AttemptID, begin func() e
 		return files.ErrNotAwaited
 	}
 	return r.Arrival().Receive(ctx, a.cfg.FilesDir, begin, next)
+}
+
+// startWait is how long a call into a container waits for an attempt that is about to run. The caller
+// may have learnt of the attempt before this node.
+const startWait = 3 * time.Second
+
+// Tunnel opens a stream to the helper in an attempt's container. See output.Attempts.
+func (a *Agent) Tunnel(ctx context.Context, id task.AttemptID) (io.ReadWriteCloser, error) {
+	soon, cancel := context.WithTimeout(ctx, startWait)
+	defer cancel()
+	r := a.supervisor.awaitUnended(soon, id)
+	if r == nil || wait.Signal(soon, r.Settled()) != nil || r.Container() == nil {
+		return nil, output.ErrNoAttempt
+	}
+	c, ok := r.Container().(runtime.Tunneler)
+	if !ok {
+		return nil, runtime.ErrNoHelper
+	}
+	return c.Tunnel(ctx)
 }
 
 // Programs returns the attempts whose program runs. It fails when the agent has stopped.

@@ -86,6 +86,9 @@ func (a *Agent) describe() *task.Node {
 	} else if engine.GVisorWhy != "" {
 		attributes[task.AttributeGVisorWhy] = engine.GVisorWhy
 	}
+	if engine.Exec {
+		attributes[task.AttributeExec] = "true"
+	}
 	if engine.Direct != "" {
 		attributes[task.AttributeDirect] = engine.Direct
 	} else if engine.DirectWhy != "" {

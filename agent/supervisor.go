@@ -35,7 +35,7 @@ type supervisor struct {
 
 	calls     chan func()
 	stopped   chan struct{}
-	leftovers chan struct{} // one slot: a runner has left a container to the sweeper
+	leftovers chan struct{} // one slot: a runner or an earlier process has left a container to the sweeper
 	claimed   sync.Map      // the IDs of the attempts that have a container, or may get one
 
 	base     context.Context
@@ -288,6 +288,14 @@ func (s *supervisor) unended(id task.AttemptID) (r *runner.Runner) {
 		}
 	})
 	return r
+}
+
+// awaitUnended is like unended, but waits for an attempt that has not been assigned yet.
+func (s *supervisor) awaitUnended(ctx context.Context, id task.AttemptID) *runner.Runner {
+	if s.await(ctx, func() bool { return s.attempts[id] != nil || s.recent.has(id) }) != nil {
+		return nil
+	}
+	return s.unended(id)
 }
 
 // claims reports whether the attempt has a container or may get one. It does not block.

@@ -22,6 +22,14 @@ func (l *Lease) Resume(boot string, left journal.Lease) {
 	l.expireLocked()
 }
 
+// Resumable reports whether the node has a registration that the next session can resume.
+func (l *Lease) Resumable() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.expireLocked()
+	return l.mu.epoch != 0 && !wait.IsClosed(l.mu.void)
+}
+
 // Adopt adds an attempt of an earlier process to the lease. It returns false if its
 // deadline has passed.
 func (l *Lease) Adopt(id task.AttemptID, length time.Duration, lapse context.CancelCauseFunc) bool {

@@ -40,6 +40,9 @@ type Attempts interface {
 	// files.ErrNotAwaited, files.ErrReplaced, *files.Refused, files.ErrDiskFull and the errors of begin and
 	// next.
 	SendFiles(ctx context.Context, tok task.AttemptID, begin func() error, next func(context.Context) ([]byte, error)) error
+	// Tunnel opens a stream to the helper in an attempt's container. It waits a few seconds for an
+	// attempt that is about to run. It also returns the errors of runtime.Tunneler.
+	Tunnel(ctx context.Context, tok task.AttemptID) (io.ReadWriteCloser, error)
 }
 
 // Limits of the input for one program.

@@ -30,6 +30,7 @@ import (
 // program simulates a running program: it records its input, and does not read while it
 // is full.
 type program struct {
+	tunnel  io.ReadWriteCloser
 	mu      sync.Mutex
 	read    strings.Builder
 	ends    int

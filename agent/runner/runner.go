@@ -106,6 +106,7 @@ type Runner struct {
 	left      *journal.Record // the record of an earlier process; nil if the attempt is new
 
 	live          atomic.Pointer[runtime.Container]       // set once the program runs
+	settled       chan struct{}                           // closed when the program runs, or when it is clear that it never will
 	cancelCollect atomic.Pointer[context.CancelCauseFunc] // set once files are being collected
 
 	// These fields belong to the goroutine of Run.
@@ -125,7 +126,7 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 		log = log.With("trace", id)
 	}
 	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, collector: f.collector, remover: f.remover, log: log,
-		life: newLifetime(ctx, a.ID, f.cfg.Lease)}
+		life: newLifetime(ctx, a.ID, f.cfg.Lease), settled: make(chan struct{})}
 	r.container = container{log: log, metrics: f.cfg.Metrics, beforeEnd: func() {
 		if !r.life.abandoned() { // the output of an abandoned attempt is not needed
 			r.secure()
@@ -188,7 +189,9 @@ func (r *Runner) execute() (runtime.Exit, error) {
 	r.entry.ChargeTo(r.assigned.Owner)
 	r.record.base.Output = r.entry.Name()
 	defer r.awaitReader()()
-	if err := begin(); err != nil {
+	err := begin()
+	close(r.settled)
+	if err != nil {
 		return runtime.Exit{}, err
 	}
 	return r.wait()
@@ -247,6 +250,9 @@ func (r *Runner) Container() runtime.Container {
 	}
 	return nil
 }
+
+// Settled returns a channel that is closed when the result of Container no longer changes.
+func (r *Runner) Settled() <-chan struct{} { return r.settled }
 
 // Arrival returns where a caller sends the attempt's files, or nil if it expects none.
 func (r *Runner) Arrival() *files.Arrival { return r.arrival }

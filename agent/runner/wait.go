@@ -68,9 +68,10 @@ func (r *Runner) wait() (runtime.Exit, error) {
 }
 
 // reportAfter returns how long the program runs before the leader is told so. A program with input
-// is reported at once, because control nodes send input only when they know that it runs.
+// is reported at once, because control nodes send input only when they know that it runs. So is one that
+// accepts commands, for which callers wait.
 func (r *Runner) reportAfter() time.Duration {
-	if r.assigned.Spec.OpenStdin {
+	if r.assigned.Spec.OpenStdin || r.assigned.Spec.Exec {
 		return 0
 	}
 	return runningAfter

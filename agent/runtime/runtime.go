@@ -45,6 +45,7 @@ type Runtime interface {
 	// that was bound belongs to its attempt. One that was not is kept until Remove if
 	// this process made it, and removed if an earlier process did. A process's first call may
 	// only end the containers if there are many, and leave their removal to the next.
+	// Create may be called for an attempt while Reap removes its earlier container. Reap then spares the new one.
 	Reap(ctx context.Context, keep func(task.AttemptID) bool) (int, error)
 }
 
@@ -62,6 +63,7 @@ type Engine struct {
 	EgressWhy   string // why Egress is false
 	GVisor      bool   // tasks can have IsolationGVisor
 	GVisorWhy   string // why GVisor is false although the engine has gVisor
+	Exec        bool   // tasks can have Spec.Exec
 	Direct      string // the OCI runtime that starts containers without the engine; empty: none does
 	DirectWhy   string // why none does although that was asked for
 }
@@ -179,6 +181,22 @@ type Container interface {
 	// it. It is idempotent.
 	Remove(ctx context.Context) error
 }
+
+// Tunneler is implemented by the containers of a runtime whose Engine has Exec.
+type Tunneler interface {
+	// Tunnel opens a stream for one call to the container's helper (package sandbox). It is called
+	// after Start has returned nil, or after Adopt, and waits a few seconds for a helper that is about to
+	// connect. Closing the stream ends its reads and writes. Its errors are ErrNoHelper, ErrEnded,
+	// ErrTooManyCalls and those of a broken connection.
+	Tunnel(ctx context.Context) (io.ReadWriteCloser, error)
+}
+
+// The errors of Tunneler.Tunnel.
+var (
+	ErrNoHelper     = errors.New("the process that runs commands in the task's container does not answer: a program of the task may have killed it")
+	ErrEnded        = errors.New("the task's program has ended")
+	ErrTooManyCalls = errors.New("too many calls into the task's container are in progress")
+)
 
 // Stats describes a running container. Only its ID is left once it was removed.
 type Stats struct {

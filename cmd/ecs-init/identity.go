@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/container/privilege"
 )
 
 // joinGroups sets the user's groups, while the process is still root.
@@ -29,7 +30,7 @@ func (i identity) joinGroups() error {
 // which only root has afterwards. The bounding set stays, so that files with capabilities
 // can be executed. With no_new_privs nobody gets a capability from it.
 func (i identity) become(keep uint64) error {
-	caps, err := capget()
+	caps, err := privilege.Get()
 	if err != nil {
 		return err
 	}
@@ -43,12 +44,12 @@ func (i identity) become(keep uint64) error {
 	if err := onThread(unix.SYS_SETRESUID, uid, uid, uid); err != nil {
 		return &failure{initwire.BadUser, "become user " + strconv.Itoa(i.uid), err}
 	}
-	left := capSets{}
+	left := privilege.Caps{}
 	if i.uid == 0 {
-		left.permitted = caps.permitted & keep
-		left.effective = left.permitted
+		left.Permitted = caps.Permitted & keep
+		left.Effective = left.Permitted
 	}
-	if err := left.set(); err != nil {
+	if err := left.Set(); err != nil {
 		return &failure{initwire.BadOther, "drop capabilities", err}
 	}
 	return nil

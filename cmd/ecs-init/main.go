@@ -8,6 +8,9 @@
 // around poll, and one goroutine waits for ended processes. Nothing here may need a new
 // thread once the program runs, because the program may have used up the container's
 // limit of processes.
+//
+// For a task that accepts commands, the second stage also starts ecs-helper, which starts
+// another second stage for each command.
 package main
 
 import (
@@ -31,7 +34,9 @@ const (
 func main() {
 	switch {
 	case len(os.Args) == 2 && os.Args[1] == secondStage && os.Getppid() == 1 && isSocket(stageFD):
-		becomeProgram()
+		runProgramStage()
+	case len(os.Args) == 2 && os.Args[1] == initwire.Command && isSocket(stageFD):
+		runCommandStage()
 	case len(os.Args) == 1 && os.Getpid() == 1:
 		os.Exit(supervise())
 	case len(os.Args) == 2 && os.Args[1] == initwire.Hold && os.Getpid() == 1:

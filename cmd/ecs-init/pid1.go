@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/container/privilege"
 )
 
 const (
@@ -72,7 +73,7 @@ func newPID1(nonce string) (*pid1, error) {
 		return nil, err
 	}
 	// Not earlier, because each change of privileges has to interrupt every thread. The second stage starts meanwhile.
-	makeThreads(spareThreads)
+	privilege.MakeThreads(spareThreads)
 	if p.reaper, err = newReaper(pid); err != nil {
 		return nil, err
 	}

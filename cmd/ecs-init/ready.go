@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"strconv"
 	"syscall"
 	"unsafe"
 
@@ -20,31 +21,43 @@ type preparation struct {
 
 // open changes to user 0, which reads the container's own files, and opens what every
 // start request needs.
-func (b *preparation) open() error {
+func (b *preparation) open(openNull func() (int, error)) error {
 	reserved := cmp.Or(syscall.Getuid(), initwire.ReservedID) // that of PID 1, which in gVisor starts this process as root
 	if err := becomeRoot(); err != nil {
 		return err
 	}
 	b.accounts = openAccounts("/etc/passwd", "/etc/group")
 	b.accounts.reserved = reserved
-	for _, f := range []struct {
-		path string
-		mode int
-		fd   *int
-	}{{"/proc/self/oom_score_adj", syscall.O_WRONLY, &b.oomScoreAdj}, {"/dev/null", syscall.O_RDONLY, &b.null}} {
-		fd, err := syscall.Open(f.path, f.mode|syscall.O_CLOEXEC, 0)
-		if err != nil {
-			return &failure{initwire.BadOther, "open " + f.path, err}
-		}
-		*f.fd = fd
+	var err error
+	if b.oomScoreAdj, err = syscall.Open("/proc/self/oom_score_adj", syscall.O_WRONLY|syscall.O_CLOEXEC, 0); err != nil {
+		return &failure{initwire.BadOther, "open /proc/self/oom_score_adj", err}
+	}
+	if b.null, err = openNull(); err != nil {
+		return &failure{initwire.BadOther, "open /dev/null", err}
 	}
 	return nil
 }
 
+func (b *preparation) setOOMScore(score int) error {
+	if _, err := syscall.Write(b.oomScoreAdj, []byte(strconv.Itoa(score))); err != nil {
+		return &failure{initwire.BadOther, "set oom_score_adj to " + strconv.Itoa(score), err}
+	}
+	return nil
+}
+
+// joinUser finds the start request's user and joins its groups.
+func (b *preparation) joinUser(o *initwire.StartRequest) (identity, error) {
+	who, err := b.accounts.find(o.User, o.Groups)
+	if err != nil {
+		return who, &failure{initwire.BadUser, "user " + strconv.Quote(o.User), err}
+	}
+	return who, who.joinGroups()
+}
+
 // prepareEarly does everything that does not depend on the start request.
-func prepareEarly() preparation {
+func prepareEarly(openNull func() (int, error)) preparation {
 	var b preparation
-	b.err = b.open()
+	b.err = b.open(openNull)
 	for s := uintptr(1); s <= lastSignal; s++ {
 		var action [4]uint64
 		err := onThread(unix.SYS_RT_SIGACTION, s, 0, uintptr(unsafe.Pointer(&action)), 8)

@@ -5,7 +5,6 @@ import (
 	"os/signal"
 	"runtime"
 	"runtime/debug"
-	"sync"
 	"syscall"
 	"unsafe"
 )
@@ -21,30 +20,6 @@ func tuneRuntime() {
 	// The heap is tiny, and the collector's minimum shrinks with it, to 0.8 MiB. With
 	// half of that, collections were observed at the end of short programs.
 	debug.SetGCPercent(20)
-}
-
-// makeThreads creates n threads, by blocking n goroutines in a system call at the same
-// time. The runtime keeps the threads.
-func makeThreads(n int) {
-	var gate [2]int
-	if syscall.Pipe2(gate[:], syscall.O_CLOEXEC) != nil {
-		return
-	}
-	var held, done sync.WaitGroup
-	for range n {
-		held.Add(1)
-		done.Go(func() {
-			// A locked thread runs no other goroutine.
-			runtime.LockOSThread()
-			defer runtime.UnlockOSThread()
-			held.Done()
-			_, _ = syscall.Read(gate[0], make([]byte, 1))
-		})
-	}
-	held.Wait()
-	syscall.Close(gate[1])
-	done.Wait()
-	syscall.Close(gate[0])
 }
 
 // forwardSignals forwards the signals that PID 1 gets from outside to the program, as

@@ -43,28 +43,28 @@ func (f *failure) frame() initwire.Failed {
 }
 
 // stageConn is the second stage's end of the stage socket. The next write also sends the
-// terminal, if there is one.
-type stageConn struct{ terminal int }
+// descriptors in pass: a terminal, or the pipes of a command.
+type stageConn struct{ pass []int }
 
 func (u *stageConn) Read(p []byte) (int, error) { return syscall.Read(stageFD, p) }
 
 func (u *stageConn) Write(p []byte) (int, error) {
 	var rights []byte
-	if u.terminal >= 0 {
-		rights = unix.UnixRights(u.terminal)
-		u.terminal = -1
+	if len(u.pass) > 0 {
+		rights = unix.UnixRights(u.pass...)
+		u.pass = nil
 	}
 	return len(p), unix.Sendmsg(stageFD, p, rights, nil, 0)
 }
 
-// becomeProgram is the second stage. It waits for the start request, and then executes the
-// program or sends Failed. It changes only this thread; executing the program ends the
+// runStage is the second stage. It waits for the start request, and then has prepare execute the
+// program, or sends Failed. It changes only this thread; executing the program ends the
 // others.
-func becomeProgram() {
+func runStage(openNull func() (int, error), prepare func(*initwire.StartRequest, preparation, *stageConn) error) {
 	runtime.LockOSThread()
 	unix.CloseOnExec(stageFD)
-	up := &stageConn{terminal: -1}
-	known := prepareEarly()
+	up := &stageConn{}
+	known := prepareEarly(openNull)
 	f, err := initwire.NewReader(up).Next()
 	if err != nil {
 		os.Exit(exitFault) // PID 1 has ended
@@ -81,6 +81,11 @@ func becomeProgram() {
 	os.Exit(exitFault)
 }
 
+// runProgramStage is the second stage of the task's own program.
+func runProgramStage() {
+	runStage(func() (int, error) { return syscall.Open("/dev/null", syscall.O_RDONLY|syscall.O_CLOEXEC, 0) }, prepare)
+}
+
 // prepare returns only if the program can't be executed.
 func prepare(o *initwire.StartRequest, known preparation, up *stageConn) error {
 	if len(o.Argv) == 0 || o.Argv[0] == "" {
@@ -90,14 +95,19 @@ func prepare(o *initwire.StartRequest, known preparation, up *stageConn) error {
 	if known.err != nil {
 		return known.err
 	}
-	if _, err := syscall.Write(known.oomScoreAdj, []byte(strconv.Itoa(o.OOMScoreAdj))); err != nil {
-		return &failure{initwire.BadOther, "set oom_score_adj to " + strconv.Itoa(o.OOMScoreAdj), err}
+	idle := o.Helper != nil && o.Helper.Idle
+	if o.Helper != nil && !idle {
+		if err := startHelper(o); err != nil {
+			return err
+		}
 	}
-	who, err := known.accounts.find(o.User, o.Groups)
+	if !idle { // the kernel must kill the helper last, like PID 1
+		if err := known.setOOMScore(o.OOMScoreAdj); err != nil {
+			return err
+		}
+	}
+	who, err := known.joinUser(o)
 	if err != nil {
-		return &failure{initwire.BadUser, "user " + strconv.Quote(o.User), err}
-	}
-	if err := who.joinGroups(); err != nil {
 		return err
 	}
 	make := maker{who.uid, who.gid}
@@ -113,6 +123,9 @@ func prepare(o *initwire.StartRequest, known preparation, up *stageConn) error {
 	entered, err := makeWorkdir(o.Workdir)
 	if err != nil {
 		return err
+	}
+	if idle {
+		return becomeHelper(o, known, up)
 	}
 	if err := who.become(o.Caps); err != nil {
 		return err
@@ -133,8 +146,7 @@ func prepare(o *initwire.StartRequest, known preparation, up *stageConn) error {
 	return execute(o.Argv, env, known.ignored, up)
 }
 
-// becomeRoot changes to user 0 for steps that need the container's root. No program runs
-// yet.
+// becomeRoot changes to user 0 for steps that need the container's root.
 func becomeRoot() error {
 	if err := onThread(unix.SYS_SETRESGID, 0, 0, 0); err != nil {
 		return &failure{initwire.BadOther, "become group 0", err}
@@ -204,7 +216,7 @@ func openTerminal(size initwire.Size, up *stageConn) error {
 	if err != nil {
 		return &failure{initwire.BadOther, "set up a terminal", err}
 	}
-	up.terminal = master
+	up.pass = []int{master}
 	return nil
 }
 

@@ -22,7 +22,8 @@ const (
 	controlBinary = "ecs-control"
 	agentBinary   = "ecs-agent"
 	fenceBinary   = "ecs-fence"
-	initBinary    = "ecs-init" // the agent expects it in its own directory
+	initBinary    = "ecs-init"   // the agent expects it in its own directory
+	helperBinary  = "ecs-helper" // and this one beside ecs-init
 
 	roleControl = "control"
 	roleAgent   = "agent"

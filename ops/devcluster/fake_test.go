@@ -256,7 +256,7 @@ func binaries(t *testing.T) string {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	for _, name := range []string{controlBinary, agentBinary, initBinary, fenceBinary} {
+	for _, name := range []string{controlBinary, agentBinary, initBinary, helperBinary, fenceBinary} {
 		if err := os.Symlink(self, filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
 		}

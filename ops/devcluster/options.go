@@ -45,7 +45,7 @@ type Options struct {
 	// DockerHost is the engine that all agents use; default $DOCKER_HOST, else the local
 	// one.
 	DockerHost string
-	// Binaries is the directory with ecs-control, ecs-agent, ecs-init and ecs-fence;
+	// Binaries is the directory with ecs-control, ecs-agent, ecs-init, ecs-helper and ecs-fence;
 	// default: that of the running executable.
 	Binaries string
 	// Limits enables the rate limits of a deployment. They are disabled by default,
@@ -156,7 +156,7 @@ func (o Options) validate() error {
 	fault(o.WarmCount < 0 || o.WarmCount > maxWarm, "%d warm containers: want 0 to %d", o.WarmCount, maxWarm)
 	fault(o.AgentCPUs < 0, "%s CPUs for each agent: must not be negative", o.AgentCPUs)
 	fault(o.AgentMemory < 0, "%s for each agent: must not be negative", o.AgentMemory)
-	for _, name := range []string{controlBinary, agentBinary, initBinary, fenceBinary} {
+	for _, name := range []string{controlBinary, agentBinary, initBinary, helperBinary, fenceBinary} {
 		if _, err := os.Stat(filepath.Join(o.Binaries, name)); err != nil {
 			faults = append(faults, fmt.Errorf("%s is not in the directory of this program (install the packages ecs-control and ecs-agent, or run make build in a clone): %w", name, err))
 		}

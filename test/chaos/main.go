@@ -196,7 +196,7 @@ func chaos(ctx context.Context, o options) (err error) {
 		tags = "ecs_mistake_" + o.mistake
 	}
 	if err := wallclock.Build(ctx, bin, tags,
-		"ecs/cmd/ecs-control", "ecs/cmd/ecs-agent", "ecs/cmd/ecs-fence", "ecs/cmd/ecs-init", "ecs/test/chaos"); err != nil {
+		"ecs/cmd/ecs-control", "ecs/cmd/ecs-agent", "ecs/cmd/ecs-fence", "ecs/cmd/ecs-helper", "ecs/cmd/ecs-init", "ecs/test/chaos"); err != nil {
 		return fmt.Errorf("build the daemons: %w", err)
 	}
 	var engine *client.Client

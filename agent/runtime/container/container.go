@@ -39,6 +39,7 @@ type container struct {
 	procs       *processes
 	lease       *lease
 	link        *link
+	helper      *helperLink
 	dir         Dir
 	warm        *warmState // nil unless it was started as a warm container
 	starts      *StartQueue
@@ -77,6 +78,7 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 		c.log = c.log.With("cid", o.CID)
 	}
 	c.link.assign(o, c.log)
+	c.helper.wanted = o.Spec.Exec
 }
 
 // watch waits until the backend reports the container's end. As long as init reports, nothing
@@ -143,6 +145,11 @@ func (c *container) Written(ctx context.Context) (int64, error) {
 		return n, fmt.Errorf("count what container %s has written: %w", c.procs, err)
 	}
 	return n, nil
+}
+
+// Tunnel implements runtime.Tunneler.
+func (c *container) Tunnel(ctx context.Context) (io.ReadWriteCloser, error) {
+	return c.helper.open(ctx)
 }
 
 // CopyOut implements runtime.Container.

@@ -2,8 +2,6 @@ package container
 
 import (
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -20,12 +18,7 @@ import (
 )
 
 const (
-	// binaryPrefix is the prefix of the names of copies of ecs-init. A hash of the
-	// content follows.
-	binaryPrefix = "init-"
-	// binaryMode lets every user execute the copy, but not read or change it.
-	binaryMode = 0o711
-	recordEnd  = ".json"
+	recordEnd = ".json"
 	// offlineName is the directory of offlineFiles.
 	offlineName = "offline"
 )
@@ -36,64 +29,33 @@ var offlineFiles = map[string]string{
 	"resolv.conf": "# no network\n",
 }
 
-var errNoStateDir = errors.New("no state directory is set for containers")
-
 // Dirs is the agent's state directory. Each container has a directory there, which is mounted
 // in the container. Beside it is a record, with which the agent's next process finds the
 // container again.
 type Dirs struct {
-	root, binary string
-
-	mu        sync.Mutex
-	installed string      // path of the current copy, or empty
-	source    fs.FileInfo // the file it was copied from
+	root         string
+	init, helper *program
+	mu           sync.Mutex // guards the offline files
 }
 
-// NewDirs returns the state directory at root, without any I/O. binary is the path of ecs-init.
-func NewDirs(root, binary string) *Dirs { return &Dirs{root: root, binary: binary} }
+// NewDirs returns the state directory at root, without any I/O. binary is the path of ecs-init,
+// and ecs-helper is expected in the same directory.
+func NewDirs(root, binary string) *Dirs {
+	return &Dirs{root: root,
+		// Every user may execute init, but not read it. The helper must be readable, because with
+		// userns-remap the kernel would otherwise hide its own files in /proc from it.
+		init:   &program{root: root, source: binary, prefix: "init-", mode: 0o711, role: "the program that is PID 1 of containers"},
+		helper: &program{root: root, source: filepath.Join(filepath.Dir(binary), "ecs-helper"), prefix: "helper-", mode: 0o755, role: "the program that runs commands in containers"}}
+}
 
 // Install copies the program that is PID 1 to where directories can link to it, and
-// returns the copy's path. A copy is never changed, because containers run it.
-func (h *Dirs) Install() (string, error) {
-	if h.root == "" {
-		return "", errNoStateDir
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	info, err := os.Stat(h.binary)
-	if err != nil {
-		return "", fmt.Errorf("find the program that is PID 1 of containers: %w", err)
-	}
-	if _, gone := os.Stat(h.installed); gone == nil && os.SameFile(info, h.source) &&
-		info.ModTime().Equal(h.source.ModTime()) && info.Size() == h.source.Size() {
-		return h.installed, nil
-	}
-	path, err := h.copy()
-	if err != nil {
-		return "", fmt.Errorf("install the program that is PID 1 of containers: %w", err)
-	}
-	h.installed, h.source = path, info
-	return path, nil
-}
+// returns the copy's path.
+func (h *Dirs) Install() (string, error) { return h.init.install() }
 
-func (h *Dirs) copy() (string, error) {
-	text, err := os.ReadFile(h.binary)
-	if err != nil {
-		return "", err
-	}
-	if err := os.MkdirAll(h.root, 0o700); err != nil {
-		return "", err
-	}
-	sum := sha256.Sum256(text)
-	name := binaryPrefix + hex.EncodeToString(sum[:8])
-	path := filepath.Join(h.root, name)
-	if _, err = os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		err = atomicfile.Write(path, text, binaryMode)
-	}
-	if err != nil {
-		return "", err
-	}
-	return path, h.removeOldBinaries(name)
+// HasHelper reports whether ecs-helper is installed, without which tasks can't accept commands.
+func (h *Dirs) HasHelper() bool {
+	_, err := os.Stat(h.helper.source)
+	return err == nil
 }
 
 // OfflineFiles returns the paths of the files that containers without network need in /etc.
@@ -115,18 +77,6 @@ func (h *Dirs) OfflineFiles() (files []string, err error) {
 	}
 	slices.Sort(files)
 	return files, nil
-}
-
-// removeOldBinaries removes copies of earlier versions. Running containers keep their
-// link.
-func (h *Dirs) removeOldBinaries(name string) error {
-	old, err := filepath.Glob(filepath.Join(h.root, binaryPrefix+"*"))
-	for _, path := range old {
-		if filepath.Base(path) != name {
-			err = errors.Join(err, os.Remove(path))
-		}
-	}
-	return err
 }
 
 // Dir is what one container has on the host: a directory, which keeps its name, and a
@@ -162,14 +112,17 @@ func (h *Dirs) Plan(t task.AttemptID, s task.Shape) (Plan, error) {
 	return Plan{t, s, Dir{path, path + recordEnd}, rand.Text()}, nil
 }
 
-// assign renames the record of a warm container for its attempt, which had no container
-// before.
-func (h Dir) assign(t task.AttemptID) (Dir, error) {
-	to := filepath.Join(filepath.Dir(h.Path), DirPrefix(t)+suffixOf(h.Path)[1:]+recordEnd)
-	if err := os.Rename(h.record, to); err != nil {
+// assign renames the record of a warm container for its attempt. Like Plan, it removes the records
+// of earlier containers of the same attempt.
+func (h *Dirs) assign(warm Dir, t task.AttemptID) (Dir, error) {
+	if err := h.forget(t); err != nil {
+		return Dir{}, fmt.Errorf("forget an earlier container: %w", err)
+	}
+	to := filepath.Join(h.root, DirPrefix(t)+suffixOf(warm.Path)[1:]+recordEnd)
+	if err := os.Rename(warm.record, to); err != nil {
 		return Dir{}, fmt.Errorf("give the container's record to the attempt: %w", err)
 	}
-	return Dir{h.Path, to}, nil
+	return Dir{warm.Path, to}, nil
 }
 
 // suffixOf returns the random number at the end of a name, which is the same for

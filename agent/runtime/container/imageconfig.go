@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"ecs/agent/runtime"
+	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/task"
 	"ecs/internal/task/signals"
 )
@@ -43,6 +44,9 @@ func (i ImageConfig) merge(s task.Spec, secretEnv []string) (invocation, *runtim
 	if len(entrypoint) == 1 && entrypoint[0] == "" {
 		entrypoint = nil
 	}
+	if s.Idle {
+		entrypoint, cmd = nil, []string{initwire.HelperPath}
+	}
 	in := invocation{argv: slices.Concat(entrypoint, cmd), workdir: cmp.Or(s.Workdir, i.Workdir), user: cmp.Or(s.User, i.User)}
 	if len(in.argv) == 0 {
 		return in, StartFailure("No command specified: neither the task nor its image has one")
@@ -65,6 +69,9 @@ func (i ImageConfig) merge(s task.Spec, secretEnv []string) (invocation, *runtim
 // stopSignal returns the signal that asks a task's program to end. Like the engine, it uses
 // SIGTERM if the image's is invalid.
 func stopSignal(s task.Spec, images string) syscall.Signal {
+	if s.Idle { // the helper knows nothing of the image's program
+		return syscall.SIGTERM
+	}
 	for _, name := range []string{s.StopSignal, images} {
 		if signal, ok := signals.Parse(name); ok {
 			return signal

@@ -17,34 +17,38 @@ import (
 )
 
 const (
-	// unready is the socket's temporary name, until its permissions are set.
-	unready = "t"
+	// unreadyEnd ends a socket's temporary name, until its permissions are set.
+	unreadyEnd = ".new"
 	// helloTimeout is how long a connected process may take to send its Hello.
 	helloTimeout = 5 * time.Second
 )
 
-// initListener accepts the connection of an attempt's init. It is open only while one is
+// initListener accepts the connection of an attempt's init, or of its helper. It is open only while one is
 // expected.
 type initListener struct {
-	dir *os.File
-	l   *net.UnixListener
+	dir  *os.File
+	name string
+	l    *net.UnixListener
 }
 
 // listenForInit opens the socket in the container's directory. The kernel limits a socket's path
 // to 107 bytes, so the directory is named by its descriptor.
-func listenForInit(path string) (*initListener, error) {
+func listenForInit(path string) (*initListener, error) { return listenAt(path, initwire.Socket) }
+
+func listenAt(path, name string) (*initListener, error) {
 	dir, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("listen for the container: %w", err)
 	}
-	d := &initListener{dir: dir}
-	err = errors.Join(d.unlink(unready), d.unlink(initwire.Socket))
+	d := &initListener{dir: dir, name: name}
+	unready := name + unreadyEnd
+	err = errors.Join(d.unlink(unready), d.unlink(name))
 	if err == nil {
 		d.l, err = net.ListenUnix("unix", &net.UnixAddr{Name: d.path(unready), Net: "unix"})
 	}
 	if err == nil {
 		d.l.SetUnlinkOnClose(false)
-		err = errors.Join(os.Chmod(d.path(unready), 0o666), os.Rename(d.path(unready), d.path(initwire.Socket)))
+		err = errors.Join(os.Chmod(d.path(unready), 0o666), os.Rename(d.path(unready), d.path(name)))
 	}
 	if err != nil {
 		d.close()
@@ -68,7 +72,7 @@ func (d *initListener) unlink(name string) error {
 // can connect.
 func (d *initListener) close() {
 	if d.l != nil {
-		_ = d.unlink(initwire.Socket)
+		_ = d.unlink(d.name)
 		d.l.Close()
 		d.l = nil
 	}

@@ -101,7 +101,9 @@ func (m *Manager) newContainer(p *processes, dir Dir) *container {
 		p.backend.Close()
 	})
 	lease := &lease{procs: p, fence: m.cfg.Fence}
-	return &container{backend: p.backend, procs: p, lease: lease, link: newLink(life, p, lease, dir.Path), dir: dir,
+	link := newLink(life, p, lease, dir.Path)
+	helper := &helperLink{life: life, procs: p, dirs: m.cfg.Dirs, dir: dir.Path, ended: link.done, changed: make(chan struct{})}
+	return &container{backend: p.backend, procs: p, lease: lease, link: link, helper: helper, dir: dir,
 		starts: m.cfg.Starts, startFailed: m.cfg.StartFailed, life: life, log: m.cfg.Log,
 		stopped: make(chan struct{}), startDone: make(chan struct{}), ended: make(chan struct{})}
 }
@@ -160,15 +162,13 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 	return c, nil
 }
 
-// removeUnrecorded removes the containers that were built for an attempt. Reap would spare them
-// until the attempt's end is reported, and the next attempt could then overlap this one. A warm
-// container needs no such care: without a record, Reap ends it before the node registers.
+// removeUnrecorded removes every container in which an attempt without a record may run: those that
+// were built for it, and the warm containers of an earlier process that no record names. This can't be
+// left to Reap, because the next attempt may start as soon as the end of this one is reported.
 func (m *Manager) removeUnrecorded(ctx context.Context, t task.AttemptID) error {
 	found, _, err := m.cfg.Driver.List(ctx)
-	for _, c := range found {
-		if c.AttemptID == t {
-			err = errors.Join(err, m.cfg.Driver.Remove(ctx, c.ID))
-		}
+	if err == nil {
+		_, err = m.RemoveUnclaimed(ctx, found, func(other task.AttemptID) bool { return other != t }, false)
 	}
 	return err
 }

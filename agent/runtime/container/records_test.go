@@ -61,6 +61,38 @@ func TestAnAttemptWithoutAUsableRecordIsGoneOnceItsContainerIs(t *testing.T) {
 	}
 }
 
+// Only its record says which attempt a warm container was given to.
+func TestAnAttemptWithoutARecordIsGoneOnceItsWarmContainerIs(t *testing.T) {
+	warm := func(id string) Summary {
+		return Summary{ID: id, AttemptID: task.AttemptID{Task: task.ID(warmPrefix + id)}}
+	}
+	driver := &listedDriver{containers: []Summary{warm("mine"), warm("recorded"), warm("new")}}
+	m := NewManager(Config{Driver: driver, Dirs: NewDirs(t.TempDir(), "")})
+	m.owners.bind(warm("new").AttemptID, task.AttemptID{})
+	other := Dir{record: filepath.Join(m.cfg.Dirs.root, DirPrefix(task.AttemptID{Task: "other", Attempt: 1, Epoch: 2})+"1"+recordEnd)}
+	if err := other.write(Record{Container: "recorded"}); err != nil {
+		t.Fatal(err)
+	}
+	_, err := m.Adopt(t.Context(), runtime.Adoption{AttemptID: task.AttemptID{Task: "t", Attempt: 1, Epoch: 2}})
+	if want := []Summary{warm("recorded"), warm("new")}; !errors.Is(err, runtime.ErrGone) || !slices.Equal(driver.containers, want) {
+		t.Errorf("got %v with the containers %v, want ErrGone and %v", err, driver.containers, want)
+	}
+}
+
+// An attempt that is assigned again after a restart may still have the record of its first container.
+func TestWarmContainerReplacesTheRecordOfAnEarlierOne(t *testing.T) {
+	h, mine := NewDirs(t.TempDir(), os.Args[0]), task.AttemptID{Task: "t", Attempt: 1, Epoch: 2}
+	earlier, errEarlier := h.Plan(mine, task.Shape{})
+	warm, errWarm := h.Plan(task.AttemptID{Task: warmPrefix + "p"}, task.Shape{})
+	if err := errors.Join(errEarlier, errWarm, earlier.Dir.write(Record{}), warm.Dir.write(Record{})); err != nil {
+		t.Fatal(err)
+	}
+	given, err := h.assign(warm.Dir, mine)
+	if got, _ := h.records(mine); err != nil || !slices.Equal(got, []string{given.record}) {
+		t.Errorf("got the records %v and %v, want only %s", got, err, given.record)
+	}
+}
+
 func TestNoChangedBitAltersARecord(t *testing.T) {
 	dir, want := Dir{record: filepath.Join(t.TempDir(), "r")}, Record{Container: "abc", Nonce: "N", Cgroup: "/c", CPU: 12}
 	if err := dir.write(want); err != nil {

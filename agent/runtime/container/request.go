@@ -24,6 +24,8 @@ const (
 	maxPath = 4096
 	// umask is the programs' initial umask.
 	umask = 0o022
+	// The output that the helper keeps counts as the task's memory. It may take this part of it, up to a maximum.
+	helperOutputPart, maxHelperOutput = 8, 32 << 20
 	// The size of a terminal until the caller sets another one.
 	defaultRows, defaultCols = 24, 80
 )
@@ -79,6 +81,9 @@ func (m *Manager) initRequest(ctx context.Context, o runtime.StartRequest) (*ini
 		StopSignal: int(stopSignal(o.Spec, image.StopSignal)), Grace: o.Spec.Timeouts.AfterStop(0),
 		OOMScoreAdj: oomScore, Caps: caps, Umask: umask, Input: o.Spec.Stdin, Rlimits: rlimits(o.Spec.Ulimits),
 		Unpack: o.Tar != ""}
+	if o.Spec.Exec {
+		request.Helper = &initwire.Helper{Idle: o.Spec.Idle, Output: min(maxHelperOutput, o.Spec.Resources.Memory/helperOutputPart)}
+	}
 	switch {
 	case o.Spec.OpenStdin:
 		request.Stdin = initwire.StdinStream

@@ -139,7 +139,7 @@ func (c *container) recordAndFence(ctx context.Context) error {
 }
 
 // checkAllowed asks whether the program may still start, as the wait for the engine may
-// have been long. Then it gives the container the files that were sent for the program.
+// have been long. Then it gives the container the files that were sent for the program, and its helper.
 func (c *container) checkAllowed(ctx context.Context) error {
 	if c.checkStart != nil {
 		if err := c.checkStart(); err != nil {
@@ -150,6 +150,9 @@ func (c *container) checkAllowed(ctx context.Context) error {
 		if err := c.dir.giveTar(c.tar); err != nil {
 			return err
 		}
+	}
+	if err := c.helper.provide(c.request.Helper, c.log); err != nil {
+		return err
 	}
 	return context.Cause(ctx)
 }
@@ -214,5 +217,6 @@ func (c *container) resumeAdopted(ctx context.Context, from initwire.Position) e
 		return err
 	}
 	c.life.Go(func() { c.link.follow(l) })
+	c.helper.adopt(c.log)
 	return nil
 }

@@ -194,7 +194,7 @@ func (p warmContainer) Bind(ctx context.Context, o runtime.StartRequest) (runtim
 	}
 	var moved Dir
 	if err == nil { // this call is now the only user of the container
-		moved, err = c.dir.assign(o.AttemptID)
+		moved, err = p.manager.cfg.Dirs.assign(c.dir, o.AttemptID)
 	}
 	if err != nil {
 		if first {

@@ -74,7 +74,7 @@ func TestWarmDirectoryBecomesAnAttempts(t *testing.T) {
 			err = warm.write(Record{Container: string(tok.Task)})
 		}
 		if err == nil {
-			given[tok], err = warm.assign(tok)
+			given[tok], err = h.assign(warm, tok)
 		}
 		if err != nil || given[tok].Path != warm.Path {
 			t.Fatalf("got %+v, %v, want the directory %s", given[tok], err, warm.Path)

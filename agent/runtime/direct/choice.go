@@ -124,7 +124,11 @@ func (c *choice) choose(ctx context.Context, engine system.Info) {
 		if err != nil && (ctx.Err() != nil || c.engine.Away(ctx)) {
 			return nil
 		}
-		return &docker.ProbeResult{Err: err, Final: err == nil || c.mode == ModeAuto}
+		// A probe can fail for a temporary reason, for example if ecs-tasks.service is stopped while it runs.
+		// ModeAuto therefore stops probing only after two probes in a row have failed.
+		before := c.probe.Last()
+		failedBefore := before != nil && before.Err != nil
+		return &docker.ProbeResult{Err: err, Final: err == nil || c.mode == ModeAuto && failedBefore}
 	})
 }
 

@@ -87,6 +87,11 @@ func TestDirectConformance(t *testing.T) {
 	})
 }
 
+func TestCommandsInDirectContainers(t *testing.T) {
+	c := rootEngine(t)
+	checkHelper(t, directRuntime(t, c, newCluster(t, c), false), imageOf(t, c, images.Busybox), "")
+}
+
 // waiting is a program that has started and continues with the rest of its script after finish.
 type waiting struct {
 	runtime.Container

@@ -36,7 +36,7 @@ var (
 
 // installInit builds initBinary when the first test needs it.
 var installInit = sync.OnceValue(func() error {
-	return programs.Install(context.Background(), filepath.Dir(initBinary), "ecs/cmd/ecs-init")
+	return programs.Install(context.Background(), filepath.Dir(initBinary), "ecs/cmd/ecs-init", "ecs/cmd/ecs-helper")
 })
 
 func TestMain(m *testing.M) { os.Exit(setUp(m)) }
@@ -145,7 +145,7 @@ func stateDir(t testing.TB) string {
 			t.Error(err)
 		}
 		for _, e := range left {
-			if !strings.HasPrefix(e.Name(), "init-") && !strings.HasPrefix(e.Name(), "template-") && e.Name() != "offline" { // shared by all containers
+			if !strings.HasPrefix(e.Name(), "init-") && !strings.HasPrefix(e.Name(), "helper-") && !strings.HasPrefix(e.Name(), "template-") && e.Name() != "offline" { // shared by all containers
 				t.Errorf("left in the state directory: %s", e.Name())
 			}
 		}

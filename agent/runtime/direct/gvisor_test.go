@@ -85,4 +85,5 @@ func TestTasksInGVisor(t *testing.T) {
 			t.Errorf("%s: got %q, %q, %v, %+v; want %q", tt.script, res.stdout, res.stderr, res.err, res.exit, tt.want)
 		}
 	}
+	checkHelper(t, r, busybox, task.IsolationGVisor)
 }

@@ -49,7 +49,8 @@ type Config struct {
 	EgressDeny []string
 	// Mode says what starts the containers of tasks.
 	Mode Mode
-	// InitBinary is the path of ecs-init, which is PID 1 of every container.
+	// InitBinary is the path of ecs-init, which is PID 1 of every container. Tasks can accept
+	// commands only if ecs-helper is in the same directory.
 	InitBinary string
 	// StateDir holds the directories and records of attempts, which the agent's next
 	// process reads. It must allow the execution of programs and belongs to this agent
@@ -137,6 +138,7 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 	if err != nil {
 		return runtime.Engine{}, err
 	}
+	e.Exec = r.dirs.HasHelper()
 	return e, nil
 }
 
@@ -184,8 +186,8 @@ func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int
 	if err != nil {
 		return 0, fmt.Errorf("list containers: %w", err)
 	}
-	// The leases of adopted attempts are renewed only after the first call, so that call
-	// leaves slow work to the next one.
+	// The first call leaves slow work to the next one, because the agent may have to wait for it
+	// before it can renew the leases of adopted attempts.
 	quickly := !r.reaped.Swap(true) && r.dirs.HasAttempts()
 	needed := r.templates.needed(keep)
 	if quickly {

@@ -11,6 +11,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/direct"
+	"ecs/internal/sandbox"
 	"ecs/internal/task"
 	"ecs/test/images"
 )
@@ -50,6 +51,11 @@ func TestEngineWithUserNamespaces(t *testing.T) {
 	if res := runRequest(t, r, requestOf(busybox, task.Spec{User: "65535", Command: []string{"id"}})); res.err == nil {
 		t.Errorf("the user that PID 1 is: got %+v, want it refused", res)
 	}
+
+	idle := openBox(t, r, busybox, task.Spec{Idle: true})
+	checkRights(idle)
+	_, err := idle.Run(t.Context(), sandbox.Command{Name: "n", Argv: []string{"id"}, User: "65535"}, 0)
+	idle.refused(err, sandbox.BadUser)
 
 	o := requestOf(busybox, task.Spec{Command: []string{"sh", "-c", "mkdir /out; date >/out/now; cat /proc/self/uid_map"}})
 	o.Output = runtime.Sink{Stdout: testWriter{t}, Stderr: testWriter{t}}

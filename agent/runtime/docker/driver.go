@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/containerd/errdefs"
 	engineapi "github.com/docker/docker/api/types/container"
@@ -205,7 +206,9 @@ func (d *Driver) Remove(ctx context.Context, id string) error { return d.engine.
 // left, as far as the engine still answers; Reap removes the rest.
 func (e *Engine) create(ctx context.Context, name string, c *engineapi.Config, h *engineapi.HostConfig) (string, error) {
 	id, err := e.createOnce(ctx, name, c, h)
-	if errdefs.IsConflict(err) {
+	// While the engine still creates the earlier container, its name is taken but discard can't find it
+	// (moby, daemon.create reserves the name first and registers the container last).
+	for pauses, began := retryPauses(), time.Now(); errdefs.IsConflict(err) && time.Since(began) < longCall && pauses.Wait(ctx) == nil; {
 		if err := e.discard(ctx, name); err != nil {
 			return "", fmt.Errorf("replace an earlier container: %w", err)
 		}
@@ -242,7 +245,12 @@ func (e *Engine) createOnce(ctx context.Context, name string, c *engineapi.Confi
 // discard removes the container of that name if it is this agent's. It returns no error
 // if there is none, and one if it belongs to another program.
 func (e *Engine) discard(ctx context.Context, name string) error {
-	found, err := e.inspect(ctx, name)
+	var found engineapi.InspectResponse
+	// If the engine is starting the container, it answers only after that start.
+	err := e.call(ctx, "inspect", longCall, func(ctx context.Context) (err error) {
+		found, err = e.client.ContainerInspect(ctx, name)
+		return err
+	})
 	if errdefs.IsNotFound(err) {
 		return nil
 	}

@@ -23,7 +23,8 @@
 //	mkdir PATH
 //	link PATH TARGET creates a symbolic link
 //
-// If the first word is none of these, the image does not have the command.
+// If the first word is none of these, the image does not have the command. An idle task runs until
+// it is stopped.
 //
 // Programs and their output outlive the agent: see Orphan.
 package fake

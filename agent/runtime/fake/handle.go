@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ecs/agent/runtime"
+	"ecs/internal/task"
 )
 
 // sigkilled is the exit code of a program that SIGKILL ended.
@@ -39,7 +40,7 @@ func (h *handle) Start(ctx context.Context) error {
 	if h.warm != nil && !h.warm.alive() {
 		return fmt.Errorf("start container: %w", runtime.ErrWarmGone)
 	}
-	script := slices.Concat(h.spec.Entrypoint, h.spec.Command)
+	script := scriptOf(&h.spec)
 	if !known(script[0]) {
 		return startFailed(fmt.Sprintf("no such command: %q", script[0]))
 	}
@@ -180,4 +181,12 @@ func (h *handle) Signal(ctx context.Context, signal syscall.Signal) error {
 	}
 	h.endNow(&runtime.Exit{Code: 128 + int(signal), Signal: name})
 	return nil
+}
+
+// scriptOf returns the program of a task. That of an idle task outlasts every run limit.
+func scriptOf(s *task.Spec) []string {
+	if s.Idle {
+		return []string{"sleep", (2 * task.MaxTimeout).String()}
+	}
+	return slices.Concat(s.Entrypoint, s.Command)
 }

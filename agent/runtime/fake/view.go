@@ -50,14 +50,14 @@ func (v view) Probe(ctx context.Context) (runtime.Engine, error) {
 	if err := v.call(ctx, 0); err != nil {
 		return runtime.Engine{}, err
 	}
-	return runtime.Engine{Description: "fake engine", Version: "1", APIVersion: "1", MilliCPU: 64_000, Memory: 64 << 30, Egress: true}, nil
+	return runtime.Engine{Description: "fake engine", Version: "1", APIVersion: "1", MilliCPU: 64_000, Memory: 64 << 30, Egress: true, Exec: true}, nil
 }
 
 func (v view) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
 	if err := v.call(ctx, v.e.delays().create); err != nil {
 		return nil, fmt.Errorf("create container: %w", err)
 	}
-	if len(o.Spec.Entrypoint)+len(o.Spec.Command) == 0 {
+	if len(scriptOf(&o.Spec)) == 0 {
 		return nil, startFailed("no command specified")
 	}
 	key := name{o.AttemptID.Task, o.AttemptID.Attempt}

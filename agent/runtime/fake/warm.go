@@ -115,7 +115,7 @@ func (p warmContainer) Renew(end time.Duration) {
 // Bind implements runtime.WarmContainer.
 func (p warmContainer) Bind(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
 	c, b := p.c, p.c.warm
-	if len(o.Spec.Entrypoint)+len(o.Spec.Command) == 0 {
+	if len(scriptOf(&o.Spec)) == 0 {
 		return nil, startFailed("no command specified")
 	}
 	b.mu.Lock()

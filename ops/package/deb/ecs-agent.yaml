@@ -1,4 +1,4 @@
-# The package of an agent, with its fence and the first process of its containers. Paths
+# The package of an agent, with its fence and the programs that it puts into containers. Paths
 # are those below the directory that ops/package/dist has installed everything into.
 name: ecs-agent
 version: ${VERSION}
@@ -18,6 +18,7 @@ scripts: {postinstall: deb/postinst, preremove: deb/prerm, postremove: deb/postr
 contents:
   - {src: usr/bin/ecs-agent, dst: /usr/bin/ecs-agent}
   - {src: usr/bin/ecs-fence, dst: /usr/bin/ecs-fence}
+  - {src: usr/bin/ecs-helper, dst: /usr/bin/ecs-helper}
   - {src: usr/bin/ecs-init, dst: /usr/bin/ecs-init}
   - {src: usr/lib/systemd/system/ecs-agent.service, dst: /usr/lib/systemd/system/ecs-agent.service}
   - {src: usr/lib/systemd/system/ecs-fence.service, dst: /usr/lib/systemd/system/ecs-fence.service}
@@ -30,6 +31,7 @@ contents:
   - {dst: /etc/ecs, type: dir, file_info: {mode: 0755}}
   - {src: usr/share/man/man8/ecs-agent.8.gz, dst: /usr/share/man/man8/ecs-agent.8.gz}
   - {src: usr/share/man/man8/ecs-fence.8.gz, dst: /usr/share/man/man8/ecs-fence.8.gz}
+  - {src: usr/share/man/man8/ecs-helper.8.gz, dst: /usr/share/man/man8/ecs-helper.8.gz}
   - {src: usr/share/man/man8/ecs-init.8.gz, dst: /usr/share/man/man8/ecs-init.8.gz}
   - {src: deb/copyright, dst: /usr/share/doc/ecs-agent/copyright}
   - {src: usr/share/doc/ecs/notices.gz, dst: /usr/share/doc/ecs-agent/notices.gz}

@@ -23,6 +23,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"ecs/agent/runtime"
@@ -38,7 +39,11 @@ type Config struct {
 }
 
 // Runtime runs attempts as processes.
-type Runtime struct{ cfg Config }
+type Runtime struct {
+	cfg Config
+	// dirs keeps Create and Reap apart, because an attempt that is assigned again gets the same directory.
+	dirs sync.Mutex
+}
 
 var _ runtime.Runtime = (*Runtime)(nil)
 
@@ -47,7 +52,7 @@ func New(cfg Config) (*Runtime, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make the directory of attempts: %w", err)
 	}
-	return &Runtime{cfg}, nil
+	return &Runtime{cfg: cfg}, nil
 }
 
 // Order is what a program is told to do.
@@ -85,6 +90,8 @@ func (r *Runtime) dir(tok task.AttemptID) string {
 
 // Create implements runtime.Runtime.
 func (r *Runtime) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {
+	r.dirs.Lock()
+	defer r.dirs.Unlock()
 	c := &container{dir: r.dir(o.AttemptID), program: r.cfg.Program, request: &o}
 	if err := (&container{dir: c.dir}).Remove(ctx); err != nil {
 		return nil, fmt.Errorf("replace what is there: %w", err)
@@ -114,6 +121,8 @@ func (r *Runtime) Adopt(_ context.Context, a runtime.Adoption) (runtime.Containe
 
 // Reap implements runtime.Runtime.
 func (r *Runtime) Reap(ctx context.Context, keep func(task.AttemptID) bool) (int, error) {
+	r.dirs.Lock()
+	defer r.dirs.Unlock()
 	entries, err := os.ReadDir(r.cfg.Dir)
 	if err != nil {
 		return 0, err

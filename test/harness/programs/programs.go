@@ -15,8 +15,8 @@ import (
 	"ecs/test/harness/lock"
 )
 
-// All are the packages of the five programs of ECS.
-var All = []string{"ecs/cmd/ecs-agent", "ecs/cmd/ecs-control", "ecs/cmd/ecs-fence", "ecs/cmd/ecs-init", "ecs/cmd/ecsctl"}
+// All are the packages of the six programs of ECS.
+var All = []string{"ecs/cmd/ecs-agent", "ecs/cmd/ecs-control", "ecs/cmd/ecs-fence", "ecs/cmd/ecs-helper", "ecs/cmd/ecs-init", "ecs/cmd/ecsctl"}
 
 // Install builds the main packages with these import paths, unless they are up to date, and copies the
 // programs into the existing directory dir. They are linked statically and without the race detector. The

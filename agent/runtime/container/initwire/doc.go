@@ -70,6 +70,21 @@ const (
 	// Path is PID 1's argv[0] and whole command line.
 	Path = Dir + "/" + Binary
 
+	// HelperBinary and HelperSocket are file names in Dir if the task accepts commands.
+	HelperBinary = "helper"
+	HelperSocket = "h"
+	// HelperPath is the path of ecs-helper in the container.
+	HelperPath = Dir + "/" + HelperBinary
+	// The second stage starts the helper with the argument Serve to be the program of an idle task, and
+	// with Detach to run beside a program.
+	Serve, Detach = "serve", "detach"
+	// Command is the argument with which the helper starts a second stage for a command. That stage
+	// gets a StartRequest on descriptor 3, and answers with Started or Failed. Started carries the
+	// terminal, or the pipes of standard input, output and error.
+	Command = "command"
+	// ReservedEnv tells such a stage the user id of PID 1 and the helper.
+	ReservedEnv = "ECS_INIT_RESERVED"
+
 	// Hold, as its only argument, makes PID 1 do nothing until it is killed.
 	Hold = "hold"
 

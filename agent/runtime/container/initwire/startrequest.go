@@ -25,7 +25,11 @@ func (o StartRequest) append(b []byte) []byte {
 	}
 	b = putInt(putInt(b, int64(o.RunLimit)), int64(o.Lease))
 	b = putInt(putInt(putInt(b, int64(o.OOMScoreAdj)), int64(o.Caps)), int64(o.Umask))
-	return putBools(putInt(putInt(b, int64(o.StopSignal)), int64(o.Grace)), o.Unpack)
+	b = putBools(putInt(putInt(b, int64(o.StopSignal)), int64(o.Grace)), o.Unpack, o.Helper != nil)
+	if h := o.Helper; h != nil {
+		b = putInt(putBytes(putBools(b, h.Idle), h.Nonce), h.Output)
+	}
+	return b
 }
 
 func (d *decoder) startRequest() StartRequest {
@@ -50,7 +54,12 @@ func (d *decoder) startRequest() StartRequest {
 		return o // from an earlier agent: during an upgrade it starts containers with the new init
 	}
 	o.StopSignal, o.Grace = int(d.int()), d.duration()
-	d.bools(&o.Unpack)
+	var helper bool
+	if d.bools(&o.Unpack, &helper); helper {
+		o.Helper = new(Helper)
+		d.bools(&o.Helper.Idle)
+		o.Helper.Nonce, o.Helper.Output = d.string(), d.offset()
+	}
 	return o
 }
 

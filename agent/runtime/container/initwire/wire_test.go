@@ -23,6 +23,7 @@ func everyMessage() []Message {
 		StdinTaken{Offset: 9, Closed: true},
 		Resume{1, 2}, Ack{3, 4}, Lease{time.Minute}, StdinClose{}, Resize{24, 80}, Signal{15}, Kill{}, Done{},
 		StartRequest{},
+		StartRequest{Unpack: true, Helper: &Helper{Idle: true, Nonce: "n", Output: 1 << 20}},
 		StartRequest{Argv: []string{"sh", "-c", ""}, Env: []string{"A=b"}, Workdir: "/w", User: "u:g", Groups: []string{"1"},
 			TTY: &Size{1, 2}, Stdin: StdinStream, Input: []byte("in"),
 			Files:    []File{{"f", 0o640, []byte("x")}, {Path: "e"}},

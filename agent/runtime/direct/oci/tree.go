@@ -13,8 +13,17 @@ import (
 
 // removeTree removes a directory that no process changes any more. It stops when ctx ends. Unlike
 // os.RemoveAll it does not keep a file open for each level, because a program can nest more directories than the
-// agent may open files.
+// agent may open files. Several calls may remove the same directory at once.
 func removeTree(ctx context.Context, top string) error {
+	for {
+		// If another call has removed the directory that this walk was in, the walk begins again at the top.
+		if err := walkAndRemove(ctx, top); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+}
+
+func walkAndRemove(ctx context.Context, top string) error {
 	dir, err := os.Open(top)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -37,9 +46,6 @@ func removeTree(ctx context.Context, top string) error {
 		fd, err = unix.Openat(int(dir.Fd()), next, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 		dir.Close()
 		dir = os.NewFile(uintptr(fd), next)
-	}
-	if _, gone := os.Lstat(top); errors.Is(gone, fs.ErrNotExist) {
-		return nil // by another removal at the same time
 	}
 	return fmt.Errorf("remove %s: %w", top, err)
 }

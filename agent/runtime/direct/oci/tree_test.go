@@ -24,3 +24,23 @@ func TestTreeDeeperThanTheLimitOfOpenFilesIsRemoved(t *testing.T) {
 		t.Errorf("got %v; the tree: %v; the file behind a link: %v", err, gone, lost)
 	}
 }
+
+// After a restart, both the sweeper and an attempt that is assigned again may remove the same container.
+func TestTreeCanBeRemovedTwiceAtOnce(t *testing.T) {
+	for range 20 {
+		top := filepath.Join(t.TempDir(), "top")
+		for _, name := range "abcdefghijklmnop" {
+			if err := os.MkdirAll(filepath.Join(top, string(name), "x/y/z"), 0o700); err != nil {
+				t.Fatal(err)
+			}
+		}
+		other := make(chan error)
+		go func() { other <- removeTree(t.Context(), top) }()
+		if err := errors.Join(removeTree(t.Context(), top), <-other); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := os.Lstat(top); err == nil {
+			t.Fatalf("%s is left", top)
+		}
+	}
+}

@@ -1,4 +1,6 @@
-package main
+// Package privilege has what ecs-init and ecs-helper need to protect themselves from the programs in
+// their container: a user of their own, few capabilities, and threads that are made in advance.
+package privilege
 
 import (
 	"errors"
@@ -13,35 +15,36 @@ import (
 	"ecs/agent/runtime/container/initwire"
 )
 
-// capSets are a thread's capabilities, one bit each.
-type capSets struct{ effective, permitted, inheritable uint64 }
+// Caps are a thread's capabilities, one bit each.
+type Caps struct{ Effective, Permitted, Inheritable uint64 }
 
-func capget() (capSets, error) {
+// Get returns the capabilities of this thread.
+func Get() (Caps, error) {
 	head := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var d [2]unix.CapUserData
 	if err := unix.Capget(&head, &d[0]); err != nil {
-		return capSets{}, fmt.Errorf("read capabilities: %w", err)
+		return Caps{}, fmt.Errorf("read capabilities: %w", err)
 	}
 	join := func(low, high uint32) uint64 { return uint64(high)<<32 | uint64(low) }
-	return capSets{join(d[0].Effective, d[1].Effective), join(d[0].Permitted, d[1].Permitted),
+	return Caps{join(d[0].Effective, d[1].Effective), join(d[0].Permitted, d[1].Permitted),
 		join(d[0].Inheritable, d[1].Inheritable)}, nil
 }
 
-func (c capSets) raw() (unix.CapUserHeader, [2]unix.CapUserData) {
+func (c Caps) raw() (unix.CapUserHeader, [2]unix.CapUserData) {
 	return unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, [2]unix.CapUserData{
-		{Effective: uint32(c.effective), Permitted: uint32(c.permitted), Inheritable: uint32(c.inheritable)},
-		{Effective: uint32(c.effective >> 32), Permitted: uint32(c.permitted >> 32), Inheritable: uint32(c.inheritable >> 32)},
+		{Effective: uint32(c.Effective), Permitted: uint32(c.Permitted), Inheritable: uint32(c.Inheritable)},
+		{Effective: uint32(c.Effective >> 32), Permitted: uint32(c.Permitted >> 32), Inheritable: uint32(c.Inheritable >> 32)},
 	}
 }
 
-// set sets this thread's capabilities.
-func (c capSets) set() error {
+// Set sets this thread's capabilities.
+func (c Caps) Set() error {
 	head, data := c.raw()
 	return unix.Capset(&head, &data[0])
 }
 
-// setEverywhere sets them for all threads of the process.
-func (c capSets) setEverywhere() error {
+// SetEverywhere sets them for all threads of the process.
+func (c Caps) SetEverywhere() error {
 	head, data := c.raw()
 	return onAllThreads(unix.SYS_CAPSET, uintptr(unsafe.Pointer(&head)), uintptr(unsafe.Pointer(&data[0])), 0)
 }
@@ -57,10 +60,10 @@ func onAllThreads(trap, a1, a2, a3 uintptr) error {
 	return nil
 }
 
-// becomeReserved changes PID 1 to the user that no task may have. It keeps the
+// BecomeReserved changes the process from root to the user that no task may have. It keeps the
 // container's capabilities for the second stage, and returns them.
-func becomeReserved() (uint64, error) {
-	caps, err := capget()
+func BecomeReserved() (uint64, error) {
+	caps, err := Get()
 	if err != nil {
 		return 0, err
 	}
@@ -68,7 +71,7 @@ func becomeReserved() (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if missing := own &^ caps.permitted; missing != 0 {
+	if missing := own &^ caps.Permitted; missing != 0 {
 		return 0, fmt.Errorf("the container lacks capabilities %#x; it needs %v", missing, initwire.OwnCaps)
 	}
 	if err := onAllThreads(unix.SYS_PRCTL, unix.PR_SET_KEEPCAPS, 1, 0); err != nil {
@@ -92,17 +95,10 @@ func becomeReserved() (uint64, error) {
 	if err := syscall.Setresuid(id, id, id); err != nil {
 		return 0, fmt.Errorf("change to the reserved user: %w", err)
 	}
-	if err := (capSets{effective: caps.permitted, permitted: caps.permitted}).setEverywhere(); err != nil {
+	if err := (Caps{Effective: caps.Permitted, Permitted: caps.Permitted}).SetEverywhere(); err != nil {
 		return 0, fmt.Errorf("restore capabilities: %w", err)
 	}
-	// After the change of ids this process is not dumpable, so root owns its files in
-	// /proc/1. Then a program that runs as root could write autogroup, which slows PID 1,
-	// and oom_score_adj. If the process is dumpable, the reserved user owns them. Tracing
-	// also requires that user, which no other process has, or CAP_SYS_PTRACE.
-	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 1, 0, 0, 0); err != nil {
-		return 0, fmt.Errorf("become the owner of /proc/1: %w", err)
-	}
-	return caps.permitted, nil
+	return caps.Permitted, nil
 }
 
 // lastID returns the greatest id that is both a user and a group of this user namespace.
@@ -137,13 +133,4 @@ func lastMapped(idMap string) (int, error) {
 		return 0, errors.New("it has no other id than root's")
 	}
 	return last, nil
-}
-
-// keepOnlyKill drops all capabilities that only the second stage needed.
-func keepOnlyKill() error {
-	const kill = 1 << unix.CAP_KILL
-	if err := (capSets{effective: kill, permitted: kill}).setEverywhere(); err != nil {
-		return fmt.Errorf("drop capabilities: %w", err)
-	}
-	return nil
 }

@@ -1,0 +1,179 @@
+package commands
+
+import (
+	"io"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"ecs/internal/sandbox"
+)
+
+// maxWaitingInputs is how many calls may wait while another call writes to a command's input. A
+// waiting call does not notice that its client has disconnected, so every retry of that client adds
+// one. Beyond the limit the oldest call is refused, because its client is the most likely to be gone.
+const maxWaitingInputs = 8
+
+var errInputClosed = sandbox.Refuse(sandbox.InputClosed, "the command's standard input is closed: it was not started with open_stdin, or it has been closed, or the command has ended")
+
+// input is the standard input of a command.
+type input struct {
+	file      *os.File
+	tty, open bool // open: calls may add to the input that the command began with
+
+	mu      sync.Mutex
+	waiting []chan struct{} // one for each call in awaitTurn, oldest first; closing it refuses that call
+
+	// turn is the lock for the fields below. It is a channel so that a call can stop waiting for it.
+	// It is held during a write, and from the command's start until begin has returned.
+	turn   chan struct{}
+	taken  int64 // how much of the input of calls was written
+	last   byte  // the last byte that was written
+	closed bool
+}
+
+func newInput(file *os.File, spec *sandbox.Command) *input {
+	in := &input{file: file, tty: spec.TTY != nil, open: spec.OpenStdin, last: '\n', turn: make(chan struct{}, 1)}
+	in.turn <- struct{}{}
+	return in
+}
+
+// awaitTurn waits until the caller may write. Unless it fails, the caller must call endTurn.
+func (in *input) awaitTurn() error {
+	refused := make(chan struct{})
+	in.mu.Lock()
+	if in.waiting = append(in.waiting, refused); len(in.waiting) > maxWaitingInputs {
+		close(in.waiting[0])
+		in.waiting = in.waiting[1:]
+	}
+	in.mu.Unlock()
+	select {
+	case in.turn <- struct{}{}:
+		in.mu.Lock()
+		defer in.mu.Unlock()
+		in.waiting = slices.DeleteFunc(in.waiting, func(other chan struct{}) bool { return other == refused })
+		return nil
+	case <-refused:
+		return sandbox.Refuse(sandbox.TooMany, "the command does not read its input, and %d later calls wait for it too: wait until it reads, or kill it", maxWaitingInputs)
+	}
+}
+
+func (in *input) endTurn() { <-in.turn }
+
+// begin writes the input that came with the command.
+func (in *input) begin(data []byte) {
+	defer in.endTurn()
+	_, _ = in.writeLocked(data) // a command need not read its input
+	if !in.open && (!in.tty || len(data) > 0) {
+		in.closeLocked()
+	}
+}
+
+func (in *input) writeLocked(data []byte) (n int, err error) {
+	if len(data) == 0 {
+		return 0, nil
+	}
+	if n, err = in.file.Write(data); n > 0 {
+		in.last = data[n-1]
+	}
+	return n, err
+}
+
+// closeLocked closes a pipe. A terminal gets its end-of-file character, twice after an incomplete line.
+func (in *input) closeLocked() {
+	const endOfFile = 4
+	switch {
+	case in.closed:
+	case !in.tty:
+		in.file.Close()
+	case in.last == '\n' || in.last == '\r':
+		_, _ = in.file.Write([]byte{endOfFile})
+	default:
+		_, _ = in.file.Write([]byte{endOfFile, endOfFile})
+	}
+	in.closed = true
+}
+
+// put writes the part of data that was not written before, and closes the input if end is set. offset
+// is the position of data, or negative to append. It returns how much input the command has taken.
+func (in *input) put(offset int64, data []byte, end bool) (int64, error) {
+	if err := in.awaitTurn(); err != nil {
+		return 0, err
+	}
+	defer in.endTurn()
+	if offset > in.taken {
+		return 0, sandbox.Refuse(sandbox.Invalid, "the input begins at offset %d, but the command has got only %d bytes", offset, in.taken)
+	}
+	if offset >= 0 {
+		data = data[min(in.taken-offset, int64(len(data))):]
+	}
+	if len(data) > 0 && (in.closed || !in.open) {
+		return 0, errInputClosed
+	}
+	n, err := in.writeLocked(data)
+	if in.taken += int64(n); err != nil {
+		return 0, errInputClosed
+	}
+	if end {
+		in.closeLocked()
+	}
+	return in.taken, nil
+}
+
+// receive serves sandbox.OpInput.
+func (in *input) receive(conn *sandbox.Conn, offset int64, end bool) error {
+	if err := conn.SendReply(sandbox.Reply{}); err != nil {
+		return err
+	}
+	for buf := make([]byte, sandbox.MaxPiece); ; {
+		n, broken := conn.Read(buf)
+		if broken != nil && broken != io.EOF {
+			return broken
+		}
+		taken, err := in.put(offset, buf[:n], end && broken == io.EOF)
+		if err != nil {
+			return err
+		}
+		if broken == io.EOF {
+			return conn.SendReply(sandbox.Reply{Taken: taken})
+		}
+		if offset >= 0 {
+			offset += int64(n)
+		}
+	}
+}
+
+// resize sets the size of the terminal, if there is one. The kernel informs the command.
+func (in *input) resize(size sandbox.Size) {
+	if raw, err := in.file.SyscallConn(); err == nil && in.tty {
+		_ = raw.Control(func(fd uintptr) { // fails only if the command has ended
+			_ = unix.IoctlSetWinsize(int(fd), unix.TIOCSWINSZ, &unix.Winsize{Row: size.Rows, Col: size.Cols})
+		})
+	}
+}
+
+// Control serves sandbox.OpInput, OpSignal and OpResize.
+func (t *Table) Control(conn *sandbox.Conn, q sandbox.Request) error {
+	c, err := t.find(q.Name)
+	if err != nil {
+		return err
+	}
+	t.release(c) // these calls need no output
+	t.mu.Lock()
+	p := c.process
+	t.mu.Unlock()
+	switch {
+	case q.Op == sandbox.OpInput:
+		return c.input.receive(conn, q.Offset, q.Close)
+	case p == nil:
+		return sandbox.Refuse(sandbox.NoCommand, "the command %q has ended", q.Name)
+	case q.Op == sandbox.OpResize:
+		c.input.resize(q.Size)
+	default:
+		p.Signal(syscall.Signal(q.Signal))
+	}
+	return conn.SendReply(sandbox.Reply{})
+}

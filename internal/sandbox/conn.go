@@ -1,0 +1,184 @@
+package sandbox
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// A frame has one byte for its kind, four for the length of its payload (little-endian), and the payload.
+const (
+	frameJSON   byte = iota + 1 // a Request or a Reply
+	frameData                   // bytes
+	frameEnd                    // no more bytes follow in this direction
+	frameStdout                 // an offset of eight bytes, and output
+	frameStderr
+
+	headerBytes = 5
+	offsetBytes = 8
+	// MaxPiece is how many bytes of data or output one frame has at most.
+	MaxPiece = 32 << 10
+	// maxRequest holds the largest command that the API accepts, even if JSON escapes all of it.
+	maxRequest = 2 << 20
+	maxReply   = 64 << 10
+	maxMessage = 1 << 10
+)
+
+var errProtocol = errors.New("the stream of a call into a container is malformed")
+
+// Conn is the stream of one call. One goroutine may receive while another one sends.
+type Conn struct {
+	stream   io.ReadWriter
+	in, out  []byte
+	rest     []byte // the part of a Data frame that Read has not returned yet
+	finished bool   // Read has seen End
+}
+
+// NewConn returns the Conn of a stream. It reads no further than the frames that it returns.
+func NewConn(stream io.ReadWriter) *Conn { return &Conn{stream: stream} }
+
+func (c *Conn) send(kind byte, parts ...[]byte) error {
+	c.out = append(c.out[:0], kind, 0, 0, 0, 0)
+	for _, p := range parts {
+		c.out = append(c.out, p...)
+	}
+	binary.LittleEndian.PutUint32(c.out[1:], uint32(len(c.out)-headerBytes))
+	_, err := c.stream.Write(c.out)
+	return err
+}
+
+// next returns a frame whose payload is valid until the next call.
+func (c *Conn) next(most int) (kind byte, payload []byte, err error) {
+	var header [headerBytes]byte
+	if _, err := io.ReadFull(c.stream, header[:]); err != nil {
+		return 0, nil, unexpected(err)
+	}
+	length := binary.LittleEndian.Uint32(header[1:])
+	if int64(length) > int64(most) {
+		return 0, nil, fmt.Errorf("%w: a frame has %d bytes", errProtocol, length)
+	}
+	c.in = slices.Grow(c.in[:0], int(length))[:length]
+	_, err = io.ReadFull(c.stream, c.in)
+	return header[0], c.in, unexpected(err)
+}
+
+// unexpected replaces io.EOF, because every call says where it ends.
+func unexpected(err error) error {
+	if err == io.EOF {
+		return io.ErrUnexpectedEOF
+	}
+	return err
+}
+
+func (c *Conn) sendJSON(v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return c.send(frameJSON, text)
+}
+
+// SendRequest sends the first frame of a call.
+func (c *Conn) SendRequest(q Request) error { return c.sendJSON(q) }
+
+// Request receives the first frame of a call.
+func (c *Conn) Request() (q Request, err error) {
+	kind, payload, err := c.next(maxRequest)
+	if err == nil && (kind != frameJSON || json.Unmarshal(payload, &q) != nil) {
+		err = errProtocol
+	}
+	c.in = nil // a request may be large, and a call may last long
+	return q, err
+}
+
+// SendReply sends an answer.
+func (c *Conn) SendReply(r Reply) error {
+	if r.Error != nil {
+		r.Error = r.Error.printable()
+	}
+	return c.sendJSON(r)
+}
+
+// reply receives an answer. A refusal is returned as the error.
+func (c *Conn) reply() (Reply, error) {
+	kind, payload, err := c.next(maxReply)
+	if err != nil {
+		return Reply{}, err
+	}
+	return parseReply(kind, payload)
+}
+
+func parseReply(kind byte, payload []byte) (r Reply, err error) {
+	if kind != frameJSON || json.Unmarshal(payload, &r) != nil {
+		return Reply{}, errProtocol
+	}
+	if r.Error != nil {
+		return r, r.Error.printable()
+	}
+	return r, nil
+}
+
+// printable returns the error with a short message that has no control characters.
+func (e *Error) printable() *Error {
+	text := e.Message
+	if len(text) > maxMessage {
+		text = strings.ToValidUTF8(text[:maxMessage-3], "") + "..."
+	}
+	return &Error{e.Kind, strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return '?'
+		}
+		return r
+	}, text)}
+}
+
+// SendOutput sends at most MaxPiece bytes of standard output (stream 0) or standard error (1).
+func (c *Conn) SendOutput(stream int, offset int64, data []byte) error {
+	return c.send(frameStdout+byte(stream), binary.LittleEndian.AppendUint64(nil, uint64(offset)), data)
+}
+
+// Write sends bytes.
+func (c *Conn) Write(p []byte) (n int, err error) {
+	for piece := range slices.Chunk(p, MaxPiece) {
+		if err := c.send(frameData, piece); err != nil {
+			return n, err
+		}
+		n += len(piece)
+	}
+	return n, nil
+}
+
+// CloseWrite tells the other side that it has all bytes.
+func (c *Conn) CloseWrite() error { return c.send(frameEnd) }
+
+// Read receives bytes. It returns io.EOF only after the other side's CloseWrite, and an *Error if
+// that side has failed.
+func (c *Conn) Read(p []byte) (int, error) {
+	for len(c.rest) == 0 {
+		if c.finished {
+			return 0, io.EOF
+		}
+		kind, payload, err := c.next(maxReply)
+		switch {
+		case err != nil:
+			return 0, err
+		case kind == frameData:
+			c.rest = payload
+		case kind == frameEnd:
+			c.finished = true
+		default:
+			if _, err := parseReply(kind, payload); err != nil {
+				return 0, err
+			}
+			return 0, errProtocol
+		}
+	}
+	n := copy(p, c.rest)
+	c.rest = c.rest[n:]
+	return n, nil
+}

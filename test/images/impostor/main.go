@@ -1,0 +1,26 @@
+// Command impostor runs in a test's container, and tries to take the place of ecs-helper at the agent's
+// socket. It waits until that socket exists, sends a wrong nonce, and ends when the agent closes the
+// connection. It prints how many bytes it has received.
+package main
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"ecs/agent/runtime/container/initwire"
+)
+
+func main() {
+	for range time.Tick(10 * time.Millisecond) {
+		conn, err := net.Dial("unix", initwire.Dir+"/"+initwire.HelperSocket)
+		if err != nil {
+			continue
+		}
+		fmt.Fprintf(conn, "%064d", 0)
+		n, _ := io.Copy(io.Discard, conn) // a reset is a refusal too
+		fmt.Println(n)
+		return
+	}
+}
