@@ -57,6 +57,8 @@ type Config struct {
 	DialAgent   func(addr string) (*grpc.ClientConn, error) // an agent's output port
 	Peer        func(context.Context) (pki.Identity, error)
 
+	// E2B describes the sandboxes that E2B's clients create. The zero value means api.DefaultE2B.
+	E2B api.E2B
 	// WebhookGuard says which addresses webhooks may call.
 	WebhookGuard target.Guard
 	// PauseWebhooks keeps this node from calling webhooks while it leads.

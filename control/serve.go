@@ -61,13 +61,14 @@ func (s *Server) handlerFor(callers api.Authenticator) (*api.Handler, error) {
 	}
 	streams := relay.New(s.peers, s.agents)
 	cfg := api.Config{
-		Tasks: s.intake, Queue: s.intake, Batches: s.batches, Reader: s.peers, Explainer: s.scheduler, Images: s.scheduler, Outputs: streams, Inputs: streams, Agents: streams,
+		Tasks: s.intake, Queue: s.intake, Batches: s.batches, Reader: s.peers, Explainer: s.scheduler, Images: s.scheduler, Outputs: streams, Inputs: streams, Tunnels: streams, Agents: streams,
 		Logs:    relay.NewLogs(s.cfg.ID, s.cfg.Recent, s.store.Snapshot, s.directory, s.controls, s.agents),
 		Cluster: s, Keys: s.keys, Authority: s.authority, Sealer: s.cfg.Seal, Auth: callers,
 		Metrics: s.cfg.MetricsHandler, Log: s.cfg.Log, Version: s.cfg.Version, Stats: s.cfg.Metrics, Audit: s.cfg.Audit, AuditArgv: s.cfg.AuditArgv,
 		Limits: s.cfg.Limits, Proxies: s.cfg.Proxies, Registries: s.cfg.Registries, History: s.history, Change: s.peers.Change,
 		Pages:    func(w http.ResponseWriter, r *http.Request, v *api.Visit) { pages.Serve(w, r, v) },
 		BackedUp: s.health.BackedUp,
+		E2B:      s.cfg.E2B,
 		Webhooks: api.Webhooks{Guard: s.cfg.WebhookGuard, Tries: s.webhooks.LeadersTries(s.peers)},
 		NewID:    func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) },
 	}

@@ -54,6 +54,7 @@ type options struct {
 	instanceOptions
 	registryOptions
 	webhookOptions
+	e2bOptions
 	firstAdmin string      // KEY:HASH
 	givenKey   *access.Key // parsed from firstAdmin
 	caKey      string
@@ -88,6 +89,7 @@ func (o *options) define(fs *flag.FlagSet) {
 	o.instanceOptions.define(fs)
 	o.registryOptions.define(fs)
 	o.webhookOptions.define(fs)
+	o.e2bOptions.define(fs)
 	fs.StringVar(&o.firstAdmin, "first-admin-key", "", "`KEY:HASH` of the admin key that a new cluster begins with, with $sha256$ and the SHA-256 of its secret in hexadecimal as the hash; empty: the first leader draws a key and stores it in a file")
 	fs.StringVar(&o.sealKey, "seal-key", "/etc/ecs/seal.key", "`FILE` with the key that encrypts secrets in the replicated log")
 	fs.DurationVar(&o.drain, "drain", 20*time.Second, "`DURATION` to accept requests after the health check fails when the node stops or leaves, so that load balancers notice; the only control node stops without it")
@@ -144,7 +146,7 @@ func (o *options) check() error {
 	if _, err := tracing.Wanted(o.otlp, os.Getenv); err != nil {
 		faults = append(faults, err)
 	}
-	faults = append(faults, o.checkLimits(), o.checkPublic(), o.checkInstances(), o.checkRegistries(), o.checkWebhooks(), o.checkFirstAdmin())
+	faults = append(faults, o.checkLimits(), o.checkPublic(), o.checkInstances(), o.checkRegistries(), o.checkWebhooks(), o.checkE2B(), o.checkFirstAdmin())
 	if _, err := os.Stat(o.htpasswd); o.htpasswd == "" || o.htpasswd == defaultHtpasswd && errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(faults...) // only the keys of the replicated state
 	}

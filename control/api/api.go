@@ -3,13 +3,14 @@
 // small handler type for each resource, in a file named after the resource.
 //
 // Package codec parses and renders the JSON, package stream carries output and input, and
-// package limit counts what callers use.
+// package limit counts what callers use. Package e2b translates the calls of E2B's clients.
 //
 // The package does not schedule tasks. It declares what it needs of the control node as
 // small interfaces. It starts no goroutine that outlives its request.
 package api
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -20,6 +21,7 @@ import (
 	"github.com/armon/go-metrics"
 
 	"ecs/control/api/codec"
+	"ecs/control/api/e2b"
 	"ecs/control/api/limit"
 	"ecs/control/api/stream"
 	"ecs/control/auth"
@@ -39,6 +41,7 @@ type Config struct {
 	Explainer Explainer
 	Outputs   Outputs
 	Inputs    Inputs
+	Tunnels   Tunnels
 	Cluster   Cluster
 	Images    ImageStore
 	Logs      Logs
@@ -72,6 +75,8 @@ type Config struct {
 	CapAdd []string
 	// V1Memory is the memory of an API v1 task, in bytes. Default 1 GiB.
 	V1Memory int64
+	// E2B describes the sandboxes that E2B's clients create. The zero value means DefaultE2B.
+	E2B E2B
 	// Traces exports spans. If nil, a caller's trace context is passed on unchanged.
 	Traces Traces
 	// Audit receives a record of every change and every refused request. It may be nil.
@@ -82,6 +87,8 @@ type Config struct {
 	Pages Pages
 	// Stats receives the metrics of the HTTP API. It may be nil.
 	Stats *metrics.Metrics
+
+	callLimits callLimits // tests shorten them
 }
 
 // Change commits a command, and waits until this node has applied it. Its errors begin with what.
@@ -113,6 +120,7 @@ func New(cfg Config) *Handler {
 	submit := &submitter{tasks: cfg.Tasks, queue: cfg.Queue, state: view, sealer: cfg.Sealer, registries: cfg.Registries,
 		guard: cfg.Webhooks.Guard, callers: callers, pressure: pressure, audit: audit, newID: cfg.NewID, now: cfg.Now}
 	answers := &taskWriter{state: view, output: output, budget: budget, stats: stats{cfg.Stats}, stopping: attachments.Closing(), now: cfg.Now, log: log}
+	boxes := &sandboxes{state: view, tunnels: cfg.Tunnels, stopping: attachments.Closing(), limits: cmp.Or(cfg.callLimits, defaultCallLimits), log: log}
 	all := resources{
 		status:      &statusHandler{version: cfg.Version, dashboard: cfg.Pages != nil, cluster: cfg.Cluster, state: view, exporter: cfg.Metrics},
 		tasks:       &taskHandler{tasks: cfg.Tasks, state: view, submitter: submit, answers: answers, allowedCaps: cfg.CapAdd},
@@ -120,6 +128,10 @@ func New(cfg Config) *Handler {
 		v1:          &v1Handler{submitter: submit, answers: answers, queue: cfg.Queue, output: output, budget: budget, memory: cfg.V1Memory, now: cfg.Now, log: log},
 		output:      &outputHandler{state: view, output: output, agents: cfg.Outputs, log: log},
 		input:       &inputHandler{state: view, files: cfg.Inputs, attachments: attachments, audit: audit, log: log},
+		sandboxes:   boxes,
+		commands:    &commandHandler{budget: budget, audit: audit},
+		files:       &fileHandler{budget: budget},
+		ports:       &portHandler{attachments: attachments, audit: audit},
 		nodes:       &nodeHandler{cluster: cfg.Cluster, state: view, history: cfg.History},
 		overview:    &overviewHandler{cluster: cfg.Cluster, state: view, history: cfg.History, now: cfg.Now},
 		links:       &linkHandler{change: cfg.Change, keys: cfg.Auth, state: view, now: cfg.Now},
@@ -139,6 +151,8 @@ func New(cfg Config) *Handler {
 	root := &middleware{next: router, gate: gate, active: active, discarder: newDiscarder(), problems: problems,
 		observer: &observer{log: log, refusals: newRefusalSampler(), audit: audit, stats: stats{cfg.Stats}, traces: cfg.Traces},
 		proxies:  cfg.Proxies, pressure: pressure, stopping: attachments.Closing(), now: cfg.Now, log: log}
+	root.e2b = e2b.New(&e2bCluster{settings: cmp.Or(cfg.E2B, DefaultE2B()), tasks: cfg.Tasks, state: view, submitter: submit, sandboxes: boxes,
+		sessions: gate.sessions, budget: budget, audit: audit, problems: problems, now: cfg.Now})
 	if cfg.Pages != nil {
 		root.pages = &pageHandler{render: cfg.Pages, router: router, gate: gate, sessions: gate.sessions, links: all.links, problems: problems}
 		root.pages.addRoutes(router)

@@ -199,6 +199,10 @@ func (f *laggingNode) Stop(context.Context, task.ID, string, task.Outcome, strin
 	panic("no request stops a task")
 }
 
+func (f *laggingNode) MoveDeadline(context.Context, state.MoveDeadline) (*task.Task, error) {
+	panic("no request moves a deadline")
+}
+
 // Submit checks every new task against the ceilings at its place in the log.
 func (f *laggingNode) Submit(_ context.Context, t *task.Task, quota int) (*task.Task, bool, error) {
 	f.meanwhile()

@@ -52,16 +52,21 @@ func (g *gate) admitCaller(w http.ResponseWriter, r *http.Request) (end func(), 
 		return g.callers.Anonymous(r, time.Now())
 	}
 	key, secret, given := r.BasicAuth()
-	who, known := access.Principal{}, false
-	if given {
-		who, known = g.keys.Remembered(key, secret)
-	}
-	if !known {
-		if who, err = g.identify(w, r, key, secret, given); err != nil {
-			return nil, err
-		}
+	who, err := g.check(w, r, key, secret, given)
+	if err != nil {
+		return nil, err
 	}
 	return g.admitKey(r, who)
+}
+
+// check returns the principal of a key and its secret. given is false if the request has none.
+func (g *gate) check(w http.ResponseWriter, r *http.Request, key, secret string, given bool) (access.Principal, error) {
+	if given {
+		if who, known := g.keys.Remembered(key, secret); known {
+			return who, nil
+		}
+	}
+	return g.identify(w, r, key, secret, given)
 }
 
 // admitVisitor is like admitCaller for a page of the dashboard. A request with a session

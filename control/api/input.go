@@ -32,8 +32,8 @@ type fileSender interface {
 	SendFiles(ctx context.Context, t *task.Task, tar io.Reader) error
 }
 
-// ErrNotReady is returned by Inputs.SendFiles if the agent does not know the attempt yet, or
-// not any more.
+// ErrNotReady is returned by Inputs.SendFiles and the streams of Tunnels if the agent does not know
+// the attempt yet, or not any more.
 var ErrNotReady = errors.New("the attempt is not on its node now")
 
 // ErrDiskFull is returned by Inputs.SendFiles if the disk of the attempt's node is too full now.
@@ -199,9 +199,7 @@ func (b *sentBody) Read(p []byte) (int, error) {
 	b.begun.Store(true)
 	_ = b.control.SetReadDeadline(time.Now().Add(pieceWithin)) // fails only with the writers of tests, which have no deadlines
 	n, err := b.from.Read(p)
-	if err != nil {
-		_ = b.control.SetReadDeadline(time.Time{}) // net/http would take an expired one for a disconnect
-	}
+	_ = b.control.SetReadDeadline(time.Time{}) // net/http would end the request at it, even while nobody reads
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		b.err = fmt.Errorf("nothing came for %s", pieceWithin)

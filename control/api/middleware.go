@@ -9,9 +9,11 @@ import (
 	"net/http"
 	"net/netip"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
+	"ecs/control/api/e2b"
 	"ecs/control/api/limit"
 	"ecs/internal/access"
 	"ecs/internal/task"
@@ -52,7 +54,8 @@ func exchangeOf(r *http.Request) *exchange {
 // refused reports whether credentials, role or a limit were the reason for a refusal.
 func (x *exchange) refused() bool {
 	return x.status == http.StatusUnauthorized || x.status == http.StatusForbidden || x.status == http.StatusTooManyRequests ||
-		x.code == api.CodeQueueFull || x.code == api.CodeBusy
+		slices.Contains([]api.Code{api.CodeQueueFull, api.CodeBusy,
+			api.CodeUnauthorized, api.CodeForbidden, api.CodeRateLimited}, x.code) // the streams of E2B's clients refuse with the status 200
 }
 
 // middleware does what every request needs before and after its route: it sets the
@@ -61,6 +64,7 @@ func (x *exchange) refused() bool {
 type middleware struct {
 	next      http.Handler
 	pages     *pageHandler // nil if there is no dashboard
+	e2b       *e2b.Handler
 	gate      *gate
 	active    *activeRequests
 	discarder *discarder
@@ -101,7 +105,8 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		rec.Header().Set("Strict-Transport-Security", "max-age=63072000")
 	}
 	defer m.finish(rec, r)
-	end, ok := m.admit(rec, r)
+	to := m.entranceOf(r)
+	end, ok := m.admit(rec, r, to)
 	if !ok {
 		return
 	}
@@ -114,23 +119,38 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	r = r.WithContext(ctx)
 	if ctx.Err() != nil {
-		m.problems.fail(rec, r, ctx.Err())
+		to.refuse(rec, r, ctx.Err())
 		return
 	}
-	m.next.ServeHTTP(rec, r)
+	to.next.ServeHTTP(rec, r)
+}
+
+// entrance is how one kind of request is checked, refused and served.
+type entrance struct {
+	check  func(http.ResponseWriter, *http.Request) (end func(), err error)
+	refuse func(http.ResponseWriter, *http.Request, error)
+	next   http.Handler
+}
+
+// entranceOf tells the dashboard, E2B's API and the API itself apart.
+func (m *middleware) entranceOf(r *http.Request) entrance {
+	switch {
+	case m.pages != nil && strings.HasPrefix(r.URL.Path, PagesPath):
+		return entrance{m.gate.admitVisitor, m.pages.refuse, m.next}
+	case e2b.Owns(r):
+		exchangeOf(r).route = m.e2b.Route(r)
+		return entrance{m.gate.admitE2B, m.e2b.Refuse, m.e2b}
+	}
+	return entrance{m.gate.admitCaller, m.problems.fail, m.next}
 }
 
 // admit has the gate check a request. If the request is refused, admit sends the answer and
 // returns false. Otherwise, the caller must call end when the request is done.
-func (m *middleware) admit(w http.ResponseWriter, r *http.Request) (end func(), ok bool) {
-	check, refuse := m.gate.admitCaller, m.problems.fail
-	if m.pages != nil && strings.HasPrefix(r.URL.Path, PagesPath) {
-		check, refuse = m.gate.admitVisitor, m.pages.refuse
-	}
-	end, err := check(w, r)
+func (m *middleware) admit(w http.ResponseWriter, r *http.Request, to entrance) (end func(), ok bool) {
+	end, err := to.check(w, r)
 	if err != nil {
 		m.discarder.discardBody(w, r)
-		refuse(w, r, err)
+		to.refuse(w, r, err)
 	}
 	return end, err == nil
 }
@@ -220,6 +240,9 @@ func (rec *recorder) FlushError() error {
 	defer rec.clearDeadline()
 	return rec.control.Flush()
 }
+
+// Flush implements http.Flusher, which Connect requires for streams. The next write reports an error.
+func (rec *recorder) Flush() { _ = rec.FlushError() }
 
 // Unwrap gives http.ResponseController access to the connection.
 func (rec *recorder) Unwrap() http.ResponseWriter { return rec.ResponseWriter }

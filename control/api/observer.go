@@ -17,6 +17,7 @@ import (
 	"ecs/control/api/codec"
 	"ecs/control/api/limit"
 	"ecs/internal/access"
+	"ecs/internal/sandbox"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"
@@ -72,7 +73,7 @@ func (o *observer) finished(r *http.Request, took time.Duration, aborted bool) {
 // logRequest logs a request. Some refused requests are left out, see refusalSampler.
 func (o *observer) logRequest(r *http.Request, x *exchange, took time.Duration, aborted bool) {
 	level := slog.LevelDebug
-	if r.Method != http.MethodGet && r.Method != http.MethodHead || x.status >= http.StatusInternalServerError {
+	if r.Method != http.MethodGet && r.Method != http.MethodHead && !x.keystroke() || x.status >= http.StatusInternalServerError {
 		level = slog.LevelInfo
 	}
 	if !o.log.Enabled(r.Context(), level) {
@@ -183,13 +184,25 @@ func (a *auditor) started(r *http.Request, x *exchange) {
 	a.note(r, x, "begun", a.requestAttrs(r, x))
 }
 
-// request records changes and refused requests. Successful reads are only in the log.
+// auditedReads are the routes for GET that reach into a task.
+var auditedReads = map[string]bool{
+	"/v2/tasks/:id/attach": true, "/v2/tasks/:id/file": true, "/v2/tasks/:id/archive": true, "/v2/tasks/:id/ports/:port": true,
+	"/files": true, // of E2B's API
+}
+
+// keystroke reports whether a request is one of the many that a terminal makes for a single command.
+func (x *exchange) keystroke() bool {
+	return x.route == "/v2/tasks/:id/exec/:name/input" || x.route == "/v2/tasks/:id/exec/:name/resize" ||
+		x.route == "/process.Process/SendInput" || x.route == "/process.Process/Update" // of E2B's API
+}
+
+// request records changes, auditedReads and refused requests. Other reads and keystrokes are only in the log.
 func (a *auditor) request(r *http.Request, x *exchange, took time.Duration) {
 	if a.stream == nil {
 		return
 	}
-	read := (r.Method == http.MethodGet || r.Method == http.MethodHead) && !strings.HasSuffix(x.route, "/attach")
-	if read && !x.refused() {
+	read := (r.Method == http.MethodGet || r.Method == http.MethodHead) && !auditedReads[x.route]
+	if (read || x.keystroke()) && !x.refused() {
 		return
 	}
 	attrs := append(a.requestAttrs(r, x), slog.Int("status", x.status), slog.Duration("took", took))
@@ -243,6 +256,9 @@ func (a *auditor) taskAttrs(s *task.Spec) []slog.Attr {
 	if s.Isolation != "" {
 		attrs = append(attrs, slog.String("isolation", string(s.Isolation)))
 	}
+	if s.Exec {
+		attrs = append(attrs, slog.Bool("exec", true), slog.Bool("idle", s.Idle))
+	}
 	if s.DefaultCaps {
 		attrs = append(attrs, slog.String("capabilities", codec.CapabilitySet(s)))
 	}
@@ -252,11 +268,24 @@ func (a *auditor) taskAttrs(s *task.Spec) []slog.Attr {
 	if a.argv {
 		return append(attrs, slog.Any("entrypoint", s.Entrypoint), slog.Any("argv", s.Command))
 	}
-	text, err := json.Marshal([][]string{s.Entrypoint, s.Command})
-	if err != nil { // can't happen with strings
-		return attrs
+	return append(attrs, a.argvHash(s.Entrypoint, s.Command))
+}
+
+// commandAttrs is like taskAttrs for a command in a running task.
+func (a *auditor) commandAttrs(c sandbox.Command) []slog.Attr {
+	if a.stream == nil {
+		return nil
 	}
-	return append(attrs, slog.String("argv_hash", hex.EncodeToString(a.mac(text))))
+	attrs := []slog.Attr{slog.String("command", c.Name), slog.String("user", c.User)}
+	if a.argv {
+		return append(attrs, slog.Any("argv", c.Argv))
+	}
+	return append(attrs, a.argvHash(nil, c.Argv))
+}
+
+func (a *auditor) argvHash(entrypoint, command []string) slog.Attr {
+	text, _ := json.Marshal([][]string{entrypoint, command}) // can't fail with strings
+	return slog.String("argv_hash", hex.EncodeToString(a.mac(text)))
 }
 
 func host(addr string) string {

@@ -107,9 +107,12 @@ func (d *description) check(method, path, body string, a answer) error {
 		d.mu.Lock()
 		d.seen[name+" "+strconv.Itoa(a.status)] = true
 		d.mu.Unlock()
-		if strings.HasSuffix(kind, "json") && len(a.body) > 0 {
-			if err := d.fits(pointer+"/content/"+strictjson.Escape(kind)+"/schema", a.body); err != nil {
-				return fmt.Errorf("%s returns %d %s: %w", name, a.status, a.body, err)
+		for line := range bytes.Lines(a.body) { // a document has one line
+			if !strings.HasSuffix(kind, "json") {
+				break
+			}
+			if err := d.fits(pointer+"/content/"+strictjson.Escape(kind)+"/schema", line); err != nil {
+				return fmt.Errorf("%s returns %d %s: %w", name, a.status, line, err)
 			}
 		}
 		if a.status < 300 && strings.HasSuffix(name, "/tasks") && method == http.MethodPost {

@@ -57,6 +57,9 @@ func callsOf(w *world) map[string]func() int {
 			_ = c.conn.Close(websocket.StatusNormalClosure, "")
 			return http.StatusSwitchingProtocols
 		},
+		"POST /v2/tasks/{id}/deadline": func() int {
+			return w.do(post, "/v2/tasks/"+waiting()+"/deadline", `{"in":"1m"}`).status
+		},
 		"GET /v2/nodes":      call(get, "/v2/nodes", ""),
 		"GET /v2/nodes/{id}": call(get, "/v2/nodes/a1", ""),
 		"POST /v2/nodes/{id}/drain": func() int {
@@ -112,6 +115,7 @@ func callsOf(w *world) map[string]func() int {
 		"GET /docs":                call(get, "/docs", ""),
 		"GET /":                    call(get, "/", ""),
 	}
+	maps.Copy(calls, sandboxCallsOf(w))
 	for _, v := range []string{"/v1.0/", "/v1.1/"} {
 		body := `{"docker_image":"busybox:1","cmd":["true"]}`
 		if v == "/v1.0/" {
@@ -153,7 +157,7 @@ func TestEveryOperationAnswersAsDescribed(t *testing.T) {
 			continue
 		}
 		d.mu.Lock()
-		for _, code := range []string{"200", "201", "202", "501"} {
+		for _, code := range []string{"200", "201", "202", "204", "501"} {
 			if d.seen[name+" "+code] {
 				status = 0
 			}
@@ -194,7 +198,9 @@ func (w *world) runsV1() {
 
 // The service accepts every example request in openapi.yaml.
 func TestExamplesAreAccepted(t *testing.T) {
-	w := newWorld(t)
+	w := newSandboxWorld(t)
+	id, _ := w.sandbox()
+	names := strings.NewReplacer("{id}", string(id), "{name}", "c")
 	w.runsV1()
 	var doc struct {
 		Paths map[string]map[string]yaml.Node
@@ -221,7 +227,7 @@ func TestExamplesAreAccepted(t *testing.T) {
 				t.Fatal(err)
 			}
 			tried++
-			if a := w.do(http.MethodPost, path, string(body)); a.status >= 300 {
+			if a := w.do(http.MethodPost, names.Replace(path), string(body)); a.status >= 300 {
 				t.Errorf("example %s of %s: got %d %s", name, path, a.status, a.body)
 			}
 		}

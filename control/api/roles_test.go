@@ -35,7 +35,14 @@ func allowedCallers() map[string]string {
 		"POST /v2/tasks": runners, "GET /v2/tasks": runners, "GET /v2/tasks/:id": runners, "GET /v2/tasks/:id/output": runners,
 		"GET /v2/tasks/:id/outputs": runners, "GET /v2/tasks/:id/events": runners, "POST /v2/tasks/:id/cancel": runners,
 		"GET /v2/tasks/:id/attach": runners, "PUT /v2/tasks/:id/files": runners, "GET /v2/logs": runners,
-		"GET /v2/overview": runners, "POST /v2/dashboard/links": runners,
+		"GET /v2/overview": runners, "POST /v2/dashboard/links": runners, "POST /v2/tasks/:id/deadline": runners,
+
+		"POST /v2/tasks/:id/exec": runners, "GET /v2/tasks/:id/exec": runners, "GET /v2/tasks/:id/exec/:name": runners,
+		"GET /v2/tasks/:id/exec/:name/output": runners, "POST /v2/tasks/:id/exec/:name/input": runners,
+		"POST /v2/tasks/:id/exec/:name/signal": runners, "POST /v2/tasks/:id/exec/:name/resize": runners,
+		"GET /v2/tasks/:id/file": runners, "PUT /v2/tasks/:id/file": runners, "DELETE /v2/tasks/:id/file": runners,
+		"GET /v2/tasks/:id/stat": runners, "GET /v2/tasks/:id/directory": runners, "GET /v2/tasks/:id/archive": runners,
+		"PUT /v2/tasks/:id/archive": runners, "GET /v2/tasks/:id/ports/:port": runners,
 
 		"POST /v2/batches": runners, "GET /v2/batches": runners, "GET /v2/batches/:id": runners, "GET /v2/batches/:id/results": runners,
 		"POST /v2/batches/:id/cancel": runners, "POST /v2/batches/:id/retry": runners,

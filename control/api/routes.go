@@ -30,6 +30,10 @@ type resources struct {
 	v1          *v1Handler
 	output      *outputHandler
 	input       *inputHandler
+	sandboxes   *sandboxes
+	commands    *commandHandler
+	files       *fileHandler
+	ports       *portHandler
 	nodes       *nodeHandler
 	overview    *overviewHandler
 	links       *linkHandler
@@ -47,6 +51,7 @@ type resources struct {
 // routes returns all routes. openapi.yaml describes them, and roleFor says who may use them.
 func (h resources) routes() []route {
 	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
+	inside := h.sandboxes.serve
 	list := []route{
 		{get, "/", h.status.index, true},
 		{get, "/docs", docs.ServePage, true},
@@ -57,11 +62,28 @@ func (h resources) routes() []route {
 		{get, "/v2/tasks", h.tasks.list, false},
 		{get, "/v2/tasks/:id", h.tasks.get, false},
 		{post, "/v2/tasks/:id/cancel", h.tasks.cancel, false},
+		{post, "/v2/tasks/:id/deadline", noQuery(h.tasks.moveDeadline), false},
 		{get, "/v2/tasks/:id/output", h.output.raw, false},
 		{get, "/v2/tasks/:id/outputs", noQuery(h.output.archive), false},
 		{get, "/v2/tasks/:id/events", noQuery(h.output.events), false},
 		{get, "/v2/tasks/:id/attach", h.input.attach, false},
 		{http.MethodPut, "/v2/tasks/:id/files", noQuery(h.input.sendFiles), false},
+
+		{post, "/v2/tasks/:id/exec", inside(h.commands.start), false},
+		{get, "/v2/tasks/:id/exec", noQuery(inside(h.commands.list)), false},
+		{get, "/v2/tasks/:id/exec/:name", inside(h.commands.get), false},
+		{get, "/v2/tasks/:id/exec/:name/output", inside(h.commands.follow), false},
+		{post, "/v2/tasks/:id/exec/:name/input", inside(h.commands.input), false},
+		{post, "/v2/tasks/:id/exec/:name/signal", noQuery(inside(h.commands.signal)), false},
+		{post, "/v2/tasks/:id/exec/:name/resize", noQuery(inside(h.commands.resize)), false},
+		{get, "/v2/tasks/:id/file", inside(h.files.read), false},
+		{http.MethodPut, "/v2/tasks/:id/file", inside(h.files.write), false},
+		{del, "/v2/tasks/:id/file", noBody(inside(h.files.remove)), false},
+		{get, "/v2/tasks/:id/stat", inside(h.files.stat), false},
+		{get, "/v2/tasks/:id/directory", inside(h.files.directory), false},
+		{get, "/v2/tasks/:id/archive", inside(h.files.pack), false},
+		{http.MethodPut, "/v2/tasks/:id/archive", inside(h.files.unpack), false},
+		{get, "/v2/tasks/:id/ports/:port", noQuery(inside(h.ports.connect)), false},
 
 		{post, "/v2/batches", noQuery(h.batches.submit), false},
 		{get, "/v2/batches", h.batches.list, false},
@@ -135,6 +157,12 @@ func roleFor(rt route) access.Role {
 	return access.Admin
 }
 
+// withoutHead has the routes for GET that have an effect, or whose answer has no end that is known.
+var withoutHead = map[string]bool{
+	"/v2/tasks/:id/events": true, "/v2/tasks/:id/attach": true, "/v2/tasks/:id/exec/:name/output": true,
+	"/v2/tasks/:id/file": true, "/v2/tasks/:id/archive": true, "/v2/tasks/:id/ports/:port": true,
+}
+
 // isOperator reports whether the caller may see and stop the tasks of other keys.
 func isOperator(r *http.Request) bool { return exchangeOf(r).principal.Role.May(access.Operate) }
 
@@ -155,7 +183,7 @@ func newRouter(routes []route, problems *problemWriter) (*httprouter.Router, map
 	for _, rt := range routes {
 		served := serve(rt, problems)
 		router.Handle(rt.method, rt.path, served)
-		if rt.method == http.MethodGet && !strings.HasSuffix(rt.path, "/events") && !strings.HasSuffix(rt.path, "/attach") {
+		if rt.method == http.MethodGet && !withoutHead[rt.path] {
 			router.Handle(http.MethodHead, rt.path, served)
 		}
 		if rt.open {

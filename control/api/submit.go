@@ -24,7 +24,7 @@ import (
 	"ecs/proto/api"
 )
 
-// Tasks submits and stops tasks. Errors that a caller can act on are *task.Error.
+// Tasks submits and stops tasks, and moves their deadlines. Errors that a caller can act on are *task.Error.
 type Tasks interface {
 	// Submit commits a new task. existed is true if an earlier request with the same
 	// idempotency key created the returned task. quota is how many tasks of its owner may
@@ -34,6 +34,8 @@ type Tasks interface {
 	// operator, who may stop any task. grace replaces that of the task; see
 	// task.Task.StopGrace.
 	Stop(ctx context.Context, id task.ID, owner string, outcome task.Outcome, reason string, grace time.Duration) (*task.Task, error)
+	// MoveDeadline moves the deadline of a task, and returns the task.
+	MoveDeadline(ctx context.Context, move state.MoveDeadline) (*task.Task, error)
 }
 
 // Queue tells whether the cluster can accept another task.
@@ -240,12 +242,18 @@ func fitDefaults(s *task.Spec, version task.API, c *access.Ceilings) {
 			longest = c.Run // the task will be refused for its grace period
 		}
 		s.Timeouts.Run = min(task.DefaultRun, longest)
+		if s.Idle { // a first deadline beyond the ceiling is refused, because the task could not reach it
+			s.Timeouts.Run = max(min(task.MaxTimeout, longest), s.Timeouts.Total)
+		}
 	}
 	if s.Resources.MilliCPU == 0 && c.MilliCPU > 0 {
 		s.Resources.MilliCPU = min(task.DefaultMilliCPU, c.MilliCPU)
 	}
 	if s.Resources.Memory == 0 && c.Memory > 0 {
 		s.Resources.Memory = min(task.DefaultMemory, c.Memory)
+		if s.Exec { // a ceiling that is too low for the helper refuses the task
+			s.Resources.Memory = max(s.Resources.Memory, task.MinExecMemory)
+		}
 	}
 }
 

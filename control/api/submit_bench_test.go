@@ -42,6 +42,10 @@ func (instant) Stop(context.Context, task.ID, string, task.Outcome, string, time
 	return nil, codec.NoSuchTask()
 }
 
+func (instant) MoveDeadline(context.Context, state.MoveDeadline) (*task.Task, error) {
+	return nil, codec.NoSuchTask()
+}
+
 // BenchmarkSubmitAndWait measures what a task costs the node that accepts it, without the
 // replicated state.
 func BenchmarkSubmitAndWait(b *testing.B) { benchmarkSubmit(b, nil, "HTTP/1.1 200 ") }

@@ -55,6 +55,7 @@ type world struct {
 	catchUp  func() // called by Sync, unless it fails
 	drained  map[task.NodeID]bool
 	keys     fakeInputs
+	helper   fakeHelper
 	logs     LogsFound
 	capacity WarmCapacity
 	search   LogSearch // the last search
@@ -123,7 +124,7 @@ func newWorldOn(t *testing.T, server func(*http.Server), changes ...func(*Config
 		info: ClusterInfo{Name: "test", Node: "c1", Version: "1.2.3", Leader: "c1", Term: 3,
 			Voters: []Voter{{ID: "c1", Addr: "c1:7449", Voter: true}, {ID: "c2", Addr: "c2:7449", Name: "dead-2"}}, Members: []Member{{ID: "c1", Role: "control", Zone: "a", Version: "1.2.3", HTTPAddr: "c1:8448"}}}}
 	w.explain = func(context.Context) (string, int, error) { return "0 of 1 nodes can take it", 2, nil }
-	cfg := Config{Tasks: w, Reader: w, Explainer: w, Outputs: w, Inputs: &w.keys, Cluster: w, Images: w, Logs: w, Agents: w, Keys: w, Authority: w, Sealer: seals{},
+	cfg := Config{Tasks: w, Reader: w, Explainer: w, Outputs: w, Inputs: &w.keys, Tunnels: &w.helper, Cluster: w, Images: w, Logs: w, Agents: w, Keys: w, Authority: w, Sealer: seals{},
 		Auth:    pairs{alice: "a-secret", bob: "b-secret", olga: "o-secret", root: "r-secret"},
 		Metrics: http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) { io.WriteString(rw, "ecs_up 1\n") }),
 		Log:     slog.New(slog.NewTextHandler(t.Output(), nil)), NewID: w.newID, Version: "1.2.3", Stats: telemetry.Discard()}
@@ -218,6 +219,11 @@ func (w *world) Submit(_ context.Context, t *task.Task, quota int) (*task.Task, 
 
 func (w *world) Stop(_ context.Context, id task.ID, owner string, outcome task.Outcome, reason string, grace time.Duration) (*task.Task, error) {
 	out := w.apply(state.Stop{Task: id, Owner: owner, Outcome: outcome, Reason: reason, Grace: grace})
+	return out.Task, out.Err
+}
+
+func (w *world) MoveDeadline(_ context.Context, move state.MoveDeadline) (*task.Task, error) {
+	out := w.apply(move)
 	return out.Task, out.Err
 }
 

@@ -34,6 +34,9 @@ func outcomeBadge(outcome string, exit *int) badge {
 }
 
 func commandOf(s api.Spec) string {
+	if s.Idle {
+		return "(no program of its own)"
+	}
 	return cmp.Or(shell(slices.Concat(s.Entrypoint, s.Command)), "(the image's own command)")
 }
 
@@ -105,6 +108,8 @@ func (r taskRow) Why() string {
 		return sentence(r.WithNodeNames(r.ending()))
 	case r.Stopping != "":
 		return "The program was asked to stop, and is killed if it has not ended after its grace period."
+	case r.State == api.StateRunning && r.Spec.Idle:
+		return sentence("the task accepts commands on " + node + " until it is cancelled or reaches its deadline")
 	case r.State == api.StateRunning:
 		return sentence("the program is running on " + node)
 	case r.State == api.StateAssigned && r.Spec.AwaitFiles:
@@ -124,6 +129,8 @@ func (r taskRow) ending() string {
 		return "the program was killed because it needed more than its " + size(int64(r.Spec.Resources.Memory)) + " of memory"
 	case r.Outcome == api.OutcomeTimedOut:
 		return "the program was stopped at its time limit of " + duration(time.Duration(r.Spec.Timeouts.Run))
+	case r.Outcome == api.OutcomeDeadlineExceeded && r.Spec.Idle:
+		return "the task has reached its deadline"
 	case r.Outcome == api.OutcomeCancelled && strings.HasPrefix(r.Reason, "cancelled"):
 		return "the task was " + r.Reason
 	case r.Outcome == api.OutcomeCancelled:

@@ -59,6 +59,9 @@ func checkTemplate(t *strictjson.Fields, s *task.Spec) {
 	if s.OpenStdin {
 		t.Faults.Add(t.At("open_stdin"), "", "is not possible in a batch; give each item its stdin")
 	}
+	if s.Idle {
+		t.Faults.Add(t.At("idle"), "", "is not possible in a batch, whose items need a program; submit each idle task separately")
+	}
 	if s.AwaitFiles {
 		t.Faults.Add(t.At("await_files"), "", "is not possible in a batch; send the files as files_tar, which may have %s", api.Size(api.MaxBatchFiles))
 	}

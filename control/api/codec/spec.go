@@ -87,6 +87,7 @@ func parseSpec(o *strictjson.Fields, r *Request, allowedCaps []string) {
 	}
 	parseLabels(o, s)
 	s.Retention = o.Duration("retention", time.Second, maxRetention)
+	parseExec(o, s)
 }
 
 // renderSpec is the opposite of parseSpec. Of secrets and input it shows only names and sizes.
@@ -95,7 +96,7 @@ func renderSpec(s *task.Spec) api.Spec {
 		Image: s.Image, Pull: string(s.Pull), Command: s.Command, Entrypoint: s.Entrypoint, Env: s.Env, SecretEnv: s.SecretEnvNames,
 		Workdir: s.Workdir, User: s.User, Ulimits: texts(s.Ulimits), Capabilities: CapabilitySet(s), CapAdd: s.CapAdd,
 		Network: string(s.Network), Isolation: string(s.Isolation), StopSignal: s.StopSignal,
-		StdinBytes: s.StdinSize, OpenStdin: s.OpenStdin, TTY: s.TTY,
+		StdinBytes: s.StdinSize, OpenStdin: s.OpenStdin, TTY: s.TTY, Exec: s.Exec, Idle: s.Idle,
 		Files: renderFiles(s.Files), FilesTarBytes: s.FilesTarSize, AwaitFiles: s.AwaitFiles, Outputs: s.Outputs,
 		Resources: renderResources(s.Resources), Timeouts: renderTimeouts(s.Timeouts),
 		Delivery: string(s.Delivery), Retry: renderRetry(s), Lease: api.Duration(s.Lease),

@@ -18,7 +18,7 @@ func RenderTask(t *task.Task, sn *state.Snapshot) api.Task {
 		ID: string(t.ID), Owner: t.Owner, SubmittedBy: t.SubmittedBy, CID: t.CID, TraceID: telemetry.TraceID(t.Trace), IdempotencyKey: t.Key,
 		Batch: string(t.Batch), State: t.State.String(),
 		Attempts: make([]api.Attempt, 0, len(t.Attempts)), SubmittedAt: t.SubmittedAt, FinishedAt: t.FinishedAt, NotBefore: t.RetryAt(),
-		Spec: renderSpec(&t.Spec),
+		Deadline: t.Deadline(), Spec: renderSpec(&t.Spec),
 	}
 	for i := range t.Attempts {
 		v.Attempts = append(v.Attempts, renderAttempt(t, &t.Attempts[i], sn))

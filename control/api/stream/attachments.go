@@ -52,8 +52,8 @@ func NewAttachments(tasks Tasks, output *Reader, inputs Inputs, log *slog.Logger
 // when the attachment has ended. It calls opened as soon as the WebSocket is open. If it
 // returns an error, it has not answered the request.
 func (s *Attachments) Serve(w http.ResponseWriter, r *http.Request, key string, t *task.Task, from Resume, opened func()) error {
-	if r.ProtoMajor != 1 || !headerHas(r.Header, "Connection", "upgrade") || !headerHas(r.Header, "Upgrade", "websocket") {
-		return &api.Problem{Code: api.CodeBadRequest, Detail: "this call needs a WebSocket: use HTTP/1.1 with the header Upgrade: websocket; a proxy in between must pass on the headers Upgrade and Connection"}
+	if err := needWebSocket(r); err != nil {
+		return err
 	}
 	if err := s.enter(key); err != nil {
 		return err
@@ -77,6 +77,14 @@ func (s *Attachments) Serve(w http.ResponseWriter, r *http.Request, key string, 
 		return nil
 	}
 	_ = conn.Close(code, reason) // an error means that the client has disconnected
+	return nil
+}
+
+// needWebSocket refuses a request that does not ask for a WebSocket.
+func needWebSocket(r *http.Request) error {
+	if r.ProtoMajor != 1 || !headerHas(r.Header, "Connection", "upgrade") || !headerHas(r.Header, "Upgrade", "websocket") {
+		return &api.Problem{Code: api.CodeBadRequest, Detail: "this call needs a WebSocket: use HTTP/1.1 with the header Upgrade: websocket; a proxy in between must pass on the headers Upgrade and Connection"}
+	}
 	return nil
 }
 

@@ -126,6 +126,15 @@ cancelTask:
       fmt.Println(task.State)
     answer: {id: *task, state: finished, outcome: cancelled, cid: *cid, attempts: *attempts, submitted_at: *submitted, finished_at: *ended, spec: *spec}
 
+setDeadline:
+  - path: /v2/tasks/$TASK_ID/deadline
+    body: two_minutes
+    go: |
+      task, err := client.SetDeadline(ctx, os.Getenv("TASK_ID"), 2*time.Minute)
+      CHECK
+      fmt.Println(task.Deadline)
+    answer: {id: *task, state: running, deadline: 2026-12-28T14:18:12.974Z, cid: *cid, attempts: *attempts, submitted_at: *submitted, spec: *spec}
+
 getOutput:
   - path: /v2/tasks/$TASK_ID/output?stream=stdout
     go: |

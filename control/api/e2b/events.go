@@ -1,0 +1,139 @@
+package e2b
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"syscall"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"ecs/internal/sandbox"
+	"ecs/internal/wait"
+)
+
+const (
+	// keepalive is the time between messages that keep proxies from closing a silent stream.
+	keepalive = 20 * time.Second
+	// resumeWithin is for how long this node tries to reopen a broken stream of output, for example
+	// while the agent restarts. resumePause is the time between two attempts.
+	resumeWithin, resumePause = time.Minute, 500 * time.Millisecond
+)
+
+// The messages of a stream. Each event has one member.
+type (
+	eventMessage struct {
+		Event event `json:"event"`
+	}
+	event struct {
+		Start     *startEvent       `json:"start,omitempty"`
+		Data      map[string][]byte `json:"data,omitempty"` // stdout, stderr or pty
+		End       *endEvent         `json:"end,omitempty"`
+		Keepalive *empty            `json:"keepalive,omitempty"`
+	}
+	startEvent struct {
+		PID int `json:"pid"`
+	}
+	endEvent struct {
+		ExitCode int    `json:"exitCode"`
+		Exited   bool   `json:"exited"`
+		Status   string `json:"status"`
+		Error    string `json:"error,omitempty"`
+	}
+)
+
+// events is the stream to the client. Its methods may be called concurrently.
+type events struct {
+	mu sync.Mutex
+	to *connect.ServerStream[eventMessage]
+}
+
+// send returns a *connect.Error if the client takes no more.
+func (e *events) send(next event) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if err := e.to.Send(&eventMessage{next}); err != nil {
+		return connect.NewError(connect.CodeCanceled, err)
+	}
+	return nil
+}
+
+// keepAlive sends keepalives until stop is called.
+func (e *events) keepAlive(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var sender sync.WaitGroup
+	sender.Go(func() {
+		for wait.Sleep(ctx, keepalive) == nil && e.send(event{Keepalive: &empty{}}) == nil {
+		}
+	})
+	return func() {
+		cancel()
+		sender.Wait()
+	}
+}
+
+// follow sends the events of a command, whose output out reads from the offsets at. It closes out.
+func (c call) follow(ctx context.Context, name string, out *sandbox.Output, at sandbox.Offsets, to *events) error {
+	if err := to.send(event{Start: &startEvent{PID: out.Status.PID}}); err != nil {
+		out.Close()
+		return err
+	}
+	stop := to.keepAlive(ctx)
+	exit, err := pass(out, &at, to)
+	for broke := time.Now(); c.cluster.Interrupted(err) && time.Since(broke) < resumeWithin; {
+		if out, err = c.Follow(ctx, name, "", at); err == nil {
+			exit, err = pass(out, &at, to)
+			broke = time.Now()
+		} else if ended := wait.Sleep(ctx, resumePause); ended != nil {
+			err = ended
+		}
+	}
+	stop()
+	switch {
+	case err != nil:
+		return err
+	case exit.TimedOut:
+		return errTimeout()
+	}
+	return to.send(event{End: endOf(exit)})
+}
+
+// pass sends all of out, advances at, and closes out.
+func pass(out *sandbox.Output, at *sandbox.Offsets, to *events) (*sandbox.Exit, error) {
+	defer out.Close()
+	names := [2]string{"stdout", "stderr"}
+	if out.Status.TTY {
+		names[0] = "pty"
+	}
+	for {
+		piece, err := out.Next()
+		switch {
+		case err == io.EOF && out.Status.Exit == nil:
+			return nil, io.ErrUnexpectedEOF
+		case err == io.EOF:
+			return out.Status.Exit, nil
+		case err != nil:
+			return nil, err
+		case piece.Offset > at[piece.Stream]:
+			return nil, connect.NewError(connect.CodeDataLoss, errors.New("some output of the command was lost while the sandbox could not be reached"))
+		}
+		at[piece.Stream] = piece.Offset + int64(len(piece.Data))
+		if err := to.send(event{Data: map[string][]byte{names[piece.Stream]: piece.Data}}); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func endOf(exit *sandbox.Exit) *endEvent {
+	end := &endEvent{ExitCode: exit.Code, Exited: true, Status: fmt.Sprintf("exit status %d", exit.Code)}
+	if exit.Signal != 0 {
+		end = &endEvent{ExitCode: -1, Status: "signal: " + syscall.Signal(exit.Signal).String()}
+	}
+	if end.ExitCode != 0 {
+		end.Error = end.Status
+	}
+	return end
+}

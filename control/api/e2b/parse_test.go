@@ -1,0 +1,117 @@
+package e2b
+
+import (
+	"encoding/hex"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"ecs/internal/sandbox"
+)
+
+func TestOptionsThatAreSwitchedOffAreAccepted(t *testing.T) {
+	got, err := parseSpec(strings.NewReader(`{"timeout":7,"envVars":{"B":"2","A":"1"},"metadata":{"k":"v"},"secure":true,"autoPause":false,
+		"autoResume":{"enabled":false},"mcp":null,"volumeMounts":[],"network":{"allowPublicTraffic":true,"denyOut":[]}}`))
+	want := Spec{Template: BaseTemplate, Timeout: 7 * time.Second, Env: []string{"A=1", "B=2"}, Metadata: map[string]string{"k": "v"}}
+	if diff := cmp.Diff(want, got); err != nil || diff != "" {
+		t.Error(err, diff)
+	}
+}
+
+func TestBadAndUnsupportedOptionsAreRefused(t *testing.T) {
+	for body, want := range map[string]string{
+		`[]`:                             "must be a JSON object",
+		`{"timeout":0}`:                  "at least one second",
+		`{"timeout":1e30}`:               "timeout has the wrong type",
+		`{"metadata":{"a":1}}`:           "metadata has the wrong type",
+		`{"envVars":{"A=B":""}}`:         "needs a name without =",
+		`{"autoPause":true}`:             "does not support pausing",
+		`{"mcp":{"github":{}}}`:          "does not support an MCP gateway",
+		`{"network":{"denyOut":["a"]}}`:  "does not support network rules",
+		`{"network":{"rules":{"a":[]}}}`: "does not support network rules",
+		`{"gpus":1}`:                     "does not support the member gpus",
+	} {
+		if _, err := parseSpec(strings.NewReader(body)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", body, err, want)
+		}
+	}
+}
+
+func TestOnlyTheRequestsOfE2BAreOwned(t *testing.T) {
+	for path, want := range map[string]bool{
+		"/sandboxes": true, "/v2/sandboxes/a/connect": true, "/v3/templates": true, "/files": true, "/process.Process/Start": true,
+		"/": false, "/v2/tasks": false, "/v2/tasks/a/files": false, "/v1.0/_health": false, "/sandboxes2": false,
+	} {
+		if r, _ := http.NewRequest(http.MethodGet, path, nil); Owns(r) != want {
+			t.Errorf("Owns(%s) is not %v", path, want)
+		}
+	}
+}
+
+// wantRefusal fails if err is anything other than a refusal of the caller's request.
+func wantRefusal(t *testing.T, err error) {
+	t.Helper()
+	if err != nil && !errors.As(err, new(*Error)) {
+		t.Errorf("%T is no refusal: %v", err, err)
+	}
+}
+
+func FuzzParseSpec(f *testing.F) {
+	f.Add(`{"templateID":"a","timeout":1,"envVars":{"A":"b"},"network":{"denyOut":[]},"allow_internet_access":false}`)
+	f.Fuzz(func(t *testing.T, body string) {
+		s, err := parseSpec(strings.NewReader(body))
+		wantRefusal(t, err)
+		if err == nil && (s.Template == "" || s.Timeout < 0) {
+			t.Errorf("accepted %+v", s)
+		}
+	})
+}
+
+func FuzzParseListing(f *testing.F) {
+	f.Add("metadata=a%3Db%2520c&state=running,paused&limit=2&order=asc&startedAfter=2026-01-31T12:00:00.000Z")
+	f.Fuzz(func(t *testing.T, query string) {
+		l, err := parseListing(query)
+		wantRefusal(t, err)
+		if err == nil && (l.limit < 1 || l.limit > maxPage) {
+			t.Errorf("accepted the limit %d", l.limit)
+		}
+	})
+}
+
+func FuzzParseKey(f *testing.F) {
+	f.Add("e2b_613a623a63")
+	f.Fuzz(func(t *testing.T, text string) {
+		if key, secret, ok := ParseKey(text); ok && !strings.EqualFold(text, "e2b_"+hex.EncodeToString([]byte(key+":"+secret))) {
+			t.Errorf("got %q and %q", key, secret)
+		}
+	})
+}
+
+func FuzzStartRequest(f *testing.F) {
+	f.Add(`{"process":{"cmd":"sh","args":["-c","true"],"envs":{"A":"b"}},"pty":{"size":{"cols":80,"rows":24}},"stdin":false}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		var q startRequest
+		if jsonCodec("json").Unmarshal([]byte(text), &q) == nil {
+			_, err := q.command("")
+			wantRefusal(t, err)
+		}
+	})
+}
+
+func FuzzUpload(f *testing.F) {
+	f.Add("--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"/a/b\"\r\n\r\ntext\r\n--b--\r\n")
+	f.Fuzz(func(t *testing.T, body string) {
+		wantRefusal(t, eachFile("multipart/form-data; boundary=b", strings.NewReader(body), sandbox.Place{}, func(at sandbox.Place, content io.Reader) error {
+			if at.Path == "" {
+				t.Error("a file has no path")
+			}
+			_, err := io.Copy(io.Discard, sent{content})
+			return err
+		}))
+	})
+}

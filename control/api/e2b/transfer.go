@@ -1,0 +1,148 @@
+package e2b
+
+import (
+	"compress/gzip"
+	"io"
+	"math"
+	"mime"
+	"mime/multipart"
+	"net/http"
+	"path"
+	"strings"
+
+	"ecs/internal/sandbox"
+)
+
+const (
+	uploadRoute = "POST /files"
+	// maxUploaded limits the memory for the answer to an upload, in bytes of the paths of its files.
+	maxUploaded = 1 << 20
+)
+
+// placeOf returns the file that the query of a request names.
+func placeOf(r *http.Request) sandbox.Place {
+	q := r.URL.Query()
+	return sandbox.Place{Path: q.Get("path"), User: q.Get("username")}
+}
+
+func (h *Handler) download(w http.ResponseWriter, r *http.Request) error {
+	at := placeOf(r)
+	if at.Path == "" {
+		return invalid("the parameter path is missing")
+	}
+	client, err := h.enter(r)
+	if err != nil {
+		return err
+	}
+	h.cluster.AuditFile(r, at)
+	content, _, err := client.ReadFile(r.Context(), at)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	w.Header().Set("Content-Type", "application/octet-stream")
+	w.WriteHeader(http.StatusOK)
+	if _, err := io.Copy(w, content); err != nil {
+		panic(http.ErrAbortHandler) // so that the client does not take a part for the whole file
+	}
+	return nil
+}
+
+// uploaded describes a file that was written.
+type uploaded struct {
+	Name string `json:"name"`
+	Type string `json:"type"`
+	Path string `json:"path"`
+}
+
+func (h *Handler) upload(w http.ResponseWriter, r *http.Request) error {
+	client, err := h.enter(r)
+	if err != nil {
+		return err
+	}
+	body, err := h.uploadBody(w, r)
+	if err != nil {
+		return err
+	}
+	files, size := []uploaded{}, 0
+	err = eachFile(r.Header.Get("Content-Type"), body, placeOf(r), func(at sandbox.Place, content io.Reader) error {
+		if size > maxUploaded {
+			return invalid("the request has too many files; the first %d were written", len(files))
+		}
+		h.cluster.AuditFile(r, at)
+		e, err := client.WriteFile(r.Context(), at, 0, sent{content})
+		files, size = append(files, uploaded{Name: path.Base(e.Path), Type: "file", Path: e.Path}), size+len(e.Path)+1
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, files)
+}
+
+// uploadBody returns the body without its compression. Only the sandbox's disk limits its size.
+func (h *Handler) uploadBody(w http.ResponseWriter, r *http.Request) (io.Reader, error) {
+	compressed := strings.EqualFold(r.Header.Get("Content-Encoding"), "gzip")
+	if compressed {
+		r.Header.Del("Content-Encoding")
+	}
+	body, err := h.cluster.Body(w, r, math.MaxInt64)
+	if err != nil || !compressed {
+		return body, err
+	}
+	if body, err = gzip.NewReader(body); err != nil {
+		return nil, unreadable(err)
+	}
+	return body, nil
+}
+
+// eachFile calls write for each file in the body of an upload. If at has no path, each part of a
+// form has its own.
+func eachFile(contentType string, body io.Reader, at sandbox.Place, write func(sandbox.Place, io.Reader) error) error {
+	kind, params, _ := mime.ParseMediaType(contentType)
+	switch {
+	case kind == "application/octet-stream" && at.Path == "":
+		return invalid("the parameter path is missing")
+	case kind == "application/octet-stream":
+		return write(at, body)
+	case kind != "multipart/form-data":
+		return invalid("the Content-Type must be multipart/form-data or application/octet-stream")
+	}
+	for form, first := multipart.NewReader(body, params["boundary"]), true; ; first = false {
+		part, err := form.NextRawPart()
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return unreadable(err)
+		}
+		_, disposition, _ := mime.ParseMediaType(part.Header.Get("Content-Disposition")) // FileName would drop the directories
+		to := at
+		if at.Path == "" {
+			to.Path = disposition["filename"]
+		}
+		switch {
+		case disposition["name"] != "file" || to.Path == "":
+			return invalid("each part of the form must have the name file, and a path as its file name")
+		case at.Path != "" && !first:
+			return invalid("a form with several files must not have the parameter path")
+		}
+		if err := write(to, part); err != nil {
+			return err
+		}
+	}
+}
+
+// sent reads what the client sends, so that its errors are not taken for those of the sandbox.
+type sent struct{ from io.Reader }
+
+// Read implements io.Reader.
+func (s sent) Read(p []byte) (int, error) {
+	n, err := s.from.Read(p)
+	if err != nil && err != io.EOF {
+		err = unreadable(err)
+	}
+	return n, err
+}
+
+func unreadable(err error) error { return invalid("the body cannot be read: %v", err) }

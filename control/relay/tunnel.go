@@ -1,0 +1,86 @@
+package relay
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"ecs/control/api"
+	"ecs/internal/sandbox"
+	"ecs/internal/task"
+	"ecs/internal/task/wire"
+	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/proto/ecs/v1/rpc"
+)
+
+// Sandbox returns the client for the helper in the container of the task's live attempt; see
+// api.Tunnels. Its streams use the connection that also transfers the task's output.
+func (r *Relay) Sandbox(t *task.Task) sandbox.Client {
+	return sandbox.Client{Open: func(ctx context.Context) (io.ReadWriteCloser, error) {
+		conn, live, err := r.toLive(t)
+		if err != nil {
+			return nil, err
+		}
+		ctx, cancel := context.WithCancel(ctx)
+		call, err := rpc.NewAttachClient(conn).Tunnel(ctx)
+		if err == nil {
+			err = call.Send(&ecsv1.TunnelPiece{Token: wire.FromAttemptID(live.AttemptID(t.ID))})
+		}
+		if err != nil && err != io.EOF { // after io.EOF, reading tells why the stream has ended
+			cancel()
+			return nil, fmt.Errorf("open a tunnel to task %s: %w", t.ID, err)
+		}
+		return &tunnel{call: call, cancel: cancel}, nil
+	}}
+}
+
+// tunnel is the stream of one call into a container.
+type tunnel struct {
+	call   grpc.BidiStreamingClient[ecsv1.TunnelPiece, ecsv1.TunnelPiece]
+	cancel context.CancelFunc
+	rest   []byte // the part of a message that Read has not returned yet
+}
+
+// Read receives bytes from the helper.
+func (t *tunnel) Read(p []byte) (int, error) {
+	for len(t.rest) == 0 {
+		piece, err := t.call.Recv()
+		if err != nil {
+			return 0, tunnelError(err)
+		}
+		t.rest = piece.GetData()
+	}
+	n := copy(p, t.rest)
+	t.rest = t.rest[n:]
+	return n, nil
+}
+
+func tunnelError(err error) error {
+	switch status.Code(err) {
+	case codes.NotFound:
+		return api.ErrNotReady
+	case codes.FailedPrecondition, codes.Unimplemented:
+		return api.ErrNoHelper
+	case codes.ResourceExhausted:
+		return sandbox.Refuse(sandbox.TooMany, "the task has too many calls in progress; wait until some have ended")
+	}
+	return err
+}
+
+// Write sends bytes to the helper. gRPC has copied them when it returns.
+func (t *tunnel) Write(p []byte) (int, error) {
+	if err := t.call.Send(&ecsv1.TunnelPiece{Data: p}); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+// Close abandons the stream.
+func (t *tunnel) Close() error {
+	t.cancel()
+	return nil
+}
