@@ -31,10 +31,11 @@ func TestHabitsOfDockerWork(t *testing.T) {
 		{[]string{"inspect", "t1"}, 0, `"id": "t1"`},
 		{[]string{"tasks", "show", "--last"}, 0, "t1"},
 		{[]string{"tasks", "show", "--last", "t1"}, cli.ExitUsage, "leave out"},
-		{[]string{"exec", "-it", "t1", "sh"}, cli.ExitUsage, "ecsctl attach"},
+		{[]string{"exec", "-it", "t1", "sh"}, cli.ExitService, "not a TTY"},
+		{[]string{"exec", "t1", "-it", "sh"}, cli.ExitService, "before the task"},
 		{[]string{"run", "--rm", "busybox"}, 3, ""},
 		{[]string{"run", "-v", "/a:/b", "busybox"}, cli.ExitService, "--file"},
-		{[]string{"run", "-p", "80:80", "busybox"}, cli.ExitService, "egress"},
+		{[]string{"run", "-p", "80:80", "busybox"}, cli.ExitService, "ecsctl forward"},
 		{[]string{"run", "--gpus", "all", "busybox"}, cli.ExitService, "CPUs"},
 	} {
 		s := clitest.NewService(t)

@@ -16,8 +16,11 @@ import (
 	"ecs/cmd/ecsctl/dashboard"
 	"ecs/cmd/ecsctl/dep"
 	"ecs/cmd/ecsctl/dev"
+	"ecs/cmd/ecsctl/e2b"
+	"ecs/cmd/ecsctl/forward"
 	"ecs/cmd/ecsctl/images"
 	"ecs/cmd/ecsctl/keys"
+	"ecs/cmd/ecsctl/mcp"
 	"ecs/cmd/ecsctl/nodes"
 	"ecs/cmd/ecsctl/run"
 	"ecs/cmd/ecsctl/statuspage"
@@ -26,8 +29,8 @@ import (
 
 var ecsctl = cli.Program{
 	{Title: "Running tasks", Commands: []cli.Command{
-		run.Command, batch.Command, run.Attach, dashboard.Command, contexts.Command, images.Command,
-		tasks.Command, tasks.PS, tasks.Logs, tasks.Inspect, tasks.Wait, tasks.Stop, tasks.Kill, tasks.Copy, tasks.Exec,
+		run.Command, batch.Command, run.Attach, run.Exec, forward.Command, dashboard.Command, contexts.Command, images.Command, mcp.Command, e2b.Command,
+		tasks.Command, tasks.PS, tasks.Logs, tasks.Inspect, tasks.Wait, tasks.Stop, tasks.Kill, tasks.Copy,
 	}},
 	{Title: "Operating a cluster", Commands: []cli.Command{
 		cluster.Command, nodes.Command, keys.Command, check.Doctor, check.Verify, check.Load, statuspage.Command, statuspage.SLA,

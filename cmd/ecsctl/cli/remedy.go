@@ -35,7 +35,11 @@ func UnknownName(err error, lists string) error { return &unknownName{err, lists
 
 // WithListHint is UnknownName if the cluster answered "not found", and otherwise returns err.
 // The cluster's own answer has no such hint, because other programs than ecsctl read it too.
+// If the cluster does not know the route, it is probably older than this program, and no list would help.
 func WithListHint(err error, lists string) error {
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Code == api.CodeNotFound && strings.HasPrefix(p.Detail, "there is no such path") {
+		return fmt.Errorf("the cluster does not know this request. Unless a name is empty or contains a slash, the cluster is too old for this command and has to be upgraded: %w", err)
+	}
 	if errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
 		return UnknownName(err, lists)
 	}
@@ -79,6 +83,8 @@ func remedyOfOne(err error) string {
 		return fmt.Sprintf("\n(try again in %s, when the queue is probably shorter)", refused.RetryAfter)
 	case errors.As(err, &nowhere):
 		return "\n(" + nowhere.lists + ")"
+	case errors.Is(err, &api.Problem{Code: api.CodeNoExec}):
+		return "\n(a task accepts exec, cp and forward if it was started with `ecsctl run --exec`)"
 	case errors.Is(err, errRefused):
 		return "\n(is the cluster running? `ecsctl dev up` starts one on this machine; use ECS_ENDPOINT or --endpoint for another one)"
 	case errors.Is(err, &api.Problem{Code: api.CodeUnauthorized}):

@@ -21,6 +21,12 @@ import (
 // maxLinks is how many links are followed for one path, as by Linux.
 const maxLinks = 40
 
+// The entries of an archive may take maxIndex bytes of memory. Each takes entrySize and its names.
+const (
+	maxIndex  = 512 << 20
+	entrySize = 400
+)
+
 // Archive is the tar of a task's outputs.
 type Archive struct {
 	outputs []string
@@ -32,14 +38,22 @@ type Archive struct {
 type entry struct {
 	// Header has absolute and clean paths in the container as Name and, for a hard link, as Linkname.
 	*tar.Header
-	content []byte
+	content io.SectionReader // of a regular file
 }
+
+// open returns a reader of the entry's content from its beginning.
+func (e entry) open() io.Reader { return &e.content }
 
 // Open reads a tar of the given absolute paths. The archive refers to data.
 func Open(data []byte, outputs []string) (*Archive, error) {
+	return OpenBelow("/", io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data))), outputs)
+}
+
+// OpenBelow is like Open for a tar whose names are relative to the directory dir of the container.
+func OpenBelow(dir string, data *io.SectionReader, outputs []string) (*Archive, error) {
 	a := &Archive{outputs: outputs, byName: make(map[string]int)}
-	rest := bytes.NewReader(data)
-	for in := tar.NewReader(rest); ; {
+	room, unclaimed := maxIndex, data.Size()
+	for in := tar.NewReader(data); ; {
 		h, err := in.Next()
 		if errors.Is(err, io.EOF) {
 			return a, nil
@@ -47,18 +61,24 @@ func Open(data []byte, outputs []string) (*Archive, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read the tar: %w", err)
 		}
-		if h.Name, err = absolute(h.Name); err != nil {
+		if room -= entrySize + len(h.Name) + len(h.Linkname); room < 0 {
+			return nil, errors.New("the tar has too many files: copy its directories one by one, or write it to stdout with -")
+		}
+		// The strings of a header may be parts of much larger records, which must not stay in memory.
+		h = &tar.Header{Typeflag: h.Typeflag, Name: strings.Clone(h.Name), Linkname: strings.Clone(h.Linkname), Size: h.Size, Mode: h.Mode, Uid: h.Uid, Gid: h.Gid, ModTime: h.ModTime}
+		if h.Name, err = absolute(dir, h.Name); err != nil {
 			return nil, err
 		}
 		e := entry{Header: h}
 		switch h.Typeflag {
 		case tar.TypeReg:
-			if h.Size > int64(rest.Len()) { // the tar has ended early, or the file is sparse
+			at, _ := data.Seek(0, io.SeekCurrent)        // this can't fail
+			if h.Size > min(data.Size()-at, unclaimed) { // the tar has ended early, or the file is sparse
 				return nil, fmt.Errorf("read the tar: %q is longer than the tar", h.Name)
 			}
-			e.content = data[len(data)-rest.Len():][:h.Size]
+			e.content, unclaimed = *io.NewSectionReader(data, at, h.Size), unclaimed-h.Size
 		case tar.TypeLink:
-			if h.Linkname, err = absolute(h.Linkname); err != nil {
+			if h.Linkname, err = absolute(dir, h.Linkname); err != nil {
 				return nil, err
 			}
 			e = a.linked(e)
@@ -69,12 +89,12 @@ func Open(data []byte, outputs []string) (*Archive, error) {
 }
 
 // absolute returns the path in the container for a name in the tar.
-func absolute(name string) (string, error) {
+func absolute(dir, name string) (string, error) {
 	clean := path.Join("/", name)
 	if path.IsAbs(name) || clean == "/" || slices.Contains(strings.Split(name, "/"), "..") {
 		return "", fmt.Errorf("the tar has an entry %q outside of its directory, so nothing was copied", name)
 	}
-	return clean, nil
+	return path.Join(dir, clean), nil
 }
 
 // linked gives a hard link the content of its file, so that it can be copied without that file. A
@@ -189,7 +209,7 @@ func (s *Selection) WriteTar(out io.Writer) error {
 			h.Linkname = e.Linkname
 		case tar.TypeReg, tar.TypeLink:
 			if h.Linkname = written[e.firstName()]; e.Typeflag == tar.TypeReg || h.Linkname == "" {
-				h.Typeflag, h.Linkname, h.Size = tar.TypeReg, "", int64(len(e.content))
+				h.Typeflag, h.Linkname, h.Size = tar.TypeReg, "", e.content.Size()
 				written[e.firstName()] = h.Name
 			}
 		default:
@@ -198,7 +218,7 @@ func (s *Selection) WriteTar(out io.Writer) error {
 		if err := w.WriteHeader(h); err != nil {
 			return fmt.Errorf("%q: %w", e.Name, err)
 		}
-		if _, err := w.Write(e.content[:h.Size]); err != nil {
+		if _, err := io.CopyN(w, e.open(), h.Size); err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -21,7 +22,7 @@ import (
 // round. Files belong to the caller, and have no set-user-ID or set-group-ID bits.
 func (s *Selection) CopyTo(ctx context.Context, dest string, contentOnly bool) error {
 	if !s.IsDir && isStream(dest) {
-		return writeStream(dest, s.entries[0].content)
+		return writeStream(dest, s.entries[0].open())
 	}
 	dir, as := dest, s.name
 	info, err := os.Stat(dest)
@@ -90,11 +91,11 @@ func isStream(dest string) bool {
 	return err == nil && info.Mode()&(fs.ModeDevice|fs.ModeNamedPipe) != 0
 }
 
-func writeStream(dest string, content []byte) error {
+func writeStream(dest string, content io.Reader) error {
 	f, err := os.OpenFile(dest, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(content)
+	_, err = io.Copy(f, content)
 	return errors.Join(err, f.Close())
 }

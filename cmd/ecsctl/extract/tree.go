@@ -5,8 +5,10 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -193,7 +195,12 @@ func (t *tree) file(to string, e entry) error {
 		return nil
 	}
 	err := t.replace(to, func(name string) error {
-		if err := t.root.WriteFile(name, e.content, 0o600); err != nil {
+		file, err := t.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(file, e.open())
+		if err := errors.Join(err, file.Close()); err != nil {
 			return err
 		}
 		return t.setAttributes(name, e)
@@ -210,11 +217,18 @@ func (t *tree) file(to string, e entry) error {
 func (t *tree) unchanged(to string, e entry) bool {
 	there, err := t.root.Lstat(to)
 	if err != nil || !there.Mode().IsRegular() || !onWindows && there.Mode() != fs.FileMode(e.Mode).Perm() ||
-		there.Size() != int64(len(e.content)) || there.ModTime().Unix() != e.ModTime.Unix() {
+		there.Size() != e.content.Size() || there.ModTime().Unix() != e.ModTime.Unix() {
 		return false
 	}
-	content, err := t.root.ReadFile(to)
-	return err == nil && bytes.Equal(content, e.content)
+	file, err := t.root.Open(to)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	local, sent := sha256.New(), sha256.New()
+	_, localErr := io.Copy(local, file)
+	_, err = io.Copy(sent, e.open())
+	return localErr == nil && err == nil && bytes.Equal(local.Sum(nil), sent.Sum(nil))
 }
 
 func (t *tree) hardLink(first, to string) error {

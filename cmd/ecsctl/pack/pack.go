@@ -61,6 +61,28 @@ func Find(values []string, followLinks bool) (*Files, error) {
 	return found, err
 }
 
+// Named looks up one file or directory, for a tar in which it has the given name. With the name "."
+// the tar has only a directory's content. src is followed if it is a link.
+func Named(src, name string) (*Files, error) {
+	found := new(Files)
+	info, err := os.Stat(src)
+	switch {
+	case err != nil:
+		return nil, err
+	case info.Mode().IsRegular():
+		return found, found.addEntry(entry{src: src, dst: name, info: info}, 0)
+	case !info.IsDir():
+		return nil, fmt.Errorf("%s is not a regular file or a directory", src)
+	}
+	if err := found.addDirectory(src, name, 0); err != nil {
+		return nil, err
+	}
+	if name == "." {
+		found.all = found.all[1:]
+	}
+	return found, nil
+}
+
 // Len returns the number of files, directories and links.
 func (f *Files) Len() int { return len(f.all) }
 

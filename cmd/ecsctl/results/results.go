@@ -34,13 +34,12 @@ func (f request) wantsStdout() bool { return f.to == toStdout }
 
 // Copy copies a path from the outputs of a finished task to a local path, or with "-" as a tar to
 // stdout. An empty from means all outputs, and one that ends with "/." a directory's content.
-func Copy(ctx context.Context, client *api.Client, id, from, to string, stdout io.Writer) error {
-	task, err := client.Get(ctx, id)
+func Copy(ctx context.Context, client *api.Client, task *api.Task, from, to string, stdout io.Writer) error {
 	switch {
-	case err != nil:
-		return cli.WithListHint(err, cli.ListsTasks)
+	case len(task.Spec.Outputs) == 0 && !task.Finished():
+		return errors.New("it requested no outputs (run --output), and does not accept copies while it runs (run --exec)")
 	case len(task.Spec.Outputs) == 0:
-		return errors.New("it requested no outputs; name the paths to keep when you submit it (run --output)")
+		return errors.New("it has finished, and requested no outputs; name the paths to keep when you submit it (run --output)")
 	case !task.Finished():
 		return fmt.Errorf("it is %s; its files are available once it has finished", task.State)
 	}

@@ -104,7 +104,7 @@ func (s *session) attach(whole context.Context, id string, how attachment) error
 	keyboard := keyboard{to: typing}
 	if how.tty {
 		var err error
-		if restore, err = s.takeTerminal(ctx, &parts, typing, how.stdin, stop); err != nil {
+		if restore, err = takeTerminal(ctx, s.Console, &parts, typing.Resize, how.stdin, stop); err != nil {
 			return cli.Exit(cli.ExitService, err)
 		}
 		// The prompt comes only now, because a terminal that is not raw yet would echo what is typed.
@@ -153,8 +153,8 @@ func (s *session) attach(whole context.Context, id string, how attachment) error
 
 // takeTerminal sends the terminal's size to the program, now and after each change. With raw it
 // also puts the terminal into raw mode, until restore is called. SIGQUIT calls leave.
-func (s *session) takeTerminal(ctx context.Context, parts *sync.WaitGroup, typing *attach.Session, raw bool, leave func()) (restore func() error, err error) {
-	t := terminal.Of(s.Stdin)
+func takeTerminal(ctx context.Context, console *cli.Console, parts *sync.WaitGroup, resized func(rows, cols uint16), raw bool, leave func()) (restore func() error, err error) {
+	t := terminal.Of(console.Stdin)
 	if t == nil {
 		return nil, errNoTerminal
 	}
@@ -163,11 +163,11 @@ func (s *session) takeTerminal(ctx context.Context, parts *sync.WaitGroup, typin
 		if restore, err = t.MakeRaw(); err != nil {
 			return nil, fmt.Errorf("make the terminal raw: %w", err)
 		}
-		s.Raw.Store(true)
+		console.Raw.Store(true)
 	}
 	resize := func() {
 		if size := t.Size(); size != nil {
-			typing.Resize(size.Rows, size.Cols)
+			resized(size.Rows, size.Cols)
 		}
 	}
 	t.Watch(ctx, parts, resize, leave)
@@ -212,9 +212,15 @@ func (s *session) show(id string, e attach.Event) error {
 	return nil
 }
 
+// input is the standard input of a task's program or of a command.
+type input interface {
+	io.Writer
+	CloseInput()
+}
+
 // keyboard forwards input to the task.
 type keyboard struct {
-	to     *attach.Session
+	to     input
 	detach func() // not nil: the terminal is raw, and the detach keys are active
 	held   bool   // the first of the detach keys was typed
 	// interrupt handles a Ctrl-C if the program has not started yet, and reports whether it did.

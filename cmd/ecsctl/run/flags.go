@@ -14,6 +14,7 @@ import (
 	"ecs/cmd/ecsctl/envfile"
 	"ecs/cmd/ecsctl/results"
 	"ecs/cmd/ecsctl/tasks"
+	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -26,6 +27,7 @@ type options struct {
 	results *results.Outputs // parsed from outputs
 
 	detach, atMostOnce                 bool
+	execOptional                       bool // the user has not decided whether the task accepts commands
 	name, key, entrypoint, webhook     string
 	memory, cpus, shm, disk, maxOutput string
 	envFiles, labels, capAdd, outputs  []string
@@ -51,8 +53,10 @@ func (o *options) table() []flag {
 	r := &o.request
 	return []flag{
 		{"detach d", &o.detach, "", "print the task's id and exit"},
-		{"interactive i", &r.OpenStdin, "", "send stdin to the program"},
-		{"tty t", &r.TTY, "", "give the program a terminal"},
+		{"interactive i", &r.OpenStdin, "/open_stdin", "send stdin to the program"},
+		{"tty t", &r.TTY, "/tty", "give the program a terminal"},
+		{"exec", &r.Exec, "/exec", "let the task accept ecsctl exec, cp and forward (default: only with --detach; --exec=false turns it off)"},
+		{"idle", &r.Idle, "/idle", "with --detach, run no program and only accept exec, cp and forward, until --total-timeout"},
 		{"name", &o.name, "", "`NAME` for the task (its label name), which other commands accept instead of its id"},
 		{"label l", &o.labels, "/labels", "`NAME=value` for finding the task"},
 		{"key", &o.key, "", "idempotency `KEY`: a repeated request with it does not create a second task"},
@@ -95,7 +99,7 @@ func (o *options) table() []flag {
 		{"timeout", &r.Timeouts.Run, "/timeouts/run", "`DURATION` that the program may run (default 5m)"},
 		{"queue-timeout", &r.Timeouts.Queue, "/timeouts/queue", "`DURATION` that the task may wait for a node (default 24h)"},
 		{"pull-timeout", &r.Timeouts.Pull, "/timeouts/pull", "`DURATION` that the image pull may take (default 5m)"},
-		{"total-timeout", &r.Timeouts.Total, "/timeouts/total", "`DURATION` that the whole task may take, from its submission (default: no limit)"},
+		{"total-timeout", &r.Timeouts.Total, "/timeouts/total", "`DURATION` that the whole task may take, from its submission (default: no limit, with --idle 1h); ecsctl tasks deadline moves it"},
 		{"stop-timeout", &o.grace, "/timeouts/grace", "`DURATION` that the program has after its stop signal before it is killed (default 10s)"},
 		{"stop-signal", &r.StopSignal, "/stop_signal", "`SIGNAL` that asks the program to end (default: the image's, or SIGTERM)"},
 		{"lease", &r.Lease, "/lease", "`DURATION` that the program may run without contact to the cluster (default 10s)"},
@@ -201,7 +205,25 @@ func (o *options) complete(args []string, given func(name string) bool) (err err
 		err = errors.New("--output PATH:LOCAL copies when the task has ended, so it can't be used with --detach: leave out LOCAL, and use `ecsctl cp` later")
 	}
 	r.Outputs = o.results.Paths
-	return errors.Join(o.unsupported(), o.addResources(given), o.files.find(), err)
+	return errors.Join(o.unsupported(), o.addResources(given), o.chooseExec(given("exec")), o.files.find(), err)
+}
+
+// chooseExec lets a detached task accept commands, as in Docker, if its limits leave room for the
+// helper. The resources must be in the request already.
+func (o *options) chooseExec(given bool) error {
+	r := &o.request
+	switch {
+	case r.Idle && !o.detach:
+		return errors.New("--idle needs --detach, because the task has no program whose output could be shown")
+	case r.Idle && len(r.Command) > 0:
+		return errors.New("--idle runs no program: leave out the command, or leave out --idle to run further commands beside it")
+	case r.Idle && given && !r.Exec:
+		return errors.New("--idle can't be used with --exec=false, because the task could do nothing")
+	}
+	memory, pids := r.Resources.Memory, r.Resources.Pids
+	o.execOptional = !given && !r.Idle && (memory == 0 || memory >= task.MinExecMemory) && (pids == 0 || pids >= task.MinExecPids)
+	r.Exec = r.Exec || o.execOptional && o.detach
+	return nil
 }
 
 // unsupported refuses the flags of docker run that a cluster cannot honour.
@@ -210,7 +232,7 @@ func (o *options) unsupported() error {
 	case len(o.volumes) > 0:
 		return errors.New("-v is not possible, because the task runs on another machine: send files with --file, or a tar to stdin (-i), and get files back with --output")
 	case len(o.ports) > 0:
-		return errors.New("-p is not possible: a task can't be reached from outside. It can connect to others with --network egress")
+		return errors.New("-p is not possible: start the task with -d, and reach its port with `ecsctl forward TASK PORT`. It can connect to others with --network egress")
 	case len(o.gpus) > 0:
 		return errors.New("--gpus is not possible: tasks get CPUs and memory only")
 	}

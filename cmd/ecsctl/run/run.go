@@ -1,5 +1,5 @@
-// Package run is `ecsctl run` and `ecsctl attach`: it turns flags into a request for a task, and
-// connects the task with the streams, the terminal and the signals of this process.
+// Package run is `ecsctl run`, `ecsctl attach` and `ecsctl exec`: it turns flags into a request, and
+// connects a task or a command in it with the streams, the terminal and the signals of this process.
 package run
 
 import (
@@ -36,6 +36,10 @@ to a lost attempt can't be sent again.
 A program may run for 5 minutes unless --timeout allows more. The record of the task and
 its output are kept for 24 hours after its end.
 
+A task that is started with --detach also accepts ecsctl exec, cp and forward, if it has at
+least 32MiB of memory and 32 pids and the cluster supports that. With --idle it has no program
+of its own, and ends at its deadline, which ecsctl tasks deadline moves.
+
 With --file and --output, a directory's content goes into the destination. A file gets the
 destination's name, or goes into it if that is a directory or ends with /. Times, modes,
 empty directories and links are kept, and a source that is itself a link is followed.
@@ -58,7 +62,8 @@ could not run it, or the program succeeded but its output or files did not all a
   tar c src | ecsctl run -i alpine:3 tar tv
   ecsctl run --file ./job.py:/job.py python:3.13-slim python /job.py
   ecsctl run --output /out:./results alpine:3 sh -c 'mkdir /out; date >/out/now'
-  ecsctl run --timeout 1h --cpus 2 --memory 4GiB --detach my/batch:7`,
+  ecsctl run --timeout 1h --cpus 2 --memory 4GiB --detach my/batch:7
+  ecsctl run -d --idle --name box python:3.13-slim`,
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return cli.Exit(cli.ExitService, errors.New("an image is required (see: ecsctl run --help)"))
@@ -113,7 +118,7 @@ func run(ctx context.Context, e *cli.Env, client *api.Client, o *options) error 
 	if o.key != "" {
 		ctx = api.WithCID(ctx, cid)
 	}
-	task, err := submit(ctx, client, o)
+	task, err := submitWithOrWithoutExec(ctx, client, o)
 	if err != nil && s.left.Load() {
 		return cli.Exit(cli.ExitCancelled, errors.New("interrupted before the service answered; the task may have been accepted"))
 	} else if err != nil {
@@ -155,6 +160,28 @@ func run(ctx context.Context, e *cli.Env, client *api.Client, o *options) error 
 	return err
 }
 
+// submitWithOrWithoutExec submits the task. If the user has not decided whether it accepts commands,
+// that default must not be the reason for a refusal, so the other choice is tried too.
+func submitWithOrWithoutExec(ctx context.Context, client *api.Client, o *options) (*api.Task, error) {
+	task, err := submit(ctx, client, o)
+	refusal, refused := errors.AsType[*api.Problem](err)
+	if !refused || !o.execOptional {
+		return task, err
+	}
+	other := *o
+	other.request.Exec = !o.request.Exec
+	switch {
+	case o.request.Exec && slices.Contains([]api.Code{api.CodeInvalidTask, api.CodeUpgrade, api.CodeUnschedulable, api.CodeKeyConflict}, refusal.Code):
+		task, err = submit(ctx, client, &other)
+	case refusal.Code == api.CodeKeyConflict: // the key may be that of the same command with --detach
+		if same, failed := submit(ctx, client, &other); failed == nil {
+			task, err = same, nil
+		}
+	}
+	o.files = other.files
+	return task, err
+}
+
 // submit sends the request. If a cluster of an earlier version refuses the terminal's size or the
 // files in it, submit sends it again without them. The task then gets them later.
 func submit(ctx context.Context, client *api.Client, o *options) (*api.Task, error) {
@@ -165,6 +192,8 @@ func submit(ctx context.Context, client *api.Client, o *options) (*api.Task, err
 			return slices.ContainsFunc(refusal.Errors, func(f api.Fault) bool { return f.Pointer == member })
 		}
 		switch {
+		case ok && r.Exec && o.execOptional && refusal.Code == api.CodeUpgrade: // the files may be acceptable without exec
+			return nil, err
 		case ok && r.TTYSize != nil && refuses("/tty_size"):
 			r.TTYSize = nil
 		case ok && r.FilesTar != nil && (refusal.Code == api.CodeUpgrade || refuses("/files_tar")):

@@ -222,6 +222,7 @@ func TestFlagsBecomeTheRequest(t *testing.T) {
 	}
 	none := 0
 	want := api.TaskRequest{
+		Exec:    true,
 		Webhook: &api.Webhook{URL: "https://hooks.example/a", Secret: "whsec_x"},
 		Image:   "reg.example/x:1", Command: []string{"cmd", "-u", "not-ours"}, Entrypoint: []string{}, Env: []string{"A=1", "HERE=from here"},
 		SecretEnv: []string{"B=2"}, User: "nobody", Workdir: "/srv", Network: "egress", CapAdd: []string{"NET_RAW", "kill"}, Capabilities: "docker",

@@ -20,7 +20,7 @@ type Template struct {
 
 // inBatch has the help of the flags that mean something else in a batch. Those without help are refused.
 var inBatch = map[string]string{
-	"interactive": "", "tty": "", "name": "",
+	"interactive": "", "tty": "", "name": "", "exec": "", "idle": "",
 	"detach":        "print the batch's id and exit",
 	"key":           "idempotency `KEY`: a repeated command with it continues the same batch",
 	"label":         "`NAME=value` for finding the items' tasks",
@@ -73,6 +73,8 @@ func (t *Template) unsupported() error {
 		return errors.New("-i is not possible in a batch: name the file with the items' lines with --input, and send data for all items with --file")
 	case o.request.TTY:
 		return errors.New("-t is not possible in a batch, because its items run without this command: try one item with `ecsctl run -t`")
+	case o.request.Exec || o.request.Idle:
+		return errors.New("--exec and --idle are not possible in a batch: start a task that accepts commands with `ecsctl run`")
 	case o.name != "":
 		return errors.New("--name is not possible in a batch, because a name stands for one task: use --label to find the items' tasks, or --key to continue the batch")
 	}

@@ -58,7 +58,7 @@ func TakesTasks(e *cli.Env, c *cobra.Command, onlyOne bool) Finder {
 			return []string{newest.Tasks[0].ID}, nil
 		}
 		for _, ref := range refs {
-			id, err := findTask(ctx, client, ref)
+			id, err := Find(ctx, client, ref)
 			if err != nil {
 				return nil, err
 			}
@@ -98,9 +98,9 @@ func takesGroups(e *cli.Env, c *cobra.Command, which string, states []string) Fi
 	}
 }
 
-// findTask returns the id of a task. It tries ref as an id, then as a name, then as the beginning
+// Find returns the id of a task. It tries ref as an id, then as a name, then as the beginning
 // of an id. If nothing is found it returns ref, so that the next request reports the error.
-func findTask(ctx context.Context, client *api.Client, ref string) (string, error) {
+func Find(ctx context.Context, client *api.Client, ref string) (string, error) {
 	if ref == "" {
 		return "", cli.Usagef("a task's id is empty")
 	}
@@ -138,6 +138,16 @@ const (
 	maxOffered  = 100
 	offerWithin = 2 * time.Second
 )
+
+// CompleteFirst makes a shell offer tasks for the first argument of a command.
+func CompleteFirst(e *cli.Env) cobra.CompletionFunc {
+	return func(c *cobra.Command, args []string, beginning string) ([]string, cobra.ShellCompDirective) {
+		if len(args) > 0 {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return completeTasks(e, c, beginning)
+	}
+}
 
 // completeTasks offers the ids and names of the latest tasks to a shell that completes a command.
 func completeTasks(e *cli.Env, c *cobra.Command, beginning string) ([]string, cobra.ShellCompDirective) {

@@ -25,13 +25,13 @@ func TestTasksAreFoundByTheBeginningOfTheirID(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	if got, err := findTask(t.Context(), client, "01J8ZK4"); err != nil || got != ids[2] {
+	if got, err := Find(t.Context(), client, "01J8ZK4"); err != nil || got != ids[2] {
 		t.Errorf("got %s, %v, want %s", got, err, ids[2])
 	}
-	if _, err := findTask(t.Context(), client, "01j8zk5"); err == nil || !strings.Contains(err.Error(), "several") {
+	if _, err := Find(t.Context(), client, "01j8zk5"); err == nil || !strings.Contains(err.Error(), "several") {
 		t.Errorf("with two tasks: got %v", err)
 	}
-	if got, err := findTask(t.Context(), client, "zzz"); err != nil || got != "zzz" {
+	if got, err := Find(t.Context(), client, "zzz"); err != nil || got != "zzz" {
 		t.Errorf("without one: got %s, %v", got, err)
 	}
 }

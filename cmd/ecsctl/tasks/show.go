@@ -94,6 +94,9 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 	s.Line("Warm container", t.Warm)
 	s.Line("Zone", t.Zone)
 	s.Line("Submitted", cli.When(t.SubmittedAt, now))
+	if !t.Finished() {
+		s.Line("Deadline", deadlineText(t.Deadline, now))
+	}
 	s.Line("Finished", cli.When(t.FinishedAt, now))
 	s.Line("Idempotency key", t.IdempotencyKey)
 	s.Line("Correlation id", t.CID)
@@ -125,6 +128,12 @@ func ShowSpec(s cli.Sheet, spec api.Spec) {
 		s.Line("Disk", "at most "+r.Disk.String())
 	}
 	s.Line("Limits of processes", strings.Join(spec.Ulimits, ", "))
+	switch {
+	case spec.Idle:
+		s.Line("Sandbox", "accepts commands, and has no program of its own")
+	case spec.Exec:
+		s.Line("Sandbox", "accepts commands")
+	}
 	s.Line("Network", spec.Network)
 	caps := spec.CapAdd
 	if spec.Capabilities != "" {

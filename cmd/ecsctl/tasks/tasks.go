@@ -21,14 +21,7 @@ import (
 // Command is `ecsctl tasks`.
 func Command(e *cli.Env) *cobra.Command {
 	return cli.Group("tasks", "List, show and cancel tasks, and get their output",
-		tasksList(e), tasksShow(e), tasksLogs(e), Copy(e), stopCommand(e, false))
-}
-
-// Exec is a hidden command that tells users of docker exec what to use instead.
-func Exec(*cli.Env) *cobra.Command {
-	return &cobra.Command{Use: "exec", Hidden: true, DisableFlagParsing: true, RunE: func(*cobra.Command, []string) error {
-		return cli.Usagef("a running container can't be entered: attach to its program with `ecsctl attach ID`, or start a shell with `ecsctl run -it IMAGE sh`")
-	}}
+		tasksList(e), tasksShow(e), tasksLogs(e), Copy(e), tasksDeadline(e), stopCommand(e, false))
 }
 
 // nameNodes replaces the ids of nodes with their names. Unknown nodes keep their id.

@@ -240,6 +240,30 @@ func (s *taskChecks) cancel(ctx context.Context) error {
 	return err
 }
 
+func (s *taskChecks) deadline(ctx context.Context) error {
+	var got api.Task
+	if _, err := s.want(ctx, http.StatusAccepted, &got, http.MethodPost, "/v2/tasks", s.body(nil, "sleep", "60")); err != nil {
+		return err
+	}
+	path := "/v2/tasks/" + got.ID
+	a, err := s.want(ctx, http.StatusOK, &got, http.MethodPost, path+"/deadline", `{"in":"1ms"}`)
+	if err != nil {
+		_, _ = s.ask(ctx, http.MethodPost, path+"/cancel", "") // if that fails, the task ends by itself
+		switch {
+		case a.status == http.StatusNotFound:
+			return errEarlierRelease
+		case strings.Contains(string(a.body), string(api.CodeUpgrade)):
+			return fmt.Errorf("%w: the upgrade of the cluster is not finished", ErrSkipped)
+		}
+		return err
+	}
+	_, err = s.want(ctx, http.StatusOK, &got, http.MethodGet, path+"?wait=30s", "")
+	if err == nil && got.Outcome != api.OutcomeDeadlineExceeded {
+		return fmt.Errorf("got outcome %q, want deadline_exceeded", got.Outcome)
+	}
+	return err
+}
+
 func (s *taskChecks) logs(ctx context.Context) error {
 	if err := s.needsTask(); err != nil {
 		return err

@@ -86,7 +86,7 @@ func Run(ctx context.Context, t Target, tell func(Result)) error {
 func checksOf(t Target) []Check {
 	c, mark := caller{t}, "verify-"+strings.ToLower(rand.Text()[:12])
 	tasks, keys := &taskChecks{caller: c, mark: mark}, &keyChecks{caller: c, mark: mark}
-	batches := &batchChecks{caller: c}
+	batches, box := &batchChecks{caller: c}, &sandboxChecks{caller: c, mark: mark}
 	v1, nodes, cluster := &v1Checks{c}, &nodeChecks{caller: c}, &clusterChecks{c}
 	return append(v1.all(),
 		Check{"submitTask", "run a task and wait for its result", tasks.submit},
@@ -100,6 +100,23 @@ func checksOf(t Target) []Check {
 		Check{"watchTask", "follow a task's events", tasks.watch},
 		Check{"attachTask", "send input to a program", tasks.attach},
 		Check{"cancelTask", "cancel a running task", tasks.cancel},
+		Check{"setDeadline", "move the deadline of a task", tasks.deadline},
+		Check{"runCommand", "run a command in a running task", box.run},
+		Check{"listCommands", "list a command that runs there", box.step(box.list)},
+		Check{"resizeCommand", "resize its terminal", box.step(box.resize)},
+		Check{"sendInput", "send it input", box.step(box.input)},
+		Check{"followCommand", "follow its output", box.step(box.follow)},
+		Check{"signalCommand", "kill another command", box.step(box.signal)},
+		Check{"getCommand", "wait for that command", box.step(box.wait)},
+		Check{"writeFile", "write a file in the running task", box.step(box.write)},
+		Check{"statFile", "describe that file", box.step(box.stat)},
+		Check{"listDirectory", "list its directory", box.step(box.directory)},
+		Check{"packFiles", "fetch it as a tar", box.step(box.pack)},
+		Check{"unpackFiles", "send that tar to another directory", box.step(box.unpack)},
+		Check{"readFile", "read the copy", box.step(box.read)},
+		Check{"removeFile", "remove it", box.step(box.remove)},
+		Check{"connectPort", "refuse a connection to a closed port", box.step(box.port)},
+		Check{"runCommand", "refuse a command once the task has finished", box.step(box.end)},
 		Check{"submitBatch", "submit a batch", batches.submit},
 		Check{"getBatch", "wait for that batch", batches.get},
 		Check{"getBatchResults", "return its results", batches.results},

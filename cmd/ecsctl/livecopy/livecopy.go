@@ -1,0 +1,192 @@
+// Package livecopy copies files between this machine and a running task, by the rules of docker cp.
+package livecopy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/extract"
+	"ecs/cmd/ecsctl/pack"
+	"ecs/cmd/ecsctl/terminal"
+	"ecs/proto/api"
+)
+
+// asTar is the local name that stands for a tar on stdin or stdout.
+const asTar = "-"
+
+// maxTar limits what a task can make this machine store in one copy.
+const maxTar = api.MaxSentFiles
+
+// From copies a file or directory out of a task. The task's tar is hostile, so the local names come
+// from the arguments, and package extract writes the files.
+func From(ctx context.Context, console *cli.Console, box *api.Sandbox, from, to string) error {
+	at := path.Clean("/" + from)
+	if at == "/" {
+		return errors.New("it has not finished, so name a file or directory below /, as in ID:/tmp/result")
+	}
+	body, err := box.Pack(ctx, at, true)
+	if err != nil {
+		return withRemedy(err)
+	}
+	defer body.Close()
+	tar := download{body}
+	if to == asTar {
+		_, err := io.Copy(console.Stdout, tar)
+		return withRemedy(err)
+	}
+	stored, remove, err := store(tar)
+	if err != nil {
+		return withRemedy(err)
+	}
+	defer remove()
+	archive, err := extract.OpenBelow(path.Dir(at), stored, []string{at})
+	if err != nil {
+		return err
+	}
+	found, err := archive.Select(at)
+	if err != nil || found.Path != at {
+		return fmt.Errorf("%s is not a regular file or a directory", at)
+	}
+	if !found.IsDir && namesDirectory(from) {
+		return fmt.Errorf("%s is not a directory", at)
+	}
+	_, err = os.Stat(to)
+	err = found.CopyTo(ctx, to, strings.HasSuffix(from, "/.") || errors.Is(err, fs.ErrNotExist))
+	if errors.Is(err, extract.ErrLeadsOut) {
+		return fmt.Errorf("%w\nIf you trust the task, `ecsctl cp %s:%s - | tar x` unpacks its links as they are", err, box.ID(), at)
+	}
+	return err
+}
+
+var errIncomplete = errors.New("the download is incomplete")
+
+// download marks the errors of reading a task's tar, so that they can be told from those of writing it.
+type download struct{ body io.Reader }
+
+// Read implements io.Reader.
+func (d download) Read(p []byte) (int, error) {
+	n, err := d.body.Read(p)
+	if err != nil && err != io.EOF {
+		err = fmt.Errorf("%w: %w", errIncomplete, err)
+	}
+	return n, err
+}
+
+// store keeps a tar in a temporary file, so that all of it is checked before anything is replaced.
+func store(tar io.Reader) (stored *io.SectionReader, remove func(), err error) {
+	file, err := os.CreateTemp("", "ecsctl-cp-")
+	if err != nil {
+		return nil, nil, err
+	}
+	// Unix can remove an open file, so that not even a killed process leaves it behind.
+	removed := os.Remove(file.Name()) == nil
+	remove = func() {
+		_ = file.Close() // its content is no longer needed
+		if !removed {
+			_ = os.Remove(file.Name()) // the system cleans its temporary directory too
+		}
+	}
+	size, err := io.Copy(file, io.LimitReader(tar, maxTar+1))
+	if err == nil && size > maxTar {
+		err = fmt.Errorf("the files have more than %s: copy fewer at once, or write them to stdout as a tar with -", cli.BytesText(maxTar))
+	}
+	if err != nil {
+		remove()
+		return nil, nil, err
+	}
+	return io.NewSectionReader(file, 0, size), remove, nil
+}
+
+// Into copies a local file or directory into a task.
+func Into(ctx context.Context, console *cli.Console, box *api.Sandbox, from, to string) error {
+	fromDir := true // a tar is treated like a directory
+	if from != asTar {
+		info, err := os.Stat(from)
+		if err != nil {
+			return err
+		}
+		fromDir = info.IsDir()
+	}
+	at := path.Clean("/" + to)
+	there, err := box.Stat(ctx, at)
+	if err != nil && !errors.Is(err, &api.Problem{Code: api.CodeNoPath}) {
+		return withRemedy(err)
+	}
+	exists := err == nil
+	toDir := exists && (there.Type == api.TypeDirectory || there.LinksToDirectory)
+	if exists && !toDir && (fromDir || namesDirectory(to)) {
+		return fmt.Errorf("%s exists and is not a directory", at)
+	}
+	if from == asTar {
+		return withRemedy(unpackStdin(ctx, console.Stdin, box, at))
+	}
+	dir, name := path.Dir(at), path.Base(at)
+	if toDir || !fromDir && namesDirectory(to) {
+		dir, name = at, ownName(from)
+	}
+	files, err := pack.Named(from, name)
+	if err != nil {
+		return err
+	}
+	if n := len(files.Skipped); n > 0 {
+		console.Say("left out, because they are not files, directories or symbolic links: %s (%d in all)", cli.Printable(files.Skipped[0]), n)
+	}
+	return withRemedy(box.Unpack(ctx, dir, files.Write))
+}
+
+// unpackStdin sends the tar on stdin, which can be read only once.
+func unpackStdin(ctx context.Context, stdin io.Reader, box *api.Sandbox, dir string) error {
+	if terminal.Of(stdin) != nil {
+		return errors.New("- reads a tar from stdin, which is a terminal: use a pipe, as in `tar c src | ecsctl cp - ID:/tmp`")
+	}
+	begun := false
+	return box.Unpack(ctx, dir, func(to io.Writer) error {
+		if begun {
+			return errors.New("the connection broke while the tar from stdin was sent: run the command again")
+		}
+		for piece := make([]byte, 256<<10); ; {
+			n, err := terminal.Read(ctx, stdin, piece)
+			begun = begun || n > 0
+			if _, err := to.Write(piece[:n]); err != nil {
+				return err
+			}
+			if err == io.EOF {
+				return nil
+			} else if err != nil {
+				return err
+			}
+		}
+	})
+}
+
+// ownName returns the name under which a local path goes into a directory. It is "." if only the
+// content goes there.
+func ownName(local string) string {
+	if name := filepath.Base(local); name != ".." && name != string(filepath.Separator) {
+		return name
+	}
+	return "."
+}
+
+// namesDirectory reports whether a path in a task can only be that of a directory.
+func namesDirectory(p string) bool { return strings.HasSuffix(p, "/") || strings.HasSuffix(p, "/.") }
+
+// withRemedy explains a difference from docker cp, which always has the rights of root. A download
+// that fails after its first byte has no reason, so it names the likely ones.
+func withRemedy(err error) error {
+	if errors.Is(err, errIncomplete) {
+		return fmt.Errorf("%w\n(the task's user may not read one of the files, a file has changed, or the connection broke; --user chooses another user)", err)
+	}
+	if errors.Is(err, &api.Problem{Code: api.CodePermissionDenied}) {
+		return fmt.Errorf("%w\n(the copy has the rights of the task's user; --user chooses another one, such as root)", err)
+	}
+	return err
+}

@@ -1,0 +1,109 @@
+// Package mcp implements `ecsctl mcp`, which serves sandboxes to an AI assistant over the Model
+// Context Protocol.
+//
+// The assistant is not trusted. It reaches only the sandboxes that it has opened, never a local
+// file, and only flags set what its containers may use.
+package mcp
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/internal/version"
+	"ecs/proto/api"
+)
+
+// policy is what the user allows the assistant.
+type policy struct {
+	images  []string // empty: any
+	network bool
+	most    int           // containers at once
+	idle    time.Duration // after which an unused sandbox ends
+	task    api.TaskRequest
+}
+
+// Command is `ecsctl mcp`.
+func Command(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "mcp", Short: "Serve sandboxes to an AI assistant over the Model Context Protocol", Args: cli.NoArgs,
+		Long: "Serve sandboxes to an AI assistant over the Model Context Protocol.\n\n" +
+			"The assistant starts this command, and talks to it on standard input and output. It can run\n" +
+			"commands and use files in containers that it opens itself. It reaches no other task and no file\n" +
+			"of this machine. The containers have no network without --network egress, and end with this command.",
+		Example: "  ecsctl mcp\n  ecsctl mcp --image python:3.13 --memory 2GiB --network egress"}
+	p := policy{idle: 30 * time.Minute, task: api.TaskRequest{Labels: map[string]string{"opened-by": "mcp"}}}
+	flags := c.Flags()
+	flags.StringArrayVar(&p.images, "image", nil, "allow only this `IMAGE`; repeat it for several, of which the first is the default (default: any image)")
+	network := flags.String("network", "none", "`NETWORK` that the assistant may ask for: none or egress")
+	flags.StringVar(&p.task.Isolation, "isolation", "", "`KIND` of container: default, or gvisor for one with a kernel of its own")
+	memory := flags.String("memory", "512MiB", "memory `SIZE` of each container")
+	cpus := flags.String("cpus", "", "`N` CPUs for each container, reservation and limit (default: reservation 0.25, limit 1)")
+	flags.IntVar(&p.most, "max-sandboxes", 8, "at most `N` containers at once")
+	flags.Var(cli.Duration(&p.idle), "idle-timeout", "end a sandbox that is not used for this `DURATION`")
+	c.PreRunE = func(*cobra.Command, []string) error { return p.complete(*network, *memory, *cpus) }
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, _ []string) error {
+		cli.HoldSIGPIPE() // the sandboxes must be closed also if the assistant has gone
+		boxes := newSandboxes(client, p)
+		server := newServer(ctx, tools{boxes, func(err error) string { return err.Error() + e.Target.Remedy(err) }})
+		err := server.Run(ctx, &sdk.IOTransport{Reader: io.NopCloser(e.Stdin), Writer: neverClosed{e.Stdout}})
+		if ctx.Err() != nil || errors.Is(err, io.EOF) {
+			err = nil
+		}
+		return errors.Join(err, boxes.closeAll(ctx))
+	})
+}
+
+// complete checks the flags, and adds those that need parsing.
+func (p *policy) complete(network, memory, cpus string) error {
+	switch {
+	case network != "none" && network != "egress":
+		return cli.Usagef("--network must be none or egress")
+	case p.task.Isolation != "" && p.task.Isolation != "default" && p.task.Isolation != "gvisor":
+		return cli.Usagef("--isolation must be default or gvisor")
+	case p.most < 1:
+		return cli.Usagef("--max-sandboxes must be at least 1")
+	case p.idle < time.Second:
+		return cli.Usagef("--idle-timeout must be at least 1s")
+	}
+	p.network = network == "egress"
+	bytes, err := api.ParseSize(memory)
+	if err != nil {
+		return cli.Usagef("--memory: %w", err)
+	}
+	p.task.Resources.Memory = api.Size(bytes)
+	if cpus != "" {
+		share, err := api.ParseCPU(cpus)
+		if err != nil {
+			return cli.Usagef("--cpus: %w", err)
+		}
+		p.task.Resources.CPU, p.task.Resources.CPULimit = api.CPU(share), api.CPU(share)
+	}
+	return nil
+}
+
+// newServer returns a server whose calls end with running. The SDK would wait for them.
+func newServer(running context.Context, t tools) *sdk.Server {
+	server := sdk.NewServer(&sdk.Implementation{Name: "ecs", Title: "ECS sandboxes", Version: version.String()},
+		&sdk.ServerOptions{Instructions: t.boxes.policy.instructions()})
+	server.AddReceivingMiddleware(func(next sdk.MethodHandler) sdk.MethodHandler {
+		return func(ctx context.Context, method string, request sdk.Request) (sdk.Result, error) {
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			defer context.AfterFunc(running, cancel)()
+			return next(ctx, method, request)
+		}
+	})
+	t.addTo(server)
+	return server
+}
+
+// neverClosed leaves the standard output open when the session ends.
+type neverClosed struct{ io.Writer }
+
+// Close does nothing.
+func (neverClosed) Close() error { return nil }

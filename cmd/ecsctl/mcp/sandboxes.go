@@ -1,0 +1,210 @@
+package mcp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"ecs/proto/api"
+)
+
+// cleanUpWithin is how long the cluster may take to end a sandbox or a command.
+const cleanUpWithin = 5 * time.Second
+
+// instructions tells the assistant what it may do.
+func (p policy) instructions() string {
+	images := "Name any Docker image, such as python:3.13."
+	if len(p.images) > 0 {
+		images = "The allowed images are " + strings.Join(p.images, ", ") + "; the first is the default."
+	}
+	network := "Containers have no network, so packages can't be installed from the internet."
+	if p.network {
+		network = "A container can reach the internet if you set network to true when you open it."
+	}
+	return fmt.Sprintf("These tools run commands in Linux containers on a cluster, apart from the user's machine and its files. %s %s "+
+		"Each container has %s of memory. A sandbox ends if it is not used for %s.", images, network, p.task.Resources.Memory, api.Duration(p.idle))
+}
+
+// request returns the task for a container, or says why the user does not allow it.
+func (p policy) request(image string, network bool) (api.TaskRequest, error) {
+	r := p.task
+	r.Image, r.Network = image, "none"
+	switch {
+	case network && !p.network:
+		return r, errors.New("the user has not allowed a network; work without one, or ask the user to start this server as: ecsctl mcp --network egress")
+	case image == "" && len(p.images) == 0:
+		return r, errors.New("a new container needs an image, such as python:3.13")
+	case image == "":
+		r.Image = p.images[0]
+	case len(p.images) > 0 && !slices.Contains(p.images, image):
+		return r, fmt.Errorf("the user allows only these images: %s", strings.Join(p.images, ", "))
+	}
+	if network {
+		r.Network = "egress"
+	}
+	return r, nil
+}
+
+// sandboxes are the containers that this server has opened. Tools reach the cluster only through it.
+type sandboxes struct {
+	client *api.Client
+	policy policy
+
+	mu      sync.Mutex
+	byID    map[string]*sandbox
+	opening int
+}
+
+func newSandboxes(client *api.Client, p policy) *sandboxes {
+	return &sandboxes{client: client, policy: p, byID: map[string]*sandbox{}}
+}
+
+// sandbox is an open container. Its times are by this machine's clock.
+type sandbox struct {
+	*api.Sandbox
+	latest time.Time // beyond which the cluster does not move the deadline
+
+	mu       sync.Mutex
+	deadline time.Time // zero until it has been moved
+}
+
+// open opens a container, which lives for at least need and then for the idle time.
+func (s *sandboxes) open(ctx context.Context, image string, network bool, need time.Duration) (*sandbox, error) {
+	r, err := s.policy.request(image, network)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.reserve(); err != nil {
+		return nil, err
+	}
+	box, err := s.start(ctx, r, need)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.opening--
+	if err == nil {
+		s.byID[box.ID()] = box
+	}
+	return box, err
+}
+
+// reserve counts a container that is about to be opened.
+func (s *sandboxes) reserve() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.byID)+s.opening >= s.policy.most {
+		return fmt.Errorf("the user allows %d containers at once; wait for a running command, or close one of these sandboxes: %s", s.policy.most, s.ids())
+	}
+	s.opening++
+	return nil
+}
+
+func (s *sandboxes) start(ctx context.Context, r api.TaskRequest, need time.Duration) (*sandbox, error) {
+	submitted := time.Now()
+	opened, err := s.client.OpenSandbox(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	box := &sandbox{Sandbox: opened}
+	t, err := s.client.Get(ctx, box.ID())
+	if err != nil {
+		return nil, errors.Join(err, box.end(ctx))
+	}
+	box.latest = submitted.Add(time.Duration(t.Spec.Timeouts.Run) - cleanUpWithin)
+	box.extend(ctx, need, s.policy.idle)
+	return box, nil
+}
+
+// use calls do with a sandbox that this server has opened, which lives for at least need and then for the idle time.
+func (s *sandboxes) use(ctx context.Context, id string, need time.Duration, do func(*api.Sandbox) error) error {
+	box, err := s.find(id)
+	if err != nil {
+		return err
+	}
+	box.extend(ctx, need, s.policy.idle)
+	if err = do(box.Sandbox); hasEnded(err) {
+		s.forget(id)
+		return fmt.Errorf("%w; its files are gone, so open a new sandbox", err)
+	}
+	return err
+}
+
+func hasEnded(err error) bool { return errors.Is(err, &api.Problem{Code: api.CodeNotRunning}) }
+
+func (s *sandboxes) find(id string) (*sandbox, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if box, ok := s.byID[id]; ok {
+		return box, nil
+	}
+	return nil, fmt.Errorf("this server has no open sandbox with that id; call open_sandbox, or use one of these: %s", s.ids())
+}
+
+// ids names the open sandboxes. The caller holds the lock.
+func (s *sandboxes) ids() string {
+	return "[" + strings.Join(slices.Sorted(maps.Keys(s.byID)), ", ") + "]"
+}
+
+func (s *sandboxes) forget(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.byID, id)
+}
+
+// close ends a sandbox, also if ctx has ended.
+func (s *sandboxes) close(ctx context.Context, id string) error {
+	box, err := s.find(id)
+	if err != nil {
+		return err
+	}
+	if err := box.end(ctx); err != nil {
+		return err
+	}
+	s.forget(id)
+	return nil
+}
+
+// closeAll ends all sandboxes, also if ctx has ended.
+func (s *sandboxes) closeAll(ctx context.Context) error {
+	s.mu.Lock()
+	all := slices.Collect(maps.Values(s.byID))
+	s.mu.Unlock()
+	failures := make([]error, len(all))
+	var closing sync.WaitGroup
+	for i, box := range all {
+		closing.Go(func() { failures[i] = box.end(ctx) })
+	}
+	closing.Wait()
+	return errors.Join(failures...)
+}
+
+func (b *sandbox) end(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpWithin)
+	defer cancel()
+	if err := b.Close(ctx); err != nil && !errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
+		return fmt.Errorf("the sandbox %s goes on until its deadline, because it could not be closed: %w", b.ID(), err)
+	}
+	return nil
+}
+
+// extend moves the deadline to at least need plus idle from now, as far as the key's ceiling allows.
+// Each move is an entry in the cluster's log, so it adds a tenth of idle, which saves the next ones.
+// A failure is left to the call that follows: that either works anyway, or says what is wrong.
+func (b *sandbox) extend(ctx context.Context, need, idle time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := time.Now()
+	in := min(need+idle+idle/10, b.latest.Sub(now))
+	if in <= 0 || b.deadline.Sub(now) >= min(need+idle, in) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, cleanUpWithin)
+	defer cancel()
+	if _, err := b.SetDeadline(ctx, in); err == nil {
+		b.deadline = now.Add(in)
+	}
+}
