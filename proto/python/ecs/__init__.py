@@ -6,14 +6,19 @@
     print(client.run("python:3.13", ["python", "-c", "print(1)"]).text)
     for result in client.map("my/crawler:3", ["crawl"], urls, network="egress"):
         print(result.exit_code, result.stdout)
+    with client.sandbox("python:3.13") as box:
+        box.write_file("/tmp/a.py", "print(2)")
+        print(box.run("python /tmp/a.py").text)
 
 The manual is docs/python.md in the repository of ECS.
 """
 
 from ._batch import Batch, BatchStatus
 from ._client import Client
+from ._command import Command, CommandOptions, CommandResult
 from ._errors import (
     APIError,
+    CommandFailed,
     ConfigError,
     Conflict,
     Error,
@@ -21,6 +26,7 @@ from ._errors import (
     Forbidden,
     InvalidRequest,
     NotFound,
+    NotRunning,
     OutputIncomplete,
     OutputLost,
     OutputTruncated,
@@ -34,6 +40,7 @@ from ._errors import (
 from ._items import Input, Item
 from ._options import RegistryAuth, Retry, TaskOptions, Webhook
 from ._result import Result
+from ._sandbox import FileEntry, Sandbox
 from ._task import Chunk, Task
 
 __all__ = [
@@ -42,15 +49,21 @@ __all__ = [
     "BatchStatus",
     "Chunk",
     "Client",
+    "Command",
+    "CommandFailed",
+    "CommandOptions",
+    "CommandResult",
     "ConfigError",
     "Conflict",
     "Error",
+    "FileEntry",
     "FilesIncomplete",
     "Forbidden",
     "Input",
     "InvalidRequest",
     "Item",
     "NotFound",
+    "NotRunning",
     "OutputIncomplete",
     "OutputLost",
     "OutputTruncated",
@@ -58,6 +71,7 @@ __all__ = [
     "RegistryAuth",
     "Result",
     "Retry",
+    "Sandbox",
     "Task",
     "TaskFailed",
     "TaskOptions",

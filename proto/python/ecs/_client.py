@@ -1,4 +1,4 @@
-"""The client, which submits tasks and batches."""
+"""The client, which submits tasks and batches, and opens sandboxes."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from ._config import resolve
 from ._endpoint import Request
 from ._errors import Error, OutputIncomplete, advise, is_outage
 from ._items import Input, write_batch
-from ._options import LocalPath, TaskOptions, content, encode, task_request
+from ._options import MOST_REQUEST_BYTES, Duration, LocalPath, TaskOptions, content, encode, task_request
 from ._pack import Archive
 from ._result import Result
+from ._sandbox import Sandbox
 from ._task import Chunk, Task
 from ._transport import Transport, key_header
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack  # type checkers bring it with them
 
-_MOST_REQUEST_BYTES = 256 << 10
 _MOST_BATCH_FILES = 32 << 20
 _CANCEL_WITHIN = 5.0
 
@@ -112,6 +112,35 @@ class Client:
         """Return the task with an id. This makes no request."""
         return Task(self._transport, id)
 
+    def sandbox(
+        self,
+        image: str,
+        *,
+        deadline: Duration | None = None,
+        idempotency_key: str | None = None,
+        **options: Unpack[TaskOptions],
+    ) -> Sandbox:
+        """Open a container without a program of its own, and return when commands can run in it.
+
+        It ends with its `with` block, or after `deadline`, which is an hour by default and can be moved.
+        If it can't start, TaskFailed is raised. If the call is interrupted, the task is cancelled, unless
+        it has an `idempotency_key` with which it can be found again.
+        """
+        options["idle"] = True
+        if deadline is not None:
+            if options.get("total_timeout") is not None:
+                raise ValueError("deadline and total_timeout are the same limit, so pass only one of them")
+            options["total_timeout"] = deadline
+        task, record = self._submit(image, (), options, idempotency_key, attach=False)
+        with self._owning(task, keep=idempotency_key is not None):
+            task._supply(record)
+            task._await_start()
+        return Sandbox(self._transport, task)
+
+    def find_sandbox(self, id: str) -> Sandbox:
+        """Return the sandbox with an id, which may be that of any task with `exec`. This makes no request."""
+        return Sandbox(self._transport, self.task(id))
+
     def map(
         self,
         image: str,
@@ -169,13 +198,13 @@ class Client:
         if files:
             request["files_digest"] = files.digest
             # Small files go into the request, so that the cluster can repeat an attempt without this program.
-            tar = files.compressed(_MOST_REQUEST_BYTES) if files.plain else None
-            if tar and len(encode({**request, "files_tar": content(tar)})) <= _MOST_REQUEST_BYTES:
+            tar = files.compressed(MOST_REQUEST_BYTES) if files.plain else None
+            if tar and len(encode({**request, "files_tar": content(tar)})) <= MOST_REQUEST_BYTES:
                 request["files_tar"], files = content(tar), None
             else:
                 request["await_files"] = True
         body = encode(request)
-        if len(body) > _MOST_REQUEST_BYTES:  # the node would close the connection before its refusal could be read
+        if len(body) > MOST_REQUEST_BYTES:  # the node would close the connection before its refusal could be read
             raise ValueError(
                 f"the request has {len(body)} bytes, but may have at most 256 KiB: "
                 "send large input with the option files, not as stdin, arguments or variables"

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from ._command import CommandResult
     from ._result import Result
 
 
@@ -37,6 +38,12 @@ class TaskFailed(Error):
     """`Result.check` has found that a task did not succeed."""
 
     result: Result
+
+
+class CommandFailed(Error):
+    """`CommandResult.check` has found that a command did not succeed."""
+
+    result: CommandResult
 
 
 class OutputIncomplete(Error):
@@ -97,11 +104,15 @@ class Forbidden(APIError):
 
 
 class NotFound(APIError):
-    """The task or batch does not exist, has been deleted, or belongs to another key (404)."""
+    """The task or batch does not exist, has been deleted, or belongs to another key, or a path is missing (404)."""
 
 
 class Conflict(APIError):
     """The request contradicts an earlier one, for example by reusing its idempotency key (409)."""
+
+
+class NotRunning(Conflict):
+    """The sandbox has ended. The message says how, for example at its deadline or with the loss of its machine."""
 
 
 class RateLimited(APIError):
@@ -147,7 +158,10 @@ def from_answer(status: int, reason: str, retry_after: str, body: bytes) -> APIE
         problem = {}
         if 300 <= status < 400:
             problem["detail"] = "the client follows no redirect, so give it the address of a control node itself"
-    error = _BY_STATUS.get(status, APIError)(_message(problem, f"HTTP status {status} {reason}".strip()))
+    kind = _BY_STATUS.get(status, APIError)
+    if problem.get("code") == "not_running":
+        kind = NotRunning
+    error = kind(_message(problem, f"HTTP status {status} {reason}".strip()))
     error.status = status
     error.code = problem.get("code", "")
     error.detail = problem.get("detail", "")

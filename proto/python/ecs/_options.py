@@ -16,6 +16,8 @@ Size = Union[int, str]
 LocalPath = Union[str, "os.PathLike[str]"]
 Files = Mapping[str, Union[bytes, LocalPath]]
 
+MOST_REQUEST_BYTES = 256 << 10
+
 
 class Webhook(TypedDict):
     """The URL that the cluster calls when a task or batch has finished, and the secret that signs the call."""
@@ -41,7 +43,7 @@ class Retry(TypedDict, total=False):
 
 
 class TaskOptions(TypedDict, total=False):
-    """The keyword options of `run`, `submit`, `map` and `submit_batch`.
+    """The keyword options of `run`, `submit`, `map`, `submit_batch` and `sandbox`.
 
     A duration is a number of seconds, a timedelta, or a text such as "5m". A size is a number of bytes,
     or a text such as "64MiB". `files` maps paths in the container to local paths, or to content as bytes.
@@ -50,6 +52,8 @@ class TaskOptions(TypedDict, total=False):
     env: Mapping[str, str]
     secret_env: Mapping[str, str]
     stdin: str | bytes
+    exec: bool
+    idle: bool
     files: Files
     outputs: Sequence[str]
     entrypoint: Sequence[str]

@@ -28,12 +28,14 @@ class Archive:
 
     `digest` identifies the names, modes, links and contents, but not the times. `plain` says that agents
     of every version accept the tar inside a request: it has few files, no links and no empty directories.
+    Without `with_root` it has no entry for "/" itself, so that the directory it is unpacked in keeps its mode.
     """
 
-    def __init__(self, files: Files) -> None:
+    def __init__(self, files: Files, with_root: bool = True) -> None:
         if not isinstance(files, Mapping):
             raise TypeError("files: expected a dictionary from paths in the container to local paths or bytes")
         entries = [entry for path, source in files.items() for entry in _entries(path, source)]
+        entries = [entry for entry in entries if with_root or entry[0].name != "."]
         if sum(info.size for info, _ in entries) > _MOST_BYTES or len(entries) > _MOST_ENTRIES:
             raise ValueError(f"files: a task can get at most 4 GiB in {_MOST_ENTRIES} files and directories")
         self.file: IO[bytes] = tempfile.TemporaryFile()

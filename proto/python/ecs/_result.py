@@ -87,8 +87,7 @@ class Result:
             end = self._fetched["stderr"]
         lines += end[-2000:].decode(errors="replace").splitlines()[-5:]
         lines += [self.record["hint"]] if self.record.get("hint") else []
-        # The program must not control the terminal on which this is printed.
-        return "\n".join("".join(c if c.isprintable() or c == "\t" else "\ufffd" for c in line) for line in lines)
+        return printable(lines)
 
     def check(self) -> Result:
         """Return this result if it is `ok`, and raise TaskFailed otherwise."""
@@ -212,6 +211,11 @@ class Result:
 
     def _name(self) -> str:
         return f"task {self.task}" if self.task else f"item {self.index} of batch {self.batch}"
+
+
+def printable(lines: list[str]) -> str:
+    """Join lines that a program has written. It must not control the terminal on which they are printed."""
+    return "\n".join("".join(c if c.isprintable() or c == "\t" else "\ufffd" for c in line) for line in lines)
 
 
 def _take_inline(record: dict[str, Any]) -> dict[str, bytes]:

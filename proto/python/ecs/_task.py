@@ -95,6 +95,16 @@ class Task:
         query = {} if grace is None else {"grace": duration(grace)}
         self._transport.call(Request("POST", self._path + "/cancel", query))
 
+    def _await_start(self) -> None:
+        """Return when the task runs. Raise TaskFailed if it has failed to start."""
+        with contextlib.closing(events(self._transport, self.id, attached=False)) as stream:
+            for kind, event in stream:
+                if kind == "state" and event["state"] == "running":
+                    return
+                if kind == "state":
+                    self._supply(event)
+        self.wait().check()
+
     def _supply(self, task: dict[str, Any], deadline: float = NEVER) -> None:
         """Send the files if the task, as it is described, has an attempt that may be waiting for them."""
         if self._files is None:

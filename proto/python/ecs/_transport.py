@@ -126,6 +126,15 @@ class Transport:
 
         return self.repeat(attempt, patience, request.deadline)
 
+    def send(self, request: Request, patience: float | None = None) -> None:
+        """Make a request whose answer only says that it has succeeded."""
+
+        def attempt(endpoint: Endpoint) -> None:
+            with endpoint.open(request) as response:
+                response.read()
+
+        self.repeat(attempt, patience, request.deadline)
+
     def submit(self, request: Request) -> dict[str, Any]:
         """Return the task or batch that a request creates. If its fate is unknown, the error names its key."""
         try:
@@ -170,7 +179,7 @@ class Transport:
                     if response.status != 206:  # a proxy may ignore the range
                         to.truncate(to.seek(0))
                     while block := response.read1(256 << 10):
-                        _store(to, block)
+                        store(to, block)
                     response.read()  # completes the answer, so that its connection is used again
             except BROKEN:
                 if to.tell() <= start:
@@ -200,7 +209,8 @@ def pace(began: float, deadline: float = NEVER) -> None:
     time.sleep(max(0.0, min(began + 0.5, deadline) - time.monotonic()))
 
 
-def _store(to: IO[bytes], block: bytes) -> None:
+def store(to: IO[bytes], block: bytes) -> None:
+    """Write a part of a download."""
     try:
         to.write(block)
     except OSError as error:  # must not be taken for a broken connection

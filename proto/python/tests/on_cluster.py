@@ -214,6 +214,109 @@ class Batches(Case):
         self.assertEqual(self.client.batch(id).wait(timeout=60).cancelled, 1)
 
 
+class Sandboxes(Case):
+    def setUp(self):
+        super().setUp()
+        self.box = self.client.sandbox(IMAGE, memory="64MiB", env={"A": "a"}, files={"/in/f": b"f"})
+        self.addCleanup(self.box.close)
+
+    def test_commands(self):
+        result = self.box.run(
+            'cat; echo "$A$B" $(id -u) $(cat f) >&2; exit 3', stdin=b"\xff\0", env={"B": "ä"}, user="7", workdir="/in"
+        )
+        self.assertEqual((result.exit_code, result.stdout, result.stderr), (3, b"\xff\0", "aä 7 f\n".encode()))
+        self.assertRaisesRegex(ecs.CommandFailed, "exited with 3\naä", result.check)
+        self.assertEqual(self.box.run(["echo", "$A"]).check().text, "$A\n")
+        self.assertTrue(self.box.run("sleep 300", timeout=0.1).timed_out)
+        self.assertRaisesRegex(ecs.InvalidRequest, "missing", self.box.run, ["missing"])
+        for _ in range(2):
+            self.box.run("echo x >>/tmp/once", name="once")
+        self.assertEqual(self.box.read_file("/tmp/once"), b"x\n")
+        self.assertRaises(ecs.Conflict, self.box.run, "true", name="once")
+
+    def test_long_output(self):
+        chunks = []
+        result = self.box.run("seq 500000", on_output=chunks.append)
+        self.assertEqual(b"".join(chunk.data for chunk in chunks).split(), [b"%d" % n for n in range(1, 500001)])
+        with self.assertRaises(ecs.OutputTruncated) as caught:
+            result.stdout
+        self.assertTrue(caught.exception.tail.endswith(b"\n500000\n"))
+
+    def test_background_commands(self):
+        server = self.box.start("trap 'exit 5' TERM; echo ready; sleep 300 & wait")
+        self.assertEqual(next(server.follow()).data, b"ready\n")
+        self.assertRaises(ecs.WaitTimeout, server.wait, timeout=0.1)
+        [found] = self.client.find_sandbox(self.box.id).commands()
+        found.signal()
+        self.assertEqual(server.wait().exit_code, 5)
+        server.signal("KILL")
+        self.assertRaises(ecs.NotFound, self.box.command("unknown").signal)
+
+        counter = self.box.start(["wc", "-c"], open_stdin=True)
+        counter.write(bytes(300_000))
+        self.box.command(counter.name).write("ab", close=True)
+        self.assertEqual(counter.wait().text, "300002\n")
+
+        terminal = self.box.start("read line; stty size", tty=True)
+        terminal.resize(30, 100)
+        terminal.write("\n")
+        self.assertIn("30 100", terminal.wait().text)
+
+    def test_files(self):
+        large = os.urandom(3 << 20)
+        self.box.write_file("/tmp/d/large", large)
+        self.box.write_file("/tmp/d/a b&ä", "#!/bin/sh\necho hi", mode=0o755)
+        self.box.write_file("/tmp/d/empty", b"")
+        self.assertEqual((self.box.read_file("/tmp/d/large"), self.box.read_file("/tmp/d/empty")), (large, b""))
+        self.assertEqual(self.box.run(["/tmp/d/a b&ä"]).text, "hi\n")
+        self.assertEqual(
+            [(entry.name, entry.type, entry.size, entry.mode) for entry in self.box.list_files("/tmp/d")],
+            [("a b&ä", "file", 17, 0o755), ("empty", "file", 0, 0o644), ("large", "file", 3 << 20, 0o644)],
+        )
+        self.assertRaisesRegex(ecs.FilesIncomplete, "max_bytes", self.box.read_file, "/tmp/d/large", max_bytes=9)
+        with self.assertRaises(ecs.APIError) as caught:
+            self.box.write_file("/tmp/d/large", large, user="7")
+        self.assertEqual(caught.exception.code, "permission_denied")
+        self.box.remove("/tmp/d")
+        self.assertRaises(ecs.NotFound, self.box.stat, "/tmp/d")
+
+    def test_directories(self):
+        (self.dir / "src/sub").mkdir(parents=True)
+        (self.dir / "src/sub/a").write_text("a")
+        (self.dir / "src/link").symlink_to("sub/a")
+        mode = self.box.stat("/tmp").mode
+        self.box.upload(self.dir / "src", "/tmp")
+        self.assertEqual(self.box.stat("/tmp").mode, mode)
+        self.box.upload(self.dir / "src", "/tmp/src")
+        self.box.upload(self.dir / "src/link", "/tmp/src/sub/")
+        self.box.run("ln -s /tmp/src/sub/a absolute; ln -s /in/f outside", workdir="/tmp/src").check()
+        self.assertRaisesRegex(ecs.FilesIncomplete, "outside", self.box.download, "/tmp/src", self.dir / "back")
+        self.box.download("/tmp/link", self.dir / "back/single")
+        for name in ("sub/a", "sub/link", "link", "absolute", "single"):
+            self.assertEqual((self.dir / "back" / name).read_text(), "a")
+        self.assertFalse((self.dir / "back/outside").is_symlink())
+
+    def test_the_deadline_moves(self):
+        before = self.box.task.status()["deadline"]
+        self.box.set_deadline(timedelta(hours=2))
+        self.assertGreater(self.box.task.status()["deadline"], before)
+        self.box.set_deadline(1)
+        self.assertFalse(self.box.task.wait(timeout=60).ok)
+        self.assertRaises(ecs.NotRunning, self.box.run, "true")
+
+    def test_the_end_of_the_block_closes_it(self):
+        with self.assertRaises(KeyError), self.client.find_sandbox(self.box.id):
+            raise KeyError
+        self.assertEqual(self.box.task.wait(timeout=60).outcome, "cancelled")
+
+    def test_other_tasks(self):
+        with self.client.find_sandbox(self.client.submit(IMAGE, ["sleep", "300"], exec=True).id) as box:
+            self.assertEqual(box.run("echo hi").text, "hi\n")
+        with self.client.find_sandbox(self.client.submit(IMAGE, ["sleep", "300"]).id) as box:
+            self.assertRaisesRegex(ecs.Conflict, "exec", box.run, "true")
+        self.assertRaises(ecs.TaskFailed, self.client.sandbox, IMAGE, user="unknown", deadline=60)
+
+
 class LostLeader(Case):
     def test_everything_goes_on(self):
         """The first endpoint is the leader, so all connections break when it is killed."""
@@ -224,6 +327,11 @@ class LostLeader(Case):
         inputs = [str(n) for n in range(20)]
         results = self.client.map(IMAGE, ["echo"], inputs, parallel=2, lease=120)
         texts = [next(results).text]
+        box = self.client.sandbox(IMAGE, lease=120, memory="64MiB")
+        self.addCleanup(box.close)
+        cat = box.start(["cat"], open_stdin=True, stdin="before")
+        echoed = cat.follow()
+        self.assertEqual(next(echoed).data, b"before")
 
         os.kill(int(os.environ["ECS_TEST_LEADER_PID"]), signal.SIGKILL)
 
@@ -233,3 +341,5 @@ class LostLeader(Case):
         task.cancel()
         self.assertEqual(b"".join(chunk.data for chunk in chunks), b"after\n")
         self.assertEqual(task.wait().stdout, b"before\nafter\n")
+        cat.write("after", close=True)
+        self.assertEqual(b"".join(chunk.data for chunk in echoed), b"after")

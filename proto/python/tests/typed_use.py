@@ -16,7 +16,15 @@ def right(client: ecs.Client, urls: list[str]) -> bytes:
     return client.run("image", ["true"], cpu=0.5, env={"A": "b"}, on_output=lambda chunk: print(chunk.data)).stdout
 
 
+def in_a_sandbox(client: ecs.Client) -> str:
+    with client.sandbox("image", deadline="10m", memory="1GiB") as box:
+        box.upload(Path("src"), "/src")
+        box.start(["serve"], open_stdin=True).write("a", close=True)
+        return box.run("make", workdir="/src", env={"A": "b"}, timeout=5).check().text
+
+
 def wrong(client: ecs.Client) -> None:
+    client.find_sandbox("id").run("true", memory="1GiB")  # type: ignore[call-arg]
     client.run("image", memroy="1GiB")  # type: ignore[call-arg]
     client.run("image", network="host")  # type: ignore[arg-type]
     client.map("image", ["echo"], [1, 2])  # type: ignore[list-item]

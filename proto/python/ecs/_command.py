@@ -1,0 +1,240 @@
+"""A command in a running task, and how it has ended."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import http.client
+import json
+import time
+import urllib.parse
+import uuid
+from collections.abc import Generator, Iterator, Mapping, Sequence
+from typing import Any, TypedDict
+
+from ._endpoint import BROKEN, Request
+from ._errors import CommandFailed, NotFound, OutputLost, OutputTruncated, Unreachable, from_answer
+from ._options import Duration, content, decode, duration, strings, variables
+from ._result import STREAMS, printable
+from ._task import Chunk
+from ._transport import Transport, backoff, deadline_in, pace, path
+
+_SILENCE = 45.0  # a control node sends an empty line of JSON more often
+_MOST_LINE_BYTES = 1 << 20
+_INPUT_BYTES = 64 << 10  # of one request
+
+
+class CommandOptions(TypedDict, total=False):
+    """The keyword options of `Sandbox.run` and `Sandbox.start`. What they leave out is taken from the task."""
+
+    user: str
+    workdir: str
+    env: Mapping[str, str]
+    stdin: str | bytes
+    tty: bool
+    timeout: Duration
+
+
+def command_request(command: str | Sequence[str], options: CommandOptions) -> dict[str, Any]:
+    """Return the request for a command, without its name. The cluster checks the values."""
+    request: dict[str, Any] = {"command": ["/bin/sh", "-c", command] if isinstance(command, str) else strings(command)}
+    conversions: dict[str, Any] = {"env": variables, "stdin": content, "timeout": duration}
+    for name, value in options.items():
+        if name not in CommandOptions.__annotations__:
+            raise TypeError(f"a command has no option {name!r}, but only {', '.join(CommandOptions.__annotations__)}")
+        if value is not None:
+            request[name] = conversions[name](value) if name in conversions else value
+    return request
+
+
+class CommandResult:
+    """A command that has ended. One that has failed is no error; see `ok` and `check`."""
+
+    def __init__(self, task: str, record: dict[str, Any]) -> None:
+        self.task = task
+        """The id of the sandbox."""
+        self.name: str = record["name"]
+        """The name of the command in its sandbox."""
+        self.exit_code: int = record.get("exit_code", 0)
+        """The exit code. If a signal has ended the command, it is 128 plus the signal's number."""
+        self.timed_out: bool = record.get("timed_out", False)
+        """Whether the command was killed at its `timeout`."""
+        self.record = record
+        """All that the HTTP API has said about the command, except for the data of its streams."""
+        streams = {name: record.get(name) or {} for name in STREAMS}
+        self._kept = {name: decode(s.pop("encoding", None), s.pop("data", None)) for name, s in streams.items()}
+
+    def __repr__(self) -> str:
+        return f"<ecs.CommandResult exit_code={self.exit_code} timed_out={self.timed_out}>"
+
+    @property
+    def ok(self) -> bool:
+        """Whether the command has exited with 0."""
+        return self.exit_code == 0 and not self.timed_out
+
+    @property
+    def stdout(self) -> bytes:
+        """All that the command wrote to stdout. Raises OutputTruncated if only its end was kept."""
+        return self._stream("stdout")
+
+    @property
+    def stderr(self) -> bytes:
+        """All that the command wrote to stderr. Raises OutputTruncated if only its end was kept."""
+        return self._stream("stderr")
+
+    @property
+    def text(self) -> str:
+        """`stdout` as UTF-8 text. Invalid bytes become U+FFFD."""
+        return self.stdout.decode(errors="replace")
+
+    @property
+    def failure(self) -> str:
+        """Why the command has not succeeded, with the last lines of stderr. It is empty if `ok`."""
+        if self.ok:
+            return ""
+        verdict = "was killed at its timeout" if self.timed_out else f"exited with {self.exit_code}"
+        return printable([verdict, *self._kept["stderr"][-2000:].decode(errors="replace").splitlines()[-5:]])
+
+    def check(self) -> CommandResult:
+        """Return this result if it is `ok`, and raise CommandFailed otherwise."""
+        if self.ok:
+            return self
+        error = CommandFailed(f"a command in task {self.task} {self.failure}")
+        error.task, error.result = self.task, self
+        raise error
+
+    def _stream(self, name: str) -> bytes:
+        kept, written = self._kept[name], (self.record.get(name) or {}).get("bytes", 0)
+        if len(kept) >= written:
+            return kept
+        error = OutputTruncated(
+            f"the command wrote {written} bytes to {name}, of which only the last {len(kept)} were kept: "
+            "use on_output, redirect it to a file, or use the attribute tail of this error",
+            tail=kept,
+        )
+        error.task = self.task
+        raise error
+
+
+class Command:
+    """A command in a sandbox, which goes on without this program. `Sandbox.start` returns one."""
+
+    def __init__(self, transport: Transport, task: str, name: str, sent: int | None = None) -> None:
+        if not name.strip("."):
+            raise ValueError(f"{name!r} is not the name of a command")
+        self.task = task
+        """The id of the sandbox."""
+        self.name = name
+        """The name, with which `Sandbox.command` finds the command."""
+        self._transport = transport
+        self._path = path("tasks", task, "/exec/" + urllib.parse.quote(name, safe=""))
+        self._sent = sent  # how much input it has taken, if that is known
+
+    def __repr__(self) -> str:
+        return f"<ecs.Command {self.name} in {self.task}>"
+
+    def status(self) -> dict[str, Any]:
+        """Return the command as the HTTP API describes it now, with members such as `state` and `pid`."""
+        return self._transport.call(Request("GET", self._path))
+
+    def wait(self, timeout: float | None = None) -> CommandResult:
+        """Return the result when the command has ended. After `timeout` seconds, raise WaitTimeout instead."""
+        request = Request("GET", self._path, deadline=deadline_in(timeout))
+        return CommandResult(self.task, self._transport.wait(request, f"the command {self.name}"))
+
+    def follow(self) -> Generator[Chunk, None, None]:
+        """Yield the output from its beginning, as the command writes it, until the command has ended.
+
+        The command waits while the caller is behind. If a part had been overwritten before it could be
+        read, OutputLost is raised at the end.
+        """
+        at, missed = dict.fromkeys(STREAMS, 0), 0
+        with contextlib.closing(self._lines(at)) as lines:
+            for line in lines:
+                if "exit" in line:
+                    missed += sum(max(0, (line["exit"].get(name) or {}).get("bytes", 0) - at[name]) for name in STREAMS)
+                    break
+                chunk = Chunk(line["stream"], decode(line.get("encoding"), line.get("data")), 1)
+                missed += max(0, line.get("offset", 0) - at[chunk.stream])
+                at[chunk.stream] = line.get("offset", 0) + len(chunk.data)
+                yield chunk
+        if missed:
+            error = OutputLost(f"{missed} bytes of the command's output were overwritten before they were read")
+            error.task = self.task
+            raise error
+
+    def write(self, data: str | bytes = b"", *, close: bool = False) -> None:
+        """Send input to a command that was started with `open_stdin` or `tty`, and with `close` end its input.
+
+        Only one thread or program may write to a command at a time.
+        """
+        data = data.encode() if isinstance(data, str) else data
+        if self._sent is None:
+            self._sent = self._input({}, b"")
+        for start in range(0, len(data) or 1, _INPUT_BYTES):
+            # The offset keeps a repeated request from writing anything twice.
+            query = {"offset": str(self._sent)}
+            if close and start + _INPUT_BYTES >= len(data):
+                query["close"] = "true"
+            self._sent = None  # a request that fails may have written a part
+            self._sent = self._input(query, data[start:start + _INPUT_BYTES])
+
+    def signal(self, signal: str = "TERM") -> None:
+        """Send a signal such as "INT" or "KILL" to the command's process group, unless the command has ended."""
+        with contextlib.suppress(NotFound):
+            self._post("/signal", {"signal": signal})
+            return
+        self.status()  # raises NotFound if there has never been such a command
+
+    def resize(self, rows: int, cols: int) -> None:
+        """Set the size of the terminal of a command that was started with `tty`."""
+        self._post("/resize", {"rows": rows, "cols": cols})
+
+    def _post(self, rest: str, body: dict[str, Any]) -> None:
+        headers = {"Content-Type": "application/json"}
+        self._transport.send(Request("POST", self._path + rest, headers=headers, body=json.dumps(body).encode()))
+
+    def _input(self, query: dict[str, str], data: bytes) -> int:
+        request = Request("POST", self._path + "/input", query, {"Content-Type": "application/octet-stream"}, data)
+        return int(self._transport.call(request).get("taken", 0))
+
+    def _lines(self, at: dict[str, int]) -> Generator[dict[str, Any], None, None]:
+        """Yield the lines with output and then the exit. A new connection continues at the offsets in `at`."""
+        request = Request("GET", self._path + "/output", timeout=_SILENCE)
+        reader = {"reader": uuid.uuid4().hex}  # the service then ends an earlier connection that has broken unnoticed
+        broken, give_up = 0, 0.0
+        while True:
+            began, why = time.monotonic(), "every connection breaks off"
+            offsets = {name: str(offset) for name, offset in at.items()}
+            request = dataclasses.replace(request, query={**reader, **offsets})
+            with contextlib.ExitStack() as stack:
+                response = self._transport.repeat(lambda endpoint: stack.enter_context(endpoint.open(request)))
+                for line in _read(response):
+                    if "error" in line:
+                        problem = line["error"]
+                        error = from_answer(problem.get("status", 500), "", "", json.dumps(problem).encode())
+                        if error.status < 500:
+                            raise error
+                        why = str(error)
+                        break
+                    broken = 0
+                    if line:
+                        yield line
+            self._transport.elsewhere()
+            if not broken:
+                give_up = time.monotonic() + self._transport.patience
+            elif time.monotonic() >= give_up:
+                raise Unreachable(f"the output of the command {self.name} can't be followed: {why}")
+            broken += 1
+            pace(began)
+            time.sleep(backoff(broken))
+
+
+def _read(response: http.client.HTTPResponse) -> Iterator[dict[str, Any]]:
+    """Yield the complete lines of one connection, until it ends or breaks."""
+    while True:
+        try:
+            line = json.loads(response.readline(_MOST_LINE_BYTES))
+        except (*BROKEN, ValueError):
+            return
+        yield line

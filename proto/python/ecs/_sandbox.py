@@ -1,0 +1,274 @@
+"""A running task in which commands are started, and files are read and written."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import http.client
+import io
+import os
+import posixpath
+import stat
+import tarfile
+import tempfile
+import uuid
+import warnings
+from collections.abc import Callable, Sequence
+from typing import IO, TYPE_CHECKING, Any, Literal
+
+from ._command import Command, CommandOptions, CommandResult, command_request
+from ._endpoint import Endpoint, Request
+from ._errors import APIError, Error, FilesIncomplete, advise, is_outage
+from ._extract import extract
+from ._options import MOST_REQUEST_BYTES, Duration, LocalPath, duration, encode
+from ._pack import Archive
+from ._task import Chunk, Task
+from ._transport import HOLD, Transport, store
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack  # type checkers bring it with them
+
+_STOP_WITHIN = 5.0
+_SILENCE = 90.0  # a control node holds a call while the task has yet to start
+
+
+@dataclasses.dataclass(frozen=True)
+class FileEntry:
+    """A file in a sandbox. A symbolic link is described itself, and `link` is its target."""
+
+    path: str
+    type: Literal["file", "directory", "symlink", "other"]
+    size: int
+    mode: int
+    owner: str
+    group: str
+    modified_at: str
+    link: str = ""
+
+    @property
+    def name(self) -> str:
+        """The last element of the path."""
+        return posixpath.basename(self.path)
+
+
+class Sandbox:
+    """A task with the option `exec` or `idle`. `Client.sandbox` and `Client.find_sandbox` return one.
+
+    The end of a `with` block closes it. Otherwise it lives until its deadline, also without this program.
+    A path may be relative to the task's working directory, or begin with "~". Threads may share a sandbox.
+    """
+
+    def __init__(self, transport: Transport, task: Task) -> None:
+        self.id = task.id
+        """The id of the task, with which `Client.find_sandbox` and ecsctl find the sandbox."""
+        self.task = task
+        """The task, for its `status`, and for its result once the sandbox has ended."""
+        self._transport = transport
+
+    def __repr__(self) -> str:
+        return f"<ecs.Sandbox {self.id}>"
+
+    def __enter__(self) -> Sandbox:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        try:
+            self.close()
+        except Error as why:  # must not hide what the block has done or raised
+            warnings.warn(f"the sandbox {self.id} goes on until its deadline, because it could not be closed: {why}")
+
+    def close(self) -> None:
+        """End the sandbox with all its commands and files. It is no error if it has ended already."""
+        self.task.cancel(grace=0)
+
+    def set_deadline(self, after: Duration) -> None:
+        """Make the sandbox end that long from now, which may be earlier or later than before."""
+        self._transport.call(self._json("/deadline", {"in": duration(after)}))
+
+    def run(
+        self,
+        command: str | Sequence[str],
+        *,
+        on_output: Callable[[Chunk], object] | None = None,
+        name: str | None = None,
+        **options: Unpack[CommandOptions],
+    ) -> CommandResult:
+        """Run a command, and return its result, also if it has failed. A string is run by /bin/sh.
+
+        `on_output` is called with each piece of output as it appears. If the call is interrupted, for example
+        by Ctrl-C, the command is killed, unless it has a `name` with which it can be found again.
+        """
+        running, request = self._prepare(command, name, options, await_reader=on_output is not None)
+        record = None
+        try:
+            record = self._transport.call(request, hold=0.0 if on_output else HOLD)
+            if on_output:
+                with contextlib.closing(running.follow()) as chunks:
+                    for chunk in chunks:
+                        on_output(chunk)
+            return CommandResult(self.id, record) if record["state"] == "finished" else running.wait()
+        except BaseException as error:
+            if isinstance(error, Error) and is_outage(error):
+                self._may_run(running, error)
+            elif name is None and (record or not isinstance(error, APIError)):  # a refused command has not started
+                kill = self._json(f"/exec/{running.name}/signal", {"signal": "KILL"})
+                with contextlib.suppress(Error):  # it may have ended
+                    self._transport.send(dataclasses.replace(kill, timeout=_STOP_WITHIN), patience=0)
+            raise
+
+    def start(
+        self,
+        command: str | Sequence[str],
+        *,
+        open_stdin: bool = False,
+        name: str | None = None,
+        **options: Unpack[CommandOptions],
+    ) -> Command:
+        """Start a command in the background. With `open_stdin`, `Command.write` sends it input.
+
+        A repeated call with the same `name` returns the same command, and starts nothing.
+        """
+        running, request = self._prepare(command, name, options, open_stdin=open_stdin or options.get("tty", False))
+        try:
+            self._transport.call(request)
+        except Error as error:
+            if is_outage(error):
+                self._may_run(running, error)
+            raise
+        return running
+
+    def command(self, name: str) -> Command:
+        """Return the command with a name. This makes no request."""
+        return Command(self._transport, self.id, name)
+
+    def commands(self) -> list[Command]:
+        """Return the commands that are running, oldest first."""
+        records = self._transport.call(self._request("GET", "/exec")).get("commands") or ()
+        return [self.command(record["name"]) for record in records]
+
+    def read_file(self, path: str, *, user: str | None = None, max_bytes: int = 256 << 20) -> bytes:
+        """Return the content of a file. Raises FilesIncomplete if it has more than `max_bytes`."""
+        content = io.BytesIO()
+        self._fetch(self._request("GET", "/file", path=path, user=user), content, max_bytes)
+        return content.getvalue()
+
+    def write_file(self, path: str, content: str | bytes, *, mode: int | None = None, user: str | None = None) -> None:
+        """Create or overwrite a file, and create the directories above it. Text is written as UTF-8."""
+        if not isinstance(content, (str, bytes)):
+            raise TypeError(f"expected a string or bytes, not {type(content).__name__}: upload sends a local file")
+        data = content.encode() if isinstance(content, str) else content
+        self._write(path, data if len(data) <= MOST_REQUEST_BYTES else io.BytesIO(data), mode, user)
+
+    def stat(self, path: str, *, user: str | None = None) -> FileEntry:
+        """Describe a file, or raise NotFound."""
+        return _entry(self._transport.call(self._request("GET", "/stat", path=path, user=user)))
+
+    def list_files(self, path: str = ".", *, depth: int = 1, user: str | None = None) -> list[FileEntry]:
+        """Return what is in a directory, down to `depth` levels, in the order of the paths."""
+        answer = self._transport.call(self._request("GET", "/directory", path=path, depth=str(depth), user=user))
+        return [_entry(record) for record in answer.get("entries") or ()]
+
+    def remove(self, path: str, *, user: str | None = None) -> None:
+        """Remove a file, or a directory with everything in it. A missing path is no error."""
+        self._transport.send(self._request("DELETE", "/file", path=path, user=user))
+
+    def upload(self, local: LocalPath, to: str, *, user: str | None = None) -> None:
+        """Send a local file as `to`, or into it if it ends with "/". Of a directory, send the contents into `to`."""
+        status = os.stat(local)
+        if stat.S_ISDIR(status.st_mode):
+            with contextlib.closing(Archive({"/": local}, with_root=False)) as archive:
+                request = self._request("PUT", "/archive", path=to, user=user)
+                headers = {"Content-Type": "application/x-tar"}
+                self._transport.send(dataclasses.replace(request, headers=headers, body=archive.file))
+        elif stat.S_ISREG(status.st_mode):
+            with open(local, "rb") as file:
+                to += os.path.basename(local) if to.endswith("/") else ""
+                self._write(to, file, 0o755 if os.name == "nt" else status.st_mode & 0o777, user)
+        else:
+            raise ValueError(f"{os.fspath(local)} is neither a regular file nor a directory")
+
+    def download(self, path: str, to: LocalPath, *, user: str | None = None, max_bytes: int = 4 << 30) -> None:
+        """Save a file as `to`, or the contents of a directory in `to`.
+
+        Nothing is written outside `to`, and no link that leads out of it is created. If something was
+        refused, the rest is saved, and then FilesIncomplete is raised.
+        """
+        absolute = self.stat(path, user=user).path
+        with tempfile.TemporaryFile() as file:
+            self._fetch(self._request("GET", "/archive", path=path, follow="true", user=user), file, max_bytes)
+            file.seek(0)
+            try:
+                with tarfile.open(fileobj=file, mode="r:") as tar:
+                    _move_below(posixpath.dirname(absolute), tar)
+                    problems = extract(tar, absolute, os.fspath(to))
+            except tarfile.TarError as error:
+                problems = [f"the archive of {path} is damaged: {error}"]
+        if problems:
+            raise self._incomplete(problems)
+
+    def _prepare(
+        self, command: str | Sequence[str], name: str | None, options: CommandOptions, **flags: bool
+    ) -> tuple[Command, Request]:
+        """Return a command and the request that starts it. Its name makes that request safe to repeat."""
+        running = Command(self._transport, self.id, uuid.uuid4().hex) if name is None else self.command(name)
+        members = {**command_request(command, options), **{flag: True for flag, on in flags.items() if on}}
+        return running, self._json("/exec", {**members, "name": running.name})
+
+    def _may_run(self, command: Command, error: Error) -> None:
+        error.task = self.id
+        advise(error, f"the command may be running, and a repeated call with name={command.name!r} returns to it")
+
+    def _request(self, method: str, rest: str, **query: str | None) -> Request:
+        given = {name: value for name, value in query.items() if value is not None}
+        return Request(method, self.task._path + rest, given, timeout=_SILENCE)
+
+    def _json(self, rest: str, members: dict[str, Any]) -> Request:
+        body = encode(members)
+        if len(body) > MOST_REQUEST_BYTES:  # the node would close the connection before its refusal could be read
+            raise ValueError(
+                f"the request has {len(body)} bytes, but may have at most 256 KiB: "
+                "send large input with write_file or Command.write, not as stdin, arguments or variables"
+            )
+        return Request("POST", self.task._path + rest, headers={"Content-Type": "application/json"}, body=body)
+
+    def _write(self, path: str, body: bytes | IO[bytes], mode: int | None, user: str | None) -> None:
+        request = self._request("PUT", "/file", path=path, user=user, mode=None if mode is None else f"{mode:04o}")
+        headers = {"Content-Type": "application/octet-stream"}
+        self._transport.send(dataclasses.replace(request, headers=headers, body=body))
+
+    def _fetch(self, request: Request, to: IO[bytes], most: int) -> None:
+        """Store a complete answer. One that breaks off is fetched again from its beginning, as it may have changed."""
+
+        def attempt(endpoint: Endpoint) -> None:
+            to.truncate(to.seek(0))
+            with endpoint.open(request) as response:
+                while block := response.read1(256 << 10):
+                    if to.tell() + len(block) > most:
+                        raise self._incomplete([f"{request.query['path']} has more than {most} bytes: raise max_bytes"])
+                    store(to, block)
+                if response.length:
+                    raise http.client.HTTPException("the answer has ended too early")
+                response.read()  # completes the answer, so that its connection is used again
+
+        self._transport.repeat(attempt)
+
+    def _incomplete(self, problems: list[str]) -> FilesIncomplete:
+        more = f"; and {len(problems) - 5} more" if len(problems) > 5 else ""
+        error = FilesIncomplete(f"files of task {self.id} are missing: {'; '.join(problems[:5])}{more}", problems)
+        error.task = self.id
+        return error
+
+
+def _entry(record: dict[str, Any]) -> FileEntry:
+    return FileEntry(
+        record["path"], record["type"], record.get("size", 0), int(record.get("mode", "0"), 8),
+        record.get("owner", ""), record.get("group", ""), record.get("modified_at", ""), record.get("link", ""),
+    )
+
+
+def _move_below(directory: str, tar: tarfile.TarFile) -> None:
+    """Give the members their whole paths in the container, against which absolute links are resolved."""
+    for member in tar.getmembers():
+        member.name = f"{directory}/{member.name}".lstrip("/")
+        if member.islnk():
+            member.linkname = f"{directory}/{member.linkname}".lstrip("/")
