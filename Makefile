@@ -64,8 +64,12 @@ test: ## the quick tests: all packages, the real engine and one cluster; install
 	@test/scripts/run quick $(TEST)
 
 .PHONY: test-all
-test-all: ## all tests, as root: also the race detector, machines, upgrades, the browser and chaos
+test-all: ## the quick and the full tier, as root: also the race detector, machines, upgrades, the browser and chaos
 	@test/scripts/run all $(TEST)
+
+.PHONY: test-long
+test-long: ## what takes too long for CI: the race detector on all other packages, and the simulations with all seeds
+	@test/scripts/run long $(TEST)
 
 # The linters are faster if they collect garbage less often.
 .PHONY: check
@@ -188,10 +192,11 @@ test-clients: ## check the API's description with linters and generated clients 
 reference: ## regenerate docs/commands.md and docs/settings.md from the help of the programs
 	$(GO) test -vet=off -count 1 -run '^TestReferencesAreFresh$$' ./test/lint -update
 
+# The programs are discarded, so they are compiled in the quickest way, and for one architecture of each system.
 .PHONY: cross
-cross: ## compile ecsctl for macOS and Windows
+cross: ## check that ecsctl compiles for macOS and Windows
 	@test/scripts/setup/go.sh
-	for target in darwin/arm64 darwin/amd64 windows/amd64; do GOGC=400 GOOS=$${target%/*} GOARCH=$${target#*/} $(GO) build -o /dev/null ./cmd/ecsctl || exit; done
+	for target in darwin/arm64 windows/amd64; do GOGC=400 GOOS=$${target%/*} GOARCH=$${target#*/} $(GO) build -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o /dev/null ./cmd/ecsctl || exit; done
 
 .PHONY: test-wine
 test-wine: ## run ecsctl for Windows under Wine against a cluster on this machine

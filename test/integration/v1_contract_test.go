@@ -102,7 +102,7 @@ func TestV1ProgramThatRunsOutOfMemoryExitsWith137(t *testing.T) {
 	t.Parallel()
 	needsNetwork(t)
 	c := sharedCluster(t)
-	got := c.v1(t, 0, harness.Busybox, "sh", "-c", "x=$(head -c 700000000 /dev/zero | tr '\\0' x); y=$x$x; echo $y | wc -c")
+	got := c.v1(t, 0, harness.Busybox, "dd", "if=/dev/zero", "of=/dev/null", "bs=1500M", "count=1")
 	if got.ExitCode != 137 {
 		t.Errorf("got exit %d with %s, want 137", got.ExitCode, got.Stderr)
 	}

@@ -87,9 +87,9 @@ func rounds(t *testing.T) int {
 }
 
 // TestNoProgramOutlivesItsLease causes faults in agents, fences and inits of programs
-// that write a heartbeat file, several at the same time.
+// that write a heartbeat file, several at the same time. It does not run in parallel with
+// other tests, because its programs take all processor time from them.
 func TestNoProgramOutlivesItsLease(t *testing.T) {
-	t.Parallel()
 	const agents = 5
 	c := ownCluster(t, "--controls", "1", "--agents", strconv.Itoa(agents), "--zones", "a,b,c,d,e", "--agent-cpus", "1")
 	c.groupAgents(t)

@@ -160,7 +160,7 @@ func (r reader) links() {
 
 func (r reader) sidebar() {
 	r.open("")
-	r.press("nav details:nth-of-type(2) summary", kb.Enter+kb.Tab+kb.Enter)
+	r.press("nav details:has([href='#POST-v2-batches']) summary", kb.Enter+kb.Tab+kb.Enter)
 	r.sees("h1", "Submit a batch")
 	r.sees("[aria-current]", "Submit a batch")
 	r.gets("document.title", "Submit a batch")

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -58,8 +59,11 @@ func newStage(t *testing.T) *stage {
 func (s *stage) variables(t *testing.T, e example) []string {
 	t.Helper()
 	env := append([]string{"NODE=" + spareNodes[e.language]}, s.common...)
+	if insideTask.MatchString(e.call) {
+		return append(env, "TASK_ID="+s.sandbox(t, e.call))
+	}
 	switch e.call {
-	case "POST /v2/tasks/{id}/cancel", "GET /v2/containers":
+	case "POST /v2/tasks/{id}/cancel", "POST /v2/tasks/{id}/deadline", "GET /v2/containers":
 		id := s.Start(t, 0, sleeper).ID
 		t.Cleanup(func() { ask[api.Task](t, s, "POST /v2/tasks/"+id+"/cancel?grace=0s", nil) })
 		harness.Within(t, time.Minute, "the task runs", func() bool { return s.Task(0, id).State == api.StateRunning })
@@ -82,6 +86,24 @@ func (s *stage) variables(t *testing.T, e example) []string {
 		})
 	}
 	return env
+}
+
+// insideTask matches the calls on the commands, files and ports of a running task.
+var insideTask = regexp.MustCompile(`/tasks/\{id\}/(exec|file$|stat|directory|archive|ports)`)
+
+// sandbox returns the id of a running task that has the file and the commands which the examples of a call name.
+func (s *stage) sandbox(t *testing.T, call string) (id string) {
+	t.Helper()
+	id = s.Start(t, 0, api.TaskRequest{Image: images.Demo, Idle: true}).ID
+	t.Cleanup(func() { ask[api.Task](t, s, "POST /v2/tasks/"+id+"/cancel?grace=0s", nil) })
+	start := "POST /v2/tasks/" + id + "/exec"
+	ask[api.Exec](t, s, start+"?wait", api.ExecRequest{Name: "greeter", Command: harness.Sh("mkdir /tmp/data; echo hello | tee /tmp/data/hello.txt")})
+	ask[api.Exec](t, s, start, api.ExecRequest{Name: "shell", Command: []string{"sh"}, OpenStdin: true, TTY: true})
+	if strings.Contains(call, "/ports/") {
+		ask[api.Exec](t, s, start, api.ExecRequest{Command: []string{"httpd", "-f", "-p", "8000", "-h", "/tmp/data"}})
+		ask[api.Exec](t, s, start+"?wait", api.ExecRequest{Command: harness.Sh("until wget -qO- 127.0.0.1:8000/hello.txt; do sleep 0.05; done")})
+	}
+	return id
 }
 
 // ask makes a call that has to succeed.

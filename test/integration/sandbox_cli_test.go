@@ -1,0 +1,76 @@
+//go:build engine || full
+
+package integration
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// box begins a script with a task named $box, as a user of Docker would start it.
+const box = `box=${GROUP#*=}; ecsctl run -d --name $box -l $GROUP $IMAGE sleep 60 >/dev/null
+`
+
+func TestEcsctlExecIsLikeDockers(t *testing.T) {
+	t.Parallel()
+	sharedCluster(t).Script(t, box+`
+ecsctl exec $box sh -c 'echo out; echo err >&2; exit 3' 2>err; echo $? $(cat err)
+echo B=2 >vars; C=3 ecsctl exec -u 12:34 -w /tmp -e A=1 --env-file vars -e C $box -- sh -c 'echo $(id -u) $(id -g) $PWD $A$B$C'
+echo unread | ecsctl exec $box cat
+head -c 5000000 /dev/urandom >big; ecsctl exec -i $box cat <big | cmp - big && echo same
+yes | ecsctl exec -i $box head -n 1
+ecsctl exec -t $box tty | cut -d/ -f3
+ecsctl exec -d $box sh -c 'echo started >/tmp/mark'; ecsctl exec $box sh -c 'until grep -s . /tmp/mark; do sleep 0.01; done'
+ecsctl exec $box yes | head -n 1; echo ${PIPESTATUS[0]}
+ecsctl exec $box sh -c 'while pidof yes >/dev/null; do sleep 0.01; done'
+for args in "$box nothing" "$box /etc/passwd" "--timeout 50ms $box sleep 9" "-w /none $box true" "-u none $box true" "none true" "$box"; do
+	ecsctl exec $args 2>/dev/null; echo -n "$? "
+done
+ecsctl kill $box >/dev/null; ecsctl wait $box >/dev/null; ecsctl exec $box true 2>err; echo $? $(grep -c cancelled err)`,
+	).Prints(t, "out\n3 err\n12 34 /tmp 123\nsame\ny\npts\nstarted\ny\n141\n127 126 124 125 125 125 125 125 1\n")
+}
+
+func TestEcsctlExecPassesCtrlCToTheCommand(t *testing.T) {
+	t.Parallel()
+	c := sharedCluster(t)
+	s := c.Script(t, box+`exec ecsctl exec $box sh -c 'trap "exit 7" INT; echo up; while :; do sleep 0.05; done'`)
+	if status := interrupt(t, s, syscall.SIGINT); status.ExitStatus() != 7 {
+		t.Errorf("got %v, want the status 7 of the command that handles the signal; stderr:\n%s", status, &s.Errors)
+	}
+	s.Leaves(t, false)
+}
+
+func TestEcsctlCopiesToAndFromARunningTask(t *testing.T) {
+	t.Parallel()
+	sharedCluster(t).Script(t, box+`set -e
+mkdir -p src/sys/empty; echo a >src/a; chmod 750 src/a; ln -s a src/l
+ecsctl cp src $box:/tmp/new; ecsctl cp src $box:/tmp/new; ecsctl cp src/. $box:tmp/flat
+ecsctl cp src/a $box:/tmp/b; ecsctl cp src/a $box:/tmp/c/; tar c -C src a | ecsctl cp - $box:/tmp/d
+ecsctl exec -w /tmp $box sh -c 'echo */ new/* flat/* c/* d/*; stat -c %a b; readlink new/l'
+ecsctl cp $box:/tmp/flat back; diff -r --no-dereference src back
+ecsctl cp $box:/tmp/c back; ecsctl cp $box:/tmp/d/. back/sys; ecsctl cp $box:/tmp/b f; ecsctl cp $box:/tmp/b back/
+cat back/c/a back/sys/a f back/b
+ecsctl cp $box:/tmp/c - | tar t
+for args in "src $box:/tmp/b" "src/a $box:/tmp/b/" "$box:/tmp/b/ x" "$box:/none x" "$box:/tmp/c f" "none $box:/tmp" "-u 12 src/a $box:/etc"; do
+	ecsctl cp $args 2>err || echo -n "$? "
+done
+grep -c -e --user err`,
+	).Prints(t, "c/ d/ flat/ new/ new/a new/l new/src new/sys flat/a flat/l flat/sys c/a d/a\n750\na\na\na\na\na\nc/\nc/a\n1 1 1 1 1 1 1 1\n")
+}
+
+func TestEcsctlForwardsAPortUntilTheDeadline(t *testing.T) {
+	t.Parallel()
+	s := sharedCluster(t).Script(t, `box=$(ecsctl run -d --idle -l $GROUP $IMAGE)
+ecsctl tasks show $box | grep -c ^Deadline
+ecsctl exec $box sh -c 'echo hello >/tmp/index.html; httpd -p 127.0.0.1:8000 -h /tmp'
+mkfifo lines; ecsctl forward $box 0:8000 0:8001 >lines &
+{ read _ open _; read _ closed _; } <lines
+curl -sS --noproxy '*' http://$open/; curl -s --noproxy '*' http://$closed/ || echo closed
+ecsctl tasks deadline $box 1s | grep -c deadline
+wait $!; echo $?`)
+	s.Prints(t, "1\nhello\nclosed\n1\n1\n")
+	if said := s.Errors.String(); !strings.Contains(said, "port 8001") || !strings.Contains(said, "deadline_exceeded") {
+		t.Errorf("got %q, want the closed port and the end of the task", said)
+	}
+}

@@ -1,0 +1,15 @@
+#!/usr/bin/env bash
+# Installs two versions of E2B's SDK into bin/tools/e2b, for test/system/e2b. The older one uses the
+# routes without /v2. The newer one asks for Node.js 22, and uses the built-in fetch of earlier versions.
+set -euo pipefail
+cd "$(dirname "$0")/../../.."
+test/scripts/setup/tools.sh npm
+
+tools=bin/tools/e2b
+versions='e2b-old@npm:e2b@2.45.0 e2b-new@npm:e2b@2.62.1'
+if [ "$(cat $tools/installed 2>/dev/null)" = "$versions" ]; then exit 0; fi
+mkdir -p $tools
+echo 'module tools // keeps the Go files of npm packages out of ./...' >$tools/go.mod
+# shellcheck disable=SC2086
+npm install --prefix $tools --prefer-offline --ignore-scripts --no-audit --no-fund --loglevel error $versions
+echo "$versions" >$tools/installed

@@ -1,0 +1,113 @@
+//go:build full
+
+// Package e2b runs E2B's own SDK for JavaScript, unchanged, against a real cluster.
+package e2b
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	harness "ecs/test/harness/cluster"
+)
+
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+
+func TestTheSDKWorksUnchanged(t *testing.T) {
+	if out, err := exec.Command("../../scripts/setup/e2b.sh").CombinedOutput(); err != nil {
+		t.Fatalf("install the SDK: %v\n%s", err, out)
+	}
+	c := harness.Own(t, "--agents", "1", "--agent-cpus", "4")
+	isolation := cmp.Or(os.Getenv("ECS_TEST_ISOLATION"), "default") // make test-runtimes asks for gvisor
+	configure(t, c, "e2b_image: "+harness.Busybox+"\ne2b_memory: 128MiB\ne2b_isolation: "+isolation+"\n")
+
+	for _, sdk := range []string{"e2b-old", "e2b-new"} {
+		t.Run(sdk, func(t *testing.T) {
+			out, err := node(t, c, sdk, "--test-reporter=tap", "sdk.test.mjs").CombinedOutput()
+			if err != nil || !bytes.Contains(out, []byte("\n# fail 0\n")) {
+				t.Errorf("%v\n%s", err, out)
+			}
+		})
+	}
+	t.Run("faults", func(t *testing.T) { withFaults(t, c) })
+}
+
+// configure restarts the control nodes with more settings.
+func configure(t *testing.T, c *harness.Cluster, settings string) {
+	t.Helper()
+	for _, n := range c.Nodes {
+		if n.Role != "control" {
+			continue
+		}
+		file := filepath.Join(c.Dir, n.Name, "config.yaml")
+		text, err := os.ReadFile(file)
+		if err == nil {
+			err = os.WriteFile(file, append(text, settings...), 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		harness.Signal(t, n.PID, syscall.SIGKILL)
+		c.Restart(t, n)
+	}
+	harness.Within(t, time.Minute, "one control node leads", c.LedByOne)
+}
+
+// node returns a command that runs Node.js with the variables of `ecsctl e2b env`. Its calls into
+// sandboxes go to another control node than the one that has issued their tokens.
+func node(t *testing.T, c *harness.Cluster, sdk string, args ...string) *exec.Cmd {
+	t.Helper()
+	exports, stderr, code := c.Ecsctl("e2b", "env")
+	module, err := filepath.Abs("../../../bin/tools/e2b/node_modules/" + sdk + "/dist/index.mjs")
+	if code != 0 || err != nil {
+		t.Fatalf("ecsctl e2b env: %d %s %v", code, stderr, err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	t.Cleanup(cancel)
+	script := exports + "export E2B_SANDBOX_URL=" + c.Endpoints[1] + "\nexec node \"$@\""
+	cmd := exec.CommandContext(ctx, "sh", append([]string{"-ec", script, "sh"}, args...)...)
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "ECS_TEST_SDK=" + module, "ECS_TEST_IMAGE=" + harness.Busybox}
+	return cmd
+}
+
+// withFaults does to the cluster what faults.mjs asks for.
+func withFaults(t *testing.T, c *harness.Cluster) {
+	var stderr strings.Builder
+	cmd := node(t, c, "e2b-new", "faults.mjs")
+	cmd.Stderr = &stderr
+	answers, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	requests, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	restart := func() {
+		c.Restart(t, c.Agents()[0])
+		c.Back(t, c.Agents()[0])
+	}
+	for lines := bufio.NewScanner(requests); lines.Scan(); fmt.Fprintln(answers) {
+		harness.Signal(t, c.Agents()[0].PID, syscall.SIGKILL)
+		if lines.Text() == "restart the agent" {
+			restart()
+		} else {
+			defer restart() // so that it removes its containers
+		}
+	}
+	if err := cmd.Wait(); err != nil {
+		t.Errorf("%v\n%s", err, &stderr)
+	}
+}
