@@ -22,8 +22,12 @@ type latency struct {
 	Rounds int     `json:"rounds"`
 }
 
-// identified matches the part of a path that is {id} in openapi.yaml.
-var identified = regexp.MustCompile(`^(/v2/(?:tasks|nodes|keys))/[^/]+`)
+// These match the parts of a path that are {id}, {name} and {port} in openapi.yaml.
+var (
+	identified = regexp.MustCompile(`^(/v2/(?:tasks|nodes|keys))/[^/]+`)
+	named      = regexp.MustCompile(`/exec/[^/]+`)
+	numbered   = regexp.MustCompile(`/ports/\d+`)
+)
 
 // operations calls every operation, like `ecsctl verify`, in several rounds and at the
 // endpoints in turn. The latency of some operations includes the run of a program.
@@ -32,6 +36,7 @@ func (c *cluster) operations(ctx context.Context, rounds int) (map[string]latenc
 	took := make(map[string][]float64)
 	saw := func(method, path string, d time.Duration) {
 		path, _, _ = strings.Cut(path, "?")
+		path = numbered.ReplaceAllString(named.ReplaceAllString(path, "/exec/{name}"), "/ports/{port}")
 		name := method + " " + identified.ReplaceAllString(path, "$1/{id}")
 		mu.Lock()
 		defer mu.Unlock()

@@ -42,6 +42,7 @@ type report struct {
 	Direct           []row        `json:"direct,omitempty"`
 	DirectThroughput []throughput `json:"direct_throughput,omitempty"`
 	DirectRatios     []ratios     `json:"direct_ratios,omitempty"`
+	Sandboxes        *sandboxes   `json:"sandboxes,omitempty"`
 	Bursts           []burst      `json:"bursts,omitempty"`
 	// Parts has the origin of parts that were measured in a separate run, by name.
 	Parts map[string]origin `json:"parts,omitempty"`
@@ -126,6 +127,8 @@ func (r *report) replace(part string, by *report) {
 		r.Idle = by.Idle
 	case "direct":
 		r.Direct, r.DirectThroughput, r.DirectRatios = by.Direct, by.DirectThroughput, by.DirectRatios
+	case "sandbox":
+		r.Sandboxes = by.Sandboxes
 	case "burst":
 		r.Bursts = by.Bursts
 	case "controlplane":
@@ -162,6 +165,9 @@ func (r *report) text() string {
 		printRows(w, r.Direct)
 		printThroughput(w, r.DirectThroughput)
 		printRatios(w, r.DirectRatios)
+	}
+	if r.Sandboxes != nil {
+		r.Sandboxes.print(w)
 	}
 	if len(r.Bursts) > 0 {
 		printBursts(w, r.Bursts)

@@ -66,7 +66,7 @@ func run(ctx context.Context, o options) error {
 		}
 		rep.Unauthenticated = found
 	}
-	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "burst"}, o.wants) {
+	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "burst"}, o.wants) {
 		if err := withEngine(ctx, o, rep); err != nil {
 			return err
 		}
@@ -115,6 +115,11 @@ func withEngine(ctx context.Context, o options, rep *report) error {
 	if o.wants("burst") {
 		if rep.Bursts, err = measureBursts(ctx, o, engine); err != nil {
 			return fmt.Errorf("bursts: %w", err)
+		}
+	}
+	if o.wants("sandbox") {
+		if rep.Sandboxes, err = measureSandboxes(ctx, o, engine); err != nil {
+			return fmt.Errorf("sandboxes: %w", err)
 		}
 	}
 	if o.wants("direct") {

@@ -19,6 +19,8 @@ type way struct {
 	wait func()
 	// ready returns once the next do can start; nil: at once.
 	ready func(context.Context) error
+	// after removes what one successful do has created, outside the measured time; nil: nothing.
+	after func(context.Context) error
 	// told returns the last answer with its durations; nil: there is none.
 	told func() answer
 	// raw names the way with which this one is compared; empty: rawName.
@@ -104,7 +106,11 @@ func (w way) once(ctx context.Context) (float64, error) {
 	}
 	start := time.Now()
 	err := w.do(ctx)
-	return millis(start), err
+	took := millis(start)
+	if err == nil && w.after != nil {
+		err = w.after(ctx)
+	}
+	return took, err
 }
 
 // hear adds the values from the answers.
