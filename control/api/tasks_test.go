@@ -227,6 +227,18 @@ func TestRefusalsForLackOfRoomSayWhenThereIsSome(t *testing.T) {
 	}
 }
 
+// quickQueue has room for every caller after a second.
+type quickQueue struct{ slowQueue }
+
+func (quickQueue) RetryAfter(string, task.Code) time.Duration { return time.Second }
+
+func TestATaskThatWaitedInVainIsNotRepeatedAtOnce(t *testing.T) {
+	w := newWorld(t, func(c *Config) { c.Queue = quickQueue{} })
+	if got := w.answerV1(task.Result{Outcome: task.QueueExpired}, false).header.Get("Retry-After"); got != "5" {
+		t.Errorf("got Retry-After %s, want 5", got)
+	}
+}
+
 func TestUnknownTaskIsAskedOfTheLeaderFirst(t *testing.T) {
 	w := newWorld(t)
 	w.problem(w.do(http.MethodGet, "/v2/tasks/none", ""), http.StatusNotFound, api.CodeNotFound)

@@ -2,7 +2,6 @@ package api
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -118,7 +117,7 @@ func (h *v1Handler) answer(w http.ResponseWriter, r *http.Request, t *task.Task,
 	}
 	p := failuresV1()[outcome]
 	if outcome == task.QueueExpired {
-		p.RetryAfter = cmp.Or(queueRetryAfter(h.queue, r, task.CodeQueueFull), p.RetryAfter)
+		p.RetryAfter = max(queueRetryAfter(h.queue, r, task.CodeQueueFull), p.RetryAfter)
 	}
 	p.Code, p.Detail, p.Task = api.Code(outcome), detail, string(t.ID)
 	return &p

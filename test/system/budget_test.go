@@ -45,6 +45,7 @@ func TestManyWaitForLargeAnswers(t *testing.T) {
 	}
 	var later sync.Map
 	harness.ForEach(clients, clients, func(i int) {
+		var waits []time.Duration
 		for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); {
 			status, header, body := c.Get(follower, fmt.Sprintf("/v2/tasks/%s?wait=60s&max_inline=%d", task.ID, size))
 			switch status {
@@ -61,13 +62,15 @@ func TestManyWaitForLargeAnswers(t *testing.T) {
 					return
 				}
 				later.Store(i, true)
-				<-time.After(time.Duration(seconds) * time.Second)
+				wait := time.Duration(seconds) * time.Second
+				waits = append(waits, wait)
+				<-time.After(wait)
 			default:
 				t.Errorf("client %d: got %d %.200s", i, status, body)
 				return
 			}
 		}
-		t.Errorf("client %d had no answer in time", i)
+		t.Errorf("client %d had no answer in time, and was told to wait for %v", i, waits)
 	})
 	grown := peak(t, pid) - before
 	told := 0

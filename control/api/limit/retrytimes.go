@@ -55,6 +55,25 @@ func (f *freeing) rate(now time.Time) (each, next time.Duration) {
 	return each, max(each, silence)
 }
 
+// shortage measures for how long a bound has been refusing callers. It ends when as many
+// places have become free as were taken at the last refusal. The zero value has ended.
+type shortage struct {
+	began time.Time // the first refusal
+	left  int       // how many places have yet to become free
+}
+
+// refuse counts a refusal, and returns how long ago the shortage began.
+func (s *shortage) refuse(taken int, now time.Time) time.Duration {
+	if s.left == 0 {
+		s.began = now
+	}
+	s.left = taken
+	return now.Sub(s.began)
+}
+
+// free counts places that became free.
+func (s *shortage) free(n int) { s.left = max(0, s.left-n) }
+
 // RetryTimes tells callers that a full queue or another bound refuses when to try again.
 // It measures how fast places become free and assigns each refused caller the next one,
 // so that they do not all return at the same time. The zero value is ready for use. Its
@@ -62,6 +81,7 @@ func (f *freeing) rate(now time.Time) (each, next time.Duration) {
 type RetryTimes struct {
 	mu       sync.Mutex
 	freeing  freeing
+	shortage shortage
 	assigned map[string]time.Time // the last time assigned to a caller of each key
 	swept    time.Time
 }
@@ -71,6 +91,7 @@ func (t *RetryTimes) Freed(n int, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.freeing.count(n, now)
+	t.shortage.free(n)
 }
 
 // Next returns how long a refused caller should wait before it tries again. taken is how
@@ -79,16 +100,21 @@ func (t *RetryTimes) Freed(n int, now time.Time) {
 //
 // Some callers return too early or never, so the times assigned to them are not used.
 // Therefore no time is much later than when all places that are taken now are free.
+//
+// The measured rate is far too low after an idle time or a short stall. So the times are
+// short at first, and grow towards that rate only while callers keep being refused.
 func (t *RetryTimes) Next(key string, taken int, now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.sweep(now)
 	each, next := t.freeing.rate(now)
+	age := max(soonest, t.shortage.refuse(taken, now))
+	each, next = min(each, age), min(next, age)
 	wait := next
 	if last := t.assigned[key]; last.After(now) {
 		wait = max(wait, last.Sub(now)+each*time.Duration(len(t.assigned)))
 	}
-	if most := min(latest, max(next, crowded, 3*each*time.Duration(taken))); wait > most {
+	if most := min(latest, max(next, crowded, 3*min(age, each*time.Duration(taken)))); wait > most {
 		t.assign(key, now.Add(most))
 		return max(soonest, most-rand.N(most/2+1))
 	}

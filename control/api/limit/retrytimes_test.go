@@ -3,9 +3,15 @@ package limit
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 )
+
+// fullForLong makes times behave as if its bound had been refusing callers for a day.
+func fullForLong(times *RetryTimes, now time.Time) {
+	times.shortage = shortage{began: now.Add(-24 * time.Hour), left: 1}
+}
 
 func TestRetryTimesFollowTheMeasuredRate(t *testing.T) {
 	for _, tc := range []struct {
@@ -25,6 +31,7 @@ func TestRetryTimesFollowTheMeasuredRate(t *testing.T) {
 			now = now.Add(tc.every)
 		}
 		times.Freed(1, now)
+		fullForLong(&times, now)
 		if wait := times.Next("key", 1000, now); wait < tc.least || wait > tc.most {
 			t.Errorf("%s: got %s, want %s to %s", tc.name, wait, tc.least, tc.most)
 		}
@@ -39,6 +46,7 @@ func TestRetryTimesFollowAChangeOfTheRate(t *testing.T) {
 			now = now.Add(every)
 			times.Freed(1, now)
 		}
+		fullForLong(&times, now)
 	}
 	free(100_000, time.Millisecond)
 	free(50, 10*time.Second)
@@ -63,6 +71,7 @@ func TestAKeyThatIsRefusedOftenDelaysOnlyItself(t *testing.T) {
 		times.Freed(1, now)
 		now = now.Add(100 * time.Millisecond)
 	}
+	fullForLong(&times, now)
 	for range 10_000 {
 		times.Next("hasty", 100_000, now)
 	}
@@ -124,5 +133,60 @@ func TestObedientCallersReturnWhenThereIsRoom(t *testing.T) {
 		if ideal := callers/perSecond + 1; last > 2*ideal+5 || requests > callers*(6+ideal/30) {
 			t.Errorf("%s: the last one got in after %d s, the fastest possible is %d s; %d requests", what, last, ideal, requests)
 		}
+	}
+}
+
+// A bound that is hardly used frees places rarely, which says nothing about how fast it can free them.
+func TestAnIdleTimeDoesNotDelayTheCallersOfABurst(t *testing.T) {
+	for _, tc := range []struct {
+		idle  time.Duration
+		freed int // places that became free between the idle time and the first refusal
+	}{{time.Hour, 0}, {time.Hour, 1}, {time.Hour, 8}, {30 * time.Second, 0}} {
+		var times RetryTimes
+		now := time.Now()
+		longestWait(&times, 200, 32, now) // an earlier burst
+		times.Freed(32, now)
+		now = now.Add(tc.idle)
+		if tc.freed > 0 {
+			times.Freed(tc.freed, now)
+		}
+		if wait := times.Next("key", 32, now); wait != soonest {
+			t.Errorf("%+v: got %s for the first caller, want %s", tc, wait, soonest)
+		}
+		if wait := longestWait(&times, 200, 32, now); wait > crowded {
+			t.Errorf("%+v: got up to %s for the other callers, want at most %s", tc, wait, crowded)
+		}
+	}
+}
+
+// A busy machine can stall a node for seconds while all places are taken. They become free together afterwards.
+func TestAShortStallDoesNotDelayCallersForMinutes(t *testing.T) {
+	var times RetryTimes
+	now := time.Now()
+	times.Next("key", 32, now)
+	if wait := longestWait(&times, 200, 32, now.Add(3*time.Second)); wait > crowded {
+		t.Errorf("got up to %s after a stall of 3s, want at most %s", wait, crowded)
+	}
+}
+
+// longestWait refuses a number of callers at once, and returns the longest time that one is told to wait.
+func longestWait(times *RetryTimes, callers, taken int, now time.Time) (longest time.Duration) {
+	for range callers {
+		longest = max(longest, times.Next("key", taken, now))
+	}
+	return longest
+}
+
+func TestTheWaitGrowsWhileABoundStaysFull(t *testing.T) {
+	var times RetryTimes
+	now := time.Now()
+	var waits []time.Duration
+	for range 8 { // later times are near the limit, where they are random
+		wait := times.Next("key", 32, now)
+		waits = append(waits, wait)
+		now = now.Add(wait + time.Second) // Retry-After is rounded up to seconds
+	}
+	if waits[0] != soonest || waits[len(waits)-1] < latest/2 || !slices.IsSorted(waits) {
+		t.Errorf("got %v, want times that grow from %s to minutes", waits, soonest)
 	}
 }
