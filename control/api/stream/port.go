@@ -80,7 +80,6 @@ func (p *portRelay) run(ctx context.Context, closing <-chan struct{}) {
 	go func() {
 		defer close(down)
 		if p.toClient(ctx) == nil {
-			p.endDirection()
 			p.port.AwaitEnd()
 		}
 	}()
@@ -115,6 +114,7 @@ func (p *portRelay) run(ctx context.Context, closing <-chan struct{}) {
 	<-down
 }
 
+// endDirection is called before the end is passed on, because the other side may leave as soon as it has that.
 func (p *portRelay) endDirection() {
 	if p.open.Add(-1) == 0 {
 		close(p.complete)
@@ -137,8 +137,8 @@ func (p *portRelay) toPort(ctx context.Context) {
 			return
 		}
 		if ended = n == 0; ended {
-			_ = p.unstalled(p.port.CloseWrite) // toClient notices a broken port
 			p.endDirection()
+			_ = p.unstalled(p.port.CloseWrite) // toClient notices a broken port
 		}
 	}
 }
@@ -161,10 +161,14 @@ func (p *portRelay) toClient(ctx context.Context) error {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		if n > 0 {
-			p.unanswered.Store(false)
+		send := func() error { return p.conn.Write(ctx, websocket.MessageBinary, buf[:n]) }
+		if n == 0 {
+			p.endDirection()
+			_ = p.unstalled(send) // toPort notices a client that has left, whose last bytes must still be delivered
+			return nil
 		}
-		if err := p.unstalled(func() error { return p.conn.Write(ctx, websocket.MessageBinary, buf[:n]) }); err != nil || n == 0 {
+		p.unanswered.Store(false)
+		if err := p.unstalled(send); err != nil {
 			return err
 		}
 	}
