@@ -186,8 +186,8 @@ type Container interface {
 type Tunneler interface {
 	// Tunnel opens a stream for one call to the container's helper (package sandbox). It is called
 	// after Start has returned nil, or after Adopt, and waits a few seconds for a helper that is about to
-	// connect. Closing the stream ends its reads and writes. Its errors are ErrNoHelper, ErrEnded,
-	// ErrTooManyCalls and those of a broken connection.
+	// connect. For the helper of an idle task it waits until ctx ends. Closing the stream ends its reads
+	// and writes. Its errors are ErrNoHelper, ErrEnded, ErrTooManyCalls and those of a broken connection.
 	Tunnel(ctx context.Context) (io.ReadWriteCloser, error)
 }
 

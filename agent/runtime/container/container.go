@@ -78,7 +78,7 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 		c.log = c.log.With("cid", o.CID)
 	}
 	c.link.assign(o, c.log)
-	c.helper.wanted = o.Spec.Exec
+	c.helper.wanted, c.helper.idle = o.Spec.Exec, o.Spec.Idle
 }
 
 // watch waits until the backend reports the container's end. As long as init reports, nothing

@@ -23,7 +23,8 @@ import (
 )
 
 const (
-	// helperWait is how long a call waits for the helper to connect. It shares the task's CPU time.
+	// helperWait is how long a call waits for the helper to connect before the helper counts as dead.
+	// It shares the task's CPU time.
 	helperWait = 5 * time.Second
 	// nonceTimeout is shorter, so that a silent connection of a program does not make calls fail.
 	nonceTimeout = time.Second
@@ -40,6 +41,7 @@ type helperLink struct {
 	dir    string          // has the socket
 	ended  <-chan struct{} // closed when the task's program has ended
 	wanted bool            // the task accepts commands; set before the container starts
+	idle   bool            // the helper is the task's program; set with wanted
 
 	mu      sync.Mutex
 	session *yamux.Session // nil: not connected
@@ -190,8 +192,10 @@ func (h *helperLink) awaitSession(ctx context.Context) (*yamux.Session, error) {
 	if !h.wanted {
 		return nil, runtime.ErrNoHelper
 	}
-	limit := time.NewTimer(helperWait)
-	defer limit.Stop()
+	var dead <-chan time.Time
+	if !h.idle { // an idle task ends with its helper, so until then that helper is only slow
+		dead = time.After(helperWait)
+	}
 	for {
 		h.mu.Lock()
 		session, changed := h.session, h.changed
@@ -203,7 +207,7 @@ func (h *helperLink) awaitSession(ctx context.Context) (*yamux.Session, error) {
 		case <-changed:
 		case <-h.ended:
 			return nil, runtime.ErrEnded
-		case <-limit.C:
+		case <-dead:
 			return nil, runtime.ErrNoHelper
 		case <-ctx.Done():
 			return nil, ctx.Err()
