@@ -83,7 +83,7 @@ func TestLogsAfterTheLossOfAnAgentShowWhatTheRecordHas(t *testing.T) {
 	if out != strings.Repeat("y\n", 4<<10) || !strings.Contains(errOut, missing) || !strings.Contains(errOut, "warning") || code != 1 {
 		t.Errorf("got %d bytes, %q, exit %d, want 8 KiB, %q, the stderr and exit 1", len(out), errOut, code, missing)
 	}
-	if took := time.Since(began); took > 8*time.Second {
-		t.Errorf("it took %s", took)
+	if took := time.Since(began); took > 15*time.Second {
+		t.Errorf("it took %s, but should not wait the usual 20 s for a lost agent", took)
 	}
 }

@@ -247,7 +247,8 @@ func TestDamageToARunningNodeHealsWithoutAServiceManager(t *testing.T) {
 	t.Parallel()
 	c := newDamaged(t)
 	id := c.submit(echo("KEPT"))
-	leader := slices.IndexFunc(c.Nodes, func(n harness.Node) bool { return n.Leader })
+	name := c.leaderNode(t).Name
+	leader := slices.IndexFunc(c.Nodes, func(n harness.Node) bool { return n.Name == name })
 	victim := (leader + 1) % 3
 	file := c.files(victim, "wal/wal-meta.db")[0]
 	c.must(os.Truncate(file, 0))

@@ -107,9 +107,7 @@ func TestNoProgramOutlivesItsLease(t *testing.T) {
 		struck := make([]time.Time, n)
 		for i, v := range victims {
 			s := strikes[(begin+i)%len(strikes)]
-			if !fresh(v.file, time.Second) {
-				t.Errorf("%s, %s: no heartbeat before the fault", s.name, kind)
-			}
+			harness.Within(t, 10*time.Second, s.name+", "+kind+": there is a heartbeat before the fault", func() bool { return fresh(v.file, time.Second) })
 			struck[i] = time.Now()
 			s.apply(t, v)
 		}

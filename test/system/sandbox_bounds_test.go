@@ -214,6 +214,11 @@ func (c *cluster) helperSurvivesTheProcessLimit(t *testing.T) {
 		}
 	})
 	b.kill(t, "hog")
+	// The killed processes count against the limit until init has reaped them.
+	harness.Within(t, 30*time.Second, "there is room for a command", func() bool {
+		_, err := impatient.Run(t.Context(), api.ExecRequest{Command: []string{"true"}})
+		return !refusedAs(err, api.CodeTooMany)
+	})
 	b.sh(t, "true")
 	if now := helperOf(t, k); now != helper {
 		t.Errorf("the helper was process %d, and is %d", helper, now)

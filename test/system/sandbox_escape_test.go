@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/task"
 	"ecs/proto/api"
 	"ecs/proto/api/attach"
 	harness "ecs/test/harness/cluster"
@@ -250,7 +251,7 @@ func TestSandboxCommandsEndWithTheLease(t *testing.T) {
 		victims = append(victims, victim{Container: c.ContainerOf(t, b.ID()), agent: agent, task: b.ID()})
 	}
 	defer c.heal(t, victims)
-	end := time.Now().Add(harness.Lease)
+	end := time.Now().Add(harness.Lease + task.LeaseMargin) // until then, the cluster starts no other attempt
 	both(stopAgent, stopInit)(t, victims[0])
 	both(stopAgent, stopFence)(t, victims[1])
 	for _, v := range victims {

@@ -115,7 +115,9 @@ func TestSandboxSurvivesEverythingButItsMachine(t *testing.T) {
 	t.Parallel()
 	c := ownCluster(t, "--controls", "3", "--agents", "1", "--zones", "a")
 	var used lastEndpoint
-	b := c.openBox(t, api.TaskRequest{Lease: api.Duration(harness.Lease)}, api.WithTransport(&used))
+	// The lease has to outlast two elections and the agent's restart, because nothing waits for a renewal between them.
+	// The client's patience has to outlast the lease, after which the task is known to be lost.
+	b := c.openBox(t, api.TaskRequest{Lease: api.Duration(30 * time.Second)}, api.WithTransport(&used), api.WithPatience(2*time.Minute))
 	if err := b.WriteFile(t.Context(), "/notes", []byte("kept")); err != nil {
 		t.Fatal(err)
 	}

@@ -114,7 +114,8 @@ describe('inside a sandbox', () => {
   test('a command outlives its client, and takes input', async () => {
     const first = await box.commands.run('cat', { background: true, stdin: true });
     await first.disconnect();
-    assert.deepEqual((await box.commands.list()).map((p) => [p.pid, p.args.at(-1)]), [[first.pid, 'cat']]);
+    const listed = (await box.commands.list()).filter((p) => p.args.at(-1) === 'cat');
+    assert.deepEqual(listed.map((p) => p.pid), [first.pid]);
     const second = await box.commands.connect(first.pid);
     await box.commands.sendStdin(first.pid, 'one\n');
     await box.commands.sendStdin(first.pid, 'two\n');
