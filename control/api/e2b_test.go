@@ -214,7 +214,10 @@ func TestRefusedStreamsAreSampledInTheLog(t *testing.T) {
 
 // away is a fake helper that breaks the stream of a started command, and also the next few calls,
 // as many as failures says. The call after those reports that the command has ended.
-type away struct{ failures atomic.Int32 }
+type away struct {
+	failures atomic.Int32
+	forgets  bool // it has discarded the command's output by then
+}
 
 func (a *away) Sandbox(*task.Task) sandbox.Client {
 	return sandbox.Client{Open: func(context.Context) (io.ReadWriteCloser, error) {
@@ -227,6 +230,10 @@ func (a *away) Sandbox(*task.Task) sandbox.Client {
 				_ = conn.SendReply(sandbox.Reply{Status: &runningCommand})
 			case a.failures.Add(-1) < 0:
 				_ = conn.SendReply(sandbox.Reply{Status: &runningCommand})
+				if !a.forgets {
+					_ = conn.SendOutput(0, 0, []byte("hello\n"))
+					_ = conn.SendOutput(1, 0, []byte("!"))
+				}
 				_ = conn.SendReply(sandbox.Reply{Status: &endedCommand})
 			}
 		}()
@@ -237,11 +244,21 @@ func (a *away) Sandbox(*task.Task) sandbox.Client {
 func TestAStreamOutlastsAttemptsThatFailAtOnce(t *testing.T) {
 	helper := new(away)
 	helper.failures.Store(4)
+	startThrough(t, helper, `"exitCode":3`)
+}
+
+func TestAStreamReportsThatTheEndOfTheOutputWasLost(t *testing.T) {
+	startThrough(t, &away{forgets: true}, `"data_loss"`)
+}
+
+// startThrough starts a command through the helper, and expects a text in the stream of its events.
+func startThrough(t *testing.T, helper *away, want string) {
+	t.Helper()
 	w := newE2BWorldWith(t, func(c *Config) {
 		c.Tunnels, c.callLimits = helper, callLimits{reply: time.Minute, verdict: time.Millisecond}
 	}, access.Key{ID: "ann"})
 	_, enter := w.create("ann", `{}`)
 	start := `{"process":{"cmd":"true"}}`
-	w.want(200, `"exitCode":3`, "POST", "/process.Process/Start", "\x00\x00\x00\x00"+string(rune(len(start)))+start,
+	w.want(200, want, "POST", "/process.Process/Start", "\x00\x00\x00\x00"+string(rune(len(start)))+start,
 		append([]string{"Content-Type", "application/connect+json"}, enter...)...)
 }

@@ -113,18 +113,24 @@ func pass(out *sandbox.Output, at *sandbox.Offsets, to *events) (*sandbox.Exit, 
 		switch {
 		case err == io.EOF && out.Status.Exit == nil:
 			return nil, io.ErrUnexpectedEOF
+		case err == io.EOF && (out.Status.Written[0] > at[0] || out.Status.Written[1] > at[1]):
+			return nil, errOutputLost()
 		case err == io.EOF:
 			return out.Status.Exit, nil
 		case err != nil:
 			return nil, err
 		case piece.Offset > at[piece.Stream]:
-			return nil, connect.NewError(connect.CodeDataLoss, errors.New("some output of the command was lost while the sandbox could not be reached"))
+			return nil, errOutputLost()
 		}
 		at[piece.Stream] = piece.Offset + int64(len(piece.Data))
 		if err := to.send(event{Data: map[string][]byte{names[piece.Stream]: piece.Data}}); err != nil {
 			return nil, err
 		}
 	}
+}
+
+func errOutputLost() error {
+	return connect.NewError(connect.CodeDataLoss, errors.New("some output of the command was lost while the sandbox could not be reached"))
 }
 
 func endOf(exit *sandbox.Exit) *endEvent {
