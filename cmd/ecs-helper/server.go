@@ -157,10 +157,12 @@ func connectPort(stream net.Conn, conn *sandbox.Conn, port uint16) error {
 	})
 	if _, err = io.Copy(impatient{tcp}, conn); err == nil {
 		_ = tcp.CloseWrite()
+	} else if errors.As(err, new(*net.OpError)) && !errors.Is(err, os.ErrDeadlineExceeded) {
+		_, err = io.Copy(io.Discard, conn) // the server takes no more, but the caller's direction has yet to end
 	}
-	if errors.Is(err, os.ErrDeadlineExceeded) || err != nil && !errors.As(err, new(*net.OpError)) {
+	if err != nil {
 		_ = tcp.SetLinger(0) // the server has stalled or the caller's stream has broken, so bytes may be missing
-	} else if err != nil || ended.Add(1) < 2 {
+	} else if ended.Add(1) < 2 {
 		_, _ = io.Copy(io.Discard, stream) // the server may still answer
 	}
 	interrupt(stream)

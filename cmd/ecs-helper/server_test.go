@@ -7,6 +7,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"ecs/internal/sandbox"
 )
@@ -37,5 +38,38 @@ func TestAServerCanTellABrokenUploadFromACompleteOne(t *testing.T) {
 		}
 		server.Close()
 		call.Wait()
+	}
+}
+
+// The control node waits for the end of the call once both directions have ended.
+func TestTheCallEndsAfterAnUploadThatTheServerDidNotTake(t *testing.T) {
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	near, far := net.Pipe()
+	var call sync.WaitGroup
+	defer call.Wait()
+	defer near.Close()
+	call.Go(func() {
+		defer far.Close()
+		connectPort(far, sandbox.NewConn(far), listener.Addr().(*net.TCPAddr).AddrPort().Port())
+	})
+	server, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	server.Close()
+	near.SetDeadline(time.Now().Add(30 * time.Second))
+	caller := sandbox.NewConn(near)
+	caller.Request() // reads the helper's reply, which is also a frame of JSON
+	if _, err := io.ReadAll(caller); err != nil {
+		t.Fatal(err)
+	}
+	caller.Write(make([]byte, 1<<20))
+	caller.CloseWrite()
+	if _, err := io.ReadAll(near); err != nil {
+		t.Errorf("the call has not ended: %v", err)
 	}
 }

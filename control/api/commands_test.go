@@ -214,23 +214,30 @@ func TestAPortCarriesBytesAndTheEndOfEachDirection(t *testing.T) {
 
 	// The program may finish its answer before it has read all of the upload. The control node must
 	// therefore keep the call open until the helper closes it.
-	w.helper.answer(func(c helperConn, _ sandbox.Request) bool {
-		c.SendReply(sandbox.Reply{})
-		io.ReadAll(c)
-		io.WriteString(c, "thanks")
-		c.CloseWrite()
-		c.raw.SetReadDeadline(time.Now().Add(200 * time.Millisecond))
-		_, err := c.raw.Read(make([]byte, 1))
-		heard <- fmt.Sprint(errors.Is(err, os.ErrDeadlineExceeded))
-		return true
-	})
-	port = dial()
-	io.WriteString(port, "upload")
-	port.CloseWrite()
-	io.ReadAll(port)
-	port.Close()
-	if stayedOpen := <-heard; stayedOpen != "true" {
-		t.Error("the control node has closed the call before the helper had confirmed the last bytes")
+	for _, programEnds := range []bool{true, false} {
+		w.helper.answer(func(c helperConn, _ sandbox.Request) bool {
+			c.SendReply(sandbox.Reply{})
+			io.ReadAll(c)
+			io.WriteString(c, "thanks")
+			if programEnds {
+				c.CloseWrite()
+			}
+			c.raw.SetReadDeadline(time.Now().Add(200 * time.Millisecond))
+			_, err := c.raw.Read(make([]byte, 1))
+			heard <- fmt.Sprint(errors.Is(err, os.ErrDeadlineExceeded))
+			return true
+		})
+		port = dial()
+		io.WriteString(port, "upload")
+		port.CloseWrite()
+		io.ReadFull(port, make([]byte, len("thanks")))
+		if programEnds {
+			io.ReadAll(port)
+		}
+		port.Close()
+		if stayedOpen := <-heard; stayedOpen != "true" {
+			t.Errorf("the program ends its direction: %t; the control node has closed the call before the helper had confirmed the last bytes", programEnds)
+		}
 	}
 
 	w.helper.answer(nil)

@@ -66,6 +66,8 @@ type portRelay struct {
 	// unanswered is true if the program has sent nothing since the client's last bytes, so that those
 	// may still be on their way.
 	unanswered atomic.Bool
+	// uploaded is true if the client has ended its direction. It then expects that all its bytes arrive.
+	uploaded atomic.Bool
 }
 
 func (p *portRelay) run(ctx context.Context, closing <-chan struct{}) {
@@ -95,7 +97,7 @@ func (p *portRelay) run(ctx context.Context, closing <-chan struct{}) {
 	var linger time.Duration
 	if p.open.Load() == 0 {
 		linger = portStall
-	} else if p.unanswered.Load() {
+	} else if p.unanswered.Load() || p.uploaded.Load() {
 		linger = portLinger
 	}
 	select {
@@ -123,12 +125,12 @@ func (p *portRelay) endDirection() {
 
 // toPort passes on what the client sends, until the client leaves or breaks the protocol.
 func (p *portRelay) toPort(ctx context.Context) {
-	for buf, ended := make([]byte, portPiece), false; ; {
+	for buf := make([]byte, portPiece); ; {
 		kind, message, err := p.conn.Reader(ctx)
 		if err != nil {
 			return
 		}
-		if kind != websocket.MessageBinary || ended {
+		if kind != websocket.MessageBinary || p.uploaded.Load() {
 			_ = p.conn.Close(websocket.StatusPolicyViolation, "send only binary messages, and none after an empty one")
 			return
 		}
@@ -136,7 +138,8 @@ func (p *portRelay) toPort(ctx context.Context) {
 		if err != nil {
 			return
 		}
-		if ended = n == 0; ended {
+		if n == 0 {
+			p.uploaded.Store(true)
 			p.endDirection()
 			_ = p.unstalled(p.port.CloseWrite) // toClient notices a broken port
 		}
