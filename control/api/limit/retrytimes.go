@@ -56,18 +56,20 @@ func (f *freeing) rate(now time.Time) (each, next time.Duration) {
 }
 
 // shortage measures for how long a bound has been refusing callers. It ends when as many
-// places have become free as were taken at the last refusal. The zero value has ended.
+// places have become free as were taken at the last refusal, or when every refused
+// caller should long have returned. The zero value has ended.
 type shortage struct {
 	began time.Time // the first refusal
+	last  time.Time // the last refusal
 	left  int       // how many places have yet to become free
 }
 
 // refuse counts a refusal, and returns how long ago the shortage began.
 func (s *shortage) refuse(taken int, now time.Time) time.Duration {
-	if s.left == 0 {
+	if s.left == 0 || now.Sub(s.last) > 2*latest {
 		s.began = now
 	}
-	s.left = taken
+	s.last, s.left = now, taken
 	return now.Sub(s.began)
 }
 

@@ -10,7 +10,7 @@ import (
 
 // fullForLong makes times behave as if its bound had been refusing callers for a day.
 func fullForLong(times *RetryTimes, now time.Time) {
-	times.shortage = shortage{began: now.Add(-24 * time.Hour), left: 1}
+	times.shortage = shortage{began: now.Add(-24 * time.Hour), last: now, left: 1}
 }
 
 func TestRetryTimesFollowTheMeasuredRate(t *testing.T) {
@@ -139,13 +139,14 @@ func TestObedientCallersReturnWhenThereIsRoom(t *testing.T) {
 // A bound that is hardly used frees places rarely, which says nothing about how fast it can free them.
 func TestAnIdleTimeDoesNotDelayTheCallersOfABurst(t *testing.T) {
 	for _, tc := range []struct {
+		held  int // places that stay taken after the earlier burst
 		idle  time.Duration
 		freed int // places that became free between the idle time and the first refusal
-	}{{time.Hour, 0}, {time.Hour, 1}, {time.Hour, 8}, {30 * time.Second, 0}} {
+	}{{0, time.Hour, 0}, {0, time.Hour, 1}, {0, time.Hour, 8}, {0, 30 * time.Second, 0}, {1, time.Hour, 0}} {
 		var times RetryTimes
 		now := time.Now()
 		longestWait(&times, 200, 32, now) // an earlier burst
-		times.Freed(32, now)
+		times.Freed(32-tc.held, now)
 		now = now.Add(tc.idle)
 		if tc.freed > 0 {
 			times.Freed(tc.freed, now)
