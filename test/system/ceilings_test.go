@@ -35,8 +35,8 @@ func TestATeamKeepsItsCeilingWhenTheLeaderIsLost(t *testing.T) {
 		from := []*cluster{ann, ben}[i%2]
 		ids = append(ids, from.Start(t, i, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("sleep 2"), Resources: api.Resources{Memory: 32 << 20}}).ID)
 	}
-	if got := ben.Task(0, ids[6]); got.Owner != "team:ci" || got.SubmittedBy != ann.Key {
-		t.Errorf("got task %+v, want one of ann that ben sees", got)
+	if got := ben.Task(0, ids[6]); got.State != api.StatePending || got.Owner != "team:ci" || got.SubmittedBy != ann.Key {
+		t.Errorf("got task %+v, want one of ann that waits and ben sees", got)
 	}
 	defer c.Restart(t, c.KillLeader(t))
 	var ran []api.Attempt

@@ -58,7 +58,7 @@ func TestNothingOutlivesItsEnd(t *testing.T) {
 					t.Errorf("%s: got %s (%s), want %s", what, got.Outcome, got.Reason, way.outcome)
 				}
 			} else {
-				harness.Within(t, harness.Lease+task.LeaseMargin, what+": it is gone", func() bool { return len(v.Processes()) == 0 })
+				harness.Within(t, harness.Lease+task.LeaseMargin-task.Heartbeat, what+": it is gone", func() bool { return len(v.Processes()) == 0 })
 			}
 			// When the outcome is known, no process may be left, not even for a moment.
 			if left := v.Processes(); len(left) > 0 {

@@ -251,7 +251,8 @@ func TestSandboxCommandsEndWithTheLease(t *testing.T) {
 		victims = append(victims, victim{Container: c.ContainerOf(t, b.ID()), agent: agent, task: b.ID()})
 	}
 	defer c.heal(t, victims)
-	end := time.Now().Add(harness.Lease + task.LeaseMargin) // until then, the cluster starts no other attempt
+	// The lease counts from the last heartbeat. Until the margin after it has passed, the cluster starts no other attempt.
+	end := time.Now().Add(harness.Lease + task.LeaseMargin - task.Heartbeat)
 	both(stopAgent, stopInit)(t, victims[0])
 	both(stopAgent, stopFence)(t, victims[1])
 	for _, v := range victims {
