@@ -31,6 +31,7 @@ import (
 	"ecs/agent/session"
 	"ecs/agent/spool"
 	"ecs/agent/warm"
+	"ecs/internal/objectstore"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 )
@@ -70,6 +71,9 @@ type Config struct {
 	// OutputAge is how long the output of finished tasks is kept at most, even if their
 	// retention is longer. Default: spool.MaxAge.
 	OutputAge time.Duration
+	// OpenStore returns the object store with the URL that the leader has named. It must not wait for
+	// the network. Nil: this node keeps all results itself.
+	OpenStore func(url string) (objectstore.Store, error)
 	// Controls returns the known gRPC addresses of control nodes, and a channel that is
 	// closed when they may have changed.
 	Controls func() (addrs []string, changed <-chan struct{})

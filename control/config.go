@@ -19,6 +19,7 @@ import (
 	"ecs/control/api"
 	"ecs/control/auth"
 	"ecs/control/ca"
+	"ecs/control/objects"
 	"ecs/control/replica"
 	"ecs/control/tracing"
 	"ecs/control/webhook/target"
@@ -65,6 +66,9 @@ type Config struct {
 	PauseWebhooks bool
 	// DialWebhook connects to the receiver of a webhook. Nil: the machine's network, behind WebhookGuard.
 	DialWebhook func(ctx context.Context, network, addr string) (net.Conn, error)
+
+	// Objects is the object store for results and files. The zero value means none.
+	Objects objects.Config
 
 	Seal *seal.Box
 	// Keys are the keys of an htpasswd file. They are valid in addition to the replicated

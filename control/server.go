@@ -19,6 +19,7 @@ import (
 	"ecs/control/history"
 	"ecs/control/intake"
 	"ecs/control/membership"
+	"ecs/control/objects"
 	"ecs/control/peer"
 	"ecs/control/place"
 	"ecs/control/replica"
@@ -61,6 +62,8 @@ type Server struct {
 	tasklog   *tasklog.Logger
 	webhooks  *webhook.Sender
 
+	objects *objects.Store // nil: there is none
+
 	keyring   *auth.Keyring // nil if Config.Auth is set
 	keys      *auth.Keys
 	authority *ca.Authority
@@ -78,6 +81,7 @@ func New(cfg Config) (*Server, error) {
 	s.members = gossip.New(s.gossipConfig())
 	s.directory = peer.NewDirectory(cfg.ID, s.replica, s.members)
 	s.peers = peer.NewClient(s.replica, s.store, s.directory, s.controls, cfg.Log)
+	s.objects = objects.NewStore(cfg.Objects, s.store.Snapshot)
 
 	s.sessions = dispatch.New(dispatch.Config{Log: s.replica, Snapshot: s.store.Snapshot, LeaderAddr: s.directory.Leader,
 		Peer: cfg.Peer, OpenSecrets: s.openSecrets, Now: cfg.Now, Logger: cfg.Log, Metrics: cfg.Metrics})

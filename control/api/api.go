@@ -27,6 +27,7 @@ import (
 	"ecs/control/auth"
 	"ecs/control/batch"
 	"ecs/control/history"
+	"ecs/control/objects"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
@@ -58,6 +59,7 @@ type Config struct {
 	Version   string
 	History   *history.History // nil: an empty one
 	Change    Change
+	Objects   *objects.Store // nil: the cluster has no object store
 
 	// Limits are the limits for callers. The zero value is no limits.
 	Limits Limits

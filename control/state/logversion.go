@@ -42,6 +42,9 @@ const LogVersionBatches = 7
 // LogVersionExec is the first log version with the task fields exec and idle, and with MoveDeadline.
 const LogVersionExec = 7
 
+// LogVersionObjectStore is the first log version in which results and files can be in an object store.
+const LogVersionObjectStore = 7
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {

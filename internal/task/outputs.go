@@ -5,14 +5,15 @@ package task
 const (
 	MaxOutputPaths    = 32
 	MaxOutputPath     = 1 << 10  // bytes of one path
-	MaxOutputsBytes   = 64 << 20 // of the tar
+	MaxOutputsBytes   = 64 << 20 // of the tar, unless the cluster has an object store
 	MaxOutputsEntries = 1 << 16  // files, directories and links in it
+	MaxStoredEntries  = 1 << 20  // the same if the cluster has an object store
 	MaxLeftOut        = 16       // names of files that did not fit into it
 	MaxLeftOutPath    = 256      // bytes of one of these names
 )
 
-// Outputs describes the files that a task left. They are one tar in the spool of the node
-// that ran the task; the replicated state holds none of their content.
+// Outputs describes the files that a task left. They are one tar, in the object store or in the
+// spool of the node that ran the task. The replicated state holds none of their content.
 type Outputs struct {
 	Bytes   int64 // of the tar
 	SHA256  [32]byte
@@ -24,6 +25,7 @@ type Outputs struct {
 	// LeftOut lists the first files that did not fit. LeftOutCount counts all that are known.
 	LeftOut      []LeftOut
 	LeftOutCount int
+	Stored       string // the name of the tar in the object store, or empty
 }
 
 // LeftOut is a file that is not kept because it did not fit.
@@ -38,5 +40,5 @@ func (o *Outputs) Stream() *Stream {
 	if o == nil {
 		return &Stream{}
 	}
-	return &Stream{Bytes: o.Bytes, Kept: o.Bytes, SHA256: o.SHA256, Truncated: o.Truncated}
+	return &Stream{Bytes: o.Bytes, Kept: o.Bytes, SHA256: o.SHA256, Truncated: o.Truncated, Stored: o.Stored}
 }

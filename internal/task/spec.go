@@ -43,7 +43,9 @@ type Spec struct {
 	// Priority orders the waiting tasks of one owner, the highest first.
 	Priority  int
 	MaxOutput int64 // bytes kept of each stream
-	Labels    map[string]string
+	// MaxOutputs is how large the tar of Outputs may be, in bytes. Zero means MaxOutputsBytes.
+	MaxOutputs int64
+	Labels     map[string]string
 	// Retention is how long the finished task is kept at most.
 	Retention time.Duration
 	// Secrets is the encrypted Secrets message. It holds registry credentials and secret_env, and since log
@@ -276,7 +278,7 @@ const (
 
 	MinMemory    = 6 << 20
 	MaxPids      = 4096
-	MaxOutput    = 64 << 20
+	MaxOutput    = 64 << 20    // of a stream on an agent; only an object store keeps more
 	MaxArgBytes  = 128<<10 - 1 // one argument or variable; the kernel refuses more
 	MaxArgsBytes = 3 << 19     // 1.5 MiB, all arguments and variables together
 	MaxLabels    = 32

@@ -147,6 +147,9 @@ type Task struct {
 	// Webhook is the encrypted receiver that is called when the task finishes, or empty. A finished
 	// task no longer has it. It is not part of Spec, because agents must not get it.
 	Webhook []byte
+	// StoredFiles is nil unless the object store has the files that Spec.AwaitFiles announces. For
+	// the items of a batch, the batch's template has it.
+	StoredFiles *StoredFiles
 
 	// Seq orders tasks by acceptance across the whole cluster.
 	Seq   uint64
@@ -242,8 +245,11 @@ type Result struct {
 	// ImageUser is the user that the image names, if the task names none.
 	ImageUser      string
 	Stdout, Stderr Stream
-	// Node ran the attempt. OutputAddr is where the output beyond Head and the tar of
-	// Outputs are stored; it is empty if there are none. OutputNode is the node at that
+	// NotStored says why a part of the output is only on an agent, although the cluster has an
+	// object store.
+	NotStored string
+	// Node ran the attempt. OutputAddr is where an agent serves the output that is neither in
+	// Head nor in the object store; it is empty if there is none. OutputNode is the node at that
 	// address: empty for Node, another one after the output was moved.
 	Node       NodeID
 	OutputAddr string
@@ -288,6 +294,8 @@ type Stream struct {
 	// Tail is the end of a truncated stream, at most TailBytes. It does not overlap the kept
 	// bytes, and is empty if the end was lost.
 	Tail []byte
+	// Stored is the name under which the object store has the kept bytes, or empty.
+	Stored string
 }
 
 // Timings holds the durations of a task's steps. Each is measured with one clock.

@@ -15,5 +15,6 @@ package version
 //	   ids are reserved
 //	6  constraints, reserved nodes and gVisor; an agent that restarts can change its labels
 //	7  tasks have a pull policy and a tar of files; the log decides on the ceilings of a new task;
-//	   batches; webhooks; links to the dashboard; tasks with exec or idle; deadlines can be moved
+//	   batches; webhooks; links to the dashboard; tasks with exec or idle; deadlines can be moved;
+//	   results and files in an object store, with max_outputs and a ceiling on results
 const Log = 7

@@ -2480,6 +2480,9 @@ components:
         stdout: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard output'}
         stderr: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard error'}
         output_incomplete: {type: boolean, description: 'Some of the output that was requested inline or followed is no longer available, so the answer is incomplete. This includes output of an earlier attempt.'}
+        stored: {type: boolean, description: 'True if the object store of the cluster has the output and the files, so that they outlive the agent. False while some are only on an agent. Absent if the cluster has no object store, or if the record of the task holds all of its output.'}
+        not_stored_because: {type: string, description: 'Why stored is false'}
+        files_stored: {type: boolean, description: 'The object store has the files that were sent for the task, so a further attempt gets them without the caller.'}
         outputs: {$ref: '#/components/schemas/Outputs', description: 'Present once the task has finished, if it requested any and its program ran'}
         usage:
           type: object

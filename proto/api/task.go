@@ -243,6 +243,14 @@ type Task struct {
 	// Outputs describes the files that were requested. It is nil until the task has
 	// finished, and if its program never ran.
 	Outputs *Outputs `json:"outputs,omitempty"`
+	// Stored is true if the cluster's object store has the output and the files, so that they outlive
+	// the agent. It is false if some are only on an agent, and NotStoredBecause then says why. It is
+	// nil if the cluster has no object store, or if the task's record holds all of the output.
+	Stored           *bool  `json:"stored,omitempty"`
+	NotStoredBecause string `json:"not_stored_because,omitempty"`
+	// FilesStored means that the object store has the files that were sent for the task, so that a
+	// further attempt gets them without the caller.
+	FilesStored bool `json:"files_stored,omitempty"`
 
 	// Usage is what the last attempt used, if that is known.
 	Usage *Usage `json:"usage,omitempty"`

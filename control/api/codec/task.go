@@ -18,7 +18,7 @@ func RenderTask(t *task.Task, sn *state.Snapshot) api.Task {
 		ID: string(t.ID), Owner: t.Owner, SubmittedBy: t.SubmittedBy, CID: t.CID, TraceID: telemetry.TraceID(t.Trace), IdempotencyKey: t.Key,
 		Batch: string(t.Batch), State: t.State.String(),
 		Attempts: make([]api.Attempt, 0, len(t.Attempts)), SubmittedAt: t.SubmittedAt, FinishedAt: t.FinishedAt, NotBefore: t.RetryAt(),
-		Deadline: t.Deadline(), Spec: renderSpec(&t.Spec),
+		Deadline: t.Deadline(), FilesStored: t.StoredFiles != nil, Spec: renderSpec(&t.Spec),
 	}
 	for i := range t.Attempts {
 		v.Attempts = append(v.Attempts, renderAttempt(t, &t.Attempts[i], sn))
@@ -121,6 +121,9 @@ func renderResult(v *api.Task, t *task.Task) {
 	}
 	v.Stdout, v.Stderr = renderStream(&r.Stdout), renderStream(&r.Stderr)
 	v.Outputs = renderOutputs(t)
+	if r.NotStored != "" || r.UsesStore() {
+		v.Stored, v.NotStoredBecause = new(r.NotStored == ""), r.NotStored
+	}
 	if u := r.Usage; u != (task.Usage{}) {
 		v.Usage = &api.Usage{CPU: api.Duration(u.CPU.Round(cpuUnit)), MemoryPeak: api.Size(u.MemoryPeak), OOMKills: u.OOMKills, PidsRefused: u.PidsRefused}
 	}

@@ -67,6 +67,7 @@ func FromResult(r *task.Result) *ecsv1.Result {
 
 		StopExitCode: converted(r.StopExitCode, func(code int) int32 { return int32(code) }),
 		Exceeded:     r.Exceeded,
+		NotStored:    r.NotStored,
 	}
 }
 
@@ -94,6 +95,7 @@ func ToResult(m *ecsv1.Result) *task.Result {
 
 		StopExitCode: converted(m.StopExitCode, func(code int32) int { return int(code) }),
 		Exceeded:     m.GetExceeded(),
+		NotStored:    m.GetNotStored(),
 	}
 }
 
@@ -123,7 +125,7 @@ func fromOutputs(o *task.Outputs) *ecsv1.Outputs {
 	return &ecsv1.Outputs{Bytes: o.Bytes, Sha256: fromHash(o.SHA256), Entries: int64(o.Entries), Truncated: o.Truncated,
 		Missing: each(o.Missing, func(i int) uint32 { return uint32(i) }), Lost: o.Lost,
 		LeftOut:      each(o.LeftOut, func(l task.LeftOut) *ecsv1.LeftOut { return &ecsv1.LeftOut{Path: l.Path, Bytes: l.Bytes} }),
-		LeftOutCount: int64(o.LeftOutCount)}
+		LeftOutCount: int64(o.LeftOutCount), Stored: o.Stored}
 }
 
 func toOutputs(m *ecsv1.Outputs) *task.Outputs {
@@ -133,7 +135,7 @@ func toOutputs(m *ecsv1.Outputs) *task.Outputs {
 	return &task.Outputs{Bytes: m.GetBytes(), SHA256: toHash(m.GetSha256()), Entries: int(m.GetEntries()), Truncated: m.GetTruncated(),
 		Missing: each(m.GetMissing(), func(i uint32) int { return int(i) }), Lost: m.GetLost(),
 		LeftOut:      each(m.GetLeftOut(), func(l *ecsv1.LeftOut) task.LeftOut { return task.LeftOut{Path: l.GetPath(), Bytes: l.GetBytes()} }),
-		LeftOutCount: int(m.GetLeftOutCount())}
+		LeftOutCount: int(m.GetLeftOutCount()), Stored: m.GetStored()}
 }
 
 // fromHash returns the bytes of a hash, or nil if it is zero.
@@ -154,7 +156,7 @@ func toHash(b []byte) (hash [32]byte) {
 
 // FromStream returns the message of an output stream.
 func FromStream(s task.Stream) *ecsv1.Stream {
-	return &ecsv1.Stream{Head: s.Head, Bytes: s.Bytes, Kept: s.Kept, Sha256: fromHash(s.SHA256), Truncated: s.Truncated, Tail: s.Tail}
+	return &ecsv1.Stream{Head: s.Head, Bytes: s.Bytes, Kept: s.Kept, Sha256: fromHash(s.SHA256), Truncated: s.Truncated, Tail: s.Tail, Stored: s.Stored}
 }
 
 // ToStream returns the output stream of a message. A hash that does not have 32 bytes
@@ -167,6 +169,7 @@ func ToStream(m *ecsv1.Stream) task.Stream {
 		SHA256:    toHash(m.GetSha256()),
 		Truncated: m.GetTruncated(),
 		Tail:      m.GetTail(),
+		Stored:    m.GetStored(),
 	}
 }
 

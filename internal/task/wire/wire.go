@@ -40,6 +40,7 @@ func FromTask(t *task.Task) *ecsv1.Task {
 		SubmittedAt:   FromTime(t.SubmittedAt),
 		FinishedAt:    FromTime(t.FinishedAt),
 		MovedDeadline: FromTime(t.MovedDeadline),
+		StoredFiles:   FromStoredFiles(t.StoredFiles),
 		Bill:          FromTimings(t.Timings),
 		BackingOff:    t.BackingOff,
 		Trace:         t.Trace,
@@ -73,6 +74,7 @@ func ToTask(m *ecsv1.Task) *task.Task {
 		SubmittedAt:   ToTime(m.GetSubmittedAt()),
 		FinishedAt:    ToTime(m.GetFinishedAt()),
 		MovedDeadline: ToTime(m.GetMovedDeadline()),
+		StoredFiles:   ToStoredFiles(m.GetStoredFiles()),
 		Timings:       ToTimings(m.GetBill()),
 		BackingOff:    m.GetBackingOff(),
 		Trace:         m.GetTrace(),
@@ -180,4 +182,20 @@ func nilIfEmpty(m map[string]string) map[string]string {
 		return nil
 	}
 	return m
+}
+
+// FromStoredFiles returns the message of a tar in the object store, or nil.
+func FromStoredFiles(f *task.StoredFiles) *ecsv1.StoredFiles {
+	if f == nil {
+		return nil
+	}
+	return &ecsv1.StoredFiles{Name: f.Name, Bytes: f.Bytes}
+}
+
+// ToStoredFiles is the inverse of FromStoredFiles.
+func ToStoredFiles(m *ecsv1.StoredFiles) *task.StoredFiles {
+	if m == nil {
+		return nil
+	}
+	return &task.StoredFiles{Name: m.GetName(), Bytes: m.GetBytes()}
 }

@@ -1,0 +1,64 @@
+package objectstore
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"hash/crc32"
+	"strings"
+)
+
+// The format of a stream. Stored data depends on these numbers, so they cannot change.
+const (
+	// PartBytes is how much of a stream each of its objects holds. The last one may hold less.
+	PartBytes = 8 << 20
+	// BlockBytes is the length of the blocks in an object. Each is followed by its CRC-32C, so that a
+	// range can be checked without reading the rest.
+	BlockBytes = 32 << 10
+
+	storedBlock = BlockBytes + crc32.Size
+	storedPart  = PartBytes / BlockBytes * storedBlock
+)
+
+// Folder is the place in a store for the objects of one task or batch.
+type Folder struct {
+	Store Store
+	Path  string // without a slash at its end
+}
+
+// NewName returns a name for a stream of a kind, such as "stdout". Nobody can guess it, so a stolen
+// agent cannot take the name before the agent that runs the task.
+func NewName(kind string) string { return kind + "-" + strings.ToLower(rand.Text()) }
+
+// ValidName reports whether name could come from NewName. A name that an agent reports must be
+// checked, because another one could lead into the folder of another task.
+func ValidName(name string) bool {
+	return name != "" && len(name) <= 64 && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-") == ""
+}
+
+// object returns the name of the object that holds the byte at an offset of a stream.
+func (f Folder) object(name string, offset int64) string {
+	return fmt.Sprintf("%s/%s.%06d", f.Path, name, offset/PartBytes)
+}
+
+// blockSum returns the checksum of the block at an offset of a stream. It covers the name and the
+// offset too, so that an object in the place of another counts as damaged.
+func blockSum(name string, offset int64, block []byte) uint32 {
+	table := crc32.MakeTable(crc32.Castagnoli)
+	place := crc32.Checksum(fmt.Appendf(nil, "%s@%d", name, offset), table)
+	return crc32.Update(place, table, block)
+}
+
+// Delete removes all objects in the folder, and returns how many it has removed.
+func (f Folder) Delete(ctx context.Context) (removed int, err error) {
+	for name, err := range f.Store.List(ctx, f.Path+"/") {
+		if err == nil {
+			err = f.Store.Delete(ctx, f.Path+"/"+name)
+		}
+		if err != nil {
+			return removed, fmt.Errorf("delete the objects in %s: %w", f.Path, err)
+		}
+		removed++
+	}
+	return removed, nil
+}

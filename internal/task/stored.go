@@ -1,0 +1,52 @@
+package task
+
+import "cmp"
+
+// The names of the streams of a result.
+const (
+	StreamStdout  = "stdout"
+	StreamStderr  = "stderr"
+	StreamOutputs = "outputs" // the tar of the task's files
+)
+
+// DefaultMaxResult is how many bytes of each stream, and of its files, a task may keep in an object
+// store unless the operator says otherwise. MaxResult is the most that an operator can allow.
+const (
+	DefaultMaxResult = 100 << 30
+	MaxResult        = 4 << 40
+)
+
+// StoredFiles is the tar that was sent for a task or a batch, as the object store has it.
+type StoredFiles struct {
+	Name  string
+	Bytes int64
+}
+
+// OutputsLimit returns how large the tar of the task's files may be, in bytes.
+func (s *Spec) OutputsLimit() int64 { return cmp.Or(s.MaxOutputs, MaxOutputsBytes) }
+
+// Stream returns the stream with that name. The result must not be changed.
+func (r *Result) Stream(name string) *Stream {
+	switch name {
+	case StreamStderr:
+		return &r.Stderr
+	case StreamOutputs:
+		return r.Outputs.Stream()
+	}
+	return &r.Stdout
+}
+
+// OnlyOnAgent returns the names of the streams that would be lost with the agent that has them.
+func (r *Result) OnlyOnAgent() (names []string) {
+	for _, name := range []string{StreamStdout, StreamStderr, StreamOutputs} {
+		if st := r.Stream(name); st.Stored == "" && st.Kept > int64(len(st.Head)) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// UsesStore reports whether the object store has one of the streams.
+func (r *Result) UsesStore() bool {
+	return r.Stdout.Stored != "" || r.Stderr.Stored != "" || r.Outputs != nil && r.Outputs.Stored != ""
+}
