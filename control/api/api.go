@@ -119,7 +119,7 @@ func New(cfg Config) *Handler {
 	callers, budget, pressure := limit.NewCallers(cfg.Limits), limit.NewBudget(cfg.OutputBudget), limit.NewBackpressure()
 	audit := &auditor{stream: cfg.Audit, argv: cfg.AuditArgv, mac: cfg.Sealer.MAC, refused: newRefusalSampler()}
 	problems := &problemWriter{queue: cfg.Queue, log: log}
-	submit := &submitter{tasks: cfg.Tasks, queue: cfg.Queue, state: view, sealer: cfg.Sealer, registries: cfg.Registries,
+	submit := &submitter{tasks: cfg.Tasks, queue: cfg.Queue, state: view, sealer: cfg.Sealer, registries: cfg.Registries, objects: cfg.Objects,
 		guard: cfg.Webhooks.Guard, callers: callers, pressure: pressure, audit: audit, newID: cfg.NewID, now: cfg.Now}
 	answers := &taskWriter{state: view, output: output, budget: budget, stats: stats{cfg.Stats}, stopping: attachments.Closing(), now: cfg.Now, log: log}
 	boxes := &sandboxes{state: view, tunnels: cfg.Tunnels, stopping: attachments.Closing(), limits: cmp.Or(cfg.callLimits, defaultCallLimits), log: log}

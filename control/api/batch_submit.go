@@ -99,8 +99,11 @@ func (h *batchHandler) retry(w http.ResponseWriter, r *http.Request) error {
 	req := codec.Request{API: old.Template.API, Spec: old.Template.Spec}
 	return h.commit(w, r, req, []byte("retry "+old.ID()), func(t *task.Task) (*state.Batch, error) {
 		t.Spec, t.Webhook = req.Spec, old.Template.Webhook
-		x.auditAttrs = h.submitter.audit.taskAttrs(&t.Spec)
-		if err := permit(h.submitter.registries, h.state.Snapshot().CeilingsOf(t.Owner), t); err != nil {
+		ceilings := h.state.Snapshot().CeilingsOf(t.Owner)
+		if t.Spec.MaxOutputs > maxResultOf(h.submitter.objects, ceilings) {
+			t.Spec.MaxOutputs = 0 // it may have been the default, which is lower now
+		}
+		if err := h.submitter.admit(r, t, ceilings); err != nil {
 			return nil, err
 		}
 		return h.batches.Retry(r.Context(), old, t, h.quota(r))

@@ -15,6 +15,7 @@ import (
 
 	"ecs/control/api/codec"
 	"ecs/control/api/limit"
+	"ecs/control/objects"
 	"ecs/control/state"
 	"ecs/control/webhook/target"
 	"ecs/internal/access"
@@ -62,6 +63,7 @@ type submitter struct {
 	state      *stateView
 	sealer     Sealer
 	registries Registries
+	objects    *objects.Store // may be nil
 	guard      target.Guard
 	callers    *limit.Callers
 	pressure   *limit.Backpressure
@@ -100,16 +102,18 @@ func (s *submitter) accept(r *http.Request, req codec.Request, waiting bool) (*t
 		t.BodyMAC = s.sealer.MAC(req.Canonical())
 	}
 	hasInput := len(req.Spec.Stdin)+len(req.Spec.Files)+len(req.Spec.FilesTar) > 0
-	if hasInput && s.state.Snapshot().LogVersion() < state.LogVersionSealedInput {
-		// The input would be stored in plain text, although this node may only be behind the cluster.
+	if hasInput && s.state.Snapshot().LogVersion() < state.LogVersionSealedInput || len(req.Spec.Outputs) > 0 && storeIsPending(s.objects) {
+		// The input would be stored in plain text, or the outputs would get the limit of a cluster without
+		// an object store, although this node may only be behind the cluster.
 		if err := s.state.sync(r.Context()); err != nil {
 			return nil, nil, err
 		}
 	}
 	committed, own, err := s.propose(r, t, req, waiting)
-	if errors.Is(err, &task.Error{Code: task.CodeForbidden}) || errors.Is(err, &task.Error{Code: task.CodeUpgrade}) {
+	if errors.Is(err, &task.Error{Code: task.CodeForbidden}) || errors.Is(err, &task.Error{Code: task.CodeUpgrade}) ||
+		t.Key != "" && errors.Is(err, &task.Error{Code: task.CodeInvalidTask}) {
 		// This node may have judged by an old log version or old ceilings, or fitted the defaults to those.
-		// The request may also repeat one that was accepted before the ceilings were lowered.
+		// The request may also repeat one that was accepted before the ceilings or max_result were lowered.
 		if err := s.state.sync(r.Context()); err != nil {
 			return nil, nil, err
 		}
@@ -143,21 +147,29 @@ func (s *submitter) newTask(r *http.Request, req codec.Request) (task.Task, erro
 	return t, err
 }
 
-// specify gives t the spec and the secrets of the request, unless the ceilings that this node
-// knows forbid that.
+// specify gives t the spec and the secrets of the request, unless the cluster's limits or the ceilings
+// that this node knows forbid that.
 func (s *submitter) specify(r *http.Request, t *task.Task, req codec.Request, waiting bool) error {
-	x, sn := exchangeOf(r), s.state.Snapshot()
+	sn := s.state.Snapshot()
 	ceilings := sn.CeilingsOf(t.Owner)
 	fitDefaults(&req.Spec, req.API, ceilings)
 	t.Spec = req.Spec.WithDefaults(req.API, waiting)
-	x.auditAttrs = s.audit.taskAttrs(&t.Spec)
-	if err := permit(s.registries, ceilings, t); err != nil {
+	if err := s.admit(r, t, ceilings); err != nil {
 		return err
 	}
 	if sn.LogVersion() >= state.LogVersionSealedInput {
 		t.Spec.HideInput(&req.Secrets)
 	}
 	return s.seal(t, req.Secrets)
+}
+
+// admit fits the limits on the results of t, which has its spec, and refuses what its owner may not run.
+func (s *submitter) admit(r *http.Request, t *task.Task, ceilings *access.Ceilings) error {
+	exchangeOf(r).auditAttrs = s.audit.taskAttrs(&t.Spec)
+	if err := fitResults(&t.Spec, s.objects, ceilings); err != nil {
+		return err
+	}
+	return permit(s.registries, ceilings, t)
 }
 
 // propose specifies t and submits it. Its results are those of accept.
@@ -268,6 +280,11 @@ func permit(cluster Registries, c *access.Ceilings, t *task.Task) error {
 	for _, ceiling := range state.Forbidding(c, t) {
 		faults = append(faults, ceilingFault(ceiling, c, t))
 	}
+	return refusalFor(task.CodeForbidden, faults)
+}
+
+// refusalFor returns the error that lists the faults of a request, or nil if it has none.
+func refusalFor(code task.Code, faults []task.Fault) error {
 	if faults == nil {
 		return nil
 	}
@@ -275,7 +292,7 @@ func permit(cluster Registries, c *access.Ceilings, t *task.Task) error {
 	for i, f := range faults {
 		details[i] = f.Pointer + " " + f.Detail
 	}
-	return &task.Error{Code: task.CodeForbidden, Message: strings.Join(details, "; "), Faults: faults}
+	return &task.Error{Code: code, Message: strings.Join(details, "; "), Faults: faults}
 }
 
 // permitImage refuses an image that an owner may not run.
@@ -309,6 +326,11 @@ func ceilingFault(ceiling string, c *access.Ceilings, t *task.Task) task.Fault {
 		return fault("/resources/cpu", "max-cpus", "all tasks of %s together may reserve %s CPU, and this one alone asks for %s", who, api.CPU(c.MilliCPU), api.CPU(s.Resources.MilliCPU))
 	case access.FieldMemory:
 		return fault("/resources/memory", "max-memory", "all tasks of %s together may have %s of memory, and this one alone asks for %s", who, api.Size(c.Memory), api.Size(s.Resources.Memory))
+	case access.FieldResult:
+		if s.MaxOutput > c.Result {
+			return fault("/max_output", "max-result", "a task of %s may keep at most %s of each output stream, not %s", who, api.Size(c.Result), api.Size(s.MaxOutput))
+		}
+		return fault("/max_outputs", "max-result", "a task of %s may keep at most %s of files, not %s", who, api.Size(c.Result), api.Size(s.OutputsLimit()))
 	case access.FieldNetworks:
 		if slices.Contains(c.Networks, string(s.Network)) {
 			return fault("/webhook", "networks", "%s may not use webhooks, because it may not use the network %s", who, task.NetworkEgress)

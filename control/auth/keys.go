@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"ecs/control/state"
 	"ecs/internal/access"
@@ -50,6 +51,8 @@ func (k *Keys) PutKey(ctx context.Context, key access.Key, secret string) (err e
 		return state.ErrLogVersionPending("a team")
 	} else if logVersion < 5 && !key.Ceilings.None() {
 		return state.ErrLogVersionPending("a ceiling or weight of a key")
+	} else if logVersion < state.LogVersionObjectStore && key.Ceilings.Result != 0 {
+		return state.ErrLogVersionPending("the ceiling " + access.FieldResult)
 	}
 	if key.Hash, err = k.hashSecret(secret); err != nil {
 		return fmt.Errorf("hash a key's secret: %w", err)
@@ -68,8 +71,10 @@ func (k *Keys) hashSecret(secret string) (string, error) {
 
 // UpdateKey changes fields of an API key.
 func (k *Keys) UpdateKey(ctx context.Context, key access.Key, fields []string) error {
-	if k.cfg.State.Snapshot().LogVersion() < 5 {
+	if logVersion := k.cfg.State.Snapshot().LogVersion(); logVersion < 5 {
 		return state.ErrLogVersionPending("a change of a key's limits and ceilings")
+	} else if logVersion < state.LogVersionObjectStore && slices.Contains(fields, access.FieldResult) {
+		return state.ErrLogVersionPending("the ceiling " + access.FieldResult)
 	}
 	return k.cfg.State.Change(ctx, state.UpdateKey{Key: key, Fields: fields}, "change key "+key.ID)
 }

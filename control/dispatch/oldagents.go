@@ -97,6 +97,11 @@ func addFile(files []task.File, f task.File) []task.File {
 // ignore, or "". A newer agent may still run the task.
 func lacking(s *task.Spec, logVersion uint32) string {
 	switch {
+	case logVersion < state.LogVersionObjectStore && s.MaxOutput > task.MaxOutput:
+		return "keep more than 64 MiB of an output stream (max_output)"
+	case logVersion < state.LogVersionObjectStore && s.OutputsLimit() < task.MaxOutputsBytes:
+		// A larger limit is the default with an object store, so it does not show that the task needs it.
+		return "limit the files that a task keeps to less than 64 MiB (max_outputs)"
 	case logVersion < state.LogVersionExec && s.Exec:
 		return "run commands in a task's container (exec, idle)"
 	case logVersion < state.LogVersionFilesTar && s.Pull != "":

@@ -26,6 +26,7 @@ func Forbidding(c *access.Ceilings, t *task.Task) (ceilings []string) {
 	forbid(access.FieldRun, c.Run > 0 && s.Timeouts.Run > LongestRun(c.Run, s.Timeouts))
 	forbid(access.FieldCPU, c.MilliCPU > 0 && s.Resources.MilliCPU > c.MilliCPU)
 	forbid(access.FieldMemory, c.Memory > 0 && s.Resources.Memory > c.Memory)
+	forbid(access.FieldResult, c.Result > 0 && (s.MaxOutput > c.Result || len(s.Outputs) > 0 && s.OutputsLimit() > c.Result))
 	forbid(access.FieldNetworks, c.Networks != nil && !slices.Contains(c.Networks, string(s.Network)) || len(t.Webhook) > 0 && !MayUseWebhooks(c))
 	forbid(access.FieldCapabilities, ForbiddenCapability(c, s) != "")
 	return ceilings

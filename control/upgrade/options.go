@@ -10,6 +10,8 @@ import (
 // TTYSize and AwaitReader are cleared instead, because the task works without them.
 func CheckOptions(s *task.Spec, logVersion uint32) error {
 	switch {
+	case logVersion < state.LogVersionObjectStore && s.MaxOutputs != 0:
+		return state.ErrLogVersionPending("max_outputs")
 	case logVersion < state.LogVersionExec && s.Idle:
 		return state.ErrLogVersionPending("idle")
 	case logVersion < state.LogVersionExec && s.Exec:

@@ -15,6 +15,7 @@ type Ceilings struct {
 	// Run is the longest run limit that a task may have. A grace period that is longer than the
 	// default counts against it.
 	Run          time.Duration
+	Result       int64    // bytes that a task may keep of each stream, and of its files
 	Networks     []string // that a task may use, besides none
 	Registries   []string // from which it may run images
 	Capabilities []string // that it may add
@@ -38,6 +39,7 @@ const (
 	FieldCPU          = "max_cpu"
 	FieldMemory       = "max_memory"
 	FieldRun          = "max_run"
+	FieldResult       = "max_result"
 	FieldNetworks     = "networks"
 	FieldRegistries   = "registries"
 	FieldCapabilities = "capabilities"
@@ -51,7 +53,7 @@ func (c *Ceilings) None() bool { return c.Equal(&Ceilings{}) }
 func (c *Ceilings) Equal(other *Ceilings) bool {
 	same := func(a, b []string) bool { return (a == nil) == (b == nil) && slices.Equal(a, b) }
 	return c.Running == other.Running && c.MilliCPU == other.MilliCPU && c.Memory == other.Memory && c.Run == other.Run && c.Weight == other.Weight &&
-		same(c.Networks, other.Networks) && same(c.Registries, other.Registries) && same(c.Capabilities, other.Capabilities)
+		c.Result == other.Result && same(c.Networks, other.Networks) && same(c.Registries, other.Registries) && same(c.Capabilities, other.Capabilities)
 }
 
 // InRegistries reports whether a repository is in one of the registries, or below one of their
@@ -79,6 +81,8 @@ func (k *Key) Set(field string, from *Key) bool {
 		k.Ceilings.Memory = from.Ceilings.Memory
 	case FieldRun:
 		k.Ceilings.Run = from.Ceilings.Run
+	case FieldResult:
+		k.Ceilings.Result = from.Ceilings.Result
 	case FieldNetworks:
 		k.Ceilings.Networks = from.Ceilings.Networks
 	case FieldRegistries:

@@ -41,6 +41,7 @@ type Ceilings struct {
 	MaxCPU       CPU      `json:"max_cpu,omitzero"`     // that they reserve together
 	MaxMemory    Size     `json:"max_memory,omitzero"`  // likewise
 	MaxRun       Duration `json:"max_run,omitzero"`     // highest Timeouts.Run, with the part of Grace beyond 10s
+	MaxResult    Size     `json:"max_result,omitzero"`  // that a task may keep of each stream, and of its files
 	Networks     []string `json:"networks,omitzero"`
 	Registries   []string `json:"registries,omitzero"` // HOST[:PORT][/PATH] of images
 	Capabilities []string `json:"capabilities,omitzero"`

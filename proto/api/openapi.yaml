@@ -2278,7 +2278,8 @@ components:
                 Every node has the labels `node.name` and `node.zone`, and a reserved one `node.team`.
         priority: {type: integer, minimum: -100, maximum: 100, description: 'Orders the waiting tasks of one key, the highest first; default 0. Tasks of other keys are not affected.'}
         registry_auth: {$ref: '#/components/schemas/RegistryAuth', description: 'The caller''s login at the registry of the image'}
-        max_output: {$ref: '#/components/schemas/Size', description: 'How much of each stream is kept; default 1MiB, at most 64MiB'}
+        max_output: {$ref: '#/components/schemas/Size', description: 'How much of each stream is kept; default 1MiB. The most is 64MiB, or with an object store the `max_result` of the cluster, and no more than the `max_result` of the key. A size of up to 64MiB is lowered to that limit, and a larger one is refused.'}
+        max_outputs: {$ref: '#/components/schemas/Size', description: 'How large the tar of `outputs` may be, at least 1KiB. It has the same limit as `max_output`, and that limit is its default.'}
         max_inline: {$ref: '#/components/schemas/Size', description: 'How much of each stream the answer holds; default 1MiB, at most 64MiB'}
         labels:
           description: Names and values by which `GET /v2/tasks` finds the task
@@ -2657,6 +2658,7 @@ components:
         priority: {type: integer, description: 'Orders the waiting tasks of one key, the highest first; absent: 0'}
         has_registry_auth: {type: boolean, description: 'The task came with a login for the registry, which is never returned'}
         max_output: {$ref: '#/components/schemas/Size', description: 'How much of each stream is kept'}
+        max_outputs: {$ref: '#/components/schemas/Size', description: 'How large the tar of `outputs` may be; absent: 64MiB'}
         labels: {type: object, additionalProperties: {type: string}, description: 'Names and values by which `GET /v2/tasks` finds the task'}
         retention: {$ref: '#/components/schemas/Duration', description: 'How long the finished task is kept at most'}
 
@@ -3177,6 +3179,7 @@ components:
         max_running: &max_running {type: integer, minimum: 0, maximum: 1000000, description: 'Tasks that run at the same time. Further ones wait. This and the members that follow count for all keys of a team together.'}
         max_cpu: &max_cpu {oneOf: [{type: number, minimum: 0}, {type: string}], description: 'CPU that the running tasks reserve together (`resources.cpu`)'}
         max_memory: &max_memory {oneOf: [{type: string}, {type: integer, minimum: 0}], description: 'Memory that the running tasks have together'}
+        max_result: &max_result {oneOf: [{type: string}, {type: integer, minimum: 0}], description: 'How much a task may keep of each stream (`max_output`), and of its files (`max_outputs`)'}
         max_run: &max_run {type: string, description: 'The highest `timeouts.run` of a task. The part of `timeouts.grace` beyond 10s counts as run time.'}
         networks: &networks {type: array, maxItems: 100, items: {enum: [none, egress]}, description: 'That a task may use; `none` is always among them'}
         registries: &registries {type: array, maxItems: 100, items: {type: string}, description: 'HOST[:PORT][/PATH] of which a task may run images. A name without a registry means the default one.'}
@@ -3194,6 +3197,7 @@ components:
         max_running: {type: [integer, 'null'], description: 'Tasks that run at the same time; null: no limit'}
         max_cpu: {type: [number, string, 'null'], description: 'Cores that the running tasks reserve together; null: no limit'}
         max_memory: {type: [string, integer, 'null'], description: 'Memory that the running tasks have together, in bytes or with a unit; null: no limit'}
+        max_result: {type: [string, integer, 'null'], description: 'How much a task may keep of each stream, and of its files, in bytes or with a unit; null: as much as the cluster allows'}
         max_run: {type: [string, 'null'], description: 'The highest `timeouts.run` of a task, such as `10m`; null: no limit'}
         networks: {type: [array, 'null'], items: {enum: [none, egress]}, description: 'The networks that a task may use, always including `none`; null: no limit'}
         registries: {type: [array, 'null'], items: {type: string}, description: 'HOST[:PORT][/PATH] of which a task may run images; null: the key has no limit of its own'}
@@ -3218,6 +3222,7 @@ components:
         max_running: *max_running
         max_cpu: *max_cpu
         max_memory: *max_memory
+        max_result: *max_result
         max_run: *max_run
         networks: *networks
         registries: *registries

@@ -40,6 +40,8 @@ type TaskRequest struct {
 	Idle bool `json:"idle,omitempty"`
 
 	Outputs []string `json:"outputs,omitempty"` // paths to keep when the program has ended
+	// MaxOutputs is how large the tar of Outputs may be. The default is the most that the cluster and the key allow.
+	MaxOutputs Size `json:"max_outputs,omitzero"`
 
 	// StopSignal is sent to the program at its time limits and when the task is cancelled.
 	// The default is the image's, or SIGTERM. See Timeouts.Grace.
@@ -202,6 +204,7 @@ type Spec struct {
 	Priority        int               `json:"priority,omitzero"`
 	HasRegistryAuth bool              `json:"has_registry_auth,omitempty"`
 	MaxOutput       Size              `json:"max_output"`
+	MaxOutputs      Size              `json:"max_outputs,omitzero"` // zero: the constant MaxOutputs
 	Labels          map[string]string `json:"labels,omitempty"`
 	Retention       Duration          `json:"retention"`
 }

@@ -26,14 +26,15 @@ type options struct {
 	files   fileFlags
 	results *results.Outputs // parsed from outputs
 
-	detach, atMostOnce                 bool
-	execOptional                       bool // the user has not decided whether the task accepts commands
-	name, key, entrypoint, webhook     string
-	memory, cpus, shm, disk, maxOutput string
-	envFiles, labels, capAdd, outputs  []string
-	retry                              int
-	grace                              api.Duration
-	volumes, ports, gpus               []string // flags of docker run that are refused with advice
+	detach, atMostOnce                bool
+	execOptional                      bool // the user has not decided whether the task accepts commands
+	name, key, entrypoint, webhook    string
+	memory, cpus, shm, disk           string
+	maxOutput, maxOutputs             string
+	envFiles, labels, capAdd, outputs []string
+	retry                             int
+	grace                             api.Duration
+	volumes, ports, gpus              []string // flags of docker run that are refused with advice
 }
 
 // flag is one flag of run.
@@ -71,7 +72,8 @@ func (o *options) table() []flag {
 		{"file", &o.files.values, "/files_tar", "local file or directory for the program, `SRC:DST[:mode]`, up to 4GiB; mode is octal, by default that of SRC"},
 		{"follow-links", &o.files.followLinks, "", "with --file, if a link leads out of the directory to a file, send that file instead of the link"},
 		{"output", &o.outputs, "/outputs", "keep `PATH` when the program has ended, for ecsctl tasks cp; with PATH:LOCAL it is copied to LOCAL, or with - to stdout as a tar"},
-		{"max-output", &o.maxOutput, "/max_output", "keep up to `SIZE` of each output stream, and its end (default 64MiB, with --detach 1MiB; at most 64MiB)"},
+		{"max-output", &o.maxOutput, "/max_output", "keep up to `SIZE` of each output stream, and its end (default 64MiB, with --detach 1MiB; more than 64MiB needs an object store)"},
+		{"max-outputs", &o.maxOutputs, "/max_outputs", "keep up to `SIZE` of the files of --output (default: the most that is allowed, which is 64MiB without an object store)"},
 
 		{"pull", &o.image.pull, "/pull", "`POLICY` for pulling the image: always, missing (default) or never"},
 		{"registry-user", &o.image.registryUser, "/registry_auth", "`USER` of the image's registry; the password is read from ECS_REGISTRY_PASSWORD"},
@@ -243,9 +245,9 @@ func (o *options) unsupported() error {
 func (o *options) addResources(given func(name string) bool) error {
 	r := &o.request.Resources
 	err := errors.Join(parseSize("memory", o.memory, &r.Memory), parseSize("max-output", o.maxOutput, &o.request.MaxOutput),
-		parseSize("shm-size", o.shm, &r.Shm), parseSize("disk", o.disk, &r.Disk))
+		parseSize("max-outputs", o.maxOutputs, &o.request.MaxOutputs), parseSize("shm-size", o.shm, &r.Shm), parseSize("disk", o.disk, &r.Disk))
 	if o.request.MaxOutput == 0 && !o.detach {
-		o.request.MaxOutput = 64 << 20 // the maximum, because this command is to show all of the output
+		o.request.MaxOutput = 64 << 20 // the most that every cluster accepts, because this command is to show all of the output
 	}
 	if o.cpus != "" {
 		n, failed := api.ParseCPU(o.cpus)

@@ -26,7 +26,7 @@ var inBatch = map[string]string{
 	"label":         "`NAME=value` for finding the items' tasks",
 	"file":          "local file or directory for every item, `SRC:DST[:mode]`, sent once, up to 32MiB compressed; mode is octal, by default that of SRC",
 	"output":        "keep `PATH` when an item has ended; with PATH:LOCAL it is copied into LOCAL/000000 for the first item, and so on",
-	"max-output":    "keep up to `SIZE` of each output stream of an item, and its end (default and at most 64MiB)",
+	"max-output":    "keep up to `SIZE` of each output stream of an item, and its end (default 64MiB; more needs an object store)",
 	"total-timeout": "`DURATION` that an item may take, from when it becomes a task (default: no limit)",
 }
 

@@ -77,6 +77,7 @@ func keyFields(o *strictjson.Fields, allowedCaps []string) access.Key {
 		Running: int(running), Weight: int(weight),
 		MilliCPU: o.CPU(access.FieldCPU, 0, maxMilliCPU), Memory: o.Size(access.FieldMemory, 0, maxMemory),
 		Run:      o.Duration(access.FieldRun, 0, task.MaxTimeout),
+		Result:   o.Size(access.FieldResult, 0, task.MaxResult),
 		Networks: names(o, access.FieldNetworks), Registries: names(o, access.FieldRegistries),
 	}
 	c := &k.Ceilings
@@ -85,6 +86,9 @@ func keyFields(o *strictjson.Fields, allowedCaps []string) access.Key {
 	}
 	if c.Run > 0 && c.Run < time.Second {
 		o.Faults.Add(o.At(access.FieldRun), "", "must be at least 1s, or 0s for no limit")
+	}
+	if c.Result > 0 && c.Result < minResult {
+		o.Faults.Add(o.At(access.FieldResult), "", "must be at least %s, or 0 for the limit of the cluster", api.Size(minResult))
 	}
 	if asked := names(o, access.FieldCapabilities); asked != nil {
 		c.Capabilities = append([]string{}, capabilities(o.Faults, o.At(access.FieldCapabilities), asked, allowedCaps)...)
@@ -117,7 +121,7 @@ func renderCeilings(c *access.Ceilings) *api.Ceilings {
 		return nil
 	}
 	return &api.Ceilings{MaxRunning: c.Running, MaxCPU: api.CPU(c.MilliCPU), MaxMemory: api.Size(c.Memory), MaxRun: api.Duration(c.Run),
-		Networks: c.Networks, Registries: c.Registries, Capabilities: c.Capabilities, Weight: c.Weight}
+		MaxResult: api.Size(c.Result), Networks: c.Networks, Registries: c.Registries, Capabilities: c.Capabilities, Weight: c.Weight}
 }
 
 // keyLimit reads one limit of a key. Absent means the default, 0 means no limit.

@@ -25,6 +25,7 @@ const (
 	minShm          = 4 << 10 // a page
 	minDisk         = 1 << 20 // a program that writes nothing needs some files of the engine too
 	minGVisorMemory = 64 << 20
+	minResult       = 1 << 10 // the size of a tar without files
 	maxExitCode     = 255
 )
 
@@ -81,7 +82,7 @@ func parseSpec(o *strictjson.Fields, r *Request, allowedCaps []string) {
 	if nested := o.Object("registry_auth"); nested != nil {
 		r.Secrets.Auth = credentials(nested)
 	}
-	s.MaxOutput = o.Size("max_output", 1, task.MaxOutput)
+	parseResultLimits(o, s)
 	if v := o.Take("max_inline"); v != nil {
 		r.MaxInline = o.Size("max_inline", 0, api.MaxInline)
 	}
@@ -101,7 +102,18 @@ func renderSpec(s *task.Spec) api.Spec {
 		Resources: renderResources(s.Resources), Timeouts: renderTimeouts(s.Timeouts),
 		Delivery: string(s.Delivery), Retry: renderRetry(s), Lease: api.Duration(s.Lease),
 		Placement: renderPlacement(s.Placement), Priority: s.Priority,
-		HasRegistryAuth: s.HasAuth, MaxOutput: api.Size(s.MaxOutput), Labels: s.Labels, Retention: api.Duration(s.Retention),
+		HasRegistryAuth: s.HasAuth, MaxOutput: api.Size(s.MaxOutput), MaxOutputs: api.Size(s.MaxOutputs),
+		Labels: s.Labels, Retention: api.Duration(s.Retention),
+	}
+}
+
+// parseResultLimits reads how much of its output and files a task keeps. What the cluster allows is
+// checked later, so that the refusal can name the actual limit.
+func parseResultLimits(o *strictjson.Fields, s *task.Spec) {
+	s.MaxOutput = o.Size("max_output", 1, maxMemory)
+	s.MaxOutputs = o.Size("max_outputs", minResult, maxMemory)
+	if s.MaxOutputs > 0 && len(s.Outputs) == 0 {
+		o.Faults.Add(o.At("max_outputs"), "", "limits the files that a task keeps, but this task names none; stdout and stderr have a limit of their own")
 	}
 }
 

@@ -86,6 +86,7 @@ class TaskOptions(TypedDict, total=False):
     spread: Literal["spread", "pack"]
     priority: int
     max_output: Size
+    max_outputs: Size
     retention: Duration
     labels: Mapping[str, str]
     webhook: Webhook
@@ -155,7 +156,7 @@ def _retry(value: Retry) -> dict[str, object]:
 _CONVERSIONS: dict[str, Callable[[Any], object]] = {
     **dict.fromkeys(("env", "secret_env"), variables),
     **dict.fromkeys(("command", "outputs", "entrypoint", "ulimits", "cap_add", "zones", "constraints"), strings),
-    **dict.fromkeys(("memory", "shm", "disk", "max_output"), _size),
+    **dict.fromkeys(("memory", "shm", "disk", "max_output", "max_outputs"), _size),
     **dict.fromkeys(("timeout", "queue_timeout", "pull_timeout", "total_timeout"), duration),
     **dict.fromkeys(("grace", "lease", "retention"), duration),
     **dict.fromkeys(("labels", "registry_auth", "webhook"), dict),
