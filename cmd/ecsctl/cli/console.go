@@ -16,6 +16,8 @@ type Console struct {
 	Stdout, Stderr io.Writer
 	// Raw is set while the terminal is in raw mode, in which a line needs a carriage return.
 	Raw atomic.Bool
+
+	status *statusLine // nil unless stderr is a terminal
 }
 
 // Say prints a message for people to stderr.
@@ -41,12 +43,13 @@ func (c *Console) Done(text string) error {
 type checkedWriter struct {
 	name   string
 	to     io.Writer
+	status *statusLine // nil unless the stream shares a terminal with one
 	failed atomic.Pointer[writeError]
 }
 
 // Write implements io.Writer. Its errors are *writeError.
 func (w *checkedWriter) Write(p []byte) (int, error) {
-	n, err := w.to.Write(p)
+	n, err := w.status.write(w.to, p)
 	if err == nil {
 		return n, nil
 	}

@@ -49,6 +49,7 @@ func (p Program) Run(e *Env, args []string) (status int, fatal syscall.Signal) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	stdout, stderr := &checkedWriter{name: "stdout", to: e.Stdout}, &checkedWriter{name: "stderr", to: e.Stderr}
+	e.shareTerminal(stdout, stderr)
 	e.Stdout, e.Stderr = stdout, stderr
 	defer func() { e.Stdout, e.Stderr = stdout.to, stderr.to }()
 	root := p.Root(e)
