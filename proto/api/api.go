@@ -97,7 +97,7 @@ const (
 	MaxInline     = 64 << 20
 	DefaultList   = 100
 	MaxList       = 1000
-	// MaxOutputs is the maximum size of the tar of a task's outputs.
+	// MaxOutputs is the maximum size of the tar of a task's outputs in a cluster without an object store.
 	MaxOutputs = 64 << 20
 	MaxKey     = 255 // bytes of an idempotency key
 )
