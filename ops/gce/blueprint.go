@@ -26,13 +26,14 @@ func (bp *blueprint) keepZonesOf(all []*Instance) {
 // foundation returns the resources that the instance templates need, in the order of
 // their creation.
 func (bp *blueprint) foundation(ctx context.Context) []*resource {
-	return slices.Concat(bp.accounts(ctx), bp.buckets(ctx), bp.network(ctx), bp.nat(ctx), bp.balancer(ctx))
+	return slices.Concat(bp.accounts(ctx), bp.buckets(ctx), bp.results(ctx), bp.network(ctx), bp.nat(ctx), bp.balancer(ctx))
 }
 
-// adjustable returns the part of the foundation that depends on settings which an upgrade can
-// change: the zones, and whether machines have external addresses.
+// adjustable returns the part of the foundation that an upgrade may have to make or change: the
+// bucket for results, which clusters of earlier releases lack, and what depends on the zones and
+// on whether machines have external addresses.
 func (bp *blueprint) adjustable(ctx context.Context) []*resource {
-	return slices.Concat(bp.nat(ctx), bp.balancer(ctx))
+	return slices.Concat(bp.results(ctx), bp.nat(ctx), bp.balancer(ctx))
 }
 
 // all returns the foundation, followed by the instance templates that exist.

@@ -8,8 +8,9 @@ import (
 )
 
 const (
-	readRole  = "roles/storage.objectViewer"
-	writeRole = "roles/storage.objectAdmin"
+	readRole   = "roles/storage.objectViewer"
+	createRole = "roles/storage.objectCreator" // It can't read, list, replace or delete objects.
+	writeRole  = "roles/storage.objectAdmin"
 )
 
 // buckets returns the bucket with the packages, which all instances read, and that of the
@@ -21,6 +22,17 @@ func (bp *blueprint) buckets(ctx context.Context) []*resource {
 		bp.bucket(ctx, packages), bp.bucketPolicy(packages, false, grant{readRole, control}, grant{readRole, agent}),
 		bp.bucket(ctx, private), bp.bucketPolicy(private, true, grant{writeRole, control}),
 	}
+}
+
+// results returns the bucket that is the cluster's object store. Agents may only create objects, so
+// a stolen one can't read or replace the results of others. The bucket has no lifecycle rule,
+// because only the leader knows how long a task needs its objects.
+func (bp *blueprint) results(ctx context.Context) []*resource {
+	name := bp.d.resultsBucket()
+	bucket := bp.bucket(ctx, name)
+	bucket.contents = "the results and files of all tasks"
+	return []*resource{bucket,
+		bp.bucketPolicy(name, true, grant{writeRole, member(bp.d.account(roleControl))}, grant{createRole, member(bp.d.account(roleAgent))})}
 }
 
 func (bp *blueprint) bucket(ctx context.Context, name string) *resource {
@@ -45,7 +57,7 @@ func (bp *blueprint) bucket(ctx context.Context, name string) *resource {
 	want := &storage.Bucket{Name: name, Location: bp.d.Region, Labels: bp.d.labels(),
 		IamConfiguration: &storage.BucketIamConfiguration{PublicAccessPrevention: "enforced",
 			UniformBucketLevelAccess: &storage.BucketIamConfigurationUniformBucketLevelAccess{Enabled: true}},
-		// A deleted key is deleted at once.
+		// A deleted key is deleted at once, and a deleted result costs nothing more.
 		SoftDeletePolicy: &storage.BucketSoftDeletePolicy{RetentionDurationSeconds: 0, ForceSendFields: []string{"RetentionDurationSeconds"}}}
 	r.create = func(ctx context.Context) error {
 		return bp.project.request(ctx, "create "+r.String(), func() error {

@@ -21,6 +21,7 @@ func (m *Manager) Create(ctx context.Context, p *Packages, dryRun bool) (address
 	}
 	if _, missing := os.Stat(m.d.AuthorityFile()); missing == nil && len(ofRole(all, roleControl)) == 0 {
 		m.project.say("all control nodes of the earlier cluster %s are gone, and its tasks with them: this creates a new cluster", m.d.Name)
+		m.project.say("results of the earlier cluster stay in the bucket %s until you delete them or remove the cluster", m.d.resultsBucket())
 	}
 	first, err := m.firstKey(all, dryRun)
 	if err != nil {

@@ -115,7 +115,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if d.Project == "" || d.Region == "" || d.ControlNodes%2 == 0 || d.ControlNodes > d.Nodes || len(d.named(roleControl)) > 30 || len(d.controlBucket()) > 63 {
+		if d.Project == "" || d.Region == "" || d.ControlNodes%2 == 0 || d.ControlNodes > d.Nodes || len(d.named(roleControl)) > 30 || len(d.controlBucket()) > 63 || len(d.resultsBucket()) > len(d.packagesBucket()) {
 			t.Errorf("%q is accepted as %+v", text, d)
 		}
 	})

@@ -50,6 +50,9 @@ func (d *Deployment) bucket(purpose string) string {
 func (d *Deployment) packagesBucket() string { return d.bucket("packages") }
 func (d *Deployment) controlBucket() string  { return d.bucket("control") }
 
+// resultsBucket is no longer than packagesBucket, so it is a valid name for every existing cluster.
+func (d *Deployment) resultsBucket() string { return d.bucket("results") }
+
 // global and regional return the partial URL by which other resources refer to one.
 func (d *Deployment) global(collection, name string) string {
 	return fmt.Sprintf("projects/%s/global/%s/%s", d.Project, collection, name)

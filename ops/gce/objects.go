@@ -9,32 +9,46 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/api/googleapi"
 	"google.golang.org/api/storage/v1"
 )
 
 // objectStore reads and writes the objects in the cluster's buckets: packages, settings
-// and the wanted number of agents.
+// and the wanted number of agents. Results it only deletes.
 type objectStore struct {
 	project *project
 	d       *Deployment
 }
 
-// empty deletes the objects of a bucket that unwanted selects by name.
+const (
+	// deleters is how many objects are deleted at the same time. At 50 ms for each, that is the 1,000
+	// writes per second that Google allows a bucket from the start.
+	deleters = 50
+	// tellEvery is the number of deleted objects between two lines of progress.
+	tellEvery = 10_000
+)
+
+// empty deletes the objects of a bucket that unwanted selects by name. It holds only one page of
+// names at a time, because the bucket for results can have millions.
 func (store *objectStore) empty(ctx context.Context, bucket string, unwanted func(name string) bool) error {
-	names, err := store.objects(ctx, bucket)
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		if !unwanted(name) {
-			continue
+	deleted := 0
+	return store.pages(ctx, bucket, func(names []string) error {
+		names = slices.DeleteFunc(names, func(name string) bool { return !unwanted(name) })
+		deleting, ctx := errgroup.WithContext(ctx)
+		deleting.SetLimit(deleters)
+		for _, name := range names {
+			deleting.Go(func() error { return store.remove(ctx, bucket, name) })
 		}
-		if err := store.remove(ctx, bucket, name); err != nil {
+		if err := deleting.Wait(); err != nil {
 			return err
 		}
-	}
-	return nil
+		before := deleted
+		if deleted += len(names); deleted/tellEvery > before/tellEvery {
+			store.project.say("deleted %d objects of bucket %s so far", deleted, bucket)
+		}
+		return nil
+	})
 }
 
 // remove deletes an object, which need not exist.
@@ -48,17 +62,35 @@ func (store *objectStore) remove(ctx context.Context, bucket, name string) error
 	return err
 }
 
-func (store *objectStore) objects(ctx context.Context, bucket string) (names []string, err error) {
-	err = store.project.request(ctx, "list the objects of bucket "+bucket, func() error {
-		names = nil
-		return store.project.Storage.Objects.List(bucket).Pages(ctx, func(page *storage.Objects) error {
-			for _, o := range page.Items {
-				names = append(names, o.Name)
-			}
-			return nil
+// pages calls use with each page of the names in a bucket. use may delete these objects.
+func (store *objectStore) pages(ctx context.Context, bucket string, use func(names []string) error) error {
+	for token := ""; ; {
+		var page *storage.Objects
+		err := store.project.request(ctx, "list the objects of bucket "+bucket, func() (err error) {
+			page, err = store.project.Storage.Objects.List(bucket).PageToken(token).Fields("items/name", "nextPageToken").Context(ctx).Do()
+			return err
 		})
+		if err != nil {
+			return err
+		}
+		var names []string
+		for _, o := range page.Items {
+			names = append(names, o.Name)
+		}
+		if err := use(names); err != nil || page.NextPageToken == "" {
+			return err
+		}
+		token = page.NextPageToken
+	}
+}
+
+// objects returns the names of all objects in a bucket.
+func (store *objectStore) objects(ctx context.Context, bucket string) (all []string, err error) {
+	err = store.pages(ctx, bucket, func(names []string) error {
+		all = append(all, names...)
+		return nil
 	})
-	return names, err
+	return all, err
 }
 
 // put writes an object, and replaces one with the same name.

@@ -19,6 +19,7 @@ func (m *Manager) Remove(ctx context.Context, dryRun bool) error {
 	}
 	m.d.Zones = zones
 	m.d.ExternalAddresses = false // and it may have asked for Cloud NAT
+	// The instances go first, so that nothing writes into a bucket while it is emptied.
 	if err := m.machines.removeInstances(ctx, dryRun); err != nil {
 		return err
 	}

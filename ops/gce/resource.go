@@ -20,6 +20,7 @@ import (
 // in any state of it.
 type resource struct {
 	kind, name string
+	contents   string // what a person loses with it; may be empty
 	// look returns its state, or nil if it does not exist.
 	look   func(context.Context) (*found, error)
 	create func(context.Context) error
@@ -242,17 +243,21 @@ func (p *project) discard(ctx context.Context, r *resource, dryRun bool) error {
 	if err != nil || f == nil {
 		return err
 	}
+	what := r.String()
+	if r.contents != "" {
+		what += " with " + r.contents
+	}
 	switch {
 	case f.foreign:
 		p.say("left %s alone, because ecsctl has not made it", r)
 		return nil
 	case dryRun:
-		p.say("would remove %s", r)
+		p.say("would remove %s", what)
 		return nil
 	}
 	if err := r.remove(ctx); err != nil && !missing(err) {
 		return err
 	}
-	p.say("removed %s", r)
+	p.say("removed %s", what)
 	return nil
 }

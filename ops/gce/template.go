@@ -52,6 +52,9 @@ func (d *Deployment) template(of machine) (*compute.InstanceTemplate, error) {
 	}
 	if of.role == roleControl {
 		attributes["ecs-control-bucket"], attributes["ecs-first-key"] = d.controlBucket(), of.firstKey
+		// This is not in the settings in the control bucket, because machines with older packages read
+		// those at each boot too, and their ecs-control refuses to start with an unknown setting.
+		attributes["ecs-results-bucket"] = d.resultsBucket()
 		attributes["ecs-settings"] = of.settings // nobody reads it; it makes a changed template
 	}
 	p.Metadata = metadata(attributes)

@@ -19,8 +19,9 @@ import (
 func depCreate(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "create FILE", Aliases: []string{"cr"}, Short: "Create a cluster behind one address, check it, and print how to use it", Args: cli.ExactlyOne(deploymentFile),
 		Long: "Create a cluster on Google Compute Engine: a network with firewall rules, machines in several zones,\n" +
-			"and a load balancer with a static address in front of the control nodes. Run the command again\n" +
-			"to create whatever is missing, such as a control node whose machine was lost.\n\n" +
+			"a bucket for the results of tasks, and a load balancer with a static address in front of the control\n" +
+			"nodes. Run the command again to create whatever is missing, such as a control node whose machine\n" +
+			"was lost.\n\n" +
 			"The command first checks permissions, quotas, zones, the machine type, the image and the\n" +
 			"organization's policy. If there are obstacles, it lists all of them and changes nothing.\n" +
 			"Finally, the command calls every operation of the API once, as `ecsctl verify` does.",

@@ -190,7 +190,7 @@ func depUpgrade(e *cli.Env) *cobra.Command {
 		Long: "Replace all machines of a cluster while it keeps running tasks. The new machines get the packages\n" +
 			"in --packages, and the settings and certificates that FILE now names. The control nodes are replaced\n" +
 			"one at a time, the leader last, and then the machines that run only an agent. A machine is deleted\n" +
-			"only when its tasks have ended.",
+			"only when its tasks have ended. A cluster that has no bucket for results gets one.",
 		Example: "  ecsctl dep upgrade cluster.yaml"}
 	packages, dryRun := packagesFlag(c), dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -225,9 +225,9 @@ func dryRunFlag(c *cobra.Command) *bool {
 
 func depRemove(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "remove FILE", Aliases: []string{"rm", "del", "delete"}, Short: "Delete a cluster with everything that was created for it", Args: cli.ExactlyOne(deploymentFile),
-		Long: "Delete a cluster with all its machines, its tasks and their output, and everything else that\n" +
-			"`ecsctl dep create` has made in the project. The command asks for the cluster's name first,\n" +
-			"unless --yes is given.",
+		Long: "Delete a cluster with all its machines, its tasks, the bucket with their results and files, and\n" +
+			"everything else that `ecsctl dep create` has made in the project. The command asks for the\n" +
+			"cluster's name first, unless --yes is given.",
 		Example: "  ecsctl dep remove cluster.yaml"}
 	yes, dryRun := c.Flags().Bool("yes", false, "don't ask"), c.Flags().Bool("dry-run", false, "only print what would be done")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -253,7 +253,7 @@ func depRemove(e *cli.Env) *cobra.Command {
 
 // confirm asks for the cluster's name, because a removed cluster can't be restored.
 func confirm(e *cli.Env, d *gce.Deployment) error {
-	fmt.Fprintf(e.Stderr, "This deletes the cluster %s in the project %s with all its tasks. Type its name to go on: ", d.Name, d.Project)
+	fmt.Fprintf(e.Stderr, "This deletes the cluster %s in the project %s with all its tasks and their stored results. Type its name to go on: ", d.Name, d.Project)
 	answer := ""
 	if _, err := fmt.Fscanln(e.Stdin, &answer); err != nil || answer != d.Name {
 		return cli.Usagef("nothing was deleted: the answer was not %q (without a terminal, use --yes)", d.Name)

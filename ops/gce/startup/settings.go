@@ -76,6 +76,9 @@ func (in *instance) writeControl(ctx context.Context) (changed bool, err error) 
 	if in.firstKey != "" {
 		settings["first_admin_key"] = in.firstKey
 	}
+	if in.results != "" {
+		settings["object_store"] = "gs://" + in.results
+	}
 	if in.bucket != "" {
 		if err := in.fetchFiles(ctx); err != nil {
 			return false, err

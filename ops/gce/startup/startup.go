@@ -36,6 +36,7 @@ type instance struct {
 	cluster  string
 	role     string
 	bucket   string // holds the settings and files of control nodes; empty for agents
+	results  string // the bucket that is the object store; empty for agents, and if there is none
 	firstKey string // KEY:HASH
 	runtime  string // the agent's setting; empty: its default
 	founder  bool   // this instance creates the cluster if no other one has
@@ -84,7 +85,7 @@ func (in *instance) read(ctx context.Context) (err error) {
 	}
 	founds := ""
 	for name, value := range map[string]*string{gce.LabelCluster: &in.cluster, gce.LabelRole: &in.role, "ecs-control-bucket": &in.bucket, "ecs-first-key": &in.firstKey,
-		"ecs-runtime": &in.runtime, "ecs-found": &founds} {
+		"ecs-results-bucket": &in.results, "ecs-runtime": &in.runtime, "ecs-found": &founds} {
 		if *value, err = gce.Attribute(ctx, name); err != nil {
 			return err
 		}

@@ -56,7 +56,8 @@ func labelled(name, address, authority string) map[string]any {
 		"networkInterfaces": []any{map[string]string{"networkIP": address}}}
 }
 
-var controlAttributes = map[string]string{"ecs-cluster": "prod", "ecs-role": "control", "ecs-control-bucket": "secrets", "ecs-first-key": "k:h", "ecs-found": "true"}
+var controlAttributes = map[string]string{"ecs-cluster": "prod", "ecs-role": "control", "ecs-control-bucket": "secrets", "ecs-first-key": "k:h", "ecs-found": "true",
+	"ecs-results-bucket": "results"}
 
 // The settings that `ecsctl dep create` puts into the bucket come before those that every
 // cluster has.
@@ -81,7 +82,8 @@ func TestAnInstanceWritesItsSettings(t *testing.T) {
 	}
 	control := read("control.yaml")
 	for name, want := range map[string]any{"name": "ecs-control-1", "advertise": "10.0.0.1", "http_addr": ":443", "health_addr": ":8081", "key_rate": 77, "bootstrap_expect": 0,
-		"gce_project": "p1", "gce_control_account": "ecs-control@p1.iam.gserviceaccount.com", "gce_agent_account": "ecs-agent@p1.iam.gserviceaccount.com", "first_admin_key": "k:h"} {
+		"gce_project": "p1", "gce_control_account": "ecs-control@p1.iam.gserviceaccount.com", "gce_agent_account": "ecs-agent@p1.iam.gserviceaccount.com", "first_admin_key": "k:h",
+		"object_store": "gs://results"} {
 		if control[name] != want {
 			t.Errorf("%s: got %v, want %v", name, control[name], want)
 		}

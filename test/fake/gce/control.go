@@ -55,6 +55,29 @@ func (s *Server) Instances() []*compute.Instance {
 	return all
 }
 
+// Creators returns who has created each object of a bucket, as IAM policies name them.
+func (s *Server) Creators(bucket string) map[string]string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := map[string]string{}
+	if b := s.buckets[bucket]; b != nil {
+		for name, o := range b.objects {
+			all[name] = o.creator
+		}
+	}
+	return all
+}
+
+// Fill adds n empty objects to a bucket, which must exist. It is much faster than uploads.
+func (s *Server) Fill(bucket string, n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for range n {
+		name := fmt.Sprint("filler/", s.number())
+		s.buckets[bucket].objects[name] = &object{body: map[string]any{"name": name, "generation": "1"}, creator: Owner}
+	}
+}
+
 // Preempt takes a Spot instance away as Google does: the machine gets a notice, and about 30
 // s later it is stopped or deleted, as its scheduling says. Preempt returns when that is
 // done. It returns an error if the instance doesn't run or is no Spot instance.

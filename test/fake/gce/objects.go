@@ -27,31 +27,34 @@ type upload struct {
 	call    *call // the first request, with its conditions
 }
 
-// listObjects serves a list of objects, with prefix and delimiter.
+// listObjects serves a list of objects, with prefix and delimiter. Objects and prefixes both count
+// against the size of a page: https://cloud.google.com/storage/docs/json_api/v1/objects/list
 func (s *Server) listObjects(c *call, b *bucket) (any, *apiError) {
 	prefix, delimiter := c.query.Get("prefix"), c.query.Get("delimiter")
 	size := 1000
-	if text := c.query.Get("maxResults"); text != "" {
-		size, _ = strconv.Atoi(text)
+	if wanted, _ := strconv.Atoi(c.query.Get("maxResults")); wanted > 0 {
+		size = min(size, wanted)
 	}
 	var items, prefixes []any
-	next := ""
+	last, next := c.query.Get("pageToken"), ""
 	for _, name := range slices.Sorted(maps.Keys(b.objects)) {
 		rest, is := strings.CutPrefix(name, prefix)
-		if !is || name <= c.query.Get("pageToken") {
+		folder, _, below := strings.Cut(rest, delimiter)
+		if below = below && delimiter != ""; below {
+			name = prefix + folder + delimiter
+		}
+		if !is || name <= last {
 			continue
 		}
-		if len(items) == size {
-			next = items[size-1].(map[string]any)["name"].(string)
+		if len(items)+len(prefixes) == size {
+			next = last
 			break
 		}
-		if i := strings.Index(rest, delimiter); delimiter != "" && i >= 0 {
-			if common := prefix + rest[:i+len(delimiter)]; !slices.Contains(prefixes, any(common)) {
-				prefixes = append(prefixes, common)
-			}
-			continue
+		if last = name; below {
+			prefixes = append(prefixes, name)
+		} else {
+			items = append(items, b.objects[name].body)
 		}
-		items = append(items, b.objects[name].body)
 	}
 	result := listOf("storage#objects", items)
 	if prefixes != nil {
@@ -174,10 +177,17 @@ func (s *Server) store(c *call, b *bucket, body map[string]any, content []byte) 
 	if name == "" {
 		return nil, failf(http.StatusBadRequest, "required", "Required parameter: name")
 	}
+	bucket := c.vars["bucket"]
+	// To replace an object needs the permission to delete it. Google does not document whether that
+	// or a condition is checked first, so the fake gives the answer that tells a client less.
+	if b.objects[name] != nil {
+		if fault := s.require("storage", c, need{permission: "storage.objects.delete", policies: []string{"b/" + bucket}}); fault != nil {
+			return nil, fault
+		}
+	}
 	if fault := checkGeneration(c, b.objects[name]); fault != nil {
 		return nil, fault
 	}
-	bucket := c.vars["bucket"]
 	sum := md5.Sum(content)
 	crc := binary.BigEndian.AppendUint32(nil, crc32.Checksum(content, crc32.MakeTable(crc32.Castagnoli)))
 	generation := fmt.Sprint(1700000000000000 + s.number())
@@ -189,7 +199,7 @@ func (s *Server) store(c *call, b *bucket, body map[string]any, content []byte) 
 		"md5Hash": base64.StdEncoding.EncodeToString(sum[:]), "crc32c": base64.StdEncoding.EncodeToString(crc),
 		"timeCreated": timestamp(), "updated": timestamp(), "storageClass": "STANDARD",
 	})
-	b.objects[name] = &object{body: stored, content: content}
+	b.objects[name] = &object{body: stored, content: content, creator: c.member}
 	return stored, nil
 }
 

@@ -19,6 +19,7 @@ var roles = map[string][]string{
 		"compute.subnetworks.use", "compute.subnetworks.useExternalIp"},
 	"roles/iam.serviceAccountUser":    {"iam.serviceAccounts.actAs", "iam.serviceAccounts.get", "iam.serviceAccounts.list"},
 	"roles/storage.objectViewer":      {"storage.objects.get", "storage.objects.list"},
+	"roles/storage.objectCreator":     {"storage.objects.create"},
 	"roles/storage.objectAdmin":       {"storage.objects.*"},
 	"roles/storage.admin":             {"storage.*"},
 	"roles/storage.legacyBucketOwner": {"storage.buckets.*", "storage.objects.create", "storage.objects.delete", "storage.objects.list"},
@@ -46,7 +47,12 @@ func (s *Server) Deny(permissions ...string) {
 
 // authorize refuses a request if its sender lacks a permission for it.
 func (s *Server) authorize(api string, c *call) *apiError {
-	for _, n := range s.needs(api, c) {
+	return s.require(api, c, s.needs(api, c)...)
+}
+
+// require refuses a request if its sender lacks one of these permissions.
+func (s *Server) require(api string, c *call, needs ...need) *apiError {
+	for _, n := range needs {
 		if s.may(c.member, n) {
 			continue
 		}

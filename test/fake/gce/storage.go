@@ -18,6 +18,7 @@ type bucket struct {
 type object struct {
 	body    map[string]any
 	content []byte
+	creator string // as IAM policies name it
 }
 
 // bucketName has the rules of https://cloud.google.com/storage/docs/buckets#naming for names

@@ -2,8 +2,10 @@ package gce
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"testing"
 
 	"google.golang.org/api/cloudresourcemanager/v1"
@@ -59,6 +61,33 @@ func TestObjects(t *testing.T) {
 	}
 	if left := s.Leftovers(); len(left) > 0 {
 		t.Errorf("left over: %q", left)
+	}
+}
+
+func TestFoldersAreListedOnceInPages(t *testing.T) {
+	_, url := serve(t, Config{})
+	c, err := storage.NewService(t.Context(), option.WithEndpoint(url+"/storage/v1/"), option.WithoutAuthentication())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Buckets.Insert(project, &storage.Bucket{Name: "results"}).Do(); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range strings.Fields("a x/a/1 x/a/2 x/b/1 x/b/2 x/c x/d/1 x/e y") {
+		if _, err := c.Objects.Insert("results", &storage.Object{Name: name}).Media(strings.NewReader(name)).Do(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var pages [][]string
+	err = c.Objects.List("results").Prefix("x/").Delimiter("/").MaxResults(2).Pages(t.Context(), func(page *storage.Objects) error {
+		for _, o := range page.Items {
+			page.Prefixes = append(page.Prefixes, o.Name)
+		}
+		pages = append(pages, page.Prefixes)
+		return nil
+	})
+	if got, want := fmt.Sprint(pages), "[[x/a/ x/b/] [x/d/ x/c] [x/e]]"; err != nil || got != want {
+		t.Errorf("got %s, %v, want %s", got, err, want)
 	}
 }
 
