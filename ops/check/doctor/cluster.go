@@ -32,6 +32,7 @@ func Cluster(client *api.Client) []Check {
 			}
 			return append(agents(nodes), runtimes(nodes)...)
 		}},
+		{"object store", func(ctx context.Context) []Finding { return objectStore(client.CheckObjectStore(ctx)) }},
 		{"scaler", func(ctx context.Context) []Finding {
 			c, err := client.Cluster(ctx)
 			if err != nil {

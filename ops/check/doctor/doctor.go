@@ -1,5 +1,5 @@
 // Package doctor finds problems of a machine or a cluster before they cause an outage. It
-// changes nothing.
+// changes nothing, apart from a test object that it has written to the object store and deleted.
 package doctor
 
 import (

@@ -1,0 +1,46 @@
+package doctor
+
+import (
+	"errors"
+	"strings"
+
+	"ecs/proto/api"
+)
+
+// objectStore judges a control node's answer to the request to test the object store.
+func objectStore(s *api.ObjectStore, err error) []Finding {
+	refused := new(api.Problem)
+	errors.As(err, &refused)
+	switch {
+	case refused.Code == api.CodeNotFound:
+		return well("this version of the cluster has none, so results are kept on the agents")
+	case refused.Code == api.CodeForbidden:
+		return []Finding{warn("Use a key with the role operate, or run `ecsctl doctor` as root on a control node.", "it was not tested, because this key may not do that")}
+	case err != nil:
+		return []Finding{fault("Look at the control nodes first.", "it can't be tested: %v", err)}
+	case !s.Enabled && s.URL == "":
+		return well("the cluster has none, so results are kept on the agents")
+	}
+	var found []Finding
+	if s.Problem != "" {
+		found = append(found, fault(storeRemedy(s.URL), "%s does not work, so new results stay on the agents and stored ones may be unreadable: %s", s.URL, s.Problem))
+	}
+	if !s.Enabled {
+		found = append(found, Finding{Severity: Advice, Detail: s.URL + " is not used until the upgrade of the cluster is finalized",
+			Remedy: "Upgrade all control nodes. Then wait an hour, or run `ecsctl cluster upgrade finalize` (ops/runbooks/upgrade.md)."})
+	}
+	if s.Waiting > 0 {
+		found = append(found, warn("The leader copies them as soon as the store works. If the number keeps growing, `not_stored_because` in a task's JSON says why its agent could not upload.",
+			"results that are only on an agent and wait for the store: %d", s.Waiting))
+	}
+	return or(found, "a test object was written to %s, read and deleted", s.URL)
+}
+
+func storeRemedy(url string) string {
+	if strings.HasPrefix(url, "file:") {
+		return "Check that the directory is mounted on the control nodes and has room, that the user ecs may write to it, " +
+			"and that ecs-control.service names it in ReadWritePaths (docs/object-store.md)."
+	}
+	return "Check that the bucket exists, that the control nodes reach it, and that their credentials may create, read, list and delete objects (docs/object-store.md). " +
+		"For a cluster of `ecsctl dep create`, run that command again to repair the bucket and its permissions."
+}

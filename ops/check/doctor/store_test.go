@@ -1,0 +1,35 @@
+package doctor
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"ecs/proto/api"
+)
+
+func TestObjectStoreCheck(t *testing.T) {
+	for name, c := range map[string]struct {
+		store        api.ObjectStore
+		err          error
+		severity     Severity
+		part, remedy string
+	}{
+		"it works":           {store: api.ObjectStore{Enabled: true, URL: "gs://b"}, severity: OK, part: "written to gs://b"},
+		"none":               {severity: OK, part: "has none"},
+		"an earlier release": {err: fmt.Errorf("ask: %w", &api.Problem{Code: api.CodeNotFound}), severity: OK, part: "has none"},
+		"too low a role":     {err: &api.Problem{Code: api.CodeForbidden}, severity: Warning, part: "not tested", remedy: "role operate"},
+		"no answer":          {err: errors.New("timeout"), severity: Fault, part: "timeout"},
+		"a bucket refuses":   {store: api.ObjectStore{Enabled: true, URL: "s3://b", Problem: "403"}, severity: Fault, part: "403", remedy: "credentials"},
+		"a directory":        {store: api.ObjectStore{Enabled: true, URL: "file:///d", Problem: "read-only"}, severity: Fault, part: "read-only", remedy: "ReadWritePaths"},
+		"results wait":       {store: api.ObjectStore{Enabled: true, URL: "gs://b", Waiting: 3}, severity: Warning, part: "store: 3"},
+		"during an upgrade":  {store: api.ObjectStore{URL: "gs://b"}, severity: Advice, part: "finalized"},
+	} {
+		found := objectStore(&c.store, c.err)
+		want(t, name, found, c.severity, c.part)
+		if len(found) != 1 || !strings.Contains(found[0].Remedy, c.remedy) {
+			t.Errorf("%s: got %v, want one finding with %q in its remedy", name, found, c.remedy)
+		}
+	}
+}
