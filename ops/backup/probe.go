@@ -75,6 +75,9 @@ func Probe(ctx context.Context, binary string, files []File) (_ *state.Snapshot,
 	if err != nil {
 		return nil, err
 	}
+	// The copy must never get the setting object_store: it has the cluster's identity, and would delete the
+	// results of all tasks that are newer than the backup. So it has no --config, and its certificate
+	// is not in etc, where it would find the cluster's settings beside it.
 	cmd := exec.CommandContext(ctx, binary, "--data-dir", data, "--name", "probe", "--bootstrap-expect", "0", "--advertise", "127.0.0.1",
 		"--ca", filepath.Join(etc, clusterfiles.CACert), "--cert", filepath.Join(dir, "node", clusterfiles.NodeCert), "--key", filepath.Join(dir, "node", clusterfiles.NodeKey),
 		"--gossip-key", filepath.Join(etc, clusterfiles.GossipKey), "--seal-key", filepath.Join(etc, clusterfiles.SealKey), "--htpasswd", "", "--drain", "0s",
@@ -86,7 +89,7 @@ func Probe(ctx context.Context, binary string, files []File) (_ *state.Snapshot,
 func runUntilReady(ctx context.Context, cmd *exec.Cmd, data string) error {
 	var log bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log
-	// Settings in the environment are meant for another cluster.
+	// Settings in the environment, such as the object store, are meant for another cluster.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ECS_") })
 	// The copy must not call the cluster's webhooks. Programs of earlier releases ignore the variable, but would refuse a flag.
 	cmd.Env = append(cmd.Env, "ECS_CONTROL_WEBHOOK_PAUSE=true")
@@ -95,12 +98,14 @@ func runUntilReady(ctx context.Context, cmd *exec.Cmd, data string) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+	running, stop := context.WithCancelCause(ctx)
 	ended := make(chan struct{})
 	go func() {
 		_ = cmd.Wait() // The log says more than the exit status.
+		stop(errors.New("the control node ended"))
 		close(ended)
 	}()
-	err := awaitReady(ctx, data, ended)
+	err := awaitReady(running, data)
 	_ = cmd.Process.Signal(syscall.SIGTERM) // The process may have ended already.
 	<-ended
 	if err != nil {
@@ -111,8 +116,8 @@ func runUntilReady(ctx context.Context, cmd *exec.Cmd, data string) error {
 }
 
 // awaitReady waits until the control node with its data in a directory leads and is ready.
-func awaitReady(ctx context.Context, data string, ended <-chan struct{}) error {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+func awaitReady(ctx context.Context, data string) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, probeTimeout, fmt.Errorf("it was not ready within %s; the end of its log", probeTimeout))
 	defer cancel()
 	client, err := admin.NewClient(data).API()
 	if err != nil {
@@ -125,10 +130,8 @@ func awaitReady(ctx context.Context, data string, ended <-chan struct{}) error {
 		}
 		select {
 		case <-time.After(100 * time.Millisecond):
-		case <-ended:
-			return errors.New("the control node ended")
 		case <-ctx.Done():
-			return fmt.Errorf("it was not ready within %s; the end of its log", probeTimeout)
+			return context.Cause(ctx)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/control/state"
+	"ecs/internal/pki/clusterfiles"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -81,6 +82,53 @@ func TestOnlyKeysOfABackupAreSecretFiles(t *testing.T) {
 	for name, mode := range want {
 		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode() != mode {
 			t.Errorf("%s: got %v, %v, want %v", name, info.Mode(), err, mode)
+		}
+	}
+}
+
+// The copy would delete the stored results of all tasks that are newer than the backup.
+func TestAProbeGetsNoObjectStore(t *testing.T) {
+	const store = "file:///results-of-the-real-cluster"
+	t.Setenv("ECS_CONTROL_OBJECT_STORE", store)
+	t.Setenv("ECS_CONTROL_CONFIG", "control.yaml")
+	dir := t.TempDir()
+	if _, err := clusterfiles.Init(filepath.Join(dir, Config), "test", time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	var snapshot bytes.Buffer
+	if err := state.NewStore(state.Limits{}).Snapshot().Archive(&snapshot, 1); err != nil {
+		t.Fatal(err)
+	}
+	files := []File{{State, snapshot.Bytes()}}
+	for _, name := range []string{"control.cluster.yaml", "node.cluster.yaml"} {
+		files = append(files, File{Config + "/" + name, []byte("object_store: " + store)})
+	}
+	for _, name := range []string{clusterfiles.CACert, clusterfiles.CAKey} {
+		data, err := os.ReadFile(filepath.Join(dir, Config, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		files = append(files, File{Config + "/" + name, data})
+	}
+	// The program prints, in one line, all that a control node takes its settings from.
+	const script = `#!/bin/sh
+{
+	echo "$@"
+	env | grep ^ECS_
+	while [ "$1" != --cert ]; do shift || exit; done
+	cat "${2%.crt}.cluster.yaml" 2>/dev/null
+} | tr '\n' ' '`
+	program := filepath.Join(dir, "ecs-control")
+	if err := os.WriteFile(program, []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	_, err := Probe(t.Context(), program, files)
+	if err == nil || !strings.Contains(err.Error(), "--cert") {
+		t.Fatalf("got %v, want the output of the program", err)
+	}
+	for _, forbidden := range []string{store, "--config", "ECS_CONTROL_CONFIG"} {
+		if strings.Contains(err.Error(), forbidden) {
+			t.Errorf("the control node gets %s: %v", forbidden, err)
 		}
 	}
 }

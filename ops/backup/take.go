@@ -3,10 +3,8 @@ package backup
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -43,15 +41,22 @@ func Take(ctx context.Context, daemon *admin.Client, public, dir string, keep in
 	}
 	files := []File{{Name: State, Data: snapshot.Bytes()}}
 	has := node.Has.Files
-	for _, path := range []string{has.CA, has.CAKey, has.GossipKey, has.SealKey, has.Settings} {
-		data, err := os.ReadFile(path)
-		if path == "" || path == has.Settings && errors.Is(err, fs.ErrNotExist) {
+	for _, path := range []string{has.CA, has.CAKey, has.GossipKey, has.SealKey} {
+		if path == "" {
 			continue
 		}
+		data, err := os.ReadFile(path)
 		if err != nil {
 			return "", nil, fmt.Errorf("save the cluster's keys: %w", err)
 		}
 		files = append(files, File{Name: Config + "/" + filepath.Base(path), Data: data})
+	}
+	settings, err := clusterSettings(ctx, client, has.Settings)
+	if err != nil {
+		return "", nil, fmt.Errorf("save the cluster's settings: %w", err)
+	}
+	if settings != nil {
+		files = append(files, File{Name: Config + "/" + filepath.Base(has.Settings), Data: settings})
 	}
 	if has.CAKey == "" {
 		return "", nil, usage.Errorf("this control node does not have the key of the cluster's authority (setting ca_key), which a backup needs: run the command on one that has it")

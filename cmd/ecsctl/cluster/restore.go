@@ -38,6 +38,9 @@ after the snapshot are lost, and tasks that were running then may run again.
  - API keys and certificates that were revoked after the snapshot are valid again:
    revoke them again. Keys that were created after it are lost. There are no join tokens.
  - At-most-once tasks that are waiting in the snapshot may have run: they end as node_lost.
+ - With the setting object_store, the new cluster deletes the stored results of all tasks
+   that are not in the snapshot. If it is only a copy of a cluster that still runs, put
+   object_store: "" and webhook_pause: true into its settings before you start it.
 All nodes of the old cluster must be stopped.
 `
 
