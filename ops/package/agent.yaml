@@ -25,6 +25,11 @@
 # How much disk the images may take that the agent pulls; none is removed without it.
 #image_cache: 20GiB
 
+# Credentials for the cluster's object store, if the machine has none of its own. They need only
+# the permission to create objects. The control nodes tell the agent where the store is. The
+# service sees nothing in /root.
+#object_store_credentials: /etc/ecs/agent-store.credentials
+
 # With auto, the agent starts containers itself where it can, which is several times as fast as
 # through Docker Engine. `docker ps` does not show them, but `ecsctl nodes ps` does. With docker,
 # or without this line, Docker Engine starts them.

@@ -21,6 +21,16 @@ http_addr: ":8448"
 #tls_cert: /etc/ecs/tls.crt
 #tls_key: /etc/ecs/tls.key
 
+# Where the results of tasks are kept, so that they outlive their agent: gs://BUCKET,
+# s3://BUCKET or file:///DIRECTORY. It must be the same on all control nodes. A directory must
+# be shared by all machines, and be named in ReadWritePaths (systemctl edit ecs-control).
+#object_store: gs://my-results
+# Credentials for it, if the machine has none of its own. The user ecs must be able to read the
+# file, and the service sees nothing in /home and /root.
+#object_store_credentials: /etc/ecs/control-store.credentials
+# With an object store, how much a task may keep of each stream and of its files.
+#max_result: 100GiB
+
 # Who did what, as JSON lines.
 #audit_log: /var/log/ecs/audit.log
 
