@@ -21,6 +21,6 @@ func main() {
 func program() daemon.Program {
 	o := new(options)
 	return daemon.Program{Name: "ecs-agent", Summary: "agent of ECS: runs tasks on this machine",
-		Define: o.define, ClusterFile: o.ClusterFile, Check: o.check, Await: o.await, Run: o.run, Restart: o.restart,
+		Define: o.define, Foreign: controlSettings, ClusterFile: o.ClusterFile, Check: o.check, Await: o.await, Run: o.run, Restart: o.restart,
 		Warnings: func() []string { return o.Trust.Warnings(o.Name) }}
 }

@@ -53,6 +53,7 @@ type given struct {
 	starts                 int
 	fenceSocket, init      string
 	cleanEngine            bool
+	storeCredentials       string
 
 	node       *pki.Node
 	gossipKey  []byte
@@ -88,6 +89,7 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.Var(&o.imageCache, "image-cache", "maximum `SIZE` of the images that the agent has pulled: those that were not used for longest are removed; images that you brought to the engine are not; 0: never remove any")
 	fs.Var(&o.spoolSize, "spool-size", "maximum `SIZE` of output kept on disk; the oldest of the owner with the most is removed first")
 	fs.DurationVar(&o.spoolAge, "spool-age", spool.MaxAge, "`DURATION` after which the output of a finished task is removed, if it was not removed at the end of the task's retention")
+	fs.StringVar(&o.storeCredentials, "object-store-credentials", "", "`FILE` with which this agent creates objects in the store that the control nodes name: an AWS credentials file for s3://, or the JSON key of a service account for gs://; empty: the usual variables and files, or the instance's identity")
 	fs.IntVar(&o.starts, "starts", direct.DefaultStarts, "how many containers `N` are started at the same time, and how many are removed; agents that share an engine should divide this number")
 	fs.IntVar(&o.warmCount, "warm-count", 0, "maximum number `N` of warm containers, started in advance for tasks like the recent ones; 0: none")
 	fs.Var(&o.warmMemory, "warm-memory", "maximum `SIZE` of memory for warm containers, at 12MiB each; they use only memory that no task has reserved")
@@ -99,7 +101,7 @@ func (o *options) define(fs *flag.FlagSet) {
 }
 
 func (o *options) check() error {
-	faults := []error{o.Place.Check(), o.metrics.Check(), o.signalfx.Check(), daemon.CheckAddr("output-addr", o.outputAddr)}
+	faults := []error{o.Place.Check(), o.metrics.Check(), o.signalfx.Check(), o.checkStoreCredentials(), daemon.CheckAddr("output-addr", o.outputAddr)}
 	if o.healthAddr != "" {
 		faults = append(faults, daemon.CheckAddr("health-addr", o.healthAddr))
 	}

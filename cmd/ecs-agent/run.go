@@ -95,7 +95,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 		Dial:      func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
 		DialAgent: node.Dialer(o.node, pki.RoleAgent), HandOver: grace(o.handOver),
 		Now: daemon.Boottime, JournalDir: data.Path("journal"), FilesDir: files, Grace: grace(o.grace), Removals: o.starts, Log: log, Metrics: measured,
-		WarmCount: o.warmCount, WarmMemory: int64(o.warmMemory),
+		WarmCount: o.warmCount, WarmMemory: int64(o.warmMemory), OpenStore: o.openStore,
 		Unfit: func() string { return errorText(outer.Healthy()) },
 		Leave: func() { leaving.begin(agent.ErrForGood) }, Preempted: leaving.notice, GossipAddr: members.Addr,
 	})

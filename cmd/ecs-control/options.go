@@ -55,6 +55,7 @@ type options struct {
 	registryOptions
 	webhookOptions
 	e2bOptions
+	objectOptions
 	firstAdmin string      // KEY:HASH
 	givenKey   *access.Key // parsed from firstAdmin
 	caKey      string
@@ -90,6 +91,7 @@ func (o *options) define(fs *flag.FlagSet) {
 	o.registryOptions.define(fs)
 	o.webhookOptions.define(fs)
 	o.e2bOptions.define(fs)
+	o.objectOptions.define(fs)
 	fs.StringVar(&o.firstAdmin, "first-admin-key", "", "`KEY:HASH` of the admin key that a new cluster begins with, with $sha256$ and the SHA-256 of its secret in hexadecimal as the hash; empty: the first leader draws a key and stores it in a file")
 	fs.StringVar(&o.sealKey, "seal-key", "/etc/ecs/seal.key", "`FILE` with the key that encrypts secrets in the replicated log")
 	fs.DurationVar(&o.drain, "drain", 20*time.Second, "`DURATION` to accept requests after the health check fails when the node stops or leaves, so that load balancers notice; the only control node stops without it")
@@ -121,6 +123,7 @@ func (o *options) check() error {
 		daemon.CheckAddr("health-addr", o.healthAddr),
 		daemon.CheckAddr("rpc-addr", o.rpcAddr),
 		daemon.CheckAddr("raft-addr", o.raftAddr),
+		o.checkObjects(), // before openTrust, which notes the common settings
 	}
 	if o.expect != 0 && o.expect != 1 && o.expect != 3 && o.expect != 5 {
 		faults = append(faults, fmt.Errorf("--bootstrap-expect %d: want 0, 1, 3 or 5", o.expect))
@@ -221,7 +224,7 @@ func (o *options) checkFirstAdmin() error {
 // machine are not included.
 var commonSettings = []string{
 	"address-concurrency", "address-rate", "docs-concurrency", "docs-rate", "gce-agent-account", "gce-control-account", "gce-project", "key-concurrency", "key-quota", "key-rate",
-	"api-domain", "audit-argv", "compare-interval", "default-registry", "htpasswd-role", "max-finished", "registries", "tls-ciphers", "tls-versions", "trusted-proxies", "upgrade-finalize-after", "webhook-allow",
+	"api-domain", "audit-argv", "compare-interval", "default-registry", "htpasswd-role", "max-finished", "max-result", "object-store", "registries", "tls-ciphers", "tls-versions", "trusted-proxies", "upgrade-finalize-after", "webhook-allow",
 }
 
 // common returns the common settings that were set on this node or by its cluster.

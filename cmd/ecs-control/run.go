@@ -184,7 +184,7 @@ func (o *options) config(ctx context.Context, log *slog.Logger, measured *teleme
 		SnapshotEntries: uint64(o.snapshotEntries), SnapshotInterval: o.snapshotInterval,
 		Seal: o.box, Keys: o.keys, KeysRole: access.Role(o.role.Value), Limits: o.limits, Proxies: o.trusted, Registries: o.registries, Authority: o.authority, Guard: o.node, Log: log, Metrics: measured.Sink, MetricsHandler: measured.Handler(),
 		Now: daemon.Boottime, NotAfter: o.node.Expires, DrainFor: o.drain, FinalizeAfter: o.finalizeAfter, MaxFinished: o.maxFinished,
-		CompareInterval: o.compareInterval, WebhookGuard: o.webhookGuard, PauseWebhooks: o.webhookPause, E2B: o.e2b, Fatal: func(err error) { fatal(log, err) },
+		CompareInterval: o.compareInterval, WebhookGuard: o.webhookGuard, PauseWebhooks: o.webhookPause, E2B: o.e2b, Objects: o.objects, Fatal: func(err error) { fatal(log, err) },
 	}
 	if cfg.GivenKey = o.givenKey; o.givenKey == nil && (o.keys == nil || o.role.Value != string(access.Admin)) {
 		cfg.FirstKey = &auth.FirstKeyFile{Path: filepath.Join(o.DataDir, clusterfiles.FirstKey), Log: log} // without a file no operator could get the first key

@@ -43,6 +43,9 @@ type Program struct {
 	// daemons have (config, check-config, version, man, debug-addr, log and
 	// what begins with log) are declared automatically.
 	Define func(*flag.FlagSet)
+	// Foreign has the names of flags that this daemon lacks although operators expect them, and
+	// says where each belongs. May be nil.
+	Foreign map[string]string
 	// ClusterFile returns the path of the settings that this node got from its cluster
 	// when it joined. They apply if flags, environment and --config do not set a value.
 	// It is called after these were read. May be nil.

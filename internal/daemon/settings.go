@@ -24,6 +24,7 @@ type settings struct {
 	flags     *flag.FlagSet
 	shared    func() string // returns the path of the cluster's settings; may be nil
 	ignored   []string      // settings in that file that this version does not know
+	foreign   map[string]string
 	name      string
 	envPrefix string
 	config    string
@@ -40,9 +41,10 @@ var notInFile = []string{"config", "check-config", "version", "man", "clean-engi
 
 func newSettings(p Program) *settings {
 	s := &settings{
-		flags:  flag.NewFlagSet(p.Name, flag.ContinueOnError),
-		name:   p.Name,
-		shared: p.ClusterFile,
+		flags:   flag.NewFlagSet(p.Name, flag.ContinueOnError),
+		name:    p.Name,
+		shared:  p.ClusterFile,
+		foreign: p.Foreign,
 		// The daemon's name is part of the prefix, because ECS_KEY is a client's API key
 		// and must not be used as a daemon's private key.
 		envPrefix: strings.ToUpper(strings.ReplaceAll(p.Name, "-", "_")),
@@ -69,6 +71,11 @@ func (s *settings) parse(args []string) error {
 		ff.WithConfigFileFlag("config"),
 		ff.WithConfigFileParser(s.parseFile))
 	if err != nil {
+		for name, where := range s.foreign {
+			if strings.HasSuffix(err.Error(), "not defined: -"+name) { // package flag has no type for it
+				return fmt.Errorf("--%s: %s", name, where)
+			}
+		}
 		return err
 	}
 	if s.flags.NArg() > 0 {
@@ -125,6 +132,9 @@ func (s *settings) unknown(name string) bool {
 
 func (s *settings) setFromFile(key string, value *yaml.Node, seen map[string]bool, set func(name, value string) error) error {
 	name := strings.ReplaceAll(key, "_", "-")
+	if where, foreign := s.foreign[name]; foreign {
+		return fmt.Errorf("setting %q: %s", key, where)
+	}
 	if s.unknown(name) {
 		return fmt.Errorf("unknown setting %q%s", key, s.meant(name))
 	}
