@@ -60,6 +60,7 @@ type cluster struct {
 	WebhookAllow []string `json:"webhook_allow,omitempty"`
 	// CompareInterval is as in Options.
 	CompareInterval time.Duration `json:"compare_interval,omitempty"`
+	Store           storeSettings `json:"store,omitzero"`
 	// Agents contains the settings of all agents, also of those that are added later.
 	Agents agentSettings `json:"agents"`
 	// HadAgents is set when an agent is removed. What agents share in the engine, such as the
@@ -246,6 +247,9 @@ func (c *cluster) writeFiles(o Options) error {
 		return err
 	}
 	if err := clusterfiles.AppendHtpasswd(c.path(htpasswdFile), clusterfiles.Credentials{Key: c.Key, Secret: c.Secret}); err != nil {
+		return err
+	}
+	if err := c.prepareStore(o); err != nil {
 		return err
 	}
 	for _, n := range c.Nodes {

@@ -55,6 +55,13 @@ type Options struct {
 	Debug bool
 	// WebhookAllow are the addresses and prefixes that webhooks may call although they are not public.
 	WebhookAllow []string
+	// ObjectStore is the URL of a store for results, or the path of a directory. A missing directory is
+	// created. Default: none.
+	ObjectStore string
+	// ObjectStoreCredentials is the file with which all nodes use it; default: what the environment has.
+	ObjectStoreCredentials string
+	// MaxResult limits what a task keeps in the store; default: that of the control nodes.
+	MaxResult api.Size
 	// CompareInterval is the time between comparisons of the control nodes' states; default: theirs.
 	CompareInterval time.Duration
 	// Within is how long it may take until the cluster is ready; default 60s.
@@ -156,6 +163,7 @@ func (o Options) validate() error {
 	fault(o.WarmCount < 0 || o.WarmCount > maxWarm, "%d warm containers: want 0 to %d", o.WarmCount, maxWarm)
 	fault(o.AgentCPUs < 0, "%s CPUs for each agent: must not be negative", o.AgentCPUs)
 	fault(o.AgentMemory < 0, "%s for each agent: must not be negative", o.AgentMemory)
+	fault(o.ObjectStore == "" && (o.ObjectStoreCredentials != "" || o.MaxResult != 0), "--object-store-credentials and --max-result need --object-store")
 	for _, name := range []string{controlBinary, agentBinary, initBinary, helperBinary, fenceBinary} {
 		if _, err := os.Stat(filepath.Join(o.Binaries, name)); err != nil {
 			faults = append(faults, fmt.Errorf("%s is not in the directory of this program (install the packages ecs-control and ecs-agent, or run make build in a clone): %w", name, err))

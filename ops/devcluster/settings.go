@@ -74,6 +74,7 @@ func (c *cluster) writeSettings(n node, expect int) error {
 		settings["starts"] = max(1, c.Agents.Starts)
 		settings["fence_socket"] = "" // none
 	}
+	c.Store.addTo(settings, n.Role)
 	if c.fenced(n) {
 		settings["fence_socket"] = c.path(n.Name, fenceSocket)
 		if err := writeYAML(c.path(n.Name, fenceConfig), map[string]any{

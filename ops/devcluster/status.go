@@ -14,6 +14,8 @@ type Status struct {
 	Secret    string   `json:"secret"`
 	Endpoints []string `json:"endpoints"`
 	Nodes     []Node   `json:"nodes"`
+	// ObjectStore is the URL of the cluster's object store, if it has one.
+	ObjectStore string `json:"object_store,omitempty"`
 }
 
 // Node is one node of a cluster.
@@ -65,7 +67,7 @@ func (c *cluster) status(ctx context.Context) (*Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Status{Dir: c.dir, Cluster: c.Name, Key: c.Key, Secret: c.Secret}
+	s := &Status{Dir: c.dir, Cluster: c.Name, Key: c.Key, Secret: c.Secret, ObjectStore: c.Store.URL}
 	leader := c.api().leader(ctx)
 	for _, n := range c.Nodes {
 		shown := Node{Name: n.Name, Role: n.Role, Zone: n.Zone, PID: running[n.Name],

@@ -31,7 +31,7 @@ func Command(e *cli.Env) *cobra.Command {
 
 func devUp(e *cli.Env) *cobra.Command {
 	o := devcluster.Options{}
-	var zones, cpus, memory string
+	var zones, cpus, memory, maxResult string
 	c := &cobra.Command{Use: "up", Short: "Start a cluster and wait until every node is ready", Args: cli.NoArgs, Example: "  ecsctl dev up --controls 1 --agents 1"}
 	json := cli.JSONFlag(c)
 	flags := c.Flags()
@@ -47,10 +47,16 @@ func devUp(e *cli.Env) *cobra.Command {
 	flags.StringVar(&o.DefaultRegistry, "default-registry", "", "`REGISTRY` for images without one in their name (default docker.io)")
 	flags.StringArrayVar(&o.InsecureRegistries, "insecure-registry", nil, "`REGISTRY` to use without TLS")
 	flags.StringSliceVar(&o.WebhookAllow, "webhook-allow", nil, "`ADDRESSES` or prefixes that webhooks may call although they are not public, such as 127.0.0.1")
+	flags.StringVar(&o.ObjectStore, "object-store", "", "`URL` of a store that keeps results when their agent is gone: gs://BUCKET, s3://BUCKET?endpoint=URL, or a directory, which is created")
+	flags.StringVar(&o.ObjectStoreCredentials, "object-store-credentials", "", "`FILE` with the credentials for that store (default: the usual variables and files of AWS or Google Cloud)")
+	flags.StringVar(&maxResult, "max-result", "", "maximum `SIZE` that a task may keep in that store of each stream, and of its files (default 100GiB)")
 	flags.StringVar(&o.DockerHost, "docker-host", "", "`ADDRESS` of the engine (DOCKER_HOST; default: the local one)")
 	flags.DurationVar(&o.Within, "within", time.Minute, "`DURATION` to wait at most")
 	return local.Command(c, elsewhere, func(ctx context.Context, _ []string) error {
 		if err := devOptions(&o, zones, cpus, memory, c.Flags().Changed("agents")); err != nil {
+			return err
+		}
+		if err := storeOptions(&o, maxResult); err != nil {
 			return err
 		}
 		o.Progress = e.Stderr
@@ -91,6 +97,22 @@ func devOptions(o *devcluster.Options, zones, cpus, memory string, agentsGiven b
 			return cli.Usagef("--agent-memory: %w", err)
 		}
 		o.AgentMemory = api.Size(n)
+	}
+	return nil
+}
+
+func storeOptions(o *devcluster.Options, maxResult string) error {
+	if o.ObjectStore != "" {
+		if _, err := devcluster.ParseStore(o.ObjectStore); err != nil {
+			return cli.Usagef("--object-store: %w", err)
+		}
+	}
+	if maxResult != "" {
+		n, err := api.ParseSize(maxResult)
+		if err != nil {
+			return cli.Usagef("--max-result: %w", err)
+		}
+		o.MaxResult = api.Size(n)
 	}
 	return nil
 }
@@ -157,6 +179,9 @@ func printDev(e *cli.Env, s *devcluster.Status, json bool) error {
 	}
 	if len(s.Endpoints) > 0 {
 		fmt.Fprintf(e.Stdout, "\nThe dashboard is at %s/ui/, and `ecsctl dashboard` opens it signed in.\n", s.Endpoints[0])
+	}
+	if s.ObjectStore != "" {
+		fmt.Fprintf(e.Stdout, "\nResults are kept in %s.\n", s.ObjectStore)
 	}
 	fmt.Fprintf(e.Stdout, "\nFiles are in %s. For other programs, such as curl:\n\n  export ECS_ENDPOINT=%s\n  export ECS_KEY=%s\n  export ECS_SECRET=%s\n",
 		s.Dir, strings.Join(s.Endpoints, ","), s.Key, s.Secret)
