@@ -8,7 +8,6 @@ package extract
 
 import (
 	"archive/tar"
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -23,69 +22,70 @@ const maxLinks = 40
 
 // The entries of an archive may take maxIndex bytes of memory. Each takes entrySize and its names.
 const (
-	maxIndex  = 512 << 20
+	maxIndex  = 1 << 30
 	entrySize = 400
 )
 
 // Archive is the tar of a task's outputs.
 type Archive struct {
-	outputs []string
+	source  Source
+	targets []*Target
 	entries []entry
 	byName  map[string]int // the index of the last entry with each name
+	room    int            // the bytes that further entries may take
+	memory  int64          // the bytes that the content of further files may take
 }
 
 // entry is an entry of the tar.
 type entry struct {
 	// Header has absolute and clean paths in the container as Name and, for a hard link, as Linkname.
 	*tar.Header
-	content io.SectionReader // of a regular file
+	index   int
+	content content // of a regular file or a hard link
 }
 
-// open returns a reader of the entry's content from its beginning.
-func (e entry) open() io.Reader { return &e.content }
-
-// Open reads a tar of the given absolute paths. The archive refers to data.
-func Open(data []byte, outputs []string) (*Archive, error) {
-	return OpenBelow("/", io.NewSectionReader(bytes.NewReader(data), 0, int64(len(data))), outputs)
+// content is the content of a regular file.
+type content struct {
+	index int // of the entry that it follows in the tar
+	size  int64
+	held  bool // data has it; otherwise only the targets that have asked for it do
+	data  []byte
 }
 
-// OpenBelow is like Open for a tar whose names are relative to the directory dir of the container.
-func OpenBelow(dir string, data *io.SectionReader, outputs []string) (*Archive, error) {
-	a := &Archive{outputs: outputs, byName: make(map[string]int)}
-	room, unclaimed := maxIndex, data.Size()
-	for in := tar.NewReader(data); ; {
-		h, err := in.Next()
-		if errors.Is(err, io.EOF) {
-			return a, nil
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read the tar: %w", err)
-		}
-		if room -= entrySize + len(h.Name) + len(h.Linkname); room < 0 {
-			return nil, errors.New("the tar has too many files: copy its directories one by one, or write it to stdout with -")
-		}
-		// The strings of a header may be parts of much larger records, which must not stay in memory.
-		h = &tar.Header{Typeflag: h.Typeflag, Name: strings.Clone(h.Name), Linkname: strings.Clone(h.Linkname), Size: h.Size, Mode: h.Mode, Uid: h.Uid, Gid: h.Gid, ModTime: h.ModTime}
-		if h.Name, err = absolute(dir, h.Name); err != nil {
-			return nil, err
-		}
-		e := entry{Header: h}
-		switch h.Typeflag {
-		case tar.TypeReg:
-			at, _ := data.Seek(0, io.SeekCurrent)        // this can't fail
-			if h.Size > min(data.Size()-at, unclaimed) { // the tar has ended early, or the file is sparse
-				return nil, fmt.Errorf("read the tar: %q is longer than the tar", h.Name)
-			}
-			e.content, unclaimed = *io.NewSectionReader(data, at, h.Size), unclaimed-h.Size
-		case tar.TypeLink:
-			if h.Linkname, err = absolute(dir, h.Linkname); err != nil {
-				return nil, err
-			}
-			e = a.linked(e)
-		}
-		a.byName[h.Name] = len(a.entries)
-		a.entries = append(a.entries, e)
+// add adds the next entry of the tar. It reads the content of a file if that fits into memory.
+func (a *Archive) add(h *tar.Header, data io.Reader) (e entry, err error) {
+	if a.room -= entrySize + len(h.Name) + len(h.Linkname); a.room < 0 {
+		return e, errors.New("the tar has too many files, or too long names: keep fewer, or pack them into one file in the task")
 	}
+	for record := range h.PAXRecords {
+		if strings.HasPrefix(record, "GNU.sparse.") { // a few bytes could fill the disk
+			return e, fmt.Errorf("read the tar: %q is a sparse file", h.Name)
+		}
+	}
+	// The strings of a header may be parts of much larger records, which must not stay in memory.
+	h = &tar.Header{Typeflag: h.Typeflag, Name: strings.Clone(h.Name), Linkname: strings.Clone(h.Linkname), Size: h.Size, Mode: h.Mode, Uid: h.Uid, Gid: h.Gid, ModTime: h.ModTime}
+	if h.Name, err = absolute(a.source.Dir, h.Name); err != nil {
+		return e, err
+	}
+	e = entry{Header: h, index: len(a.entries)}
+	switch h.Typeflag {
+	case tar.TypeReg:
+		e.content = content{index: e.index, size: h.Size, held: h.Size <= a.memory}
+		if e.content.held {
+			e.content.data, a.memory = make([]byte, h.Size), a.memory-h.Size
+			if _, err := io.ReadFull(data, e.content.data); err != nil {
+				return e, fmt.Errorf("read the tar: %q: %w", h.Name, err)
+			}
+		}
+	case tar.TypeLink:
+		if h.Linkname, err = absolute(a.source.Dir, h.Linkname); err != nil {
+			return e, err
+		}
+		e = a.linked(e)
+	}
+	a.byName[h.Name] = e.index
+	a.entries = append(a.entries, e)
+	return e, nil
 }
 
 // absolute returns the path in the container for a name in the tar.
@@ -135,7 +135,7 @@ type Selection struct {
 // the path as far as the archive has their targets. The error wraps fs.ErrNotExist if there is nothing.
 func (a *Archive) Select(from string) (*Selection, error) {
 	if from == "/" {
-		return &Selection{Path: "/", IsDir: true, archive: a, inside: a.outputs, entries: a.entries}, nil
+		return &Selection{Path: "/", IsDir: true, archive: a, inside: a.source.Outputs, entries: a.entries}, nil
 	}
 	real := a.resolve(from)
 	s := &Selection{Path: real, IsDir: true, archive: a, name: path.Base(from), inside: []string{real}}
@@ -192,38 +192,8 @@ func (a *Archive) resolve(p string) string {
 // Within reports whether the absolute and clean path p is dir or is inside it.
 func Within(p, dir string) bool { return dir == "/" || strings.HasPrefix(p+"/", dir+"/") }
 
-// below returns a path of the selection relative to the selection; "." for that itself.
-func (s *Selection) below(p string) string { return path.Join(".", strings.TrimPrefix(p, s.Path)) }
-
-// WriteTar writes the selection as a tar whose names begin with the selection's own name, as
-// docker cp does. Its symbolic links are as the program has left them.
-func (s *Selection) WriteTar(out io.Writer) error {
-	w := tar.NewWriter(out)
-	written := make(map[string]string) // the name in this tar of each regular file
-	for _, e := range s.entries {
-		h := &tar.Header{Typeflag: e.Typeflag, Name: path.Join(s.name, s.below(e.Name)), Mode: e.Mode, Uid: e.Uid, Gid: e.Gid, ModTime: e.ModTime}
-		switch e.Typeflag {
-		case tar.TypeDir:
-			h.Name += "/"
-		case tar.TypeSymlink:
-			h.Linkname = e.Linkname
-		case tar.TypeReg, tar.TypeLink:
-			if h.Linkname = written[e.firstName()]; e.Typeflag == tar.TypeReg || h.Linkname == "" {
-				h.Typeflag, h.Linkname, h.Size = tar.TypeReg, "", e.content.Size()
-				written[e.firstName()] = h.Name
-			}
-		default:
-			return fmt.Errorf("%q: %w", e.Name, errKind)
-		}
-		if err := w.WriteHeader(h); err != nil {
-			return fmt.Errorf("%q: %w", e.Name, err)
-		}
-		if _, err := io.CopyN(w, e.open(), h.Size); err != nil {
-			return err
-		}
-	}
-	return w.Close()
-}
+// below returns a path relative to the directory top that it is within; "." for that itself.
+func below(p, top string) string { return path.Join(".", strings.TrimPrefix(p, top)) }
 
 var errKind = errors.New("it is not a file, directory or link")
 

@@ -4,26 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 )
 
-// CopyTo copies the selection to a local path. Missing directories above it are created.
-//
-// A file gets the name dest, or goes into dest if that is a directory or ends with a separator. A
-// directory goes into dest under its own name, or with contentOnly becomes dest. A dest that exists
-// keeps its mode.
-//
-// Existing files and links are replaced, but a directory never replaces a regular file or the other way
-// round. Files belong to the caller, and have no set-user-ID or set-group-ID bits.
-func (s *Selection) CopyTo(ctx context.Context, dest string, contentOnly bool) error {
-	if !s.IsDir && isStream(dest) {
-		return writeStream(dest, s.entries[0].open())
-	}
+// createFiles is CopyTo for a target that is not a stream.
+func (s *Selection) createFiles(ctx context.Context, files *stage, contentOnly bool) error {
+	dest := files.dest
 	dir, as := dest, s.name
 	info, err := os.Stat(dest)
 	exists := err == nil
@@ -46,7 +35,7 @@ func (s *Selection) CopyTo(ctx context.Context, dest string, contentOnly bool) e
 		dir = "."
 	}
 	if err := os.MkdirAll(dir, 0o777); errors.Is(err, fs.ErrExist) || errors.Is(err, syscall.ENOTDIR) {
-		return fmt.Errorf("%s has to be a directory, but a file or link is in the way: remove that, or name another destination", dir)
+		return inTheWay(dir)
 	} else if err != nil {
 		return err
 	}
@@ -55,7 +44,7 @@ func (s *Selection) CopyTo(ctx context.Context, dest string, contentOnly bool) e
 		return err
 	}
 	defer root.Close()
-	t := &tree{root: root, from: s, as: as, keepRoot: exists, real: map[string]bool{".": true}, files: map[string]string{}, claimed: map[string]string{}}
+	t := &tree{root: root, from: s, stage: files, as: as, keepRoot: exists, real: map[string]bool{".": true}, files: map[string]string{}, claimed: map[string]string{}}
 	return t.write(ctx)
 }
 
@@ -81,21 +70,6 @@ func refuseLink(dest string) error {
 		dest, dest, filepath.Separator)
 }
 
-// isStream reports whether dest is a device, a pipe or an open file of this process, which must be
-// written to and not replaced.
-func isStream(dest string) bool {
-	if dest == "/dev/stdout" || dest == "/dev/stderr" || strings.HasPrefix(dest, "/dev/fd/") {
-		return true
-	}
-	info, err := os.Lstat(dest)
-	return err == nil && info.Mode()&(fs.ModeDevice|fs.ModeNamedPipe) != 0
-}
-
-func writeStream(dest string, content io.Reader) error {
-	f, err := os.OpenFile(dest, os.O_WRONLY|os.O_APPEND, 0)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(f, content)
-	return errors.Join(err, f.Close())
+func inTheWay(dir string) error {
+	return fmt.Errorf("%s has to be a directory, but a file or link is in the way: remove that, or name another destination", dir)
 }

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"math/rand/v2"
@@ -87,12 +88,8 @@ func (h home) outside(t *testing.T) map[string]string {
 // copy itself may fail.
 func (h home) copy(t *testing.T, data []byte, from string, contentOnly bool) {
 	t.Helper()
-	if a, err := extract.Open(data, []string{"/out"}); err == nil {
-		if s, err := a.Select(from); err == nil {
-			_ = s.CopyTo(t.Context(), h.dir+"/dest", contentOnly)
-			_ = s.WriteTar(new(bytes.Buffer))
-		}
-	}
+	_ = extract.CopyFrom(t, data, &extract.Target{From: from, To: h.dir + "/dest"}, contentOnly)
+	_ = extract.CopyFrom(t, data, &extract.Target{From: from, Tar: io.Discard}, contentOnly)
 	if after := h.outside(t); !maps.Equal(after, h.before) {
 		t.Fatalf("outside of the destination: got %q, want %q", after, h.before)
 	}
@@ -123,6 +120,9 @@ func TestHostileTarsChangeNothingOutside(t *testing.T) {
 	for seed := range uint64(150) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rng, h := rand.New(rand.NewPCG(seed, 32)), newHome(t)
+			if seed%2 == 0 {
+				extract.HoldNothing(t)
+			}
 			pathOf := func(steps ...string) string {
 				parts := make([]string, 1+rng.IntN(3))
 				for i := range parts {
@@ -169,15 +169,7 @@ func TestHostileTarsChangeNothingOutside(t *testing.T) {
 // copyOut copies the content of /out from a tar with these entries.
 func copyOut(t *testing.T, dest string, headers ...tar.Header) error {
 	t.Helper()
-	a, err := extract.Open(tarOf(t, headers...), []string{"/out"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := a.Select("/out")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s.CopyTo(t.Context(), dest, true)
+	return extract.CopyFrom(t, tarOf(t, headers...), &extract.Target{From: "/out", To: dest}, true)
 }
 
 func TestNoLinkLeadsOutThroughALinkOfTheUser(t *testing.T) {
@@ -219,6 +211,9 @@ func FuzzCopy(f *testing.F) {
 	f.Add(tarOf(f, tar.Header{Name: "a", Typeflag: tar.TypeReg}, tar.Header{Name: "b", Typeflag: tar.TypeLink, Linkname: "a"}), "b")
 	f.Fuzz(func(t *testing.T, data []byte, from string) {
 		h := newHome(t)
+		if len(from)%4 > 1 {
+			extract.HoldNothing(t)
+		}
 		h.copy(t, data, filepath.Join("/", from), len(from)%2 == 0)
 		h.links(t) // so that the directory can be removed
 	})

@@ -58,7 +58,7 @@ func (s *Selection) localTarget(e entry) (target string, inside bool) {
 		!slices.ContainsFunc(s.inside, func(p string) bool { return Within(leadsTo, p) }) {
 		return "", false
 	}
-	if !path.IsAbs(e.Linkname) && filepath.IsLocal(path.Join(s.below(dir), e.Linkname)) {
+	if !path.IsAbs(e.Linkname) && filepath.IsLocal(path.Join(below(dir, s.Path), e.Linkname)) {
 		return e.Linkname, true
 	}
 	target, err := filepath.Rel(dir, leadsTo)

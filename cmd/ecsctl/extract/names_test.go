@@ -41,15 +41,7 @@ func copyNames(t *testing.T, dest string, names ...string) error {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	archive, err := Open(data.Bytes(), []string{"/out"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := archive.Select("/out")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out.CopyTo(t.Context(), dest, true)
+	return CopyFrom(t, data.Bytes(), &Target{From: "/out", To: dest}, true)
 }
 
 func ignoreCase(t *testing.T, may bool) {

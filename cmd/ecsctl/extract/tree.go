@@ -20,6 +20,9 @@ import (
 // maxNamed is how many files that were not copied an error names.
 const maxNamed = 5
 
+// temporaryPrefix begins the names of the files and directories that exist only during a copy.
+const temporaryPrefix = ".ecsctl-"
+
 // tree writes a selection below one local directory.
 //
 // os.Root prevents access to anything outside. Links inside the directory are not followed either,
@@ -28,6 +31,7 @@ const maxNamed = 5
 type tree struct {
 	root     *os.Root
 	from     *Selection
+	stage    *stage
 	as       string // the selection's name below root; empty: it is root itself
 	keepRoot bool   // root existed before this copy
 
@@ -51,13 +55,14 @@ func (t *tree) write(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	removed := t.stage.close() // first, because it changes the time of the directory around it
 	for _, e := range slices.Backward(t.directories) {
 		t.note(e, t.setAttributes(t.local(e.Name), e))
 	}
 	if t.more > 0 {
 		t.failed = append(t.failed, fmt.Errorf("%d more were not copied", t.more))
 	}
-	return errors.Join(t.failed...)
+	return errors.Join(append(t.failed, removed)...)
 }
 
 // note records that an entry was not copied, unless err is nil.
@@ -76,7 +81,7 @@ func (t *tree) note(e entry, err error) {
 }
 
 // local returns the name below root for a path in the container.
-func (t *tree) local(p string) string { return path.Join(t.as, t.from.below(p)) }
+func (t *tree) local(p string) string { return path.Join(t.as, below(p, t.from.Path)) }
 
 func (t *tree) entry(e entry) error {
 	to := t.local(e.Name)
@@ -174,7 +179,7 @@ func (t *tree) replace(to string, create func(name string) error) error {
 	if there, err := t.root.Lstat(to); err == nil && there.IsDir() {
 		return errors.New("a directory of that name exists")
 	}
-	temporary := path.Join(path.Dir(to), ".ecsctl-"+rand.Text())
+	temporary := path.Join(path.Dir(to), temporaryPrefix+rand.Text())
 	err := create(temporary)
 	if err == nil {
 		err = t.root.Rename(temporary, to)
@@ -195,12 +200,7 @@ func (t *tree) file(to string, e entry) error {
 		return nil
 	}
 	err := t.replace(to, func(name string) error {
-		file, err := t.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-		if err != nil {
-			return err
-		}
-		_, err = io.Copy(file, e.open())
-		if err := errors.Join(err, file.Close()); err != nil {
+		if err := t.stage.put(e, t.root, name); err != nil {
 			return err
 		}
 		return t.setAttributes(name, e)
@@ -217,7 +217,7 @@ func (t *tree) file(to string, e entry) error {
 func (t *tree) unchanged(to string, e entry) bool {
 	there, err := t.root.Lstat(to)
 	if err != nil || !there.Mode().IsRegular() || !onWindows && there.Mode() != fs.FileMode(e.Mode).Perm() ||
-		there.Size() != e.content.Size() || there.ModTime().Unix() != e.ModTime.Unix() {
+		there.Size() != e.content.size || there.ModTime().Unix() != e.ModTime.Unix() {
 		return false
 	}
 	file, err := t.root.Open(to)
@@ -225,9 +225,14 @@ func (t *tree) unchanged(to string, e entry) bool {
 		return false
 	}
 	defer file.Close()
+	content, err := t.stage.open(e)
+	if err != nil {
+		return false
+	}
+	defer content.Close()
 	local, sent := sha256.New(), sha256.New()
 	_, localErr := io.Copy(local, file)
-	_, err = io.Copy(sent, e.open())
+	_, err = io.Copy(sent, content)
 	return localErr == nil && err == nil && bytes.Equal(local.Sum(nil), sent.Sum(nil))
 }
 

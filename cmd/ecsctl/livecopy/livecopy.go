@@ -15,6 +15,7 @@ import (
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/extract"
 	"ecs/cmd/ecsctl/pack"
+	"ecs/cmd/ecsctl/progress"
 	"ecs/cmd/ecsctl/terminal"
 	"ecs/proto/api"
 )
@@ -32,25 +33,27 @@ func From(ctx context.Context, console *cli.Console, box *api.Sandbox, from, to 
 	if at == "/" {
 		return errors.New("it has not finished, so name a file or directory below /, as in ID:/tmp/result")
 	}
-	body, err := box.Pack(ctx, at, true)
-	if err != nil {
-		return withRemedy(err)
+	show := console.Status
+	if to == asTar && cli.MayReachTerminal(console.Stdout) || extract.IsStream(to) {
+		show = progress.Hidden // it would mix with what the reader prints
 	}
-	defer body.Close()
-	tar := download{body}
+	write := func(ctx context.Context, w io.Writer) error {
+		body, err := box.Pack(ctx, at, true)
+		if err != nil {
+			return withRemedy(err)
+		}
+		defer body.Close()
+		return progress.Copy(show, "receiving files", 0, w, func(w io.Writer) error { return receive(w, body, to != asTar) })
+	}
 	if to == asTar {
-		_, err := io.Copy(console.Stdout, tar)
-		return withRemedy(err)
+		return write(ctx, console.Stdout)
 	}
-	stored, remove, err := store(tar)
-	if err != nil {
-		return withRemedy(err)
-	}
-	defer remove()
-	archive, err := extract.OpenBelow(path.Dir(at), stored, []string{at})
+	target := &extract.Target{From: at, To: to}
+	archive, err := extract.Receive(ctx, extract.Source{Dir: path.Dir(at), Outputs: []string{at}, Size: extract.Unknown, Write: write}, target)
 	if err != nil {
 		return err
 	}
+	defer archive.Close()
 	found, err := archive.Select(at)
 	if err != nil || found.Path != at {
 		return fmt.Errorf("%s is not a regular file or a directory", at)
@@ -59,7 +62,7 @@ func From(ctx context.Context, console *cli.Console, box *api.Sandbox, from, to 
 		return fmt.Errorf("%s is not a directory", at)
 	}
 	_, err = os.Stat(to)
-	err = found.CopyTo(ctx, to, strings.HasSuffix(from, "/.") || errors.Is(err, fs.ErrNotExist))
+	err = found.CopyTo(ctx, target, strings.HasSuffix(from, "/.") || errors.Is(err, fs.ErrNotExist))
 	if errors.Is(err, extract.ErrLeadsOut) {
 		return fmt.Errorf("%w\nIf you trust the task, `ecsctl cp %s:%s - | tar x` unpacks its links as they are", err, box.ID(), at)
 	}
@@ -80,29 +83,16 @@ func (d download) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// store keeps a tar in a temporary file, so that all of it is checked before anything is replaced.
-func store(tar io.Reader) (stored *io.SectionReader, remove func(), err error) {
-	file, err := os.CreateTemp("", "ecsctl-cp-")
-	if err != nil {
-		return nil, nil, err
+// receive copies a task's tar. If limited is set, a tar beyond maxTar is an error.
+func receive(to io.Writer, body io.Reader, limited bool) error {
+	if limited {
+		body = io.LimitReader(body, maxTar+1)
 	}
-	// Unix can remove an open file, so that not even a killed process leaves it behind.
-	removed := os.Remove(file.Name()) == nil
-	remove = func() {
-		_ = file.Close() // its content is no longer needed
-		if !removed {
-			_ = os.Remove(file.Name()) // the system cleans its temporary directory too
-		}
+	size, err := io.Copy(to, download{body})
+	if err == nil && limited && size > maxTar {
+		return fmt.Errorf("the files have more than %s: copy fewer at once, or write them to stdout as a tar with -", cli.BytesText(maxTar))
 	}
-	size, err := io.Copy(file, io.LimitReader(tar, maxTar+1))
-	if err == nil && size > maxTar {
-		err = fmt.Errorf("the files have more than %s: copy fewer at once, or write them to stdout as a tar with -", cli.BytesText(maxTar))
-	}
-	if err != nil {
-		remove()
-		return nil, nil, err
-	}
-	return io.NewSectionReader(file, 0, size), remove, nil
+	return withRemedy(err)
 }
 
 // Into copies a local file or directory into a task.
@@ -126,7 +116,7 @@ func Into(ctx context.Context, console *cli.Console, box *api.Sandbox, from, to 
 		return fmt.Errorf("%s exists and is not a directory", at)
 	}
 	if from == asTar {
-		return withRemedy(unpackStdin(ctx, console.Stdin, box, at))
+		return withRemedy(unpackStdin(ctx, console, box, at))
 	}
 	dir, name := path.Dir(at), path.Base(at)
 	if toDir || !fromDir && namesDirectory(to) {
@@ -139,16 +129,17 @@ func Into(ctx context.Context, console *cli.Console, box *api.Sandbox, from, to 
 	if n := len(files.Skipped); n > 0 {
 		console.Say("left out, because they are not files, directories or symbolic links: %s (%d in all)", cli.Printable(files.Skipped[0]), n)
 	}
-	return withRemedy(box.Unpack(ctx, dir, files.Write))
+	return withRemedy(box.Unpack(ctx, dir, progress.Upload(console.Status, files.Bytes, files.Write)))
 }
 
 // unpackStdin sends the tar on stdin, which can be read only once.
-func unpackStdin(ctx context.Context, stdin io.Reader, box *api.Sandbox, dir string) error {
+func unpackStdin(ctx context.Context, console *cli.Console, box *api.Sandbox, dir string) error {
+	stdin := console.Stdin
 	if terminal.Of(stdin) != nil {
 		return errors.New("- reads a tar from stdin, which is a terminal: use a pipe, as in `tar c src | ecsctl cp - ID:/tmp`")
 	}
 	begun := false
-	return box.Unpack(ctx, dir, func(to io.Writer) error {
+	return box.Unpack(ctx, dir, progress.Upload(console.Status, 0, func(to io.Writer) error {
 		if begun {
 			return errors.New("the connection broke while the tar from stdin was sent: run the command again")
 		}
@@ -164,7 +155,7 @@ func unpackStdin(ctx context.Context, stdin io.Reader, box *api.Sandbox, dir str
 				return err
 			}
 		}
-	})
+	}))
 }
 
 // ownName returns the name under which a local path goes into a directory. It is "." if only the

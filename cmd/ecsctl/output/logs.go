@@ -1,13 +1,13 @@
 package output
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"io"
-	"slices"
 	"time"
 
 	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/progress"
 	"ecs/internal/task/hint"
 	"ecs/proto/api"
 )
@@ -64,46 +64,52 @@ func (p *Printer) printSoFar(ctx context.Context, task *api.Task, lines int) err
 		if p.to[stream] == nil {
 			continue
 		}
-		text, err := p.written(ctx, task, stream)
-		full := task.Spec.MaxOutput > 0 && len(text) >= int(task.Spec.MaxOutput)
-		if lines >= 0 {
-			text = endOf(text, lines)
-		}
-		if err := p.Write(stream, text); err != nil {
+		if err := p.printWritten(ctx, task, stream, lines); err != nil {
 			return err
 		}
-		if err != nil {
-			return err
-		}
-		if full {
-			p.say("%s has reached the %s that the task keeps, so newer output is missing here; use --max-output to keep more, at most 64MiB", stream, task.Spec.MaxOutput)
+		if task.Spec.MaxOutput > 0 && p.shown[stream] >= int64(task.Spec.MaxOutput) {
+			p.say("%s has reached the %s that the task keeps, so newer output is missing here; %s", stream, task.Spec.MaxOutput, keepMore)
 			p.incomplete = true
 		}
 	}
 	return nil
 }
 
+// printWritten is printSoFar for one stream. After an error it prints what has arrived.
+func (p *Printer) printWritten(ctx context.Context, task *api.Task, stream string, lines int) error {
+	if lines < 0 {
+		return progress.Copy(p.displayFor(stream), "receiving "+stream, 0, streamWriter{p, stream}, func(w io.Writer) error {
+			return p.written(ctx, w, task, stream, soFar)
+		})
+	}
+	last := &lastLines{n: lines}
+	err := p.written(ctx, last, task, stream, soFar)
+	p.shown[stream] = last.start()
+	if text, ok := last.text(); ok || err != nil {
+		return cmp.Or(p.Write(stream, text), err)
+	}
+	// The lines are too long for memory, so they are read again.
+	if err := p.sameAttempt(ctx, task); err != nil {
+		return err
+	}
+	return p.written(ctx, &rereader{streamWriter: streamWriter{p, stream}}, task, stream, last.at)
+}
+
+// rereader gets a stream from its beginning, and prints what has not been printed or skipped.
+type rereader struct {
+	streamWriter
+	at int64
+}
+
+// Write implements io.Writer.
+func (r *rereader) Write(p []byte) (int, error) {
+	err := r.writeAt(r.stream, r.at, p)
+	r.at += int64(len(p))
+	return len(p), err
+}
+
 // AllLines, as a number of lines, means the whole output.
 const AllLines = -1
-
-// endOf returns the last n lines of text. The last line need not end with a newline.
-func endOf(text []byte, n int) []byte {
-	end := len(bytes.TrimSuffix(text, []byte("\n")))
-	for ; n > 0 && end >= 0; n-- {
-		end = bytes.LastIndexByte(text[:end], '\n')
-	}
-	return text[min(end+1, len(text)):]
-}
-
-// lastLinesAt returns the offset of a stream's last n lines. head is the beginning of the stream, and
-// end is its part from the offset endsAt on. The lines may be on both sides of a gap between the two.
-func lastLinesAt(head, end []byte, endsAt int64, n int) int64 {
-	if last := endOf(end, n); n == 0 || len(last) < len(end) {
-		return endsAt + int64(len(end)-len(last))
-	}
-	text := slices.Concat(head[:min(int64(len(head)), endsAt)], end)
-	return int64(len(text) - len(endOf(text, n)))
-}
 
 // skipEarlierLines makes a printer begin with the last n lines of each stream of an unfinished task.
 func (p *Printer) skipEarlierLines(ctx context.Context, task *api.Task, n int) error {
@@ -112,11 +118,11 @@ func (p *Printer) skipEarlierLines(ctx context.Context, task *api.Task, n int) e
 	}
 	p.attempt = len(task.Attempts)
 	for stream := range p.to {
-		text, err := p.written(ctx, task, stream)
-		if err != nil {
+		last := &lastLines{n: n}
+		if err := p.written(ctx, last, task, stream, soFar); err != nil {
 			return err
 		}
-		p.shown[stream] = int64(len(text) - len(endOf(text, n)))
+		p.shown[stream] = last.start()
 	}
 	return nil
 }

@@ -2,14 +2,9 @@
 package output
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 	"iter"
 	"math"
@@ -19,6 +14,7 @@ import (
 	"ecs/proto/api/attach"
 
 	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/progress"
 	"ecs/proto/api"
 )
 
@@ -28,7 +24,8 @@ type Printer struct {
 	client  *api.Client
 	to      map[string]io.Writer // by stream; other streams are left out
 	say     func(format string, args ...any)
-	timeout time.Duration // how long to wait for output that can't be reached; 0: the client's default
+	show    progress.Display
+	timeout time.Duration // how long to wait for an agent that can't be reached; 0: the client's default
 
 	attempt    int              // the attempt whose output is printed
 	shown      map[string]int64 // by stream: the offset of the next byte of that attempt
@@ -42,18 +39,21 @@ var streams = []string{api.Stdout, api.Stderr}
 
 // NewPrinter returns a printer for the output of one task.
 func NewPrinter(console *cli.Console, client *api.Client) *Printer {
-	return &Printer{client: client, say: console.Say, shown: make(map[string]int64),
+	p := &Printer{client: client, say: console.Say, show: console.Status, shown: make(map[string]int64),
 		to: map[string]io.Writer{api.Stdout: console.Stdout, api.Stderr: console.Stderr}}
+	if console.ShowsStatus() && cli.MayReachTerminal(console.Stdout) {
+		p.show = progress.Hidden // the output itself shows the progress
+	}
+	return p
 }
 
-// Collect returns what the cluster keeps of a finished task's output. missing has a sentence for
+// Collect writes what the cluster keeps of a finished task's output. missing has a sentence for
 // each stream that is not complete.
-func Collect(ctx context.Context, client *api.Client, t *api.Task) (stdout, stderr []byte, missing []string, err error) {
-	var out, errOut bytes.Buffer
-	p := NewPrinter(&cli.Console{Stdout: &out, Stderr: &errOut}, client)
-	p.say = func(format string, args ...any) { missing = append(missing, fmt.Sprintf(format, args...)) }
+func Collect(ctx context.Context, client *api.Client, t *api.Task, stdout, stderr io.Writer, show progress.Display) (missing []string, err error) {
+	p := NewPrinter(&cli.Console{Stdout: stdout, Stderr: stderr}, client)
+	p.say, p.show = func(format string, args ...any) { missing = append(missing, fmt.Sprintf(format, args...)) }, show
 	err = p.Rest(ctx, t, AllLines)
-	return out.Bytes(), errOut.Bytes(), missing, err
+	return missing, err
 }
 
 // Incomplete reports whether some output of the last attempt is missing.
@@ -130,113 +130,40 @@ func (p *Printer) writeAt(stream string, offset int64, data []byte) error {
 	return p.Write(stream, data[min(max(0, p.shown[stream]-offset), int64(len(data))):])
 }
 
-// Rest prints what has not been printed yet of a finished task's output, or only the last
-// lines of each stream.
-func (p *Printer) Rest(ctx context.Context, t *api.Task, lines int) error {
-	for i, kept := range []*api.Stream{t.Stdout, t.Stderr} {
-		if stream := streams[i]; kept != nil && p.to[stream] != nil {
-			if err := p.restOf(ctx, t.ID, stream, kept, lines); err != nil {
-				return err
-			}
+// soFar stands for the current end of a stream that still grows.
+const soFar = math.MaxInt64
+
+// written copies what an unfinished task has written to a stream, up to an offset. If the answer breaks
+// off, it asks for the rest, as long as each request brings more bytes.
+func (p *Printer) written(ctx context.Context, w io.Writer, task *api.Task, stream string, to int64) error {
+	for from := int64(0); from < to; {
+		r, err := p.client.Output(ctx, task.ID, stream, api.OutputOptions{Offset: from, Patience: p.timeout})
+		if err != nil {
+			return err
 		}
+		n := int64(0)
+		if from > 0 {
+			err = p.sameAttempt(ctx, task)
+		}
+		if err == nil {
+			n, err = io.Copy(w, io.LimitReader(r, to-from))
+		}
+		_ = r.Close() // it was only read
+		if err == nil || cli.IsWriteError(err) || n == 0 {
+			return err
+		}
+		from += n
 	}
 	return nil
 }
 
-// restOf prints the three parts of a stream: its beginning from the task's record, what the
-// task's agent keeps, and the end of a truncated stream, which is in the record again.
-func (p *Printer) restOf(ctx context.Context, id, stream string, kept *api.Stream, lines int) error {
-	head, headErr := kept.Content()
-	end, endErr := kept.TailContent()
-	if err := errors.Join(headErr, endErr); err != nil {
-		return err
-	}
-	endsAt := kept.Bytes - int64(len(end))
-	var err error
-	sum := &countingHash{Hash: sha256.New()}
-	sum.Write(head)
-	if lines >= 0 {
-		if lines > 0 && len(endOf(end, lines)) == len(end) { // the lines begin before the end
-			text := bytes.NewBuffer(head)
-			_, err = p.download(ctx, io.MultiWriter(text, sum), id, stream, int64(len(head)), kept.Kept)
-			head = text.Bytes()
-		}
-		p.shown[stream] = lastLinesAt(head, end, endsAt, lines)
-	}
-	if err := p.writeAt(stream, 0, head); err != nil {
-		return err
-	}
-	if lines < 0 {
-		_, err = p.download(ctx, io.MultiWriter(streamWriter{p, stream}, sum), id, stream, p.shown[stream], kept.Kept)
-	}
-	if cli.IsWriteError(err) || ctx.Err() != nil {
-		return errors.Join(err, ctx.Err())
-	}
-	// Agents can't check the files of earlier versions, and control nodes can't check a range.
-	if sum.bytes == kept.Kept && kept.SHA256 != "" && hex.EncodeToString(sum.Sum(nil)) != kept.SHA256 {
-		p.say("%s is damaged on the node that keeps it: what was printed is not what the program wrote", stream)
-		p.incomplete = true
-	}
-	if shown := p.shown[stream]; shown < endsAt {
-		missing, first := cli.BytesText(endsAt-shown), cli.BytesText(shown)
-		if err != nil {
-			p.say("%s is incomplete: %s are missing here, after the first %s: %s", stream, missing, first, cli.Printable(err.Error()))
-		} else {
-			p.say("%s was truncated: %s are missing here, after the first %s; use --max-output to keep more, at most 64MiB", stream, missing, first)
-		}
-		p.shown[stream], p.incomplete = endsAt, true
-	}
-	return p.writeAt(stream, endsAt, end)
-}
-
-// countingHash is a hash that knows how many bytes it covers.
-type countingHash struct {
-	hash.Hash
-	bytes int64
-}
-
-func (h *countingHash) Write(p []byte) (int, error) {
-	h.bytes += int64(len(p))
-	return h.Hash.Write(p)
-}
-
-// soFar stands for the current end of a stream that still grows.
-const soFar = math.MaxInt64
-
-// download copies a stream from one offset to another. If the answer breaks off, it asks for the
-// rest, as long as each request brings more bytes. resumed reports whether it had to ask again.
-func (p *Printer) download(ctx context.Context, w io.Writer, id, stream string, from, to int64) (resumed bool, err error) {
-	for ; from < to; resumed = true {
-		r, err := p.client.Output(ctx, id, stream, api.OutputOptions{Offset: from, Patience: p.timeout})
-		if err != nil {
-			return resumed, err
-		}
-		n, err := io.Copy(w, r)
-		_ = r.Close() // it was only read
-		if from += n; from >= to && !cli.IsWriteError(err) || err == nil && to == soFar {
-			break
-		}
-		if cli.IsWriteError(err) || n == 0 {
-			return resumed, cmp.Or(err, io.ErrUnexpectedEOF)
-		}
-	}
-	return resumed, nil
-}
-
-// written returns what an unfinished task has written to a stream, at most 64 MiB. After an error
-// it returns what has arrived.
-func (p *Printer) written(ctx context.Context, task *api.Task, stream string) ([]byte, error) {
-	var text bytes.Buffer
-	resumed, err := p.download(ctx, &text, task.ID, stream, 0, soFar)
-	if err != nil || !resumed {
-		return text.Bytes(), err
-	}
+// sameAttempt returns an error if the task's attempt has ended, so that further output may be of another one.
+func (p *Printer) sameAttempt(ctx context.Context, task *api.Task) error {
 	now, err := p.client.Get(ctx, task.ID)
 	if err == nil && (len(now.Attempts) > max(1, len(task.Attempts)) || now.State == api.StatePending) {
-		// The parts may be of different attempts.
-		return nil, errors.New("the task's attempt ended while its output was read; repeat the command")
+		return errors.New("the task's attempt ended while its output was read; repeat the command")
 	}
-	return text.Bytes(), err
+	return err
 }
 
 type streamWriter struct {
@@ -256,11 +183,12 @@ func (p *Printer) SkipToPrompt(ctx context.Context, task *api.Task) (start attac
 	if n := len(task.Attempts); n > 0 {
 		start.Attempt = task.Attempts[n-1].Number
 	}
-	text, err := p.written(ctx, task, api.Stdout)
-	if line := text[bytes.LastIndexByte(text, '\n')+1:]; len(line) < tailBytes {
+	last := &lastLines{n: 1}
+	err = p.written(ctx, last, task, api.Stdout, soFar)
+	if line, _ := last.text(); last.midLine && len(line) < tailBytes {
 		prompt = queries.ReplaceAll(line, nil)
 	}
-	start.Stdout = int64(len(text))
+	start.Stdout = last.at
 	p.attempt, p.shown[api.Stdout] = start.Attempt, start.Stdout
 	return start, prompt, err
 }

@@ -8,9 +8,11 @@ import (
 	"net/http/httptest"
 	"os"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/cli/clitest"
@@ -54,6 +56,28 @@ func TestOutputThatBreaksOffIsFetchedFromThere(t *testing.T) {
 	}))
 	if status := i.Run([]string{"logs", "t1"}); status != 0 || i.Out.String() != text {
 		t.Errorf("got status %d, %q, %q, want all of it", status, i.Out, i.Err)
+	}
+}
+
+func TestLastLinesOfLongOutput(t *testing.T) {
+	line := strings.Repeat("x", 999) + "\n"
+	text := strings.Repeat(line, 5000)
+	for _, state := range []string{api.StateFinished, api.StateRunning} {
+		for _, n := range []int{2, 4000, 6000} {
+			s := clitest.NewService(t)
+			s.State, s.Task.Stdout = state, &api.Stream{Data: line, Bytes: int64(len(text)), Kept: int64(len(text))}
+			var fromStart atomic.Bool
+			i := invoke(s, withOutput(t, s, func(w http.ResponseWriter, r *http.Request) {
+				if r.Header.Get("Range") == "bytes=1000-" {
+					fromStart.Store(true)
+				}
+				http.ServeContent(w, r, "", time.Time{}, strings.NewReader(text))
+			}))
+			status := i.Run([]string{"logs", "--stream", "stdout", "-n", fmt.Sprint(n), "t1"})
+			if got := i.Out.String(); status != 0 || got != strings.Repeat(line, min(n, 5000)) || n == 2 && fromStart.Load() {
+				t.Errorf("%d lines of a %s task: got status %d, %d bytes, %q, all read: %v", n, state, status, len(got), i.Err, fromStart.Load())
+			}
+		}
 	}
 }
 

@@ -39,6 +39,11 @@ func Copy(show Display, what string, total int64, w io.Writer, transfer func(io.
 	return transfer(m)
 }
 
+// Upload returns write with the progress of Copy. Each call is another try, and begins at 0.
+func Upload(show Display, total int64, write func(io.Writer) error) func(io.Writer) error {
+	return func(w io.Writer) error { return Copy(show, "sending files", total, w, write) }
+}
+
 // meter counts the bytes of one transfer.
 type meter struct {
 	what  string

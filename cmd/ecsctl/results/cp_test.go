@@ -282,6 +282,7 @@ func TestADownloadThatIsCutContinues(t *testing.T) {
 		from := 0
 		fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-", &from)
 		w.Header().Set("Content-Length", fmt.Sprint(len(s.Tar)-from))
+		w.WriteHeader(http.StatusPartialContent)
 		w.Write(s.Tar[from:min(from+2000, len(s.Tar))])
 	}))
 	defer cutting.Close()

@@ -13,6 +13,7 @@ import (
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/extract"
+	"ecs/cmd/ecsctl/progress"
 	"ecs/proto/api"
 )
 
@@ -76,7 +77,7 @@ func (o *Outputs) Fetch(ctx context.Context, console *cli.Console, client *api.C
 	if errors.As(ended, &exit) && exit.Err != nil || ended != nil && ctx.Err() != nil {
 		return ended // the task may still be running, or it never ran
 	}
-	kept, err := fetch(ctx, client, id, o.requests)
+	kept, err := fetch(ctx, client, id, o.requests, console.Status)
 	if err != nil {
 		var said []string // several copies can lack the same files
 		for line := range strings.SplitSeq(err.Error(), "\n") {
@@ -97,12 +98,12 @@ func (o *Outputs) Fetch(ctx context.Context, console *cli.Console, client *api.C
 
 // fetch makes the copies. kept reports that the task has files that were not copied, and
 // that the user can still get.
-func fetch(ctx context.Context, client *api.Client, id string, all []request) (kept bool, err error) {
+func fetch(ctx context.Context, client *api.Client, id string, all []request, show progress.Display) (kept bool, err error) {
 	task, err := client.Get(ctx, id)
 	if err != nil {
 		return false, fmt.Errorf("copy from task %s: %w", id, err)
 	}
-	return fetchFrom(ctx, client, task, all)
+	return fetchFrom(ctx, client, task, all, show)
 }
 
 // MakeDirectories makes each LOCAL for CopyInto, and returns an error if nothing can be written there.
@@ -128,18 +129,18 @@ func (o *Outputs) MakeDirectories() error {
 
 // CopyInto copies the outputs of one of many finished tasks. Each goes into the directory of that
 // name below its LOCAL. It returns an error unless all outputs were kept and have arrived.
-func (o *Outputs) CopyInto(ctx context.Context, client *api.Client, task *api.Task, directory string) error {
+func (o *Outputs) CopyInto(ctx context.Context, client *api.Client, task *api.Task, directory string, show progress.Display) error {
 	all := slices.Clone(o.requests)
 	for i, f := range all {
 		if f.copies() {
 			all[i].to = filepath.Join(f.to, directory) + string(filepath.Separator)
 		}
 	}
-	_, err := fetchFrom(ctx, client, task, all)
+	_, err := fetchFrom(ctx, client, task, all, show)
 	return err
 }
 
-func fetchFrom(ctx context.Context, client *api.Client, task *api.Task, all []request) (kept bool, err error) {
+func fetchFrom(ctx context.Context, client *api.Client, task *api.Task, all []request, show progress.Display) (kept bool, err error) {
 	id := task.ID
 	switch {
 	case !task.Finished() && slices.ContainsFunc(all, request.copies):
@@ -149,19 +150,21 @@ func fetchFrom(ctx context.Context, client *api.Client, task *api.Task, all []re
 	case task.Outputs.Lost != "":
 		return false, fmt.Errorf("its files are lost: %s", task.Outputs.Lost)
 	}
-	err = notKept(task.Outputs, "/")
+	err = notKept(task, "/")
 	kept = task.Outputs.Entries > 0 && slices.ContainsFunc(task.Spec.Outputs, func(p string) bool {
 		return !slices.ContainsFunc(all, func(f request) bool { return f.from == p })
 	})
 	if len(all) == 0 {
 		return kept, err
 	}
-	left, failed := download(ctx, client, task)
+	left, failed := download(ctx, client, task, all, show)
 	if failed != nil {
-		return false, errors.Join(err, fmt.Errorf("copy from task %s: %w", id, failed))
+		gone := errors.Is(failed, &api.Problem{Code: api.CodeOutputLost}) || errors.Is(failed, &api.Problem{Code: api.CodeNotFound})
+		return !gone, errors.Join(err, fmt.Errorf("copy from task %s: %w", id, failed))
 	}
-	for _, f := range all {
-		failed := left.copy(ctx, f)
+	defer left.archive.Close()
+	for i := range all {
+		failed := left.copy(ctx, i)
 		// If the tar is complete, the fault is on this machine.
 		kept = kept || failed != nil && err == nil && !errors.Is(failed, extract.ErrLeadsOut) && !errors.Is(failed, fs.ErrNotExist)
 		err = errors.Join(err, failed)

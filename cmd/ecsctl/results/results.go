@@ -2,10 +2,7 @@
 package results
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +12,8 @@ import (
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/extract"
+	"ecs/cmd/ecsctl/progress"
+	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -34,7 +33,7 @@ func (f request) wantsStdout() bool { return f.to == toStdout }
 
 // Copy copies a path from the outputs of a finished task to a local path, or with "-" as a tar to
 // stdout. An empty from means all outputs, and one that ends with "/." a directory's content.
-func Copy(ctx context.Context, client *api.Client, task *api.Task, from, to string, stdout io.Writer) error {
+func Copy(ctx context.Context, console *cli.Console, client *api.Client, task *api.Task, from, to string) error {
 	switch {
 	case len(task.Spec.Outputs) == 0 && !task.Finished():
 		return errors.New("it requested no outputs (run --output), and does not accept copies while it runs (run --exec)")
@@ -43,79 +42,85 @@ func Copy(ctx context.Context, client *api.Client, task *api.Task, from, to stri
 	case !task.Finished():
 		return fmt.Errorf("it is %s; its files are available once it has finished", task.State)
 	}
-	left, err := download(ctx, client, task)
+	f := request{from: path.Clean("/" + from), to: to, contentOnly: strings.HasSuffix(from, "/."), stdout: console.Stdout}
+	left, err := download(ctx, client, task, []request{f}, console.Status)
 	if err != nil {
 		return err
 	}
-	return left.copy(ctx, request{from: path.Clean("/" + from), to: to, contentOnly: strings.HasSuffix(from, "/."), stdout: stdout})
+	defer left.archive.Close()
+	return left.copy(ctx, 0)
 }
 
 // files are the files that a finished task has left. Both `run --output` and `cp` copy from them.
 type files struct {
-	task    *api.Task
-	tar     []byte
-	archive *extract.Archive
+	task     *api.Task
+	archive  *extract.Archive
+	requests []request
+	targets  []*extract.Target // for each request; nil if it copies nothing
 }
 
-// download gets the files of a finished task, and checks them before anything is written.
-func download(ctx context.Context, client *api.Client, task *api.Task) (*files, error) {
-	var tar bytes.Buffer
-	if task.Outputs != nil {
-		tar.Grow(int(min(max(task.Outputs.Bytes, 0), api.MaxOutputs)) + bytes.MinRead)
-	}
-	for {
-		in, err := client.Outputs(ctx, task.ID, int64(tar.Len()))
+// download gets the files of a finished task, and checks them before any file is replaced. The caller
+// closes their archive.
+func download(ctx context.Context, client *api.Client, task *api.Task, all []request, show progress.Display) (*files, error) {
+	if task.Outputs == nil {
+		// The service knows why there are none.
+		in, err := client.Outputs(ctx, task.ID, 0)
 		if err != nil {
 			return nil, err
 		}
-		n, err := tar.ReadFrom(io.LimitReader(in, int64(api.MaxOutputs-tar.Len())))
-		_ = in.Close() // everything that matters was read
-		if err == nil {
-			break
-		}
-		if n == 0 || ctx.Err() != nil { // after some progress, ask for the rest: a proxy may have cut the answer
-			return nil, err
-		}
-	}
-	if task.Outputs == nil {
+		_ = in.Close() // it is not read
 		return nil, errors.New("the service sent files that are missing in the task's description")
 	}
-	if sum := sha256.Sum256(tar.Bytes()); hex.EncodeToString(sum[:]) != task.Outputs.SHA256 {
-		return nil, fmt.Errorf("the received data is damaged: its SHA-256 is %x, want %s", sum, task.Outputs.SHA256)
+	r := &files{task: task, requests: all, targets: make([]*extract.Target, len(all))}
+	var wanted []*extract.Target
+	for i, f := range all {
+		if !f.copies() {
+			continue
+		}
+		r.targets[i] = &extract.Target{From: f.from, To: f.to}
+		if f.wantsStdout() {
+			r.targets[i].Tar = f.stdout
+		}
+		if f.wantsStdout() && cli.MayReachTerminal(f.stdout) || extract.IsStream(f.to) {
+			show = progress.Hidden // it would mix with what the reader prints
+		}
+		wanted = append(wanted, r.targets[i])
 	}
-	archive, err := extract.Open(tar.Bytes(), task.Spec.Outputs)
-	return &files{task: task, tar: tar.Bytes(), archive: archive}, err
+	write := func(ctx context.Context, w io.Writer) error {
+		return progress.Copy(show, "receiving files", task.Outputs.Bytes, w, func(w io.Writer) error {
+			return client.Download(ctx, w, task, api.OutputsTar, api.DownloadOptions{})
+		})
+	}
+	var err error
+	r.archive, err = extract.Receive(ctx, extract.Source{Dir: "/", Outputs: task.Spec.Outputs, Size: task.Outputs.Bytes, Write: write}, wanted...)
+	return r, err
 }
 
-// copy copies as much as it can. It returns an error unless everything at f.from has arrived.
-func (r *files) copy(ctx context.Context, f request) error {
+// copy copies as much as it can for one of the requests. It returns an error unless everything has arrived.
+func (r *files) copy(ctx context.Context, request int) error {
+	f := r.requests[request]
 	found, err := r.archive.Select(f.from)
 	if err != nil {
-		if why := notKept(r.task.Outputs, f.from); why != nil {
+		if why := notKept(r.task, f.from); why != nil {
 			return why
 		}
 		return err
 	}
-	switch {
-	case !f.copies():
-	case f.to != toStdout:
-		err = found.CopyTo(ctx, f.to, f.contentOnly)
-	case f.from == "/":
-		_, err = f.stdout.Write(r.tar)
-	default:
-		err = found.WriteTar(f.stdout)
+	if f.copies() {
+		err = found.CopyTo(ctx, r.targets[request], f.contentOnly)
 	}
 	if errors.Is(err, extract.ErrLeadsOut) {
 		err = fmt.Errorf("%w\nIf you trust the task, `ecsctl cp %s:%s - | tar x` unpacks its links as they are", err, r.task.ID, f.from)
 	}
 	if found.IsDir {
-		err = errors.Join(err, notKept(r.task.Outputs, found.Path))
+		err = errors.Join(err, notKept(r.task, found.Path))
 	}
 	return err
 }
 
 // notKept returns an error if files at a path are not in the tar, or may not be.
-func notKept(o *api.Outputs, at string) (err error) {
+func notKept(t *api.Task, at string) (err error) {
+	o := t.Outputs
 	overlaps := func(p string) bool { return extract.Within(p, at) || extract.Within(at, p) }
 	for _, p := range o.Missing {
 		if overlaps(p) {
@@ -125,17 +130,23 @@ func notKept(o *api.Outputs, at string) (err error) {
 	// The task's record may not name every file that was left out: it lists only the first ones,
 	// shortens a long name to its end, and has no names for what came after the tar was full.
 	const longestHeader = 16 << 10
+	mostBytes, mostEntries := limits(t)
 	allNamed := o.LeftOutCount > 0 && o.LeftOutCount == len(o.LeftOut) &&
-		o.Entries+o.LeftOutCount < api.MaxOutputEntries && o.Bytes < api.MaxOutputs-longestHeader
+		o.Entries+o.LeftOutCount < mostEntries && o.Bytes < mostBytes-longestHeader
 	named := slices.ContainsFunc(o.LeftOut, func(l api.LeftOut) bool { return overlaps(l.Path) || strings.HasPrefix(l.Path, "...") })
 	if !o.Truncated || allNamed && !named {
 		return err
 	}
-	incomplete := fmt.Sprintf("the files are incomplete, because a task can leave at most %s as a tar and %d files", cli.BytesText(api.MaxOutputs), api.MaxOutputEntries)
+	incomplete := fmt.Sprintf("the files are incomplete, because the task could leave at most %s as a tar and %d files", cli.BytesText(mostBytes), mostEntries)
 	if len(o.LeftOut) > 0 {
 		incomplete += "; left out: " + LeftOut(o)
 	}
 	return errors.Join(err, errors.New(incomplete))
+}
+
+// limits returns how large the tar of a task's files could become.
+func limits(t *api.Task) (bytes int64, entries int) {
+	return api.MaxOutputs, task.MaxOutputsEntries
 }
 
 // LeftOut lists files that were left out, with their sizes.

@@ -73,7 +73,7 @@ The exit status is 1 unless everything has arrived. What can be copied is copied
 		case task.Spec.Exec && !task.Finished():
 			err = livecopy.From(ctx, e.Console, box, how.path, how.local)
 		default:
-			err = results.Copy(ctx, client, task, how.path, how.local, e.Stdout)
+			err = results.Copy(ctx, e.Console, client, task, how.path, how.local)
 		}
 		if how.into {
 			direction = "into"
