@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"ecs/cmd/ecsctl/output"
+	"ecs/cmd/ecsctl/progress"
 	"ecs/proto/api"
 )
 
@@ -19,6 +20,7 @@ import (
 type item struct {
 	*api.BatchResult
 	stdout, stderr []byte
+	large          bool     // the output is still in the cluster; see printLarge
 	missing        []string // a sentence for each part of the output or the files that has not arrived
 }
 
@@ -29,12 +31,23 @@ func (s *session) fetch(ctx context.Context, b *api.Batch, r *api.BatchResult) (
 		it.missing = []string{"the cluster has deleted the task's record, and its output with it"}
 		return it, nil
 	}
-	task := &api.Task{ID: r.Task, State: api.StateFinished, Stdout: r.Stdout, Stderr: r.Stderr, Outputs: r.Outputs, Spec: b.Spec}
-	if it.stdout, it.stderr, it.missing, err = output.Collect(ctx, s.client, task); err != nil {
-		return nil, err
+	task, show := taskOfResult(b, r), progress.Hidden
+	if s.showsProgress() {
+		show = s.screen.setTransfer
+	}
+	if s.how.json {
+		it.missing = withoutLarge(task)
+	}
+	if it.large = isLarge(task.Stdout) || isLarge(task.Stderr); !it.large {
+		var stdout, stderr bytes.Buffer
+		missing, err := output.Collect(ctx, s.client, task, &stdout, &stderr, show)
+		if err != nil {
+			return nil, err
+		}
+		it.stdout, it.stderr, it.missing = stdout.Bytes(), stderr.Bytes(), append(it.missing, missing...)
 	}
 	// A retried item gets the directory that it had in the first batch.
-	err = s.how.outputs.CopyInto(ctx, s.client, task, fmt.Sprintf("%06d", r.OriginalIndex))
+	err = s.how.outputs.CopyInto(ctx, s.client, task, fmt.Sprintf("%06d", r.OriginalIndex), show)
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EROFS) {
 		return nil, err // all later items would fail too, and the command that continues begins with this one
 	} else if err != nil {
@@ -47,6 +60,10 @@ func (s *session) fetch(ctx context.Context, b *api.Batch, r *api.BatchResult) (
 		}
 	}
 	return it, nil
+}
+
+func taskOfResult(b *api.Batch, r *api.BatchResult) *api.Task {
+	return &api.Task{ID: r.Task, State: api.StateFinished, Stdout: r.Stdout, Stderr: r.Stderr, Outputs: r.Outputs, Spec: b.Spec}
 }
 
 // jsonLine is what --json prints for an item.
@@ -78,8 +95,10 @@ func (it *item) render(asJSON bool) printout {
 	}
 	l := jsonLine{Index: it.Index, OriginalIndex: it.OriginalIndex, Args: append([]string{}, it.Args...), Task: it.Task, Succeeded: it.Succeeded(),
 		Outcome: it.Outcome, ExitCode: it.ExitCode, Signal: it.Signal, Reason: it.Reason, Hint: it.Hint, Missing: it.missing}
-	if !it.Forgotten {
+	if !it.Forgotten && !isLarge(it.Stdout) {
 		l.Stdout, l.StdoutBase64 = textOrBytes(it.stdout)
+	}
+	if !it.Forgotten && !isLarge(it.Stderr) {
 		l.Stderr, l.StderrBase64 = textOrBytes(it.stderr)
 	}
 	var text bytes.Buffer

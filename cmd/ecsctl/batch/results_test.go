@@ -34,6 +34,21 @@ func TestOutputIsWholeAndInTheOrderOfTheInput(t *testing.T) {
 	}
 }
 
+func TestLargeOutputWaitsInTheClusterForItsTurn(t *testing.T) {
+	defer func(before int64) { mostCollected = before }(mostCollected)
+	mostCollected = 5
+	long := exited(1, 3, "be", "")
+	long.Stdout.Bytes, long.Stdout.Kept = 6, 6
+	s := newService(t, 3, exited(2, 0, "c", ""), long, exited(0, 0, "a", ""))
+	s.kept[taskOf(1)] = "begun\n"
+	stdout, stderr, status := s.run("", "results", id)
+	if mentions(t, stderr, "| begun"); stdout != "abegun\nc" || status != 1 {
+		t.Errorf("got %q with status %d", stdout, status)
+	}
+	stdout, _, _ = s.run("", "results", "--json", id)
+	mentions(t, stdout, `"exit_code":3,"stderr":"","missing":["stdout has 6 bytes, which is too much for --json`)
+}
+
 func TestMissingOutputIsReportedAndFails(t *testing.T) {
 	for want, change := range map[string]func(*api.BatchResult){
 		"stdout is incomplete":           func(r *api.BatchResult) { r.Stdout.Bytes, r.Stdout.Kept = 9, 9 },

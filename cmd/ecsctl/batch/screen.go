@@ -1,8 +1,8 @@
 package batch
 
 import (
+	"cmp"
 	"io"
-	"io/fs"
 	"strings"
 	"sync"
 
@@ -18,18 +18,17 @@ type screen struct {
 	shared  bool       // stdout is a terminal
 	piped   bool       // stdout leads to another program, which may write to the terminal at any time
 
-	mu      sync.Mutex
-	status  string // only ASCII; empty: none
-	drawn   int    // how many characters of it are visible
-	midLine bool   // the last output has not ended its line, so the status would overwrite it
+	mu       sync.Mutex
+	status   string // only ASCII; empty: none
+	transfer string // replaces the status during a long download
+	drawn    int    // how many characters of it are visible
+	midLine  bool   // the last output has not ended its line, so the status would overwrite it
 }
 
 func newScreen(console *cli.Console) *screen {
 	stdout, stderr := cli.FileOf(console.Stdout), cli.FileOf(console.Stderr)
 	s := &screen{console: console, columns: func() int { return terminal.Columns(stderr) }, shared: terminal.Columns(stdout) > 0}
-	if info, err := stdout.Stat(); err == nil {
-		s.piped = info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0
-	}
+	s.piped = !s.shared && cli.MayReachTerminal(console.Stdout)
 	return s
 }
 
@@ -56,7 +55,7 @@ func (s *screen) write(to io.Writer, data []byte) error {
 	s.draw("")
 	_, err := to.Write(data)
 	s.midLine = data[len(data)-1] != '\n'
-	s.draw(s.status)
+	s.draw(cmp.Or(s.transfer, s.status))
 	return err
 }
 
@@ -67,7 +66,7 @@ func (s *screen) say(format string, args ...any) {
 	s.draw("")
 	s.endLine()
 	s.console.Say(format, args...)
-	s.draw(s.status)
+	s.draw(cmp.Or(s.transfer, s.status))
 }
 
 // endLine begins a new line on stderr, if the last output has not.
@@ -83,7 +82,18 @@ func (s *screen) setStatus(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.status = text
-	s.draw(text)
+	s.draw(cmp.Or(s.transfer, text))
+}
+
+// setTransfer is a progress.Display that shows its line instead of the status.
+func (s *screen) setTransfer(text string) {
+	if s.columns() == 0 {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.transfer = text
+	s.draw(cmp.Or(text, s.status))
 }
 
 // draw overwrites the visible status, and leaves the cursor at the beginning of the line.

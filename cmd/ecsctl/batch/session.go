@@ -74,6 +74,7 @@ func (s *session) follow(ctx context.Context, b *api.Batch) error {
 func (s *session) printAll(ctx context.Context, b *api.Batch) error {
 	waiting := newBacklog(b.Counts.Items, heldInMemory)
 	defer waiting.close()
+	large := make(map[int]*item) // by place; the backlog has an empty printout for each
 	seen := 0
 	for r, err := range s.client.FollowBatch(ctx, b.ID, api.ResultOptions{Unsuccessful: s.how.failed}) {
 		if err != nil {
@@ -91,13 +92,23 @@ func (s *session) printAll(ctx context.Context, b *api.Batch) error {
 		if err != nil {
 			return err
 		}
-		s.report.add(it)
+		if it.large {
+			large[place] = it.withoutData()
+		} else {
+			s.report.add(it)
+		}
 		next, ok := it.render(s.how.json), true
 		if place != s.printed {
 			ok, err = false, waiting.put(place, next)
 		}
 		for ; ok && err == nil; next, ok, err = waiting.take(s.printed) {
-			if err := s.screen.print(next); err != nil {
+			if it := large[s.printed]; it != nil {
+				delete(large, s.printed)
+				err = s.printLarge(ctx, b, it)
+			} else {
+				err = s.screen.print(next)
+			}
+			if err != nil {
 				return err
 			}
 			s.printed++

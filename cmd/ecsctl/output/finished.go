@@ -50,7 +50,7 @@ func (p *Printer) restOf(ctx context.Context, t *api.Task, stream string, kept *
 	}
 	if from := p.shown[stream]; err != nil {
 		err = errors.Join(p.writeAt(stream, 0, head), err)
-	} else if from < kept.Kept {
+	} else if from < min(kept.Kept, endsAt) {
 		err = p.download(ctx, streamWriter{p, stream}, t, stream, from, kept.Kept)
 	}
 	if cli.IsWriteError(err) || ctx.Err() != nil {

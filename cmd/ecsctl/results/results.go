@@ -2,6 +2,7 @@
 package results
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -130,23 +131,28 @@ func notKept(t *api.Task, at string) (err error) {
 	// The task's record may not name every file that was left out: it lists only the first ones,
 	// shortens a long name to its end, and has no names for what came after the tar was full.
 	const longestHeader = 16 << 10
-	mostBytes, mostEntries := limits(t)
+	// The limits of a cluster without an object store are the lowest that apply if the store fails.
+	limit := cmp.Or(int64(t.Spec.MaxOutputs), api.MaxOutputs)
 	allNamed := o.LeftOutCount > 0 && o.LeftOutCount == len(o.LeftOut) &&
-		o.Entries+o.LeftOutCount < mostEntries && o.Bytes < mostBytes-longestHeader
+		o.Entries+o.LeftOutCount < api.MaxOutputEntries && o.Bytes < min(limit, api.MaxOutputs)-longestHeader
 	named := slices.ContainsFunc(o.LeftOut, func(l api.LeftOut) bool { return overlaps(l.Path) || strings.HasPrefix(l.Path, "...") })
 	if !o.Truncated || allNamed && !named {
 		return err
 	}
-	incomplete := fmt.Sprintf("the files are incomplete, because the task could leave at most %s as a tar and %d files", cli.BytesText(mostBytes), mostEntries)
+	incomplete := "the files are incomplete, because " + whyIncomplete(t, limit)
 	if len(o.LeftOut) > 0 {
 		incomplete += "; left out: " + LeftOut(o)
 	}
 	return errors.Join(err, errors.New(incomplete))
 }
 
-// limits returns how large the tar of a task's files could become.
-func limits(t *api.Task) (bytes int64, entries int) {
-	return api.MaxOutputs, task.MaxOutputsEntries
+// whyIncomplete names the limits of a task whose tar could have limit bytes.
+func whyIncomplete(t *api.Task, limit int64) string {
+	const most = "the task could leave at most %s as a tar and %d files"
+	if t.Stored == nil && limit <= api.MaxOutputs {
+		return fmt.Sprintf(most, cli.BytesText(limit), api.MaxOutputEntries)
+	}
+	return fmt.Sprintf(most+", or less if the object store failed at that time", cli.BytesText(limit), task.MaxStoredEntries)
 }
 
 // LeftOut lists files that were left out, with their sizes.
