@@ -14,7 +14,7 @@ import (
 const MaxSentFiles = 4 << 30
 
 // MaxSentEntries is how many files, directories and links the tar for a task may have, and
-// MaxOutputEntries how many the tar of its outputs has at most.
+// MaxOutputEntries how many the tar of its outputs has at most in a cluster without an object store.
 const (
 	MaxSentEntries   = 1 << 20
 	MaxOutputEntries = 1 << 16

@@ -12,6 +12,10 @@ import re
 import shutil
 import tarfile
 import tempfile
+from collections.abc import Iterator
+
+from ._tar import Source, has_content, read
+from ._transport import store
 
 # Names that Windows takes for a device, a drive, a stream, a path, or another name.
 _SPECIAL_ON_WINDOWS = re.compile(r"(?i)^(con|prn|aux|nul|conin\$|conout\$|(com|lpt)[0-9¹²³]) *(\.|$)|[\\:]|[. ]$")
@@ -22,33 +26,85 @@ def parts_of(path: str) -> list[str]:
     return [part for part in path.split("/") if part not in ("", ".")]
 
 
-def extract(tar: tarfile.TarFile, path: str, to: str) -> list[str]:
-    """Copy the file `path`, or the contents of that directory, to `to`. Return a line for all that was left out."""
-    top = parts_of(path)
-    members = [(member, parts[len(top):]) for member in tar if (parts := parts_of(member.name))[:len(top)] == top]
+def beside(to: str) -> str:
+    """Return the directory for temporary files that are to become `to`, or to go into it."""
+    directory = os.path.dirname(to) if os.path.islink(to) else to
+    while directory != os.path.dirname(directory) and not os.path.isdir(directory):
+        directory = os.path.dirname(directory)
+    return directory or "."
+
+
+def extract(source: Source, path: str, to: str, below: str = "") -> list[str]:
+    """Copy the file `path`, or the contents of that directory, to `to`. Return a line for all that was left out.
+
+    The names in the tar are relative to the directory `below`. The files wait beside their destination, so
+    that each is written once, and none is replaced before all of the tar was checked.
+    """
+    with tempfile.TemporaryDirectory(prefix=".ecs-", dir=beside(to)) as directory:
+        stage = _Stage(directory, source, parts_of(path), below)
+        return _place(stage, path, to)
+
+
+class _Stage:
+    """The members of a tar at or below `top`, with the content of its files in a directory."""
+
+    def __init__(self, directory: str, source: Source, top: list[str], below: str) -> None:
+        self._directory = directory
+
+        def keep(member: tarfile.TarInfo, content: Iterator[bytes]) -> None:
+            if below:  # absolute links are resolved against the whole paths in the container
+                member.name = f"{below}/{member.name}".lstrip("/")
+                if member.islnk():
+                    member.linkname = f"{below}/{member.linkname}".lstrip("/")
+            if has_content(member) and parts_of(member.name)[:len(top)] == top:
+                self._write(member, content)
+
+        every = read(source, keep)
+        named = ((member, parts_of(member.name)) for member in every)
+        self.members = [(member, parts[len(top):]) for member, parts in named if parts[:len(top)] == top]
+        self._regular = {member.name: member for member in every if has_content(member)}
+        linked = (self.file_of(member) for member, _ in self.members if member.islnk())
+        if outside := {file.offset for file in linked if file and not os.path.exists(self.path(file))}:
+            read(source, lambda member, content: self._write(member, content) if member.offset in outside else None)
+
+    def file_of(self, member: tarfile.TarInfo) -> tarfile.TarInfo | None:
+        """Return the member that has the content of a regular file or a hard link."""
+        return self._regular.get(member.linkname) if member.islnk() else member if has_content(member) else None
+
+    def path(self, file: tarfile.TarInfo) -> str:
+        """Return where the content of a file is. The task has no say in that name."""
+        return os.path.join(self._directory, str(file.offset))
+
+    def _write(self, file: tarfile.TarInfo, content: Iterator[bytes]) -> None:
+        with open(self.path(file), "xb") as to:
+            for block in content:
+                store(to, block)
+
+
+def _place(stage: _Stage, path: str, to: str) -> list[str]:
+    top, members = parts_of(path), stage.members
     if not members:
         return [f"{path} is not among the task's outputs"]
     if top and len(members) == 1 and not members[0][1] and not members[0][0].isdir():
         if members[0][0].issym():
             return [f"{path} is a link to something that is not copied"]
         if to.endswith(("/", os.sep)) or os.path.isdir(to) and not os.path.islink(to):
-            return _Tree(tar, top[:-1], to).fill([(members[0][0], top[-1:])])
-        return _Tree(tar, top[:-1], os.path.dirname(to) or ".").fill([(members[0][0], [os.path.basename(to)])])
+            return _Tree(stage, top[:-1], to).fill([(members[0][0], top[-1:])])
+        return _Tree(stage, top[:-1], os.path.dirname(to) or ".").fill([(members[0][0], [os.path.basename(to)])])
     if os.path.islink(to):  # an earlier task may have left it
         return [f"{to} is a link; write '{to}/' if the files are meant to go where it leads"]
-    return _Tree(tar, top, to).fill([(member, parts) for member, parts in members if parts])
+    return _Tree(stage, top, to).fill([(member, parts) for member, parts in members if parts])
 
 
 class _Tree:
     """A local directory that stands for the directory `top` of the container."""
 
-    def __init__(self, tar: tarfile.TarFile, top: list[str], root: str) -> None:
+    def __init__(self, stage: _Stage, top: list[str], root: str) -> None:
         os.makedirs(root, exist_ok=True)
-        self._tar = tar
+        self._stage = stage
         self._top = top
         self._root = os.path.realpath(root)
-        self._regular = {member.name: member for member in tar if member.isreg() and not member.issparse()}
-        self._written: dict[str, str] = {}  # the local paths of regular members, for hard links
+        self._written: dict[int, str] = {}  # the local paths of regular members by their offsets, for hard links
         self._directories: list[tuple[str, tarfile.TarInfo]] = []
         self._links: list[tuple[str, tarfile.TarInfo]] = []
 
@@ -112,20 +168,18 @@ class _Tree:
                 raise ValueError("a junction in its path leads out of the destination")
         return local
 
-    def _write(self, member: tarfile.TarInfo, new: str) -> str:
-        """Create a regular file or a hard link, and return the name of the member that has its content."""
-        source = self._regular.get(member.linkname if member.islnk() else member.name)
-        data = self._tar.extractfile(source) if source else None
-        if source is None or data is None:
+    def _write(self, member: tarfile.TarInfo, new: str) -> int:
+        """Create a regular file or a hard link, and return the offset of the member that has its content."""
+        source = self._stage.file_of(member)
+        if source is None:
             raise ValueError("it is not a regular file, a directory or a link to one of the outputs")
-        if member.islnk() and source.name in self._written:  # copies could fill the disk
-            os.link(self._written[source.name], new)
-            return source.name
-        with open(new, "xb") as file:
-            shutil.copyfileobj(data, file)
+        if source.offset in self._written:  # copies could fill the disk
+            os.link(self._written[source.offset], new)
+            return source.offset
+        shutil.move(self._stage.path(source), new)  # copies if another file system is mounted there
         os.utime(new, (source.mtime, source.mtime))
         os.chmod(new, source.mode & 0o777)
-        return source.name
+        return source.offset
 
     def _link_target(self, target: str, parts: list[str]) -> str:
         """Return a relative target that goes up only at its beginning, and never above the root."""

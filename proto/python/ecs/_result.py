@@ -7,18 +7,21 @@ import io
 import os
 import posixpath
 import tarfile
-import tempfile
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from typing import IO, Any
 
+from ._download import STORE_PATIENCE, Damaged, download, replacing
 from ._endpoint import NEVER, Request
 from ._errors import APIError, Error, FilesIncomplete, OutputLost, OutputTruncated, TaskFailed, is_outage
 from ._extract import extract, parts_of
 from ._options import LocalPath, decode
+from ._tar import Source, read_file
 from ._transport import Transport, path
 
 STREAMS = ("stdout", "stderr")
+
+_MOST_ON_AGENT = 64 << 20  # a longer stream is in an object store, and is fetched only when it is used
 
 
 class Result:
@@ -61,12 +64,12 @@ class Result:
 
     @property
     def stdout(self) -> bytes:
-        """All that the program wrote to stdout. Raises OutputTruncated or OutputLost if a part is missing."""
+        """All of the program's stdout, in memory. Raises OutputTruncated or OutputLost if a part is missing."""
         return self._stream("stdout")
 
     @property
     def stderr(self) -> bytes:
-        """All that the program wrote to stderr. Raises OutputTruncated or OutputLost if a part is missing."""
+        """All of the program's stderr, in memory. Raises OutputTruncated or OutputLost if a part is missing."""
         return self._stream("stderr")
 
     @property
@@ -97,16 +100,24 @@ class Result:
         error.result = self
         raise self._about(error)
 
+    def save_stdout(self, to: LocalPath | IO[bytes]) -> None:
+        """Write stdout of any size to a path or to a binary file, without holding it in memory.
+
+        A path is replaced only if all that the cluster has kept has arrived. OutputTruncated is raised after that.
+        """
+        self._save("stdout", to)
+
+    def save_stderr(self, to: LocalPath | IO[bytes]) -> None:
+        """Like `save_stdout`, for stderr."""
+        self._save("stderr", to)
+
     def read_file(self, path: str) -> bytes:
         """Return the content of a file that the option `outputs` has kept. Raises FilesIncomplete without it."""
-        with self._outputs() as tar:
-            try:
-                file = tar.extractfile(posixpath.normpath(path).lstrip("/"))  # follows links only inside the tar
-            except (KeyError, RecursionError):
-                file = None
-            if file is None:
-                raise self._incomplete(self._not_kept(path) or [f"{path} is not a file among the task's outputs"])
-            return file.read()
+        with self._outputs() as source:
+            content = read_file(source, posixpath.normpath(path).lstrip("/"))
+        if content is None:
+            raise self._incomplete(self._not_kept(path) or [f"{path} is not a file among the task's outputs"])
+        return content
 
     def download(self, path: str, to: LocalPath) -> None:
         """Save a file that the option `outputs` has kept as `to`, or the contents of such a directory in `to`.
@@ -115,67 +126,99 @@ class Result:
         missing or was refused, the rest is saved, and then FilesIncomplete is raised.
         """
         path = posixpath.normpath(path)
-        with self._outputs() as tar:
-            problems = self._not_kept(path) + extract(tar, path, os.fspath(to))
+        with self._outputs() as source:
+            problems = self._not_kept(path) + extract(source, path, os.fspath(to))
         if problems:
             raise self._incomplete(problems)
 
     def _prefetch(self, deadline: float = NEVER) -> Result:
         """Fetch the output while its node still has it. A failure shows when the output is used."""
         for name in STREAMS:
-            with contextlib.suppress(Error):
-                self._stream(name, patience=0, deadline=deadline)
+            if self._described(name).get("kept", 0) <= _MOST_ON_AGENT:
+                with contextlib.suppress(Error):
+                    self._stream(name, patience=0, deadline=deadline)
         return self
+
+    def _described(self, name: str) -> dict[str, Any]:
+        return self.record.get(name) or {}
 
     def _stream(self, name: str, patience: float | None = None, deadline: float = NEVER) -> bytes:
         self._check_remembered()
-        stream = self.record.get(name) or {}
-        kept = stream.get("kept", 0)
         with self._lock:
-            if self.task and len(self._fetched[name]) < kept:
-                buffer = io.BytesIO(self._fetched[name])
-                request = Request("GET", path("tasks", self.task, "/output"), {"stream": name}, deadline=deadline)
+            if len(self._fetched[name]) < self._described(name).get("kept", 0):
+                buffer = io.BytesIO()
                 try:
-                    self._download(request, buffer, kept, stream.get("sha256", ""), patience)
-                except (APIError, OutputLost) as error:
-                    if not _is_lost(error):
-                        raise
-                    message = f"the {name} of {self._name()} is lost: {error}"
-                    raise self._about(OutputLost(message, buffer.getvalue(), _tail(stream))) from None
+                    self._copy(name, buffer, patience, deadline)
+                except OutputLost as error:
+                    if isinstance(error.__context__, Damaged):
+                        buffer = io.BytesIO()
+                    error.data = buffer.getvalue()
+                    raise
                 finally:
                     self._fetched[name] = buffer.getvalue()
-        if stream.get("truncated"):
-            raise self._about(OutputTruncated(
-                f"{self._name()} wrote {stream['bytes']} bytes to {name}, of which only {kept} were kept: raise the "
-                "option max_output, or use the attributes data and tail of this error",
-                self._fetched[name], _tail(stream),
-            ))
+        self._check_whole(name)
         return self._fetched[name]
 
+    def _save(self, name: str, to: LocalPath | IO[bytes]) -> None:
+        self._check_remembered()
+        if isinstance(to, (str, os.PathLike)):
+            with replacing(os.fspath(to)) as file:
+                self._copy(name, file)
+        else:
+            self._copy(name, to)
+        self._check_whole(name)
+
+    def _copy(self, name: str, to: IO[bytes], patience: float | None = None, deadline: float = NEVER) -> None:
+        """Write all that the cluster keeps of a stream."""
+        stream, head = self._described(name), self._fetched[name]
+        to.write(head)
+        if not self.task or len(head) >= stream.get("kept", 0):
+            return
+        request = Request("GET", path("tasks", self.task, "/output"), {"stream": name}, deadline=deadline)
+        blocks = self._download(request, head, stream["kept"], stream.get("sha256", ""), patience)
+        try:
+            with contextlib.closing(blocks):
+                for block in blocks:
+                    to.write(block)
+        except (APIError, OutputLost) as error:
+            if not _is_lost(error):
+                raise
+            message = f"the {name} of {self._name()} is lost: {error}"
+            raise self._about(OutputLost(message, head, _tail(stream))) from None
+
+    def _check_whole(self, name: str) -> None:
+        stream = self._described(name)
+        if stream.get("truncated"):
+            raise self._about(OutputTruncated(
+                f"{self._name()} wrote {stream['bytes']} bytes to {name}, of which only {stream.get('kept', 0)} were "
+                "kept: raise the option max_output, or use the attributes data and tail of this error",
+                self._fetched[name], _tail(stream),
+            ))
+
     @contextlib.contextmanager
-    def _outputs(self) -> Iterator[tarfile.TarFile]:
+    def _outputs(self) -> Iterator[Source]:
         self._check_remembered()
         outputs = self.record.get("outputs")
         if not outputs or not self.task:
             raise self._incomplete(["the option outputs has named no paths, or the program never ran"])
         if outputs.get("lost"):
             raise self._about(OutputLost(f"the files of {self._name()} are lost: {outputs['lost']}"))
-        with tempfile.TemporaryFile() as file:
-            request = Request("GET", path("tasks", self.task, "/outputs"))
-            try:
-                self._download(request, file, outputs["bytes"], outputs["sha256"])
-                file.write(bytes(2 * tarfile.BLOCKSIZE))  # makes a tar of no bytes a valid one
-                file.seek(0)
-                with tarfile.open(fileobj=file, mode="r:") as tar:
-                    yield tar
-            except (APIError, OutputLost, tarfile.TarError) as error:
-                if not _is_lost(error):
-                    raise
-                raise self._about(OutputLost(f"the files of {self._name()} are lost: {error}")) from None
-
-    def _download(self, request: Request, to: IO[bytes], size: int, sha256: str, patience: float | None = None) -> None:
+        request = Request("GET", path("tasks", self.task, "/outputs"))
+        size, sha256 = outputs["bytes"], outputs["sha256"]
         try:
-            self._transport.download(request, to, size, sha256, patience)
+            yield lambda: self._download(request, b"", size, sha256)
+        except (APIError, OutputLost, tarfile.TarError) as error:
+            if not _is_lost(error):
+                raise
+            raise self._about(OutputLost(f"the files of {self._name()} are lost: {error}")) from None
+
+    def _download(
+        self, request: Request, head: bytes, size: int, sha256: str, patience: float | None = None
+    ) -> Generator[bytes, None, None]:
+        if patience is None and (self.record.get("stored") or size > _MOST_ON_AGENT):
+            patience = max(self._transport.patience, STORE_PATIENCE)
+        try:
+            yield from download(self._transport, request, head, size, sha256, patience)
         except Error as error:
             self._about(error)
             if self._on_outage and is_outage(error):

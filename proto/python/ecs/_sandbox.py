@@ -13,13 +13,14 @@ import tarfile
 import tempfile
 import uuid
 import warnings
-from collections.abc import Callable, Sequence
+from collections.abc import Generator, Callable, Sequence
 from typing import IO, TYPE_CHECKING, Any, Literal
 
 from ._command import Command, CommandOptions, CommandResult, command_request
+from ._download import BLOCK
 from ._endpoint import Endpoint, Request
 from ._errors import APIError, Error, FilesIncomplete, advise, is_outage
-from ._extract import extract
+from ._extract import beside, extract
 from ._options import MOST_REQUEST_BYTES, Duration, LocalPath, duration, encode
 from ._pack import Archive
 from ._task import Chunk, Task
@@ -194,13 +195,16 @@ class Sandbox:
         refused, the rest is saved, and then FilesIncomplete is raised.
         """
         absolute = self.stat(path, user=user).path
-        with tempfile.TemporaryFile() as file:
+        with tempfile.TemporaryFile(dir=beside(os.fspath(to))) as file:
+
+            def blocks() -> Generator[bytes, None, None]:
+                file.seek(0)
+                while block := file.read(BLOCK):
+                    yield block
+
             self._fetch(self._request("GET", "/archive", path=path, follow="true", user=user), file, max_bytes)
-            file.seek(0)
             try:
-                with tarfile.open(fileobj=file, mode="r:") as tar:
-                    _move_below(posixpath.dirname(absolute), tar)
-                    problems = extract(tar, absolute, os.fspath(to))
+                problems = extract(blocks, absolute, os.fspath(to), posixpath.dirname(absolute))
             except tarfile.TarError as error:
                 problems = [f"the archive of {path} is damaged: {error}"]
         if problems:
@@ -264,11 +268,3 @@ def _entry(record: dict[str, Any]) -> FileEntry:
         record["path"], record["type"], record.get("size", 0), int(record.get("mode", "0"), 8),
         record.get("owner", ""), record.get("group", ""), record.get("modified_at", ""), record.get("link", ""),
     )
-
-
-def _move_below(directory: str, tar: tarfile.TarFile) -> None:
-    """Give the members their whole paths in the container, against which absolute links are resolved."""
-    for member in tar.getmembers():
-        member.name = f"{directory}/{member.name}".lstrip("/")
-        if member.islnk():
-            member.linkname = f"{directory}/{member.linkname}".lstrip("/")

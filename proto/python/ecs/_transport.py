@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import dataclasses
-import hashlib
 import http.client
 import json
 import random
@@ -17,9 +16,7 @@ from typing import IO, Any, TypeVar
 
 from ._config import Access
 from ._endpoint import BROKEN, NEVER, Endpoint, Request, basic
-from ._errors import (
-    APIError, ConfigError, Error, OutputLost, RateLimited, Unavailable, Unreachable, WaitTimeout, advise, is_outage,
-)
+from ._errors import APIError, ConfigError, Error, RateLimited, Unavailable, Unreachable, WaitTimeout, advise, is_outage
 
 T = TypeVar("T")
 
@@ -166,37 +163,6 @@ class Transport:
             if time.monotonic() >= request.deadline:
                 raise WaitTimeout(f"{what} has not finished within the timeout, and goes on")
             pace(began, request.deadline)
-
-    def download(
-        self, request: Request, to: IO[bytes], size: int, sha256: str, patience: float | None = None
-    ) -> None:
-        """Append to `to` what it lacks of `size` bytes of output, and check all of it against its hash."""
-
-        def attempt(endpoint: Endpoint) -> None:
-            start = to.tell()
-            try:
-                with endpoint.open(dataclasses.replace(request, headers={"Range": f"bytes={start}-"})) as response:
-                    if response.status != 206:  # a proxy may ignore the range
-                        to.truncate(to.seek(0))
-                    while block := response.read1(256 << 10):
-                        store(to, block)
-                    response.read()  # completes the answer, so that its connection is used again
-            except BROKEN:
-                if to.tell() <= start:
-                    raise
-            if to.tell() <= start:
-                raise http.client.HTTPException("the answer has ended too early")
-
-        to.seek(0, 2)
-        while to.tell() < size:  # each piece renews the patience
-            self.repeat(attempt, patience, request.deadline)
-        to.seek(0)
-        digest = hashlib.sha256()
-        while block := to.read(1 << 20):
-            digest.update(block)
-        if sha256 and digest.hexdigest() != sha256:
-            to.truncate(to.seek(0))
-            raise OutputLost("what has arrived does not match the hash in the task's record")
 
 
 def deadline_in(timeout: float | None) -> float:

@@ -77,7 +77,7 @@ class Unpacking(Case):
                 tar.addfile(info, io.BytesIO(text.encode()))
         data = packed.getvalue()
         outputs.update(bytes=len(data), sha256=hashlib.sha256(data).hexdigest())
-        return self.client(self.node(finished(outputs=outputs), *[answer(data, 206)] * 5)).task("t1").wait()
+        return self.client(self.node(finished(outputs=outputs), *[answer(data, 206)] * 8)).task("t1").wait()
 
     def refused(self, result, path="/out", to=None):
         with self.assertRaises(ecs.FilesIncomplete) as raised:
@@ -96,6 +96,19 @@ class Unpacking(Case):
         self.assertTrue((self.to / "hard").samefile(self.to / "a"))
         self.assertEqual((self.to / "a").stat().st_mode & 0o7777, 0o755)
         self.assertEqual(((self.to / "shared").read_text(), result.read_file("/out/d/relative")), ("other", b"a"))
+
+    def test_a_damaged_tar_replaces_nothing(self):
+        (self.to / "a").write_text("old")
+        result = self.result(("out/a", FILE, "a" * 1_000_000), ("out/b", FILE, "b"))
+        result.record["outputs"]["sha256"] = "0" * 64
+        self.assertRaisesRegex(ecs.OutputLost, "hash", result.download, "/out", self.to)
+        self.assertRaisesRegex(ecs.OutputLost, "hash", result.read_file, "/out/a")
+        self.assertEqual({file.name: file.read_text() for file in self.to.iterdir()}, {"a": "old"})
+
+    def test_files_wait_beside_their_destination(self):
+        with mock.patch("tempfile.tempdir", str(self.dir / "missing")):
+            self.result(("out/a", FILE, "a")).download("/out/a", self.to / "new" / "b")
+        self.assertEqual((os.listdir(self.to), (self.to / "new" / "b").read_text()), (["new"], "a"))
 
     def test_nothing_leads_out(self):
         hostile = [

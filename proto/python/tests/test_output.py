@@ -1,6 +1,8 @@
 """Output is complete, or its use raises an error."""
 
+import io
 import json
+from unittest import mock
 
 import ecs
 from fake import ACCEPTED, Case, answer, finished, problem, stream
@@ -50,6 +52,42 @@ class Kept(Case):
     def test_a_failure_does_not_control_the_terminal(self):
         result = self.client(self.node(finished(exit_code=2, stderr=stream(b"\x1b[2Jno\n")))).task("t1").wait()
         self.assertEqual(result.failure, "exited with 2\n\ufffd[2Jno")
+
+
+class Saved(Case):
+    DATA = b"0123456789" * 1_000_000
+
+    def result(self, *answers, **described):
+        self.server = self.node(finished(stdout={**stream(self.DATA, inline=2), **described}), *answers)
+        with mock.patch("ecs._result._MOST_ON_AGENT", 100):
+            result = self.client(self.server).task("t1").wait()
+        self.assertEqual(len(self.server.seen), 1, "large output was fetched before its use")
+        result.record["stored"] = True
+        return result
+
+    def test_a_download_outlasts_breaks_and_an_outage_of_the_store(self):
+        outage = [problem(503, "unreachable", "60")] * 4
+        first = answer(self.DATA[2:5_000_000], 206, length=len(self.DATA) - 2)
+        self.result(*outage, first, *outage, answer(self.DATA[5_000_000:], 206)).save_stdout(self.dir / "out")
+        self.assertTrue((self.dir / "out").read_bytes() == self.DATA)
+        headers, sha256 = self.server.seen[-1].headers, stream(self.DATA)["sha256"]
+        self.assertEqual((headers["Range"], headers["If-Range"]), ("bytes=5000000-", f'"{sha256}"'))
+
+    def test_a_failure_leaves_the_old_file(self):
+        begun = answer(self.DATA[2:9], 206, length=100)
+        for kind, answers in {
+            "hash": [answer(b"x" + self.DATA[3:], 206)],
+            "is lost": [begun, problem(410, "output_lost")],
+            "stopped after 9 of 10000000 bytes": [begun, *[problem(503, "unreachable", "60")] * 6],
+        }.items():
+            (self.dir / "out").write_text("old")
+            self.assertRaisesRegex(ecs.Error, kind, self.result(*answers).save_stdout, self.dir / "out")
+            self.assertEqual({file.name: file.read_text() for file in self.dir.iterdir()}, {"out": "old"})
+
+    def test_what_was_kept_of_truncated_output_is_saved(self):
+        file, result = io.BytesIO(), self.result(answer(self.DATA[2:], 206), truncated=True)
+        self.assertRaises(ecs.OutputTruncated, result.save_stdout, file)
+        self.assertTrue(file.getvalue() == self.DATA)
 
 
 class Followed(Case):
