@@ -30,6 +30,7 @@ import (
 	"ecs/agent/runtime"
 	"ecs/agent/session"
 	"ecs/agent/spool"
+	"ecs/agent/upload"
 	"ecs/agent/warm"
 	"ecs/internal/objectstore"
 	"ecs/internal/task"
@@ -138,6 +139,7 @@ type Agent struct {
 	warm       *warm.Pool
 	prewarmer  *warm.Prewarmer
 	reporter   *session.Reporter
+	uploads    *upload.Service
 	runners    *runner.Factory
 	supervisor *supervisor
 	sender     *handover.Sender
@@ -165,9 +167,10 @@ func New(cfg Config) *Agent {
 	a.lease = lease.New(cfg.Now, a.warm, a.journal, cfg.Log)
 	a.health = health.New(health.Config{Runtime: cfg.Runtime, Images: cfg.Images, Journal: a.journal, Dir: cfg.JournalDir,
 		Disks: cfg.disks, Unfit: cfg.Unfit, Removed: a.warm.Removed, Log: cfg.Log})
+	a.uploads = upload.New(cfg.OpenStore, cfg.Metrics)
 	a.runners = runner.NewFactory(runner.Config{Node: cfg.ID, OutputAddr: cfg.OutputAddr, FilesDir: cfg.FilesDir,
 		Memory: cfg.Capacity.Memory, Removals: cfg.Removals, Runtime: cfg.Runtime, Images: cfg.Images, Warm: a.warm, Spool: cfg.Spool,
-		Journal: a.journal, Lease: a.lease, Reporter: a.reporter, Health: a.health, Log: cfg.Log, Metrics: cfg.Metrics})
+		Uploads: a.uploads, Journal: a.journal, Lease: a.lease, Reporter: a.reporter, Health: a.health, Log: cfg.Log, Metrics: cfg.Metrics})
 	a.supervisor = newSupervisor(a.runners, a.lease, a.reporter, a.journal, cfg.Spool, cfg.Metrics)
 	a.sender, a.receiver = handover.NewSender(cfg.Spool, cfg.Log), handover.NewReceiver(cfg.Spool, cfg.DialAgent, cfg.Log)
 	var spoolFree func() int64

@@ -33,12 +33,15 @@ type Status struct {
 	Unfit      string        // why the node takes no tasks; empty: it does
 	Images     int
 	Handover   Handover // progress of moving this node's output when it leaves
+	// StoreProblem is why the last upload to the object store has failed. It is empty if one has
+	// succeeded since. The node takes tasks all the same.
+	StoreProblem string
 }
 
 // Status can be called at any time and from any goroutine. Before and after Run it
 // reports no attempts.
 func (a *Agent) Status() Status {
-	s := Status{Unreported: a.reporter.Unacknowledged()}
+	s := Status{Unreported: a.reporter.Unacknowledged(), StoreProblem: errorText(a.uploads.Problem())}
 	s.Epoch, s.Contact = a.lease.State()
 	s.Leader, s.Term, s.Connected = a.session.Leader()
 	s.Running, s.Removing = a.supervisor.Running(), int(a.supervisor.removals.Load())

@@ -48,7 +48,7 @@ type Limits struct {
 	Entries int
 }
 
-// OutputLimits returns the limits of a task's outputs.
+// OutputLimits returns the limits of a task's outputs in a cluster without an object store.
 func OutputLimits() Limits {
 	return Limits{Bytes: task.MaxOutputsBytes, Entries: task.MaxOutputsEntries}
 }
@@ -73,7 +73,7 @@ var ErrSpoolFull = errors.New("the node has no room for the outputs: its spool i
 //
 // After an error, of the source, the sink or ctx, the tar is unusable.
 func Collect(ctx context.Context, from Source, paths []string, to Sink, l Limits) (task.Outputs, error) {
-	c := &collector{from: from, to: to, limits: l, sum: sha256.New(), linkable: make(map[[sha256.Size]byte]bool)}
+	c := &collector{from: from, to: to, limits: l, sum: sha256.New(), linkable: make(map[nameHash]bool)}
 	if err := c.reserve(trailer); err != nil {
 		return task.Outputs{}, err
 	}
@@ -111,9 +111,17 @@ type collector struct {
 	// linkable has the entries that a hard link may refer to, with false for those that were
 	// left out. Their names are hashed, because a name may be long and there may be
 	// limits.Entries of them.
-	linkable map[[sha256.Size]byte]bool
+	linkable map[nameHash]bool
 	skipping bool // the last entry was left out, and the next one comes after its content
 	late     bool // the time was over meanwhile
+}
+
+// nameHash is half of a SHA-256, which is enough to tell names apart.
+type nameHash [sha256.Size / 2]byte
+
+func hashOf(name string) nameHash {
+	sum := sha256.Sum256([]byte(name))
+	return nameHash(sum[:])
 }
 
 // add writes everything at p to the tar.
@@ -215,7 +223,7 @@ func (c *collector) hasTarget(h *tar.Header) bool {
 	if h.Typeflag != tar.TypeLink {
 		return true
 	}
-	there, known := c.linkable[sha256.Sum256([]byte(h.Linkname))]
+	there, known := c.linkable[hashOf(h.Linkname)]
 	if known && !there {
 		c.leaveOut(h.Name, 0)
 	}
@@ -251,7 +259,7 @@ func (c *collector) entry(h *tar.Header, content io.Reader) error {
 			return nil
 		}
 		c.leaveOut(h.Name, h.Size)
-		c.linkable[sha256.Sum256([]byte(h.Name))] = false
+		c.linkable[hashOf(h.Name)] = false
 		c.skipping = true
 		return nil
 	}
@@ -271,7 +279,7 @@ func (c *collector) entry(h *tar.Header, content io.Reader) error {
 	}
 	c.done.Entries++
 	if h.Typeflag != tar.TypeDir {
-		c.linkable[sha256.Sum256([]byte(h.Name))] = true
+		c.linkable[hashOf(h.Name)] = true
 	}
 	return c.write(make([]byte, padding))
 }

@@ -61,11 +61,14 @@ type body struct {
 	Result    []byte `json:"result,omitempty"`
 	StartedAt int64  `json:"started_at,omitempty"`
 	EndedAt   int64  `json:"ended_at,omitempty"`
+
+	StoreURL    string `json:"store_url,omitempty"`
+	StoreFolder string `json:"store_folder,omitempty"`
 }
 
 func encode(r Record) ([]byte, error) {
 	b := body{CID: r.CID, Owner: r.Owner, Begun: wire.FromTime(r.Begun), Digest: r.Digest, Output: r.Output, Stop: r.Stop,
-		StartedAt: wire.FromTime(r.StartedAt), EndedAt: wire.FromTime(r.EndedAt)}
+		StartedAt: wire.FromTime(r.StartedAt), EndedAt: wire.FromTime(r.EndedAt), StoreURL: r.StoreURL, StoreFolder: r.StoreFolder}
 	messages := []struct {
 		from proto.Message
 		into *[]byte
@@ -123,7 +126,7 @@ func decode(file []byte) (Record, error) {
 	}
 	r := Record{AttemptID: wire.ToAttemptID(&token), Spec: wire.ToSpec(&spec).Wiped(), CID: b.CID, Owner: b.Owner,
 		Begun: wire.ToTime(b.Begun), Digest: b.Digest, Output: b.Output, Timings: wire.ToTimings(&timings), Stop: b.Stop,
-		StartedAt: wire.ToTime(b.StartedAt), EndedAt: wire.ToTime(b.EndedAt)}
+		StartedAt: wire.ToTime(b.StartedAt), EndedAt: wire.ToTime(b.EndedAt), StoreURL: b.StoreURL, StoreFolder: b.StoreFolder}
 	if b.Result != nil {
 		r.Result = wire.ToResult(&result)
 	}

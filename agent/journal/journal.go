@@ -48,6 +48,8 @@ type Record struct {
 	Digest     string       // the digest of its image
 	Output     string       // the name of its entry in the spool
 	Timings    task.Timings // so far
+	// StoreURL and StoreFolder say where in an object store its result belongs. They may be empty.
+	StoreURL, StoreFolder string
 	// Stop is set if the agent was ending the attempt.
 	Stop *Stop
 	// Result is set once the attempt has ended, with the times below.

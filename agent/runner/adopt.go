@@ -8,11 +8,13 @@ import (
 
 	"ecs/agent/journal"
 	"ecs/agent/runtime"
+	"ecs/agent/upload"
 )
 
 // Adopt returns the runner of an attempt that an earlier process started. ctx is as for New.
 func (f *Factory) Adopt(ctx context.Context, left journal.Record) *Runner {
-	r := f.New(ctx, Assignment{ID: left.AttemptID, Spec: left.Spec, CID: left.CID, Owner: left.Owner})
+	r := f.New(ctx, Assignment{ID: left.AttemptID, Spec: left.Spec, CID: left.CID, Owner: left.Owner,
+		Store: upload.Place{URL: left.StoreURL, Folder: left.StoreFolder}})
 	r.left, r.arrival = &left, nil // the container has its files already
 	r.record.base.Begun, r.record.base.Digest = left.Begun, left.Digest
 	r.times.Timings, r.times.startedAt = left.Timings, left.Begun
@@ -57,10 +59,10 @@ func (r *Runner) adoptOnce(stdout, stderr int64) (runtime.Container, error) {
 // reopen reopens the output, and returns how much of each stream has been received.
 func (r *Runner) reopen() (stdout, stderr int64) {
 	var err error
-	r.entry, stdout, stderr, err = r.cfg.Spool.Reopen(r.assigned.ID, r.left.Output, r.assigned.Spec.MaxOutput)
+	r.entry, stdout, stderr, err = r.cfg.Spool.Reopen(r.assigned.ID, r.left.Output, r.maxSpooled())
 	if err != nil {
 		r.log.Error("the output from before the restart is lost", "err", err)
-		r.entry = r.cfg.Spool.Create(r.assigned.ID, r.assigned.Spec.MaxOutput)
+		r.entry = r.cfg.Spool.Create(r.assigned.ID, r.maxSpooled())
 		return 0, 0
 	}
 	return stdout, stderr

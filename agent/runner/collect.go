@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	// collectTimeout limits the collection of an attempt's files. Before that, the attempt
-	// waits at most collectWait for a free slot.
+	// collectTimeout limits the collection of an attempt's files into the spool. Before that, the
+	// attempt waits at most collectWait for a free slot. An upload takes no slot, and may take
+	// collectTimeout for each piece.
 	collectTimeout = 30 * time.Second
 	collectWait    = 45 * time.Second
 	// collectSlots is how many attempts collect files at the same time, which needs the
@@ -41,10 +42,7 @@ func (r *Runner) collect(outcome task.Outcome) *task.Outputs {
 	began := time.Now()
 	kept, err := r.collectUntilStopped()
 	took := time.Since(began)
-	if !r.times.endedAt.IsZero() {
-		r.times.Output += time.Since(r.times.endedAt)
-		r.times.endedAt = time.Now()
-	}
+	r.times.addOutput()
 	switch {
 	case r.life.abandoned():
 		return nil
@@ -70,14 +68,28 @@ func (r *Runner) collectUntilStopped() (task.Outputs, error) {
 	ctx, cut := context.WithCancelCause(within)
 	defer cut(nil)
 	r.cancelCollect.Store(&cut)
-	return r.collector.collect(ctx, r.container.handle, r.assigned.Spec.Outputs, r.entry)
+	if r.upload != nil {
+		return r.collectToStore(ctx)
+	}
+	return r.collectToSpool(ctx, r.spoolLimits())
+}
+
+// spoolLimits returns the limits of the task's files in a cluster without an object store.
+func (r *Runner) spoolLimits() files.Limits {
+	limits := files.OutputLimits()
+	limits.Bytes = min(limits.Bytes, r.assigned.Spec.OutputsLimit())
+	return limits
+}
+
+func (r *Runner) collectToSpool(ctx context.Context, limits files.Limits) (task.Outputs, error) {
+	return r.collector.collect(ctx, r.container.handle, r.assigned.Spec.Outputs, r.entry, limits)
 }
 
 // collector is a semaphore that limits how many attempts of a node collect files at the same time.
 type collector chan struct{}
 
 // collect waits for a free slot, and then stores the files at the paths in the spool.
-func (slots collector) collect(ctx context.Context, from files.Source, paths []string, entry *spool.Entry) (task.Outputs, error) {
+func (slots collector) collect(ctx context.Context, from files.Source, paths []string, entry *spool.Entry, limits files.Limits) (task.Outputs, error) {
 	select {
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
@@ -92,7 +104,7 @@ func (slots collector) collect(ctx context.Context, from files.Source, paths []s
 	if err != nil {
 		return task.Outputs{}, err
 	}
-	kept, err := files.Collect(ctx, from, paths, to, files.OutputLimits())
+	kept, err := files.Collect(ctx, from, paths, to, limits)
 	if err == nil {
 		err = to.Keep()
 	}

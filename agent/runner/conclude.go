@@ -19,12 +19,13 @@ const (
 )
 
 // conclude makes sure that the attempt has ended, and returns the result to report, or
-// nil if the attempt was abandoned. A repeatable result is not in the journal yet.
+// nil if the attempt was abandoned. spooled means that callers may need what only the spool has. A
+// repeatable result is not in the journal yet.
 //
 // After an infrastructure outcome the leader may place the next attempt at once, so it is
 // never reported before the engine has confirmed the end. Other outcomes are final: after
 // confirmTimeout they are reported without the confirmation.
-func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, repeatable bool) {
+func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, spooled, repeatable bool) {
 	result = resultOf(exit, err)
 	if result.Outcome == task.Interrupted {
 		r.cfg.Health.AttemptInterrupted()
@@ -40,36 +41,36 @@ func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, re
 	}
 	result.Outputs = r.collect(result.Outcome)
 	r.entry.KeepFor(r.assigned.Spec.Retention)
-	stdout, stderr := r.entry.Finish()
+	result.Stdout, result.Stderr = r.entry.Finish()
+	describeLimit(result, r.assigned.Spec.Timeouts)
+	r.finishUpload(result)
 	if !r.cfg.Lease.Release(r.assigned.ID) || r.life.abandoned() {
 		r.life.abandon(lease.ErrLapsed)
 		r.log.Info("attempt abandoned", "why", context.Cause(r.life.attempt))
 		if r.container.ensureEnded(r.life.agent) {
 			r.forget()
 		}
-		return nil, false
+		return nil, false, false
 	}
 	if r.times.endedAt.IsZero() {
 		r.times.endedAt = time.Now()
 	}
-	describeLimit(result, r.assigned.Spec.Timeouts)
 	result.Attempt, result.ImageDigest = r.assigned.ID.Attempt, r.record.base.Digest
 	result.Usage = exit.Usage
 	if r.assigned.Spec.User == "" {
 		result.ImageUser = runtime.Reason(exit.User) // an image may name a very long one
 	}
-	result.Stdout, result.Stderr = stdout, stderr
-	if !r.entry.InHead() {
+	if spooled = len(result.OnlyOnAgent()) > 0 || r.entry.HasWindow(); spooled {
 		result.Node, result.OutputAddr = r.cfg.Node, r.cfg.OutputAddr
 	}
 	// The container can repeat this exit and output for a process that adopts it. Usually the
 	// leader answers before the result needs to be written to the journal.
-	repeatable = err == nil && exit.Repeatable && r.entry.InHead()
+	repeatable = err == nil && exit.Repeatable && !spooled && !result.UsesStore()
 	if !repeatable {
 		r.record.writeResult(result)
 	}
 	r.log.Info("attempt ended", "outcome", result.Outcome, "code", result.ExitCode, "reason", result.Reason, "ran", r.times.Run)
-	return result, repeatable
+	return result, spooled, repeatable
 }
 
 // report sends the result to the leader. It returns when that is committed, or after a

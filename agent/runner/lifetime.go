@@ -21,6 +21,8 @@ type lifetime struct {
 	work    context.Context         // ends also when the attempt is stopped
 	abandon context.CancelCauseFunc // ends the attempt without a report
 	stop    context.CancelCauseFunc // takes a *Stopped or errLeaving
+	staying context.Context         // ends with attempt, and when the node leaves
+	leave   context.CancelCauseFunc // takes errLeaving
 
 	killAt   atomic.Pointer[time.Time] // when a program that is being stopped is killed
 	hastened chan struct{}             // one slot: killAt was set, or is earlier than before
@@ -30,6 +32,7 @@ func newLifetime(agent context.Context, id task.AttemptID, held *lease.Lease) *l
 	l := &lifetime{id: id, lease: held, agent: agent, hastened: make(chan struct{}, 1)}
 	l.attempt, l.abandon = context.WithCancelCause(agent)
 	l.work, l.stop = context.WithCancelCause(l.attempt)
+	l.staying, l.leave = context.WithCancelCause(l.attempt)
 	return l
 }
 

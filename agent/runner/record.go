@@ -90,3 +90,11 @@ func (t *timeline) noteExit(exit runtime.Exit) {
 	}
 	t.Start = max(0, min(t.Start, t.endedAt.Sub(asked)-t.Run-t.Output))
 }
+
+// addOutput counts the time since the program's end as the time for keeping its output and files.
+func (t *timeline) addOutput() {
+	if !t.endedAt.IsZero() {
+		t.Output += time.Since(t.endedAt)
+		t.endedAt = time.Now()
+	}
+}

@@ -1,5 +1,5 @@
 // Package runner runs one attempt: it gets the image and a container, starts the program, waits for
-// its end, collects its files, reports the result and removes the container.
+// its end, collects its files, uploads them if the cluster has an object store, reports the result and removes the container.
 //
 // A Runner takes these steps in one goroutine. Its lifetime says whether it may continue, a launcher
 // starts the program, its container tracks what the engine has confirmed, and its recorder writes
@@ -23,6 +23,7 @@ import (
 	"ecs/agent/lease"
 	"ecs/agent/runtime"
 	"ecs/agent/spool"
+	"ecs/agent/upload"
 	"ecs/agent/warm"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
@@ -42,6 +43,7 @@ type Assignment struct {
 	Secrets    task.Secrets
 	CID, Owner string
 	Trace      string // W3C traceparent, or empty
+	Store      upload.Place
 }
 
 // Reporter sends the statuses of attempts to the leader. It is implemented by *session.Reporter.
@@ -66,6 +68,7 @@ type Config struct {
 	Images               images.Provider
 	Warm                 *warm.Pool
 	Spool                *spool.Spool
+	Uploads              *upload.Service
 	Journal              *journal.Journal
 	Lease                *lease.Lease
 	Reporter             Reporter
@@ -114,8 +117,10 @@ type Runner struct {
 	record        recorder
 	times         timeline
 	entry         *spool.Entry
-	securing      sync.WaitGroup // calls of entry.Secure
-	endPreemption func()         // lets the pool start warm containers again, and removals proceed
+	upload        *upload.Attempt // nil if the cluster has no object store
+	incomplete    bool            // files were left out because the object store failed
+	securing      sync.WaitGroup  // calls of entry.Secure
+	endPreemption func()          // lets the pool start warm containers again, and removals proceed
 }
 
 // New returns the runner of a new attempt. ctx outlives the attempt. When it ends, the runner
@@ -133,7 +138,7 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 		}
 	}}
 	r.record = recorder{journal: f.cfg.Journal, log: log, times: &r.times,
-		base: journal.Record{AttemptID: a.ID, Spec: a.Spec, CID: a.CID, Owner: a.Owner}}
+		base: journal.Record{AttemptID: a.ID, Spec: a.Spec, CID: a.CID, Owner: a.Owner, StoreURL: a.Store.URL, StoreFolder: a.Store.Folder}}
 	if a.Spec.AwaitFiles {
 		r.arrival = files.NewArrival()
 	}
@@ -150,14 +155,17 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 	r.endPreemption = func() { calm(); started() }
 	defer r.endPreemption()
 	exit, err := r.execute()
-	result, repeatable := r.conclude(exit, err)
+	result, spooled, repeatable := r.conclude(exit, err)
+	if r.upload != nil {
+		r.upload.Close()
+	}
 	if result == nil {
 		over(nil, false)
 	} else {
 		// If the program will be run again, the task's record does not contain this attempt's
 		// output, so clients that follow the task read it from the spool.
 		again := r.assigned.Spec.ProgramRetries > 0 && r.assigned.Spec.ProgramFailed(result)
-		over(result, again || !r.entry.InHead())
+		over(result, again || spooled)
 		r.report(result, repeatable)
 	}
 	if r.container.exists() {
@@ -179,7 +187,7 @@ func (r *Runner) execute() (runtime.Exit, error) {
 	reserve := sync.OnceFunc(func() { release = r.cfg.Warm.Reserve(r.assigned.Spec.Resources.Memory) })
 	begin := func() error { return r.launch(reserve) }
 	if r.left == nil {
-		r.entry = r.cfg.Spool.Create(r.assigned.ID, r.assigned.Spec.MaxOutput)
+		r.entry = r.cfg.Spool.Create(r.assigned.ID, r.maxSpooled())
 	} else {
 		r.endPreemption()
 		reserve()
@@ -188,6 +196,7 @@ func (r *Runner) execute() (runtime.Exit, error) {
 	}
 	r.entry.ChargeTo(r.assigned.Owner)
 	r.record.base.Output = r.entry.Name()
+	r.beginUpload()
 	defer r.awaitReader()()
 	err := begin()
 	close(r.settled)
@@ -196,6 +205,9 @@ func (r *Runner) execute() (runtime.Exit, error) {
 	}
 	return r.wait()
 }
+
+// maxSpooled is how much of each stream the spool keeps. Only an object store keeps more.
+func (r *Runner) maxSpooled() int64 { return min(r.assigned.Spec.MaxOutput, task.MaxOutput) }
 
 func (r *Runner) launch(reserveMemory func()) error {
 	l := launcher{Assignment: r.assigned, cfg: r.cfg, log: r.log, life: r.life, container: &r.container, record: &r.record,
@@ -268,8 +280,9 @@ func (r *Runner) Abandoned() error { return context.Cause(r.life.attempt) }
 func (r *Runner) Stop(why *Stopped, grace time.Duration) { r.life.askToEnd(why, grace) }
 
 // EndForLeaving ends the attempt because the node leaves. There is no report, unless the
-// program has ended and only its files are missing.
+// program has ended and only its files or their upload are missing.
 func (r *Runner) EndForLeaving() {
+	r.life.leave(errLeaving)
 	switch cut := r.cancelCollect.Load(); {
 	case cut != nil:
 		(*cut)(errLeaving)

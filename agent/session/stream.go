@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ecs/agent/runner"
+	"ecs/agent/upload"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	"ecs/internal/version"
@@ -237,7 +238,8 @@ func (l *leaderStream) handle(m *ecsv1.ControlMessage) (answered bool, err error
 }
 
 func (l *leaderStream) assign(a *ecsv1.Assignment) error {
-	o := runner.Assignment{ID: wire.ToAttemptID(a.GetToken()), Spec: wire.ToSpec(a.GetSpec()), CID: a.GetCid(), Owner: a.GetOwner(), Trace: a.GetTrace()}
+	o := runner.Assignment{ID: wire.ToAttemptID(a.GetToken()), Spec: wire.ToSpec(a.GetSpec()), CID: a.GetCid(), Owner: a.GetOwner(), Trace: a.GetTrace(),
+		Store: upload.Place{URL: a.GetObjectStore(), Folder: a.GetObjectFolder()}}
 	if secrets := wire.ToSecrets(a.GetSecrets()); secrets != nil {
 		o.Secrets = *secrets
 	}

@@ -56,15 +56,9 @@ func (e *Entry) Finish() (stdout, stderr task.Stream) {
 	return e.result[0], e.result[1]
 }
 
-// InHead reports whether the task's record contains all the output that is kept, so that
-// nothing is left to fetch. Call it after Finish.
-func (e *Entry) InHead() bool {
-	for i, s := range e.record.streams {
-		if e.result[i].Kept > int64(len(e.result[i].Head)) || s.hasWindow() {
-			return false
-		}
-	}
-	return !e.record.tar.inFile()
+// HasWindow reports whether an attached reader may still fetch output that is not kept.
+func (e *Entry) HasWindow() bool {
+	return e.record.streams[0].hasWindow() || e.record.streams[1].hasWindow()
 }
 
 // record is the part of an entry that the spool keeps.
@@ -161,9 +155,14 @@ func (r *record) persist() error {
 	return r.remove(suffixCounts)
 }
 
+// mayHave reports whether a file may exist.
+func (r *record) mayHave(suffix string) bool {
+	return r.made.Load()&(1<<slices.Index(suffixes(), suffix)) != 0
+}
+
 // remove removes a file if it may exist.
 func (r *record) remove(suffix string) error {
-	if r.made.Load()&(1<<slices.Index(suffixes(), suffix)) == 0 {
+	if !r.mayHave(suffix) {
 		return nil
 	}
 	if err := os.Remove(r.path(suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -21,7 +21,8 @@ import (
 // An entry has the files <name>.stdout, <name>.stderr and <name>.outputs (the tar of the
 // task's files). While it is live, <name>.counts says what its streams have received and what the
 // files must hold. What the files don't hold may be in <name>.stdout-window and
-// <name>.stderr-window, for attached readers. When it has finished, <name>.meta is written last,
+// <name>.stderr-window, for attached readers and a Drain. A Drain keeps its mark in <name>.stdout-mark or
+// <name>.stderr-mark. When the entry has finished, <name>.meta is written last,
 // with the checksums of the files. Files without a meta file belong to a live entry or are left over.
 const (
 	suffixStdout  = ".stdout"
@@ -31,10 +32,12 @@ const (
 	suffixCounts  = ".counts"
 	// suffixWindow follows that of a stream, see live.
 	suffixWindow = "-window"
+	suffixMark   = "-mark" // likewise, see Drain
 )
 
 func suffixes() []string {
-	return []string{suffixMeta, suffixStdout, suffixStderr, suffixOutputs, suffixCounts, suffixStdout + suffixWindow, suffixStderr + suffixWindow}
+	return []string{suffixMeta, suffixStdout, suffixStderr, suffixOutputs, suffixCounts, suffixStdout + suffixWindow, suffixStderr + suffixWindow,
+		suffixStdout + suffixMark, suffixStderr + suffixMark}
 }
 
 // fileName returns a name that no other entry has, now or after a restart. The serial

@@ -20,6 +20,7 @@ const (
 // while there is such a reader or one is awaited.
 type live struct {
 	readers map[*reader]bool
+	drain   *reader // the position of a Drain that gets more than is kept, or nil
 	// awaited is the offset at which an expected reader will continue, and until is when the
 	// wait for it ends.
 	awaited int64
@@ -76,8 +77,10 @@ func (l *live) wake() (waited bool) {
 	return true
 }
 
-// wanted reports whether there is an attached reader, or one is awaited.
-func (l *live) wanted(now time.Time) bool { return len(l.readers) > 0 || now.Before(l.until) }
+// wanted reports whether there is an attached reader or a Drain, or a reader is awaited.
+func (l *live) wanted(now time.Time) bool {
+	return len(l.readers) > 0 || l.drain != nil || now.Before(l.until)
+}
 
 func (s *stream) attach(r *reader) {
 	s.mu.Lock()
@@ -155,15 +158,19 @@ func (s *stream) behind(now time.Time) (moved <-chan struct{}, until time.Time) 
 			until = end
 		}
 	}
-	for r := range l.readers {
-		if !tooFar(r.taken) {
-			continue
+	await := func(r *reader) {
+		if r == nil || !tooFar(r.taken) {
+			return
 		}
 		if r.behind.IsZero() {
 			r.behind = now
 		}
 		consider(r.behind.Add(readerTimeout))
 	}
+	for r := range l.readers {
+		await(r)
+	}
+	await(l.drain)
 	if tooFar(l.awaited) {
 		consider(l.until)
 	}

@@ -196,10 +196,15 @@ func (s *stream) view(offset int64, follow, attached bool) view {
 		v.end, v.base = s.mu.bytes, s.mu.live.base
 	}
 	if follow && offset >= v.end && !v.ended && !v.lost {
-		if s.mu.changed == nil {
-			s.mu.changed = make(chan struct{})
-		}
-		v.changed = s.mu.changed
+		v.changed = s.changedLocked()
 	}
 	return v
+}
+
+// changedLocked returns a channel that is closed at the stream's next change.
+func (s *stream) changedLocked() <-chan struct{} {
+	if s.mu.changed == nil {
+		s.mu.changed = make(chan struct{})
+	}
+	return s.mu.changed
 }

@@ -10,7 +10,7 @@
 // Writers never fail: output that exceeds the task's limit, the spool's limit or the disk is
 // counted and dropped, and the stream is marked as truncated. It is always the beginning of a
 // stream that is kept. Writers wait only for attached readers, who get what is not kept, too:
-// see Attach.
+// see Attach and Drain.
 //
 // A full spool evicts the oldest finished entry of the owner that uses the most of the limit that
 // is reached. Live entries count towards their owner's bytes, but are never evicted. No output
@@ -47,10 +47,10 @@ var ErrRequest = errors.New("invalid request for output")
 
 // The names of the streams that can be read.
 const (
-	Stdout = "stdout"
-	Stderr = "stderr"
+	Stdout = task.StreamStdout
+	Stderr = task.StreamStderr
 	// Outputs is the tar of the task's files.
-	Outputs = "outputs"
+	Outputs = task.StreamOutputs
 )
 
 const (

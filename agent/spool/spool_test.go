@@ -101,13 +101,13 @@ func TestBytesAreKeptExactly(t *testing.T) {
 				out, errs := e.Finish()
 				wantStream(t, out, wrote, kept)
 				wantStream(t, errs, nil, nil)
-				if want := size <= task.HeadBytes; e.InHead() != want {
-					t.Errorf("got InHead %v, want %v", e.InHead(), want)
+				if want := size <= task.HeadBytes; inHead(e) != want {
+					t.Errorf("got InHead %v, want %v", inHead(e), want)
 				}
-				if files, _ := os.ReadDir(dir); len(files) > 0 && e.InHead() {
+				if files, _ := os.ReadDir(dir); len(files) > 0 && inHead(e) {
 					t.Errorf("got %d files for output that fits the head, want none", len(files))
 				}
-				if _, disk := s.Usage(); e.InHead() && disk > 0 {
+				if _, disk := s.Usage(); inHead(e) && disk > 0 {
 					t.Errorf("got %d bytes accounted for output that fits the head, want none", disk)
 				}
 				got, last, err := read(s, attemptID(1), spool.Stdout, 0, 0, false)
@@ -348,4 +348,10 @@ func TestMemoryDoesNotGrowWithOutput(t *testing.T) {
 	if per > 1 {
 		t.Errorf("got %.1f allocations per write, want at most 1", per)
 	}
+}
+
+// inHead reports whether the task's record would contain all that a finished entry keeps.
+func inHead(e *Entry) bool {
+	stdout, stderr := e.Finish()
+	return stdout.Kept == int64(len(stdout.Head)) && stderr.Kept == int64(len(stderr.Head)) && !e.record.tar.inFile()
 }

@@ -37,7 +37,7 @@ func TestTarIsReadInRangesAndSurvivesARestart(t *testing.T) {
 	data := noise(3, 100_000)
 	collected(t, e, data)
 	e.Finish()
-	if e.InHead() {
+	if inHead(e) {
 		t.Error("got it all in the record, want the tar to be fetched")
 	}
 	for _, s := range []*spool.Spool{s, open(t, dir, big)} {
@@ -81,7 +81,7 @@ func TestTarIsChargedToTheSpool(t *testing.T) {
 	}
 	tar.Drop()
 	e.Finish()
-	if _, disk := s.Usage(); disk != 0 || !e.InHead() {
+	if _, disk := s.Usage(); disk != 0 || !inHead(e) {
 		t.Errorf("got %d bytes accounted for a tar that was dropped", disk)
 	}
 	s.Release(attemptID(1))

@@ -1,0 +1,74 @@
+package upload
+
+import (
+	"context"
+	"time"
+
+	"ecs/agent/files"
+	"ecs/internal/objectstore"
+	"ecs/internal/task"
+)
+
+// filesPatience is how long the upload of files waits for a store that accepts nothing, if the files
+// would not fit into the spool. The container keeps them meanwhile.
+const filesPatience = 10 * time.Minute
+
+// Files is the request to upload the files of a container whose program has ended.
+type Files struct {
+	From   files.Source
+	Paths  []string
+	Limits files.Limits
+	// Silence is how long the container may deliver nothing that is kept.
+	Silence time.Duration
+	// Room is how many bytes the spool would take instead. For more, the upload waits much longer for
+	// a store that fails.
+	Room int64
+}
+
+// Files collects files into the store. The error is objectstore.ErrStalled, ErrUnusable, or one of
+// files.Collect. waitedLong then tells that waiting for the store would be of no further use.
+func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, waitedLong bool, err error) {
+	if a.broken != nil {
+		return task.Outputs{}, true, a.broken
+	}
+	name := objectstore.NewName(task.StreamOutputs)
+	// The Writer outlives the time limit of the collection, after which Collect may still end the tar.
+	to := &sink{to: a.uploader.Writer(ctx, a.folder, name, 0), room: f.Room, silence: f.Silence}
+	defer to.to.Discard()
+	collecting, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	to.silent = time.AfterFunc(f.Silence, func() { cancel(files.ErrCollectTimeout) })
+	defer to.silent.Stop()
+	if stored, err = files.Collect(collecting, f.From, f.Paths, to, f.Limits); err == nil {
+		err = to.to.Close()
+	}
+	if err != nil {
+		a.failed(task.StreamOutputs, err)
+		return task.Outputs{}, to.room < 0, err
+	}
+	stored.Stored = name
+	return stored, false, nil
+}
+
+// sink writes a tar to the store.
+type sink struct {
+	to      *objectstore.Writer
+	room    int64 // how much more the spool would take
+	silence time.Duration
+	silent  *time.Timer // ends the collection; it does not run while the store is awaited
+}
+
+// Reserve implements files.Sink.
+func (s *sink) Reserve(n int64) bool {
+	if s.room -= n; s.room < 0 {
+		s.to.Patience = filesPatience
+	}
+	return true
+}
+
+// Write implements files.Sink.
+func (s *sink) Write(p []byte) (int, error) {
+	s.silent.Stop()
+	defer s.silent.Reset(s.silence)
+	return s.to.Write(p)
+}
