@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"ecs/control/relay"
 	"ecs/control/scheduler"
 	"ecs/internal/wait"
 )
@@ -77,7 +76,7 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	g.Go(func() error { return s.scheduler.Schedule(ctx) })
 	g.Go(func() error { return s.scheduler.Reap(ctx, cmp.Or(s.cfg.MaxFinished, scheduler.DefaultMaxFinished)) })
 	g.Go(func() error { return s.batches.Feed(ctx) })
-	g.Go(func() error { return s.batches.SendFiles(ctx, relay.New(s.peers, s.agents)) })
+	g.Go(func() error { return s.batches.SendFiles(ctx, s.relay) })
 	g.Go(func() error { return s.roster.KeepVoters(ctx) })
 	g.Go(func() error { return s.roster.ForgetGone(ctx) })
 	g.Go(func() error { return s.rotator.Lead(ctx) })
@@ -85,5 +84,6 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	g.Go(func() error { return s.upgrader.Lead(ctx) })
 	g.Go(func() error { return s.comparer.Lead(ctx) })
 	g.Go(func() error { return s.webhooks.Lead(ctx) })
+	g.Go(func() error { return s.cleaner.Lead(ctx) })
 	return g.Wait()
 }

@@ -59,9 +59,8 @@ func (s *Server) handlerFor(callers api.Authenticator) (*api.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	streams := relay.New(s.peers, s.agents)
 	cfg := api.Config{
-		Tasks: s.intake, Queue: s.intake, Batches: s.batches, Reader: s.peers, Explainer: s.scheduler, Images: s.scheduler, Outputs: streams, Inputs: streams, Tunnels: streams, Agents: streams,
+		Tasks: s.intake, Queue: s.intake, Batches: s.batches, Reader: s.peers, Explainer: s.scheduler, Images: s.scheduler, Outputs: s.relay, Inputs: s.relay, Tunnels: s.relay, Agents: s.relay,
 		Logs:    relay.NewLogs(s.cfg.ID, s.cfg.Recent, s.store.Snapshot, s.directory, s.controls, s.agents),
 		Cluster: s, Keys: s.keys, Authority: s.authority, Sealer: s.cfg.Seal, Auth: callers,
 		Metrics: s.cfg.MetricsHandler, Log: s.cfg.Log, Version: s.cfg.Version, Stats: s.cfg.Metrics, Audit: s.cfg.Audit, AuditArgv: s.cfg.AuditArgv,
@@ -69,7 +68,7 @@ func (s *Server) handlerFor(callers api.Authenticator) (*api.Handler, error) {
 		Pages:    func(w http.ResponseWriter, r *http.Request, v *api.Visit) { pages.Serve(w, r, v) },
 		BackedUp: s.health.BackedUp,
 		E2B:      s.cfg.E2B,
-		Objects:  s.objects,
+		Objects:  s.objects, Monitor: s.monitor, Copier: s.copier,
 		Webhooks: api.Webhooks{Guard: s.cfg.WebhookGuard, Tries: s.webhooks.LeadersTries(s.peers)},
 		NewID:    func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) },
 	}

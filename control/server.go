@@ -22,6 +22,7 @@ import (
 	"ecs/control/objects"
 	"ecs/control/peer"
 	"ecs/control/place"
+	"ecs/control/relay"
 	"ecs/control/replica"
 	"ecs/control/scheduler"
 	"ecs/control/state"
@@ -62,7 +63,11 @@ type Server struct {
 	tasklog   *tasklog.Logger
 	webhooks  *webhook.Sender
 
+	relay   *relay.Relay
 	objects *objects.Store // nil: there is none
+	monitor *objects.Monitor
+	copier  *objects.Copier
+	cleaner *objects.Cleaner
 
 	keyring   *auth.Keyring // nil if Config.Auth is set
 	keys      *auth.Keys
@@ -82,9 +87,12 @@ func New(cfg Config) (*Server, error) {
 	s.directory = peer.NewDirectory(cfg.ID, s.replica, s.members)
 	s.peers = peer.NewClient(s.replica, s.store, s.directory, s.controls, cfg.Log)
 	s.objects = objects.NewStore(cfg.Objects, s.store.Snapshot)
+	s.relay = relay.New(s.peers, s.agents, s.objects, cfg.Log)
+	s.monitor, s.cleaner = objects.NewMonitor(s.objects, cfg.Log), objects.NewCleaner(s.objects, s.peers, cfg.Log)
+	s.copier = objects.NewCopier(s.objects, s.monitor, s.peers, s.relay.Fetch, cfg.Log)
 
 	s.sessions = dispatch.New(dispatch.Config{Log: s.replica, Snapshot: s.store.Snapshot, LeaderAddr: s.directory.Leader,
-		Peer: cfg.Peer, OpenSecrets: s.openSecrets, Now: cfg.Now, Logger: cfg.Log, Metrics: cfg.Metrics})
+		Peer: cfg.Peer, OpenSecrets: s.openSecrets, Objects: s.objects, Now: cfg.Now, Logger: cfg.Log, Metrics: cfg.Metrics})
 	s.intake = intake.New(s.peers, s.replica, s.store, cfg.Log)
 	s.scheduler = scheduler.New(s.peers, s.sessions, cfg.Log, cfg.Metrics)
 	s.batches = batch.New(s.peers, place.Possible, cfg.Seal, cfg.Log)
@@ -114,7 +122,8 @@ func New(cfg Config) (*Server, error) {
 		Raft: s.replica, Peers: s.peers, Directory: s.directory, Log: cfg.Log})
 	s.health = health.New(health.Config{ID: cfg.ID, Name: cfg.Name, Cluster: cfg.Cluster, Version: cfg.Version, DataDir: cfg.DataDir,
 		Raft: s.replica, Gossip: s.members, Peers: s.peers, Directory: s.directory, Draining: s.departure.Draining,
-		Rotation: s.rotator.Status, Comparison: s.comparer.Last, NotAfter: cfg.NotAfter, PublicNotAfter: cfg.PublicNotAfter})
+		Rotation: s.rotator.Status, Comparison: s.comparer.Last, NotAfter: cfg.NotAfter, PublicNotAfter: cfg.PublicNotAfter,
+		Objects: s.objects, Monitor: s.monitor, Copier: s.copier})
 	return s, nil
 }
 
@@ -152,6 +161,7 @@ func (s *Server) applied(term uint64, sn *state.Snapshot) {
 		s.history.Finished(ended)
 	}
 	s.intake.Applied(sn)
+	s.cleaner.Applied(sn)
 }
 
 func (s *Server) gossipConfig() gossip.Config {
@@ -206,6 +216,8 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(func() error { return s.terms(life) })
 	g.Go(func() error { return s.peers.Run(life) })
 	g.Go(func() error { return s.tasklog.Run(life) })
+	g.Go(func() error { return s.monitor.Run(life) })
+	g.Go(func() error { return s.copier.Run(life, s.peers.Leads) })
 	g.Go(func() error { return s.authority.EnforceRevocations(life, s.cfg.Guard) })
 	open, closePublic := context.WithCancel(life)
 	defer closePublic()

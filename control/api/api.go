@@ -60,6 +60,8 @@ type Config struct {
 	History   *history.History // nil: an empty one
 	Change    Change
 	Objects   *objects.Store // nil: the cluster has no object store
+	Monitor   *objects.Monitor
+	Copier    *objects.Copier
 
 	// Limits are the limits for callers. The zero value is no limits.
 	Limits Limits
@@ -145,6 +147,7 @@ func New(cfg Config) *Handler {
 		join:        &joinHandler{authority: cfg.Authority, state: view, guesses: limit.New(limit.MaxCallers), log: log},
 		revocations: &revocationHandler{authority: cfg.Authority, cluster: cfg.Cluster, state: view, log: log},
 		logs:        &logHandler{logs: cfg.Logs, callers: callers},
+		store:       &storeHandler{store: cfg.Objects, monitor: cfg.Monitor, copier: cfg.Copier, state: view},
 		webhooks:    &webhookHandler{webhooks: cfg.Webhooks, change: cfg.Change, state: view},
 	}
 	router, open := newRouter(all.routes(), problems)

@@ -100,11 +100,13 @@ func (h *outputHandler) finishedOutput(w http.ResponseWriter, r *http.Request, t
 		}
 	}
 	if n > 0 && offset+n > int64(len(st.Head)) {
-		if err := h.output.Check(r.Context(), t, name); err != nil {
+		if err := h.output.Check(r.Context(), t, name, offset); err != nil {
 			return err
 		}
 	}
+	send := h.output.Copy
 	if status == http.StatusPartialContent {
+		send = h.output.CopyRange
 		w.Header().Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", offset, offset+n-1, st.Kept))
 	}
 	w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
@@ -112,7 +114,7 @@ func (h *outputHandler) finishedOutput(w http.ResponseWriter, r *http.Request, t
 	if r.Method == http.MethodHead || n == 0 {
 		return nil
 	}
-	err := h.output.Copy(r.Context(), t, name, offset, n, func(data []byte) error {
+	err := send(r.Context(), t, name, offset, n, func(data []byte) error {
 		_, err := w.Write(data)
 		return err
 	})

@@ -46,6 +46,7 @@ type resources struct {
 	revocations *revocationHandler
 	logs        *logHandler
 	webhooks    *webhookHandler
+	store       *storeHandler
 }
 
 // routes returns all routes. openapi.yaml describes them, and roleFor says who may use them.
@@ -103,6 +104,8 @@ func (h resources) routes() []route {
 		{get, "/v2/containers", h.containers.list, false},
 		{get, "/v2/images", h.images.list, false},
 		{post, "/v2/images/warm", noQuery(h.images.warm), false},
+		{get, "/v2/store", noQuery(h.store.get), false},
+		{post, "/v2/store/check", noBody(noQuery(h.store.check)), false},
 		{get, "/v2/cluster", noQuery(h.cluster.get), false},
 		{post, "/v2/cluster/snapshot", noBody(noQuery(h.cluster.snapshot)), false},
 		{post, "/v2/cluster/gossip-key", noBody(noQuery(h.cluster.rotateGossipKey)), false},
@@ -145,9 +148,10 @@ func roleFor(rt route) access.Role {
 	}
 	switch {
 	case under("/v2/tasks"), under("/v2/batches"), under("/v1.0"), under("/v1.1"), under("/v2/logs"), under("/v2/webhooks"),
-		under("/v2/overview"), under("/v2/dashboard"):
+		under("/v2/overview"), under("/v2/dashboard"), rt.path == "/v2/store":
 		return access.Run
-	case under("/v2/nodes") && !strings.HasSuffix(rt.path, "/leave"), under("/v2/containers"), under("/v2/images"), under("/metrics"), under("/v2/cluster") && read:
+	case under("/v2/nodes") && !strings.HasSuffix(rt.path, "/leave"), under("/v2/containers"), under("/v2/images"), under("/metrics"),
+		under("/v2/store"), under("/v2/cluster") && read:
 		return access.Operate
 	case rt.path == "/v2/cluster/snapshot":
 		return access.Backup

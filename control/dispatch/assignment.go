@@ -34,6 +34,9 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 		return nil, &task.Result{Outcome: task.Interrupted, Reason: "the agent's version can't " + lacks + ": install a newer one on it"}
 	}
 	a.Spec = wire.FromSpec(spec)
+	if folder, ok := s.cfg.Objects.Folder(t.ID); ok {
+		a.ObjectStore, a.ObjectFolder = s.cfg.Objects.URL(), folder.Path
+	}
 	return &ecsv1.ControlMessage{Kind: &ecsv1.ControlMessage_Assignment{Assignment: a}}, nil
 }
 

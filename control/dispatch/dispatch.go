@@ -17,6 +17,7 @@ import (
 
 	"github.com/armon/go-metrics"
 
+	"ecs/control/objects"
 	"ecs/control/state"
 	"ecs/internal/pki"
 	"ecs/internal/task"
@@ -36,7 +37,7 @@ type Log interface {
 	Leader() (id, raftAddr string)
 }
 
-// Config configures a Server. All fields are required.
+// Config configures a Server. All fields but Objects are required.
 type Config struct {
 	Log      Log
 	Snapshot func() *state.Snapshot
@@ -46,6 +47,8 @@ type Config struct {
 	Peer func(context.Context) (pki.Identity, error)
 	// OpenSecrets decrypts the secrets of a task for its agent.
 	OpenSecrets func(id task.ID, sealed []byte) (task.Secrets, error)
+	// Objects is the object store to which agents upload results, or nil.
+	Objects *objects.Store
 	// Now is a monotonic clock that also counts suspended time.
 	Now     func() time.Duration
 	Logger  *slog.Logger

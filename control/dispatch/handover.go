@@ -214,7 +214,7 @@ func (h *handover) findOutputs() (found bool) {
 	turns := map[string]int{}
 	for t := range sn.Spooled() {
 		r, turn := t.Result, turns[t.Owner]
-		if r.OutputAddr == "" || r.Holder() != h.node || r.Attempt < 1 || r.Attempt > len(t.Attempts) {
+		if r.OutputAddr == "" || r.Holder() != h.node || r.UsesStore() && len(r.OnlyOnAgent()) == 0 || r.Attempt < 1 || r.Attempt > len(t.Attempts) {
 			continue
 		}
 		if turn == len(rounds) {
@@ -245,15 +245,18 @@ func newOutputMove(t *task.Task, addr string) *outputMove {
 		move: state.MovedOutput{Task: t.ID, Attempt: r.Attempt, From: r.Holder(), FromAddr: r.OutputAddr},
 		take: &ecsv1.Take{Token: wire.FromAttemptID(attempt), Addr: addr, Owner: t.Owner, FinishedAt: wire.FromTime(t.FinishedAt),
 			Stdout: streamInfo(&r.Stdout), Stderr: streamInfo(&r.Stderr)}}
-	p.size = r.Stdout.Kept + r.Stderr.Kept
 	if r.Outputs != nil && r.Outputs.Lost == "" {
 		p.take.Outputs = streamInfo(r.Outputs.Stream())
-		p.size += p.take.Outputs.GetKept()
 	}
+	p.size = p.take.Stdout.GetKept() + p.take.Stderr.GetKept() + p.take.Outputs.GetKept()
 	return p
 }
 
+// streamInfo describes what an agent has to copy of a stream.
 func streamInfo(s *task.Stream) *ecsv1.Held {
+	if s.Stored != "" {
+		return &ecsv1.Held{}
+	}
 	return &ecsv1.Held{Bytes: s.Bytes, Kept: s.Kept, Sha256: s.SHA256[:]}
 }
 
@@ -310,7 +313,7 @@ func (h *handover) commit(ctx context.Context, failed *error) {
 func (h *handover) committed(batch []*outputMove) {
 	sn := h.cfg.Snapshot()
 	for _, p := range batch {
-		if t := sn.Task(p.move.Task); t != nil && t.Result.Holder() == h.node {
+		if t := sn.Task(p.move.Task); t != nil && t.Result.Holder() == h.node && t.Result.OutputAddr != "" {
 			h.assignedBytes[p.move.To] -= p.size
 			p.failed[p.move.To]++
 			p.move.To = "" // that agent no longer accepts tasks

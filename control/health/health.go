@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ecs/control/api"
+	"ecs/control/objects"
 	"ecs/control/peer"
 	"ecs/control/place"
 	"ecs/control/replica"
@@ -35,6 +36,9 @@ type Config struct {
 	Draining   func() bool
 	Rotation   func() api.Rotation
 	Comparison func() *protoapi.Comparison
+	Objects    *objects.Store // nil: there is no object store
+	Monitor    *objects.Monitor
+	Copier     *objects.Copier
 	// NotAfter and PublicNotAfter return when the certificates of the node and of its HTTP API
 	// expire. Each is nil if there is no such certificate.
 	NotAfter, PublicNotAfter func() time.Time
@@ -80,12 +84,13 @@ func (r *Reporter) Info() api.ClusterInfo {
 func (r *Reporter) Health() api.Health {
 	certificate, ending := r.checkCertificates()
 	disk, filling := r.checkDisk()
-	checks := []api.Check{r.checkLeader(), r.checkDrain(), disk, certificate, r.checkAgents(), r.checkGossip()}
-	h := api.Health{Ready: true, Checks: checks, Warnings: slices.Concat(ending, filling, r.damagedFiles())}
+	store, failing := r.checkObjectStore()
+	checks := append([]api.Check{r.checkLeader(), r.checkDrain(), disk, certificate, r.checkAgents(), r.checkGossip()}, store...)
+	h := api.Health{Ready: true, Checks: checks, Warnings: slices.Concat(ending, filling, r.damagedFiles(), failing)}
 	for _, c := range checks {
 		// Without agents, tasks are still accepted and wait. Only the _health check
-		// of API v1 fails then. Gossip is not needed to accept tasks.
-		if !c.OK && c.Name != checkAgents && c.Name != checkGossip {
+		// of API v1 fails then. Gossip and the object store are not needed to accept tasks.
+		if !c.OK && c.Name != checkAgents && c.Name != checkGossip && c.Name != checkStore {
 			h.Ready = false
 			h.Reasons = append(h.Reasons, c.Detail)
 		}

@@ -37,6 +37,7 @@ func (r *Reporter) Measure(set func(name string, value float64, labels ...string
 	for k, n := range members {
 		set("ecs_members", float64(n), k.role, k.version)
 	}
+	r.measureObjectStore(set)
 	measureState(r.cfg.Peers.Snapshot(), time.Now(), set)
 }
 

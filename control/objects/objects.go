@@ -4,9 +4,12 @@
 package objects
 
 import (
+	"context"
+
 	"ecs/control/state"
 	"ecs/internal/objectstore"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // Config describes the cluster's object store. The zero value means that there is none.
@@ -45,6 +48,19 @@ func (s *Store) Enabled() bool {
 	}
 	sn := s.snapshot()
 	return sn.Cluster() != "" && sn.LogVersion() >= state.LogVersionObjectStore
+}
+
+// awaitEnabled waits until the Store is enabled, or ctx ends.
+func (s *Store) awaitEnabled(ctx context.Context) error {
+	for {
+		changed := s.snapshot().Watch()
+		if s.Enabled() {
+			return nil
+		}
+		if err := wait.Signal(ctx, changed); err != nil {
+			return err
+		}
+	}
 }
 
 // Folder returns the folder of a task or batch. ok is false unless the Store is enabled.

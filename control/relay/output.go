@@ -1,23 +1,25 @@
 // Package relay carries data between callers and other nodes, without storing it in Raft's log.
-// It fetches the output of tasks from agents, sends them input and files, lists their running
+// It fetches the output of tasks from agents or the object store, sends them input and files, lists their running
 // containers, and searches the log lines of all nodes.
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"ecs/control/api"
 	"ecs/control/api/stream"
+	"ecs/control/objects"
 	"ecs/control/peer"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
-	protoapi "ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -25,20 +27,25 @@ import (
 // Relay connects callers with the agent that runs their task or holds its output. Its methods
 // may be called concurrently.
 type Relay struct {
-	peers  *peer.Client
-	agents *peer.Pool
+	peers   *peer.Client
+	agents  *peer.Pool
+	objects *objects.Store
+	log     *slog.Logger
 }
 
-// New returns a Relay. agents connects to the agents' output ports.
-func New(peers *peer.Client, agents *peer.Pool) *Relay { return &Relay{peers: peers, agents: agents} }
+// New returns a Relay. agents connects to the agents' output ports. store is nil if the cluster has no
+// object store.
+func New(peers *peer.Client, agents *peer.Pool, store *objects.Store, log *slog.Logger) *Relay {
+	return &Relay{peers: peers, agents: agents, objects: store, log: log}
+}
 
 // Output reads a stream of a task, or the tar archive of its output files. If the
 // replicated state contains the requested range, it is read from there, and otherwise
-// from the agent that has it. With follow it returns when the stream of the live attempt
+// from the object store or the agent that has it. With follow it returns when the stream of the live attempt
 // ends.
 func (r *Relay) Output(ctx context.Context, t *task.Task, stream string, offset, limit int64, follow bool, send func(api.OutputChunk) error) error {
 	if t.Result != nil {
-		kept := streamOf(t.Result, stream)
+		kept := t.Result.Stream(stream)
 		if inHead(kept, offset, limit) {
 			return send(fromHead(kept, offset, limit))
 		}
@@ -54,14 +61,16 @@ func (r *Relay) Attached(ctx context.Context, t *task.Task, stream string, offse
 	if t.Result == nil {
 		return r.readLive(ctx, t, q, send)
 	}
-	st := streamOf(t.Result, stream)
+	st := t.Result.Stream(stream)
 	if offset >= st.Bytes || !st.Truncated || t.Result.OutputAddr == "" {
 		return r.Output(ctx, t, stream, offset, 0, false, send)
 	}
-	if offset < st.Kept && inHead(st, offset, 0) { // the state has the kept part; the agent sends what follows
-		c := fromHead(st, offset, 0)
-		c.End = false
-		if err := send(c); err != nil {
+	if offset < st.Kept && (inHead(st, offset, 0) || st.Stored != "") { // the agent sends only what follows the kept part
+		err := r.Output(ctx, t, stream, offset, 0, false, func(c api.OutputChunk) error {
+			c.End = false
+			return send(c)
+		})
+		if err != nil {
 			return err
 		}
 		q.Offset = st.Kept
@@ -85,8 +94,8 @@ func (r *Relay) readLive(ctx context.Context, t *task.Task, q *ecsv1.OutputReque
 // maxMoves is how often one read follows output that moves to another node.
 const maxMoves = 4
 
-// readFinished reads a finished task's output from the node that holds it. If that fails
-// and the output has moved to another node, it continues there.
+// readFinished reads a finished task's output from the object store or the node that holds it. If
+// that node fails and the output has moved, it continues at the new place.
 func (r *Relay) readFinished(ctx context.Context, t *task.Task, q *ecsv1.OutputRequest, send func(api.OutputChunk) error) error {
 	if now := r.peers.Snapshot().Task(t.ID); now != nil {
 		t = now
@@ -102,16 +111,19 @@ func (r *Relay) readFinished(ctx context.Context, t *task.Task, q *ecsv1.OutputR
 		return nil
 	}
 	for moves := 0; ; moves++ {
-		if t.Result.OutputAddr == "" {
-			return outputLost(t, "the node that ran it is gone")
+		q.Offset = next
+		if limit > 0 {
+			q.Limit = limit - (next - offset)
+		}
+		switch st := t.Result.Stream(q.GetStream()); {
+		case st.Stored != "" && next < st.Kept:
+			return r.readStored(ctx, t, q.GetStream(), next, q.GetLimit(), send)
+		case t.Result.OutputAddr == "":
+			return outputLost(t, cmp.Or(t.Result.NotStored, "the node that ran it is gone"))
 		}
 		attempt := task.AttemptID{Task: t.ID, Attempt: t.Result.Attempt}
 		if n := len(t.Attempts); n > 0 {
 			attempt = t.Attempts[n-1].AttemptID(t.ID)
-		}
-		q.Offset = next
-		if limit > 0 {
-			q.Limit = limit - (next - offset)
 		}
 		err := r.fetch(ctx, t, r.holderAddr(t.Result), attempt, q, forward)
 		if err == nil || sendFailed || ctx.Err() != nil || moves == maxMoves || limit > 0 && next-offset >= limit {
@@ -138,7 +150,7 @@ func (r *Relay) holderAddr(result *task.Result) string {
 // may be outdated, so it is updated before the function returns nil.
 func (r *Relay) movedSince(ctx context.Context, t *task.Task) *task.Task {
 	for synced := false; ; synced = true {
-		if now := r.peers.Snapshot().Task(t.ID); now != nil && now.Result.OutputAddr != t.Result.OutputAddr {
+		if now := r.peers.Snapshot().Task(t.ID); now != nil && moved(t.Result, now.Result) {
 			return now
 		}
 		if synced || r.peers.Sync(ctx) != nil {
@@ -147,14 +159,8 @@ func (r *Relay) movedSince(ctx context.Context, t *task.Task) *task.Task {
 	}
 }
 
-func streamOf(result *task.Result, name string) *task.Stream {
-	switch {
-	case name == "stderr":
-		return &result.Stderr
-	case name == protoapi.OutputsTar:
-		return result.Outputs.Stream()
-	}
-	return &result.Stdout
+func moved(before, now *task.Result) bool {
+	return now.OutputAddr != before.OutputAddr || len(now.OnlyOnAgent()) != len(before.OnlyOnAgent())
 }
 
 // inHead reports whether the replicated state contains the whole range.

@@ -56,8 +56,9 @@ type ForgetBatches struct {
 
 // batchChange collects the changes of batches in one log entry.
 type batchChange struct {
-	tree   *iradix.Txn[*Batch]
-	copies map[task.ID]*Batch // the batches that no snapshot shares yet
+	tree    *iradix.Txn[*Batch]
+	copies  map[task.ID]*Batch // the batches that no snapshot shares yet
+	removed []task.ID          // those that had files in the object store
 }
 
 func (x *batchChange) get(id task.ID) *Batch {
@@ -90,7 +91,9 @@ func (x *batchChange) change(id task.ID) *Batch {
 
 func (x *batchChange) remove(id task.ID) {
 	delete(x.copies, id)
-	x.tree.Delete([]byte(id))
+	if b, had := x.tree.Delete([]byte(id)); had && b.Template.StoredFiles != nil {
+		x.removed = append(x.removed, id)
+	}
 }
 
 func (cmd StoreBatch) apply(c *change) Outcome {

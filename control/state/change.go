@@ -29,6 +29,7 @@ type change struct {
 	counts       Counts
 	justFinished []*task.Task // by this entry, like departed
 	departed     []Departures
+	forgotten    []task.ID                  // see Snapshot.Forgotten
 	recounted    map[string]*OwnerRecord    // see changeWaiting
 	reserved     map[task.NodeID]*task.Node // see reserve
 
@@ -101,6 +102,7 @@ func (c *change) commit() (*Snapshot, func()) {
 
 		justFinished: c.justFinished,
 		departed:     c.departed,
+		forgotten:    append(c.forgotten, c.batches.removed...),
 		deliveries:   c.deliveries,
 
 		tasks:    c.tasks.CommitOnly(),
@@ -238,6 +240,9 @@ func (c *change) removeUnfinished(t *task.Task) {
 
 // removeTask removes a task from all indexes.
 func (c *change) removeTask(t *task.Task) {
+	if mayHaveObjects(t) {
+		c.forgotten = append(c.forgotten, t.ID)
+	}
 	c.removeFromIndexes(t)
 	c.accepted.remove(seqEntry{seq: t.Seq})
 	c.owners.remove(ownedBy(t.Owner, t.Seq))

@@ -82,6 +82,9 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	if r := m.GetFinish().GetResult(); r != nil && inUse < logVersionMoreResults {
 		dropNewer(r)
 	}
+	if r := m.GetFinish().GetResult(); r != nil && inUse < LogVersionObjectStore {
+		dropStored(r)
+	}
 	if stop := m.GetStop(); stop != nil && inUse < logVersionGrace {
 		stop.Grace = 0
 	}
@@ -100,6 +103,19 @@ func dropNewer(r *ecsv1.Result) {
 	for _, s := range []*ecsv1.Stream{r.GetStdout(), r.GetStderr()} {
 		if s != nil {
 			s.Tail = nil
+		}
+	}
+}
+
+// dropStored removes from a result the fields that refer to an object store.
+func dropStored(r *ecsv1.Result) {
+	r.NotStored = ""
+	if o := r.GetOutputs(); o != nil {
+		o.Stored = ""
+	}
+	for _, s := range []*ecsv1.Stream{r.GetStdout(), r.GetStderr()} {
+		if s != nil {
+			s.Stored = ""
 		}
 	}
 }

@@ -21,6 +21,7 @@ type Snapshot struct {
 	counts       Counts
 	justFinished []*task.Task
 	departed     []Departures
+	forgotten    []task.ID
 
 	cluster     string
 	incarnation uint64

@@ -83,6 +83,8 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 		m.Kind = &ecsv1.Command_RemoveDeliveries{RemoveDeliveries: fromRemoveDeliveries(c)}
 	case MoveOutputs:
 		m.Kind = &ecsv1.Command_MoveOutputs{MoveOutputs: fromMoveOutputs(c)}
+	case NoteStoredOutput:
+		m.Kind = &ecsv1.Command_NoteStoredOutput{NoteStoredOutput: &ecsv1.NoteStoredOutput{Task: string(c.Task), Names: c.Names}}
 	case UseLogVersion:
 		m.Kind = &ecsv1.Command_UseRules{UseRules: &ecsv1.UseRules{Rules: c.LogVersion, Version: c.Version}}
 	default:
@@ -180,6 +182,8 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 		return toRemoveDeliveries(k.RemoveDeliveries), now, nil
 	case *ecsv1.Command_MoveOutputs:
 		return toMoveOutputs(k.MoveOutputs), now, nil
+	case *ecsv1.Command_NoteStoredOutput:
+		return NoteStoredOutput{Task: task.ID(k.NoteStoredOutput.GetTask()), Names: k.NoteStoredOutput.GetNames()}, now, nil
 	case *ecsv1.Command_UseRules:
 		return UseLogVersion{LogVersion: k.UseRules.GetRules(), Version: k.UseRules.GetVersion()}, now, nil
 	}

@@ -84,6 +84,27 @@ groups:
         annotations:
           summary: The data of control node {{ $labels.instance }} was damaged. Its disk or its memory may be failing.
           runbook: ops/runbooks/README.md#the-data-of-a-control-node-is-damaged
+      - alert: ECSObjectStoreFails
+        expr: min by (cluster) (ecs_object_store_up) == 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: A control node cannot use the object store. Stored results cannot be read, and new ones stay on their agents.
+          runbook: ops/runbooks/README.md#the-object-store-fails
+      - alert: ECSResultsNotStored
+        expr: min by (cluster) (ecs_results_not_stored) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $value }} results are only on their agents, and would be lost with them.'
+          runbook: ops/runbooks/README.md#the-object-store-fails
+      - alert: ECSUploadsFail
+        expr: increase(ecs_agent_uploads_failed_total[10m]) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: Agent {{ $labels.instance }} cannot upload results to the object store.
+          runbook: ops/runbooks/README.md#the-object-store-fails
       - alert: ECSSlowCommits
         expr: histogram_quantile(0.99, sum by (cluster, le) (rate(ecs_commit_duration_seconds_bucket[10m]))) > 0.25
         for: 10m

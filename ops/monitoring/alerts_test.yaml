@@ -171,6 +171,54 @@ tests:
       - expr: count(ALERTS{alertname='ECSDiskNearlyFull',alertstate='firing'}) or vector(0)
         eval_time: 20m
         exp_samples: [{value: 0}]
+  - name: ECSObjectStoreFails fires
+    interval: 1m
+    input_series:
+      - {series: "ecs_object_store_up{instance='a'}", values: "0x30"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSObjectStoreFails',alertstate='firing'}) or vector(0)
+        eval_time: 30m
+        exp_samples: [{value: 1}]
+  - name: ECSObjectStoreFails healthy
+    interval: 1m
+    input_series:
+      - {series: "ecs_object_store_up{instance='a'}", values: "1x10 0x2 1x20"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSObjectStoreFails',alertstate='firing'}) or vector(0)
+        eval_time: 30m
+        exp_samples: [{value: 0}]
+  - name: ECSResultsNotStored fires
+    interval: 1m
+    input_series:
+      - {series: "ecs_results_not_stored{instance='a'}", values: "3x30"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSResultsNotStored',alertstate='firing'}) or vector(0)
+        eval_time: 30m
+        exp_samples: [{value: 1}]
+  - name: ECSResultsNotStored healthy
+    interval: 1m
+    input_series:
+      - {series: "ecs_results_not_stored{instance='a'}", values: "0x20 5x3 0x10"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSResultsNotStored',alertstate='firing'}) or vector(0)
+        eval_time: 30m
+        exp_samples: [{value: 0}]
+  - name: ECSUploadsFail fires
+    interval: 1m
+    input_series:
+      - {series: "ecs_agent_uploads_failed_total{instance='a'}", values: "0+1x30"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSUploadsFail',alertstate='firing'}) or vector(0)
+        eval_time: 30m
+        exp_samples: [{value: 1}]
+  - name: ECSUploadsFail healthy
+    interval: 1m
+    input_series:
+      - {series: "ecs_agent_uploads_failed_total{instance='a'}", values: "0x10 1x20"}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname='ECSUploadsFail',alertstate='firing'}) or vector(0)
+        eval_time: 30m
+        exp_samples: [{value: 0}]
   - name: ECSSlowCommits fires
     interval: 1m
     input_series:

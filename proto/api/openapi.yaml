@@ -1244,6 +1244,42 @@ paths:
         '409': {$ref: '#/components/responses/Problem', description: 'The control nodes would lose their majority, or the node can''t be reached and `force` is not set (`membership_refused`).'}
         '503': {$ref: '#/components/responses/Later'}
 
+  /v2/store:
+    get:
+      tags: [cluster]
+      operationId: getStore
+      summary: Get the object store
+      description: Says whether the cluster keeps results in an object store, and how large the results of the caller may be. Operators also get its address and its health.
+      parameters: [{$ref: '#/components/parameters/cid'}]
+      responses:
+        '200':
+          description: The object store as the answering node sees it
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ObjectStore'}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+  /v2/store/check:
+    post:
+      tags: [cluster]
+      operationId: checkStore
+      summary: Check the object store
+      description: The answering node writes, reads and deletes a test object. That takes at most 10 s.
+      parameters: [{$ref: '#/components/parameters/cid'}]
+      responses:
+        '200':
+          description: The object store, with `problem` if the check has failed
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ObjectStore'}
+        '400': {$ref: '#/components/responses/BadAction'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsOperate'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
   /v2/cluster:
     get:
       tags: [cluster]
@@ -2757,6 +2793,17 @@ components:
         stderr: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard error, up to `max_inline`'}
         output_incomplete: {type: boolean, description: 'Some output could not be fetched for this answer. Ask the task for it.'}
         outputs: {$ref: '#/components/schemas/Outputs'}
+
+    ObjectStore:
+      type: object
+      additionalProperties: false
+      required: [enabled, max_result]
+      properties:
+        enabled: {type: boolean, description: 'False if the cluster has no object store, or if its upgrade is not finalized. Results are then only on the agents.'}
+        max_result: {$ref: '#/components/schemas/Size', description: 'How much a task of the caller may keep of each stream, and of its files'}
+        url: {type: string, description: Only for operators}
+        problem: {type: string, description: 'Only for operators: why the answering node could not write, read and delete its last test object'}
+        waiting: {type: integer, description: 'Only for operators: how many results are only on an agent, and wait to be copied to the store'}
 
     Webhook:
       type: object

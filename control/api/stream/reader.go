@@ -108,7 +108,8 @@ func (r *Reader) Fetch(ctx context.Context, t *task.Task, name string, n int64) 
 
 // Check checks that the output of a finished task can be read, before the answer
 // starts with a status that can't be changed any more.
-func (r *Reader) Check(ctx context.Context, t *task.Task, name string) error {
+// The answer begins at offset.
+func (r *Reader) Check(ctx context.Context, t *task.Task, name string, offset int64) error {
 	if Missing(codec.StreamOf(t.Result, name), api.MaxInline) == 0 {
 		return nil
 	}
@@ -116,8 +117,13 @@ func (r *Reader) Check(ctx context.Context, t *task.Task, name string) error {
 	defer cancel()
 	st := codec.StreamOf(t.Result, name)
 	got := false
-	// Read the last byte, because the replicated state has the first ones.
-	err := r.outputs.Output(ctx, t, name, st.Kept-1, 1, false, func(c Chunk) error {
+	// The replicated state has the first bytes. An agent refuses the last byte if it knows of any damage. The
+	// object store does not, so a client whose answer broke off learns the reason where it continues.
+	at := st.Kept - 1
+	if st.Stored != "" {
+		at = min(at, max(offset, int64(len(st.Head))))
+	}
+	err := r.outputs.Output(ctx, t, name, at, 1, false, func(c Chunk) error {
 		got = got || len(c.Data) > 0
 		return nil
 	})
@@ -152,12 +158,22 @@ const maxResumes = 2
 // position. If it sends the whole stream, it checks the hash before the last piece, because a
 // client that has all bytes takes the answer for complete.
 func (r *Reader) Copy(ctx context.Context, t *task.Task, name string, offset, n int64, send func([]byte) error) error {
+	return r.copy(ctx, t, name, offset, n, true, send)
+}
+
+// CopyRange is like Copy, but leaves the hash of a stream in the object store to the client, because that
+// takes most of the time. Every block of such a stream is still checked.
+func (r *Reader) CopyRange(ctx context.Context, t *task.Task, name string, offset, n int64, send func([]byte) error) error {
+	return r.copy(ctx, t, name, offset, n, t.Result.Stream(name).Stored == "", send)
+}
+
+func (r *Reader) copy(ctx context.Context, t *task.Task, name string, offset, n int64, checkHash bool, send func([]byte) error) error {
 	st := codec.StreamOf(t.Result, name)
 	end := st.Kept
 	if n >= 0 {
 		end = min(end, offset+n)
 	}
-	hash, whole := sha256.New(), offset == 0 && end == st.Kept
+	hash, whole := sha256.New(), checkHash && offset == 0 && end == st.Kept
 	var failed error // the error of send or of the hash, which another read would not mend
 	next := offset
 	if head := int64(len(st.Head)); next < min(head, end) {
@@ -177,7 +193,9 @@ func (r *Reader) Copy(ctx context.Context, t *task.Task, name string, offset, n 
 				return fmt.Errorf("got %d bytes at offset %d, want offset %d and at most %d bytes in all", len(c.Data), c.Offset, next, end)
 			}
 			next += int64(len(c.Data))
-			hash.Write(c.Data)
+			if whole {
+				hash.Write(c.Data)
+			}
 			if whole && next == end && [sha256.Size]byte(hash.Sum(nil)) != st.SHA256 {
 				failed = fmt.Errorf("%s of task %s does not match its recorded hash", name, t.ID)
 			} else {

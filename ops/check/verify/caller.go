@@ -124,7 +124,7 @@ func allowedForAllRoles(path string) bool {
 			return true
 		}
 	}
-	return false
+	return path == "/v2/store"
 }
 
 func problem(a answer, path string) error {

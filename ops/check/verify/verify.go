@@ -133,6 +133,8 @@ func checksOf(t Target) []Check {
 		Check{"drainNode", "drain a node", nodes.drain},
 		Check{"undrainNode", "undrain a node", nodes.undrain},
 		Check{"getCluster", "return the cluster", cluster.cluster},
+		Check{"getStore", "describe the object store", tasks.store},
+		Check{"checkStore", "write, read and delete a test object in the object store", tasks.checkStore},
 		Check{"findLogs", "collect the log lines of this run", tasks.logs},
 		Check{"listImages", "list the images on the nodes", nodes.images},
 		Check{"warmImage", "request warm containers", nodes.warm},

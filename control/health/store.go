@@ -1,0 +1,31 @@
+package health
+
+import (
+	"fmt"
+
+	"ecs/control/api"
+)
+
+const checkStore = "object store"
+
+// checkObjectStore returns the check of the object store and a warning if it fails, or nothing if the
+// cluster has none. The node stays ready, because results are then kept on the agents.
+func (r *Reporter) checkObjectStore() (checks []api.Check, warnings []string) {
+	if !r.cfg.Objects.Enabled() {
+		return nil, nil
+	}
+	c := api.Check{Name: checkStore, OK: true, Detail: fmt.Sprintf("%d results wait on their agents", r.cfg.Copier.Waiting())}
+	if err := r.cfg.Monitor.Problem(); err != nil {
+		// The port for health checks needs no key, so the warning does not have the store's address.
+		warnings = []string{fmt.Sprintf("control node %s cannot use the object store, and %s (runbook: The object store fails)", r.cfg.Name, c.Detail)}
+		c.OK, c.Detail = false, err.Error()
+	}
+	return []api.Check{c}, warnings
+}
+
+func (r *Reporter) measureObjectStore(set func(name string, value float64, labels ...string)) {
+	if r.cfg.Objects.Enabled() {
+		set("ecs_object_store_up", number(r.cfg.Monitor.Problem() == nil))
+		set("ecs_results_not_stored", float64(r.cfg.Copier.Waiting()))
+	}
+}

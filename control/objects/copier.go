@@ -1,0 +1,212 @@
+package objects
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"ecs/control/state"
+	"ecs/internal/objectstore"
+	"ecs/internal/task"
+	"ecs/internal/wait"
+)
+
+const (
+	// copyEvery is the pause between two searches for results that are only on an agent. A search that
+	// takes long is followed by a pause of restFactor times its duration.
+	copyEvery  = 2 * time.Second
+	restFactor = 50
+	// copiesAtOnce is how many results are copied at the same time.
+	copiesAtOnce = 4
+	// copyPatience is how long a copy may make no progress, because of the store or of the agent.
+	copyPatience = 30 * time.Second
+	longestRetry = 5 * time.Minute
+)
+
+// State is the replicated state. It is implemented by *peer.Client.
+type State interface {
+	Snapshot() *state.Snapshot
+	// Sync returns when the snapshot has everything that was committed before the call.
+	Sync(ctx context.Context) error
+	Propose(ctx context.Context, cmd state.Command, what string) (state.Outcome, error)
+}
+
+// Fetch writes a whole stream of a finished task, which an agent has, to a writer. If the agent no
+// longer has it, the error is a *task.Error with CodeOutputLost.
+type Fetch func(ctx context.Context, t *task.Task, stream string, to io.Writer) error
+
+// Copier copies results to the store that their agents could not upload. It also copies those of
+// agents that are too old to upload, and those from before the cluster had a store.
+type Copier struct {
+	store   *Store
+	monitor *Monitor
+	state   State
+	fetch   Fetch
+	log     *slog.Logger
+
+	mu      sync.Mutex
+	waiting int
+	retries map[task.ID]retry // of the results whose copy has failed
+}
+
+// retry says when a copy is tried again. Each try may leave objects behind, so the pauses grow.
+type retry struct {
+	at     time.Time
+	pauses wait.Backoff
+}
+
+// NewCopier returns a Copier for store, which may be nil.
+func NewCopier(store *Store, monitor *Monitor, s State, fetch Fetch, log *slog.Logger) *Copier {
+	return &Copier{store: store, monitor: monitor, state: s, fetch: fetch, log: log}
+}
+
+// Waiting returns how many results were only on an agent when this node last looked.
+func (c *Copier) Waiting() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.waiting
+}
+
+// Run counts the results that wait, until ctx ends. While leads returns true and the store works, it
+// also copies them.
+func (c *Copier) Run(ctx context.Context, leads func() bool) error {
+	if c.store == nil {
+		return nil
+	}
+	for {
+		began := time.Now()
+		due := c.find()
+		pause := max(copyEvery, restFactor*time.Since(began))
+		var copies errgroup.Group
+		copies.SetLimit(copiesAtOnce)
+		for _, id := range due {
+			if ctx.Err() != nil || !leads() || c.monitor.Problem() != nil {
+				break
+			}
+			copies.Go(func() error { c.copy(ctx, id); return nil })
+		}
+		_ = copies.Wait() // the copies log their errors
+		if err := wait.Sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+}
+
+// find counts the results that wait, and returns those that are due. The oldest comes first, because a
+// full spool drops it first.
+func (c *Copier) find() (due []task.ID) {
+	if !c.store.Enabled() {
+		return nil
+	}
+	sn, waiting, retries := c.state.Snapshot(), 0, make(map[task.ID]retry)
+	for t := range sn.Spooled() {
+		if !c.holderIsThere(t) || len(t.Result.OnlyOnAgent()) == 0 {
+			continue
+		}
+		waiting++
+		again, failed := c.retries[t.ID] // no copy is in progress, so nothing changes the map
+		if failed {
+			retries[t.ID] = again
+		}
+		if time.Until(again.at) <= 0 {
+			due = append(due, t.ID)
+		}
+	}
+	slices.Reverse(due)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.waiting, c.retries = waiting, retries
+	return due
+}
+
+// copy copies one result, and records that.
+func (c *Copier) copy(ctx context.Context, id task.ID) {
+	t := c.state.Snapshot().Task(id)
+	if t == nil {
+		return
+	}
+	log := c.log.With("task", id, "cid", t.CID, "owner", t.Owner)
+	err := c.copyStreams(ctx, t, log)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err == nil {
+		c.waiting--
+		return
+	}
+	again := c.retries[id]
+	again.pauses.First, again.pauses.Longest = copyEvery, longestRetry
+	again.at = time.Now().Add(again.pauses.Next())
+	c.retries[id] = again
+	if ctx.Err() == nil {
+		log.Warn("could not copy a result to the object store, retrying", "err", err)
+	}
+}
+
+func (c *Copier) copyStreams(ctx context.Context, t *task.Task, log *slog.Logger) error {
+	cmd := state.NoteStoredOutput{Task: t.ID, Names: make(map[string]string)}
+	for _, stream := range t.Result.OnlyOnAgent() {
+		switch name, err := c.copyStream(ctx, t, stream); {
+		case err == nil:
+			cmd.Names[stream] = name
+			log.Info("output copied to the object store", "stream", stream)
+		case errors.Is(err, &task.Error{Code: task.CodeOutputLost}) && c.holderIsThere(t):
+			log.Warn("output was lost before it could be copied to the object store", "stream", stream, "err", err)
+		default:
+			return err
+		}
+	}
+	_, err := c.state.Propose(ctx, cmd, "record that the object store has a result")
+	return err
+}
+
+// holderIsThere reports whether the agent with a result is in the cluster. One that is not may return
+// with its spool.
+func (c *Copier) holderIsThere(t *task.Task) bool {
+	holder := c.state.Snapshot().Node(t.Result.Holder())
+	return holder != nil && holder.Status != task.Lost && holder.Status != task.Left
+}
+
+// copyStream copies one stream, and returns its name in the store.
+func (c *Copier) copyStream(ctx context.Context, t *task.Task, stream string) (string, error) {
+	folder, _ := c.store.Folder(t.ID) // it is enabled, or nothing would have been found
+	want := t.Result.Stream(stream)
+	name := objectstore.NewName(stream)
+	to := c.store.uploader.Writer(ctx, folder, name, 0)
+	defer to.Discard()
+	to.Patience = copyPatience
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	got := &arrivals{left: want.Kept, silent: time.AfterFunc(2*copyPatience, cancel)}
+	defer got.silent.Stop()
+	sum := sha256.New()
+	if err := c.fetch(ctx, t, stream, io.MultiWriter(got, sum, to)); err != nil {
+		return "", err
+	}
+	if [sha256.Size]byte(sum.Sum(nil)) != want.SHA256 {
+		return "", errChanged
+	}
+	return name, to.Close()
+}
+
+var errChanged = &task.Error{Code: task.CodeOutputLost, Message: "what its agent has sent does not match the task's record"}
+
+// arrivals limits what an agent sends, and how long it may be silent.
+type arrivals struct {
+	left   int64
+	silent *time.Timer
+}
+
+func (a *arrivals) Write(p []byte) (int, error) {
+	if a.left -= int64(len(p)); a.left < 0 {
+		return 0, errChanged
+	}
+	a.silent.Reset(2 * copyPatience)
+	return len(p), nil
+}

@@ -1,0 +1,50 @@
+package state
+
+import (
+	"ecs/internal/task"
+)
+
+// NoteStoredOutput records that the object store now has the streams of a finished task that were only
+// on an agent. A stream without a name was lost before it could be copied.
+type NoteStoredOutput struct {
+	Task  task.ID
+	Names map[string]string // in the store, by the name of the stream
+}
+
+func (cmd NoteStoredOutput) apply(c *change) Outcome {
+	t := c.task(cmd.Task)
+	if c.logVersion < LogVersionObjectStore || t == nil || t.Result == nil || t.Result.OutputAddr == "" || len(t.Result.OnlyOnAgent()) == 0 {
+		return Outcome{Existed: true}
+	}
+	next, result := *t, *t.Result
+	result.NotStored = ""
+	for _, stream := range result.OnlyOnAgent() {
+		switch name := cmd.Names[stream]; {
+		case name == "":
+			result.NotStored = "its agent lost it before the object store accepted it"
+		case stream == task.StreamOutputs:
+			files := *result.Outputs
+			files.Stored, result.Outputs = name, &files
+		default:
+			result.Stream(stream).Stored = name
+		}
+	}
+	// An attached client may still fetch the rest of a truncated stream from the agent.
+	if result.NotStored != "" || !result.Stdout.Truncated && !result.Stderr.Truncated {
+		result.OutputAddr, result.OutputNode = "", ""
+	}
+	next.Result = &result
+	c.put(t, &next)
+	return Outcome{Ended: []task.ID{t.ID}}
+}
+
+// mayHaveObjects reports whether a finished task is likely to have a folder in the object store. An
+// attempt that was lost or repeated may have left objects that the record does not name.
+func mayHaveObjects(t *task.Task) bool {
+	return t.StoredFiles != nil || len(t.Attempts) > 1 ||
+		t.Result != nil && (t.Result.UsesStore() || t.Result.NotStored != "" || t.Result.Outcome.Infrastructure())
+}
+
+// Forgotten returns the tasks and batches whose records the log entry of this snapshot has deleted,
+// and that may have objects in the object store.
+func (sn *Snapshot) Forgotten() []task.ID { return sn.forgotten }
