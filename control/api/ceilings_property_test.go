@@ -167,6 +167,9 @@ func (f *laggingNode) changeCeilings() {
 		Registries:   oneOf(f, nil, []string{"a.example"}, []string{"a.example/app", "b.example/team"}),
 		Capabilities: oneOf(f, nil, []string{}, []string{"CHOWN"})}}
 	fields := []string{access.FieldRun, access.FieldCPU, access.FieldMemory, access.FieldNetworks, access.FieldRegistries, access.FieldCapabilities}
+	if logDecides {
+		k.Ceilings.Result, fields = oneOf[int64](f, 0, 4096, 2<<20), append(fields, access.FieldResult)
+	}
 	if err := f.commit(state.UpdateKey{Key: k, Fields: fields}).Err; err != nil {
 		f.t.Fatal(err)
 	}
@@ -239,6 +242,8 @@ func brokenCeiling(c *access.Ceilings, s *task.Spec) string {
 		return "CPU"
 	case c.Memory > 0 && s.Resources.Memory > c.Memory:
 		return "memory"
+	case c.Result > 0 && (s.MaxOutput > c.Result || s.Outputs != nil && (s.MaxOutputs == 0 || s.MaxOutputs > c.Result)):
+		return "results"
 	case c.Networks != nil && s.Network != task.NetworkNone:
 		return "networks"
 	case c.Capabilities != nil && (s.DefaultCaps || slices.ContainsFunc(s.CapAdd, func(name string) bool { return !slices.Contains(c.Capabilities, name) })):
@@ -257,7 +262,7 @@ func (f *laggingNode) draw() submission {
 	r := submission{key: oneOf(f, "ann", "ben", "cem"), idempotency: oneOf(f, "", "k1", "k2", "k3"), path: "/v2/tasks"}
 	image := oneOf(f, "app:1", "app:1", "app:1", "app:1", "a.example/other:1", "b.example/team/app:1", "c.example/app:1")
 	more := oneOf(f, "", "", "", `,"network":"egress"`, `,"cap_add":["CHOWN"]`, `,"capabilities":"docker"`, `,"resources":{"cpu":2}`,
-		`,"resources":{"memory":"1GiB"}`, `,"timeouts":{"run":"1m"}`, `,"timeouts":{"run":"2s","grace":"1h"}`, `,"timeouts":{"grace":"30s"}`)
+		`,"outputs":["/out"]`, `,"resources":{"memory":"1GiB"}`, `,"timeouts":{"run":"1m"}`, `,"timeouts":{"run":"2s","grace":"1h"}`, `,"timeouts":{"grace":"30s"}`)
 	r.body = fmt.Sprintf(`{"image":%q%s}`, image, more)
 	if f.rng.IntN(6) == 0 {
 		r.path, r.body, more = "/v1.1/tasks", fmt.Sprintf(`{"docker_image":%q,"cmd":["true"]}`, image), ""

@@ -108,9 +108,9 @@ func (w *world) change(key string, c access.Ceilings, fields ...string) {
 
 func TestKeysAreChanged(t *testing.T) {
 	w := newWorld(t)
-	made := decodeAs[api.Key](t, w.do(http.MethodPost, "/v2/keys", `{"role":"run","rate":5,"max_running":3,"max_cpu":"1500m","max_memory":"2GiB","max_run":"1h",
+	made := decodeAs[api.Key](t, w.do(http.MethodPost, "/v2/keys", `{"role":"run","rate":5,"max_running":3,"max_cpu":"1500m","max_memory":"2GiB","max_run":"1h","max_result":"5GiB",
 		"networks":["none"],"registries":["index.docker.io/team/","LocalHost"],"capabilities":[],"weight":2}`))
-	if c := made.Ceilings; c.MaxRunning != 3 || c.MaxCPU != 1500 || c.MaxMemory != 2<<30 || c.MaxRun != api.Duration(time.Hour) || c.Weight != 2 ||
+	if c := made.Ceilings; c.MaxRunning != 3 || c.MaxCPU != 1500 || c.MaxMemory != 2<<30 || c.MaxRun != api.Duration(time.Hour) || c.Weight != 2 || c.MaxResult != 5<<30 ||
 		fmt.Sprint(c.Networks, c.Registries, c.Capabilities) != "[none] [docker.io/team localhost] []" || c.Capabilities == nil {
 		t.Errorf("got %+v", c)
 	}
@@ -121,7 +121,7 @@ func TestKeysAreChanged(t *testing.T) {
 	}
 	for body, pointer := range map[string]string{`{}`: "", `{"role":"admin"}`: "/role", `{"team":"a"}`: "/team", `{"max_runing":1}`: "/max_runing", `{"networks":["host"]}`: "/networks/0",
 		`{"registries":[]}`: "/registries", `{"registries":["https://x.org"]}`: "/registries/0", `{"registries":["library"]}`: "/registries/0", `{"capabilities":["SYS_ADMIN"]}`: "/capabilities/0",
-		`{"max_memory":"1MiB"}`: "/max_memory", `{"weight":1001}`: "/weight", `{"max_run":"1ms"}`: "/max_run"} {
+		`{"max_memory":"1MiB"}`: "/max_memory", `{"weight":1001}`: "/weight", `{"max_run":"1ms"}`: "/max_run", `{"max_result":1}`: "/max_result"} {
 		p := w.problem(w.do(http.MethodPatch, path, body), http.StatusBadRequest, api.CodeInvalidTask)
 		if len(p.Errors) != 1 || p.Errors[0].Pointer != pointer {
 			t.Errorf("%s: got %+v", body, p.Errors)

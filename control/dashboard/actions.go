@@ -67,6 +67,10 @@ func rerun(t *request) error {
 	if why := whyNoRerun(&old.Spec); why != "" {
 		return &api.Problem{Status: http.StatusUnprocessableEntity, Title: "The task can't be run again", Code: api.CodeInvalidTask, Detail: why}
 	}
+	// A large max_outputs is usually the default, which may be lower for this key, or by now.
+	if store := new(api.ObjectStore); old.Spec.MaxOutputs > api.MaxOutputs && t.v.Ask("/v2/store", store) == nil {
+		old.Spec.MaxOutputs = min(old.Spec.MaxOutputs, store.MaxResult)
+	}
 	return t.submit(old.Spec)
 }
 

@@ -21,8 +21,9 @@ import (
 const (
 	// maxEntries is how many entries of a task's archive are read for its page.
 	maxEntries = 200
-	// readAhead is how many bytes of the archive are fetched at once.
-	readAhead = 8 << 10
+	// readAhead is how many bytes of the archive are fetched at once. It is the size of the blocks that
+	// agents and the object store read anyway to verify their checksums.
+	readAhead = 32 << 10
 )
 
 // fileList is the regular files among the results of a task.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"net/url"
 	"regexp"
@@ -34,6 +33,7 @@ type pane struct {
 	Earlier, Later string // URLs of the neighbouring parts, if there are any
 	AtEnd          bool   // it shows the end of the stream
 	Matches        int    // lines that the search has found, including those that are not shown
+	Searched       int64  // how much of its beginning was searched, if the stream is too long for more
 	Fault          string // why output is missing
 
 	end    []byte     // of the stream, if it is known
@@ -52,46 +52,6 @@ type span struct {
 	Found bool
 }
 
-// streamReader reads one stream of a task.
-type streamReader struct {
-	caller Caller
-	target string
-	stored *api.Stream // nil while the task has not finished
-}
-
-// copy writes the bytes in [from, to) to w. For a running task it continues beyond to.
-func (s streamReader) copy(ctx context.Context, w io.Writer, from, to int64) error {
-	if s.stored == nil {
-		return s.caller.Read(ctx, fmt.Sprintf("%s&offset=%d", s.target, from), 0, 0, w)
-	}
-	if to = min(to, s.stored.Kept); from >= to {
-		return nil
-	}
-	if head := s.head(); to <= int64(len(head)) {
-		_, err := w.Write(head[from:to])
-		return err
-	}
-	return s.caller.Read(ctx, s.target, from, to-from, w)
-}
-
-// head returns the beginning of a finished stream, which the control nodes have.
-func (s streamReader) head() []byte {
-	if s.stored == nil {
-		return nil
-	}
-	b, _ := s.stored.Content() // the API has just encoded it
-	return b
-}
-
-// tail returns the end of a stream that was longer than what is kept, and its offset.
-func (s streamReader) tail() ([]byte, int64) {
-	if s.stored == nil {
-		return nil, 0
-	}
-	b, _ := s.stored.TailContent() // the API has just encoded it
-	return b, s.stored.TailOffset
-}
-
 // readPane reads the part of a stream that the request asks for.
 func readPane(ctx context.Context, t *request, task *api.Task, name string, stored *api.Stream) *pane {
 	p, q := &pane{Name: name, end: inlineEnd(stored)}, t.r.URL.Query()
@@ -103,7 +63,7 @@ func readPane(ctx context.Context, t *request, task *api.Task, name string, stor
 	} else {
 		skip := fmt.Sprintf("skip-%s-%d", name, len(task.Attempts)) // the next attempt begins at 0 again
 		from, _ := strconv.ParseUint(q.Get(skip), 10, 62)           // 0 when the page is opened
-		p.resume = url.Values{skip: {strconv.FormatInt(p.showEnd(ctx, s, int64(from)), 10)}}
+		p.resume = url.Values{skip: {strconv.FormatInt(p.showEnd(ctx, s, int64(from), int64(task.Spec.MaxOutput)), 10)}}
 	}
 	if stored != nil {
 		p.Bytes = stored.Bytes
@@ -134,10 +94,13 @@ func textOf(lines ...line) string {
 }
 
 // showEnd shows the end of the stream, and returns the offset from which it has kept the bytes. For a
-// running task, whose length is unknown, it reads from the given offset.
-func (p *pane) showEnd(ctx context.Context, s streamReader, from int64) int64 {
+// running task, whose length is unknown, it reads from the given offset at the earliest. limit is the
+// task's max_output.
+func (p *pane) showEnd(ctx context.Context, s streamReader, from, limit int64) int64 {
 	if s.stored != nil {
 		from = max(0, s.stored.Kept-maxShownBytes)
+	} else {
+		from = s.nearEnd(ctx, from, limit)
 	}
 	w := p.read(ctx, s, from, math.MaxInt64)
 	if p.Fault == "" && s.stored != nil && !s.stored.Truncated {
@@ -179,7 +142,7 @@ func whyUnreadable(err error) string {
 	if p, ok := errors.AsType[*api.Problem](err); ok && p.Detail != "" {
 		return sentence(aboutOutput.ReplaceAllString(p.Detail, "this output can't be read:"))
 	}
-	return "The node that has the output did not send it whole and in time. Reload the page to try again."
+	return "The node or the object store that has the output did not send it whole and in time. Reload the page to try again."
 }
 
 // show takes the lines of a window that are before and after an offset, and links to the rest.

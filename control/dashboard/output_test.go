@@ -87,6 +87,43 @@ func TestUpdatesDoNotReadAllOutputAgain(t *testing.T) {
 	}
 }
 
+// endless is an API whose stream consists of size bytes of equal lines.
+type endless struct {
+	Visit
+	size, read int64
+}
+
+func (v *endless) Read(ctx context.Context, target string, from, n int64, w io.Writer) error {
+	to := from + n
+	if _, offset, ok := strings.Cut(target, "offset="); ok {
+		from, _ = strconv.ParseInt(offset, 10, 64)
+		to = v.size
+	}
+	piece := []byte(strings.Repeat("x", 16<<10-1) + "\n")
+	for from < to && ctx.Err() == nil && v.read <= 2*maxReadBytes {
+		n, _ := w.Write(piece[:min(to-from, int64(len(piece)))])
+		from, v.read = from+int64(n), v.read+int64(n)
+	}
+	return ctx.Err()
+}
+
+func TestHugeOutputIsNotReadWhole(t *testing.T) {
+	const size = 70<<30 + 12345
+	for name, stored := range map[string]*api.Stream{"running": nil, "finished": {Bytes: size, Kept: size}} {
+		open := func(query string) (*pane, int64) {
+			v, task := &endless{size: size}, &api.Task{Spec: api.Spec{MaxOutput: 100 << 30}}
+			return readPane(t.Context(), &request{v: v, r: httptest.NewRequest(http.MethodGet, "/"+query, nil)}, task, api.Stdout, stored), v.read
+		}
+		if p, read := open(""); p.Bytes != size || p.Fault != "" || len(textOf(p.Lines...)) < maxShownBytes/2 || read > 1<<20 {
+			t.Errorf("%s: read %d bytes, counted %d, and got %d lines and the fault %q", name, read, p.Bytes, len(p.Lines), p.Fault)
+		}
+		// No line is as long as this text, which makes the search quick.
+		if p, read := open("?find=" + strings.Repeat("y", 17<<10)); p.Searched != maxReadBytes || p.Fault != "" || read > maxReadBytes+1<<20 {
+			t.Errorf("%s: the search read %d bytes, and says %d and %q", name, read, p.Searched, p.Fault)
+		}
+	}
+}
+
 func TestTruncatedOutputShowsItsGapAndItsEnd(t *testing.T) {
 	stored := &api.Stream{Data: "first\n", Kept: 6, Bytes: 105, Truncated: true, Tail: "last\n", TailOffset: 100}
 	if p := new(written).pane("", stored); textOf(p.Lines...) != "first\nlast\n" || p.Lines[1].Gap != 94 {

@@ -2,7 +2,6 @@ package dashboard
 
 import (
 	"context"
-	"math"
 	"strings"
 	"unicode/utf8"
 
@@ -12,14 +11,16 @@ import (
 // maxSearchedLine is the length in bytes beyond which a line is searched in pieces.
 const maxSearchedLine = 32 << 10
 
-// search shows the lines of the whole stream that contain a text, in any case.
+// search shows the lines that contain a text, in any case, of the first maxReadBytes of the stream.
 func (p *pane) search(ctx context.Context, s streamReader, text string) {
 	f := &finder{text: strings.ToLower(text)}
-	if err := s.copy(ctx, f, 0, math.MaxInt64); err != nil {
+	if more, err := s.copyUpTo(ctx, f, 0, maxReadBytes); err != nil {
 		p.Fault = whyUnreadable(err) + " The search is incomplete."
 		if f.offset == 0 && len(f.partial) == 0 {
 			_, _ = f.Write(s.head()) // a finder never fails
 		}
+	} else if more {
+		p.Searched = maxReadBytes
 	}
 	f.endLine()
 	p.Bytes = f.offset

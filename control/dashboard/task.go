@@ -18,7 +18,7 @@ const (
 	// than that does not involve the task's agent.
 	storedBytes = 8 << 10
 	// agentTimeout is how long a page waits for output and files from an agent, which may hang.
-	// searchTimeout replaces it when all of the output is read.
+	// searchTimeout replaces it when the output is searched.
 	agentTimeout  = 5 * time.Second
 	searchTimeout = 30 * time.Second
 	// blameNodeFor is how long after a failure the present state of its node may explain it.

@@ -105,6 +105,7 @@ func TestOtherTarsStayAsTheyAre(t *testing.T) {
 
 func TestAgentsGetOnlyWhatTheirRulesHave(t *testing.T) {
 	files, link := tarOf(t, fileEntry("a", 1)), tarOf(t, tar.Header{Typeflag: tar.TypeSymlink, Name: "l", Linkname: "a"})
+	largeDefault := task.Spec{Image: "i:1", MaxOutput: task.MaxOutput, MaxOutputs: task.DefaultMaxResult}
 	for name, tt := range map[string]struct {
 		spec       task.Spec
 		logVersion uint32
@@ -118,6 +119,10 @@ func TestAgentsGetOnlyWhatTheirRulesHave(t *testing.T) {
 		"always for an older agent": {spec: task.Spec{Pull: task.PullAlways}, logVersion: 6, lacks: "(pull)"},
 		"exec for an older agent":   {spec: task.Spec{Exec: true}, logVersion: 6, lacks: "(exec, idle)"},
 		"never for the first one":   {spec: task.Spec{Pull: task.PullNever}, lacks: "(pull)"},
+
+		"much output for an older agent":  {spec: task.Spec{MaxOutput: task.MaxOutput + 1}, logVersion: 6, lacks: "(max_output)"},
+		"few files for an older agent":    {spec: task.Spec{MaxOutputs: task.MaxOutputsBytes - 1}, logVersion: 6, lacks: "(max_outputs)"},
+		"the defaults for an older agent": {spec: largeDefault, logVersion: 6, want: largeDefault},
 	} {
 		leading(t, func(b *bench) {
 			var secrets task.Secrets

@@ -27,7 +27,8 @@ func TestOptionsWaitForTheirLogVersion(t *testing.T) {
 			t.Errorf("a terminal's size and a reader with log version %d: got %+v, %v, %v, want %+v", logVersion, s.TTYSize, s.AwaitReader, err, want)
 		}
 	}
-	for option, s := range map[string]task.Spec{"pull": {Pull: task.PullNever}, "files_tar": {FilesTarSize: 1}, "exec": {Exec: true}, "idle": {Exec: true, Idle: true}} {
+	for option, s := range map[string]task.Spec{"pull": {Pull: task.PullNever}, "files_tar": {FilesTarSize: 1}, "max_outputs": {MaxOutputs: 1 << 20},
+		"exec": {Exec: true}, "idle": {Exec: true, Idle: true}} {
 		if err := CheckOptions(&s, 6); err == nil || !strings.HasPrefix(err.Error(), option+" needs a log version") {
 			t.Errorf("%s with log version 6: got %v, want it refused by name", option, err)
 		}

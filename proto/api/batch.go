@@ -113,6 +113,8 @@ type BatchResult struct {
 	Stderr           *Stream  `json:"stderr,omitempty"`
 	OutputIncomplete bool     `json:"output_incomplete,omitempty"`
 	Outputs          *Outputs `json:"outputs,omitempty"`
+	Stored           *bool    `json:"stored,omitempty"`
+	NotStoredBecause string   `json:"not_stored_because,omitempty"`
 }
 
 // Succeeded reports whether the item's program exited with 0.

@@ -1725,7 +1725,8 @@ paths:
       description: |
         The answer comes when the task has finished.
         Tasks have network access (egress), Docker's default capabilities and 1 GiB of
-        memory, and keep up to 64 MiB of each stream. If a stream was truncated, the answer
+        memory, and keep up to 64 MiB of each stream, or the `max_result` of the cluster or
+        the key if that is lower. If a stream was truncated, the answer
         carries `X-ECS-Truncated`. With an `Idempotency-Key` the same request may be
         repeated, on any node, and gets the same answer. The path may end with a slash.
       parameters: &v1parameters
@@ -2236,7 +2237,8 @@ components:
             Files and directories to keep when the program has ended, also after a timeout,
             out of memory or cancellation. Paths are absolute, without `.` and `..`, not
             inside each other, and not in /proc, /sys, /dev or /.ecs. They are kept as one
-            tar of at most 64 MiB and 65,536 entries; see `GET /v2/tasks/{id}/outputs`. A
+            tar of at most `max_outputs` and 65,536 entries, or 1,048,576 entries in a
+            cluster with an object store; see `GET /v2/tasks/{id}/outputs`. A
             file that does not fit is left out and named in `outputs.left_out`, and the
             others are kept. A sparse file counts with its whole length. A path that is a
             symbolic link is followed. A path that does not exist is not an error.
@@ -2793,6 +2795,8 @@ components:
         stderr: {$ref: '#/components/schemas/Stream', description: 'What the program wrote to standard error, up to `max_inline`'}
         output_incomplete: {type: boolean, description: 'Some output could not be fetched for this answer. Ask the task for it.'}
         outputs: {$ref: '#/components/schemas/Outputs'}
+        stored: {type: boolean, description: 'Whether the object store of the cluster has the output and the files, as for a task'}
+        not_stored_because: {type: string, description: 'Why stored is false'}
 
     ObjectStore:
       type: object

@@ -12,6 +12,7 @@ import (
 func TestFlagsChangeAKey(t *testing.T) {
 	s := clitest.NewService(t)
 	for flags, want := range map[string]string{
+		"--max-result 5GiB": `{"max_result":"5GiB"}`,
 		"--max-running 20 --max-cpus 1.5 --max-memory 16GiB --max-run 1h": `{"max_cpu":"1.5","max_memory":"16GiB","max_run":"1h","max_running":20}`,
 		"--max-running none --max-cpus none --max-run none --max-run 0":   `{"max_cpu":0,"max_run":null,"max_running":0}`,
 		"--networks none --registries 127.0.0.1:5000,a.b/c --weight 2":    `{"networks":["none"],"registries":["127.0.0.1:5000","a.b/c"],"weight":2}`,

@@ -215,7 +215,7 @@ func TestFlagsBecomeTheRequest(t *testing.T) {
 	args := []string{"run", "-d", "--webhook", "https://hooks.example/a", "-e", "A=1", "-e", "HERE", "-e", "UNSET", "--secret-env", "B=2", "-u", "nobody", "-w", "/srv",
 		"-m", "128MiB", "--cpus", "0.5", "--shm-size", "1g", "--pids-limit", "400", "--ulimit", "nofile=10:20", "--ulimit", "core=-1", "--network", "egress", "-l", "team=x", "--zone", "a", "--zone", "b", "--cap-add", "NET_RAW,kill", "--cap-add", "default",
 		"--retry", "0", "--at-most-once", "--timeout", "90s", "--max-output", "2MiB", "--entrypoint", "", "--registry-user", "me",
-		"--stop-timeout", "0", "--stop-signal", "SIGINT",
+		"--stop-timeout", "0", "--stop-signal", "SIGINT", "--max-outputs", "5g",
 		"reg.example/x:1", "cmd", "-u", "not-ours"}
 	if status := i.Run(args); status != 0 {
 		t.Fatalf("got status %d: %s", status, i.Err)
@@ -229,7 +229,7 @@ func TestFlagsBecomeTheRequest(t *testing.T) {
 		Resources: api.Resources{Memory: 128 << 20, CPU: 500, CPULimit: 500, Shm: 1 << 30, Pids: 400}, Ulimits: []string{"nofile=10:20", "core=-1"}, Labels: map[string]string{"team": "x"},
 		Placement: api.Placement{Zones: []string{"a", "b"}}, Retry: api.Retry{Infrastructure: &none}, Delivery: "at_most_once",
 		Timeouts: api.Timeouts{Run: api.Duration(90 * time.Second), Grace: new(api.Duration(0))}, StopSignal: "SIGINT", MaxOutput: 2 << 20,
-		RegistryAuth: &api.RegistryAuth{Username: "me", Password: "pw"},
+		RegistryAuth: &api.RegistryAuth{Username: "me", Password: "pw"}, MaxOutputs: 5 << 30,
 	}
 	if got := s.Submitted[0]; !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)

@@ -104,6 +104,7 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 	showStream(s, "Stdout", t.Stdout)
 	showStream(s, "Stderr", t.Stderr)
 	showOutputs(s, t)
+	showStored(s, t)
 	showUsage(s, t.Usage)
 	if err := s.Flush(); err != nil {
 		return err
@@ -190,6 +191,20 @@ func showStream(s cli.Sheet, name string, st *api.Stream) {
 	s.Line(name, text)
 }
 
+// showStored prints what the cluster's object store has of a task.
+func showStored(s cli.Sheet, t *api.Task) {
+	if t.FilesStored {
+		s.Line("Input files", "in the object store")
+	}
+	switch {
+	case t.Stored == nil:
+	case *t.Stored:
+		s.Line("Result", "in the object store")
+	default:
+		s.Line("Result", "only on a node so far: "+t.NotStoredBecause)
+	}
+}
+
 func showUsage(s cli.Sheet, u *api.Usage) {
 	if u == nil {
 		return
@@ -221,6 +236,9 @@ func showOutputs(s cli.Sheet, t *api.Task) {
 	text := fmt.Sprintf("%d entries in a tar of %s", o.Entries, cli.BytesText(o.Bytes))
 	if o.Truncated && len(o.LeftOut) == 0 {
 		text += ", truncated"
+	}
+	if o.Truncated && t.Spec.MaxOutputs > 0 {
+		text += "; the limit is " + t.Spec.MaxOutputs.String()
 	}
 	s.Line("Kept outputs", text)
 	s.Line("Left out", results.LeftOut(o))

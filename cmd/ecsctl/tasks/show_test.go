@@ -49,6 +49,20 @@ func TestShownTaskSaysWhyItWaitsAndWhereItsTimeWent(t *testing.T) {
 	}
 }
 
+func TestShownTaskSaysWhatTheObjectStoreHas(t *testing.T) {
+	for want, task := range map[string]api.Task{
+		"Result: in the object store":               {Stored: new(true)},
+		"Result: only on a node so far: it is down": {Stored: new(false), NotStoredBecause: "it is down"},
+		"Input files: in the object store":          {FilesStored: true},
+		"truncated; the limit is 5GiB":              {Outputs: &api.Outputs{Truncated: true}, Spec: api.Spec{MaxOutputs: 5 << 30}},
+	} {
+		var out bytes.Buffer
+		if err := showTask(&out, &task, time.Now()); err != nil || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
+			t.Errorf("got %v and\n%s\nwant %q", err, &out, want)
+		}
+	}
+}
+
 func TestPeopleSeeNamesOfNodes(t *testing.T) {
 	s := clitest.NewService(t)
 	s.State = api.StateFinished

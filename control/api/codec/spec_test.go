@@ -18,7 +18,7 @@ func FuzzRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		if r, err := ParseTask(body, task.DockerCaps()); err == nil {
 			s := r.Spec.WithDefaults(task.V2, false)
-			if s.Resources.MilliCPU <= 0 || s.Resources.Memory < task.MinMemory || s.Resources.Pids < 1 || s.Timeouts.Run <= 0 || s.MaxOutput > task.MaxOutput {
+			if s.Resources.MilliCPU <= 0 || s.Resources.Memory < task.MinMemory || s.Resources.Pids < 1 || s.Timeouts.Run <= 0 || s.MaxOutput <= 0 || s.MaxOutputs < 0 {
 				t.Errorf("%q: accepted %+v", body, s)
 			}
 		}

@@ -1,0 +1,182 @@
+package api
+
+import (
+	"cmp"
+	"encoding/json"
+	"net/http"
+	"strings"
+	"testing"
+
+	"ecs/control/objects"
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/objectstore/storetest"
+	"ecs/internal/task"
+	"ecs/internal/version"
+	"ecs/proto/api"
+)
+
+// withMaxResult gives a world an object store. It is used once the world has the newest log version.
+func withMaxResult(most int64) func(*Config) {
+	return func(cfg *Config) {
+		w := cfg.Reader.(*world)
+		w.apply(state.Found{Cluster: "c"})
+		cfg.Objects = objects.NewStore(objects.Config{Store: new(storetest.Memory), MaxResult: most}, w.Snapshot)
+	}
+}
+
+func TestResultsAreLimitedByTheClusterAndTheKey(t *testing.T) {
+	const files, mib, gib = `,"outputs":["/out"]`, 1 << 20, 1 << 30
+	type asked struct {
+		members         string
+		output, outputs api.Size // in the spec of the accepted task
+		status          int      // of the refusal
+		says            string
+	}
+	for name, tt := range map[string]struct {
+		cluster, ceiling int64 // a cluster with 0 has no store
+		requests         []asked
+	}{
+		"no store": {requests: []asked{
+			{members: files, output: mib},
+			{members: files + `,"max_output":"64MiB","max_outputs":"64MiB"`, output: 64 * mib, outputs: 64 * mib},
+			{members: `,"max_output":"65MiB"`, status: 400, says: "/max_output must be at most 64MiB, because this cluster has no object store"},
+			{members: files + `,"max_outputs":"1GiB"`, status: 400, says: "their setting object_store"},
+			{members: `,"max_outputs":"1MiB"`, status: 400, says: "this task names none"},
+			{members: files + `,"max_outputs":1000`, status: 400, says: "1KiB"},
+		}},
+		"no store, and a high ceiling": {ceiling: gib, requests: []asked{{members: files, output: mib}}},
+		"no store, and a low ceiling": {ceiling: 4096, requests: []asked{
+			{members: files, output: 4096, outputs: 4096},
+			{members: `,"tty":true`, output: 4096},
+		}},
+		"a store": {cluster: 100 * gib, requests: []asked{
+			{output: mib},
+			{members: files, output: mib, outputs: 100 * gib},
+			{members: files + `,"max_output":"100GiB","max_outputs":"5GiB"`, output: 100 * gib, outputs: 5 * gib},
+			{members: `,"max_output":"5000GiB"`, status: 400, says: "/max_output must be at most 100GiB in this cluster"},
+			{members: files + `,"max_outputs":"101GiB"`, status: 400, says: "their setting max_result"},
+		}},
+		"a small store": {cluster: 2 * mib, ceiling: gib, requests: []asked{
+			{members: files + `,"max_output":"64MiB"`, output: 2 * mib, outputs: 2 * mib},
+		}},
+		"a store, and a ceiling": {cluster: 100 * gib, ceiling: 10 * mib, requests: []asked{
+			{members: files, output: mib, outputs: 10 * mib},
+			{members: files + `,"max_output":"64MiB","max_outputs":"64MiB"`, output: 10 * mib, outputs: 10 * mib},
+			{members: `,"max_output":"65MiB"`, status: 403, says: "/max_output a task of this key may keep at most 10MiB of each output stream, not 65MiB"},
+			{members: files + `,"max_outputs":"1GiB"`, status: 403, says: "10MiB of files, not 1GiB (an admin can change this with `ecsctl keys update ann --max-result`)"},
+		}},
+	} {
+		var changes []func(*Config)
+		if tt.cluster > 0 {
+			changes = append(changes, withMaxResult(tt.cluster))
+		}
+		w, key := keyWorld(t, changes...)
+		w.apply(state.UseLogVersion{LogVersion: version.Log})
+		ann := key(access.Key{ID: "ann", Ceilings: access.Ceilings{Result: tt.ceiling}})
+		for _, r := range tt.requests {
+			spec := `{"image":"a:1"` + r.members + `}`
+			for path, body := range map[string]string{"/v2/tasks": spec, "/v2/batches": `{"task":` + spec + "}\n{}"} {
+				a := w.do(http.MethodPost, path, body, ann...)
+				var got struct{ Spec api.Spec } // a refusal has none
+				if err := json.Unmarshal(a.body, &got); err != nil || a.status != cmp.Or(r.status, http.StatusAccepted) ||
+					!strings.Contains(string(a.body), r.says) || got.Spec.MaxOutput != r.output || got.Spec.MaxOutputs != r.outputs {
+					t.Errorf("%s, %s: got %d %s, want %+v", name, body, a.status, a.body, r)
+				}
+			}
+		}
+	}
+}
+
+func TestANodeThatIsBehindAllowsLargeResults(t *testing.T) {
+	for _, members := range []string{`"outputs":["/out"]`, `"max_output":"1GiB"`} {
+		w := newWorld(t, withMaxResult(1<<30))
+		w.catchUp = func() { w.apply(state.UseLogVersion{LogVersion: version.Log}) }
+		a := w.do(http.MethodPost, "/v2/tasks", `{"image":"a:1",`+members+`}`)
+		if s := w.task(a).Spec; max(s.MaxOutput, s.MaxOutputs) != 1<<30 {
+			t.Errorf("%s: got %d %s, want a limit of 1GiB", members, a.status, a.body)
+		}
+	}
+}
+
+func TestLargeResultsWaitForTheUpgrade(t *testing.T) {
+	w := newWorld(t, withMaxResult(1<<30))
+	if a := w.do(http.MethodPost, "/v2/tasks", `{"image":"a:1","max_output":"1GiB"}`); !strings.Contains(string(a.body), "upgrade finalize") {
+		t.Errorf("got %d %s, want a refusal that names the upgrade", a.status, a.body)
+	}
+	submit := func() api.Task {
+		return w.task(w.do(http.MethodPost, "/v2/tasks", `{"image":"a:1","outputs":["/out"]}`, api.HeaderIdempotencyKey, "k"))
+	}
+	before := submit()
+	w.apply(state.UseLogVersion{LogVersion: version.Log})
+	if after := submit(); before.Spec.MaxOutputs != 0 || after.ID != before.ID {
+		t.Errorf("got %s with max_outputs %s, and after the upgrade %s", before.ID, before.Spec.MaxOutputs, after.ID)
+	}
+}
+
+func TestARequestIsRepeatedAfterMaxResultWasLowered(t *testing.T) {
+	var store *objects.Store
+	w := newWorld(t, withMaxResult(2<<30), func(cfg *Config) { store = cfg.Objects })
+	w.apply(state.UseLogVersion{LogVersion: version.Log})
+	submit := func(key string) answer {
+		return w.do(http.MethodPost, "/v2/tasks", `{"image":"a:1","max_output":"2GiB"}`, api.HeaderIdempotencyKey, key)
+	}
+	first := w.task(submit("k"))
+	*store = *objects.NewStore(objects.Config{Store: new(storetest.Memory), MaxResult: 1 << 30}, w.Snapshot)
+	if again := submit("k"); w.task(again).ID != first.ID {
+		t.Errorf("got %d %s, want task %s", again.status, again.body, first.ID)
+	}
+	w.problem(submit("another"), http.StatusBadRequest, api.CodeInvalidTask)
+}
+
+func TestTheRetryOfABatchKeepsTheNewCeiling(t *testing.T) {
+	w, key := keyWorld(t, withMaxResult(100<<30))
+	w.apply(state.UseLogVersion{LogVersion: version.Log})
+	ann := key(access.Key{ID: "ann"})
+	retry := func(maxOutput string) answer {
+		w.change("ann", access.Ceilings{}, access.FieldResult)
+		b := w.batch(w.do(http.MethodPost, "/v2/batches", `{"task":{"image":"a:1","outputs":["/out"],"max_output":"`+maxOutput+`"}}`+"\n{}", ann...))
+		w.do(http.MethodPost, "/v2/batches/"+b.ID+"/cancel", "", ann...)
+		w.change("ann", access.Ceilings{Result: 1 << 20}, access.FieldResult)
+		return w.do(http.MethodPost, "/v2/batches/"+b.ID+"/retry", "", ann...)
+	}
+	if s := w.batch(retry("64MiB")).Spec; s.MaxOutput != 1<<20 || s.MaxOutputs != 1<<20 {
+		t.Errorf("got %s and %s, want 1MiB for both", s.MaxOutput, s.MaxOutputs)
+	}
+	w.problem(retry("1GiB"), http.StatusForbidden, api.CodeForbidden)
+}
+
+func TestTasksOfV1KeepTheCeilingOnResults(t *testing.T) {
+	w, key := keyWorld(t)
+	ann := key(access.Key{ID: "ann", Ceilings: access.Ceilings{Result: 1024}})
+	w.runs(func(id task.ID) task.Result {
+		w.print(id, api.Stdout, strings.Repeat("x", 2000), true)
+		return exited(0)
+	})
+	a := w.do(http.MethodPost, "/v1.1/tasks", `{"docker_image":"busybox:1","cmd":["true"]}`, ann...)
+	if a.status != http.StatusCreated || a.header.Get(api.HeaderTruncated) != "stdout=2000" {
+		t.Errorf("got %d %v, want truncated output", a.status, a.header)
+	}
+}
+
+func TestAnswersSayWhetherAResultIsStored(t *testing.T) {
+	w := batchWorld(t, withPages)
+	b := w.batch(w.do(http.MethodPost, "/v2/batches", batchOf(3)))
+	for i, tt := range []struct {
+		result     task.Result
+		json, page string
+	}{
+		{task.Result{Outputs: &task.Outputs{Stored: "name"}}, `"stored":true`, "In the object store"},
+		{task.Result{NotStored: "it is down"}, `"stored":false,"not_stored_because":"it is down"`, "Only on a node so far: it is down"},
+	} {
+		id := w.item(b, i).ID
+		tt.result.Outcome, tt.result.HasExit = task.Exited, true
+		w.finish(w.start(id), tt.result)
+		for _, path := range []string{"/v2/tasks/" + string(id), "/v2/batches/" + b.ID + "/results"} {
+			if a := w.do(http.MethodGet, path, ""); !strings.Contains(string(a.body), tt.json) {
+				t.Errorf("%s: got %s, want %s", path, a.body, tt.json)
+			}
+		}
+		w.shows(w.signedIn(alice).get("/ui/tasks/"+string(id)), http.StatusOK, tt.page)
+	}
+}

@@ -1,0 +1,104 @@
+package dashboard
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"ecs/proto/api"
+)
+
+// maxReadBytes is about the most that a page reads of one stream, which can be far longer in a
+// cluster with an object store.
+const maxReadBytes = 64 << 20
+
+// streamReader reads one stream of a task.
+type streamReader struct {
+	caller Caller
+	target string
+	stored *api.Stream // nil while the task has not finished
+}
+
+// copy writes the bytes in [from, to) to w. For a running task it continues beyond to.
+func (s streamReader) copy(ctx context.Context, w io.Writer, from, to int64) error {
+	if s.stored == nil {
+		return s.caller.Read(ctx, fmt.Sprintf("%s&offset=%d", s.target, from), 0, 0, w)
+	}
+	if to = min(to, s.stored.Kept); from >= to {
+		return nil
+	}
+	if head := s.head(); to <= int64(len(head)) {
+		_, err := w.Write(head[from:to])
+		return err
+	}
+	return s.caller.Read(ctx, s.target, from, to-from, w)
+}
+
+// head returns the beginning of a finished stream, which the control nodes have.
+func (s streamReader) head() []byte {
+	if s.stored == nil {
+		return nil
+	}
+	b, _ := s.stored.Content() // the API has just encoded it
+	return b
+}
+
+// tail returns the end of a stream that was longer than what is kept, and its offset.
+func (s streamReader) tail() ([]byte, int64) {
+	if s.stored == nil {
+		return nil, 0
+	}
+	b, _ := s.stored.TailContent() // the API has just encoded it
+	return b, s.stored.TailOffset
+}
+
+// copyUpTo is like copy, but never continues beyond to. It reports whether the stream has more bytes.
+func (s streamReader) copyUpTo(ctx context.Context, w io.Writer, from, to int64) (more bool, err error) {
+	if s.stored != nil {
+		return s.stored.Kept > to, s.copy(ctx, w, from, to)
+	}
+	ctx, enough := context.WithCancel(ctx)
+	defer enough()
+	cut := &cutWriter{to: w, left: to - from, enough: enough}
+	if err := s.copy(ctx, cut, from, to); cut.left >= 0 {
+		return false, err
+	}
+	return true, nil
+}
+
+// nearEnd returns an offset, from or a later one, after which the stream of a running task has at most
+// about maxReadBytes. limit is the task's max_output. The API does not tell the length of such a
+// stream, so it bisects.
+func (s streamReader) nearEnd(ctx context.Context, from, limit int64) int64 {
+	has := func(offset int64) bool {
+		more, _ := s.copyUpTo(ctx, io.Discard, offset, offset) // the read that follows reports a lasting error
+		return more
+	}
+	low, high := from+maxReadBytes, limit
+	if low >= high || !has(low) {
+		return from
+	}
+	for high-low > maxShownBytes {
+		if middle := low + (high-low)/2; has(middle) {
+			low = middle
+		} else {
+			high = middle
+		}
+	}
+	return low - maxShownBytes
+}
+
+// cutWriter passes on the first bytes that are written to it, and calls enough if there are more.
+type cutWriter struct {
+	to     io.Writer
+	left   int64 // negative once there were more
+	enough func()
+}
+
+func (w *cutWriter) Write(b []byte) (int, error) {
+	_, err := w.to.Write(b[:max(0, min(int64(len(b)), w.left))])
+	if w.left -= int64(len(b)); w.left < 0 {
+		w.enough()
+	}
+	return len(b), err
+}
