@@ -72,12 +72,17 @@ type ratios struct {
 
 // withAgent calls do with a cluster that has one agent, as a machine does.
 func withAgent(ctx context.Context, o options, engine *client.Client, mode direct.Mode, warm int, do func(*cluster) error) error {
+	return withCluster(ctx, engine, devcluster.Options{HTTPPort: o.port, Binaries: o.bin, Agents: 1, Runtime: string(mode), WarmCount: warm}, do)
+}
+
+// withCluster calls do with a new cluster, and then removes that.
+func withCluster(ctx context.Context, engine *client.Client, settings devcluster.Options, do func(*cluster) error) error {
 	dir, err := os.MkdirTemp("", "ecs-bench-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	c, err := up(ctx, dir, engine, devcluster.Options{HTTPPort: o.port, Binaries: o.bin, Agents: 1, Runtime: string(mode), WarmCount: warm})
+	c, err := up(ctx, dir, engine, settings)
 	if err != nil {
 		return err
 	}

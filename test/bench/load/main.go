@@ -9,6 +9,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -21,6 +22,7 @@ import (
 	"syscall"
 	"time"
 
+	"ecs/proto/api"
 	"ecs/test/images"
 )
 
@@ -51,12 +53,16 @@ type options struct {
 
 	batchItems []int // of each batch in the part batches
 
+	objectStore  string     // for the part store; empty: a server of its own
+	resultSizes  []api.Size // of the files in that part
+	resultRounds int
+
 	attackRounds, attackRequests int            // of each attack, with and without it
 	attacks                      *regexp.Regexp // selects the attacks
 }
 
 // parts are the parts in the order in which they run.
-var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "burst", "controlplane", "batches", "hashing", "overload", "needs", "unauthenticated"}
+var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "store", "burst", "controlplane", "batches", "hashing", "overload", "needs", "unauthenticated"}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -98,11 +104,15 @@ func parse(args []string) (options, error) {
 	f.StringVar(&o.burstImage, "burst-image", images.Busybox, "`IMAGE` of the tasks of a burst")
 	f.StringVar(&o.burstCommand, "burst-command", "true", "shell `COMMAND` of those tasks")
 	sizes := f.String("batch-items", "", "`NUMBERS` of items in the part batches, of which the first is compared with single requests; 100000,1000000 by default, and 10000,100000 with -quick")
+	f.StringVar(&o.objectStore, "object-store", "", "`URL` of the S3 server for the part store, such as s3://BUCKET?endpoint=http://127.0.0.1:8333; gofakes3 on disk by default")
+	results := f.String("result-sizes", "", "`SIZES` of the result file in the part store; 500MiB,5GiB by default, and 100MiB,500MiB with -quick")
+	f.IntVar(&o.resultRounds, "result-rounds", 3, "`NUMBER` of transfers of each size in each way")
 	attacks := f.String("attacks", "", "regular `EXPRESSION` that selects the attacks; all by default")
 	_ = f.Parse(args) // it exits on errors
 	if *quick {
 		o.rounds, o.warmups, o.idleFor, o.repeats, o.warmup, o.span, o.batch = 15, 2, 5*time.Second, 2, 3*time.Second, 3*time.Second, 40
 		o.attackRounds, *sizes = 3, cmp.Or(*sizes, "10000,100000")
+		*results = cmp.Or(*results, "100MiB,500MiB")
 	}
 	bin, err := filepath.Abs(o.bin) // processes have their own working directories
 	if err != nil {
@@ -114,6 +124,12 @@ func parse(args []string) (options, error) {
 	}
 	if o.batchItems, err = parseSizes(cmp.Or(*sizes, "100000,1000000")); err != nil {
 		return o, err
+	}
+	if o.resultSizes, err = parseResultSizes(cmp.Or(*results, "500MiB,5GiB")); err != nil {
+		return o, err
+	}
+	if o.resultRounds < 1 {
+		return o, errors.New("-result-rounds must be at least 1")
 	}
 	if *only != "" {
 		o.only = strings.Split(*only, ",")

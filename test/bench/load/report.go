@@ -39,11 +39,12 @@ type report struct {
 	// in openapi.yaml.
 	Operations map[string]latency `json:"operations,omitempty"`
 	// Direct compares a new installation with the raw engine and with bubblewrap.
-	Direct           []row        `json:"direct,omitempty"`
-	DirectThroughput []throughput `json:"direct_throughput,omitempty"`
-	DirectRatios     []ratios     `json:"direct_ratios,omitempty"`
-	Sandboxes        *sandboxes   `json:"sandboxes,omitempty"`
-	Bursts           []burst      `json:"bursts,omitempty"`
+	Direct           []row         `json:"direct,omitempty"`
+	DirectThroughput []throughput  `json:"direct_throughput,omitempty"`
+	DirectRatios     []ratios      `json:"direct_ratios,omitempty"`
+	Sandboxes        *sandboxes    `json:"sandboxes,omitempty"`
+	Store            *storeResults `json:"store,omitempty"`
+	Bursts           []burst       `json:"bursts,omitempty"`
 	// Parts has the origin of parts that were measured in a separate run, by name.
 	Parts map[string]origin `json:"parts,omitempty"`
 	// Notes contains the reasons for missing rows.
@@ -129,6 +130,8 @@ func (r *report) replace(part string, by *report) {
 		r.Direct, r.DirectThroughput, r.DirectRatios = by.Direct, by.DirectThroughput, by.DirectRatios
 	case "sandbox":
 		r.Sandboxes = by.Sandboxes
+	case "store":
+		r.Store = by.Store
 	case "burst":
 		r.Bursts = by.Bursts
 	case "controlplane":
@@ -168,6 +171,9 @@ func (r *report) text() string {
 	}
 	if r.Sandboxes != nil {
 		r.Sandboxes.print(w)
+	}
+	if r.Store != nil {
+		r.Store.print(w)
 	}
 	if len(r.Bursts) > 0 {
 		printBursts(w, r.Bursts)

@@ -66,7 +66,7 @@ func run(ctx context.Context, o options) error {
 		}
 		rep.Unauthenticated = found
 	}
-	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "burst"}, o.wants) {
+	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "store", "burst"}, o.wants) {
 		if err := withEngine(ctx, o, rep); err != nil {
 			return err
 		}
@@ -120,6 +120,11 @@ func withEngine(ctx context.Context, o options, rep *report) error {
 	if o.wants("sandbox") {
 		if rep.Sandboxes, err = measureSandboxes(ctx, o, engine); err != nil {
 			return fmt.Errorf("sandboxes: %w", err)
+		}
+	}
+	if o.wants("store") {
+		if rep.Store, err = measureStore(ctx, o, engine); err != nil {
+			return fmt.Errorf("the object store: %w", err)
 		}
 	}
 	if o.wants("direct") {
