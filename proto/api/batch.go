@@ -22,8 +22,9 @@ const BatchType = "application/x-ndjson"
 
 // BatchRequest is the first line of the body of POST /v2/batches. Each further line is a BatchItem.
 type BatchRequest struct {
-	// Task is what all items have in common. It can't have OpenStdin, AwaitFiles, Idle or Webhook. Its FilesTar may
-	// have up to MaxBatchFiles bytes, and is stored once.
+	// Task is what all items have in common. It can't have OpenStdin, Idle or Webhook. Its FilesTar may
+	// have up to MaxBatchFiles bytes, and is stored once. AwaitFiles needs a cluster with an object store; see
+	// Client.SendBatchFiles.
 	Task TaskRequest `json:"task"`
 	// Parallel is how many items may be unfinished tasks at once. Zero: MaxBatchParallel.
 	Parallel int `json:"parallel,omitzero"`
@@ -40,7 +41,7 @@ type BatchItem struct {
 
 // The states of a batch.
 const (
-	BatchUploading = "uploading" // the cluster has not stored all items yet, and runs none
+	BatchUploading = "uploading" // the cluster has not stored all items and files yet, and runs no item
 	BatchRunning   = "running"
 	BatchFinished  = "finished" // every item has its result
 )
@@ -63,6 +64,8 @@ type Batch struct {
 	WaitingBecause string    `json:"waiting_because,omitempty"`
 	SubmittedAt    time.Time `json:"submitted_at"`
 	FinishedAt     time.Time `json:"finished_at,omitzero"`
+	// FilesStored means that the object store has the files that Spec.AwaitFiles announces.
+	FilesStored bool `json:"files_stored,omitempty"`
 	// Spec is what the items have in common.
 	Spec Spec `json:"spec"`
 }

@@ -158,7 +158,7 @@ func Codes() []CodeInfo {
 		{CodeUnreachable, http.StatusServiceUnavailable, "The task's node cannot be reached", true,
 			"The node that runs the task, or holds its output, does not answer at the moment."},
 		{CodeNotReady, http.StatusServiceUnavailable, "The task is not ready", true,
-			"It waits for a node or for its image, or its node does not answer at the moment; the detail says which. Send the request again."},
+			"It waits for a node or for its image, or its node or the object store does not answer at the moment; the detail says which. Send the request again."},
 		{CodeNoLeader, http.StatusServiceUnavailable, "No leader", true,
 			"The control nodes have no leader at the moment; nothing was changed."},
 		{CodeUnknown, http.StatusServiceUnavailable, "It is not known whether the change was made", true,

@@ -30,20 +30,32 @@ const TarNameRecord = "ECS.name"
 // through another control node.
 //
 // SendFiles waits as long as the task waits for a node, for its image, or for room on its node's disk.
-// If the task's attempt is lost later, the next one needs the files again. If the task does not wait
-// for files any more, the error is a *Problem with the code CodeStale.
+// If the task's attempt is lost later, the next one needs the files again, unless the task has
+// FilesStored. If the task does not wait for files any more, the error is a *Problem with the code CodeStale.
 func (c *Client) SendFiles(ctx context.Context, id string, write func(io.Writer) error) error {
+	return c.sendTar(ctx, taskPath(id), "task "+id, write)
+}
+
+// SendBatchFiles is like SendFiles for a batch whose task has AwaitFiles. The cluster keeps the tar in its
+// object store, and the items start once it is there. If the batch has its files already, they stay as
+// they are. If it has ended without them, the error is a *Problem with the code CodeStale.
+func (c *Client) SendBatchFiles(ctx context.Context, id string, write func(io.Writer) error) error {
+	return c.sendTar(ctx, batchPath(id), "batch "+id, write)
+}
+
+// sendTar sends files to the task or batch at a path. to names it in errors.
+func (c *Client) sendTar(ctx context.Context, path, to string, write func(io.Writer) error) error {
 	longest, since := int64(-1), time.Now() // the last progress
 	for round := 0; ; round++ {
 		endpoint := c.endpoints[c.last.Load()%uint32(len(c.endpoints))]
-		sent, err := c.sendFiles(ctx, endpoint+taskPath(id)+"/files", write)
+		sent, err := c.sendFiles(ctx, endpoint+path+"/files", write)
 		var problem *Problem
 		var own *writeError
 		switch {
 		case err == nil || ctx.Err() != nil:
 			return err
 		case errors.As(err, &own):
-			return fmt.Errorf("send files to task %s: %w", id, own.error)
+			return fmt.Errorf("send files to %s: %w", to, own.error)
 		case errors.As(err, &problem) && problem.Status < http.StatusInternalServerError && problem.Status != http.StatusTooManyRequests:
 			return err
 		case problem != nil && (problem.Code == CodeNotReady && sent == 0 || problem.Code == CodeBusy), sent > longest:

@@ -65,7 +65,7 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 		return how.check(template.Detach())
 	}
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
-		request, err := template.Request(ctx, e, args)
+		request, err := template.Request(ctx, e, client, args)
 		if err != nil {
 			return err
 		}
@@ -92,7 +92,7 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 			return err
 		}
 		request.Parallel = *parallel
-		return start(ctx, e, client, how, template.Detach(), template.Key(), func(ctx context.Context) (*api.Batch, error) {
+		return start(ctx, e, client, how, template.Detach(), template.Key(), template.LaterFiles(), func(ctx context.Context) (*api.Batch, error) {
 			b, err := client.SubmitBatch(ctx, request, all, template.Key())
 			return b, byLines(err, lines)
 		})
@@ -153,7 +153,7 @@ run does.`,
 		if len(args) == 0 && *key != "" && old.IdempotencyKey == *key && old.RetryOf != "" {
 			id = old.RetryOf // the command is repeated, and --last is now the batch that it has made
 		}
-		return start(ctx, e, client, how, *detach, *key, func(ctx context.Context) (*api.Batch, error) {
+		return start(ctx, e, client, how, *detach, *key, nil, func(ctx context.Context) (*api.Batch, error) {
 			return client.RetryBatch(ctx, id, *key)
 		})
 	})

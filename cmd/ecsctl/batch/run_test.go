@@ -84,6 +84,19 @@ func TestRunRefusesWhatCannotWork(t *testing.T) {
 			t.Errorf("%s: status %d after %d submissions, want %d", c.flags, status, len(s.keys), c.status)
 		}
 	}
+
+	// With an object store, those files are sent after the request, and only once.
+	s := newService(t, 1, exited(0, 0, "out", ""))
+	s.hasStore, s.refusesFiles = true, true
+	_, stderr, status := s.run("a\n", "run", "--file", large+":/large", "busybox:1")
+	if mentions(t, stderr, "its files can't be sent"); status != 1 || s.cancellations() != 1 {
+		t.Errorf("refused files: status %d after %d cancellations, want 1 and 1", status, s.cancellations())
+	}
+	s.refusesFiles = false
+	stdout, stderr, status := s.run("a\n", "run", "--file", large+":/large", "busybox:1")
+	if task := s.head.Task; status != 0 || stdout != "out" || len(s.sent) != 1 || s.sent[0] < int64(len(noise)) || !task.AwaitFiles || task.FilesTar != nil || task.FilesDigest == "" {
+		t.Errorf("got status %d, %q, %q after tars of %v bytes", status, stdout, stderr, s.sent)
+	}
 }
 
 func TestEmptyInputRunsNothing(t *testing.T) {

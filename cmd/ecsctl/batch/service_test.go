@@ -26,20 +26,23 @@ var invoke = clitest.Commands(Command)
 type service struct {
 	url string
 
-	mu        sync.Mutex
-	items     int
-	results   []api.BatchResult // in the order of their ends
-	changed   chan struct{}     // closed when results has grown
-	kept      map[string]string // the whole stdout, by task; the others are lost
-	tar       []byte            // the outputs of every task
-	refusal   *api.Problem      // the answer to a submission
-	failAfter int               // if not 0, the requests for results after this position fail
-	stubborn  bool              // cancelling ends no item
+	mu           sync.Mutex
+	items        int
+	results      []api.BatchResult // in the order of their ends
+	changed      chan struct{}     // closed when results has grown
+	kept         map[string]string // the whole stdout, by task; the others are lost
+	tar          []byte            // the outputs of every task
+	refusal      *api.Problem      // the answer to a submission
+	failAfter    int               // if not 0, the requests for results after this position fail
+	hasStore     bool
+	refusesFiles bool
+	stubborn     bool // cancelling ends no item
 
 	head      api.BatchRequest
 	submitted []api.BatchItem
 	keys      []string // of the submissions and retries
 	cancelled int
+	sent      []int64 // the sizes of the tars
 }
 
 func newService(t *testing.T, items int, results ...api.BatchResult) *service {
@@ -117,7 +120,21 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			s.submitted = append(s.submitted, api.BatchItem{})
 			body.Decode(&s.submitted[len(s.submitted)-1])
 		}
-		answer.Encode(api.Batch{ID: id, State: api.BatchRunning, Counts: api.BatchCounts{Items: s.items, Waiting: s.items}, Spec: s.batch().Spec})
+		b := api.Batch{ID: id, State: api.BatchRunning, Counts: api.BatchCounts{Items: s.items, Waiting: s.items}, Spec: s.batch().Spec}
+		if s.head.Task.AwaitFiles && len(s.sent) == 0 {
+			b.State = api.BatchUploading
+		}
+		answer.Encode(b)
+	case route == "GET /v2/store" && s.hasStore:
+		answer.Encode(api.ObjectStore{Enabled: true})
+	case route == "PUT /v2/batches/ID/files":
+		n, _ := io.Copy(io.Discard, r.Body)
+		if s.refusesFiles {
+			clitest.Problem(w, http.StatusBadRequest, api.CodeBadRequest)
+			return
+		}
+		s.sent = append(s.sent, n)
+		answer.Encode(s.batch())
 	case route == "GET /v2/batches" && r.URL.Query().Get("cursor") == "":
 		answer.Encode(api.BatchList{Batches: []api.Batch{s.batch()}, Next: id})
 	case route == "GET /v2/batches":

@@ -8,11 +8,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/pack"
 	"ecs/cmd/ecsctl/tasks"
+	"ecs/internal/wait"
 	"ecs/proto/api"
 )
 
@@ -25,6 +27,9 @@ const (
 	maxNamed = 5
 	// slowAfter is how long sending files may take before run says that it is doing so.
 	slowAfter = 3 * time.Second
+	// clusterWithin is how long a further attempt may wait for the files that the cluster has stored, before
+	// run sends them itself. The attempt gives up after a minute.
+	clusterWithin = 30 * time.Second
 )
 
 // fileFlags are the flags of run that send files to the task.
@@ -33,6 +38,20 @@ type fileFlags struct {
 	followLinks bool
 	found       *pack.Files
 	later       *pack.Files // found, if the files are sent after the request
+	// hasStore reports whether the cluster has an object store, in which it keeps files that are sent later.
+	hasStore    func() (bool, error)
+	needsStored bool // the task has retries that only those stored files make possible
+}
+
+// askForStore returns a function for fileFlags.hasStore. It makes at most one request.
+func askForStore(ctx context.Context, client *api.Client) func() (bool, error) {
+	return sync.OnceValues(func() (bool, error) {
+		store, err := client.ObjectStore(ctx)
+		if errors.Is(err, &api.Problem{Code: api.CodeNotFound}) { // an earlier release
+			return false, nil
+		}
+		return err == nil && store.Enabled, err
+	})
 }
 
 // find looks up the files of --file.
@@ -75,14 +94,21 @@ func (f *fileFlags) addTo(r *api.TaskRequest, key string, detach bool) (err erro
 	return f.sendLater(r, detach)
 }
 
-// sendLater makes the task wait for its files, which this command then sends to each attempt.
+// sendLater makes the task wait for its files, which this command then sends.
 func (f *fileFlags) sendLater(r *api.TaskRequest, detach bool) error {
 	r.FilesTar, r.AwaitFiles, f.later = nil, true, f.found
+	if retries := r.Retry.Infrastructure; !detach || r.Retry.Program == 0 && retries != nil && *retries == 0 {
+		return nil
+	}
+	stored, err := f.hasStore()
 	switch {
-	case !detach:
+	case err != nil:
+		return err
+	case stored:
+		f.needsStored = true
 	case r.Retry.Program > 0:
-		return errors.New("--retry-program can't be used with --detach if the files are sent after the request, because every attempt needs them again: " +
-			"leave out one of the two flags, or put the files into an image")
+		return errors.New("--retry-program can't be used with --detach if the files are sent after the request and the cluster has no object store, " +
+			"because every attempt needs them again: leave out one of the two flags, or put the files into an image")
 	case r.Retry.Infrastructure == nil:
 		r.Retry.Infrastructure = new(int) // nobody would send the files to a second attempt
 	}
@@ -126,8 +152,8 @@ func (s *session) withFiles(ctx context.Context, id string, files *pack.Files, f
 }
 
 // sendAndLeave sends files to a task that continues without this command.
-func (s *session) sendAndLeave(ctx context.Context, id string, files *pack.Files) error {
-	if err := s.sendOnce(ctx, id, files); err != nil {
+func (s *session) sendAndLeave(ctx context.Context, id string, files *fileFlags) error {
+	if err := s.sendOnce(ctx, id, files.later); err != nil {
 		return err
 	}
 	if s.asked.Load() {
@@ -140,6 +166,9 @@ func (s *session) sendAndLeave(ctx context.Context, id string, files *pack.Files
 	}
 	if task.Finished() && !slices.ContainsFunc(task.Attempts, func(a api.Attempt) bool { return !a.Started.IsZero() }) && tasks.ExitStatus(task) != cli.ExitOK {
 		return cli.Exit(cli.ExitService, errors.New(strings.Join(tasks.Verdict(task, ""), "\n")))
+	}
+	if files.needsStored && !task.FilesStored && !task.Finished() {
+		s.Say("warning: the task has its files, but the cluster could not keep them in its object store, so a further attempt would end as start_failed")
 	}
 	return nil
 }
@@ -158,8 +187,10 @@ func (s *session) attempted(number int) {
 // sendToEachAttempt sends the files to the first attempt, and to later ones until ctx ends.
 func (s *session) sendToEachAttempt(ctx context.Context, id string, files *pack.Files) error {
 	for last := 1; ; {
-		if err := s.sendOnce(ctx, id, files); err != nil {
-			return err
+		if last == 1 || !s.clusterSends(ctx, id) {
+			if err := s.sendOnce(ctx, id, files); err != nil {
+				return err
+			}
 		}
 		for sent := last; last == sent; {
 			select {
@@ -168,6 +199,23 @@ func (s *session) sendToEachAttempt(ctx context.Context, id string, files *pack.
 			case <-ctx.Done():
 				return nil
 			}
+		}
+	}
+}
+
+// clusterSends reports whether the cluster has given the current attempt the files from its object store.
+// It waits for that only for a while, because the store may be down.
+func (s *session) clusterSends(ctx context.Context, id string) bool {
+	ctx, cancel := context.WithTimeout(ctx, clusterWithin)
+	defer cancel()
+	for pauses := (wait.Backoff{First: 100 * time.Millisecond, Longest: 2 * time.Second}); ; {
+		switch task, err := s.client.Get(ctx, id); {
+		case err != nil || !task.FilesStored:
+			return false
+		case task.State != api.StateAssigned:
+			return true
+		case pauses.Wait(ctx) != nil:
+			return false
 		}
 	}
 }

@@ -64,6 +64,51 @@ func TestRunSendsWhatTheRequestCantHold(t *testing.T) {
 	}
 }
 
+// withStore returns the address of a service whose cluster has an object store. The running task has
+// files_stored as given.
+func withStore(t *testing.T, s *clitest.Service, stored bool) string {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.Method + " " + r.URL.Path {
+		case "GET /v2/store":
+			json.NewEncoder(w).Encode(api.ObjectStore{Enabled: true})
+		case "GET /v2/tasks/t1":
+			json.NewEncoder(w).Encode(api.Task{ID: "t1", State: api.StateRunning, FilesStored: stored})
+		default:
+			s.ServeHTTP(w, r)
+		}
+	}))
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+func TestWithAStoreADetachedTaskKeepsItsRetries(t *testing.T) {
+	for _, stored := range []bool{true, false} {
+		s := clitest.NewService(t)
+		i := invoke(s, "ECS_ENDPOINT="+withStore(t, s, stored))
+		if status := i.Run([]string{"run", "-d", "--retry-program", "2", "--file", project(t) + ":/x", "busybox"}); status != 0 || len(s.Sent) != 1 {
+			t.Fatalf("stored %v: got status %d, %s, and %d tars", stored, status, i.Err, len(s.Sent))
+		}
+		if r := s.Submitted[0].Retry; r.Infrastructure != nil || strings.Contains(i.Err.String(), "could not keep them") == stored {
+			t.Errorf("stored %v: got %+v and %q", stored, r, i.Err)
+		}
+	}
+}
+
+func TestStoredFilesAreNotSentAgain(t *testing.T) {
+	for _, stored := range []bool{true, false} {
+		s := clitest.NewService(t)
+		i := invoke(s, "ECS_ENDPOINT="+withStore(t, s, stored))
+		client, err := i.Target.Client()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := newSession(i.Console, client).clusterSends(t.Context(), "t1"); got != stored {
+			t.Errorf("stored %v: got %v", stored, got)
+		}
+		client.Close()
+	}
+}
+
 // sentInRequest returns the tar that a request has.
 func sentInRequest(t *testing.T, r api.TaskRequest) []byte {
 	t.Helper()

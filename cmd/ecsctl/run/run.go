@@ -44,8 +44,10 @@ With --file and --output, a directory's content goes into the destination. A fil
 destination's name, or goes into it if that is a directory or ends with /. Times, modes,
 empty directories and links are kept, and a source that is itself a link is followed.
 Files of --file belong to the program's user. Up to 64 regular files with about 200 KiB in
-all travel in the request. More than that is sent when the task has a node, and again for each
-further attempt, outside of --timeout. With --detach the command exits after it has sent them.
+all travel in the request. More than that is sent when the task has a node, outside of
+--timeout. With --detach the command exits after it has sent them. A cluster with an object
+store keeps them for further attempts. Otherwise this command sends them to each attempt,
+so a task with --detach is not repeated.
 
 An attempt that the cluster lost is repeated at once on another node (--retry). A
 program that failed is run again only with --retry-program, after a pause that
@@ -75,18 +77,19 @@ could not run it, or the program succeeded but its output or files did not all a
 			if err == nil && o.request.TTY && !o.detach && terminal.Of(e.Stdin) == nil {
 				err = errNoTerminal
 			}
-			if err == nil {
-				err = o.files.addTo(&o.request, o.key, o.detach)
-			}
 			if err != nil {
 				return cli.Exit(cli.ExitService, err)
 			}
-			o.files.warn(e.Console)
 			client, err := e.Target.Client()
 			if err != nil {
 				return cli.Exit(cli.ExitService, err)
 			}
 			defer client.Close()
+			o.files.hasStore = askForStore(c.Context(), client)
+			if err := o.files.addTo(&o.request, o.key, o.detach); err != nil {
+				return cli.Exit(cli.ExitService, err)
+			}
+			o.files.warn(e.Console)
 			o.results.TakeStdout(e.Console)
 			return run(c.Context(), e, client, o)
 		},
@@ -129,7 +132,7 @@ func run(ctx context.Context, e *cli.Env, client *api.Client, o *options) error 
 	switch {
 	case o.detach:
 		if o.files.later != nil {
-			if err := s.sendAndLeave(ctx, task.ID, o.files.later); err != nil {
+			if err := s.sendAndLeave(ctx, task.ID, &o.files); err != nil {
 				return err
 			}
 		}

@@ -16,6 +16,7 @@ import (
 type Template struct {
 	options options
 	flags   *pflag.FlagSet
+	later   *pack.Files
 }
 
 // inBatch has the help of the flags that mean something else in a batch. Those without help are refused.
@@ -24,7 +25,7 @@ var inBatch = map[string]string{
 	"detach":        "print the batch's id and exit",
 	"key":           "idempotency `KEY`: a repeated command with it continues the same batch",
 	"label":         "`NAME=value` for finding the items' tasks",
-	"file":          "local file or directory for every item, `SRC:DST[:mode]`, sent once, up to 32MiB compressed; mode is octal, by default that of SRC",
+	"file":          "local file or directory for every item, `SRC:DST[:mode]`, sent once, up to 32MiB compressed, or 4GiB if the cluster has an object store; mode is octal, by default that of SRC",
 	"output":        "keep `PATH` when an item has ended; with PATH:LOCAL it is copied into LOCAL/000000 for the first item, and so on",
 	"max-output":    "keep up to `SIZE` of each output stream of an item, and its end (default 64MiB; more needs an object store)",
 	"total-timeout": "`DURATION` that an item may take, from when it becomes a task (default: no limit)",
@@ -51,8 +52,9 @@ func (t *Template) Key() string { return t.options.key }
 func (t *Template) Outputs() []string { return t.options.outputs }
 
 // Request returns the request for the parsed flags and for args, which are an image and a command.
-func (t *Template) Request(ctx context.Context, e *cli.Env, args []string) (api.BatchRequest, error) {
+func (t *Template) Request(ctx context.Context, e *cli.Env, client *api.Client, args []string) (api.BatchRequest, error) {
 	o := t.options
+	o.files.hasStore = askForStore(ctx, client)
 	o.detach = false // the request must not depend on it, so that a command with the same key can follow the batch
 	if err := errors.Join(t.unsupported(), o.complete(args, t.flags.Changed), o.addVariables(e.Vars)); err != nil {
 		return api.BatchRequest{}, cli.Exit(cli.ExitUsage, err)
@@ -61,10 +63,14 @@ func (t *Template) Request(ctx context.Context, e *cli.Env, args []string) (api.
 		return api.BatchRequest{}, err
 	}
 	o.files.warn(e.Console)
+	t.later = o.files.later
 	r := api.BatchRequest{Task: o.request, Webhook: o.request.Webhook}
 	r.Task.Webhook = nil // it is called once for the batch, not for each item
 	return r, nil
 }
+
+// LaterFiles returns the files that the batch of Request waits for, or nil if there are none.
+func (t *Template) LaterFiles() *pack.Files { return t.later }
 
 // unsupported refuses the flags that make sense only for a single task.
 func (t *Template) unsupported() error {
@@ -82,20 +88,27 @@ func (t *Template) unsupported() error {
 }
 
 // addToBatch puts the tar of the files into the request of a batch, which stores it once for all items.
+// If the tar does not fit, it is sent later, into the cluster's object store.
 func (f *fileFlags) addToBatch(r *api.TaskRequest) (err error) {
 	if f.found.Len() == 0 {
 		return nil
 	}
 	tar, err := f.found.CompressedWithin(api.MaxBatchFiles)
-	if errors.Is(err, pack.ErrTooLarge) {
-		return fmt.Errorf("--file: the files have %s, and even compressed more than the %s that a batch can have: put them into the image, or let the program download them",
-			cli.BytesText(f.found.Bytes), cli.BytesText(api.MaxBatchFiles))
-	}
-	if err == nil {
+	switch {
+	case err == nil:
 		r.FilesTar = new(api.NewContent(tar))
-		r.FilesDigest, err = f.found.Digest()
+	case !errors.Is(err, pack.ErrTooLarge):
+		return fmt.Errorf("--file: %w", err)
+	default:
+		if stored, err := f.hasStore(); err != nil {
+			return err
+		} else if !stored {
+			return fmt.Errorf("--file: the files have %s, and even compressed more than the %s that a batch can have in a cluster without an object store: "+
+				"put them into the image, or let the program download them", cli.BytesText(f.found.Bytes), cli.BytesText(api.MaxBatchFiles))
+		}
+		r.AwaitFiles, f.later = true, f.found
 	}
-	if err != nil {
+	if r.FilesDigest, err = f.found.Digest(); err != nil {
 		return fmt.Errorf("--file: %w", err)
 	}
 	return nil

@@ -12,7 +12,8 @@ from collections.abc import Generator, Iterator
 from typing import Any
 
 from ._endpoint import Request
-from ._errors import WaitTimeout
+from ._errors import Conflict, WaitTimeout
+from ._pack import Archive
 from ._result import Result
 from ._transport import HOLD, Transport, deadline_in, key_header, pace, path
 
@@ -45,9 +46,19 @@ class Batch:
         """The id, with which `Client.batch` and ecsctl find the batch."""
         self._transport = transport
         self._path = path("batches", id)
+        self._missing_files_key: str | None = None  # the idempotency key of a submission that still sends files
 
     def __repr__(self) -> str:
         return f"<ecs.Batch {self.id}>"
+
+    def _send_files(self, files: Archive) -> None:
+        """Send the files that the batch waits for."""
+        headers = {"Content-Type": "application/x-tar"}
+        try:
+            self._transport.send(Request("PUT", self._path + "/files", {}, headers, files.file, timeout=90.0))
+        except Conflict as error:
+            if error.code != "stale":  # otherwise the batch has ended, and its results say why
+                raise
 
     def status(self) -> BatchStatus:
         """Return the state and the counts."""

@@ -226,18 +226,23 @@ class Client:
             head["parallel"] = parallel
         if "webhook" in task:
             head["webhook"] = task.pop("webhook")
-        if options.get("files"):
-            files = Archive(options["files"])
-            tar = files.compressed(_MOST_BATCH_FILES)
-            files.close()
-            if tar is None:
-                raise ValueError("files: a batch can have at most 32 MiB after compression: put them into the image")
-            task["files_tar"] = content(tar)
+        files = Archive(options["files"]) if options.get("files") else None
+        if files:
             task["files_digest"] = files.digest
+            if tar := files.compressed(_MOST_BATCH_FILES):
+                task["files_tar"] = content(tar)
+            else:
+                task["await_files"] = True  # a cluster without an object store refuses this, and names the remedy
         with tempfile.SpooledTemporaryFile(IN_MEMORY) as body:
             if write_batch(body, head, inputs, placeholder) == 0:
                 return None
-            return self._transport.submit(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
+            record = self._transport.submit(Request("POST", "/v2/batches", {}, headers, body, STORE_WITHIN))
+        if files and "await_files" in task and record["state"] == "uploading":
+            batch = self.batch(record["id"])
+            batch._missing_files_key = headers["Idempotency-Key"]
+            with self._owning(batch, keep=key is not None):
+                batch._send_files(files)
+        return record
 
     def _results(self, record: dict[str, Any] | None, ordered: bool, keep: bool) -> Generator[Result, None, None]:
         """Yield the results of `map`, and cancel the batch if the loop over them is left early."""
@@ -299,10 +304,12 @@ def _goes_on(work: Task | Batch, error: Error) -> None:
     """Make an error say how to return to the work that it has interrupted."""
     kind = _kind(work)
     setattr(error, kind, work.id)
-    if isinstance(work, Task) and work._files:  # which a task that is found by its id does not have
-        error.idempotency_key = work._key
-        advise(error, f"the task {work.id} was not cancelled, but may still need its files, "
-                      f"so repeat the call with idempotency_key={work._key!r}")
+    # Only a repeated call has the files, and not a task or batch that is found by its id.
+    key = work._missing_files_key if isinstance(work, Batch) else work._key if work._files else None
+    if key:
+        error.idempotency_key = key
+        advise(error, f"the {kind} {work.id} was not cancelled, but may still need its files, "
+                      f"so repeat the call with idempotency_key={key!r}")
     else:
         advise(error, f"the {kind} was not cancelled, and client.{kind}({work.id!r}) finds it again")
 

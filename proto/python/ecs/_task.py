@@ -114,7 +114,8 @@ class Task:
             self._files = None
             return
         attempt = max(1, len(task.get("attempts") or ()))
-        if attempt <= self._supplied:
+        # An attempt that still waits is sent even stored files, because the object store may be down.
+        if attempt <= self._supplied or (task.get("files_stored") and task["state"] != "assigned"):
             return
         request = Request(
             "PUT", self._path + "/files", headers={"Content-Type": "application/x-tar"}, body=self._files.file,
