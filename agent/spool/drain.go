@@ -26,12 +26,15 @@ type Drain struct {
 }
 
 // Drain returns the Drain of Stdout or Stderr, which gets at most the first limit bytes. Call it once
-// for each stream, before anything is written, also after Reopen.
+// for each stream, before anything is written and before AwaitReader, also after Reopen.
 func (e *Entry) Drain(name string, limit int64) *Drain {
 	s := e.record.readable(name)
 	if limit > s.max { // otherwise the program never has to wait for it
 		s.mu.Lock()
 		s.mu.live.drain = new(reader)
+		if s.mu.bytes < limit { // an earlier process's window is the Drain's, so no reader is expected back
+			s.mu.live.until = time.Time{}
+		}
 		s.mu.Unlock()
 	}
 	return &Drain{from: s, limit: limit}
