@@ -99,30 +99,50 @@ func (h *outputHandler) finishedOutput(w http.ResponseWriter, r *http.Request, t
 			offset, n, status = from, length, http.StatusPartialContent
 		}
 	}
-	if n > 0 && offset+n > int64(len(st.Head)) {
-		if err := h.output.Check(r.Context(), t, name, offset); err != nil {
+	// The status is sent with the first bytes. If these come from the object store, they show that it can be
+	// read, and a check before would only double the time for a small range.
+	fromStore := st.Stored != "" && offset >= int64(len(st.Head)) && r.Method != http.MethodHead
+	if n > 0 && offset+n > int64(len(st.Head)) && !fromStore {
+		if err := h.output.Check(r.Context(), t, name); err != nil {
 			return err
 		}
+	}
+	begun := false
+	begin := func() {
+		if status == http.StatusPartialContent {
+			w.Header().Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", offset, offset+n-1, st.Kept))
+		}
+		w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
+		w.WriteHeader(status)
+		begun = true
+	}
+	if r.Method == http.MethodHead || n == 0 {
+		begin()
+		return nil
+	}
+	if !fromStore {
+		begin()
 	}
 	send := h.output.Copy
 	if status == http.StatusPartialContent {
 		send = h.output.CopyRange
-		w.Header().Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", offset, offset+n-1, st.Kept))
-	}
-	w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
-	w.WriteHeader(status)
-	if r.Method == http.MethodHead || n == 0 {
-		return nil
 	}
 	err := send(r.Context(), t, name, offset, n, func(data []byte) error {
+		if !begun {
+			begin()
+		}
 		_, err := w.Write(data)
 		return err
 	})
-	if err != nil {
-		h.log.WarnContext(r.Context(), "output ended early", "task", t.ID, "stream", name, "err", err)
-		panic(http.ErrAbortHandler)
+	switch {
+	case err == nil:
+		return nil
+	case !begun:
+		return stream.Unavailable(t, name, err)
 	}
-	return nil
+	h.log.WarnContext(r.Context(), "output ended early", "task", t.ID, "stream", name, "err", err)
+	_ = http.NewResponseController(w).Flush() // the client learns the reason where it continues
+	panic(http.ErrAbortHandler)
 }
 
 // describe sets the headers or trailers with the size, hash and truncation of a stream.

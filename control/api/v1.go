@@ -149,7 +149,7 @@ func (h *v1Handler) exited(w http.ResponseWriter, r *http.Request, t *task.Task,
 	}
 	defer h.budget.Release(v1OutputMemory)
 	for _, name := range []string{api.Stdout, api.Stderr} {
-		if err := h.output.Check(r.Context(), t, name, 0); err != nil {
+		if err := h.output.Check(r.Context(), t, name); err != nil {
 			return err
 		}
 	}

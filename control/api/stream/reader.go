@@ -108,8 +108,7 @@ func (r *Reader) Fetch(ctx context.Context, t *task.Task, name string, n int64) 
 
 // Check checks that the output of a finished task can be read, before the answer
 // starts with a status that can't be changed any more.
-// The answer begins at offset.
-func (r *Reader) Check(ctx context.Context, t *task.Task, name string, offset int64) error {
+func (r *Reader) Check(ctx context.Context, t *task.Task, name string) error {
 	if Missing(codec.StreamOf(t.Result, name), api.MaxInline) == 0 {
 		return nil
 	}
@@ -117,13 +116,8 @@ func (r *Reader) Check(ctx context.Context, t *task.Task, name string, offset in
 	defer cancel()
 	st := codec.StreamOf(t.Result, name)
 	got := false
-	// The replicated state has the first bytes. An agent refuses the last byte if it knows of any damage. The
-	// object store does not, so a client whose answer broke off learns the reason where it continues.
-	at := st.Kept - 1
-	if st.Stored != "" {
-		at = min(at, max(offset, int64(len(st.Head))))
-	}
-	err := r.outputs.Output(ctx, t, name, at, 1, false, func(c Chunk) error {
+	// Read the last byte, because the replicated state has the first ones.
+	err := r.outputs.Output(ctx, t, name, st.Kept-1, 1, false, func(c Chunk) error {
 		got = got || len(c.Data) > 0
 		return nil
 	})
@@ -209,7 +203,7 @@ func (r *Reader) copy(ctx context.Context, t *task.Task, name string, offset, n 
 		case next >= end:
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case IsLost(err), resumed == maxResumes:
+		case IsLost(err), resumed == maxResumes, st.Stored != "": // reads from the store are repeated already
 			return fmt.Errorf("%s of task %s ends at byte %d of %d: %w", name, t.ID, next, end, cmp.Or(err, errors.New("the output ended early")))
 		}
 	}
