@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"ecs/control/auth"
+	"ecs/internal/objectstore"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	"ecs/test/simulation/memnet"
@@ -35,6 +36,8 @@ type Options struct {
 	Capacity task.Capacity // of each agent [1 CPU, 1 GiB: enough for 4 default tasks]
 	// SpoolSize is how many bytes of output each agent stores [1 GiB].
 	SpoolSize int64
+	// Store is the cluster's object store [none].
+	Store objectstore.Store
 	// SlowKill is the longest time that an engine takes to end a program. The end of
 	// programs two seconds before the lease's end and the leader's margin must cover it.
 	SlowKill time.Duration

@@ -24,11 +24,13 @@ import (
 	"ecs/control"
 	controlapi "ecs/control/api"
 	"ecs/control/auth"
+	"ecs/control/objects"
 	"ecs/control/replica"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/gossip"
 	"ecs/internal/gossip/gossiptest"
+	"ecs/internal/objectstore"
 	"ecs/internal/pki"
 	"ecs/internal/pki/seal"
 	"ecs/internal/task"
@@ -187,6 +189,7 @@ func (n *Control) Start() {
 		Seal: box, Auth: anyone{}, Log: c.logger(h.Name()), Recent: c.ring(h.Name()), Audit: audit, Metrics: telemetry.Discard(),
 		Now: since(time.Now()), DrainFor: c.opts.Drain, FinalizeAfter: FinalizeAfter,
 		Limits: controlapi.Limits{KeyQuota: c.opts.KeyQuota}, MaxFinished: c.opts.MaxFinished,
+		Objects: objects.Config{Store: c.opts.Store, URL: "memory://"},
 	})
 	if err != nil {
 		c.T.Fatalf("control node %s: %v", h.Name(), err)
@@ -289,6 +292,7 @@ func (a *Agent) Start() {
 		},
 		Dial:      func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
 		DialAgent: dial,
+		OpenStore: func(string) (objectstore.Store, error) { return c.opts.Store, nil },
 		Now:       a.clock, Log: log, Metrics: telemetry.Discard(), Grace: time.Second,
 		WarmCount: 4, WarmMemory: 1 << 30,
 	})
