@@ -12,7 +12,6 @@ import (
 	"unicode/utf8"
 
 	"ecs/cmd/ecsctl/output"
-	"ecs/cmd/ecsctl/progress"
 	"ecs/proto/api"
 )
 
@@ -31,10 +30,7 @@ func (s *session) fetch(ctx context.Context, b *api.Batch, r *api.BatchResult) (
 		it.missing = []string{"the cluster has deleted the task's record, and its output with it"}
 		return it, nil
 	}
-	task, show := taskOfResult(b, r), progress.Hidden
-	if s.showsProgress() {
-		show = s.screen.setTransfer
-	}
+	task, show := taskOfResult(b, r), s.transfers()
 	if s.how.json {
 		it.missing = withoutLarge(task)
 	}

@@ -41,8 +41,8 @@ func (it *item) withoutData() *item {
 
 // printLarge prints an item with large output while that arrives.
 func (s *session) printLarge(ctx context.Context, b *api.Batch, it *item) error {
-	show := s.screen.setTransfer
-	if s.screen.shared || !s.showsProgress() {
+	show := s.transfers()
+	if s.screen.shared { // the output itself shows the progress
 		show = progress.Hidden
 	}
 	stdout := &passing{end: &it.stdout, print: func(p []byte) error { return s.screen.print(printout{stdout: p}) }}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/progress"
 	"ecs/internal/wait"
 	"ecs/proto/api"
 )
@@ -28,6 +29,14 @@ func (s *session) showsProgress() bool {
 		return s.how.progress
 	}
 	return s.screen.columns() > 0 && !s.screen.piped
+}
+
+// transfers returns where the progress of an upload or a download is shown.
+func (s *session) transfers() progress.Display {
+	if !s.showsProgress() {
+		return progress.Hidden
+	}
+	return s.screen.setTransfer
 }
 
 // watch shows the progress of a batch and why it waits, until ctx ends.

@@ -20,7 +20,7 @@ type screen struct {
 
 	mu       sync.Mutex
 	status   string // only ASCII; empty: none
-	transfer string // replaces the status during a long download
+	transfer string // replaces the status during a long upload or download
 	drawn    int    // how many characters of it are visible
 	midLine  bool   // the last output has not ended its line, so the status would overwrite it
 }

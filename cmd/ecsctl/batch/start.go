@@ -10,6 +10,7 @@ import (
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/pack"
+	"ecs/cmd/ecsctl/progress"
 	"ecs/proto/api"
 )
 
@@ -66,7 +67,7 @@ func start(ctx context.Context, e *cli.Env, client *api.Client, how *printing, d
 // because its results say why.
 func (s *session) sendFiles(ctx context.Context, id string, files *pack.Files) error {
 	s.screen.say("sending %d files with %s to batch %s", files.Len(), cli.BytesText(files.Bytes), id)
-	err := s.client.SendBatchFiles(ctx, id, files.Write)
+	err := s.client.SendBatchFiles(ctx, id, progress.Upload(s.transfers(), files.Bytes, files.Write))
 	if err == nil || errors.Is(err, &api.Problem{Code: api.CodeStale}) {
 		return nil
 	}

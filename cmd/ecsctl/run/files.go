@@ -13,6 +13,7 @@ import (
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/pack"
+	"ecs/cmd/ecsctl/progress"
 	"ecs/cmd/ecsctl/tasks"
 	"ecs/internal/wait"
 	"ecs/proto/api"
@@ -25,7 +26,7 @@ const (
 	maxFilesInRequest = 64
 	// maxNamed is how many files a message names.
 	maxNamed = 5
-	// slowAfter is how long sending files may take before run says that it is doing so.
+	// slowAfter is how long sending files may take before run says that it is doing so, if it can't show the progress.
 	slowAfter = 3 * time.Second
 	// clusterWithin is how long a further attempt may wait for the files that the cluster has stored, before
 	// run sends them itself. The attempt gives up after a minute.
@@ -223,9 +224,11 @@ func (s *session) clusterSends(ctx context.Context, id string) bool {
 // sendOnce sends the files to the current attempt. It is no error if the attempt does not wait for
 // files: then it has them already, or the task has finished.
 func (s *session) sendOnce(ctx context.Context, id string, files *pack.Files) error {
-	slow := time.AfterFunc(slowAfter, func() { s.Say("sending %d files with %s to the task", files.Len(), cli.BytesText(files.Bytes)) })
-	defer slow.Stop()
-	err := s.client.SendFiles(ctx, id, files.Write)
+	if !s.ShowsStatus() {
+		slow := time.AfterFunc(slowAfter, func() { s.Say("sending %d files with %s to the task", files.Len(), cli.BytesText(files.Bytes)) })
+		defer slow.Stop()
+	}
+	err := s.client.SendFiles(ctx, id, progress.Upload(s.Status, files.Bytes, files.Write))
 	if err == nil || ctx.Err() != nil || errors.Is(err, &api.Problem{Code: api.CodeStale}) {
 		return nil
 	}
