@@ -33,7 +33,7 @@ func TestLifeOfCluster(t *testing.T) {
 		if err := s.scale(ctx, 1); err != nil {
 			return err
 		}
-		return s.scale(ctx, 0)
+		return s.outlives(ctx, func() error { return s.scale(ctx, 0) })
 	}))
 	must(s.diagnose(ctx))
 	must(s.remove(ctx))

@@ -40,23 +40,35 @@ type load struct {
 	errs            []error
 }
 
-// startLoad begins the load, which finish ends.
-func (s *stage) startLoad(ctx context.Context) (*load, error) {
-	set := map[string]string{}
+// exported returns a variable that `ecsctl dep create` has printed to export.
+func (s *stage) exported(name string) string {
 	for _, one := range s.env {
-		name, value, _ := strings.Cut(one, "=")
-		set[name] = value
+		if value, is := strings.CutPrefix(one, name+"="); is {
+			return value
+		}
 	}
-	text, err := os.ReadFile(set["ECS_CA_CERT"])
+	return ""
+}
+
+// connect returns a client of the cluster, which the caller closes, and the authority that it trusts.
+func (s *stage) connect() (*api.Client, *x509.CertPool, error) {
+	text, err := os.ReadFile(s.exported("ECS_CA_CERT"))
 	if err != nil {
-		return nil, fmt.Errorf("read the cluster's authority: %w", err)
+		return nil, nil, fmt.Errorf("read the cluster's authority: %w", err)
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(text)
-	l := &load{url: set["ECS_ENDPOINT"]}
-	if l.client, err = api.New([]string{l.url}, set["ECS_KEY"], set["ECS_SECRET"], api.WithRoots(roots)); err != nil {
+	client, err := api.New([]string{s.exported("ECS_ENDPOINT")}, s.exported("ECS_KEY"), s.exported("ECS_SECRET"), api.WithRoots(roots))
+	return client, roots, err
+}
+
+// startLoad begins the load, which finish ends.
+func (s *stage) startLoad(ctx context.Context) (*load, error) {
+	client, roots, err := s.connect()
+	if err != nil {
 		return nil, err
 	}
+	l := &load{client: client, url: s.exported("ECS_ENDPOINT")}
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.TLSClientConfig.RootCAs = roots
 	transport.DisableKeepAlives = true
@@ -65,7 +77,9 @@ func (s *stage) startLoad(ctx context.Context) (*load, error) {
 	for range callers {
 		l.ended.Go(func() { l.repeat(ctx, &l.tasks, l.task) })
 		l.ended.Go(func() {
-			l.repeat(ctx, &l.requests, func(ctx context.Context) error { return l.request(ctx, set["ECS_KEY"], set["ECS_SECRET"]) })
+			l.repeat(ctx, &l.requests, func(ctx context.Context) error {
+				return l.request(ctx, s.exported("ECS_KEY"), s.exported("ECS_SECRET"))
+			})
 		})
 	}
 	return l, nil

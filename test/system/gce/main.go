@@ -45,7 +45,7 @@ func show(ctx context.Context, drains int) (err error) {
 			return s.under(ctx, func() error {
 				for _, do := range []func() error{
 					func() error { return s.scale(ctx, 1) },
-					func() error { return s.preempt(ctx) },
+					func() error { return s.outlives(ctx, func() error { return s.preempt(ctx) }) },
 					func() error { return s.scale(ctx, 0) },
 				} {
 					if err := do(); err != nil {
