@@ -9,8 +9,8 @@ import (
 	"ecs/proto/api"
 )
 
-// namesRunbook begins the end of a control node's warnings about its disk and its data. Its other
-// warnings are about certificates.
+// namesRunbook begins the end of a control node's warnings about its disk, its data and the
+// object store. Its other warnings are about certificates.
 const namesRunbook = " (runbook: "
 
 const seeDamagedData = "See \"The data of a control node is damaged\" in the runbooks."
@@ -22,7 +22,7 @@ func data(c *api.Cluster) []Finding {
 		found = []Finding{fault(seeDamagedData, "replicas: %s", DescribeComparison(c))}
 	}
 	for _, w := range c.Health.Warnings {
-		if text, section, ok := strings.Cut(w, namesRunbook); ok {
+		if text, section, ok := strings.Cut(w, namesRunbook); ok && section != storeRunbook+")" {
 			found = append(found, warn(fmt.Sprintf("See %q in the runbooks.", strings.TrimSuffix(section, ")")), "%s", text))
 		}
 	}

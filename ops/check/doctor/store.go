@@ -7,6 +7,10 @@ import (
 	"ecs/proto/api"
 )
 
+// storeRunbook is the section of the runbooks that a control node's warning about the store names.
+// objectStore reports the same problem with its cause, so the other checks leave the warning out.
+const storeRunbook = "The object store fails"
+
 // objectStore judges a control node's answer to the request to test the object store.
 func objectStore(s *api.ObjectStore, err error) []Finding {
 	refused := new(api.Problem)

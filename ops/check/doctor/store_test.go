@@ -9,6 +9,15 @@ import (
 	"ecs/proto/api"
 )
 
+func TestAFailingStoreIsNoProblemOfDataOrCertificates(t *testing.T) {
+	c := &api.Cluster{Health: api.Health{Warnings: []string{"control node a cannot use the object store (runbook: The object store fails)"}}}
+	for _, f := range append(data(c), certificates(c)...) {
+		if f.Severity != OK {
+			t.Errorf("got %v", f)
+		}
+	}
+}
+
 func TestObjectStoreCheck(t *testing.T) {
 	for name, c := range map[string]struct {
 		store        api.ObjectStore
