@@ -206,7 +206,7 @@ func (d *directory) Delete(ctx context.Context, name string) error {
 // removeIfEmpty removes the directory of a task. That of a cluster stays, because it shows that the
 // share is mounted.
 func removeIfEmpty(root *os.Root, dir string) {
-	if strings.Contains(dir, "/") {
+	if info, err := root.Lstat(dir); err == nil && info.IsDir() && strings.Contains(dir, "/") {
 		_ = root.Remove(dir) // it fails unless the directory is empty
 	}
 }

@@ -19,7 +19,7 @@ const awsFile = "[default]\naws_access_key_id = FILEKEY\naws_secret_access_key =
 func TestMain(m *testing.M) {
 	for _, variable := range os.Environ() {
 		name, _, _ := strings.Cut(variable, "=")
-		if family, _, _ := strings.Cut(name, "_"); family == "AWS" || family == "GOOGLE" || family == "ECS" || name == "HOME" {
+		if family, _, _ := strings.Cut(name, "_"); family == "AWS" || family == "GOOGLE" || family == "ECS" {
 			os.Unsetenv(name)
 		}
 	}
@@ -27,6 +27,7 @@ func TestMain(m *testing.M) {
 	defer nothing.Close()
 	os.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", nothing.URL)
 	os.Setenv("GCE_METADATA_HOST", nothing.Listener.Addr().String())
+	os.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
 	m.Run()
 }
 
