@@ -12,15 +12,18 @@ import (
 
 // healthHandler serves health checks of the process and of the agent, and its metrics. ending
 // returns a warning if the certificate has expired or will soon.
-func healthHandler(a *agent.Agent, ending func() string, scrape http.Handler) http.Handler {
+func healthHandler(status func() agent.Status, ending func() string, scrape http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "alive") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		warning := ending()
+		s, warning := status(), ending()
 		if warning != "" {
 			warning = "\n" + warning
 		}
-		switch s := a.Status(); {
+		if s.StoreProblem != "" { // the agent still takes tasks
+			warning += "\nwarning: results stay on this agent, because its last upload has failed: " + s.StoreProblem
+		}
+		switch {
 		case !s.Connected:
 			http.Error(w, "no session with a leader"+warning, http.StatusServiceUnavailable)
 		case s.Unfit != "":

@@ -127,7 +127,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	}
 	if o.healthAddr != "" {
 		services = append(services, func(ctx context.Context) error {
-			return serveHTTP(ctx, o.healthAddr, healthHandler(a, o.certificateWarning, scrape))
+			return serveHTTP(ctx, o.healthAddr, healthHandler(a.Status, o.certificateWarning, scrape))
 		})
 	}
 	admitted, err := admin.Listen(o.DataDir)

@@ -17,6 +17,7 @@ import (
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/contexts"
 	"ecs/cmd/ecsctl/local"
+	"ecs/internal/objectstore/location"
 	"ecs/ops/devcluster"
 	"ecs/proto/api"
 )
@@ -64,6 +65,7 @@ func devUp(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		warnOfStore(ctx, e, status)
 		name, err := contexts.SaveDev(e, status.Dir, status.Endpoints, status.Key, status.Secret)
 		if err != nil {
 			e.Say("the cluster runs, but has no context: %v", err)
@@ -117,6 +119,20 @@ func storeOptions(o *devcluster.Options, maxResult string) error {
 	return nil
 }
 
+// warnOfStore says if the object store fails. Tasks run all the same, so that would be easy to miss.
+func warnOfStore(ctx context.Context, e *cli.Env, status *devcluster.Status) {
+	client, err := status.Client()
+	if err != nil || status.ObjectStore == "" {
+		return
+	}
+	defer client.Close()
+	if store, err := client.CheckObjectStore(ctx); err != nil {
+		e.Say("could not check the object store: %v", err)
+	} else if store.Problem != "" {
+		e.Say("the object store fails, so results stay on the agents: %s", store.Problem)
+	}
+}
+
 func devStatus(e *cli.Env) *cobra.Command {
 	var dir string
 	c := &cobra.Command{Use: "status", Short: "Show a cluster that dev up started; fails if one of its processes is not running", Args: cli.NoArgs, Example: "  ecsctl dev status"}
@@ -149,11 +165,15 @@ func devDown(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		var store string
 		if status, err := devcluster.ReadStatus(ctx, dir); err == nil {
-			real = status.Dir // The context has the path with links resolved.
+			real, store = status.Dir, status.ObjectStore // The context has the path with links resolved.
 		}
 		if err := devcluster.Down(ctx, dir); err != nil {
 			return err
+		}
+		if at, err := location.Parse(store); err == nil && !strings.HasPrefix(at.Path+"/", real+"/") {
+			e.Say("the results of its tasks remain in %s; delete them there if you no longer need them", store)
 		}
 		return contexts.ForgetDev(e, real)
 	})
