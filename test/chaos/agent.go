@@ -21,6 +21,8 @@ import (
 	"ecs/internal/daemon"
 	"ecs/internal/gossip"
 	identity "ecs/internal/node"
+	"ecs/internal/objectstore"
+	"ecs/internal/objectstore/connect"
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
@@ -41,6 +43,7 @@ type processAgent struct {
 	identity.Trust
 	outputAddr, healthAddr string
 	witness, attempts      string
+	uploads                bool
 	cpus                   daemon.CPUs
 	memory                 daemon.Bytes
 	node                   *pki.Node
@@ -58,6 +61,7 @@ func (o *processAgent) define(fs *flag.FlagSet) {
 	fs.StringVar(&o.healthAddr, "health-addr", "", "")
 	fs.StringVar(&o.witness, "witness", "", "`DIRECTORY` for the heartbeats of programs")
 	fs.StringVar(&o.attempts, "attempts", "", "`DIRECTORY` of the engine, which is not on the disk that has faults")
+	fs.BoolVar(&o.uploads, "uploads", true, "use the cluster's object store")
 	fs.Var(&o.cpus, "cpus", "")
 	fs.Var(&o.memory, "memory", "")
 }
@@ -101,9 +105,13 @@ func (o *processAgent) run(ctx context.Context, log *slog.Logger, _ *telemetry.R
 		Name: id.ID, Keys: keys, Label: id.Cluster, BindAddr: o.GossipAddr, Join: o.Join, Logger: log, Metrics: telemetry.Discard(),
 	})
 	dial := identity.Dialer(o.node, pki.RoleControl, new(staleReporter).option())
+	var openStore func(string) (objectstore.Store, error)
+	if o.uploads {
+		openStore = func(url string) (objectstore.Store, error) { return connect.Open(url, "") }
+	}
 	a := agent.New(agent.Config{
 		ID: task.NodeID(id.ID), Name: o.Name, Zone: o.Zone, Version: "chaos", Capacity: capacity, OutputAddr: listener.Addr().String(),
-		Runtime: engine, Images: fake.NewEngine().Images(), Spool: files,
+		Runtime: engine, Images: fake.NewEngine().Images(), Spool: files, OpenStore: openStore,
 		Controls:  func() ([]string, <-chan struct{}) { return controlAddrs(members) },
 		Dial:      func(_ context.Context, addr string) (*grpc.ClientConn, error) { return dial(addr) },
 		DialAgent: identity.Dialer(o.node, pki.RoleAgent),

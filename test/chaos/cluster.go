@@ -17,6 +17,7 @@ import (
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/proto/api"
+	s3 "ecs/test/fake/store"
 	"ecs/test/harness/leftovers"
 )
 
@@ -43,8 +44,9 @@ type cluster struct {
 	witness                     string // directory for the heartbeats of programs
 	net                         *network
 	nodes                       []*node
-	snapshotEntries             int  // a few hundred, so that there are snapshots and truncated logs
-	direct                      bool // agents start containers themselves, and give them a network
+	objects                     *s3.Server // nil: the cluster has no object store
+	snapshotEntries             int        // a few hundred, so that there are snapshots and truncated logs
+	direct                      bool       // agents start containers themselves, and give them a network
 }
 
 // node is one process and, for an agent with containers, its fence.
@@ -68,13 +70,18 @@ type node struct {
 // newCluster creates the files and the network of a cluster and starts nothing. tag is
 // the cluster's name and the prefix of everything that it creates, so that the janitor
 // finds it.
-func newCluster(dir, tag, bin string, snapshotEntries int, withContainers, direct bool) (*cluster, error) {
+func newCluster(dir, tag, bin string, snapshotEntries int, o options) (*cluster, error) {
 	credentials := clusterfiles.NewCredentials()
-	c := &cluster{direct: direct, dir: dir, name: tag, key: credentials.Key, secret: credentials.Secret, bin: bin,
+	c := &cluster{direct: o.direct, dir: dir, name: tag, key: credentials.Key, secret: credentials.Secret, bin: bin,
 		snapshotEntries: snapshotEntries, witness: filepath.Join(dir, "witness")}
 	var err error
 	if c.net, err = newNetwork(tag); err != nil {
 		return nil, err
+	}
+	if o.store {
+		if c.objects, err = s3.Start(s3.Config{Addr: c.net.here() + ":0"}); err != nil {
+			return nil, fmt.Errorf("start the object store: %w", err)
+		}
 	}
 	for i, zone := range controlZones {
 		c.nodes = append(c.nodes, &node{c: c, name: fmt.Sprint("c", i+1), zone: zone, control: true, binary: []string{filepath.Join(bin, "ecs-control")}})
@@ -83,7 +90,7 @@ func newCluster(dir, tag, bin string, snapshotEntries int, withContainers, direc
 		c.nodes = append(c.nodes, &node{c: c, name: fmt.Sprint("p", i+1), zone: zone, binary: []string{filepath.Join(bin, "chaos"), agentCommand}})
 	}
 	for i, zone := range containerZones {
-		if withContainers {
+		if o.containers {
 			c.nodes = append(c.nodes, &node{c: c, name: fmt.Sprint("d", i+1), zone: zone, containers: true, binary: []string{filepath.Join(bin, "ecs-agent")}})
 		}
 	}
@@ -161,6 +168,11 @@ func (n *node) write() error {
 		for _, limit := range []string{"key_rate", "key_concurrency", "key_quota", "address_rate", "address_concurrency"} {
 			more[limit] = 0 // there is only one key, with many requests
 		}
+		if n.c.objects != nil {
+			more["object_store"] = n.c.objects.URL
+		}
+	case n.name == unableAgent:
+		more["uploads"] = false
 	case n.containers:
 		delete(more, "witness")
 		delete(more, "attempts")
@@ -207,7 +219,7 @@ func (n *node) launch(log string, args ...string) (*exec.Cmd, chan struct{}, err
 	args = n.c.net.inside(n.name, args...)
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = n.dir, f, f
-	cmd.Env = append(os.Environ(), n.clock().Env())
+	cmd.Env = append(os.Environ(), n.clock().Env(), "NO_PROXY="+n.c.net.here())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return nil, nil, fmt.Errorf("start %s: %w", n.name, err)
@@ -356,6 +368,9 @@ func (c *cluster) close(ctx context.Context) error {
 		if n.client != nil {
 			n.client.Close()
 		}
+	}
+	if c.objects != nil {
+		c.objects.Close()
 	}
 	http.DefaultClient.CloseIdleConnections()
 	return errors.Join(errs...)

@@ -122,6 +122,12 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 	h.Faults, h.Fetches, h.Ops, h.Tasks = m.faults, m.fetches, w.ops, w.tasks
 	r.say("%d calls of clients, %d faults; waiting until all tasks have finished", len(h.Ops), len(h.Faults))
 	r.settle(ctx, h)
+	if r.store {
+		h.Store = &check.Store{Unable: unableAgent}
+	}
+	if h.Settled > 0 && r.store {
+		r.awaitCopies(ctx, h)
+	}
 	if h.Settled > 0 {
 		errs = append(errs, r.afterwards(ctx, h, w))
 	}
@@ -139,6 +145,11 @@ func (r *experiment) history(ctx context.Context, closeAll func() error) (*check
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, errors.Join(append(errs, err)...)
+	}
+	if h.Settled > 0 && r.store {
+		copied, err := r.c.copies()
+		h.Store.Copied = copied
+		errs = append(errs, err, r.withoutAgents(ctx, h))
 	}
 	errs = append(errs, closeAll(), r.alarms(h))
 	return h, errors.Join(append(errs, r.hashes(h))...)
@@ -343,6 +354,11 @@ func (r *experiment) summary(h *check.History) {
 		len(h.Lives), check.Replaced(h), h.Snapshots, r.c.snapshotEntries, len(h.Fetches), refused, check.Found(h), len(h.Faults), len(kinds))
 	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
 		fmt.Printf("%12d  %s\n", kinds[kind], kind)
+	}
+	if h.Store != nil {
+		u := check.CountUploads(h)
+		r.say("of %d uploads, %d ended at once and the leader completed %d; %d were given up without a fault; %d streams and files read without agents",
+			u.All, u.AtOnce, u.Later, len(u.Unexplained), len(h.Store.Reads))
 	}
 }
 

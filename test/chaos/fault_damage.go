@@ -46,6 +46,9 @@ func (s store) faults() []fault {
 	}
 	for i := range faults {
 		faults[i].low, faults[i].high = second/2, 5*second
+		if s.output {
+			faults[i].nodes = []string{unableAgent}
+		}
 	}
 	return faults
 }

@@ -42,6 +42,7 @@ type options struct {
 	only       string
 	containers bool
 	direct     bool
+	store      bool
 	mistake    string
 	keep       bool
 	again      bool
@@ -79,6 +80,7 @@ func run(args []string) int {
 	flags.IntVar(&o.rounds, "rounds", 30, "how `often`, with -drill")
 	flags.BoolVar(&o.containers, "containers", true, "run a part of the tasks in real containers")
 	flags.BoolVar(&o.direct, "direct", false, "let the agents start those containers without the engine, and give them a network")
+	flags.BoolVar(&o.store, "store", true, "give the cluster an object store, which fails and hangs, and delete the disks of agents; never with -drill or -mistake")
 	flags.StringVar(&o.mistake, "mistake", "", "build the daemons with a deliberate `MISTAKE` that the checks must find: margin, once, key or token")
 	flags.BoolVar(&o.keep, "keep", false, "keep the directory of the run even if no check fails")
 	flags.BoolVar(&o.again, "again", false, "repeat the run with the next seed if only time limits or the minimum amount of work were missed")
@@ -89,6 +91,8 @@ func run(args []string) int {
 	flags.IntVar(&o.floor.Snapshots, "snapshots", 1, "minimum `NUMBER` of snapshots that each control node made or received")
 	flags.IntVar(&o.floor.Fetches, "fetches", 100, "minimum `NUMBER` of output streams that were read after the faults")
 	flags.IntVar(&o.floor.Found, "found", 0, "minimum `NUMBER` of damages that a control node found")
+	flags.IntVar(&o.floor.Stored, "stored", 100, "minimum `NUMBER` of results that agents uploaded, with -store")
+	flags.IntVar(&o.floor.Copied, "copied", 1, "minimum `NUMBER` of results that agents could not upload and the leader copied, with -store and without -only")
 	_ = flags.Parse(args) // it exits on errors
 	if err := o.settle(); err != nil {
 		fmt.Fprintln(os.Stderr, "chaos:", err)
@@ -126,7 +130,14 @@ func (o *options) settle() error {
 	if _, known := mistakes[o.mistake]; o.mistake != "" && !known {
 		return fmt.Errorf("-mistake %q: want one of %s", o.mistake, strings.Join(slices.Sorted(maps.Keys(mistakes)), ", "))
 	}
-	if len(selected(slices.Concat(controlFaults, processFaults, containerFaults), o.only)) == 0 {
+	kinds := slices.Concat(controlFaults, processFaults, containerFaults)
+	if o.store = o.store && o.drill == "" && o.mistake == ""; o.store {
+		kinds = append(slices.Concat(kinds, storeFaults), wipeFault)
+	}
+	if o.only != "" {
+		o.floor.Copied = 0
+	}
+	if len(selected(kinds, o.only)) == 0 {
 		return fmt.Errorf("-only %q: no kind of fault has such a name", o.only)
 	}
 	if o.most > longestRun {
@@ -155,7 +166,7 @@ var (
 
 // broken returns the error for some violations.
 func broken(violations []check.Violation) error {
-	late := []string{"floor", "L2", "L3", "L4", "L5", "L6"} // not L1, because the task may be lost
+	late := []string{"floor", "L2", "L3", "L4", "L5", "L6", "L9"} // not L1 and L8, because the task or its result may be lost
 	switch {
 	case len(violations) == 0:
 		return nil
@@ -218,7 +229,7 @@ func chaos(ctx context.Context, o options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, j.close(context.WithoutCancel(ctx))) }()
-	c, err := newCluster(dir, tag, bin, 200+rand.New(rand.NewPCG(o.seed, 0)).IntN(800), o.containers, o.direct)
+	c, err := newCluster(dir, tag, bin, 200+rand.New(rand.NewPCG(o.seed, 0)).IntN(800), o)
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,19 @@ type fault struct {
 	kind      string
 	low, high time.Duration // its duration
 	make      maker
-	engine    bool // only for nodes with their own engine
+	engine    bool     // only for nodes with their own engine
+	nodes     []string // with an object store, only for these; empty: for all
+}
+
+// targets returns those of the nodes that can have the fault.
+func (f fault) targets(nodes []*node) []*node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool {
+		return f.engine && n.engine == nil || n.c.objects != nil && len(f.nodes) > 0 && !slices.Contains(f.nodes, n.name)
+	})
+}
+
+func (f fault) length(rng *rand.Rand) time.Duration {
+	return f.low + time.Duration(rng.Int64N(int64(f.high-f.low)))
 }
 
 // maker causes a fault at a node and returns a function that repairs it. That function returns
@@ -210,7 +222,7 @@ type nemesis struct {
 }
 
 // run causes faults on several lanes at the same time, so that they occur alone and in
-// pairs: one lane for control nodes, one for each kind of agent. The seed determines the
+// pairs: one lane for control nodes, one for each kind of agent, one for the store. The seed determines the
 // faults, their targets and times, but not which node is the leader then.
 //
 // At first a number of agents (alone) are lost for a long time, one after the other and
@@ -244,6 +256,9 @@ func (m *nemesis) run(ctx context.Context, seed uint64, alone int, over func() b
 			})
 		})
 	}
+	if m.c.objects != nil {
+		lanes.Go(func() { m.storeLane(ctx, rand.New(rand.NewPCG(seed, 100)), over) })
+	}
 	lanes.Wait()
 }
 
@@ -257,7 +272,7 @@ func (m *nemesis) lane(ctx context.Context, rng *rand.Rand, kinds []fault, targe
 		}
 		f := kinds[order[0]]
 		order = order[1:]
-		last := f.low + time.Duration(rng.Int64N(int64(f.high-f.low)))
+		last := f.length(rng)
 		pause := second + time.Duration(rng.Int64N(int64(3*second)))
 		details := rand.New(rand.NewPCG(rng.Uint64(), 0))
 		if alone(f) {
@@ -267,7 +282,7 @@ func (m *nemesis) lane(ctx context.Context, rng *rand.Rand, kinds []fault, targe
 				return
 			}
 		}
-		n, err := m.take(ctx, rng, slices.DeleteFunc(slices.Clone(targets), func(n *node) bool { return f.engine && n.engine == nil }))
+		n, err := m.take(ctx, rng, f.targets(targets))
 		if err == nil {
 			m.one(ctx, f, n, last, details)
 		}
@@ -285,7 +300,7 @@ func (m *nemesis) lane(ctx context.Context, rng *rand.Rand, kinds []fault, targe
 	}
 }
 
-// take chooses a target that no other lane is using. For control nodes it is the leader
+// take chooses a target, and waits if other lanes are using all of them. For control nodes it is the leader
 // half of the time.
 func (m *nemesis) take(ctx context.Context, rng *rand.Rand, targets []*node) (*node, error) {
 	drawn, order := rng.IntN(2), rng.Perm(len(targets))
@@ -294,15 +309,19 @@ func (m *nemesis) take(ctx context.Context, rng *rand.Rand, targets []*node) (*n
 			return l, nil // control nodes have only one lane
 		}
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, i := range order {
-		if !m.busy[targets[i]] {
-			m.busy[targets[i]] = true
-			return targets[i], nil
+	var taken *node
+	err := until(ctx, "a node without a fault", func() bool {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		for _, i := range order {
+			if !m.busy[targets[i]] {
+				taken, m.busy[targets[i]] = targets[i], true
+				return true
+			}
 		}
-	}
-	return nil, fmt.Errorf("all %d targets have a fault already: there are too many lanes", len(targets))
+		return false
+	})
+	return taken, err
 }
 
 func (m *nemesis) one(ctx context.Context, f fault, n *node, last time.Duration, details *rand.Rand) {

@@ -86,6 +86,9 @@ func (w *workload) task(ctx context.Context, rng *rand.Rand, client int, key str
 	j := &job{key: key}
 	var want check.Task
 	j.request, want = draw(rng, key, contained, w.c.direct, w.lasting)
+	if w.c.objects != nil && (contained || len(want.Stdout)%3 == 0) {
+		j.request.Outputs, want.File = []string{procs.File}, want.Stdout
+	}
 	w.mu.Lock()
 	w.tasks[key], w.asked[key] = want, j.request
 	w.mu.Unlock()
@@ -186,7 +189,7 @@ func draw(rng *rand.Rand, key string, contained, direct bool, lasting int) (api.
 		if direct { // at the end, because the network has to outlast the faults
 			r.Network, script = "egress", script+directChecks
 		}
-		r.Command = []string{"sh", "-c", fmt.Sprintf("%secho %s; exit %d", script, key, want.Exit)}
+		r.Command = []string{"sh", "-c", fmt.Sprintf("%secho %s; echo %[2]s >%s; exit %d", script, key, procs.File, want.Exit)}
 	} else {
 		size := rng.IntN(len(longestOutput))
 		want.Start = time.Second // for a process, on a busy machine that starts many
@@ -308,6 +311,14 @@ func recordOf(t *api.Task) check.Record {
 	if t.Stdout != nil {
 		r.Stdout = fmt.Sprintf("%d-%s", t.Stdout.Bytes, t.Stdout.SHA256)
 		r.Truncated, r.Kept = t.Stdout.Truncated, int(t.Stdout.Kept)
+	}
+	if t.Outputs != nil && t.Outputs.Lost == "" {
+		r.Files = t.Outputs.SHA256
+	}
+	if t.Stored != nil {
+		if r.Stored = check.Stored; !*t.Stored {
+			r.Stored, r.NotStoredBecause = check.NotStored, t.NotStoredBecause
+		}
 	}
 	for _, a := range t.Attempts {
 		r.Attempts = append(r.Attempts, check.Attempt{Number: a.Number, Node: a.Node, Outcome: a.Outcome, Exit: codeOf(a.ExitCode), Placed: a.Placed, Ended: a.Ended})

@@ -54,6 +54,10 @@ type Record struct {
 	Kept                int
 	Attempts            []Attempt
 	Submitted, Finished time.Time // leader's wall clock
+	// Files is the hash of the tar of its files; empty: none was kept.
+	Files string
+	// Stored is Stored, NotStored or empty.
+	Stored, NotStoredBecause string
 }
 
 // Attempt is one recorded attempt. Times use wall clocks.
@@ -64,6 +68,9 @@ type Attempt struct {
 	Exit          int // -1: none
 	Placed, Ended time.Time
 }
+
+// Files is the stream of a Fetch that has the content of a task's only file.
+const Files = "files"
 
 // Fetch is one stream of a task's output as returned by a control node.
 type Fetch struct {
@@ -83,6 +90,7 @@ type Task struct {
 	Program        int
 	Exit           int           // expected exit code of every run
 	Stdout         []byte        // expected output
+	File           []byte        // expected content of its only file; nil: it has none
 	Queue          time.Duration // how long it may wait for a node
 	// Start is how long the engine may take to start the program.
 	Start   time.Duration
@@ -126,6 +134,8 @@ type Fault struct {
 	LogFrom, LogTo int64
 	// LosesOutput: the target could not store output during the fault.
 	LosesOutput bool
+	// Wipes: the disk of the target, an agent, was deleted.
+	Wipes bool
 	// Stranded: the target, a control node, did not come back as a voter.
 	Stranded bool
 }
@@ -140,6 +150,8 @@ type History struct {
 	Finals map[string][]Record
 	// Fetches are the output streams that were read, most of them after the faults.
 	Fetches []Fetch
+	// Store is nil if the cluster had no object store.
+	Store *Store
 	// Live has the hash of each control node's state in memory, at the same log index.
 	// Hashes has the hash of the state that was rebuilt from its disk. Snapshots is the
 	// number of snapshots that it made or received.
@@ -175,6 +187,7 @@ type Floor struct {
 	Snapshots            int // of each control node
 	Fetches              int
 	Found                int // damages that a control node found
+	Stored, Copied       int // results that their agent uploaded, and those that it gave up on and the leader copied
 	Resumed              int // losses after which submissions were accepted again
 	Spared               int // programs that ran through the loss of a leader, for longer than a lease
 }
@@ -220,6 +233,7 @@ func All(h *History, floor Floor) []Violation {
 	r.records(h)
 	r.refused(h)
 	r.fetched(h)
+	r.stored(h, floor)
 	r.lives(h)
 	r.keys(h)
 	r.cancels(h)

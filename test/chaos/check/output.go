@@ -15,23 +15,36 @@ func (r *report) fetched(h *History) {
 	records := firstFinals(h)
 	for _, f := range h.Fetches {
 		t := records[f.Task]
-		var want []byte
-		if f.Stream == "stdout" {
-			want = h.Tasks[f.Key].Stdout
-			if t.Truncated {
-				want = want[:min(t.Kept, len(want))] // output judges whether it may be
-			}
-		}
-		switch {
-		case f.Got != Digest(want[:min(f.Size, len(want))]):
-			r.add("S10", "%s of task %s through %s has wrong bytes: it is %s, its program wrote %s", f.Stream, f.Task, f.Node, f.Got, Digest(want))
-		case f.Err == "" && f.Size < len(want):
-			r.add("S10", "%s of task %s through %s ends without an error after %d of %d bytes", f.Stream, f.Task, f.Node, f.Size, len(want))
-		case f.Err != "" && !f.Early && !OutputHit(h, t):
-			r.add("S10", "%s of task %s through %s failed after %d of %d bytes: %s", f.Stream, f.Task, f.Node, f.Size, len(want), f.Err)
+		r.content(h, "S10", t, f)
+		if f.Err != "" && !f.Early && !OutputHit(h, t) && !wiped(h, t) {
+			r.add("S10", "%s of task %s through %s failed after %d bytes: %s", f.Stream, f.Task, f.Node, f.Size, f.Err)
 		}
 	}
 }
+
+// content checks that the bytes which have arrived are right, and complete unless there was an error.
+func (r *report) content(h *History, rule string, t Record, f Fetch) {
+	var want []byte
+	switch f.Stream {
+	case Files:
+		want = h.Tasks[f.Key].File
+	case "stdout":
+		want = h.Tasks[f.Key].Stdout
+		if t.Truncated {
+			want = want[:min(t.Kept, len(want))] // output judges whether it may be
+		}
+	}
+	switch {
+	case f.Got != Digest(want[:min(f.Size, len(want))]):
+		r.add(rule, "%s of task %s through %s has wrong bytes: it is %s, its program wrote %s", f.Stream, f.Task, f.Node, f.Got, Digest(want))
+	case f.Err == "" && f.Size < len(want):
+		r.add(rule, "%s of task %s through %s ends without an error after %d of %d bytes", f.Stream, f.Task, f.Node, f.Size, len(want))
+	}
+}
+
+// FilesHit reports whether a task's record says that its files could not be kept, and a fault of its
+// agent or of that agent's engine explains it.
+func FilesHit(h *History, t Record) bool { return t.Files == "" && disturbed(h, t, t.agent()) }
 
 // output checks S10 for the record of a task that exited: it has the length of all that the program
 // wrote, and the hash of what is kept.

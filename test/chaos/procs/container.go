@@ -1,6 +1,7 @@
 package procs
 
 import (
+	"archive/tar"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -225,7 +226,23 @@ func (c *container) Signal(context.Context, syscall.Signal) error {
 	return errors.New("this engine does not support signals")
 }
 
+// File is the only file that a program leaves. It has the same content as its output.
+const File = "/result"
+
 // CopyOut implements runtime.Container.
-func (c *container) CopyOut(context.Context, string) (io.ReadCloser, error) {
-	return nil, runtime.ErrNoPath
+func (c *container) CopyOut(_ context.Context, path string) (io.ReadCloser, error) {
+	content, err := os.ReadFile(filepath.Join(c.dir, "out"))
+	if path != File || errors.Is(err, os.ErrNotExist) {
+		return nil, runtime.ErrNoPath
+	}
+	if err != nil {
+		return nil, err
+	}
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	if err := w.WriteHeader(&tar.Header{Name: filepath.Base(File), Mode: 0o644, Size: int64(len(content))}); err != nil {
+		return nil, err
+	}
+	_, err = w.Write(content)
+	return io.NopCloser(&archive), errors.Join(err, w.Close())
 }

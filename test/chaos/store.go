@@ -1,0 +1,131 @@
+package main
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"syscall"
+
+	"golang.org/x/sync/errgroup"
+
+	"ecs/proto/api"
+	"ecs/test/chaos/check"
+)
+
+// readsAtOnce is how many results are read from the store at the same time.
+const readsAtOnce = 4
+
+// awaitCopies waits until the leader has copied the results that were only on their agents, and
+// updates the records in the history. If that takes too long, the checks report it.
+func (r *experiment) awaitCopies(ctx context.Context, h *check.History) {
+	within, cancel := context.WithTimeout(ctx, check.CopyWithin)
+	defer cancel()
+	_ = until(within, "every result stored", func() bool {
+		finals := make(map[string][]check.Record)
+		for _, n := range r.c.controls() {
+			// Once none waits, no record changes any more.
+			if store, err := n.client.ObjectStore(within); err != nil || store.Waiting > 0 {
+				return false
+			}
+			var err error
+			if finals[n.name], _, err = everything(within, n.client); err != nil {
+				return false
+			}
+		}
+		h.Finals = finals
+		return len(check.Uncopied(h)) == 0
+	})
+}
+
+// withoutAgents kills all agents and deletes their disks. Then it reads the result of every task.
+func (r *experiment) withoutAgents(ctx context.Context, h *check.History) error {
+	for _, n := range r.c.agents() {
+		if _, err := n.end(ctx, syscall.SIGKILL); err != nil {
+			return err
+		}
+		if err := n.wipe(); err != nil {
+			return err
+		}
+	}
+	records := make(map[string]check.Record)
+	for _, t := range h.Finals[r.c.nodes[0].name] {
+		if t.Outcome != api.OutcomeExited || t.Stored == check.NotStored {
+			continue
+		}
+		records[t.ID] = t
+		h.Store.Reads = append(h.Store.Reads, check.Fetch{Task: t.ID, Stream: api.Stdout})
+		if h.Tasks[t.Key].File != nil && !check.FilesHit(h, t) {
+			h.Store.Reads = append(h.Store.Reads, check.Fetch{Task: t.ID, Stream: check.Files})
+		}
+	}
+	within, cancel := context.WithTimeout(ctx, leftWithin) // a read that asks an agent would wait long
+	defer cancel()
+	var all errgroup.Group
+	all.SetLimit(readsAtOnce)
+	for i, f := range h.Store.Reads {
+		all.Go(func() error {
+			n := r.c.controls()[i%len(r.c.controls())]
+			if f.Stream == check.Files {
+				h.Store.Reads[i] = fetchFile(within, n, records[f.Task])
+			} else {
+				h.Store.Reads[i] = fetch(within, n, records[f.Task], f.Stream)
+			}
+			return nil
+		})
+	}
+	return all.Wait()
+}
+
+// fetchFile reads the only file of a task through a control node.
+func fetchFile(ctx context.Context, n *node, t check.Record) check.Fetch {
+	f := check.Fetch{Task: t.ID, Key: t.Key, Node: n.name, Stream: check.Files}
+	got, err := onlyFile(ctx, n.client, t)
+	f.Size, f.Got = len(got), check.Digest(got)
+	if err != nil {
+		f.Err = err.Error()
+	}
+	return f
+}
+
+func onlyFile(ctx context.Context, c *api.Client, t check.Record) ([]byte, error) {
+	out, err := c.Outputs(ctx, t.ID, 0)
+	if err != nil {
+		return nil, err
+	}
+	archive, err := io.ReadAll(out)
+	if err = errors.Join(err, out.Close()); err != nil {
+		return nil, err
+	}
+	if sum := fmt.Sprintf("%x", sha256.Sum256(archive)); sum != t.Files {
+		return nil, fmt.Errorf("the tar has the hash %s, and its record says %s", sum, t.Files)
+	}
+	entries := tar.NewReader(bytes.NewReader(archive))
+	if _, err := entries.Next(); err != nil {
+		return nil, fmt.Errorf("read the tar: %w", err)
+	}
+	return io.ReadAll(entries)
+}
+
+var copiedLine = regexp.MustCompile(`(?m)^.*output copied to the object store.*\btask"?[=:]"?(\w+)`)
+
+// copies returns the tasks whose results a leader has copied. Clients see few of them in the seconds before that.
+func (c *cluster) copies() (map[string]bool, error) {
+	copied := make(map[string]bool)
+	for _, n := range c.controls() {
+		text, err := os.ReadFile(filepath.Join(n.dir, "daemon.log"))
+		if err != nil {
+			return nil, err
+		}
+		for _, match := range copiedLine.FindAllSubmatch(text, -1) {
+			copied[string(match[1])] = true
+		}
+	}
+	return copied, nil
+}
