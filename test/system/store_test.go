@@ -54,7 +54,7 @@ func TestResultsInAnObjectStore(t *testing.T) {
 	if seen := string(harness.Content(t, spy.Stdout)); !strings.Contains(seen, "PATH=") || strings.Contains(seen, secret) || strings.Contains(seen, s3.Endpoint) {
 		t.Errorf("the task sees %q, want its own variables and nothing about the store", seen)
 	}
-	_, _, body := c.Call(0, http.MethodPost, "/v2/keys", `{"name":"other"}`)
+	_, _, body := c.Call(0, http.MethodPost, "/v2/keys", `{"role":"run"}`)
 	other := harness.DecodeJSON[api.Key](t, body)
 	for _, path := range []string{"/output", "/outputs"} {
 		if status, _, _ := c.WithKey(other.ID, other.Secret).Get(0, "/v2/tasks/"+large+path); status != http.StatusNotFound {

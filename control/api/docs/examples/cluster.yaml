@@ -133,6 +133,20 @@ rotateGossipKey:
     status: 202
     answer: {version: 1, id: 0f9abec06eaea45c, started_at: *now, started_by: &admin 1212c848e9aa68796fd298f46a041392}
 
+getStore:
+  - go: |
+      store, err := client.ObjectStore(ctx)
+      CHECK
+      fmt.Println(store.Enabled, store.MaxResult)
+    answer: &store {enabled: false, max_result: 64MiB}
+
+checkStore:
+  - go: |
+      store, err := client.CheckObjectStore(ctx)
+      CHECK
+      fmt.Println(store.Enabled, store.Problem)
+    answer: *store
+
 upgradeStatus:
   - go: |
       upgrade, err := client.Upgrade(ctx)
