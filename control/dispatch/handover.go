@@ -255,7 +255,7 @@ func newOutputMove(t *task.Task, addr string) *outputMove {
 // streamInfo describes what an agent has to copy of a stream.
 func streamInfo(s *task.Stream) *ecsv1.Held {
 	if s.Stored != "" {
-		return &ecsv1.Held{}
+		return &ecsv1.Held{Sha256: s.SHA256[:]} // the proof of an order must not change when the leader stores the stream
 	}
 	return &ecsv1.Held{Bytes: s.Bytes, Kept: s.Kept, Sha256: s.SHA256[:]}
 }
