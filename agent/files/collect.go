@@ -42,6 +42,13 @@ type Sink interface {
 	Reserve(n int64) bool
 }
 
+// CrowdSink is a Sink that limits how many collections have very many entries, each of which takes memory.
+type CrowdSink interface {
+	Sink
+	// Crowded is called once, when Collect has seen more than task.MaxOutputsEntries entries. It may wait.
+	Crowded() error
+}
+
 // Limits are the maximum size of the tar and its number of entries.
 type Limits struct {
 	Bytes   int64
@@ -167,6 +174,11 @@ func (c *collector) addFrom(ctx context.Context, real, p string) error {
 		if c.seen++; c.seen > c.limits.Entries {
 			c.done.Truncated = true
 			return nil
+		}
+		if to, ok := c.to.(CrowdSink); ok && c.seen == task.MaxOutputsEntries+1 {
+			if err := to.Crowded(); err != nil {
+				return err
+			}
 		}
 		if plain := rewrite(h, real, p); plain != nil && c.hasTarget(plain) {
 			if err := c.entry(plain, in); err != nil {

@@ -90,6 +90,9 @@ type collector chan struct{}
 
 // collect waits for a free slot, and then stores the files at the paths in the spool.
 func (slots collector) collect(ctx context.Context, from files.Source, paths []string, entry *spool.Entry, limits files.Limits) (task.Outputs, error) {
+	if ctx.Err() != nil {
+		return task.Outputs{}, context.Cause(ctx)
+	}
 	select {
 	case slots <- struct{}{}:
 		defer func() { <-slots }()

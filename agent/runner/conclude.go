@@ -2,6 +2,7 @@ package runner
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"ecs/agent/lease"
@@ -39,12 +40,17 @@ func (r *Runner) conclude(exit runtime.Exit, err error) (result *task.Result, sp
 	if !r.life.abandoned() {
 		r.container.ensureEndedSoon(r.life.agent)
 	}
+	release := sync.OnceValue(func() bool { return r.cfg.Lease.Release(r.assigned.ID) })
+	// An upload may take long. Nothing runs any more, so the result must not be lost if the lease lapses meanwhile.
+	if r.upload != nil && !release() {
+		r.life.abandon(lease.ErrLapsed)
+	}
 	result.Outputs = r.collect(result.Outcome)
 	r.entry.KeepFor(r.assigned.Spec.Retention)
 	result.Stdout, result.Stderr = r.entry.Finish()
 	describeLimit(result, r.assigned.Spec.Timeouts)
 	r.finishUpload(result)
-	if !r.cfg.Lease.Release(r.assigned.ID) || r.life.abandoned() {
+	if !release() || r.life.abandoned() {
 		r.life.abandon(lease.ErrLapsed)
 		r.log.Info("attempt abandoned", "why", context.Cause(r.life.attempt))
 		if r.container.ensureEnded(r.life.agent) {

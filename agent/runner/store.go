@@ -12,7 +12,7 @@ import (
 )
 
 // lastUpload is how long an upload continues when the node leaves, or when the task is stopped after
-// its program has ended. The spool gets the rest of LeaveGrace.
+// its program has ended.
 const lastUpload = 3 * time.Second
 
 // reasonIncomplete explains why a result is shorter than its task allows.
@@ -21,38 +21,33 @@ const reasonIncomplete = "only a part of the output or the files was kept, becau
 // beginUpload starts to upload the output, if the cluster has an object store.
 func (r *Runner) beginUpload() {
 	if place := r.assigned.Store; place.URL != "" {
-		r.upload = r.cfg.Uploads.Begin(r.life.attempt, place, r.entry, r.assigned.Spec.MaxOutput, r.log)
+		ctx, _ := afterGrace(r.life.attempt, r.life.staying, lastUpload) // it ends with the attempt
+		r.upload = r.cfg.Uploads.Begin(ctx, place, r.entry, r.assigned.Spec.MaxOutput, r.log)
 	}
 }
 
-// collectToStore uploads the task's files. If that fails, it keeps as many as possible in the spool,
-// and at least those that a cluster without a store would keep. It ends soon after cut has ended.
+// collectToStore uploads the task's files. If that fails, or soon after cut has ended, it keeps as many
+// as possible in the spool instead.
 func (r *Runner) collectToStore(cut context.Context) (task.Outputs, error) {
-	uploading, endUpload := afterGrace(r.life.attempt, cut, lastUpload)
-	defer endUpload()
-	keeping, endKeeping := afterGrace(r.life.attempt, cut, LeaveGrace)
-	defer endKeeping()
+	uploading, cancel := afterGrace(r.life.attempt, cut, lastUpload)
+	defer cancel()
 	job := upload.Files{From: r.container.handle, Paths: r.assigned.Spec.Outputs, Silence: collectTimeout,
-		Limits: files.Limits{Bytes: r.assigned.Spec.OutputsLimit(), Entries: task.MaxStoredEntries},
-		Room:   max(task.MaxOutputsBytes, r.cfg.Spool.Free()/2)} // so that large files displace no other output
+		Bytes: r.assigned.Spec.OutputsLimit(), Room: r.cfg.Spool.TarRoom()}
 	stored, waitedLong, err := r.upload.Files(uploading, job)
 	switch {
 	case err == nil || r.life.abandoned():
 		return stored, err
 	case !errors.Is(err, objectstore.ErrStalled) && !errors.Is(err, upload.ErrUnusable) && uploading.Err() == nil:
-		return r.collectToSpool(keeping, r.spoolLimits()) // the container has failed, perhaps only for its many files
+		return r.collectLeast() // the container has failed, perhaps only for its many files
 	}
-	limits := files.Limits{Bytes: min(job.Limits.Bytes, job.Room), Entries: job.Limits.Entries}
-	if cut.Err() != nil {
-		limits = r.spoolLimits() // there is little time
-	}
-	kept, err := r.collectToSpool(keeping, limits)
-	if err != nil && limits != r.spoolLimits() {
+	limits := files.Limits{Bytes: min(job.Bytes, r.cfg.Spool.TarRoom()), Entries: task.MaxStoredEntries}
+	kept, err := r.collectToSpool(cut, limits)
+	if err != nil {
 		limits = r.spoolLimits()
-		kept, err = r.collectToSpool(keeping, limits)
+		kept, err = r.collectLeast()
 	}
-	if err == nil && (!kept.Truncated || limits == job.Limits) {
-		return kept, nil
+	if err == nil && (!kept.Truncated || limits.Bytes == job.Bytes && kept.Entries < limits.Entries) {
+		return kept, nil // the store would have no more
 	}
 	if !waitedLong && cut.Err() == nil {
 		job.Room = 0
@@ -64,15 +59,21 @@ func (r *Runner) collectToStore(cut context.Context) (task.Outputs, error) {
 	return kept, err
 }
 
+// collectLeast keeps the files that a cluster without an object store would keep. There they would be
+// in the spool by now, so a stop of the task does not end this, and a node that leaves gives it some time.
+func (r *Runner) collectLeast() (task.Outputs, error) {
+	ctx, cancel := afterGrace(r.life.attempt, r.life.staying, LeaveGrace)
+	defer cancel()
+	return r.collectToSpool(ctx, r.spoolLimits())
+}
+
 // finishUpload waits until the store has the output of a result, and records that in the result. If the
 // result lacks something because the node leaves, it abandons the attempt so that the task runs again.
 func (r *Runner) finishUpload(result *task.Result) {
 	if r.upload == nil || r.life.abandoned() {
 		return
 	}
-	ctx, cancel := afterGrace(r.life.attempt, r.life.staying, lastUpload)
-	defer cancel()
-	whole := r.upload.Finish(ctx, result) && !r.incomplete
+	whole := r.upload.Finish(result) && !r.incomplete
 	r.times.addOutput()
 	switch {
 	case whole:
@@ -80,6 +81,8 @@ func (r *Runner) finishUpload(result *task.Result) {
 		r.life.abandon(errLeaving)
 	case result.Reason == "":
 		result.Reason = reasonIncomplete
+	default:
+		result.Reason += "; " + reasonIncomplete
 	}
 }
 

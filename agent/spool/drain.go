@@ -91,7 +91,7 @@ func (d *Drain) Copy(to io.Writer, offset, end int64) error {
 // again, so it gets the caller's mark from Mark.
 func (d *Drain) Advance(offset int64, mark []byte) {
 	s := d.from
-	if offset > s.max {
+	if _, kept := s.sizes(); offset > kept {
 		d.writeMark(mark)
 	}
 	s.mu.Lock()
@@ -149,6 +149,3 @@ func (d *Drain) Close() {
 		s.dropUnwanted(time.Now())
 	}
 }
-
-// Limit returns how many bytes the Drain gets at most.
-func (d *Drain) Limit() int64 { return d.limit }

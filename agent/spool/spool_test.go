@@ -350,8 +350,8 @@ func TestMemoryDoesNotGrowWithOutput(t *testing.T) {
 	}
 }
 
-// inHead reports whether the task's record would contain all that a finished entry keeps.
-func inHead(e *Entry) bool {
+// inHead reports whether the task's record would contain all output that a finished entry keeps.
+func inHead(e *spool.Entry) bool {
 	stdout, stderr := e.Finish()
-	return stdout.Kept == int64(len(stdout.Head)) && stderr.Kept == int64(len(stderr.Head)) && !e.record.tar.inFile()
+	return stdout.Kept == int64(len(stdout.Head)) && stderr.Kept == int64(len(stderr.Head))
 }

@@ -3,6 +3,8 @@ package spool
 import (
 	"fmt"
 	"os"
+
+	"ecs/internal/task"
 )
 
 // Tar receives the files that an attempt left, as one tar. A partial tar is useless,
@@ -31,10 +33,30 @@ func (e *Entry) Tar() (*Tar, error) {
 	return &Tar{stream: s, sums: sumsFrom(0, ChunkBytes)}, nil
 }
 
-// Reserve reserves space for n more bytes within the spool's limit. Keep releases what was
-// reserved but not written.
+// TarRoom returns how many bytes a tar may have at the moment. One beyond task.MaxOutputsBytes waits for an
+// object store. Such tars use only the first half of the spool, so that they leave room for ordinary output.
+func (s *Spool) TarRoom() int64 { return max(task.MaxOutputsBytes, s.Free()-s.limit/2) }
+
+// reserveSpare is reserve within the first half of the spool, which evicts nothing.
+func (s *Spool) reserveSpare(r *record, n int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ok := s.mu.records[r.tok] == r && s.mu.files.bytes+n <= s.limit-s.limit/2
+	if ok {
+		s.mu.files.charge(r, n)
+	}
+	return ok
+}
+
+// Reserve reserves space for n more bytes within the spool's limit, and see TarRoom. Keep releases what
+// was reserved but not written.
 func (t *Tar) Reserve(n int64) bool {
-	if !t.stream.record.spool.reserve(t.stream.record, n) {
+	r := t.stream.record
+	reserve := r.spool.reserve
+	if t.reserved+n > task.MaxOutputsBytes {
+		reserve = r.spool.reserveSpare
+	}
+	if !reserve(r, n) {
 		return false
 	}
 	t.reserved += n

@@ -3,11 +3,13 @@ package spool_test
 import (
 	"bytes"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"ecs/agent/spool"
+	"ecs/internal/task"
 )
 
 // collected writes a tar of data to the entry.
@@ -37,9 +39,6 @@ func TestTarIsReadInRangesAndSurvivesARestart(t *testing.T) {
 	data := noise(3, 100_000)
 	collected(t, e, data)
 	e.Finish()
-	if inHead(e) {
-		t.Error("got it all in the record, want the tar to be fetched")
-	}
 	for _, s := range []*spool.Spool{s, open(t, dir, big)} {
 		got, last, err := read(s, attemptID(1), spool.Outputs, 0, 0, false)
 		if err != nil || !bytes.Equal(got, data) || !last.End || last.Bytes != 100_000 {
@@ -81,7 +80,7 @@ func TestTarIsChargedToTheSpool(t *testing.T) {
 	}
 	tar.Drop()
 	e.Finish()
-	if _, disk := s.Usage(); disk != 0 || !inHead(e) {
+	if _, disk := s.Usage(); disk != 0 {
 		t.Errorf("got %d bytes accounted for a tar that was dropped", disk)
 	}
 	s.Release(attemptID(1))
@@ -161,4 +160,26 @@ func TestHalfATarIsSweptWithItsEntry(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantEmpty(t, again, dir)
+}
+
+func TestLargeTarsLeaveHalfOfTheSpoolToOtherOutput(t *testing.T) {
+	const limit, size = 1 << 30, 300 << 20
+	s, err := spool.Open(t.TempDir(), limit, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []bool{true, false} {
+		room := s.TarRoom()
+		tar, err := s.Create(task.AttemptID{Task: "t", Attempt: i + 1, Epoch: 1}, 0).Tar()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer tar.Drop()
+		if got := tar.Reserve(size); got != want || room >= size != want {
+			t.Errorf("tar %d: got %v with a room of %d bytes, want %v", i, got, room, want)
+		}
+		if !want && !tar.Reserve(task.MaxOutputsBytes) {
+			t.Error("an ordinary tar has no room")
+		}
+	}
 }

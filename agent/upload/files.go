@@ -13,11 +13,15 @@ import (
 // would not fit into the spool. The container keeps them meanwhile.
 const filesPatience = 10 * time.Minute
 
+// crowdedAtOnce is how many uploads with more than task.MaxOutputsEntries files run at the same time.
+// The names of a million files take 40 MB of memory.
+const crowdedAtOnce = 2
+
 // Files is the request to upload the files of a container whose program has ended.
 type Files struct {
-	From   files.Source
-	Paths  []string
-	Limits files.Limits
+	From  files.Source
+	Paths []string
+	Bytes int64 // the limit of the tar
 	// Silence is how long the container may deliver nothing that is kept.
 	Silence time.Duration
 	// Room is how many bytes the spool would take instead. For more, the upload waits much longer for
@@ -33,13 +37,14 @@ func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, wait
 	}
 	name := objectstore.NewName(task.StreamOutputs)
 	// The Writer outlives the time limit of the collection, after which Collect may still end the tar.
-	to := &sink{to: a.uploader.Writer(ctx, a.folder, name, 0), room: f.Room, silence: f.Silence}
-	defer to.to.Discard()
+	to := &sink{ctx: ctx, to: a.uploader.Writer(ctx, a.folder, name, 0), room: f.Room, silence: f.Silence, crowded: a.crowded}
+	defer to.discard()
 	collecting, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	to.silent = time.AfterFunc(f.Silence, func() { cancel(files.ErrCollectTimeout) })
 	defer to.silent.Stop()
-	if stored, err = files.Collect(collecting, f.From, f.Paths, to, f.Limits); err == nil {
+	limits := files.Limits{Bytes: f.Bytes, Entries: task.MaxStoredEntries}
+	if stored, err = files.Collect(collecting, f.From, f.Paths, to, limits); err == nil {
 		err = to.to.Close()
 	}
 	if err != nil {
@@ -52,6 +57,9 @@ func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, wait
 
 // sink writes a tar to the store.
 type sink struct {
+	ctx     context.Context
+	crowded chan struct{}
+	inCrowd bool // it has a place in crowded
 	to      *objectstore.Writer
 	room    int64 // how much more the spool would take
 	silence time.Duration
@@ -71,4 +79,24 @@ func (s *sink) Write(p []byte) (int, error) {
 	s.silent.Stop()
 	defer s.silent.Reset(s.silence)
 	return s.to.Write(p)
+}
+
+// Crowded implements files.CrowdSink.
+func (s *sink) Crowded() error {
+	s.silent.Stop()
+	defer s.silent.Reset(s.silence)
+	select {
+	case s.crowded <- struct{}{}:
+		s.inCrowd = true
+		return nil
+	case <-s.ctx.Done():
+		return context.Cause(s.ctx)
+	}
+}
+
+func (s *sink) discard() {
+	s.to.Discard()
+	if s.inCrowd {
+		<-s.crowded
+	}
 }

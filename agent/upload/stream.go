@@ -149,17 +149,15 @@ func (s *stream) sendOnce(ctx context.Context, end int64, patient bool) error {
 }
 
 // describe changes the spool's description of the stream to that of the store, unless the spool has
-// more. It returns false if neither has all that the task may keep. Call it after run has returned.
-func (s *stream) describe(st *task.Stream) (whole bool) {
+// more. Call it after run has returned.
+func (s *stream) describe(st *task.Stream) {
 	if s.stored.Bytes > 0 && s.stored.Bytes >= st.Kept {
 		st.Stored, st.Kept, st.SHA256 = s.stored.Name, s.stored.Bytes, [sha256.Size]byte(s.stored.sum().Sum(nil))
 		st.Bytes = max(st.Bytes, st.Kept) // the spool counts from 0 again if its files were lost in a restart
 		st.Truncated = st.Kept < st.Bytes
 		st.Tail = st.Tail[max(0, int64(len(st.Tail))-(st.Bytes-st.Kept)):]
 	}
-	if s.err == nil {
-		return true
+	if s.err != nil {
+		s.of.failed(s.kind, s.err)
 	}
-	s.of.failed(s.kind, s.err)
-	return st.Kept >= min(st.Bytes, s.drain.Limit())
 }

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 
 	"github.com/armon/go-metrics"
@@ -31,6 +32,7 @@ type Service struct {
 	open     func(url string) (objectstore.Store, error)
 	uploader *objectstore.Uploader
 	metrics  *metrics.Metrics
+	crowded  chan struct{} // one for each upload of very many files
 
 	mu       sync.Mutex
 	stores   map[string]objectstore.Store // by URL
@@ -42,7 +44,7 @@ func New(open func(url string) (objectstore.Store, error), m *metrics.Metrics) *
 	if open == nil {
 		open = func(string) (objectstore.Store, error) { return nil, errors.ErrUnsupported }
 	}
-	return &Service{open: open, uploader: objectstore.NewUploader(), metrics: m, stores: map[string]objectstore.Store{}}
+	return &Service{open: open, uploader: objectstore.NewUploader(), metrics: m, crowded: make(chan struct{}, crowdedAtOnce), stores: map[string]objectstore.Store{}}
 }
 
 // Problem returns why the last upload has failed, or nil if one has succeeded since.
@@ -75,19 +77,20 @@ func (s *Service) store(url string) (objectstore.Store, error) {
 // Attempt is the upload of one attempt's result. One goroutine may use it, and must call Close.
 type Attempt struct {
 	*Service
-	log     *slog.Logger
-	folder  objectstore.Folder
-	broken  error // why the store cannot be used at all
-	streams []*stream
-	cancel  context.CancelCauseFunc
-	running sync.WaitGroup
+	log       *slog.Logger
+	maxOutput int64
+	folder    objectstore.Folder
+	broken    error // why the store cannot be used at all
+	streams   []*stream
+	cancel    context.CancelFunc
+	running   sync.WaitGroup
 }
 
 // Begin starts to upload the first maxOutput bytes of each stream of entry, until ctx ends. Call it
 // before the program writes.
 func (s *Service) Begin(ctx context.Context, place Place, entry *spool.Entry, maxOutput int64, log *slog.Logger) *Attempt {
-	a := &Attempt{Service: s, log: log, folder: objectstore.Folder{Path: place.Folder}}
-	ctx, a.cancel = context.WithCancelCause(ctx)
+	a := &Attempt{Service: s, log: log, maxOutput: maxOutput, folder: objectstore.Folder{Path: place.Folder}}
+	ctx, a.cancel = context.WithCancel(ctx)
 	if a.folder.Store, a.broken = s.store(place.URL); a.broken != nil {
 		return a
 	}
@@ -100,18 +103,16 @@ func (s *Service) Begin(ctx context.Context, place Place, entry *spool.Entry, ma
 }
 
 // Finish waits until the store has the streams of a result, whose entry has finished, or until the
-// store has failed or ctx ends. It then changes the result to say what the store has, and why it lacks
+// store has failed or the context of Begin ends. It then changes the result to say what the store has, and why it lacks
 // the rest. whole is false if a stream is shorter than it would be with a store that works.
-func (a *Attempt) Finish(ctx context.Context, r *task.Result) (whole bool) {
-	defer context.AfterFunc(ctx, func() { a.cancel(context.Cause(ctx)) })()
+func (a *Attempt) Finish(r *task.Result) (whole bool) {
 	results := []*task.Stream{&r.Stdout, &r.Stderr}
 	for i, st := range a.streams {
 		st.end(results[i].Kept)
 	}
 	a.running.Wait()
-	whole = true
 	for i, st := range a.streams {
-		whole = st.describe(results[i]) && whole
+		st.describe(results[i])
 	}
 	if a.broken != nil && len(r.OnlyOnAgent()) > 0 {
 		a.failed("result", a.broken)
@@ -119,7 +120,8 @@ func (a *Attempt) Finish(ctx context.Context, r *task.Result) (whole bool) {
 	if len(r.OnlyOnAgent()) > 0 {
 		r.NotStored = "its agent could not upload it in time; it stays there until the object store accepts it"
 	}
-	return whole
+	// Up to task.MaxOutput, a stream is short only if the spool was full, and the store cannot help that.
+	return a.maxOutput <= task.MaxOutput || !slices.ContainsFunc(results, func(st *task.Stream) bool { return st.Kept < min(st.Bytes, a.maxOutput) })
 }
 
 // failed reports that an upload was given up. The error may name the store, so callers don't get it.
@@ -130,6 +132,6 @@ func (a *Attempt) failed(what string, err error) {
 
 // Close ends the uploads that are still in progress.
 func (a *Attempt) Close() {
-	a.cancel(nil)
+	a.cancel()
 	a.running.Wait()
 }

@@ -79,6 +79,19 @@ func (c stored) objectsOf(id string) []string {
 	return slices.DeleteFunc(c.store.Names(), func(name string) bool { return !strings.Contains(name, "/"+id+"/") })
 }
 
+// hangOnFiles makes the uploads of files hang, and returns whether one has begun.
+func (c stored) hangOnFiles() (begun func() bool) {
+	var uploading atomic.Bool
+	c.store.Fail(func(ctx context.Context, operation, name string) error {
+		if !strings.Contains(name, "/outputs-") {
+			return nil
+		}
+		uploading.Store(true)
+		return storetest.Hanging(ctx, operation, name)
+	})
+	return uploading.Load
+}
+
 func isStored(t api.Task) bool { return t.Stored != nil && *t.Stored && t.NotStoredBecause == "" }
 
 func isNotStored(t api.Task) bool { return t.Stored != nil && !*t.Stored && t.NotStoredBecause != "" }
@@ -234,16 +247,9 @@ func TestLargeFilesWaitForTheStore(t *testing.T) {
 func TestTaskRunsAgainIfItsAgentLeavesBeforeTheFilesAreStored(t *testing.T) {
 	const size = task.MaxOutputsBytes + 1
 	withStore(t, simulation.Options{Controls: 1, Agents: 2}, func(c stored) {
-		var uploading atomic.Bool
-		c.store.Fail(func(ctx context.Context, operation, name string) error {
-			if !strings.Contains(name, "/outputs-") {
-				return nil
-			}
-			uploading.Store(true)
-			return storetest.Hanging(ctx, operation, name)
-		})
+		uploading := c.hangOnFiles()
 		id := c.submit(leaving(1, size))
-		c.Until(time.Minute, "the upload has begun", uploading.Load)
+		c.Until(time.Minute, "the upload has begun", uploading)
 		c.RemoveAgent(c.Agent(task.NodeID(c.get(id).Node)))
 		c.store.Fail(nil)
 		done := c.finished(id)
@@ -307,5 +313,35 @@ func TestObjectsGoWithTheirRecord(t *testing.T) {
 		if len(c.objectsOf(stays.ID)) != 2 || !slices.Contains(c.store.Names(), foreign) {
 			t.Errorf("got the objects %q, want those of the other task and of the other cluster", c.store.Names())
 		}
+	})
+}
+
+// Without a store the result would be safe in the agent's journal by then.
+func TestResultSurvivesTheLossOfTheLeaderWhileItWaitsForTheStore(t *testing.T) {
+	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
+		uploading := c.hangOnFiles()
+		id := c.submit(leaving(1, 1000))
+		c.Until(time.Minute, "the upload has begun", uploading)
+		c.Controls[0].Crash()
+		time.Sleep(2 * task.DefaultLease) // on the simulated clock
+		c.Controls[0].Restart()
+		c.Ready(time.Minute, 1)
+		done := c.finished(id)
+		if len(done.Attempts) != 1 {
+			t.Errorf("got the attempts %+v, want one", done.Attempts)
+		}
+		c.wantFile(done, 1000)
+	})
+}
+
+func TestFilesSurviveACancellationWhileTheyWaitForTheStore(t *testing.T) {
+	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
+		uploading := c.hangOnFiles()
+		id := c.submit(leaving(1, 1000))
+		c.Until(time.Minute, "the upload has begun", uploading)
+		if _, err := c.Client.Do(context.Background(), c.Leader(), http.MethodPost, "/v2/tasks/"+id+"/cancel", "", nil, new(api.Task)); err != nil {
+			t.Fatal(err)
+		}
+		c.wantFile(c.finished(id), 1000)
 	})
 }
