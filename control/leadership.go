@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ecs/control/inputs"
 	"ecs/control/scheduler"
 	"ecs/internal/wait"
 )
@@ -76,7 +77,7 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	g.Go(func() error { return s.scheduler.Schedule(ctx) })
 	g.Go(func() error { return s.scheduler.Reap(ctx, cmp.Or(s.cfg.MaxFinished, scheduler.DefaultMaxFinished)) })
 	g.Go(func() error { return s.batches.Feed(ctx) })
-	g.Go(func() error { return s.batches.SendFiles(ctx, s.relay) })
+	g.Go(func() error { return inputs.NewSender(s.files, s.batches, s.relay).Run(ctx) })
 	g.Go(func() error { return s.roster.KeepVoters(ctx) })
 	g.Go(func() error { return s.roster.ForgetGone(ctx) })
 	g.Go(func() error { return s.rotator.Lead(ctx) })

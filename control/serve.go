@@ -60,7 +60,7 @@ func (s *Server) handlerFor(callers api.Authenticator) (*api.Handler, error) {
 		return nil, err
 	}
 	cfg := api.Config{
-		Tasks: s.intake, Queue: s.intake, Batches: s.batches, Reader: s.peers, Explainer: s.scheduler, Images: s.scheduler, Outputs: s.relay, Inputs: s.relay, Tunnels: s.relay, Agents: s.relay,
+		Tasks: s.intake, Queue: s.intake, Batches: s.batches, Files: s.files, Reader: s.peers, Explainer: s.scheduler, Images: s.scheduler, Outputs: s.relay, Inputs: s.relay, Tunnels: s.relay, Agents: s.relay,
 		Logs:    relay.NewLogs(s.cfg.ID, s.cfg.Recent, s.store.Snapshot, s.directory, s.controls, s.agents),
 		Cluster: s, Keys: s.keys, Authority: s.authority, Sealer: s.cfg.Seal, Auth: callers,
 		Metrics: s.cfg.MetricsHandler, Log: s.cfg.Log, Version: s.cfg.Version, Stats: s.cfg.Metrics, Audit: s.cfg.Audit, AuditArgv: s.cfg.AuditArgv,

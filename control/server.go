@@ -17,6 +17,7 @@ import (
 	"ecs/control/gossipkey"
 	"ecs/control/health"
 	"ecs/control/history"
+	"ecs/control/inputs"
 	"ecs/control/intake"
 	"ecs/control/membership"
 	"ecs/control/objects"
@@ -59,6 +60,7 @@ type Server struct {
 	intake    *intake.Intake
 	scheduler *scheduler.Scheduler
 	batches   *batch.Service
+	files     *inputs.Keeper
 	history   *history.History
 	tasklog   *tasklog.Logger
 	webhooks  *webhook.Sender
@@ -96,6 +98,7 @@ func New(cfg Config) (*Server, error) {
 	s.intake = intake.New(s.peers, s.replica, s.store, cfg.Log)
 	s.scheduler = scheduler.New(s.peers, s.sessions, cfg.Log, cfg.Metrics)
 	s.batches = batch.New(s.peers, place.Possible, cfg.Seal, cfg.Log)
+	s.files = inputs.NewKeeper(s.objects, s.peers, cfg.Log)
 	s.tasklog = tasklog.New(cfg.Log, cfg.Audit, cfg.Traces)
 	s.webhooks = webhook.New(webhook.Config{State: s.peers, Seal: cfg.Seal, Guard: cfg.WebhookGuard, Paused: cfg.PauseWebhooks,
 		Dial: cfg.DialWebhook, Log: cfg.Log, Metrics: cfg.Metrics})

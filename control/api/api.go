@@ -27,6 +27,7 @@ import (
 	"ecs/control/auth"
 	"ecs/control/batch"
 	"ecs/control/history"
+	"ecs/control/inputs"
 	"ecs/control/objects"
 	"ecs/control/state"
 	"ecs/internal/task"
@@ -38,6 +39,7 @@ type Config struct {
 	Tasks     Tasks
 	Queue     Queue // nil: Tasks decides alone, and refusals have the default Retry-After
 	Batches   *batch.Service
+	Files     *inputs.Keeper // nil: one without an object store
 	Reader    Reader
 	Explainer Explainer
 	Outputs   Outputs
@@ -128,10 +130,10 @@ func New(cfg Config) *Handler {
 	all := resources{
 		status:      &statusHandler{version: cfg.Version, dashboard: cfg.Pages != nil, cluster: cfg.Cluster, state: view, exporter: cfg.Metrics},
 		tasks:       &taskHandler{tasks: cfg.Tasks, state: view, submitter: submit, answers: answers, allowedCaps: cfg.CapAdd},
-		batches:     &batchHandler{batches: cfg.Batches, state: view, submitter: submit, answers: answers, problems: problems, allowedCaps: cfg.CapAdd},
+		batches:     &batchHandler{batches: cfg.Batches, keeper: cfg.Files, state: view, submitter: submit, answers: answers, problems: problems, allowedCaps: cfg.CapAdd, log: log},
 		v1:          &v1Handler{submitter: submit, answers: answers, queue: cfg.Queue, output: output, budget: budget, memory: cfg.V1Memory, now: cfg.Now, log: log},
 		output:      &outputHandler{state: view, output: output, agents: cfg.Outputs, log: log},
-		input:       &inputHandler{state: view, files: cfg.Inputs, attachments: attachments, audit: audit, log: log},
+		input:       &inputHandler{state: view, files: cfg.Inputs, keeper: cfg.Files, attachments: attachments, audit: audit, log: log},
 		sandboxes:   boxes,
 		commands:    &commandHandler{budget: budget, audit: audit},
 		files:       &fileHandler{budget: budget},
@@ -171,6 +173,9 @@ func (cfg *Config) setDefaults() {
 	}
 	if cfg.History == nil {
 		cfg.History = history.New(cfg.Now)
+	}
+	if cfg.Files == nil {
+		cfg.Files = inputs.NewKeeper(nil, nil, cfg.Log)
 	}
 	if cfg.OutputBudget <= 0 {
 		cfg.OutputBudget = 64 << 20

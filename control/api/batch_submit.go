@@ -66,6 +66,9 @@ func (h *batchHandler) read(lines *batchLines, draft *batch.Draft) (*codec.Batch
 	if err != nil {
 		return nil, lines.faulty(err, "")
 	}
+	if head.Spec.AwaitFiles && !h.keeper.HasStore() {
+		return nil, lines.faulty(codec.NoStoreForBatch(), "")
+	}
 	for {
 		switch line, err = lines.next(); {
 		case err != nil:

@@ -2,25 +2,29 @@ package api
 
 import (
 	"context"
+	"log/slog"
 	"net/http"
 	"slices"
 	"time"
 
 	"ecs/control/api/codec"
 	"ecs/control/batch"
+	"ecs/control/inputs"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
-// batchHandler submits, shows, lists, cancels and retries batches, and serves their results.
+// batchHandler submits, shows, lists, cancels and retries batches, and serves their files and results.
 type batchHandler struct {
 	batches     *batch.Service
+	keeper      *inputs.Keeper
 	state       *stateView
 	submitter   *submitter
 	answers     *taskWriter
 	problems    *problemWriter
 	allowedCaps []string // the capabilities that tasks may request
+	log         *slog.Logger
 }
 
 var errNoSuchBatch = refusal(api.CodeNotFound, "there is no such batch")

@@ -14,6 +14,8 @@ import (
 
 	"ecs/control/api/codec"
 	"ecs/control/api/stream"
+	"ecs/control/inputs"
+	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 	"ecs/proto/api"
@@ -54,6 +56,7 @@ const (
 type inputHandler struct {
 	state       *stateView
 	files       fileSender
+	keeper      *inputs.Keeper
 	attachments *stream.Attachments
 	audit       *auditor
 	log         *slog.Logger
@@ -111,16 +114,55 @@ func (h *inputHandler) sendFiles(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	exchangeOf(r).task = t.ID
-	switch {
-	case !t.Spec.AwaitFiles:
+	if !t.Spec.AwaitFiles {
 		return refusal(api.CodeBadRequest, "the task does not wait for files: submit it with await_files")
-	case r.Header.Get("Content-Encoding") != "":
-		return refusal(api.CodeMediaType, "send the tar without Content-Encoding")
-	case r.ContentLength > task.MaxSentBytes:
-		return refusal(api.CodeTooLarge, fmt.Sprintf("the files of a task may have at most %s", api.Size(task.MaxSentBytes)))
 	}
-	removeReadDeadline(w)
-	body := &sentBody{from: r.Body, control: http.NewResponseController(w)}
+	body, err := openTar(w, r)
+	if err != nil {
+		return err
+	}
+	if h.keeper.HasStore() && t.StoredFiles == nil && t.Batch == "" {
+		err = h.forwardAndKeep(r, t, body)
+	} else {
+		err = h.forward(r, t, body, body)
+	}
+	if refused, ok := errors.AsType[*task.Error](err); ok && refused.Code == task.CodeStale && h.supplied(r, t.ID) {
+		body.discard(r)
+	} else if err != nil {
+		return err
+	}
+	if now := h.state.Snapshot().Task(t.ID); now != nil {
+		t = now
+	}
+	return writeJSON(w, http.StatusOK, codec.RenderWithOutput(t, h.state.Snapshot()))
+}
+
+// supplied reports whether the object store has the files of a task. The leader then sends them, and it
+// is no error if it has displaced the caller at the agent, or was quicker.
+func (h *inputHandler) supplied(r *http.Request, id task.ID) bool {
+	if !h.keeper.HasStore() {
+		return false
+	}
+	_ = h.state.Sync(r.Context()) // without a leader, this node's state is the best answer
+	t := h.state.Snapshot().Task(id)
+	return t != nil && t.StoredFiles != nil
+}
+
+// forwardAndKeep is forward, and also writes the tar to the object store. That may fail without an error.
+func (h *inputHandler) forwardAndKeep(r *http.Request, t *task.Task, body *sentBody) error {
+	upload := h.keeper.Begin(context.WithoutCancel(r.Context()), t)
+	defer upload.Close()
+	if err := h.forward(r, t, body, io.TeeReader(body, upload)); err != nil {
+		return err
+	}
+	if err := upload.Commit(); err != nil && !errors.Is(err, state.ErrFilesNotAwaited) && !errors.Is(err, inputs.ErrNoStore) {
+		h.log.WarnContext(r.Context(), "could not keep the files of a task in the object store", "task", t.ID, "err", err)
+	}
+	return nil
+}
+
+// forward sends the task's attempt a tar, which reads from body.
+func (h *inputHandler) forward(r *http.Request, t *task.Task, body *sentBody, tar io.Reader) (err error) {
 	waiting, cancel := context.WithTimeout(r.Context(), readyWithin)
 	defer cancel()
 	ctx, stop := context.WithCancel(r.Context())
@@ -135,18 +177,17 @@ func (h *inputHandler) sendFiles(w http.ResponseWriter, r *http.Request) error {
 		if t, err = h.placed(waiting, t); err != nil {
 			return err
 		}
-		err := h.files.SendFiles(ctx, t, body)
-		if err == nil {
-			return writeJSON(w, http.StatusOK, codec.RenderWithOutput(t, h.state.Snapshot()))
-		}
+		err := h.files.SendFiles(ctx, t, tar)
 		var refused *task.Error
 		switch {
+		case err == nil:
+			return nil
 		case errors.Is(err, ErrDiskFull):
 			return &api.Problem{Code: api.CodeBusy, Detail: err.Error(), RetryAfter: diskFullRetry}
 		case errors.As(err, &refused):
 			return err
 		case body.err != nil:
-			return refusal(api.CodeBadRequest, "the files did not arrive as a whole: "+body.err.Error())
+			return body.incomplete()
 		case r.Context().Err() != nil:
 			return r.Context().Err()
 		case body.begun.Load():
@@ -192,7 +233,34 @@ type sentBody struct {
 	from    io.Reader
 	control *http.ResponseController
 	begun   atomic.Bool
+	ended   bool  // it was read completely
 	err     error // why it ended early
+}
+
+var errTarTooLarge = refusal(api.CodeTooLarge, fmt.Sprintf("the files of a task may have at most %s", api.Size(task.MaxSentBytes)))
+
+// openTar returns the body of a request that sends files.
+func openTar(w http.ResponseWriter, r *http.Request) (*sentBody, error) {
+	switch {
+	case r.Header.Get("Content-Encoding") != "":
+		return nil, refusal(api.CodeMediaType, "send the tar without Content-Encoding")
+	case r.ContentLength > task.MaxSentBytes:
+		return nil, errTarTooLarge
+	}
+	removeReadDeadline(w)
+	return &sentBody{from: r.Body, control: http.NewResponseController(w)}, nil
+}
+
+func (b *sentBody) incomplete() error {
+	return refusal(api.CodeBadRequest, "the files did not arrive as a whole: "+b.err.Error())
+}
+
+// discard reads the rest of a body that is not needed, because many clients would otherwise see a
+// broken connection instead of the answer. A client that has asked whether to send it need not do so.
+func (b *sentBody) discard(r *http.Request) {
+	if !b.ended && (b.begun.Load() || r.Header.Get("Expect") == "") {
+		_, _ = io.CopyN(io.Discard, b, task.MaxSentBytes) // the answer is right in any case
+	}
 }
 
 func (b *sentBody) Read(p []byte) (int, error) {
@@ -204,7 +272,9 @@ func (b *sentBody) Read(p []byte) (int, error) {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		b.err = fmt.Errorf("nothing came for %s", pieceWithin)
 		return n, b.err
-	case err != nil && !errors.Is(err, io.EOF):
+	case errors.Is(err, io.EOF):
+		b.ended = true
+	case err != nil:
 		b.err = err
 	}
 	return n, err

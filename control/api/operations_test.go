@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"ecs/control/state"
+	"ecs/internal/objectstore/storetest"
 	"ecs/internal/task"
 	"ecs/internal/version"
 	"ecs/proto/api"
@@ -44,6 +45,10 @@ func callsOf(w *world) map[string]func() int {
 		"GET /v2/batches/{id}/results": onBatch(get, "/results"),
 		"POST /v2/batches/{id}/cancel": onBatch(post, "/cancel"),
 		"POST /v2/batches/{id}/retry":  onBatch(post, "/retry"),
+		"PUT /v2/batches/{id}/files": func() int {
+			w.apply(state.Found{Cluster: "c"})
+			return w.do(http.MethodPut, "/v2/batches/"+w.batch(w.do(post, "/v2/batches", batchAwaitingFiles)).ID+"/files", "tar").status
+		},
 
 		"POST /v2/tasks":             call(post, "/v2/tasks", `{"image":"busybox:1"}`),
 		"GET /v2/tasks":              call(get, "/v2/tasks", ""),
@@ -134,7 +139,7 @@ func TestEveryOperationAnswersAsDescribed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newWorld(t)
+	w := newWorld(t, keepingFiles(new(storetest.Memory)))
 	calls := callsOf(w)
 	w.runsV1()
 	for _, name := range slices.Sorted(maps.Keys(d.operations)) {

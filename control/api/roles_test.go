@@ -45,7 +45,7 @@ func allowedCallers() map[string]string {
 		"PUT /v2/tasks/:id/archive": runners, "GET /v2/tasks/:id/ports/:port": runners,
 
 		"POST /v2/batches": runners, "GET /v2/batches": runners, "GET /v2/batches/:id": runners, "GET /v2/batches/:id/results": runners,
-		"POST /v2/batches/:id/cancel": runners, "POST /v2/batches/:id/retry": runners,
+		"POST /v2/batches/:id/cancel": runners, "POST /v2/batches/:id/retry": runners, "PUT /v2/batches/:id/files": runners,
 
 		"GET /metrics": operators, "GET /v2/nodes": operators, "GET /v2/nodes/:id": operators, "POST /v2/nodes/:id/drain": operators,
 		"POST /v2/nodes/:id/undrain": operators, "GET /v2/images": operators, "POST /v2/images/warm": operators,

@@ -90,6 +90,7 @@ func (h resources) routes() []route {
 		{get, "/v2/batches", h.batches.list, false},
 		{get, "/v2/batches/:id", h.batches.get, false},
 		{get, "/v2/batches/:id/results", h.batches.results, false},
+		{http.MethodPut, "/v2/batches/:id/files", noQuery(h.batches.sendFiles), false},
 		{post, "/v2/batches/:id/cancel", noBody(noQuery(h.batches.cancel)), false},
 		{post, "/v2/batches/:id/retry", noBody(noQuery(h.batches.retry)), false},
 

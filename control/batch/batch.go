@@ -1,6 +1,6 @@
 // Package batch stores batches and runs them. Any control node packs the items of a request into
-// pieces and commits them. The leader turns the items into ordinary tasks, a few at a time, and sends
-// each attempt the batch's files.
+// pieces and commits them. The leader turns the items into ordinary tasks, a few at a time. Package
+// inputs sends each attempt the batch's files.
 package batch
 
 import (
@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"ecs/control/shares"
 	"ecs/control/state"
 	"ecs/internal/pki/seal"
 	"ecs/internal/task"
@@ -29,19 +30,19 @@ type Log interface {
 // Possible reports whether any node could run a task, and otherwise why not; see place.Possible.
 type Possible func(sn *state.Snapshot, t *task.Task) (ok bool, because string)
 
-// Service has the work of a control node for batches. The leader runs Feed and SendFiles; the other
+// Service has the work of a control node for batches. The leader runs Feed; the other
 // methods work on every node, and may be called concurrently.
 type Service struct {
 	log      Log
 	possible Possible
 	box      *seal.Box
 	logger   *slog.Logger
-	uploads  uploads
+	uploads  shares.Memory
 }
 
 // New returns a Service.
 func New(log Log, possible Possible, box *seal.Box, logger *slog.Logger) *Service {
-	return &Service{log: log, possible: possible, box: box, logger: logger}
+	return &Service{log: log, possible: possible, box: box, logger: logger, uploads: shares.Memory{Own: ownUploads, All: allUploads}}
 }
 
 // ID makes the ID of a batch from that of a new task. It keeps the time at the beginning, by which
@@ -109,6 +110,8 @@ func (s *Service) Retry(ctx context.Context, old *state.Batch, t *task.Task, quo
 		return nothing("the batch has not finished: wait for it, or cancel it first")
 	case !old.Stored():
 		return nothing("the batch was cancelled before all its items had arrived: submit it again")
+	case old.Template.Spec.AwaitFiles && old.Template.StoredFiles == nil:
+		return nothing("the batch ended before its files had arrived: submit it again" + orRetry(old))
 	case old.Succeeded == old.Items:
 		return nothing("all items of the batch have succeeded")
 	}
@@ -124,7 +127,16 @@ func (s *Service) Retry(ctx context.Context, old *state.Batch, t *task.Task, quo
 	return s.Submit(ctx, state.Batch{Template: t, Parallel: old.Parallel, Quota: quota, RetryOf: old.ID()}, d)
 }
 
+// orRetry names the other remedy if a batch was a retry itself.
+func orRetry(b *state.Batch) string {
+	if b.RetryOf == "" {
+		return ""
+	}
+	return ", or retry batch " + string(b.RetryOf)
+}
+
 // copyUnsuccessful fills a draft with the items of a batch that did not succeed, and with its files.
+// Files that are in the object store are copied later, by the leader.
 func (s *Service) copyUnsuccessful(ctx context.Context, old *state.Batch, d *Draft) error {
 	if err := d.Reserve(retryBytes); err != nil {
 		return err

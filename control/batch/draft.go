@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"hash"
 	"slices"
-	"sync"
 
 	"google.golang.org/protobuf/proto"
 
+	"ecs/control/shares"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -44,7 +44,7 @@ type Item struct {
 // Draft collects a batch in memory, so that nothing of a faulty request reaches the log. It must not
 // be used concurrently.
 type Draft struct {
-	uploads  *uploads
+	uploads  *shares.Memory
 	owner    string
 	reserved int64
 
@@ -72,7 +72,7 @@ func (s *Service) NewDraft(owner string) *Draft {
 
 // Reserve counts n bytes of memory that the draft's request needs, until the draft is closed.
 func (d *Draft) Reserve(n int) error {
-	if !d.uploads.add(d.owner, int64(n)) {
+	if !d.uploads.Add(d.owner, int64(n)) {
 		return &task.Error{Code: task.CodeBusy, Message: "this node is receiving too many batches at once; try again, or use another node"}
 	}
 	d.reserved += int64(n)
@@ -81,7 +81,7 @@ func (d *Draft) Reserve(n int) error {
 
 // Close releases the draft's memory. It may be called more than once.
 func (d *Draft) Close() {
-	d.uploads.add(d.owner, -d.reserved)
+	d.uploads.Add(d.owner, -d.reserved)
 	*d = Draft{uploads: d.uploads, owner: d.owner}
 }
 
@@ -152,28 +152,3 @@ func (d *Draft) Complete(tar []byte) error {
 
 // Sum returns a hash of the items of a complete draft.
 func (d *Draft) Sum() []byte { return d.sum.Sum(nil) }
-
-// uploads counts the memory of the drafts on this node. The zero value is ready for use.
-type uploads struct {
-	mu      sync.Mutex
-	all     int64
-	byOwner map[string]int64
-}
-
-// add counts n more bytes, or fewer if n is negative. It returns false if they exceed a limit.
-func (u *uploads) add(owner string, n int64) bool {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	own := u.byOwner[owner] + n
-	if own > ownUploads || u.all+n > allUploads {
-		return false
-	}
-	if u.byOwner == nil {
-		u.byOwner = make(map[string]int64)
-	}
-	u.all += n
-	if u.byOwner[owner] = own; own == 0 {
-		delete(u.byOwner, owner)
-	}
-	return true
-}

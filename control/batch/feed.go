@@ -3,6 +3,7 @@ package batch
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -27,9 +28,11 @@ const (
 	// lookEvery is how often the feeder looks at batches that have not changed, because their
 	// deadlines may have passed, or the queue may have room again.
 	lookEvery = time.Second
-	// restFactor limits the time that a loop spends looking at batches. After each look, it rests
+	// restFactor limits the time that the feeder spends looking at batches. After each look, it rests
 	// for that many times as long as the look took.
 	restFactor = 9
+	// filesWithin is how long a batch waits for its files, as an attempt does for its own.
+	filesWithin = time.Hour
 )
 
 // Feed turns the items of batches into tasks and removes old batches, until ctx ends.
@@ -81,7 +84,11 @@ func (f *feeder) plan(sn *state.Snapshot, now time.Time) (commands []state.Comma
 		if at, limited := b.Deadline(); limited && !now.Before(at) {
 			old = append(old, b.ID())
 		}
-		if !b.Stored() || b.StopAs != "" || b.Started == b.Items {
+		if b.AwaitsFiles() && now.Sub(b.StoredAt) >= filesWithin {
+			commands = append(commands, state.StopBatch{Batch: b.ID(), Outcome: task.StartFailed,
+				Reason: "the files that the batch waits for did not reach the object store within an hour: submit it again" + orRetry(b)})
+		}
+		if !b.Stored() || b.AwaitsFiles() || b.StopAs != "" || b.Started == b.Items {
 			continue
 		}
 		t := b.Template
@@ -103,6 +110,10 @@ func (f *feeder) plan(sn *state.Snapshot, now time.Time) (commands []state.Comma
 			planned[t.Owner] = state.Waiting{Tasks: more.Tasks + n, Bytes: more.Bytes + int64(n)*state.Size(t)}
 			commands = append(commands, f.start(b, readers[t.ID], n))
 		}
+	}
+	if len(old) > 0 {
+		needed := sn.FilesToCopy()
+		old = slices.DeleteFunc(old, func(id task.ID) bool { return needed[id] })
 	}
 	if f.readers = readers; len(old) > 0 {
 		commands = append(commands, state.ForgetBatches{Batches: old})

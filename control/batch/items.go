@@ -3,6 +3,7 @@ package batch
 import (
 	"bytes"
 	"compress/flate"
+	"context"
 	"fmt"
 	"io"
 	"sort"
@@ -71,6 +72,16 @@ func (r *Items) openPieceOf(index int) error {
 		return io.ErrUnexpectedEOF
 	}
 	return nil
+}
+
+// OpenFiles returns the tar that the state has for a running batch. If that can't be decrypted, it ends
+// the batch and returns nil.
+func (s *Service) OpenFiles(ctx context.Context, b *state.Batch) ([]byte, error) {
+	tar, err := s.tarOf(b)
+	if err != nil {
+		_, err = s.log.Propose(ctx, s.unreadable(b, err), "end a batch")
+	}
+	return tar, err
 }
 
 // tarOf returns the tar of a batch's files, or nil if it has none.

@@ -49,7 +49,8 @@ type StopBatch struct {
 	Reason  string // for people
 }
 
-// ForgetBatches removes batches that have finished or are incomplete. Their tasks stay.
+// ForgetBatches removes batches that have finished or are incomplete. Their tasks stay, and so do
+// the batches of Snapshot.FilesToCopy.
 type ForgetBatches struct {
 	Batches []task.ID
 }
@@ -141,7 +142,7 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	if err := c.refuseWebhook(t.Owner, t.Webhook); err != nil {
 		return Outcome{Err: err}
 	}
-	t.Seq, t.SubmittedAt, t.Repository = c.nextSeq(), c.now, ""
+	t.Seq, t.SubmittedAt, t.Repository, t.StoredFiles = c.nextSeq(), c.now, "", nil
 	b := &Batch{Template: &t, Items: asked.Items, Parallel: asked.Parallel, Quota: asked.Quota, RetryOf: asked.RetryOf,
 		PieceCount: asked.PieceCount, PieceBytes: asked.PieceBytes, StoredAt: c.now}
 	if err := c.batches.makeRoom(b); err != nil {
@@ -188,7 +189,7 @@ func (b *Batch) taskOf(index int, item StartedItem) *task.Task {
 		s.StdinSize = item.StdinSize
 	}
 	// The leader sends the batch's tar to each attempt, as a caller would.
-	s.AwaitFiles, s.FilesTarSize = s.FilesTarSize > 0, 0
+	s.AwaitFiles, s.FilesTarSize = s.AwaitFiles || s.FilesTarSize > 0, 0
 	return t
 }
 
@@ -254,8 +255,9 @@ func (c *change) countItem(t *task.Task, sign int) {
 }
 
 func (cmd ForgetBatches) apply(c *change) Outcome {
+	needed := filesToCopy(c.batches.tree.Root())
 	for _, id := range cmd.Batches {
-		if b := c.batches.get(id); b != nil && (b.Finished() || b.Uploading()) {
+		if b := c.batches.get(id); b != nil && !needed[id] && (b.Finished() || b.Uploading()) {
 			c.batches.remove(id)
 		}
 	}

@@ -36,7 +36,7 @@ func (cmd Submit) apply(c *change) Outcome {
 	t.State = task.Pending
 	t.SubmittedAt = c.now
 	t.StopAs, t.StopReason, t.StopGrace, t.BackingOff, t.Attempts, t.Result = "", "", 0, false, nil, nil
-	t.FinishedAt, t.MovedDeadline, t.Repository, t.Batch = time.Time{}, time.Time{}, "", ""
+	t.FinishedAt, t.MovedDeadline, t.Repository, t.Batch, t.StoredFiles = time.Time{}, time.Time{}, "", "", nil
 	queue := c.occupied(t.Owner)
 	if err := queue.refuseRetries(cmd.Quota); err != nil {
 		return Outcome{Err: err}

@@ -79,7 +79,7 @@ func (b *Batch) Finished() bool { return len(b.Ends) == b.Items }
 
 // Startable returns how many more items may become tasks now.
 func (b *Batch) Startable() int {
-	if !b.Stored() || b.StopAs != "" {
+	if !b.Stored() || b.AwaitsFiles() || b.StopAs != "" {
 		return 0
 	}
 	return min(b.Items-b.Started, b.Parallel-(b.Started-len(b.Ends)))

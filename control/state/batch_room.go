@@ -39,11 +39,15 @@ func (x *batchChange) makeRoom(b *Batch) error {
 		return ErrBatchTooLarge
 	}
 	used := map[string]int64{owner: total}
+	needed := filesToCopy(x.tree.Root())
+	if b.AwaitsFiles() {
+		needed[b.RetryOf] = true
+	}
 	var finished []*Batch
 	for other := range valuesBelow(x.tree.Root(), nil) {
 		used[other.Template.Owner] += other.bytes()
 		total += other.bytes()
-		if other.Finished() {
+		if other.Finished() && !needed[other.ID()] {
 			finished = append(finished, other)
 		}
 	}

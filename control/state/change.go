@@ -116,12 +116,14 @@ func (c *change) commit() (*Snapshot, func()) {
 	sn.publish(c.indexes)
 	sn.queues.lastQueued, sn.queues.recent = c.lastQueued, c.recent
 	wakePending := sn.pendingChanged.follow(c.before.pendingChanged, sn.pending != c.before.pending)
+	wakeUnsupplied := sn.unsuppliedChanged.follow(c.before.unsuppliedChanged, sn.unsupplied != c.before.unsupplied)
 	wakeNodes := sn.nodesChanged.follow(c.before.nodesChanged, sn.nodes != c.before.nodes)
 	wakeDeliveries := sn.deliveriesChanged.follow(c.before.deliveriesChanged, sn.deliveries != c.before.deliveries)
 	return sn, func() {
 		wakeDeliveries()
 		c.tasks.Notify()
 		wakePending()
+		wakeUnsupplied()
 		c.on.Notify()
 		wakeNodes()
 		c.access.notify()
@@ -219,6 +221,7 @@ func (c *change) put(old, t *task.Task) {
 
 // store makes a task available by its ID.
 func (c *change) store(t *task.Task) {
+	c.trackUnsupplied(t)
 	if t.State == task.Finished {
 		c.packed.insert(pack(t))
 	} else {

@@ -39,7 +39,7 @@ type seqEntry struct {
 
 func (a seqEntry) less(b seqEntry) bool { return a.seq < b.seq }
 
-// pendingEntry is a task that waits for a node.
+// pendingEntry is a task that waits for a node, or for its files.
 type pendingEntry struct {
 	seq  uint64
 	task *task.Task
@@ -102,6 +102,8 @@ type indexes struct {
 	nodeByID map[task.NodeID]nodeEntry // the same, for quicker reading
 	waiting  index[waitingEntry]       // records of the owners with unfinished tasks, by name
 
+	unsupplied index[pendingEntry] // see Snapshot.Unsupplied
+
 	endedItems  index[itemEntry]   // finished items of batches by owner and FinishedAt
 	itemRecords index[ItemRecords] // their totals, by owner
 }
@@ -122,6 +124,8 @@ func newIndexes() *indexes {
 		nodes:    newIndexOf(smallDegree, nodeEntry.less),
 		nodeByID: make(map[task.NodeID]nodeEntry),
 		waiting:  newIndex(waitingEntry.less),
+
+		unsupplied: newIndex(pendingEntry.less),
 
 		endedItems:  newIndex(itemEntry.less),
 		itemRecords: newIndex(ItemRecords.less),

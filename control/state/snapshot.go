@@ -49,6 +49,9 @@ type Snapshot struct {
 	endedItems  *btree.BTreeG[itemEntry]
 	itemRecords *btree.BTreeG[ItemRecords]
 
+	unsupplied        *btree.BTreeG[pendingEntry]
+	unsuppliedChanged treeWatch
+
 	deliveries        deliveries
 	deliveriesChanged treeWatch
 
@@ -78,6 +81,8 @@ func emptySnapshot(x *indexes) *Snapshot {
 		pendingChanged: make(treeWatch),
 		nodesChanged:   make(treeWatch),
 
+		unsuppliedChanged: make(treeWatch),
+
 		deliveries:        noDeliveries(),
 		deliveriesChanged: make(treeWatch),
 	}
@@ -97,6 +102,7 @@ func (sn *Snapshot) publish(x *indexes) {
 	sn.nodes = x.nodes.publish()
 	sn.waiting = x.waiting.publish()
 	sn.touched = x.touched.publish()
+	sn.unsupplied = x.unsupplied.publish()
 	sn.endedItems = x.endedItems.publish()
 	sn.itemRecords = x.itemRecords.publish()
 	sn.queues.byNeed = x.byNeed.publish()

@@ -85,6 +85,8 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 		m.Kind = &ecsv1.Command_MoveOutputs{MoveOutputs: fromMoveOutputs(c)}
 	case NoteStoredOutput:
 		m.Kind = &ecsv1.Command_NoteStoredOutput{NoteStoredOutput: &ecsv1.NoteStoredOutput{Task: string(c.Task), Names: c.Names}}
+	case NoteStoredFiles:
+		m.Kind = &ecsv1.Command_NoteStoredFiles{NoteStoredFiles: &ecsv1.NoteStoredFiles{Of: string(c.Of), Files: wire.FromStoredFiles(&c.Files)}}
 	case UseLogVersion:
 		m.Kind = &ecsv1.Command_UseRules{UseRules: &ecsv1.UseRules{Rules: c.LogVersion, Version: c.Version}}
 	default:
@@ -184,6 +186,12 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 		return toMoveOutputs(k.MoveOutputs), now, nil
 	case *ecsv1.Command_NoteStoredOutput:
 		return NoteStoredOutput{Task: task.ID(k.NoteStoredOutput.GetTask()), Names: k.NoteStoredOutput.GetNames()}, now, nil
+	case *ecsv1.Command_NoteStoredFiles:
+		c := NoteStoredFiles{Of: task.ID(k.NoteStoredFiles.GetOf())}
+		if files := wire.ToStoredFiles(k.NoteStoredFiles.GetFiles()); files != nil {
+			c.Files = *files
+		}
+		return c, now, nil
 	case *ecsv1.Command_UseRules:
 		return UseLogVersion{LogVersion: k.UseRules.GetRules(), Version: k.UseRules.GetVersion()}, now, nil
 	}

@@ -330,7 +330,9 @@ paths:
         The program of a task with `await_files` starts once this request has delivered a tar.
         For example, `tar c src | curl -T - .../v2/tasks/{id}/files` creates `/src` in the
         container. The tar is plain or compressed with gzip, and may have 4 GiB and 1,048,576
-        entries. It is not stored with the task, but goes to the task's node at once.
+        entries. It goes to the task's node at once. If the cluster has an object store, it also
+        keeps the tar there for further attempts, and the answer has `files_stored`. If the store
+        fails, the task gets its files all the same, and the answer lacks `files_stored`.
 
         Names are below the root directory, and not in /proc, /sys or /.ecs. There can be files,
         directories, symbolic and hard links. They get their modes without set-user-ID,
@@ -344,9 +346,11 @@ paths:
         body. Then the answer is 503 `not_ready`, and the request has to be repeated. It also has
         to be repeated as a whole after a broken connection. An attempt ends as `start_failed` if
         no part of its files arrives for a minute, or not all within an hour; this time does not
-        count as run time. Every further attempt of the task needs the files again: its start is
-        an event of `GET /v2/tasks/{id}/events`. A task that does not wait for files any more is
-        409 `stale`. If the node has no room for the files now, the answer is 503 with
+        count as run time. Without `files_stored`, every further attempt needs the files again: its
+        start is an event of `GET /v2/tasks/{id}/events`. A task that does not wait for files any
+        more is 409 `stale`. With `files_stored`, such a request succeeds instead. It must have
+        the same files, because an attempt may get either tar, and the stored one is never
+        replaced. If the node has no room for the files now, the answer is 503 with
         `Retry-After`, and the request can be repeated.
       parameters:
         - $ref: '#/components/parameters/cid'
@@ -880,7 +884,8 @@ paths:
         Runs one task for each of many items.
         The body has one JSON object on each line: first a `BatchRequest`, then a `BatchItem` for each
         of up to 1,000,000 items. Empty lines are skipped. A line may have 256 KiB, not counting the
-        task's `files_tar` of up to 32 MiB, and the body 1 GiB.
+        task's `files_tar` of up to 32 MiB, and the body 1 GiB. For larger files, a cluster with an object
+        store accepts `await_files`, and then waits for `PUT /v2/batches/{id}/files`.
 
         The answer comes when the cluster has stored the whole batch, which then goes on without the
         caller. If a line is faulty, no item runs; the pointers of its faults begin with `/items/INDEX`.
@@ -987,6 +992,38 @@ paths:
         '404': {$ref: '#/components/responses/NoBatch'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
+
+  /v2/batches/{id}/files:
+    parameters: [{$ref: '#/components/parameters/batchID'}]
+    put:
+      tags: [batches]
+      operationId: sendBatchFiles
+      summary: Send files to a batch
+      description: |
+        The items of a batch whose task has `await_files` start once this request has delivered a tar.
+        The cluster keeps it in its object store, and sends it to each attempt, also those of a retry of
+        the batch. The tar is as for `PUT /v2/tasks/{id}/files`, and may have 4 GiB. The first node
+        that gets it checks it, and the batch is cancelled if it is not valid.
+
+        After a broken connection, repeat the request as a whole. Once the batch has `files_stored`, a
+        further request changes nothing. If the files have not arrived an hour after the batch was
+        submitted, all its items end as `start_failed`.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        content: {application/x-tar: {}, application/gzip: {}}
+      responses:
+        '200': {$ref: '#/components/responses/Batch'}
+        '400': {$ref: '#/components/responses/Problem', description: 'The batch was not submitted with `await_files`, or the tar is empty or incomplete (`bad_request`).'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key may not run tasks, or the batch belongs to another key (`forbidden`).'}
+        '404': {$ref: '#/components/responses/NoBatch'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The batch has ended without its files (`stale`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later', description: 'The object store does not accept the files now (`not_ready`). There is no leader (`no_leader`), the node is busy (`busy`), or the request was not completed in time (`outcome_unknown`).'}
 
   /v2/batches/{id}/cancel:
     parameters: [{$ref: '#/components/parameters/batchID'}]
@@ -2713,7 +2750,7 @@ components:
       additionalProperties: false
       required: [task]
       properties:
-        task: {$ref: '#/components/schemas/TaskRequest', description: 'What all items have in common. It can''t have `open_stdin`, `await_files`, `max_inline` or `webhook`.'}
+        task: {$ref: '#/components/schemas/TaskRequest', description: 'What all items have in common. It can''t have `open_stdin`, `max_inline` or `webhook`, and `await_files` only if the cluster has an object store.'}
         parallel: {type: integer, minimum: 1, maximum: 10000, default: 10000, description: How many items may be unfinished tasks at once}
         webhook: {$ref: '#/components/schemas/Webhook', description: 'Called once, when the batch has finished. A retry of the batch has the same one.'}
 
@@ -2735,7 +2772,7 @@ components:
         submitted_by: {type: string, description: The key that submitted the batch of a team}
         cid: {type: string, description: Correlation id of the request that created it}
         idempotency_key: {type: string, description: 'The `Idempotency-Key` with which it was submitted; absent if there was none'}
-        state: {enum: [uploading, running, finished], description: 'No item runs while the batch is `uploading`. It is `finished` when every item has its result.'}
+        state: {enum: [uploading, running, finished], description: 'No item runs while the batch is `uploading` its items or files. It is `finished` when every item has its result.'}
         cancelled: {type: boolean, description: 'The batch was cancelled. It finishes when its programs have ended.'}
         counts: {$ref: '#/components/schemas/BatchCounts'}
         parallel: {type: integer, description: 'How many items may be unfinished tasks at once'}
@@ -2743,6 +2780,7 @@ components:
         waiting_because: {type: string, description: 'Why the next item waits, while none is running'}
         submitted_at: {type: string, format: date-time, description: 'When the cluster accepted the batch'}
         finished_at: {type: string, format: date-time, description: 'When the last item got its result; absent until then'}
+        files_stored: {type: boolean, description: 'The object store has the files that `await_files` announces'}
         spec: {$ref: '#/components/schemas/Spec'}
 
     BatchCounts:

@@ -62,18 +62,23 @@ func checkTemplate(t *strictjson.Fields, s *task.Spec) {
 	if s.Idle {
 		t.Faults.Add(t.At("idle"), "", "is not possible in a batch, whose items need a program; submit each idle task separately")
 	}
-	if s.AwaitFiles {
-		t.Faults.Add(t.At("await_files"), "", "is not possible in a batch; send the files as files_tar, which may have %s", api.Size(api.MaxBatchFiles))
-	}
 	if t.Member("max_inline") != nil {
 		t.Faults.Add(t.At("max_inline"), "", "has no effect in a batch; ask for its results with ?max_inline")
 	}
 	if s.FilesTarSize > api.MaxBatchFiles {
-		t.Faults.Add(t.At("files_tar"), task.CodeTooLarge, "may have at most %s; put larger files into the image", api.Size(api.MaxBatchFiles))
+		t.Faults.Add(t.At("files_tar"), task.CodeTooLarge, "may have at most %s; put larger files into the image, or use await_files if the cluster has an object store", api.Size(api.MaxBatchFiles))
 	}
 	if len(strictjson.Canonical("", without(t.Value, "files_tar"))) > api.MaxBodyV2 {
 		t.Faults.Add(t.Pointer, task.CodeTooLarge, "may have at most %s without its files_tar", api.Size(api.MaxBodyV2))
 	}
+}
+
+// NoStoreForBatch returns the refusal of a batch with await_files in a cluster without an object store.
+func NoStoreForBatch() error {
+	var faults strictjson.Faults
+	faults.Add("/task/await_files", "", "is possible in a batch only if the cluster has an object store; send the files as files_tar, which may have %s, "+
+		"put them into the image, or ask an operator to set object_store", api.Size(api.MaxBatchFiles))
+	return faults.Err()
 }
 
 // ParseItem parses a further line of the body of POST /v2/batches.
@@ -108,12 +113,16 @@ func RenderBatch(b *state.Batch) api.Batch {
 	t := b.Template
 	v := api.Batch{ID: string(t.ID), Owner: t.Owner, SubmittedBy: t.SubmittedBy, CID: t.CID, IdempotencyKey: t.Key,
 		State: api.BatchRunning, Cancelled: b.StopAs == task.Cancelled, Counts: RenderCounts(b), Parallel: b.Parallel,
-		RetryOf: string(b.RetryOf), SubmittedAt: t.SubmittedAt, FinishedAt: b.FinishedAt, Spec: renderSpec(&t.Spec)}
+		RetryOf: string(b.RetryOf), SubmittedAt: t.SubmittedAt, FinishedAt: b.FinishedAt, FilesStored: t.StoredFiles != nil, Spec: renderSpec(&t.Spec)}
 	switch {
 	case b.Finished():
 		v.State = api.BatchFinished
 	case b.Uploading():
 		v.State = api.BatchUploading
+	case b.AwaitsFiles() && b.RetryOf != "":
+		v.State, v.WaitingBecause = api.BatchUploading, "its files are being copied in the object store"
+	case b.AwaitsFiles():
+		v.State, v.WaitingBecause = api.BatchUploading, "its files have not arrived yet"
 	}
 	return v
 }

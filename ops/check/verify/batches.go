@@ -97,3 +97,32 @@ func (s *batchChecks) cancel(ctx context.Context) error {
 	}
 	return err
 }
+
+// sendFiles sends a script to a new batch that runs it.
+func (s *batchChecks) sendFiles(ctx context.Context) error {
+	if s.batch == "" {
+		return fmt.Errorf("%w: no batch was accepted", ErrSkipped)
+	}
+	body := fmt.Sprintf(`{"task":{"image":%q,"command":["sh"],"await_files":true,"retention":"10m"}}
+{"args":["/tmp/dir/script"]}`, s.Image)
+	var got api.Batch
+	a, err := s.want(ctx, http.StatusAccepted, &got, http.MethodPost, "/v2/batches", body, "Content-Type", api.BatchType)
+	var refused api.Problem
+	if json.Unmarshal(a.body, &refused) == nil && len(refused.Errors) == 1 && refused.Errors[0].Pointer == "/task/await_files" {
+		return fmt.Errorf("%w: the cluster has no object store", ErrSkipped)
+	} else if err != nil {
+		return err
+	}
+	tarball, err := scriptTar()
+	if err != nil {
+		return err
+	}
+	s.batch = got.ID
+	if _, err := s.want(ctx, http.StatusOK, nil, http.MethodPut, "/v2/batches/"+s.batch+"/files", tarball); err != nil {
+		return err
+	}
+	if err = s.call(ctx, http.StatusOK, &got, http.MethodGet, "?wait=60s"); err == nil && got.Counts.Succeeded != 1 {
+		return fmt.Errorf("got the counts %+v, want one item that has run the script", got.Counts)
+	}
+	return err
+}

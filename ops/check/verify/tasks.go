@@ -147,8 +147,8 @@ func (s *taskChecks) outputs(ctx context.Context) error {
 	return err
 }
 
-// sendFiles sends a script to a task that runs it.
-func (s *taskChecks) sendFiles(ctx context.Context) error {
+// scriptTar returns a tar with the file /tmp/dir/script, which prints "sent".
+func scriptTar() (string, error) {
 	var tarball bytes.Buffer
 	const script = "echo sent"
 	w := tar.NewWriter(&tarball)
@@ -156,7 +156,14 @@ func (s *taskChecks) sendFiles(ctx context.Context) error {
 	if err == nil {
 		_, err = io.WriteString(w, script)
 	}
-	if err = errors.Join(err, w.Close()); err != nil {
+	err = errors.Join(err, w.Close())
+	return tarball.String(), err
+}
+
+// sendFiles sends a script to a task that runs it.
+func (s *taskChecks) sendFiles(ctx context.Context) error {
+	tarball, err := scriptTar()
+	if err != nil {
 		return err
 	}
 	var got api.Task
@@ -164,7 +171,7 @@ func (s *taskChecks) sendFiles(ctx context.Context) error {
 		return err
 	}
 	path := "/v2/tasks/" + got.ID
-	if _, err := s.want(ctx, http.StatusOK, nil, http.MethodPut, path+"/files", tarball.String()); err != nil {
+	if _, err := s.want(ctx, http.StatusOK, nil, http.MethodPut, path+"/files", tarball); err != nil {
 		return err
 	}
 	if _, err := s.want(ctx, http.StatusOK, &got, http.MethodGet, path+"?wait=60s", ""); err != nil {

@@ -37,7 +37,8 @@ func newStage(t *testing.T) *stage {
 	if err := images.EnsureDemo(t.Context(), harness.Engine); err != nil {
 		t.Fatal(err)
 	}
-	s := &stage{Cluster: harness.Own(t, "--controls", "1", "--agents", "4", "--agent-cpus", "4", "--agent-memory", "4GiB", "--webhook-allow", "127.0.0.1")}
+	s := &stage{Cluster: harness.Own(t, "--controls", "1", "--agents", "4", "--agent-cpus", "4", "--agent-memory", "4GiB", "--webhook-allow", "127.0.0.1",
+		"--object-store", "file://"+t.TempDir())}
 	for _, node := range spareNodes {
 		ask[api.Node](t, s, "POST /v2/nodes/"+node+"/drain", nil)
 	}
@@ -72,6 +73,9 @@ func (s *stage) variables(t *testing.T, e example) []string {
 		id := s.Start(t, 0, api.TaskRequest{Image: images.Demo, Command: []string{"true"}, AwaitFiles: true}).ID
 		t.Cleanup(func() { ask[api.Task](t, s, "POST /v2/tasks/"+id+"/cancel?grace=0s", nil) })
 		return append(env, "TASK_ID="+id)
+	case "PUT /v2/batches/{id}/files":
+		lines := fmt.Sprintf(`{"task":{"image":%q,"command":["true"],"await_files":true}}`+"\n{}", images.Demo)
+		return append(env, "BATCH_ID="+ask[api.Batch](t, s, "POST /v2/batches", lines).ID)
 	case "POST /v2/batches/{id}/cancel":
 		return append(env, "BATCH_ID="+s.batch(t, "exec sleep 300"))
 	case "PATCH /v2/keys/{id}", "DELETE /v2/keys/{id}":

@@ -332,6 +332,42 @@ getBatchResults:
       next: 1
       counts: {items: 2, waiting: 0, running: 1, succeeded: 1, failed: 0, cancelled: 0}
 
+sendBatchFiles:
+  - note: The batch was submitted with `await_files`, to a cluster with an object store. The Python client does both steps by itself when files are too large for one request.
+    curl: |
+      mkdir -p data && echo hello >data/hello.txt
+      tar c data | curl -T - -u "$ECS_KEY:$ECS_SECRET" \
+        "${ECS_ENDPOINT%%,*}/v2/batches/$BATCH_ID/files"
+    python: |
+      batch = client.submit_batch(
+          "ecs-demo/busybox:1",
+          ["wc", "/data/random"],
+          ["-c", "-l"],
+          files={"/data/random": os.urandom(34_000_000)},
+      )
+      print(batch.id)
+    go: |
+      pack := func(w io.Writer) error {
+          archive := tar.NewWriter(w)
+          data := tar.Header{Name: "data/", Mode: 0o755}
+          if err := archive.WriteHeader(&data); err != nil {
+              return err
+          }
+          return archive.Close()
+      }
+      err = client.SendBatchFiles(ctx, os.Getenv("BATCH_ID"), pack)
+      CHECK
+    answer:
+      id: *batch
+      state: running
+      files_stored: true
+      counts: {items: 2, waiting: 2, running: 0, succeeded: 0, failed: 0, cancelled: 0}
+      parallel: 10000
+      owner: *owner
+      cid: *cid
+      submitted_at: *submitted
+      spec: *spec
+
 cancelBatch:
   - path: /v2/batches/$BATCH_ID/cancel
     python: |

@@ -1,0 +1,132 @@
+package inputs
+
+import (
+	"context"
+	"io"
+	"sync"
+	"time"
+
+	"ecs/control/state"
+	"ecs/internal/task"
+	"ecs/internal/wait"
+)
+
+// After each look at the state, the Sender rests for restFactor times as long as the look took, and for
+// at most longestRest.
+const (
+	restFactor  = 9
+	longestRest = time.Second
+)
+
+// Agents sends a tar to the live attempt of a task; see relay.Relay.
+type Agents interface {
+	SendFiles(ctx context.Context, t *task.Task, tar io.Reader) error
+}
+
+// Batches is the part of batch.Service that a Sender needs.
+type Batches interface {
+	// OpenFiles returns the tar that the replicated state has for a batch. If that can't be decrypted, it
+	// ends the batch and returns nil.
+	OpenFiles(ctx context.Context, b *state.Batch) ([]byte, error)
+	Cancel(ctx context.Context, id task.ID, reason string) error
+}
+
+// Sender keeps one transfer going for each attempt that may wait for files which the cluster has. It
+// also copies the files of a batch for its retry.
+type Sender struct {
+	keeper  *Keeper
+	batches Batches
+	agents  Agents
+
+	sources map[task.ID]source // of the running batches
+	// jobs are the transfers by attempt, and the copies by the ID of their batch. Each look at the state
+	// moves those that are still needed out of former.
+	jobs, former map[task.AttemptID]context.CancelFunc
+	running      sync.WaitGroup
+}
+
+// NewSender returns a Sender for one term of the leader.
+func NewSender(keeper *Keeper, batches Batches, agents Agents) *Sender {
+	return &Sender{keeper: keeper, batches: batches, agents: agents}
+}
+
+// Run sends files until ctx ends. Tasks without such files never wake it.
+func (s *Sender) Run(ctx context.Context) error {
+	defer s.running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for {
+		sn, looked := s.keeper.log.Snapshot(), time.Now()
+		if err := s.follow(ctx, sn); err != nil {
+			return err
+		}
+		_ = wait.Sleep(ctx, min(restFactor*time.Since(looked), longestRest)) // ctx is checked next
+		select {
+		case <-sn.WatchBatches():
+		case <-sn.WatchUnsupplied():
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// follow starts and stops jobs so that they match the snapshot.
+func (s *Sender) follow(ctx context.Context, sn *state.Snapshot) error {
+	s.former, s.jobs = s.jobs, make(map[task.AttemptID]context.CancelFunc)
+	for t := range sn.Unsupplied() {
+		s.keep(ctx, t.Live().AttemptID(t.ID), func(ctx context.Context) { s.send(ctx, t, &taskFiles{stored: s.keeper.stored(t)}) })
+	}
+	sources := make(map[task.ID]source)
+	for b := range sn.Batches() {
+		if b.RetryOf != "" && b.AwaitsFiles() {
+			s.keep(ctx, task.AttemptID{Task: b.ID()}, func(ctx context.Context) { s.copy(ctx, b) })
+		}
+		from, err := s.sourceOf(ctx, b)
+		if err != nil {
+			return err
+		}
+		if from == nil {
+			continue
+		}
+		sources[b.ID()] = from
+		for t := range sn.OpenItems(b) {
+			if t.State == task.Assigned {
+				s.keep(ctx, t.Live().AttemptID(t.ID), func(ctx context.Context) { s.send(ctx, t, from) })
+			}
+		}
+	}
+	for _, cancel := range s.former {
+		cancel()
+	}
+	s.sources = sources
+	return nil
+}
+
+// keep starts a job, unless it has been started already.
+func (s *Sender) keep(ctx context.Context, id task.AttemptID, job func(context.Context)) {
+	if cancel, started := s.former[id]; started {
+		s.jobs[id] = cancel
+		delete(s.former, id)
+		return
+	}
+	ctx, s.jobs[id] = context.WithCancel(ctx)
+	s.running.Go(func() { job(ctx) })
+}
+
+// sourceOf returns the files of a batch, or nil if none of its items needs any now.
+func (s *Sender) sourceOf(ctx context.Context, b *state.Batch) (source, error) {
+	switch {
+	case b.Started == 0 || b.Finished() || b.StopAs == task.Cancelled:
+	case s.sources[b.ID()] != nil:
+		return s.sources[b.ID()], nil
+	case b.Template.StoredFiles != nil:
+		return &batchFiles{stored: s.keeper.stored(b.Template), turns: make(chan struct{}, readsAtOnce)}, nil
+	case b.Template.Spec.FilesTarSize > 0:
+		tar, err := s.batches.OpenFiles(ctx, b)
+		if tar == nil {
+			return nil, err
+		}
+		return inMemory(tar), nil
+	}
+	return nil, nil
+}
