@@ -41,13 +41,15 @@ func Receive(ctx context.Context, source Source, targets ...*Target) (*Archive, 
 	a := &Archive{source: source, targets: targets, byName: make(map[string]int), room: maxIndex, memory: inMemory}
 	var whole []io.Writer
 	var early []*Target
+	streaming := false
 	for _, t := range targets {
 		t.prepare()
 		switch {
 		case t.isWholeTar():
 			whole = append(whole, t.stream)
+		case t.stream != nil && streaming: // two streams may have the same reader, so it has to wait for its turn
 		case source.Size == Unknown || source.Size > inMemory:
-			early = append(early, t)
+			early, streaming = append(early, t), streaming || t.stream != nil
 		}
 	}
 	block := make([]byte, blockSize)
@@ -141,8 +143,8 @@ func offer(e entry, content io.Reader, block []byte, targets []*Target) (err err
 }
 
 // complete gives a target the entries of the selection that it has not got from Receive. That reads
-// the tar again only if the selection was reached through a symbolic link, or has a hard link to a
-// large file outside of it.
+// the tar again only if the selection was reached through a symbolic link, has a hard link to a large
+// file outside of it, or goes to a stream that is not the first.
 func (s *Selection) complete(ctx context.Context, t *Target) error {
 	t.real = s.Path
 	block, targets := make([]byte, blockSize), []*Target{t}

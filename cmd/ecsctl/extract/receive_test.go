@@ -166,3 +166,29 @@ func TestALargeFileIsWrittenOnceAndNotHeldInMemory(t *testing.T) {
 		t.Errorf("got %v, %d bytes of memory, or a copy of the staged file", err, after.TotalAlloc-before.TotalAlloc)
 	}
 }
+
+func TestStreamsWithTheSameReaderAreNotMixed(t *testing.T) {
+	HoldNothing(t)
+	data := sample(t, tar.Header{Name: "out/the-first-large-file"}, tar.Header{Name: "out/the-second-large-file"})
+	var all bytes.Buffer
+	targets := []*Target{{From: "/out/the-first-large-file", Tar: &all}, {From: "/out/the-second-large-file", Tar: &all}}
+	a, err := Receive(t.Context(), sourceOf(data, new(int), nil), targets...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Close()
+	for _, target := range targets {
+		found, err := a.Select(target.From)
+		if err == nil {
+			err = found.CopyTo(t.Context(), target, false)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, target := range targets {
+		if !strings.Contains(all.String(), strings.Repeat(target.From[1:], 20_000)) {
+			t.Errorf("the content of %s is not in one piece", target.From)
+		}
+	}
+}
