@@ -59,7 +59,8 @@ func (s *session) fetch(ctx context.Context, b *api.Batch, r *api.BatchResult) (
 }
 
 func taskOfResult(b *api.Batch, r *api.BatchResult) *api.Task {
-	return &api.Task{ID: r.Task, State: api.StateFinished, Stdout: r.Stdout, Stderr: r.Stderr, Outputs: r.Outputs, Spec: b.Spec}
+	return &api.Task{ID: r.Task, State: api.StateFinished, Stdout: r.Stdout, Stderr: r.Stderr, Outputs: r.Outputs, Spec: b.Spec,
+		Stored: r.Stored, NotStoredBecause: r.NotStoredBecause}
 }
 
 // jsonLine is what --json prints for an item.
