@@ -8,6 +8,7 @@ import dataclasses
 import hashlib
 import http.client
 import os
+import shutil
 import uuid
 from collections.abc import Generator, Iterator
 from typing import IO
@@ -111,6 +112,8 @@ def replacing(path: str) -> Iterator[IO[bytes]]:
     new = os.path.join(os.path.dirname(path), ".ecs-" + uuid.uuid4().hex)
     try:
         with open(new, "xb") as file:
+            with contextlib.suppress(FileNotFoundError):
+                shutil.copymode(path, new)  # a private file stays private
             yield file
         os.replace(new, path)
     finally:
