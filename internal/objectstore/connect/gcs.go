@@ -55,8 +55,9 @@ func (g *gcs) Create(ctx context.Context, key string, data []byte) error {
 	status, message := googleAnswer(err)
 	// Replacing an object needs the permission to delete it, which Google may check before the condition.
 	replaces := strings.Contains(message, "storage.objects.delete") && !strings.Contains(message, "storage.objects.create")
-	// Google also answers 412 if a policy of the organization forbids a request.
-	if status == http.StatusPreconditionFailed && !strings.Contains(message, "constraint") || status == http.StatusForbidden && replaces {
+	// Google also answers 412 if a policy of the organization or of the bucket forbids a request.
+	unmet := strings.Contains(strings.ReplaceAll(strings.ToLower(message), "-", ""), "precondition")
+	if status == http.StatusPreconditionFailed && unmet || status == http.StatusForbidden && replaces {
 		return objectstore.ErrExists
 	}
 	return explainGoogle(err)

@@ -51,6 +51,7 @@ func TestGCSTellsATakenNameFromOtherRefusals(t *testing.T) {
 		{403, "Caller does not have storage.objects.delete access to the Google Cloud Storage object.", true},
 		{403, "Caller does not have storage.objects.create access to the Google Cloud Storage object.", false},
 		{412, "Request violates constraint 'constraints/gcp.restrictNonCmekServices'", false},
+		{412, "The operation requires that Uniform Bucket Level Access be enabled.", false},
 		{503, "Backend Error", false},
 	} {
 		var requests atomic.Int64
