@@ -2,6 +2,8 @@ package api
 
 import (
 	"fmt"
+	"net/http"
+	"strings"
 
 	"ecs/control/objects"
 	"ecs/control/state"
@@ -22,6 +24,14 @@ func maxResultOf(store *objects.Store, c *access.Ceilings) int64 {
 // storeIsPending reports whether this node has an object store that it can't use with the log
 // version that it knows.
 func storeIsPending(store *objects.Store) bool { return store != nil && !store.Enabled() }
+
+// keepSmallFiles limits the files of a task to what the released Go clients and ecsctl can fetch, unless the
+// request chooses a size. They would take a larger tar for damaged. They send the default User-Agent of Go.
+func keepSmallFiles(r *http.Request, s *task.Spec, store *objects.Store) {
+	if len(s.Outputs) > 0 && s.MaxOutputs == 0 && store.Enabled() && strings.HasPrefix(r.UserAgent(), "Go-http-client/") {
+		s.MaxOutputs = task.MaxOutputsBytes
+	}
+}
 
 // fitResults fits max_output and max_outputs to what the cluster and the ceilings c allow. s already
 // has its other defaults. Sizes up to task.MaxOutput are lowered instead of refused, because ecsctl and

@@ -77,7 +77,7 @@ func TestResultsAreLimitedByTheClusterAndTheKey(t *testing.T) {
 		for _, r := range tt.requests {
 			spec := `{"image":"a:1"` + r.members + `}`
 			for path, body := range map[string]string{"/v2/tasks": spec, "/v2/batches": `{"task":` + spec + "}\n{}"} {
-				a := w.do(http.MethodPost, path, body, ann...)
+				a := w.do(http.MethodPost, path, body, append([]string{"User-Agent", "curl"}, ann...)...)
 				var got struct{ Spec api.Spec } // a refusal has none
 				if err := json.Unmarshal(a.body, &got); err != nil || a.status != cmp.Or(r.status, http.StatusAccepted) ||
 					!strings.Contains(string(a.body), r.says) || got.Spec.MaxOutput != r.output || got.Spec.MaxOutputs != r.outputs {
@@ -92,7 +92,7 @@ func TestANodeThatIsBehindAllowsLargeResults(t *testing.T) {
 	for _, members := range []string{`"outputs":["/out"]`, `"max_output":"1GiB"`} {
 		w := newWorld(t, withMaxResult(1<<30))
 		w.catchUp = func() { w.apply(state.UseLogVersion{LogVersion: version.Log}) }
-		a := w.do(http.MethodPost, "/v2/tasks", `{"image":"a:1",`+members+`}`)
+		a := w.do(http.MethodPost, "/v2/tasks", `{"image":"a:1",`+members+`}`, "User-Agent", "curl")
 		if s := w.task(a).Spec; max(s.MaxOutput, s.MaxOutputs) != 1<<30 {
 			t.Errorf("%s: got %d %s, want a limit of 1GiB", members, a.status, a.body)
 		}
@@ -178,5 +178,18 @@ func TestAnswersSayWhetherAResultIsStored(t *testing.T) {
 			}
 		}
 		w.shows(w.signedIn(alice).get("/ui/tasks/"+string(id)), http.StatusOK, tt.page)
+	}
+}
+
+func TestReleasedClientsGetNoMoreFilesThanTheyCanFetch(t *testing.T) {
+	w := newWorld(t, withMaxResult(1<<30))
+	w.apply(state.UseLogVersion{LogVersion: version.Log})
+	released := w.task(w.do(http.MethodPost, "/v2/tasks", `{"image":"a:1","outputs":["/out"]}`))
+	if released.Spec.MaxOutputs != api.MaxOutputs {
+		t.Errorf("a released client: got a limit of %s, want 64MiB", released.Spec.MaxOutputs)
+	}
+	current, err := w.client().Submit(t.Context(), api.TaskRequest{Image: "a:1", Outputs: []string{"/out"}}, api.SubmitOptions{})
+	if err != nil || current.Spec.MaxOutputs != 1<<30 {
+		t.Errorf("the current client: got %+v, %v, want a limit of 1GiB", current, err)
 	}
 }

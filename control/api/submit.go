@@ -166,6 +166,7 @@ func (s *submitter) specify(r *http.Request, t *task.Task, req codec.Request, wa
 // admit fits the limits on the results of t, which has its spec, and refuses what its owner may not run.
 func (s *submitter) admit(r *http.Request, t *task.Task, ceilings *access.Ceilings) error {
 	exchangeOf(r).auditAttrs = s.audit.taskAttrs(&t.Spec)
+	keepSmallFiles(r, &t.Spec, s.objects)
 	if err := fitResults(&t.Spec, s.objects, ceilings); err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ func withStore(t *testing.T, o simulation.Options, f func(c stored)) {
 // leaving returns a task that prints and leaves so many bytes.
 func leaving(stdout, file int) api.TaskRequest {
 	req := simulation.Script("spew", fmt.Sprint(stdout), ";", "eprint", "said", ";", "mkdir", "/out", ";", "fill", "/out/f", fmt.Sprint(file))
-	req.MaxOutput, req.Outputs = api.Size(stdout), []string{"/out"}
+	req.MaxOutput, req.Outputs, req.MaxOutputs = api.Size(stdout), []string{"/out"}, 1<<30
 	return req
 }
 
