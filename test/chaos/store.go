@@ -10,7 +10,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
+	"slices"
 	"syscall"
 
 	"golang.org/x/sync/errgroup"
@@ -30,7 +32,7 @@ func (r *experiment) awaitCopies(ctx context.Context, h *check.History) {
 	_ = until(within, "every result stored", func() bool {
 		finals := make(map[string][]check.Record)
 		for _, n := range r.c.controls() {
-			// Once none waits, no record changes any more.
+			// While a result waits, its record may still change.
 			if store, err := n.client.ObjectStore(within); err != nil || store.Waiting > 0 {
 				return false
 			}
@@ -40,7 +42,8 @@ func (r *experiment) awaitCopies(ctx context.Context, h *check.History) {
 			}
 		}
 		h.Finals = finals
-		return len(check.Uncopied(h)) == 0
+		behind := slices.ContainsFunc(r.c.controls(), func(n *node) bool { return !reflect.DeepEqual(finals[n.name], finals[r.c.nodes[0].name]) })
+		return !behind && len(check.Uncopied(h)) == 0
 	})
 }
 

@@ -83,9 +83,9 @@ func TestCredentialsAreRenewedBeforeTheirEndAndHoldUpNobody(t *testing.T) {
 			fetches++
 			return fetches, time.Now().Add(time.Hour), nil
 		}}
-		hurried, cancel := context.WithTimeout(t.Context(), time.Second)
+		brief, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := r.get(hurried); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := r.get(brief); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a caller without time got %v", err)
 		}
 		for _, want := range []int{1, 1, 2} {
