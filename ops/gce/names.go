@@ -42,16 +42,16 @@ func (d *Deployment) account(role string) string {
 	return fmt.Sprintf("%s@%s.iam.gserviceaccount.com", d.named(role), project)
 }
 
-// bucket returns the name of a bucket. Those of all projects share one name space.
-func (d *Deployment) bucket(purpose string) string {
+// bucketName returns the name of a bucket. Those of all projects share one name space.
+func bucketName(d *Deployment, purpose string) string {
 	return strings.NewReplacer(":", "-", ".", "-").Replace(d.Project) + "-" + d.named(purpose)
 }
 
-func (d *Deployment) packagesBucket() string { return d.bucket("packages") }
-func (d *Deployment) controlBucket() string  { return d.bucket("control") }
+func (d *Deployment) packagesBucket() string { return bucketName(d, "packages") }
+func (d *Deployment) controlBucket() string  { return bucketName(d, "control") }
 
 // resultsBucket is no longer than packagesBucket, so it is a valid name for every existing cluster.
-func (d *Deployment) resultsBucket() string { return d.bucket("results") }
+func (d *Deployment) resultsBucket() string { return bucketName(d, "results") }
 
 // global and regional return the partial URL by which other resources refer to one.
 func (d *Deployment) global(collection, name string) string {
