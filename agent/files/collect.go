@@ -17,6 +17,7 @@ import (
 	"io"
 	"path"
 	"strings"
+	"sync"
 	"time"
 
 	"ecs/agent/runtime"
@@ -28,6 +29,7 @@ const (
 	// trailer is the size of a tar's end.
 	trailer     = 2 * block
 	permissions = 0o7777
+	pieceBytes  = 256 << 10
 )
 
 // Source is a container whose program has ended: see runtime.Container.
@@ -111,6 +113,7 @@ type collector struct {
 	to     Sink
 	limits Limits
 	sum    hash.Hash
+	pieces [2][pieceBytes]byte // see copy
 	done   task.Outputs
 	// seen counts all entries, including those left out; reserved counts bytes.
 	seen     int
@@ -281,12 +284,7 @@ func (c *collector) entry(h *tar.Header, content io.Reader) error {
 	if err := c.write(header.Bytes()); err != nil {
 		return err
 	}
-	n, err := io.Copy(io.MultiWriter(c.sum, c.to), io.LimitReader(content, h.Size))
-	c.done.Bytes += n
-	if err == nil && n < h.Size {
-		err = io.ErrUnexpectedEOF
-	}
-	if err != nil {
+	if err := c.copy(content, h.Size); err != nil {
 		return err
 	}
 	c.done.Entries++
@@ -294,6 +292,28 @@ func (c *collector) entry(h *tar.Header, content io.Reader) error {
 		c.linkable[hashOf(h.Name)] = true
 	}
 	return c.write(make([]byte, padding))
+}
+
+// copy writes size bytes of content. It hashes one piece while it writes it and reads the next, because the
+// hash takes longer than everything else.
+func (c *collector) copy(content io.Reader, size int64) error {
+	var hashing sync.WaitGroup
+	defer hashing.Wait()
+	for i := 0; size > 0; i++ {
+		piece := c.pieces[i%2][:min(size, pieceBytes)]
+		if _, err := io.ReadFull(content, piece); errors.Is(err, io.EOF) {
+			return io.ErrUnexpectedEOF
+		} else if err != nil {
+			return err
+		}
+		hashing.Wait()
+		hashing.Go(func() { c.sum.Write(piece) })
+		n, err := c.to.Write(piece)
+		if c.done.Bytes, size = c.done.Bytes+int64(n), size-int64(n); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *collector) reserve(n int64) error {
