@@ -73,6 +73,7 @@ func writeReplay(t *testing.T, name string) string {
 	}
 	addDeliveries(m.w)
 	addMovedDeadlines(m.w)
+	addStoredResults(m.w)
 	var log bytes.Buffer
 	for _, e := range m.w.log {
 		log.Write(binary.AppendUvarint(nil, uint64(len(e))))
