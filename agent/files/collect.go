@@ -47,7 +47,8 @@ type Sink interface {
 // CrowdSink is a Sink that limits how many collections have very many entries, each of which takes memory.
 type CrowdSink interface {
 	Sink
-	// Crowded is called once, when Collect has seen more than task.MaxOutputsEntries entries. It may wait.
+	// Crowded is called once, when Collect has seen more than task.MaxOutputsEntries entries. Its error
+	// ends the collection.
 	Crowded() error
 }
 

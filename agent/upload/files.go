@@ -2,6 +2,7 @@ package upload
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"ecs/agent/files"
@@ -35,10 +36,26 @@ func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, wait
 	if a.broken != nil {
 		return task.Outputs{}, true, a.broken
 	}
+	turn := &turn{among: a.crowded}
+	defer turn.leave()
+	stored, waitedLong, err = a.tryFiles(ctx, f, turn)
+	if errors.Is(err, errCrowded) {
+		// The upload begins again, because it must not hold one of the node's few buffers while it waits.
+		if err = turn.await(ctx); err == nil {
+			stored, waitedLong, err = a.tryFiles(ctx, f, turn)
+		}
+	}
+	if err != nil {
+		a.failed(task.StreamOutputs, err)
+	}
+	return stored, waitedLong, err
+}
+
+func (a *Attempt) tryFiles(ctx context.Context, f Files, turn *turn) (stored task.Outputs, waitedLong bool, err error) {
 	name := objectstore.NewName(task.StreamOutputs)
 	// The Writer outlives the time limit of the collection, after which Collect may still end the tar.
-	to := &sink{ctx: ctx, to: a.uploader.Writer(ctx, a.folder, name, 0), room: f.Room, silence: f.Silence, crowded: a.crowded}
-	defer to.discard()
+	to := &sink{turn: turn, to: a.uploader.Writer(ctx, a.folder, name, 0), room: f.Room, silence: f.Silence}
+	defer to.to.Discard()
 	collecting, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	to.silent = time.AfterFunc(f.Silence, func() { cancel(files.ErrCollectTimeout) })
@@ -48,18 +65,53 @@ func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, wait
 		err = to.to.Close()
 	}
 	if err != nil {
-		a.failed(task.StreamOutputs, err)
 		return task.Outputs{}, to.room < 0, err
 	}
 	stored.Stored = name
 	return stored, false, nil
 }
 
+var errCrowded = errors.New("other tasks are uploading very many files")
+
+// turn is the permission to upload very many files.
+type turn struct {
+	among chan struct{} // a semaphore
+	taken bool
+}
+
+// Crowded implements files.CrowdSink. It takes a turn if one is free.
+func (p *turn) Crowded() error {
+	if p.taken {
+		return nil
+	}
+	select {
+	case p.among <- struct{}{}:
+		p.taken = true
+		return nil
+	default:
+		return errCrowded
+	}
+}
+
+func (p *turn) await(ctx context.Context) error {
+	select {
+	case p.among <- struct{}{}:
+		p.taken = true
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (p *turn) leave() {
+	if p.taken {
+		<-p.among
+	}
+}
+
 // sink writes a tar to the store.
 type sink struct {
-	ctx     context.Context
-	crowded chan struct{}
-	inCrowd bool // it has a place in crowded
+	*turn
 	to      *objectstore.Writer
 	room    int64 // how much more the spool would take
 	silence time.Duration
@@ -79,24 +131,4 @@ func (s *sink) Write(p []byte) (int, error) {
 	s.silent.Stop()
 	defer s.silent.Reset(s.silence)
 	return s.to.Write(p)
-}
-
-// Crowded implements files.CrowdSink.
-func (s *sink) Crowded() error {
-	s.silent.Stop()
-	defer s.silent.Reset(s.silence)
-	select {
-	case s.crowded <- struct{}{}:
-		s.inCrowd = true
-		return nil
-	case <-s.ctx.Done():
-		return context.Cause(s.ctx)
-	}
-}
-
-func (s *sink) discard() {
-	s.to.Discard()
-	if s.inCrowd {
-		<-s.crowded
-	}
 }
