@@ -5,6 +5,7 @@ package objects
 
 import (
 	"context"
+	"time"
 
 	"ecs/control/state"
 	"ecs/internal/objectstore"
@@ -50,17 +51,15 @@ func (s *Store) Enabled() bool {
 	return sn.Cluster() != "" && sn.LogVersion() >= state.LogVersionObjectStore
 }
 
-// awaitEnabled waits until the Store is enabled, or ctx ends.
+// awaitEnabled waits until the Store is enabled, or ctx ends. It polls, because a snapshot cannot be watched
+// for the cluster's identity or its log version.
 func (s *Store) awaitEnabled(ctx context.Context) error {
-	for {
-		changed := s.snapshot().Watch()
-		if s.Enabled() {
-			return nil
-		}
-		if err := wait.Signal(ctx, changed); err != nil {
+	for !s.Enabled() {
+		if err := wait.Sleep(ctx, 250*time.Millisecond); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
 // Folder returns the folder of a task or batch. ok is false unless the Store is enabled.

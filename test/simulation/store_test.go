@@ -345,3 +345,11 @@ func TestFilesSurviveACancellationWhileTheyWaitForTheStore(t *testing.T) {
 		c.wantFile(c.finished(id), 1000)
 	})
 }
+
+func TestAClusterWithoutTasksNoticesThatItsStoreFails(t *testing.T) {
+	store := new(storetest.Memory)
+	store.Fail(storetest.Down)
+	simulation.Bubble(t, simulation.Options{Controls: 1, Agents: 1, Store: store}, func(c *simulation.Cluster) {
+		c.Until(5*time.Second, "the leader warns", func() bool { return len(c.Leader().Warnings()) > 0 })
+	})
+}
