@@ -51,7 +51,7 @@ func allowedCallers() map[string]string {
 		"POST /v2/nodes/:id/undrain": operators, "GET /v2/images": operators, "POST /v2/images/warm": operators,
 		"GET /v2/containers": operators, "GET /v2/cluster": operators, "GET /v2/cluster/upgrade": operators,
 
-		"GET /v2/webhooks": runners, "DELETE /v2/webhooks": runners,
+		"GET /v2/webhooks": runners, "DELETE /v2/webhooks": runners, "GET /v2/store": runners, "POST /v2/store/check": operators,
 
 		"POST /v2/cluster/snapshot": savers,
 

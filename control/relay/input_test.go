@@ -82,7 +82,7 @@ func overAgent(t *testing.T, a *attachAgent) (*Relay, *task.Task) {
 	apply(1, state.Register{Node: task.Node{ID: "n", Name: "n", Zone: "z", OutputAddr: "n:1", Capacity: task.Capacity{MilliCPU: 4000, Memory: 4 << 30}}})
 	apply(2, state.Submit{Task: &task.Task{ID: "t", Owner: "o", API: task.V2, Spec: task.Spec{Image: "busybox:1", OpenStdin: true}.WithDefaults(task.V2, false)}})
 	apply(3, state.Place{Decisions: []state.Decision{{Task: "t", Attempt: 1, Node: "n", Epoch: store.Snapshot().Node("n").Epoch}}})
-	return New(peer.NewClient(nil, store, nil, nil, nil), agents), store.Snapshot().Task("t")
+	return New(peer.NewClient(nil, store, nil, nil, nil), agents, nil, nil), store.Snapshot().Task("t")
 }
 
 func TestInputReachesTheAttemptsAgent(t *testing.T) {
