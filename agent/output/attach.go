@@ -63,7 +63,8 @@ type AttachServer struct {
 	rpc.UnimplementedAttachServer
 	attempts Attempts
 	writers  *lru.Cache[writer, *progress]
-	mu       sync.Mutex // guards the creation of a writer's progress
+	mu       sync.Mutex             // guards senders, and the creation of a writer's progress
+	senders  map[task.AttemptID]int // see countSender
 }
 
 // writer is a client that sends input to one attempt, over any number of connections.
@@ -86,7 +87,7 @@ func NewAttach(a Attempts) *AttachServer {
 	if err != nil {
 		panic(err) // only for a size that is not positive
 	}
-	return &AttachServer{attempts: a, writers: writers}
+	return &AttachServer{attempts: a, writers: writers, senders: map[task.AttemptID]int{}}
 }
 
 // Attach handles the messages of one writer, until the writer ends the stream or there is

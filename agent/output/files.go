@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"ecs/agent/files"
+	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -25,9 +26,15 @@ func (s *AttachServer) SendFiles(stream grpc.ClientStreamingServer[ecsv1.FilesPi
 	if err != nil {
 		return err
 	}
+	id := wire.ToAttemptID(first.GetToken())
+	others := s.countSender(id, 1)
+	defer s.countSender(id, -1)
+	if first.GetYields() && others > 0 {
+		return status.Error(codes.Aborted, files.ErrReplaced.Error())
+	}
 	begin := func() error { return stream.SendHeader(metadata.MD{}) }
 	ctx := stream.Context()
-	err = s.attempts.SendFiles(ctx, wire.ToAttemptID(first.GetToken()), begin, pieces(ctx, stream))
+	err = s.attempts.SendFiles(ctx, id, begin, pieces(ctx, stream))
 	var refused *files.Refused
 	switch {
 	case err == nil:
@@ -42,6 +49,17 @@ func (s *AttachServer) SendFiles(stream grpc.ClientStreamingServer[ecsv1.FilesPi
 		return status.Error(codes.ResourceExhausted, files.ErrDiskFull.Error())
 	}
 	return answer(err)
+}
+
+// countSender changes the number of calls that send files to an attempt, and returns the number before.
+func (s *AttachServer) countSender(id task.AttemptID, change int) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := s.senders[id]
+	if s.senders[id] += change; s.senders[id] == 0 {
+		delete(s.senders, id)
+	}
+	return before
 }
 
 // pieces returns a function that returns the next piece of a tar.

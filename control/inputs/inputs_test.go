@@ -160,7 +160,7 @@ func TestAnAgentIsNotCalledAgainBeforeTheStoreHasWhatWasMissing(t *testing.T) {
 // agentsFunc is an Agents.
 type agentsFunc func(tar io.Reader) error
 
-func (f agentsFunc) SendFiles(_ context.Context, _ *task.Task, tar io.Reader) error { return f(tar) }
+func (f agentsFunc) OfferFiles(_ context.Context, _ *task.Task, tar io.Reader) error { return f(tar) }
 
 func TestItemsTakeTurnsWithoutAMinuteOfSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

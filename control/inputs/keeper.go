@@ -18,6 +18,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/objectstore"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 const (
@@ -26,6 +27,8 @@ const (
 	allMemory = 256 << 20
 	// firstRoom is the memory with which an upload begins. It doubles up to the size of an object.
 	firstRoom = 64 << 10
+	// memoryWithin is how long an upload waits for others to free their memory.
+	memoryWithin = 10 * time.Second
 	// deleteWithin limits each request that removes the objects of a failed upload.
 	deleteWithin = 5 * time.Second
 )
@@ -134,9 +137,13 @@ func (u *Upload) Write(p []byte) (int, error) {
 
 func (u *Upload) grow() {
 	room := max(firstRoom, 2*cap(u.part))
-	if !u.keeper.memory.Add(u.of.Owner, int64(room-cap(u.part))) {
-		u.err = ErrBusy
-		return
+	ctx, cancel := context.WithTimeout(u.ctx, memoryWithin)
+	defer cancel()
+	for pauses := (wait.Backoff{First: 10 * time.Millisecond, Longest: 200 * time.Millisecond}); !u.keeper.memory.Add(u.of.Owner, int64(room-cap(u.part))); {
+		if pauses.Wait(ctx) != nil {
+			u.err = ErrBusy
+			return
+		}
 	}
 	u.part = append(make([]byte, 0, room), u.part...)
 }
@@ -187,8 +194,9 @@ func (u *Upload) Close() {
 	if u.writer == nil {
 		return
 	}
-	_ = u.writer.Close() // a request that was only cancelled could create its object after the deletion
-	if u.inUse {
+	// A request that was only cancelled could create its object after the deletion. A store that has stalled
+	// would delay the caller once more, so its objects go with their folder.
+	if err := u.writer.Close(); u.inUse || errors.Is(err, objectstore.ErrStalled) {
 		return
 	}
 	if err := u.delete(); err != nil && u.ctx.Err() == nil {

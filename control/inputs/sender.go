@@ -18,9 +18,13 @@ const (
 	longestRest = time.Second
 )
 
-// Agents sends a tar to the live attempt of a task; see relay.Relay.
+// firstStartsWithin is how long the first attempt of a task is left alone. It has got its files from the
+// caller, and needs them again only if its agent restarts before the program does.
+const firstStartsWithin = 5 * time.Second
+
+// Agents sends a tar to the live attempt of a task, unless a caller does so; see relay.Relay.
 type Agents interface {
-	SendFiles(ctx context.Context, t *task.Task, tar io.Reader) error
+	OfferFiles(ctx context.Context, t *task.Task, tar io.Reader) error
 }
 
 // Batches is the part of batch.Service that a Sender needs.
@@ -74,7 +78,11 @@ func (s *Sender) Run(ctx context.Context) error {
 func (s *Sender) follow(ctx context.Context, sn *state.Snapshot) error {
 	s.former, s.jobs = s.jobs, make(map[task.AttemptID]context.CancelFunc)
 	for t := range sn.Unsupplied() {
-		s.keep(ctx, t.Live().AttemptID(t.ID), func(ctx context.Context) { s.send(ctx, t, &taskFiles{stored: s.keeper.stored(t)}) })
+		s.keep(ctx, t.Live().AttemptID(t.ID), func(ctx context.Context) {
+			if len(t.Attempts) > 1 || wait.Sleep(ctx, firstStartsWithin) == nil {
+				s.send(ctx, t, &taskFiles{stored: s.keeper.stored(t)})
+			}
+		})
 	}
 	sources := make(map[task.ID]source)
 	for b := range sn.Batches() {

@@ -36,12 +36,12 @@ type source interface {
 }
 
 // send tries until the attempt has its files or ctx ends. It goes on after a caller has taken over,
-// because that one may break off. The caller's request then succeeds without the agent.
+// because that one may break off.
 func (s *Sender) send(ctx context.Context, t *task.Task, from source) {
 	// The first try often arrives before the assignment, so the first pause is short.
 	backoff := wait.Backoff{First: 5 * time.Millisecond, Longest: 5 * time.Second}
 	for warned := false; ; {
-		err := from.offer(ctx, func(tar io.Reader) error { return s.agents.SendFiles(ctx, t, tar) })
+		err := from.offer(ctx, func(tar io.Reader) error { return s.agents.OfferFiles(ctx, t, tar) })
 		if err == nil || ctx.Err() != nil {
 			return
 		}
@@ -136,7 +136,7 @@ func (r *storedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// taskFiles are the stored files for one attempt of a task. A call to its agent displaces a caller who
+// taskFiles are the stored files for one attempt of a task. A call to an older agent displaces a caller who
 // sends them again, so it is made only if the store works.
 type taskFiles struct {
 	stored

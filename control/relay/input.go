@@ -96,6 +96,16 @@ const filesPiece = 64 << 10
 // SendFiles sends a tar to the attempt that waits for it; see api.Inputs. It does not read the
 // tar before the attempt is ready, and then no faster than the agent stores it.
 func (r *Relay) SendFiles(ctx context.Context, t *task.Task, tar io.Reader) error {
+	return r.sendFiles(ctx, t, tar, false)
+}
+
+// OfferFiles is like SendFiles, but fails with task.CodeStale instead of replacing another sender. Agents of
+// earlier releases replace that one all the same.
+func (r *Relay) OfferFiles(ctx context.Context, t *task.Task, tar io.Reader) error {
+	return r.sendFiles(ctx, t, tar, true)
+}
+
+func (r *Relay) sendFiles(ctx context.Context, t *task.Task, tar io.Reader, yields bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // an incomplete tar must not look complete
 	conn, live, err := r.toLive(t)
@@ -104,7 +114,7 @@ func (r *Relay) SendFiles(ctx context.Context, t *task.Task, tar io.Reader) erro
 	}
 	call, err := rpc.NewAttachClient(conn).SendFiles(ctx)
 	if err == nil {
-		err = call.Send(&ecsv1.FilesPiece{Token: wire.FromAttemptID(live.AttemptID(t.ID))})
+		err = call.Send(&ecsv1.FilesPiece{Token: wire.FromAttemptID(live.AttemptID(t.ID)), Yields: yields})
 	}
 	if err != nil {
 		return fmt.Errorf("send the files of task %s: %w", t.ID, err)

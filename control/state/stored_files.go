@@ -47,7 +47,7 @@ func (cmd NoteStoredFiles) apply(c *change) Outcome {
 func (c *change) trackUnsupplied(t *task.Task) {
 	switch {
 	case t.StoredFiles == nil:
-	case t.State == task.Assigned && len(t.Attempts) > 1: // files are stored only after an attempt has got them
+	case t.State == task.Assigned:
 		c.unsupplied.insert(pendingEntry{seq: t.Seq, task: t})
 	default:
 		c.unsupplied.remove(pendingEntry{seq: t.Seq})

@@ -14,7 +14,7 @@ func noteFiles(of task.ID, name string) state.NoteStoredFiles {
 	return state.NoteStoredFiles{Of: of, Files: task.StoredFiles{Name: name, Bytes: 7}}
 }
 
-func TestOnlyLaterAttemptsWithStoredFilesAreUnsupplied(t *testing.T) {
+func TestOnlyAssignedAttemptsWithStoredFilesAreUnsupplied(t *testing.T) {
 	w := newWorld(t)
 	w.register("n1")
 	unsupplied := func(when, want string) {
@@ -31,7 +31,7 @@ func TestOnlyLaterAttemptsWithStoredFilesAreUnsupplied(t *testing.T) {
 	if out := w.must(noteFiles("kept", "second")); !out.Existed || w.task("kept").StoredFiles.Name != "first" {
 		t.Errorf("got %+v, want the first files to stay", w.task("kept").StoredFiles)
 	}
-	unsupplied("the first attempt", "")
+	unsupplied("the first attempt, whose agent may restart", "kept")
 
 	changed := w.sn().WatchUnsupplied()
 	w.must(state.LoseAttempt{AttemptID: w.live("plain", "n1", awaiting, retrying(3))})

@@ -2,10 +2,12 @@ package simulation_test
 
 import (
 	"archive/tar"
+	"context"
 	"errors"
 	"io"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -106,16 +108,24 @@ func TestLaterAttemptsGetTheStoredFiles(t *testing.T) {
 	})
 }
 
-func TestACallerWhomTheLeaderDisplacesSucceeds(t *testing.T) {
+// The store works just long enough for the leader to call the agent.
+func TestTheLeaderDoesNotDisplaceACaller(t *testing.T) {
 	store := new(storetest.Memory)
 	simulation.Bubble(t, simulation.Options{Store: store}, func(c *simulation.Cluster) {
 		s := submitAndSend(c, "30s")
 		store.Fail(storetest.Down)
 		s.loseAttempt()
-		time.AfterFunc(3*time.Second, func() { store.Fail(nil) })
-		s.send(20)
-		if got := get(c, s.id); got.State != api.StateRunning {
-			c.T.Errorf("it is %s, want it started by the leader", got.State)
+		var reads atomic.Int64
+		time.AfterFunc(3*time.Second, func() {
+			store.Fail(func(ctx context.Context, operation, name string) error {
+				if operation == "read" && strings.Contains(name, "/files-") && reads.Add(1) > 1 {
+					return storetest.Down(ctx, operation, name)
+				}
+				return nil
+			})
+		})
+		if s.send(20); reads.Load() == 0 {
+			c.T.Error("the leader has not tried to send the files")
 		}
 		s.send(0) // the attempt has them already
 		s.check(2, true)

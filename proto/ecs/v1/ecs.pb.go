@@ -9079,6 +9079,7 @@ type FilesPiece struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Token         *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"` // in the first message
 	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	Yields        bool                   `protobuf:"varint,3,opt,name=yields,proto3" json:"yields,omitempty"` // in the first message: the call fails instead of replacing another sender
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9125,6 +9126,13 @@ func (x *FilesPiece) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *FilesPiece) GetYields() bool {
+	if x != nil {
+		return x.Yields
+	}
+	return false
 }
 
 type FilesStored struct {
@@ -12320,11 +12328,12 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x10\n" +
 	"\x03end\x18\x03 \x01(\bR\x03end\x12\x1c\n" +
 	"\ttruncated\x18\x04 \x01(\bR\ttruncated\x12\x14\n" +
-	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"E\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"]\n" +
 	"\n" +
 	"FilesPiece\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"\r\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\x12\x16\n" +
+	"\x06yields\x18\x03 \x01(\bR\x06yields\"\r\n" +
 	"\vFilesStored\"F\n" +
 	"\vTunnelPiece\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x12\n" +
