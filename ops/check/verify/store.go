@@ -9,10 +9,7 @@ import (
 )
 
 func (s *taskChecks) store(ctx context.Context) error {
-	got, err := s.askStore(ctx, http.MethodGet, "/v2/store")
-	if err == nil && got.MaxResult <= 0 {
-		return errors.New("got no limit for results")
-	}
+	_, err := s.askStore(ctx, http.MethodGet, "/v2/store")
 	return err
 }
 
@@ -28,6 +25,9 @@ func (s *taskChecks) askStore(ctx context.Context, method, path string) (got api
 	a, err := s.want(ctx, http.StatusOK, &got, method, path, "")
 	if a.status == http.StatusNotFound {
 		return got, errEarlierRelease
+	}
+	if err == nil && got.MaxResult <= 0 {
+		return got, errors.New("got no limit for results")
 	}
 	return got, err
 }
