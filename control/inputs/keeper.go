@@ -25,8 +25,9 @@ const (
 	// ownMemory limits the memory for the uploads of one owner on this node, and allMemory that for all.
 	ownMemory = 128 << 20
 	allMemory = 256 << 20
-	// firstRoom is the memory with which an upload begins. It doubles up to the size of an object.
-	firstRoom = 64 << 10
+	// firstRoom is the memory with which an upload begins. It doubles up to smallRoom, and then becomes the
+	// size of an object at once. So the uploads that wait for memory hold little, and the others can end.
+	firstRoom, smallRoom = 64 << 10, 512 << 10
 	// memoryWithin is how long an upload waits for others to free their memory.
 	memoryWithin = 10 * time.Second
 	// deleteWithin limits each request that removes the objects of a failed upload.
@@ -137,6 +138,9 @@ func (u *Upload) Write(p []byte) (int, error) {
 
 func (u *Upload) grow() {
 	room := max(firstRoom, 2*cap(u.part))
+	if room > smallRoom {
+		room = objectstore.PartBytes
+	}
 	ctx, cancel := context.WithTimeout(u.ctx, memoryWithin)
 	defer cancel()
 	for pauses := (wait.Backoff{First: 10 * time.Millisecond, Longest: 200 * time.Millisecond}); !u.keeper.memory.Add(u.of.Owner, int64(room-cap(u.part))); {
