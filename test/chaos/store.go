@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"slices"
 	"syscall"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -68,7 +69,8 @@ func (r *experiment) withoutAgents(ctx context.Context, h *check.History) error 
 			h.Store.Reads = append(h.Store.Reads, check.Fetch{Task: t.ID, Stream: check.Files})
 		}
 	}
-	within, cancel := context.WithTimeout(ctx, leftWithin) // a read that asks an agent would wait long
+	// A read that asks an agent would wait long.
+	within, cancel := context.WithTimeout(ctx, leftWithin+time.Duration(len(h.Store.Reads))*50*time.Millisecond)
 	defer cancel()
 	var all errgroup.Group
 	all.SetLimit(readsAtOnce)

@@ -62,6 +62,15 @@ func TestResultsInAnObjectStore(t *testing.T) {
 		}
 	}
 
+	brief := c.Run(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("seq 100000"), Retention: api.Duration(2 * time.Second)})
+	if brief.Stored == nil {
+		t.Errorf("got no stored for %d bytes of output", brief.Stdout.Kept)
+	}
+	harness.Within(t, time.Minute, "the objects go with the task's record", func() bool {
+		names, err := s3.Names()
+		return err == nil && !slices.ContainsFunc(names, func(name string) bool { return strings.Contains(name, brief.ID) })
+	})
+
 	s3.Set(store.Hanging)
 	late := c.Await(t, c.Start(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("seq 100000")}).ID, 2*time.Minute)
 	if late.Stored == nil || *late.Stored || late.NotStoredBecause == "" {
@@ -76,15 +85,6 @@ func TestResultsInAnObjectStore(t *testing.T) {
 	}
 	s3.Set(store.Working)
 	awaitStored(late.ID)
-
-	brief := c.Run(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("seq 100000"), Retention: api.Duration(2 * time.Second)})
-	if brief.Stored == nil {
-		t.Errorf("got no stored for %d bytes of output", brief.Stdout.Kept)
-	}
-	harness.Within(t, time.Minute, "the objects go with the task's record", func() bool {
-		names, err := s3.Names()
-		return err == nil && !slices.ContainsFunc(names, func(name string) bool { return strings.Contains(name, brief.ID) })
-	})
 
 	agent := c.Agents()[0]
 	harness.Signal(t, agent.PID, syscall.SIGKILL)

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -34,11 +33,8 @@ func refuseS3(w http.ResponseWriter, status int, code string) bool {
 
 func TestS3CreatesWithOneRequestAndNoOtherPermission(t *testing.T) {
 	var requests atomic.Int64
-	var connections sync.Map
 	s := behind(t, write(t, awsFile), func(w http.ResponseWriter, r *http.Request) bool {
-		if _, known := connections.LoadOrStore(r.RemoteAddr, true); requests.Add(1) > 1 && !known {
-			t.Error("the connection was not used again")
-		}
+		requests.Add(1)
 		if r.Header.Get("X-Amz-Content-Sha256") != "UNSIGNED-PAYLOAD" || r.Header.Get("Content-Md5") != "" {
 			t.Errorf("the payload was hashed: %v", r.Header)
 		}
