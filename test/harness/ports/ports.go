@@ -17,8 +17,8 @@ const Size = 10
 // The blocks lie below the ports that the kernel gives to outgoing connections and below those that a dev cluster
 // chooses. A dev cluster derives its other ports from its HTTP port, so the clusters of two blocks start at different ports.
 const (
-	lowest = 10000
-	blocks = 99
+	lowest = 10090 // browsers refuse the port 10080
+	blocks = 90
 )
 
 // taken makes a process use the blocks in turn, so that late packets of one test do not reach the next.
