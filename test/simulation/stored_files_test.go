@@ -127,6 +127,7 @@ func TestTheLeaderDoesNotDisplaceACaller(t *testing.T) {
 		if s.send(20); reads.Load() == 0 {
 			c.T.Error("the leader has not tried to send the files")
 		}
+		c.Until(10*time.Second, "it runs with the caller's files", func() bool { return get(c, s.id).State == api.StateRunning })
 		s.send(0) // the attempt has them already
 		s.check(2, true)
 	})
