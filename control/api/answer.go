@@ -201,7 +201,7 @@ func (h *taskWriter) inline(ctx context.Context, t *task.Task, maxInline int64, 
 		ctx = within
 	}
 	for _, name := range []string{api.Stdout, api.Stderr} {
-		st := codec.StreamOf(t.Result, name)
+		st := t.Result.Stream(name)
 		data := codec.Beginning(st, maxInline)
 		if n := stream.Missing(st, maxInline); n > 0 {
 			fetched, err := h.output.Fetch(ctx, t, name, n)

@@ -83,7 +83,7 @@ func (h *outputHandler) raw(w http.ResponseWriter, r *http.Request) error {
 
 // finishedOutput serves the output of a finished task, from an offset or a range of it.
 func (h *outputHandler) finishedOutput(w http.ResponseWriter, r *http.Request, t *task.Task, name string, offset int64) error {
-	st := codec.StreamOf(t.Result, name)
+	st := t.Result.Stream(name)
 	etag := `"` + codec.HashOf(st) + `"`
 	describe(w.Header(), name, st)
 	w.Header().Set("ETag", etag)
@@ -209,14 +209,14 @@ func (h *outputHandler) followOutput(w http.ResponseWriter, r *http.Request, t *
 		return control.Flush()
 	})
 	now := h.state.Snapshot().Task(t.ID)
-	if err == nil && (now == nil || now.Result == nil || codec.StreamOf(now.Result, name).Kept != sent) {
+	if err == nil && (now == nil || now.Result == nil || now.Result.Stream(name).Kept != sent) {
 		err = io.ErrUnexpectedEOF // the output that was sent is not that of the final attempt
 	}
 	if err != nil {
 		h.log.InfoContext(r.Context(), "output ended early", "task", t.ID, "stream", name, "err", err)
 		panic(http.ErrAbortHandler)
 	}
-	describe(w.Header(), name, codec.StreamOf(now.Result, name))
+	describe(w.Header(), name, now.Result.Stream(name))
 	return nil
 }
 

@@ -127,7 +127,7 @@ func (h *v1Handler) answer(w http.ResponseWriter, r *http.Request, t *task.Task,
 func truncated(w http.ResponseWriter, result *task.Result) {
 	var cut []string
 	for _, name := range []string{api.Stdout, api.Stderr} {
-		if st := codec.StreamOf(result, name); st.Truncated {
+		if st := result.Stream(name); st.Truncated {
 			cut = append(cut, fmt.Sprintf("%s=%d", name, st.Bytes))
 		}
 	}

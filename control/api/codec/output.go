@@ -15,17 +15,6 @@ import (
 	"ecs/proto/api"
 )
 
-// StreamOf returns the stream of a result that the API calls name.
-func StreamOf(r *task.Result, name string) *task.Stream {
-	switch {
-	case name == api.Stderr:
-		return &r.Stderr
-	case name == api.OutputsTar:
-		return r.Outputs.Stream()
-	}
-	return &r.Stdout
-}
-
 // HashOf returns the hash of the stored bytes in hex. For empty output the replicated
 // state may have no hash.
 func HashOf(st *task.Stream) string {

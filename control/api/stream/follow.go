@@ -188,12 +188,12 @@ func waitForChange(ctx context.Context, over <-chan time.Time, changed <-chan st
 
 // complete reports whether all output of a finished task that can be had has been sent.
 func (f *follower) complete(t *task.Task) bool {
-	return f.hasKept(t) && (!f.attached || f.ended || f.at.offset >= codec.StreamOf(t.Result, f.stream).Bytes)
+	return f.hasKept(t) && (!f.attached || f.ended || f.at.offset >= t.Result.Stream(f.stream).Bytes)
 }
 
 // hasKept reports whether all stored output of a finished task has been sent.
 func (f *follower) hasKept(t *task.Task) bool {
-	return f.at.offset >= codec.StreamOf(t.Result, f.stream).Kept
+	return f.at.offset >= t.Result.Stream(f.stream).Kept
 }
 
 // read reads the attempt's output from the current position. It returns when the stream

@@ -99,7 +99,7 @@ func (r *Reader) Fetch(ctx context.Context, t *task.Task, name string, n int64) 
 	if err != nil {
 		return nil, err
 	}
-	st := codec.StreamOf(t.Result, name)
+	st := t.Result.Stream(name)
 	if int64(len(data)) != n || n == st.Kept && sha256.Sum256(data) != st.SHA256 {
 		return nil, fmt.Errorf("read %s of task %s: got %d bytes, but not the %d bytes that were recorded", name, t.ID, len(data), n)
 	}
@@ -109,12 +109,12 @@ func (r *Reader) Fetch(ctx context.Context, t *task.Task, name string, n int64) 
 // Check checks that the output of a finished task can be read, before the answer
 // starts with a status that can't be changed any more.
 func (r *Reader) Check(ctx context.Context, t *task.Task, name string) error {
-	if Missing(codec.StreamOf(t.Result, name), api.MaxInline) == 0 {
+	if Missing(t.Result.Stream(name), api.MaxInline) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, FetchTimeout)
 	defer cancel()
-	st := codec.StreamOf(t.Result, name)
+	st := t.Result.Stream(name)
 	got := false
 	// Read the last byte, because the replicated state has the first ones.
 	err := r.outputs.Output(ctx, t, name, st.Kept-1, 1, false, func(c Chunk) error {
@@ -135,7 +135,7 @@ func (r *Reader) Check(ctx context.Context, t *task.Task, name string) error {
 func Unavailable(t *task.Task, name string, err error) error {
 	switch {
 	case IsLost(err):
-		st := codec.StreamOf(t.Result, name)
+		st := t.Result.Stream(name)
 		return &api.Problem{Code: api.CodeOutputLost, Detail: err.Error(), Task: string(t.ID),
 			Lost: &api.LostOutput{Stream: name, Bytes: st.Bytes, Kept: st.Kept, SHA256: codec.HashOf(st)}}
 	case errors.Is(err, context.Canceled):
@@ -162,7 +162,7 @@ func (r *Reader) CopyRange(ctx context.Context, t *task.Task, name string, offse
 }
 
 func (r *Reader) copy(ctx context.Context, t *task.Task, name string, offset, n int64, checkHash bool, send func([]byte) error) error {
-	st := codec.StreamOf(t.Result, name)
+	st := t.Result.Stream(name)
 	end := st.Kept
 	if n >= 0 {
 		end = min(end, offset+n)
