@@ -33,7 +33,7 @@ func (r *Runner) collectToStore(cut context.Context) (task.Outputs, error) {
 	defer cancel()
 	job := upload.Files{From: r.container.handle, Paths: r.assigned.Spec.Outputs, Silence: collectTimeout,
 		Bytes: r.assigned.Spec.OutputsLimit(), Room: r.cfg.Spool.TarRoom()}
-	stored, waitedLong, err := r.upload.Files(uploading, job)
+	stored, final, err := r.upload.Files(uploading, job)
 	switch {
 	case err == nil || r.life.abandoned():
 		return stored, err
@@ -49,7 +49,7 @@ func (r *Runner) collectToStore(cut context.Context) (task.Outputs, error) {
 	if err == nil && (!kept.Truncated || limits.Bytes == job.Bytes && kept.Entries < limits.Entries) {
 		return kept, nil // the store would have no more
 	}
-	if !waitedLong && cut.Err() == nil {
+	if !final && cut.Err() == nil {
 		job.Room = 0
 		if stored, _, err := r.upload.Files(uploading, job); err == nil {
 			return stored, nil

@@ -35,28 +35,28 @@ type Files struct {
 	Room int64
 }
 
-// Files collects files into the store. The error is objectstore.ErrStalled, ErrUnusable, or one of
-// files.Collect. waitedLong then tells that waiting for the store would be of no further use.
-func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, waitedLong bool, err error) {
+// Files uploads a container's files as one tar. The error is objectstore.ErrStalled, ErrUnusable, or an error of
+// files.Collect. After an error, final is true if the store is unusable or was already given filesPatience.
+func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, final bool, err error) {
 	if a.broken != nil {
 		return task.Outputs{}, true, a.broken
 	}
 	turn := &turn{among: a.crowded}
 	defer turn.leave()
-	stored, waitedLong, err = a.tryFiles(ctx, f, turn)
+	stored, final, err = a.tryFiles(ctx, f, turn)
 	if errors.Is(err, errCrowded) {
 		// The upload begins again, because it must not hold one of the node's few buffers while it waits.
 		if err = turn.await(ctx); err == nil {
-			stored, waitedLong, err = a.tryFiles(ctx, f, turn)
+			stored, final, err = a.tryFiles(ctx, f, turn)
 		}
 	}
 	if err != nil {
 		a.failed(task.StreamOutputs, err)
 	}
-	return stored, waitedLong, err
+	return stored, final, err
 }
 
-func (a *Attempt) tryFiles(ctx context.Context, f Files, turn *turn) (stored task.Outputs, waitedLong bool, err error) {
+func (a *Attempt) tryFiles(ctx context.Context, f Files, turn *turn) (stored task.Outputs, final bool, err error) {
 	name := objectstore.NewName(task.StreamOutputs)
 	// The Writer outlives the time limit of the collection, after which Collect may still end the tar.
 	to := &sink{turn: turn, to: a.uploader.Writer(ctx, a.folder, name, 0), room: f.Room, silence: f.Silence}

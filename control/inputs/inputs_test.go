@@ -93,7 +93,7 @@ func TestRepeatedUploadsLeaveOnlyTheFirstCompleteOne(t *testing.T) {
 	err := w.keeper.stored(w.Snapshot().Task("t")).read(t.Context(), func(r *storedReader) error {
 		got, err := io.ReadAll(r)
 		if !bytes.Equal(got, content) {
-			t.Errorf("got %d other bytes back", len(got))
+			t.Errorf("read %d bytes that differ from the upload", len(got))
 		}
 		return err
 	})

@@ -43,7 +43,7 @@ func (cmd NoteStoredFiles) apply(c *change) Outcome {
 	return Outcome{}
 }
 
-// trackUnsupplied keeps the index behind Snapshot.Unsupplied up to date for a task that is stored.
+// trackUnsupplied updates the index behind Snapshot.Unsupplied after a task has been added or changed.
 func (c *change) trackUnsupplied(t *task.Task) {
 	switch {
 	case t.StoredFiles == nil:

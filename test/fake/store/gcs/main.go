@@ -1,7 +1,7 @@
 // Command gcs runs fake-gcs-server on loopback, with the bucket "results" in memory. It prints its URL,
 // and ends when its standard input does.
 //
-// It has a module of its own, which keeps the server's many dependencies out of that of ECS. It compiles
+// It has a module of its own, so that the server's many dependencies stay out of ECS's go.mod. It compiles
 // fastest while the modules that both use have the same versions.
 package main
 
