@@ -35,7 +35,16 @@ func (r *Roster) RequestLeave(ctx context.Context, id string, force bool) (strin
 	if r.cfg.Peers.Leads() {
 		return r.askNodeToLeave(ctx, id, force)
 	}
-	return askLeader(ctx, r.cfg.Peers, &ecsv1.LeaveRequest{Node: id, Force: force}, "ask the leader to make "+id+" leave")
+	detail, err := askLeader(ctx, r.cfg.Peers, &ecsv1.LeaveRequest{Node: id, Force: force}, "ask the leader to make "+id+" leave")
+	if err != nil || !force || id == r.cfg.Self.ID {
+		return detail, err
+	}
+	// With force, the leader may have removed the node already, and the caller must not find it here
+	// afterwards. The request has succeeded even if this node cannot catch up.
+	if err := r.cfg.Peers.Sync(ctx); err != nil {
+		r.cfg.Log.Warn("cannot synchronize with the leader after a request to leave", "member", id, "err", err)
+	}
+	return detail, nil
 }
 
 func askLeader(ctx context.Context, c *peer.Client, req *ecsv1.LeaveRequest, what string) (detail string, err error) {

@@ -397,5 +397,11 @@ func (n *Control) Drain(agent task.NodeID) (*task.Node, error) {
 	return n.server.Drain(context.Background(), agent, true)
 }
 
+// Forget removes a lost agent by force, as an admin does through this node.
+func (n *Control) Forget(agent task.NodeID) error {
+	_, err := n.server.RequestLeave(context.Background(), string(agent), true)
+	return err
+}
+
 // Ready reports whether the node's health check passes.
 func (n *Control) Ready() bool { return n.server.Health(context.Background()).Ready }

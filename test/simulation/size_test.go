@@ -185,6 +185,27 @@ func TestNodeThatWasTakenOutByForceStaysOutUntilItComesEmpty(t *testing.T) {
 	})
 }
 
+// A follower learns of a commit some time after the leader has answered it.
+func TestTheNodeThatRemovedAnAgentNoLongerListsIt(t *testing.T) {
+	simulation.Bubble(t, simulation.Options{}, func(c *simulation.Cluster) {
+		follower := c.Controls[0]
+		if follower == c.Leader() {
+			follower = c.Controls[1]
+		}
+		lost := c.Agents[0]
+		c.Kill(lost)
+		c.Until(time.Minute, "the agent is lost", func() bool { return follower.Snapshot().Node(lost.ID()).Status == task.Lost })
+
+		c.Net.Delay(c.Leader().Name(), follower.Name(), 20*time.Millisecond, 0)
+		if err := follower.Forget(lost.ID()); err != nil {
+			c.T.Fatal(err)
+		}
+		if n := follower.Snapshot().Node(lost.ID()); n != nil {
+			t.Errorf("got an agent that is %s right after its removal, want none", n.Status)
+		}
+	})
+}
+
 // An election is short, so a load balancer must not notice it. A permanently lost
 // majority makes the remaining nodes unready after 10 s, even if there are several of
 // them.
