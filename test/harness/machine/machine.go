@@ -55,7 +55,7 @@ func (m *Machine) remove() {
 	defer cancel()
 	if m.t.Failed() {
 		said, err := m.m.Journal(ctx)
-		m.t.Logf("the machine's journal (%v):\n%s", err, said)
+		m.t.Logf("--- the machine's journal (%v):\n%s", err, said)
 	}
 	if err := m.m.Remove(ctx); err != nil {
 		m.t.Error(err)

@@ -121,14 +121,18 @@ func (r *report) fail(id test) {
 }
 
 // lastMessages returns the first lines of a test's last messages, each after a line break. The reason
-// for a failure is hard to find otherwise, because the logs of a cluster's nodes follow it.
+// for a failure is hard to find otherwise, because the logs of a cluster's nodes follow it. Tests begin
+// such a log with "--- ", and it is left out here.
 func lastMessages(output string) string {
 	const mostMessages, mostLines = 8, 6
 	var messages []string
 	room := 0
 	for line := range strings.SplitSeq(output, "\n") {
-		if position.MatchString(line) {
-			messages, room = append(messages, ""), mostLines
+		if where := position.FindString(line); where != "" {
+			room = 0
+			if !strings.HasPrefix(line, where+"--- ") {
+				messages, room = append(messages, ""), mostLines
+			}
 		}
 		if room > 0 && strings.HasPrefix(line, " ") {
 			messages[len(messages)-1] += fmt.Sprintf("\n%.200s", line)

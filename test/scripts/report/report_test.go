@@ -51,7 +51,7 @@ func TestResultsOfGoTest(t *testing.T) {
 }
 
 func TestTheSummaryHasTheReasonWithoutTheLogsThatFollowIt(t *testing.T) {
-	tests := `func TestA(t *testing.T) { t.Error("got 1,\nwant 2"); t.Log("` + strings.Repeat(`a node's log\n`, 100) + `") }`
+	tests := `func TestA(t *testing.T) { t.Error("got 1,\nwant 2"); for i := 0; i < 12; i++ { t.Log("--- node.log\n` + strings.Repeat(`a node's log\n`, 100) + `") } }`
 	var out strings.Builder
 	follow(bytes.NewReader(events(t, tests)), newReport(&out))
 	_, summary, _ := strings.Cut(out.String(), "These have failed:")
