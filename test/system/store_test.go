@@ -6,11 +6,17 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"io"
+	"log"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -90,12 +96,41 @@ func TestResultsInAnObjectStore(t *testing.T) {
 	harness.Signal(t, agent.PID, syscall.SIGKILL)
 	defer c.Restart(t, agent) // it removes its containers when the cluster is taken down
 	harness.Within(t, 10*time.Second, "the agent is gone", func() bool { return !harness.Alive(agent.PID) })
+	unreliable, breaks := breakDownloads(t, c, 30<<20)
 	for id, want := range map[string]string{large: want, late.ID: late.Stdout.SHA256} {
-		if out, stderr, code := c.Ecsctl("logs", id); code != 0 || hexSum(out) != want {
+		if out, stderr, code := unreliable.Ecsctl("logs", id); code != 0 || hexSum(out) != want {
 			t.Errorf("logs of %s without its agent: got %d and %d bytes\n%s", id, code, len(out), stderr)
 		}
 	}
-	if out, stderr, code := c.Ecsctl("cp", large+":/out/f", "/dev/stdout"); code != 0 || hexSum(out) != want {
+	if out, stderr, code := unreliable.Ecsctl("cp", large+":/out/f", "/dev/stdout"); code != 0 || hexSum(out) != want {
 		t.Errorf("cp without the agent: got %d and %d bytes\n%s", code, len(out), stderr)
 	}
+	if n := breaks.Load(); n != 4 {
+		t.Errorf("%d answers broke off, want two for each download of 80 MiB, which continues where it broke", n)
+	}
+}
+
+// breakDownloads returns the cluster as it is seen through a proxy that closes the connection after so many
+// bytes of an answer, and counts how often it does that.
+func breakDownloads(t *testing.T, c *harness.Cluster, after int64) (*harness.Cluster, *atomic.Int64) {
+	t.Helper()
+	node, err := url.Parse(c.Endpoints[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	breaks := new(atomic.Int64)
+	proxy := httputil.NewSingleHostReverseProxy(node)
+	proxy.ErrorLog = log.New(io.Discard, "", 0)
+	proxy.ModifyResponse = func(r *http.Response) error {
+		if r.ContentLength > after {
+			breaks.Add(1)
+			r.Body = http.MaxBytesReader(nil, r.Body, after)
+		}
+		return nil
+	}
+	server := httptest.NewServer(proxy)
+	t.Cleanup(server.Close)
+	seen := *c
+	seen.Endpoints = []string{server.URL}
+	return &seen, breaks
 }
