@@ -54,7 +54,7 @@ const (
 
 // looks matches commands that change nothing. They are repeated until they print what the page
 // says, as an operator does who waits for something.
-var looks = regexp.MustCompile(`^(?:ecsctl (?:doctor|ps|logs|\S+ (?:ls|status|show|tokens|revoked))\b|curl |ls |systemctl is-active )`)
+var looks = regexp.MustCompile(`^(?:ecsctl (?:doctor|ps|logs|cluster upgrade status|\S+ (?:ls|status|show|tokens|revoked))\b|curl |ls |systemctl is-active )`)
 
 // waits matches the line in which ecsctl says why work has not begun yet. Only a busy machine prints it.
 var waits = regexp.MustCompile(`(?m)^ecsctl: (?:task|batch) \w+ waits: .*\n`)
