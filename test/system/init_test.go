@@ -40,7 +40,7 @@ func newMachine(t *testing.T, flags ...string) *machine {
 			t.Errorf("the control node: %v", err)
 		}
 		if t.Failed() {
-			t.Logf("the control node's log:\n%s", m.log.String())
+			t.Logf("--- the control node's log:\n%s", m.log.String())
 		}
 	})
 	return m

@@ -62,7 +62,7 @@ func (n *newAgent) stop() {
 		n.t.Errorf("the new agent: %v", err)
 	}
 	if n.t.Failed() {
-		n.t.Logf("the new agent's log:\n%s", n.log.String())
+		n.t.Logf("--- the new agent's log:\n%s", n.log.String())
 	}
 	n.proc = nil
 }

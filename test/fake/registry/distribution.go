@@ -61,7 +61,7 @@ auth: {htpasswd: {realm: test, path: %q}}
 	t.Cleanup(func() {
 		d.Stop()
 		if t.Failed() {
-			t.Log(d.said.String())
+			t.Logf("--- the registry's log\n%s", d.said.String())
 		}
 	})
 	for deadline := time.Now().Add(time.Minute); ; {

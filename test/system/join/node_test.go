@@ -120,7 +120,7 @@ func (n *node) stop() {
 		n.proc = nil
 	}
 	if n.t.Failed() {
-		n.t.Logf("the log of %s:\n%s", n.dir, n.log.String())
+		n.t.Logf("--- the log of %s:\n%s", n.dir, n.log.String())
 	}
 }
 
