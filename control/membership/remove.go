@@ -39,7 +39,7 @@ func (r *Roster) RequestLeave(ctx context.Context, id string, force bool) (strin
 	if err != nil || !force || id == r.cfg.Self.ID {
 		return detail, err
 	}
-	// With force, the leader may have removed the node already, and the caller must not find it here
+	// With force, the leader may have removed an agent already, and the caller must not find it here
 	// afterwards. The request has succeeded even if this node cannot catch up.
 	if err := r.cfg.Peers.Sync(ctx); err != nil {
 		r.cfg.Log.Warn("cannot synchronize with the leader after a request to leave", "member", id, "err", err)
