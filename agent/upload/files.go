@@ -3,7 +3,6 @@ package upload
 import (
 	"context"
 	"errors"
-	"runtime"
 	"time"
 
 	"ecs/agent/files"
@@ -18,10 +17,6 @@ const filesPatience = 10 * time.Minute
 // crowdedAtOnce is how many uploads with more than task.MaxOutputsEntries files run at the same time.
 // The names of a million files take 40 MB of memory.
 const crowdedAtOnce = 2
-
-// collectEvery is after how many bytes an upload collects the garbage of its requests. Go would wait until
-// there is as much of it as of the upload's buffers, so a long upload would need more memory than a short one.
-const collectEvery = 128 << 20
 
 // Files is the request to upload the files of a container whose program has ended.
 type Files struct {
@@ -119,7 +114,6 @@ type sink struct {
 	*turn
 	to      *objectstore.Writer
 	room    int64 // how much more the spool would take
-	sinceGC int   // bytes, see collectEvery
 	silence time.Duration
 	silent  *time.Timer // ends the collection; it does not run while the store is awaited
 }
@@ -136,9 +130,5 @@ func (s *sink) Reserve(n int64) bool {
 func (s *sink) Write(p []byte) (int, error) {
 	s.silent.Stop()
 	defer s.silent.Reset(s.silence)
-	if s.sinceGC += len(p); s.sinceGC >= collectEvery {
-		s.sinceGC = 0
-		runtime.GC()
-	}
 	return s.to.Write(p)
 }

@@ -27,7 +27,7 @@ const (
 // are safe for concurrent use.
 type Uploader struct {
 	slots   chan struct{} // one for each buffer in use
-	buffers sync.Pool
+	buffers bufferPool
 
 	mu      sync.Mutex
 	problem error     // why an upload was given up, if none has succeeded since
@@ -36,7 +36,7 @@ type Uploader struct {
 
 // NewUploader returns an Uploader.
 func NewUploader() *Uploader {
-	return &Uploader{slots: make(chan struct{}, uploadBuffers), buffers: sync.Pool{New: func() any { return new([storedPart]byte) }}}
+	return &Uploader{slots: make(chan struct{}, uploadBuffers)}
 }
 
 // Problem returns why the last upload was given up. It is nil if the store has accepted an object since.

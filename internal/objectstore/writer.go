@@ -48,15 +48,19 @@ func (u *Uploader) Writer(ctx context.Context, folder Folder, name string, offse
 	return w
 }
 
-// Write adds p to the stream. It blocks while the store is behind. The error is ErrStalled, or the
-// cause of the end of the context.
+// Write adds p to the stream. It blocks while the store is behind. The error is ErrStalled, the
+// cause of the end of the context, or a lack of memory.
 func (w *Writer) Write(p []byte) (n int, err error) {
 	for n < len(p) {
 		if w.buffer == nil {
 			if err := w.await(func() bool { return false }, w.uploader.slots); err != nil {
 				return n, err
 			}
-			w.buffer = w.uploader.buffers.Get().(*[storedPart]byte)
+			if w.buffer, err = w.uploader.buffers.get(); err != nil {
+				<-w.uploader.slots
+				w.cancel(err)
+				return n, err
+			}
 		}
 		room := BlockBytes - int(w.offset%BlockBytes)
 		copied := copy(w.buffer[w.filled:w.filled+room], p[n:])
@@ -97,7 +101,7 @@ func (w *Writer) send() error {
 }
 
 func (w *Writer) release(buffer *[storedPart]byte) {
-	w.uploader.buffers.Put(buffer)
+	w.uploader.buffers.put(buffer)
 	<-w.uploader.slots
 }
 

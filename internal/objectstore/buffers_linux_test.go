@@ -1,0 +1,27 @@
+package objectstore
+
+import (
+	"errors"
+	"testing"
+)
+
+// Linux fills memory with zeros if it was given back.
+func TestBuffersKeepTheirMemoryOnlyWhileAnUploadRuns(t *testing.T) {
+	var pool bufferPool
+	first, err1 := pool.get()
+	second, err2 := pool.get()
+	if err := errors.Join(err1, err2); err != nil || first == second {
+		t.Fatalf("got the error %v or the same buffer twice", err)
+	}
+	const last = storedPart - 1
+	first[last], second[last] = 1, 2
+	pool.put(second)
+	if again, err := pool.get(); err != nil || again != second || first[last] != 1 || second[last] != 2 {
+		t.Fatalf("got the error %v, or a new or empty buffer, want the spare one as it was", err)
+	}
+	pool.put(second)
+	pool.put(first)
+	if first[last] != 0 || second[last] != 0 {
+		t.Error("an idle pool keeps the memory of its buffers")
+	}
+}
