@@ -8,8 +8,8 @@ import (
 )
 
 // bufferPool reuses the buffers of uploads. They are outside Go's heap, because Go lets garbage grow to the
-// size of the live heap, so a long upload would need up to twice the memory of a short one. They are never
-// unmapped, because an HTTP client may still read the body of a request that was canceled.
+// size of the live heap, so a long upload would need up to twice the memory of a short one. They stay mapped
+// for the life of the process.
 type bufferPool struct {
 	mu    sync.Mutex
 	spare []*[storedPart]byte

@@ -1,9 +1,30 @@
 package objectstore
 
 import (
+	"context"
 	"errors"
 	"testing"
 )
+
+// accepting is a store that accepts every object and keeps none.
+type accepting struct{ Store }
+
+func (accepting) Create(context.Context, string, []byte) error { return nil }
+
+// The garbage collector cannot free a buffer that a Writer has not returned.
+func TestWritersReturnTheirBuffers(t *testing.T) {
+	u := NewUploader()
+	for name, end := range map[string]func(*Writer) error{
+		"Close":   (*Writer).Close,
+		"Discard": func(w *Writer) error { w.Discard(); return nil },
+	} {
+		w := u.Writer(t.Context(), Folder{Store: accepting{}}, "s", 0)
+		_, err := w.Write(make([]byte, PartBytes+1))
+		if err := errors.Join(err, end(w)); err != nil || u.buffers.inUse != 0 {
+			t.Errorf("after %s: got the error %v and %d buffers in use, want neither", name, err, u.buffers.inUse)
+		}
+	}
+}
 
 // Linux fills memory with zeros if it was given back.
 func TestBuffersKeepTheirMemoryOnlyWhileAnUploadRuns(t *testing.T) {
