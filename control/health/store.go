@@ -14,7 +14,10 @@ func (r *Reporter) checkObjectStore() (checks []api.Check, warnings []string) {
 	if !r.cfg.Objects.Enabled() {
 		return nil, nil
 	}
-	c := api.Check{Name: checkStore, OK: true, Detail: fmt.Sprintf("%d results wait on their agents", r.cfg.Copier.Waiting())}
+	c := api.Check{Name: checkStore, OK: true, Detail: "1 result waits on its agent"}
+	if waiting := r.cfg.Copier.Waiting(); waiting != 1 {
+		c.Detail = fmt.Sprintf("%d results wait on their agents", waiting)
+	}
 	if err := r.cfg.Monitor.Problem(); err != nil {
 		// The port for health checks needs no key, so the warning does not have the store's address.
 		warnings = []string{fmt.Sprintf("control node %s cannot use the object store, and %s (runbook: The object store fails)", r.cfg.Name, c.Detail)}

@@ -203,7 +203,9 @@ func TestResultWaitsOnItsAgentWhileTheStoreFails(t *testing.T) {
 				if status, _, _ := c.Client.Read(c.Leader(), before.ID, "outputs", ""); status != http.StatusServiceUnavailable {
 					t.Errorf("a result in the store: got %d, want 503, because it is not lost", status)
 				}
-				warns := func() bool { return strings.Contains(fmt.Sprint(c.Leader().Warnings()), "object store, and 1 results") }
+				warns := func() bool {
+					return strings.Contains(fmt.Sprint(c.Leader().Warnings()), "object store, and 1 result waits")
+				}
 				c.Until(time.Minute, "the leader warns", warns)
 				if !c.Leader().Ready() {
 					t.Error("the leader is not ready")

@@ -204,7 +204,7 @@ func (r *Reader) copy(ctx context.Context, t *task.Task, name string, offset, n 
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case IsLost(err), resumed == maxResumes, st.Stored != "": // reads from the store are repeated already
-			return fmt.Errorf("%s of task %s ends at byte %d of %d: %w", name, t.ID, next, end, cmp.Or(err, errors.New("the output ended early")))
+			return fmt.Errorf("%s of task %s cannot be read from byte %d of %d: %w", name, t.ID, next, end, cmp.Or(err, errors.New("the output ended early")))
 		}
 	}
 	return nil
