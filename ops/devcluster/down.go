@@ -63,7 +63,7 @@ func (c *cluster) down(ctx context.Context, grace time.Duration) error {
 		// The next attempt needs the cluster's record.
 		return errors.Join(
 			fmt.Errorf("containers or networks labelled ecs.cluster=%s may be left on the engine: %w", c.Name, err),
-			fmt.Errorf("once it answers, run `ecsctl dev down --dir %s` again", shellescape.Quote(c.dir)),
+			fmt.Errorf("once that is fixed, run `ecsctl dev down --dir %s` again", shellescape.Quote(c.dir)),
 			c.removeFiles(true))
 	}
 	if err := c.removeFiles(false); err != nil {

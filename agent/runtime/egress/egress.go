@@ -290,7 +290,7 @@ func Remove(ctx context.Context, c *client.Client, cluster string) (removed int,
 		}
 		for _, n := range found {
 			if err := c.NetworkRemove(ctx, n.ID); err != nil && !errdefs.IsNotFound(err) {
-				return fmt.Errorf("remove network %s: %w", n.Name, err)
+				return removalError(n.Name, err)
 			}
 			removed++
 		}
@@ -299,6 +299,15 @@ func Remove(ctx context.Context, c *client.Client, cluster string) (removed int,
 		return err
 	})
 	return removed, err
+}
+
+// removalError adds the remedy if the engine says that a network is in use. The engine can lose count of a
+// network's endpoints, and counts them again only when it starts (moby/moby issue 42119).
+func removalError(name string, err error) error {
+	if strings.Contains(err.Error(), "has active endpoints") {
+		return fmt.Errorf("remove network %s: %w; remove the containers that `docker network inspect %[1]s` lists, or restart Docker Engine if it lists none", name, err)
+	}
+	return fmt.Errorf("remove network %s: %w", name, err)
 }
 
 func listNetworks(ctx context.Context, c *client.Client, cluster string) ([]network.Summary, error) {

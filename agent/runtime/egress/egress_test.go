@@ -218,3 +218,16 @@ func TestOnlyAMissingTableIsALossOfTheEnginesRules(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyANetworkInUseAsksForARestartOfTheEngine(t *testing.T) {
+	for answer, want := range map[string]bool{
+		"error while removing network: network ecs-1 id e480 has active endpoints": true,
+		"context deadline exceeded": false,
+	} {
+		cause := errors.New(answer)
+		err := removalError("ecs-1", cause)
+		if got := strings.Contains(err.Error(), "inspect ecs-1` lists, or restart Docker Engine"); got != want || !errors.Is(err, cause) {
+			t.Errorf("got %q, want the engine's answer, with the remedy: %t", err, want)
+		}
+	}
+}
