@@ -39,8 +39,9 @@ func (r *Roster) RequestLeave(ctx context.Context, id string, force bool) (strin
 	if err != nil || !force || id == r.cfg.Self.ID {
 		return detail, err
 	}
-	// With force, the leader may have removed an agent already, and the caller must not find it here
-	// afterwards. The request has succeeded even if this node cannot catch up.
+	// With force, the leader removes a lost agent at once. This node waits until it has applied that change, so
+	// that the caller's next read no longer shows the agent. If the wait fails, the agent is still removed, so
+	// the caller gets no error.
 	if err := r.cfg.Peers.Sync(ctx); err != nil {
 		r.cfg.Log.Warn("cannot synchronize with the leader after a request to leave", "member", id, "err", err)
 	}

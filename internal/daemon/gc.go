@@ -22,7 +22,8 @@ const (
 
 // heapPercent is the part of a memory limit that Go may fill before it collects garbage more
 // often. The rest is for the kernel's cache of this process's files, and for the buffers of uploads
-// to an object store, which Go does not count. Below a limit of 640 MiB it may be too small for them.
+// to an object store, which Go does not count. Those take up to 64 MiB, so they fit only if the
+// limit is at least 640 MiB.
 const heapPercent = 90
 
 // respectMemoryLimit tells Go's collector the memory limit of this process's cgroup, such as the

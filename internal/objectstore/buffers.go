@@ -7,9 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bufferPool reuses the buffers of uploads. They are outside Go's heap, because Go lets garbage grow to the
-// size of the live heap, so a long upload would need up to twice the memory of a short one. They stay mapped
-// for the life of the process.
+// bufferPool reuses the buffers of uploads. It allocates them with mmap, and never unmaps them.
+//
+// Go collects garbage when the heap has doubled. If the buffers were in the heap, a long upload would pile up
+// as much garbage as they are large, and would need more memory than a short upload.
 type bufferPool struct {
 	mu    sync.Mutex
 	spare []*[storedPart]byte
@@ -32,7 +33,8 @@ func (p *bufferPool) get() (*[storedPart]byte, error) {
 	return buffer, nil
 }
 
-// put takes a buffer back. When none is in use, the kernel gets the memory of all of them.
+// put returns a buffer to the pool. If no buffer is in use any more, it tells the kernel to free their pages,
+// so that an idle process does not hold that memory.
 func (p *bufferPool) put(buffer *[storedPart]byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -11,7 +11,7 @@ type accepting struct{ Store }
 
 func (accepting) Create(context.Context, string, []byte) error { return nil }
 
-// The garbage collector cannot free a buffer that a Writer has not returned.
+// The buffers are outside Go's heap, so one that a Writer does not return to the pool is leaked for good.
 func TestWritersReturnTheirBuffers(t *testing.T) {
 	u := NewUploader()
 	for name, end := range map[string]func(*Writer) error{
@@ -26,7 +26,7 @@ func TestWritersReturnTheirBuffers(t *testing.T) {
 	}
 }
 
-// Linux fills memory with zeros if it was given back.
+// After MADV_DONTNEED, Linux reads a page as zeros. That shows the test whether a buffer's pages were freed.
 func TestBuffersKeepTheirMemoryOnlyWhileAnUploadRuns(t *testing.T) {
 	var pool bufferPool
 	first, err1 := pool.get()

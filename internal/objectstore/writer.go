@@ -48,8 +48,8 @@ func (u *Uploader) Writer(ctx context.Context, folder Folder, name string, offse
 	return w
 }
 
-// Write adds p to the stream. It blocks while the store is behind. The error is ErrStalled, the
-// cause of the end of the context, or a lack of memory.
+// Write adds p to the stream. It blocks while the store is behind. It fails with ErrStalled, with
+// context.Cause if the context has ended, or if it cannot allocate a buffer.
 func (w *Writer) Write(p []byte) (n int, err error) {
 	for n < len(p) {
 		if w.buffer == nil {

@@ -121,8 +121,8 @@ func (r *report) fail(id test) {
 }
 
 // lastMessages returns the first lines of a test's last messages, each after a line break. The reason
-// for a failure is hard to find otherwise, because the logs of a cluster's nodes follow it. Tests begin
-// such a log with "--- ", and it is left out here.
+// for a failure is hard to find otherwise, because the logs of a cluster's nodes follow it. Tests mark
+// those logs with the prefix "--- ", and lastMessages skips them.
 func lastMessages(output string) string {
 	const mostMessages, mostLines = 8, 6
 	var messages []string
