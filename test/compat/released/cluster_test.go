@@ -5,8 +5,6 @@ package released
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -20,8 +18,6 @@ import (
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/client"
 
-	"ecs/internal/pki"
-	"ecs/internal/pki/clusterfiles"
 	"ecs/ops/devcluster"
 	"ecs/proto/api"
 	"ecs/test/harness/lock"
@@ -47,6 +43,7 @@ func TestKilledClusterGoesOn(t *testing.T) {
 func goOn(t *testing.T, r release, programs string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
+	events := receiveWebhooks(t)
 	c := revive(t, r, programs)
 	c.untilReady(ctx, t)
 	c.checkTasks(ctx, t)
@@ -56,10 +53,19 @@ func goOn(t *testing.T, r release, programs string) {
 		c.checkContexts(t)
 	}
 	if r.has(backupFile) {
-		c.ecsctl(t, "cluster", "backup", "test", r.path(backupFile), "--key", r.path(backupKey))
+		c.ecsctl(t, "cluster", "backup", "test", c.backup, "--key", c.backupKey)
 	}
 	c.checkUnfinished(ctx, t)
 	c.checkWaiting(ctx, t)
+	if r.has(batchesFile) {
+		c.checkBatches(ctx, t)
+		c.checkWebhooks(ctx, t, events)
+	}
+	if r.has(e2bFile) {
+		c.checkE2BToken(ctx, t)
+		c.checkE2B(t)
+	}
+	c.checkCopied(ctx, t)
 	c.ecsctl(t, "dev", "add", "--dir", c.dir, "--agents", "1")
 	c.ecsctl(t, "dev", "status", "--dir", c.dir)
 	c.ecsctl(t, "dev", "remove", "--dir", c.dir, "a3")
@@ -91,11 +97,12 @@ func demoImage(ctx context.Context, t *testing.T) {
 // revived is the killed cluster with daemons of this version.
 type revived struct {
 	devRecord
-	from          release
-	by            time.Duration // added to all its times
-	dir, programs string
-	daemons       map[string]*exec.Cmd
-	client        *api.Client
+	from              release
+	by                time.Duration // added to all its times
+	dir, programs     string
+	backup, backupKey string // paths
+	daemons           map[string]*exec.Cmd
+	client            *api.Client
 }
 
 // build makes the programs of this version, and gives their directory.
@@ -120,8 +127,13 @@ func revive(t *testing.T, r release, programs string) *revived {
 	}
 	addresses := relocate(t, c.dir, contexts...)
 	c.devRecord = readCluster(t, c.dir)
-	if c.expired(t) {
+	c.backup, c.backupKey = r.path(backupFile), r.path(backupKey)
+	if !c.certified(t) {
+		authority := c.renewAuthority(t)
 		c.certify(t)
+		if r.has(backupFile) {
+			c.renewBackup(t, authority)
+		}
 	}
 	var endpoints []string
 	for _, n := range c.Nodes {
@@ -144,37 +156,6 @@ func revive(t *testing.T, r release, programs string) *revived {
 		c.start(t, n.Name, "ecs-"+n.Role, "config")
 	}
 	return c
-}
-
-// expired reports whether the certificates of the nodes end within an hour. They are valid for
-// one year, and the cluster's authority for ten.
-func (c *revived) expired(t *testing.T) bool {
-	t.Helper()
-	dir := filepath.Join(c.dir, c.Nodes[0].Name)
-	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, clusterfiles.NodeCert), filepath.Join(dir, clusterfiles.NodeKey))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return time.Until(pair.Leaf.NotAfter) < time.Hour
-}
-
-// certify gives every node a new certificate of the cluster's own authority.
-func (c *revived) certify(t *testing.T) {
-	t.Helper()
-	ca, err := clusterfiles.OpenCA(c.dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range c.Nodes {
-		dir, id := filepath.Join(c.dir, n.Name), pki.Identity{Cluster: c.Cluster, Role: pki.Role(n.Role), ID: n.ID}
-		err := errors.Join(os.Remove(filepath.Join(dir, clusterfiles.NodeCert)), os.Remove(filepath.Join(dir, clusterfiles.NodeKey)))
-		if err == nil {
-			err = clusterfiles.IssueNode(ca, id, dir, []string{"127.0.0.1"}, time.Now(), time.Hour)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 }
 
 var address = regexp.MustCompile(`127\.0\.0\.1:\d+`)

@@ -21,7 +21,8 @@ import (
 func TestGoClientKeepsItsNames(t *testing.T) {
 	now := make(map[string]*types.Package) // by the file with a release's names
 	for file, path := range map[string]string{"api.export": "ecs/proto/api", "attach.export": "ecs/proto/api/attach"} {
-		found, err := packages.Load(&packages.Config{Mode: packages.NeedName | packages.NeedTypes | packages.NeedImports | packages.NeedDeps}, path)
+		// NeedSyntax reads this package from its source, so that Go's test cache notices a change of it.
+		found, err := packages.Load(&packages.Config{Mode: packages.NeedName | packages.NeedTypes | packages.NeedSyntax}, path)
 		if err != nil || len(found) != 1 || len(found[0].Errors) > 0 {
 			t.Fatalf("load %s: %v %v", path, found, err)
 		}

@@ -6,8 +6,6 @@ import (
 	"archive/tar"
 	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -41,6 +39,10 @@ func (c *revived) checkTasks(ctx context.Context, t *testing.T) {
 				delete(task, field)
 			}
 		}
+		if task["stored"] == false { // see checkCopied
+			delete(task, "stored")
+			delete(task, "not_stored_because")
+		}
 		for _, fault := range lost(fmt.Sprint(task["id"]), task, asJSON(t, page.Tasks[i])) {
 			t.Error(fault)
 		}
@@ -56,10 +58,13 @@ func parseMoment(quoted []byte) (at time.Time) {
 	return at
 }
 
-// lastMoment returns the latest time in a JSON text.
+// pastMoment leaves out deadlines, which lie in the future.
+var pastMoment = regexp.MustCompile(`"(?:submitted_at|started|finished_at)": *(` + moment.String() + `)`)
+
+// lastMoment returns the time of the latest event in a JSON text.
 func lastMoment(text []byte) (last time.Time) {
-	for _, quoted := range moment.FindAll(text, -1) {
-		if at := parseMoment(quoted); at.After(last) {
+	for _, match := range pastMoment.FindAllSubmatch(text, -1) {
+		if at := parseMoment(match[1]); at.After(last) {
 			last = at
 		}
 	}
@@ -83,27 +88,57 @@ func (c *revived) checkKeys(ctx context.Context, t *testing.T) {
 		ids[task.IdempotencyKey] = task.ID
 	}
 	for key, body := range readJSON[map[string]json.RawMessage](t, c.from, "requests.json") {
-		r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+c.Nodes[0].HTTP+"/v2/tasks", bytes.NewReader(body))
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.SetBasicAuth(c.Key, c.Secret)
-		r.Header.Set("Content-Type", "application/json")
-		r.Header.Set("Idempotency-Key", key)
-		resp, err := http.DefaultClient.Do(r)
-		if err != nil {
-			t.Fatal(err)
-		}
-		answer, err := io.ReadAll(resp.Body)
-		resp.Body.Close()
-		var task api.Task
-		if err != nil || json.Unmarshal(answer, &task) != nil || ids[key] == "" || task.ID != ids[key] {
-			t.Errorf("key %s: got %s %s, want task %q", key, resp.Status, answer, ids[key])
-		}
+		c.repeat(ctx, t, "/v2/tasks", "application/json", key, body, ids[key])
 	}
 }
 
-// checkOutput reads all output, from the replicated state and from the agents.
+// repeat submits a task or a batch again, and expects the id that the release gave it.
+func (c *revived) repeat(ctx context.Context, t *testing.T, path, mediaType, key string, body []byte, id string) {
+	t.Helper()
+	status, answer := c.request(ctx, t, http.MethodPost, path, body, http.Header{"Content-Type": {mediaType}, "Idempotency-Key": {key}})
+	var got struct{ ID string }
+	if json.Unmarshal(answer, &got) != nil || id == "" || got.ID != id {
+		t.Errorf("key %s: got %d %s, want the id %q", key, status, answer, id)
+	}
+}
+
+// request sends exactly these bytes, which the Go client of this version might encode differently.
+func (c *revived) request(ctx context.Context, t *testing.T, method, path string, body []byte, header http.Header) (status int, answer []byte) {
+	t.Helper()
+	r, err := http.NewRequestWithContext(ctx, method, "http://"+c.Nodes[0].HTTP+path, bytes.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header = header
+	r.SetBasicAuth(c.Key, c.Secret)
+	resp, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if answer, err = io.ReadAll(resp.Body); err != nil {
+		t.Fatal(err)
+	}
+	return resp.StatusCode, answer
+}
+
+// checkCopied waits until the object store has the results that the release had to leave on an agent.
+func (c *revived) checkCopied(ctx context.Context, t *testing.T) {
+	t.Helper()
+	for _, task := range readJSON[[]api.Task](t, c.from, "tasks.json") {
+		if task.Stored == nil {
+			continue
+		}
+		until(ctx, t, func() string {
+			if now, err := c.client.Get(ctx, task.ID); err != nil || now.Stored == nil || !*now.Stored {
+				return fmt.Sprintf("the result of %s is not in the object store: %v", task.IdempotencyKey, err)
+			}
+			return ""
+		})
+	}
+}
+
+// checkOutput reads all output, from the replicated state, the agents and the object store.
 func (c *revived) checkOutput(ctx context.Context, t *testing.T) {
 	t.Helper()
 	check := func(what string, r io.ReadCloser, err error, sum string) {
@@ -112,11 +147,7 @@ func (c *revived) checkOutput(ctx context.Context, t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 			return
 		}
-		defer r.Close()
-		h := sha256.New()
-		if _, err := io.Copy(h, r); err != nil || hex.EncodeToString(h.Sum(nil)) != sum {
-			t.Errorf("%s: got SHA-256 %x, want %s: %v", what, h.Sum(nil), sum, err)
-		}
+		checkContent(t, what, r, sum)
 	}
 	for _, task := range readJSON[[]api.Task](t, c.from, "tasks.json") {
 		for name, stream := range map[string]*api.Stream{api.Stdout: task.Stdout, api.Stderr: task.Stderr} {

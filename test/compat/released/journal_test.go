@@ -11,27 +11,24 @@ import (
 	"ecs/proto/api"
 )
 
-// The agents' journals must have a record for every task that was running.
-func TestJournalsOpenWhole(t *testing.T) {
-	each(t, func(t *testing.T, r release) {
-		var got, want []string
-		for _, task := range readJSON[[]api.Task](t, r, "tasks.json") {
-			if task.State == api.StateRunning {
-				want = append(want, task.ID+" of "+task.Owner)
-			}
+// checkJournals expects a record in the agents' journals for every task that was running.
+func (r release) checkJournals(t *testing.T, dir string) {
+	var got, want []string
+	for _, task := range readJSON[[]api.Task](t, r, "tasks.json") {
+		if task.State == api.StateRunning {
+			want = append(want, task.ID+" of "+task.Owner)
 		}
-		dir := r.unpack(t)
-		for _, name := range []string{"a1", "a2"} {
-			_, left := openJournal(t, filepath.Join(dir, name, "data"))
-			for _, record := range left.Records {
-				got = append(got, string(record.AttemptID.Task)+" of "+record.Owner)
-			}
+	}
+	for _, name := range []string{"a1", "a2"} {
+		_, left := openJournal(t, filepath.Join(dir, name, "data"))
+		for _, record := range left.Records {
+			got = append(got, string(record.AttemptID.Task)+" of "+record.Owner)
 		}
-		slices.Sort(got)
-		if slices.Sort(want); len(want) == 0 || !slices.Equal(got, want) {
-			t.Errorf("got records for %q, want %q", got, want)
-		}
-	})
+	}
+	slices.Sort(got)
+	if slices.Sort(want); len(want) == 0 || !slices.Equal(got, want) {
+		t.Errorf("got records for %q, want %q", got, want)
+	}
 }
 
 func openJournal(t *testing.T, data string) (*journal.Journal, journal.Left) {

@@ -20,6 +20,16 @@ func each(t *testing.T, test func(*testing.T, release)) {
 	releases.Each(t, func(t *testing.T, r releases.Release) { test(t, release(r)) })
 }
 
+// eachWith runs a subtest for every release that has a file.
+func eachWith(t *testing.T, file string, test func(*testing.T, release)) {
+	t.Helper()
+	for _, r := range releases.All() {
+		if r := release(r); r.has(file) {
+			t.Run(r.Commit, func(t *testing.T) { test(t, r) })
+		}
+	}
+}
+
 // A folder that is missing in the list of releases would never be tested.
 func TestEveryRecordedReleaseIsListed(t *testing.T) {
 	found, err := filepath.Glob(filepath.Join("testdata", "*", openAPI))
@@ -53,14 +63,15 @@ func readJSON[T any](t *testing.T, r release, name string) (v T) {
 	return v
 }
 
-// unpack returns a directory with the files of the killed cluster.
+// unpack returns a directory with the files of the killed cluster. They get the current time, because
+// an agent deletes output whose files are older than its retention.
 func (r release) unpack(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "dev")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command("tar", "-xzSf", r.path("cluster-killed.tar.gz"), "-C", dir).CombinedOutput(); err != nil {
+	if out, err := exec.Command("tar", "-xzSmf", r.path("cluster-killed.tar.gz"), "-C", dir).CombinedOutput(); err != nil {
 		t.Fatalf("unpack the killed cluster: %v\n%s", err, out)
 	}
 	return dir

@@ -7,7 +7,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -18,6 +17,7 @@ import (
 
 	"ecs/control/api"
 	"ecs/control/auth"
+	"ecs/control/batch"
 	"ecs/control/replica"
 	"ecs/control/state"
 	"ecs/internal/access"
@@ -25,16 +25,18 @@ import (
 	"ecs/internal/pki/seal"
 	"ecs/internal/telemetry"
 	"ecs/ops/backup"
+	ecsv1 "ecs/proto/ecs/v1"
 )
 
 // fewestTasks is how many tasks every tasks.json has at least. It makes sure that an empty list
 // is not accepted.
 const fewestTasks = 20
 
-// The snapshot, the backup and the three logs were saved while the cluster's state did not change.
+// The snapshot, the backup, the journals and the three logs were saved while the cluster's state did not change.
 func TestRecordOpensWhole(t *testing.T) {
 	each(t, func(t *testing.T, r release) {
 		dir := r.unpack(t)
+		t.Run("journals", func(t *testing.T) { r.checkJournals(t, dir) })
 		t.Run("snapshot", func(t *testing.T) { r.checkSnapshot(t, r.read(t, "cluster.snapshot"), dir) })
 		if r.has(backupFile) {
 			t.Run("backup", func(t *testing.T) { r.checkBackup(t, dir) })
@@ -109,14 +111,25 @@ func (r release) checkRecord(t *testing.T, sn *state.Snapshot, dir string) {
 	if len(want) < fewestTasks {
 		t.Fatalf("tasks.json has %d tasks, want at least %d", len(want), fewestTasks)
 	}
-	for _, fault := range lost("", want, listed(t, sn, dir)) {
-		t.Error(fault)
+	answers := make(map[string]any)
+	if r.has(answersFile) {
+		answers = readJSON[map[string]any](t, r, answersFile)
+	}
+	answers["/v2/tasks?limit=1000&owner=*"] = map[string]any{"tasks": want}
+	get := serve(t, sn, dir)
+	for path, want := range answers {
+		for _, fault := range lost(path, want, get(path)) {
+			t.Error(fault)
+		}
 	}
 }
 
-// listed returns the answer of GET /v2/tasks for a restored state and the key in the
+// answersFile has the release's answers about batches and webhooks, by the path of the request.
+const answersFile = "answers.json"
+
+// serve returns a function that answers GET requests from a restored state, for the key in the
 // cluster's htpasswd file.
-func listed(t *testing.T, sn *state.Snapshot, dir string) []any {
+func serve(t *testing.T, sn *state.Snapshot, dir string) func(path string) any {
 	t.Helper()
 	file, err := auth.NewHtpasswd(filepath.Join(dir, "htpasswd"))
 	if err != nil {
@@ -130,20 +143,22 @@ func listed(t *testing.T, sn *state.Snapshot, dir string) []any {
 	if err != nil {
 		t.Fatal(err)
 	}
+	log := slog.New(slog.DiscardHandler)
+	noTries := func(context.Context, []string) map[string]*ecsv1.DeliveryTries { return nil }
 	handler := api.New(api.Config{Reader: still{sn}, Auth: auth.NewKeyring(file, access.Admin, nil), Sealer: box,
-		Log: slog.New(slog.DiscardHandler), Stats: telemetry.Discard()})
-	defer handler.Close()
+		Batches: batch.New(nil, nil, box, log), Webhooks: api.Webhooks{Tries: noTries}, Log: log, Stats: telemetry.Discard()})
+	t.Cleanup(handler.Close)
 	cluster := readCluster(t, dir)
-	r := httptest.NewRequest(http.MethodGet, "/v2/tasks?limit=1000&owner=*", nil)
-	r.SetBasicAuth(cluster.Key, cluster.Secret)
-	w := httptest.NewRecorder()
-	handler.ServeHTTP(w, r)
-	body, err := io.ReadAll(w.Body)
-	var page struct{ Tasks []any }
-	if err != nil || w.Code != http.StatusOK || json.Unmarshal(body, &page) != nil {
-		t.Fatalf("list the tasks: %d %s %v", w.Code, body, err)
+	return func(path string) (answer any) {
+		r := httptest.NewRequest(http.MethodGet, path, nil)
+		r.SetBasicAuth(cluster.Key, cluster.Secret)
+		w := httptest.NewRecorder()
+		handler.ServeHTTP(w, r)
+		if err := json.Unmarshal(w.Body.Bytes(), &answer); err != nil || w.Code != http.StatusOK {
+			t.Fatalf("GET %s: %d %s %v", path, w.Code, w.Body, err)
+		}
+		return answer
 	}
-	return page.Tasks
 }
 
 // still is a Reader of a state that does not change.

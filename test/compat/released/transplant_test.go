@@ -3,16 +3,19 @@
 package released
 
 import (
+	"errors"
+	"log/slog"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	wal "github.com/hashicorp/raft-wal"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"ecs/control/replica/storage"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -22,15 +25,22 @@ import (
 // changes.
 func transplant(t *testing.T, data string, by time.Duration, addresses map[string]string) {
 	t.Helper()
-	log, err := wal.Open(filepath.Join(data, "raft", "wal"))
+	// Package storage verifies the release's checksums, and writes those of the changed entries.
+	dir, err := storage.Lock(filepath.Join(data, "raft"), storage.Options{Log: slog.New(slog.DiscardHandler), RaftLog: hclog.NewNullLogger(),
+		Fail: func(err error) { t.Error(err) }})
 	if err != nil {
 		t.Fatal(err)
 	}
+	stores, err := dir.Open()
+	if err != nil {
+		t.Fatal(errors.Join(err, dir.Unlock()))
+	}
 	defer func() {
-		if err := log.Close(); err != nil {
+		if err := errors.Join(stores.Close(), dir.Unlock()); err != nil {
 			t.Error(err)
 		}
 	}()
+	log := stores.Log
 	first, errFirst := log.FirstIndex()
 	last, errLast := log.LastIndex()
 	if errFirst != nil || errLast != nil || last == 0 {
@@ -70,7 +80,7 @@ func transplant(t *testing.T, data string, by time.Duration, addresses map[strin
 }
 
 // move adds a duration to every time in a message: the integers in nanoseconds that are
-// named now, at or something_at.
+// named now, at, moved_deadline or something_at.
 func move(m protoreflect.Message, by time.Duration) {
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		name := string(f.Name())
@@ -82,7 +92,7 @@ func move(m protoreflect.Message, by time.Duration) {
 			}
 		case f.Message() != nil && !f.IsList():
 			move(v.Message(), by)
-		case f.Kind() == protoreflect.Int64Kind && (name == "now" || name == "at" || strings.HasSuffix(name, "_at")):
+		case f.Kind() == protoreflect.Int64Kind && (name == "now" || name == "at" || name == "moved_deadline" || strings.HasSuffix(name, "_at")):
 			m.Set(f, protoreflect.ValueOfInt64(v.Int()+int64(by)))
 		}
 		return true

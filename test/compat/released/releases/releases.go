@@ -8,15 +8,17 @@ import "testing"
 type Release struct {
 	Commit     string // also the name of its folder in test/compat/released/testdata
 	LogVersion uint32 // the newest log version that it knows
-	// Lacks are the files of later releases' folders that it could not write yet.
+	// Lacks are the files that only later releases have: in their folders, in their killed clusters, or among their programs.
 	Lacks []string
 }
 
 // All returns the releases, the oldest first.
 func All() []Release {
+	sinceThird := []string{"answers.json", "batch-requests.json", "e2b.json", "ecs.descriptor", "python.names", "objects", "ecs-helper"}
 	return []Release{
-		{Commit: "3cfa8d8", LogVersion: 2, Lacks: []string{"cluster.backup", "contexts.yaml"}},
-		{Commit: "7d91bcc", LogVersion: 6},
+		{Commit: "3cfa8d8", LogVersion: 2, Lacks: append([]string{"cluster.backup", "contexts.yaml"}, sinceThird...)},
+		{Commit: "7d91bcc", LogVersion: 6, Lacks: sinceThird},
+		{Commit: "42028db9", LogVersion: 7},
 	}
 }
 

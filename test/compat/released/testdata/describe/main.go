@@ -1,5 +1,5 @@
 // Command describe prints the keys, join tokens, revoked certificates and nodes of the snapshot
-// on its standard input. The script test/released/record builds it in the tree of a release, so
+// on its standard input. The script test/compat/released/record builds it in the tree of a release, so
 // that the result is what that release reads.
 package main
 
