@@ -18,6 +18,7 @@ import (
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/version"
+	"ecs/test/compat/released/releases"
 )
 
 // With -add the test also writes a log and a snapshot of this version. Existing files are
@@ -62,6 +63,11 @@ func TestOldLogsGiveTheSameState(t *testing.T) {
 
 func writeReplay(t *testing.T, name string) string {
 	t.Helper()
+	for _, r := range releases.All() {
+		if version.Log <= r.LogVersion {
+			t.Fatalf("log version %d was released in %s, so its samples are final: raise version.Log, as docs/compatibility.md describes", r.LogVersion, r.Commit)
+		}
+	}
 	m := newModel(t, 1)
 	m.apply(m.w.sn(), []state.Command{state.UseLogVersion{LogVersion: version.Log, Version: "test"}}) // like a new cluster
 	for range 400 {

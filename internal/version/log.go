@@ -17,4 +17,7 @@ package version
 //	7  tasks have a pull policy and a tar of files; the log decides on the ceilings of a new task;
 //	   batches; webhooks; links to the dashboard; tasks with exec or idle; deadlines can be moved;
 //	   results and files in an object store, with max_outputs and a ceiling on results
+//
+// All of these are released, and so cannot change. A new stored field, a new command or another effect of
+// an entry needs the next number. The one in log_next.go then rises too.
 const Log = 7
