@@ -34,14 +34,7 @@ func (c *cluster) upgradeAgents(t *testing.T, l *load, p programs) {
 	if err != nil {
 		t.Fatalf("run a task on %s: %v", n.Name, err)
 	}
-	if err := n.daemon.Signal(syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
-	<-n.daemon.ended
-	n.runs = p
-	if n.daemon, err = n.launch("ecs-agent", "config.yaml", "daemon.log"); err == nil {
-		err = n.ready(ctx)
-	}
+	err = n.replaceAgent(ctx, p)
 	ended, errWait := client.Wait(ctx, running.ID)
 	if err := errors.Join(err, errWait); err != nil {
 		t.Fatalf("adopt the tasks of %s: %v", n.Name, err)
@@ -50,4 +43,19 @@ func (c *cluster) upgradeAgents(t *testing.T, l *load, p programs) {
 		t.Errorf("a task that ran while its agent was upgraded ended as %s (%s) after %d attempts, want 1", ended.Outcome, ended.Reason, len(ended.Attempts))
 	}
 	l.so(func() { l.results[ended.ID] = ended })
+}
+
+// replaceAgent kills an agent and starts that of another version, which finds its containers running.
+func (n *node) replaceAgent(ctx context.Context, p programs) error {
+	if err := n.daemon.Signal(syscall.SIGKILL); err != nil {
+		return err
+	}
+	<-n.daemon.ended
+	n.runs = p
+	daemon, err := n.launch("ecs-agent", "config.yaml", "daemon.log")
+	if err != nil {
+		return err
+	}
+	n.daemon = daemon
+	return n.ready(ctx)
 }

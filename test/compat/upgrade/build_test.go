@@ -4,15 +4,18 @@ package upgrade
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"testing"
 
 	"ecs/internal/version"
 	"ecs/test/compat/released/releases"
+	current "ecs/test/harness/programs"
 )
 
 // programs are the programs of one version, in a directory.
@@ -23,50 +26,50 @@ type programs struct {
 
 func (p programs) path(name string) string { return filepath.Join(p.dir, name) }
 
-// builder builds each version once.
-type builder struct {
-	dir  string
-	made map[string]programs
-}
+// builder keeps the programs of other versions in a directory, so that Go links each of them once.
+type builder struct{ dir string }
 
-// released builds a release from the repository's history.
-func (b *builder) released(ctx context.Context, r releases.Release) (programs, error) {
+// released builds some programs of a release from the repository's history. "..." stands for all.
+func (b *builder) released(ctx context.Context, r releases.Release, names ...string) (programs, error) {
 	source := filepath.Join(b.dir, "source-"+r.Commit)
 	if _, err := os.Stat(source); err != nil {
 		if err := checkOut(ctx, r.Commit, source); err != nil {
 			return programs{}, err
 		}
 	}
-	return b.build(ctx, source, r.Commit, r.LogVersion)
-}
-
-// today builds the programs of this working tree.
-func (b *builder) today(ctx context.Context) (programs, error) {
-	return b.build(ctx, "../../..", "today", version.Log)
-}
-
-// next builds them as a version with a newer log version.
-func (b *builder) next(ctx context.Context) (programs, error) {
-	return b.build(ctx, "../../..", "next", version.Log+1, "-tags", "ecs_next_log_version")
-}
-
-func (b *builder) build(ctx context.Context, source, name string, logVersion uint32, flags ...string) (programs, error) {
-	if p, made := b.made[name]; made {
-		return p, nil
+	var packages []string
+	for _, name := range names {
+		packages = append(packages, "./cmd/"+name)
 	}
+	return b.build(ctx, source, r.Commit, r.LogVersion, packages...)
+}
+
+// today returns a copy of the programs of this working tree, which other tests have linked already.
+func today(t *testing.T) programs {
+	t.Helper()
+	p := programs{"dev", t.TempDir(), version.Log}
+	if err := current.Install(life, p.dir, current.All...); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// next builds the programs of this working tree as a version with a newer log version.
+func (b *builder) next(ctx context.Context) (programs, error) {
+	return b.build(ctx, "../../..", "next", version.Log+1, "-tags", "ecs_next_log_version", "./cmd/...")
+}
+
+// build inherits GOFLAGS, so that Go's cache has every package that is the same as in this working tree.
+func (b *builder) build(ctx context.Context, source, name string, logVersion uint32, args ...string) (programs, error) {
 	p := programs{name, filepath.Join(b.dir, name), logVersion}
-	// The same flag as in make build, so that the build cache is used.
-	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w -X ecs/internal/version.linked=" + name, "-o", p.dir + "/"}, flags...)
-	cmd := exec.CommandContext(ctx, "go", append(args, "./cmd/...")...)
+	flags := []string{"build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w -X ecs/internal/version.linked=" + name, "-o", p.dir + "/"}
+	cmd := exec.CommandContext(ctx, "go", append(flags, args...)...)
 	cmd.Dir = source
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC=400") // the compiler is faster with fewer collections
+	// The compiler is faster with fewer collections.
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC="+cmp.Or(os.Getenv("GOGC"), "400"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return p, fmt.Errorf("build version %s: %w\n%s", name, err, out)
 	}
-	if b.made == nil {
-		b.made = make(map[string]programs)
-	}
-	b.made[name] = p
 	return p, nil
 }
 

@@ -77,8 +77,8 @@ func (p *process) end(ctx context.Context) error {
 	}
 }
 
-// start starts a cluster of a version. It is removed at the end of the test.
-func start(t *testing.T, p programs) *cluster {
+// start starts a cluster of a version, with further flags of `ecsctl dev up`. It is removed at the end of the test.
+func start(t *testing.T, p programs, flags ...string) *cluster {
 	t.Helper()
 	parent, err := os.MkdirTemp("", "ecs-up-") // short, because paths of sockets are limited
 	if err != nil {
@@ -114,7 +114,7 @@ func start(t *testing.T, p programs) *cluster {
 		if help, _, _ := p.ecsctl(life, nil, "dev", "up", "--help"); strings.Contains(string(help), "--runtime") {
 			args = append(args, "--runtime", "docker")
 		}
-		out, said, err := p.ecsctl(life, nil, args...)
+		out, said, err := p.ecsctl(life, nil, append(args, flags...)...)
 		if err != nil && strings.Contains(said, "in use") && try < 5 {
 			continue
 		}

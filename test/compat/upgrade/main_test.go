@@ -2,7 +2,7 @@
 
 // Package upgrade upgrades clusters of real processes node by node, from every
 // release to the current programs and from these to an artificial next version, while
-// tasks run. `make test-all` runs one case for each release; -all runs all of them.
+// tasks run. `make test-all` runs one upgrade and the sandboxes of one release; -all runs every case.
 package upgrade
 
 import (
@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	everything = flag.Bool("all", false, "upgrade in every order, and to an artificial next version")
+	everything = flag.Bool("all", false, "upgrade every release in every order, and to an artificial next version")
 	// life ends with Ctrl-C, so that tests fail and clean up.
 	life   context.Context
 	engine *client.Client

@@ -9,38 +9,36 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"ecs/internal/version"
 	"ecs/proto/api"
 	"ecs/test/compat/released/releases"
 )
 
 // TestUpgrade upgrades a cluster of each release to the current programs. The order
 // determines whether an old or a new control node is the leader during the upgrade.
-// Without -all only the cluster of the latest release also goes back, because that takes long.
+// Compiling a release takes long, so without -all it takes only the latest one with an older log version.
 func TestUpgrade(t *testing.T) {
-	releases.Each(t, func(t *testing.T, r releases.Release) {
-		old, err := builds.released(life, r)
-		if err != nil {
-			t.Fatal(err)
-		}
-		today, err := builds.today(life)
-		if err != nil {
-			t.Fatal(err)
-		}
-		orders := []string{"leader first"}
-		if *everything {
-			orders = append(orders, "leader in the middle", "leader last")
-		}
-		for place, name := range orders {
-			t.Run(name, func(t *testing.T) {
-				latest := r.Commit == releases.All()[len(releases.All())-1].Commit
-				upgrade(t, old, today, place, latest || *everything)
-			})
-		}
-	})
+	from, orders := releases.All(), []string{"leader first", "leader in the middle", "leader last"}
+	if !*everything {
+		from = slices.DeleteFunc(from, func(r releases.Release) bool { return r.LogVersion == version.Log })
+		from, orders = from[len(from)-1:], orders[:1]
+	}
+	for _, r := range from {
+		t.Run(r.Commit, func(t *testing.T) {
+			old, err := builds.released(life, r, "...")
+			if err != nil {
+				t.Fatal(err)
+			}
+			for place, name := range orders {
+				t.Run(name, func(t *testing.T) { upgrade(t, old, today(t), place) })
+			}
+		})
+	}
 	if *everything {
 		t.Run("to the next log version", upgradeToTheNextLogVersion)
 	}
@@ -49,20 +47,16 @@ func TestUpgrade(t *testing.T) {
 // upgradeToTheNextLogVersion upgrades a cluster of the current programs to an artificial
 // version with a newer log version.
 func upgradeToTheNextLogVersion(t *testing.T) {
-	today, err := builds.today(life)
-	if err != nil {
-		t.Fatal(err)
-	}
 	next, err := builds.next(life)
 	if err != nil {
 		t.Fatal(err)
 	}
-	upgrade(t, today, next, 1, true)
+	upgrade(t, today(t), next, 1)
 }
 
 // upgrade upgrades a cluster while tasks run, and finalizes. place is the position of the old
-// leader in the order. With back, the control nodes go back once and are upgraded again.
-func upgrade(t *testing.T, old, fresh programs, place int, back bool) {
+// leader in the order. The control nodes go back once and are upgraded again.
+func upgrade(t *testing.T, old, fresh programs, place int) {
 	began := time.Now()
 	defer func() { t.Logf("took %s", time.Since(began).Round(time.Second)) }()
 	c := start(t, old)
@@ -81,12 +75,10 @@ func upgrade(t *testing.T, old, fresh programs, place int, back bool) {
 	c.status(t, fresh, func(u *api.Upgrade) bool {
 		return u.Rules == old.logVersion && u.Known == fresh.logVersion && u.Reversible == newLogVersion && u.FinalizeAt.IsZero() != newLogVersion
 	})
-	if back {
-		c.roll(t, old, len(c.controls())-1) // a new version is the leader of old ones until the end
-		l.kept(life, t)
-		c.admits(life, t)
-		c.roll(t, fresh, place)
-	}
+	c.roll(t, old, len(c.controls())-1) // a new version is the leader of old ones until the end
+	l.kept(life, t)
+	c.admits(life, t)
+	c.roll(t, fresh, place)
 	c.upgradeAgents(t, l, fresh)
 	if newLogVersion {
 		members := membersSince(t, old.logVersion)
