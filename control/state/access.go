@@ -6,8 +6,7 @@ import (
 	"iter"
 	"slices"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
+	"ecs/control/state/tree"
 	"ecs/internal/access"
 	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
@@ -15,15 +14,15 @@ import (
 
 // accessRecord is the part of a snapshot about API keys, join tokens and revocations.
 type accessRecord struct {
-	keysByID *iradix.Tree[*access.Key]
-	ceilings *iradix.Tree[*access.Ceilings] // of the keys, by owner; only owners that have some
-	tokens   *iradix.Tree[*access.Token]    // by Hash
-	revoked  *iradix.Tree[*access.Revoked]  // by revokedKey
+	keysByID tree.Radix[*access.Key]
+	ceilings tree.Radix[*access.Ceilings] // of the keys, by owner; only owners that have some
+	tokens   tree.Radix[*access.Token]    // by Hash
+	revoked  tree.Radix[*access.Revoked]  // by revokedKey
 }
 
 func emptyAccess() accessRecord {
-	return accessRecord{keysByID: iradix.New[*access.Key](), ceilings: iradix.New[*access.Ceilings](),
-		tokens: iradix.New[*access.Token](), revoked: iradix.New[*access.Revoked]()}
+	return accessRecord{keysByID: tree.NewRadix[*access.Key](), ceilings: tree.NewRadix[*access.Ceilings](),
+		tokens: tree.NewRadix[*access.Token](), revoked: tree.NewRadix[*access.Revoked]()}
 }
 
 // Key finds an API key, including revoked ones, or returns nil.
@@ -33,13 +32,13 @@ func (sn *Snapshot) Key(id string) *access.Key {
 }
 
 // Keys iterates over all API keys, by ID.
-func (sn *Snapshot) Keys() iter.Seq[*access.Key] { return values(sn.keysByID, nil) }
+func (sn *Snapshot) Keys() iter.Seq[*access.Key] { return sn.keysByID.Values(nil) }
 
 // KeyCount is the number of API keys, including revoked ones.
 func (sn *Snapshot) KeyCount() int { return sn.keysByID.Len() }
 
 // WatchKeys returns a channel that closes when a key is created or revoked.
-func (sn *Snapshot) WatchKeys() <-chan struct{} { return watchPrefix(sn.keysByID, nil) }
+func (sn *Snapshot) WatchKeys() <-chan struct{} { return sn.keysByID.WatchPrefix(nil) }
 
 // Token finds a join token or a link to the dashboard by the SHA-256 of its secret, or returns nil.
 func (sn *Snapshot) Token(hash [32]byte) *access.Token {
@@ -49,11 +48,11 @@ func (sn *Snapshot) Token(hash [32]byte) *access.Token {
 
 // Tokens iterates over all join tokens.
 func (sn *Snapshot) Tokens() iter.Seq[*access.Token] {
-	return slices.Values(slices.DeleteFunc(slices.Collect(values(sn.tokens, nil)), isLink))
+	return slices.Values(slices.DeleteFunc(slices.Collect(sn.tokens.Values(nil)), isLink))
 }
 
 // Revoked iterates over the revocations of certificates.
-func (sn *Snapshot) Revoked() iter.Seq[*access.Revoked] { return values(sn.revoked, nil) }
+func (sn *Snapshot) Revoked() iter.Seq[*access.Revoked] { return sn.revoked.Values(nil) }
 
 // RevokedSerial finds the revocation of one certificate, or returns nil.
 func (sn *Snapshot) RevokedSerial(serial string) *access.Revoked {
@@ -69,7 +68,7 @@ func (sn *Snapshot) RevokedNode(node string) *access.Revoked {
 }
 
 // WatchRevoked returns a channel that closes when a certificate is revoked.
-func (sn *Snapshot) WatchRevoked() <-chan struct{} { return watchPrefix(sn.revoked, nil) }
+func (sn *Snapshot) WatchRevoked() <-chan struct{} { return sn.revoked.WatchPrefix(nil) }
 
 // revokedKey distinguishes serial numbers from node IDs.
 func revokedKey(r *access.Revoked) []byte {
@@ -82,17 +81,17 @@ func revokedKey(r *access.Revoked) []byte {
 // records iterates over the snapshot records of this part, in a fixed order.
 func (a accessRecord) records() iter.Seq[*ecsv1.SnapshotRecord] {
 	return func(yield func(*ecsv1.SnapshotRecord) bool) {
-		for k := range values(a.keysByID, nil) {
+		for k := range a.keysByID.Values(nil) {
 			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Key{Key: wire.FromKey(k)}}) {
 				return
 			}
 		}
-		for t := range values(a.tokens, nil) {
+		for t := range a.tokens.Values(nil) {
 			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Token{Token: wire.FromJoinToken(t)}}) {
 				return
 			}
 		}
-		for r := range values(a.revoked, nil) {
+		for r := range a.revoked.Values(nil) {
 			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Revoked{Revoked: wire.FromRevoked(r)}}) {
 				return
 			}
@@ -102,18 +101,18 @@ func (a accessRecord) records() iter.Seq[*ecsv1.SnapshotRecord] {
 
 // accessChange collects the changes of one log entry to this part.
 type accessChange struct {
-	keysByID *iradix.Txn[*access.Key]
-	ceilings *iradix.Txn[*access.Ceilings]
-	tokens   *iradix.Txn[*access.Token]
-	revoked  *iradix.Txn[*access.Revoked]
+	keysByID tree.Txn[*access.Key]
+	ceilings tree.Txn[*access.Ceilings]
+	tokens   tree.Txn[*access.Token]
+	revoked  tree.Txn[*access.Revoked]
 }
 
 func (a accessRecord) change() accessChange {
-	return accessChange{keysByID: tracked(a.keysByID), ceilings: a.ceilings.Txn(), tokens: a.tokens.Txn(), revoked: tracked(a.revoked)}
+	return accessChange{keysByID: a.keysByID.Txn(), ceilings: a.ceilings.Txn(), tokens: a.tokens.Txn(), revoked: a.revoked.Txn()}
 }
 
 func (a accessChange) commit() accessRecord {
-	return accessRecord{keysByID: a.keysByID.CommitOnly(), ceilings: a.ceilings.CommitOnly(), tokens: a.tokens.CommitOnly(), revoked: a.revoked.CommitOnly()}
+	return accessRecord{keysByID: a.keysByID.Commit(), ceilings: a.ceilings.Commit(), tokens: a.tokens.Commit(), revoked: a.revoked.Commit()}
 }
 
 func (a accessChange) notify() {
@@ -122,10 +121,10 @@ func (a accessChange) notify() {
 }
 
 func (a accessChange) clear() {
-	a.keysByID.DeletePrefix(nil)
-	a.ceilings.DeletePrefix(nil)
-	a.tokens.DeletePrefix(nil)
-	a.revoked.DeletePrefix(nil)
+	a.keysByID.Clear()
+	a.ceilings.Clear()
+	a.tokens.Clear()
+	a.revoked.Clear()
 }
 
 func (c *change) readKey(m *ecsv1.SnapshotRecord) error {

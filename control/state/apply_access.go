@@ -5,8 +5,7 @@ import (
 	"slices"
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
+	"ecs/control/state/tree"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
@@ -304,11 +303,4 @@ func accessFromWire(m *ecsv1.Command) Command {
 
 // valuesOf returns the values of a transaction, by key. The caller may change the
 // transaction while it goes through them.
-func valuesOf[T any](txn *iradix.Txn[T]) []T {
-	var all []T
-	it := txn.Root().Iterator()
-	for _, v, ok := it.Next(); ok; _, v, ok = it.Next() {
-		all = append(all, v)
-	}
-	return all
-}
+func valuesOf[T any](txn tree.Txn[T]) []T { return slices.Collect(txn.Values(nil)) }

@@ -6,8 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
+	"ecs/control/state/tree"
 	"ecs/internal/task"
 )
 
@@ -57,13 +56,13 @@ type ForgetBatches struct {
 
 // batchChange collects the changes of batches in one log entry.
 type batchChange struct {
-	tree    *iradix.Txn[*Batch]
+	byID    tree.Txn[*Batch]
 	copies  map[task.ID]*Batch // the batches that no snapshot shares yet
 	removed []task.ID          // those that had files in the object store
 }
 
 func (x *batchChange) get(id task.ID) *Batch {
-	b, _ := x.tree.Get([]byte(id))
+	b, _ := x.byID.Get([]byte(id))
 	return b
 }
 
@@ -73,7 +72,7 @@ func (x *batchChange) put(b *Batch) {
 		x.copies = make(map[task.ID]*Batch)
 	}
 	x.copies[b.ID()] = b
-	x.tree.Insert([]byte(b.ID()), b)
+	x.byID.Insert([]byte(b.ID()), b)
 }
 
 // change returns a batch that the caller may change, or nil.
@@ -92,7 +91,7 @@ func (x *batchChange) change(id task.ID) *Batch {
 
 func (x *batchChange) remove(id task.ID) {
 	delete(x.copies, id)
-	if b, had := x.tree.Delete([]byte(id)); had && b.Template.StoredFiles != nil {
+	if b, had := x.byID.Delete([]byte(id)); had && b.Template.StoredFiles != nil {
 		x.removed = append(x.removed, id)
 	}
 }
@@ -126,7 +125,7 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 		return refuse(task.CodeBadRequest, "the batch is malformed")
 	}
 	t := *asked.Template
-	known := batchByKey(c.batches.tree.Root(), t.Owner, t.Key)
+	known := batchByKey(c.batches.byID, t.Owner, t.Key)
 	switch {
 	case known == nil:
 	case !bytes.Equal(known.Template.BodyMAC, t.BodyMAC):
@@ -216,7 +215,7 @@ func (cmd StopBatch) apply(c *change) Outcome {
 		}
 	}
 	if cmd.Outcome == task.Cancelled {
-		for _, t := range slices.Collect(openItems(c.tasks.Root(), b)) {
+		for _, t := range slices.Collect(openItems(c.tasks, b)) {
 			Stop{Task: t.ID, Outcome: task.Cancelled, Reason: cmd.Reason}.apply(c)
 		}
 	}
@@ -255,7 +254,7 @@ func (c *change) countItem(t *task.Task, sign int) {
 }
 
 func (cmd ForgetBatches) apply(c *change) Outcome {
-	needed := filesToCopy(c.batches.tree.Root())
+	needed := filesToCopy(c.batches.byID)
 	for _, id := range cmd.Batches {
 		if b := c.batches.get(id); b != nil && !needed[id] && (b.Finished() || b.Uploading()) {
 			c.batches.remove(id)

@@ -36,7 +36,7 @@ func (s *Store) Recovered(index uint64, recovery string) *Snapshot {
 	c := newChange(before, s.indexes, s.limits, index)
 	c.incarnation++
 	c.recovery, c.recoveredAt = recovery, index
-	c.access.tokens.DeletePrefix(nil)
+	c.access.tokens.Clear()
 	for n := range before.Nodes() {
 		c.ordinal = (c.ordinal + 1) % MaxCommands
 		renewed := *n

@@ -102,7 +102,7 @@ func (cmd AdvanceGossipKey) apply(c *change) Outcome {
 	if g == nil || g.Step == "" || g.Version != cmd.Version || g.Step != cmd.Step {
 		return Outcome{Existed: true} // this step is over already
 	}
-	for n := range nodesIn(c.nodes.work) {
+	for n := range nodesIn(c.nodes.Current()) {
 		held, _ := c.gossip.holders.Get([]byte(n.ID))
 		if held < g.Version && n.Status != task.Left && !slices.Contains(cmd.Skipped, string(n.ID)) {
 			return refuse(task.CodeStale, fmt.Sprintf("node %s has not confirmed the gossip keys", n.ID))

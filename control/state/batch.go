@@ -8,8 +8,7 @@ import (
 	"strings"
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
+	"ecs/control/state/tree"
 	"ecs/internal/task"
 )
 
@@ -167,27 +166,26 @@ func (sn *Snapshot) Batch(id task.ID) *Batch {
 
 // WatchBatch returns a batch or nil, and a channel that closes when it changes.
 func (sn *Snapshot) WatchBatch(id task.ID) (*Batch, <-chan struct{}) {
-	changed, b, _ := sn.batches.Root().GetWatch([]byte(id))
-	return b, changed
+	return sn.batches.Watch([]byte(id))
 }
 
 // WatchBatches returns a channel that closes when any batch changes, or when one of its items is
 // queued, placed or finished.
-func (sn *Snapshot) WatchBatches() <-chan struct{} { return watchPrefix(sn.batches, nil) }
+func (sn *Snapshot) WatchBatches() <-chan struct{} { return sn.batches.WatchPrefix(nil) }
 
 // Batches iterates over all batches by ID, which is the order of their submission.
-func (sn *Snapshot) Batches() iter.Seq[*Batch] { return values(sn.batches, nil) }
+func (sn *Snapshot) Batches() iter.Seq[*Batch] { return sn.batches.Values(nil) }
 
 // BatchByKey finds an owner's batch by its idempotency key, or returns nil.
 func (sn *Snapshot) BatchByKey(owner, key string) *Batch {
-	return batchByKey(sn.batches.Root(), owner, key)
+	return batchByKey(sn.batches, owner, key)
 }
 
-func batchByKey(in *iradix.Node[*Batch], owner, key string) *Batch {
+func batchByKey(in tree.Reader[*Batch], owner, key string) *Batch {
 	if key == "" {
 		return nil
 	}
-	for b := range valuesBelow(in, nil) {
+	for b := range in.Values(nil) {
 		if b.Template.Key == key && b.Template.Owner == owner {
 			return b
 		}
@@ -196,8 +194,8 @@ func batchByKey(in *iradix.Node[*Batch], owner, key string) *Batch {
 }
 
 // OpenItems iterates over the unfinished tasks of a batch, by index.
-func (sn *Snapshot) OpenItems(b *Batch) iter.Seq[*task.Task] { return openItems(sn.tasks.Root(), b) }
+func (sn *Snapshot) OpenItems(b *Batch) iter.Seq[*task.Task] { return openItems(sn.tasks, b) }
 
-func openItems(in *iradix.Node[*task.Task], b *Batch) iter.Seq[*task.Task] {
-	return valuesBelow(in, []byte(b.ID()+"-"))
+func openItems(in tree.Reader[*task.Task], b *Batch) iter.Seq[*task.Task] {
+	return in.Values([]byte(b.ID() + "-"))
 }

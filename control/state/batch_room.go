@@ -39,12 +39,12 @@ func (x *batchChange) makeRoom(b *Batch) error {
 		return ErrBatchTooLarge
 	}
 	used := map[string]int64{owner: total}
-	needed := filesToCopy(x.tree.Root())
+	needed := filesToCopy(x.byID)
 	if b.AwaitsFiles() {
 		needed[b.RetryOf] = true
 	}
 	var finished []*Batch
-	for other := range valuesBelow(x.tree.Root(), nil) {
+	for other := range x.byID.Values(nil) {
 		used[other.Template.Owner] += other.bytes()
 		total += other.bytes()
 		if other.Finished() && !needed[other.ID()] {
@@ -104,16 +104,16 @@ func (a itemEntry) less(b itemEntry) bool {
 func (c *change) countItemRecord(t *task.Task, sign int) {
 	e := itemEntry{ownerEntry: ownedBy(t.Owner, t.Seq), at: wire.FromTime(t.FinishedAt), id: toFixedID(t.ID), size: int32(Size(t))}
 	if sign > 0 {
-		c.endedItems.insert(e)
+		c.endedItems.Insert(e)
 	} else {
-		c.endedItems.remove(e)
+		c.endedItems.Remove(e)
 	}
-	old, _ := c.itemRecords.work.Get(ItemRecords{Owner: t.Owner})
+	old, _ := c.itemRecords.Current().Get(ItemRecords{Owner: t.Owner})
 	now := ItemRecords{Owner: t.Owner, Count: old.Count + sign, Bytes: old.Bytes + int64(sign)*int64(e.size)}
 	if now.Count > 0 {
-		c.itemRecords.insert(now)
+		c.itemRecords.Insert(now)
 	} else {
-		c.itemRecords.remove(now)
+		c.itemRecords.Remove(now)
 	}
 }
 

@@ -3,8 +3,7 @@ package state
 import (
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
+	"ecs/control/state/tree"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 )
@@ -42,8 +41,8 @@ type change struct {
 	recent      *ownerChange
 	deliveries  deliveries
 
-	tasks    *iradix.Txn[*task.Task]
-	on       *iradix.Txn[*task.Task]
+	tasks    tree.Txn[*task.Task]
+	on       tree.Txn[*task.Task]
 	prewarms []Prewarm
 	access   accessChange
 	gossip   gossipChange
@@ -69,20 +68,14 @@ func newChange(before *Snapshot, x *indexes, lim Limits, index uint64) *change {
 		recent:      before.queues.recent,
 		deliveries:  before.deliveries,
 
-		tasks:    tracked(before.tasks),
-		on:       tracked(before.on),
+		tasks:    before.tasks.Txn(),
+		on:       before.on.Txn(),
 		prewarms: before.prewarms,
 		access:   before.accessRecord.change(),
 		gossip:   before.gossipRecord.change(),
-		batches:  batchChange{tree: tracked(before.batches)},
+		batches:  batchChange{byID: before.batches.Txn()},
 		indexes:  x,
 	}
-}
-
-func tracked[T any](tree *iradix.Tree[T]) *iradix.Txn[T] {
-	txn := tree.Txn()
-	txn.TrackMutate(true)
-	return txn
 }
 
 // commit returns the next snapshot, and a function that wakes the watchers of the
@@ -105,10 +98,10 @@ func (c *change) commit() (*Snapshot, func()) {
 		forgotten:    append(c.forgotten, c.batches.removed...),
 		deliveries:   c.deliveries,
 
-		tasks:    c.tasks.CommitOnly(),
-		on:       c.on.CommitOnly(),
+		tasks:    c.tasks.Commit(),
+		on:       c.on.Commit(),
 		prewarms: c.prewarms,
-		batches:  c.batches.tree.CommitOnly(),
+		batches:  c.batches.byID.Commit(),
 
 		accessRecord: c.access.commit(),
 		gossipRecord: c.gossip.commit(),
@@ -128,7 +121,7 @@ func (c *change) commit() (*Snapshot, func()) {
 		wakeNodes()
 		c.access.notify()
 		c.gossip.notify()
-		c.batches.tree.Notify()
+		c.batches.byID.Notify()
 	}
 }
 
@@ -141,14 +134,14 @@ func (c *change) byFixedID(id fixedID) *task.Task {
 	if t, ok := c.tasks.Get(id[:]); ok {
 		return t
 	}
-	if p, ok := c.packed.work.Get(packedTask{id: id}); ok {
+	if p, ok := c.packed.Current().Get(packedTask{id: id}); ok {
 		return p.unpack()
 	}
 	return nil
 }
 
 func (c *change) byKey(owner, key string) *task.Task {
-	k, ok := c.keys.work.Get(keyOf(owner, key))
+	k, ok := c.keys.Current().Get(keyOf(owner, key))
 	if !ok {
 		return nil
 	}
@@ -159,9 +152,7 @@ func (c *change) byKey(owner, key string) *task.Task {
 // them during the iteration.
 func (c *change) liveOn(node task.NodeID) []*task.Task {
 	var live []*task.Task
-	it := c.on.Root().Iterator()
-	it.SeekPrefix(nodePrefix(node))
-	for _, t, ok := it.Next(); ok; _, t, ok = it.Next() {
+	for t := range c.on.Values(nodePrefix(node)) {
 		if t != nil { // nil is the node's own entry, see putNode
 			live = append(live, t)
 		}
@@ -187,7 +178,7 @@ func (c *change) add(t *task.Task) {
 	if t.Key != "" {
 		k := keyOf(t.Owner, t.Key)
 		k.id = toFixedID(t.ID)
-		c.keys.insert(k)
+		c.keys.Insert(k)
 	}
 	c.store(t)
 	c.addToIndexes(t)
@@ -199,8 +190,8 @@ func (c *change) list(t *task.Task) {
 	if t.State == task.Finished {
 		owned.traits = traitsOf(t)
 	}
-	c.owners.insert(owned)
-	c.accepted.insert(seqEntry{seq: t.Seq, id: toFixedID(t.ID), traits: owned.traits})
+	c.owners.Insert(owned)
+	c.accepted.Insert(seqEntry{seq: t.Seq, id: toFixedID(t.ID), traits: owned.traits})
 }
 
 // put replaces a task by its changed copy.
@@ -223,7 +214,7 @@ func (c *change) put(old, t *task.Task) {
 func (c *change) store(t *task.Task) {
 	c.trackUnsupplied(t)
 	if t.State == task.Finished {
-		c.packed.insert(pack(t))
+		c.packed.Insert(pack(t))
 	} else {
 		n := toFixedID(t.ID)
 		c.tasks.Insert(n[:], t)
@@ -247,13 +238,13 @@ func (c *change) removeTask(t *task.Task) {
 		c.forgotten = append(c.forgotten, t.ID)
 	}
 	c.removeFromIndexes(t)
-	c.accepted.remove(seqEntry{seq: t.Seq})
-	c.owners.remove(ownedBy(t.Owner, t.Seq))
+	c.accepted.Remove(seqEntry{seq: t.Seq})
+	c.owners.Remove(ownedBy(t.Owner, t.Seq))
 	if t.Key != "" {
-		c.keys.remove(keyOf(t.Owner, t.Key))
+		c.keys.Remove(keyOf(t.Owner, t.Key))
 	}
 	c.removeUnfinished(t)
-	c.packed.remove(packedTask{id: toFixedID(t.ID)})
+	c.packed.Remove(packedTask{id: toFixedID(t.ID)})
 }
 
 // addToIndexes adds a task to the counts and indexes of its state.
@@ -274,10 +265,10 @@ func (c *change) addToIndexes(t *task.Task) {
 		c.counts.FinishedBytes += Size(t)
 		at := timeEntry{at: wire.FromTime(t.FinishedAt), seq: t.Seq}
 		if t.Batch == "" {
-			c.ended.insert(at)
+			c.ended.Insert(at)
 		}
 		if t.Result.OutputAddr != "" {
-			c.spooled.insert(at)
+			c.spooled.Insert(at)
 		}
 	default:
 		live := t.Live()
@@ -287,7 +278,7 @@ func (c *change) addToIndexes(t *task.Task) {
 		c.countRunning(t, 1)
 	}
 	if at, ok := Deadline(t); ok {
-		c.due.insert(timeEntry{at: at.UnixNano(), seq: t.Seq})
+		c.due.Insert(timeEntry{at: at.UnixNano(), seq: t.Seq})
 	}
 }
 
@@ -309,10 +300,10 @@ func (c *change) removeFromIndexes(t *task.Task) {
 		c.counts.FinishedBytes -= Size(t)
 		at := timeEntry{at: wire.FromTime(t.FinishedAt), seq: t.Seq}
 		if t.Batch == "" {
-			c.ended.remove(at)
+			c.ended.Remove(at)
 		}
 		if t.Result.OutputAddr != "" {
-			c.spooled.remove(at)
+			c.spooled.Remove(at)
 		}
 	default:
 		live := t.Live()
@@ -322,7 +313,7 @@ func (c *change) removeFromIndexes(t *task.Task) {
 		c.countRunning(t, -1)
 	}
 	if at, ok := Deadline(t); ok {
-		c.due.remove(timeEntry{at: at.UnixNano(), seq: t.Seq})
+		c.due.Remove(timeEntry{at: at.UnixNano(), seq: t.Seq})
 	}
 }
 
@@ -334,10 +325,10 @@ func (c *change) moveDeadline(old, t *task.Task) {
 		return
 	}
 	if had {
-		c.due.remove(timeEntry{at: before.UnixNano(), seq: old.Seq})
+		c.due.Remove(timeEntry{at: before.UnixNano(), seq: old.Seq})
 	}
 	if has {
-		c.due.insert(timeEntry{at: after.UnixNano(), seq: t.Seq})
+		c.due.Insert(timeEntry{at: after.UnixNano(), seq: t.Seq})
 	}
 }
 

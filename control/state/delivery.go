@@ -8,8 +8,7 @@ import (
 	"slices"
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
+	"ecs/control/state/tree"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
@@ -74,40 +73,41 @@ func (cmd RemoveDeliveries) apply(c *change) Outcome {
 
 // deliveries is the part of the state about webhooks. Its trees are immutable, so a copy is a snapshot.
 type deliveries struct {
-	all     *iradix.Tree[*Delivery] // by DeliveryID
-	byOwner *iradix.Tree[*Delivery] // by owner, zero byte, DeliveryID
-	counts  *iradix.Tree[int]       // by owner
+	all     tree.Radix[*Delivery] // by DeliveryID
+	byOwner tree.Radix[*Delivery] // by owner, zero byte, DeliveryID
+	counts  tree.Radix[int]       // by owner
 }
 
 func noDeliveries() deliveries {
-	return deliveries{all: iradix.New[*Delivery](), byOwner: iradix.New[*Delivery](), counts: iradix.New[int]()}
+	return deliveries{all: tree.NewRadix[*Delivery](), byOwner: tree.NewRadix[*Delivery](), counts: tree.NewRadix[int]()}
 }
 
 func ownerPrefix(owner string) []byte { return append([]byte(owner), 0) }
 
 // add inserts a delivery, and reports whether it is new.
 func (x *deliveries) add(d *Delivery) bool {
-	all, _, existed := x.all.Insert(d.appendTo(nil), d)
-	if existed {
+	key := d.appendTo(nil)
+	if _, existed := x.all.Get(key); existed {
 		return false
 	}
-	x.all = all
-	x.byOwner, _, _ = x.byOwner.Insert(d.appendTo(ownerPrefix(d.Owner)), d)
-	x.counts, _, _ = x.counts.Insert([]byte(d.Owner), x.countOf(d.Owner)+1)
+	x.all = x.all.With(key, d)
+	x.byOwner = x.byOwner.With(d.appendTo(ownerPrefix(d.Owner)), d)
+	x.counts = x.counts.With([]byte(d.Owner), x.countOf(d.Owner)+1)
 	return true
 }
 
 func (x *deliveries) remove(id DeliveryID) {
-	all, d, existed := x.all.Delete(id.appendTo(nil))
+	key := id.appendTo(nil)
+	d, existed := x.all.Get(key)
 	if !existed {
 		return
 	}
-	x.all = all
-	x.byOwner, _, _ = x.byOwner.Delete(id.appendTo(ownerPrefix(d.Owner)))
+	x.all = x.all.Without(key)
+	x.byOwner = x.byOwner.Without(id.appendTo(ownerPrefix(d.Owner)))
 	if n := x.countOf(d.Owner) - 1; n > 0 {
-		x.counts, _, _ = x.counts.Insert([]byte(d.Owner), n)
+		x.counts = x.counts.With([]byte(d.Owner), n)
 	} else {
-		x.counts, _, _ = x.counts.Delete([]byte(d.Owner))
+		x.counts = x.counts.Without([]byte(d.Owner))
 	}
 }
 
@@ -162,25 +162,22 @@ func (c *change) deliverBatch(b *Batch) {
 
 // Deliveries iterates over the waiting deliveries, oldest first. It begins at the position of from.
 func (sn *Snapshot) Deliveries(from DeliveryID) iter.Seq[*Delivery] {
-	return deliveriesFrom(sn.deliveries.all, from.appendTo(nil))
-}
-
-// DeliveriesOf is Deliveries for one owner.
-func (sn *Snapshot) DeliveriesOf(owner string, from DeliveryID) iter.Seq[*Delivery] {
 	return func(yield func(*Delivery) bool) {
-		for d := range deliveriesFrom(sn.deliveries.byOwner, from.appendTo(ownerPrefix(owner))) {
-			if d.Owner != owner || !yield(d) {
+		for _, d := range sn.deliveries.all.From(from.appendTo(nil)) {
+			if !yield(d) {
 				return
 			}
 		}
 	}
 }
 
-func deliveriesFrom(tree *iradix.Tree[*Delivery], key []byte) iter.Seq[*Delivery] {
+// DeliveriesOf is Deliveries for one owner.
+func (sn *Snapshot) DeliveriesOf(owner string, from DeliveryID) iter.Seq[*Delivery] {
 	return func(yield func(*Delivery) bool) {
-		it := tree.Root().Iterator()
-		it.SeekLowerBound(key)
-		for _, d, ok := it.Next(); ok && yield(d); _, d, ok = it.Next() {
+		for _, d := range sn.deliveries.byOwner.From(from.appendTo(ownerPrefix(owner))) {
+			if d.Owner != owner || !yield(d) {
+				return
+			}
 		}
 	}
 }
@@ -203,7 +200,7 @@ func (sn *Snapshot) WatchDeliveries() <-chan struct{} { return sn.deliveriesChan
 // records iterates over the snapshot records of the deliveries, oldest first.
 func (x *deliveries) records() iter.Seq[*ecsv1.SnapshotRecord] {
 	return func(yield func(*ecsv1.SnapshotRecord) bool) {
-		for d := range values(x.all, nil) {
+		for d := range x.all.Values(nil) {
 			m := &ecsv1.Delivery{Id: fromDeliveryID(d.DeliveryID), Owner: d.Owner, Target: d.Target,
 				FinishedAt: wire.FromTime(d.FinishedAt), Key: d.Key, Outcome: string(d.Outcome)}
 			if d.ExitCode != nil {

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
 	"google.golang.org/protobuf/encoding/protodelim"
 
+	"ecs/control/state/tree"
 	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -68,33 +68,32 @@ func (sn *Snapshot) GossipVersion(node string) uint64 {
 
 // WatchGossipKeys returns a channel that closes when the ring changes or a rotation
 // reaches its next step.
-func (sn *Snapshot) WatchGossipKeys() <-chan struct{} { return watchPrefix(sn.ring, nil) }
+func (sn *Snapshot) WatchGossipKeys() <-chan struct{} { return sn.ring.WatchPrefix(nil) }
 
 // WatchGossipHolders returns a channel that closes when a node confirms a ring.
-func (sn *Snapshot) WatchGossipHolders() <-chan struct{} { return watchPrefix(sn.holders, nil) }
+func (sn *Snapshot) WatchGossipHolders() <-chan struct{} { return sn.holders.WatchPrefix(nil) }
 
 // gossipRecord is the part of a snapshot about gossip keys.
 type gossipRecord struct {
-	ring    *iradix.Tree[*GossipKeys] // at most one value, at ringKey
-	holders *iradix.Tree[uint64]      // the version that each node has confirmed
+	ring    tree.Radix[*GossipKeys] // at most one value, at ringKey
+	holders tree.Radix[uint64]      // the version that each node has confirmed
 }
 
 var ringKey = []byte("ring")
 
 func emptyGossip() gossipRecord {
-	return gossipRecord{ring: iradix.New[*GossipKeys](), holders: iradix.New[uint64]()}
+	return gossipRecord{ring: tree.NewRadix[*GossipKeys](), holders: tree.NewRadix[uint64]()}
 }
 
 // records iterates over the snapshot records of this part, in a fixed order.
 func (g gossipRecord) records() iter.Seq[*ecsv1.SnapshotRecord] {
 	return func(yield func(*ecsv1.SnapshotRecord) bool) {
-		for keys := range values(g.ring, nil) {
+		for keys := range g.ring.Values(nil) {
 			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_GossipKeys{GossipKeys: fromGossipKeys(keys)}}) {
 				return
 			}
 		}
-		it := g.holders.Root().Iterator()
-		for node, version, ok := it.Next(); ok; node, version, ok = it.Next() {
+		for node, version := range g.holders.From(nil) {
 			m := &ecsv1.GossipHolder{Node: string(node), Version: version}
 			if !yield(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_GossipHolder{GossipHolder: m}}) {
 				return
@@ -105,28 +104,28 @@ func (g gossipRecord) records() iter.Seq[*ecsv1.SnapshotRecord] {
 
 // gossipChange collects the changes of one log entry to this part.
 type gossipChange struct {
-	ring        *iradix.Txn[*GossipKeys]
-	holders     *iradix.Txn[uint64]
+	ring        tree.Txn[*GossipKeys]
+	holders     tree.Txn[uint64]
 	holderCount *int
 }
 
 func (g gossipRecord) change() gossipChange {
-	return gossipChange{ring: tracked(g.ring), holders: tracked(g.holders), holderCount: new(g.holders.Len())}
+	return gossipChange{ring: g.ring.Txn(), holders: g.holders.Txn(), holderCount: new(g.holders.Len())}
 }
 
 func (g gossipChange) commit() gossipRecord {
-	return gossipRecord{ring: g.ring.CommitOnly(), holders: g.holders.CommitOnly()}
+	return gossipRecord{ring: g.ring.Commit(), holders: g.holders.Commit()}
 }
 
 func (g gossipChange) notify() { g.ring.Notify(); g.holders.Notify() }
 
 func (g gossipChange) clear() {
-	g.ring.DeletePrefix(nil)
+	g.ring.Clear()
 	g.forgetHolders()
 }
 
 func (g gossipChange) forgetHolders() {
-	g.holders.DeletePrefix(nil)
+	g.holders.Clear()
 	*g.holderCount = 0
 }
 

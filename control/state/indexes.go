@@ -7,8 +7,7 @@ import (
 	"hash/maphash"
 	"time"
 
-	"github.com/tidwall/btree"
-
+	"ecs/control/state/tree"
 	"ecs/internal/task"
 )
 
@@ -87,59 +86,49 @@ func (a keyEntry) less(b keyEntry) bool { return bytes.Compare(a.sum[:], b.sum[:
 // indexes are the indexes as the writer sees them. Readers use the published copies in a
 // snapshot.
 type indexes struct {
-	packed   index[packedTask]         // finished tasks by ID
-	accepted index[seqEntry]           // by Seq
-	owners   index[ownerEntry]         // by owner and Seq
-	keys     index[keyEntry]           // by owner and idempotency key
-	ended    index[timeEntry]          // finished tasks by FinishedAt, without the items of batches
-	spooled  index[timeEntry]          // finished tasks with output on an agent, by FinishedAt
-	due      index[timeEntry]          // by Deadline
-	pending  index[pendingEntry]       // waiting tasks by Seq
-	byNeed   index[queueEntry]         // waiting tasks and stale entries by owner, need, priority and Seq
-	lines    index[queueEntry]         // the same by owner, priority and Seq
-	touched  index[nodeEntry]          // nodes by the log entry that last changed them
-	nodes    index[nodeEntry]          // by ID; gets new reservations only in commit
+	packed   tree.Index[packedTask]    // finished tasks by ID
+	accepted tree.Index[seqEntry]      // by Seq
+	owners   tree.Index[ownerEntry]    // by owner and Seq
+	keys     tree.Index[keyEntry]      // by owner and idempotency key
+	ended    tree.Index[timeEntry]     // finished tasks by FinishedAt, without the items of batches
+	spooled  tree.Index[timeEntry]     // finished tasks with output on an agent, by FinishedAt
+	due      tree.Index[timeEntry]     // by Deadline
+	pending  tree.Index[pendingEntry]  // waiting tasks by Seq
+	byNeed   tree.Index[queueEntry]    // waiting tasks and stale entries by owner, need, priority and Seq
+	lines    tree.Index[queueEntry]    // the same by owner, priority and Seq
+	touched  tree.Index[nodeEntry]     // nodes by the log entry that last changed them
+	nodes    tree.Index[nodeEntry]     // by ID; gets new reservations only in commit
 	nodeByID map[task.NodeID]nodeEntry // the same, for quicker reading
-	waiting  index[waitingEntry]       // records of the owners with unfinished tasks, by name
+	waiting  tree.Index[waitingEntry]  // records of the owners with unfinished tasks, by name
 
-	unsupplied index[pendingEntry] // see Snapshot.Unsupplied
+	unsupplied tree.Index[pendingEntry] // see Snapshot.Unsupplied
 
-	endedItems  index[itemEntry]   // finished items of batches by owner and FinishedAt
-	itemRecords index[ItemRecords] // their totals, by owner
+	endedItems  tree.Index[itemEntry]   // finished items of batches by owner and FinishedAt
+	itemRecords tree.Index[ItemRecords] // their totals, by owner
 }
 
 func newIndexes() *indexes {
 	return &indexes{
-		packed:   newIndex(packedTask.less),
-		accepted: newIndex(seqEntry.less),
-		owners:   newIndex(ownerEntry.less),
-		keys:     newIndex(keyEntry.less),
-		ended:    newIndex(timeEntry.less),
-		spooled:  newIndex(timeEntry.less),
-		due:      newIndex(timeEntry.less),
-		pending:  newIndex(pendingEntry.less),
-		byNeed:   newIndexOf(smallDegree, queueEntry.less),
-		lines:    newIndexOf(smallDegree, queueEntry.before),
-		touched:  newIndexOf(smallDegree, nodeEntry.changedBefore),
-		nodes:    newIndexOf(smallDegree, nodeEntry.less),
+		packed:   tree.NewIndex(degree, packedTask.less),
+		accepted: tree.NewIndex(degree, seqEntry.less),
+		owners:   tree.NewIndex(degree, ownerEntry.less),
+		keys:     tree.NewIndex(degree, keyEntry.less),
+		ended:    tree.NewIndex(degree, timeEntry.less),
+		spooled:  tree.NewIndex(degree, timeEntry.less),
+		due:      tree.NewIndex(degree, timeEntry.less),
+		pending:  tree.NewIndex(degree, pendingEntry.less),
+		byNeed:   tree.NewIndex(smallDegree, queueEntry.less),
+		lines:    tree.NewIndex(smallDegree, queueEntry.before),
+		touched:  tree.NewIndex(smallDegree, nodeEntry.changedBefore),
+		nodes:    tree.NewIndex(smallDegree, nodeEntry.less),
 		nodeByID: make(map[task.NodeID]nodeEntry),
-		waiting:  newIndex(waitingEntry.less),
+		waiting:  tree.NewIndex(degree, waitingEntry.less),
 
-		unsupplied: newIndex(pendingEntry.less),
+		unsupplied: tree.NewIndex(degree, pendingEntry.less),
 
-		endedItems:  newIndex(itemEntry.less),
-		itemRecords: newIndex(ItemRecords.less),
+		endedItems:  tree.NewIndex(degree, itemEntry.less),
+		itemRecords: tree.NewIndex(degree, ItemRecords.less),
 	}
-}
-
-// index is a tree that one writer changes and publishes to readers. It needs no locks: the
-// writer copies every tree node that it shares with a published tree before it changes it.
-// Readers must not call Copy or the methods whose names end in Mut, because those write to
-// the tree.
-type index[T any] struct {
-	work      *btree.BTreeG[T]
-	published *btree.BTreeG[T]
-	dirty     bool
 }
 
 // A degree of 16 makes the B-tree nodes that a change copies about 1 KiB large.
@@ -148,34 +137,6 @@ const degree = 16
 // smallDegree is for the trees of the cluster's nodes and of the queues. Their changes are
 // scattered, so nearly every change copies a leaf.
 const smallDegree = 6
-
-func newIndex[T any](less func(a, b T) bool) index[T] { return newIndexOf(degree, less) }
-
-func newIndexOf[T any](degree int, less func(a, b T) bool) index[T] {
-	work := btree.NewBTreeGOptions(less, btree.Options{Degree: degree, NoLocks: true})
-	return index[T]{work: work, published: work.Copy()}
-}
-
-// insert adds an entry, or replaces an equal one.
-func (x *index[T]) insert(v T) {
-	x.dirty = true
-	x.work.Set(v)
-}
-
-func (x *index[T]) remove(v T) {
-	x.dirty = true
-	x.work.Delete(v)
-}
-
-// publish returns a copy that never changes. It costs one small allocation after a
-// change, and nothing otherwise.
-func (x *index[T]) publish() *btree.BTreeG[T] {
-	if x.dirty {
-		x.published = x.work.Copy()
-		x.dirty = false
-	}
-	return x.published
-}
 
 // Deadline returns when the leader next has to act on a task, if ever:
 //   - A pending task reaches its queue limit or its total limit.

@@ -3,8 +3,7 @@ package state
 import (
 	"iter"
 
-	"github.com/tidwall/btree"
-
+	"ecs/control/state/tree"
 	"ecs/internal/task"
 )
 
@@ -21,7 +20,7 @@ func (a nodeEntry) changedBefore(b nodeEntry) bool {
 	return a.index < b.index || a.index == b.index && a.id < b.id
 }
 
-func nodesIn(in *btree.BTreeG[nodeEntry]) iter.Seq[*task.Node] {
+func nodesIn(in tree.Sorted[nodeEntry]) iter.Seq[*task.Node] {
 	return func(yield func(*task.Node) bool) {
 		in.Scan(func(e nodeEntry) bool { return yield(e.node) })
 	}
@@ -56,7 +55,7 @@ func (c *change) storeReserved() {
 func (c *change) putNode(n *task.Node) {
 	delete(c.reserved, n.ID)
 	if last, known := c.nodeByID[n.ID]; known {
-		c.touched.remove(last)
+		c.touched.Remove(last)
 	} else {
 		// The node gets an entry of its own in this tree. Without it, watchers of a node
 		// that runs nothing would be woken by tasks of nodes next to it in the tree.
@@ -64,8 +63,8 @@ func (c *change) putNode(n *task.Node) {
 	}
 	e := nodeEntry{id: n.ID, index: c.index, node: n}
 	c.nodeByID[n.ID] = e
-	c.nodes.insert(e)
-	c.touched.insert(e)
+	c.nodes.Insert(e)
+	c.touched.Insert(e)
 }
 
 // dropNode removes a node without live attempts.
@@ -73,8 +72,8 @@ func (c *change) dropNode(id task.NodeID) {
 	last := c.nodeByID[id]
 	delete(c.reserved, id)
 	delete(c.nodeByID, id)
-	c.nodes.remove(last)
-	c.touched.remove(last)
+	c.nodes.Remove(last)
+	c.touched.Remove(last)
 	c.on.Delete(nodePrefix(id))
 }
 

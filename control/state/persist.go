@@ -150,9 +150,9 @@ func (s *Store) Restore(r io.Reader) error {
 	c := newChange(s.latest.Load(), newIndexes(), s.limits, 0)
 	c.counts, c.prewarms = Counts{}, nil
 	// Delete within the old trees, instead of creating new ones, to wake their watchers.
-	c.tasks.DeletePrefix(nil)
-	c.on.DeletePrefix(nil)
-	c.batches.tree.DeletePrefix(nil)
+	c.tasks.Clear()
+	c.on.Clear()
+	c.batches.byID.Clear()
 	c.access.clear()
 	c.gossip.clear()
 	c.deliveries = noDeliveries()
@@ -267,7 +267,7 @@ func (c *change) readTask(m *ecsv1.SnapshotRecord) error {
 	if err := c.validate(t); err != nil {
 		return fmt.Errorf("task %s: %w", t.ID, err)
 	}
-	if last, _ := c.accepted.work.Max(); t.Seq <= last.seq {
+	if last, _ := c.accepted.Current().Max(); t.Seq <= last.seq {
 		return fmt.Errorf("task %s: seq %d follows %d", t.ID, t.Seq, last.seq)
 	}
 	c.add(t)

@@ -5,8 +5,7 @@ import (
 	"iter"
 	"math"
 
-	"github.com/tidwall/btree"
-
+	"ecs/control/state/tree"
 	"ecs/internal/task"
 )
 
@@ -52,7 +51,7 @@ func (a queueEntry) before(b queueEntry) bool {
 }
 
 // rank returns the number of entries before e. The caller knows that it is between low and high.
-func rank(in *btree.BTreeG[queueEntry], e queueEntry, low, high int) int {
+func rank(in tree.Sorted[queueEntry], e queueEntry, low, high int) int {
 	for low < high {
 		middle := (low + high) / 2
 		if at, ok := in.GetAt(middle); ok && at.before(e) {
@@ -66,8 +65,8 @@ func rank(in *btree.BTreeG[queueEntry], e queueEntry, low, high int) int {
 
 // queues are the waiting tasks in the orders that the placement needs, with stale entries.
 type queues struct {
-	byNeed *btree.BTreeG[queueEntry]
-	lines  *btree.BTreeG[queueEntry]
+	byNeed tree.Sorted[queueEntry]
+	lines  tree.Sorted[queueEntry]
 	// lastQueued is the log entry that last made a task wait.
 	lastQueued uint64
 	recent     *ownerChange // the latest one
@@ -94,15 +93,12 @@ func (sn *Snapshot) First(owner string) *task.Task {
 func (sn *Snapshot) NextSeq(t *task.Task) uint64 { return following(sn.queues.lines, inLine(t)).seq }
 
 // following returns the entry after at in its owner's queue, or the zero value if at is the last.
-func following(in *btree.BTreeG[queueEntry], at queueEntry) (next queueEntry) {
+func following(in tree.Sorted[queueEntry], at queueEntry) queueEntry {
 	at.seq++
-	in.Ascend(at, func(e queueEntry) bool {
-		if e.owner == at.owner {
-			next = e
-		}
-		return false
-	})
-	return next
+	if next, _ := in.Ceiling(at); next.owner == at.owner {
+		return next
+	}
+	return queueEntry{}
 }
 
 // Heads iterates over the waiting tasks of an owner, but yields only the first task of each
@@ -111,7 +107,7 @@ func (sn *Snapshot) Heads(owner string) iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
 		from := recordOf(sn.waiting, owner).head
 		for from.need = 0; from.seq != 0; {
-			switch next, ok := sn.queueFrom(from); {
+			switch next, ok := sn.queues.byNeed.Ceiling(from); {
 			case !ok || next.owner != from.owner:
 				return
 			case next.before(from):
@@ -131,19 +127,10 @@ func (sn *Snapshot) Heads(owner string) iter.Seq[*task.Task] {
 func (sn *Snapshot) After(t *task.Task) *task.Task {
 	at := queued(t)
 	at.seq++
-	if next, ok := sn.queueFrom(at); ok && next.owner == at.owner && next.need == at.need {
+	if next, ok := sn.queues.byNeed.Ceiling(at); ok && next.owner == at.owner && next.need == at.need {
 		return sn.PendingBySeq(next.seq)
 	}
 	return nil
-}
-
-// queueFrom returns the first entry that is not before the given one.
-func (sn *Snapshot) queueFrom(from queueEntry) (next queueEntry, ok bool) {
-	sn.queues.byNeed.Ascend(from, func(e queueEntry) bool {
-		next, ok = e, true
-		return false
-	})
-	return next, ok
 }
 
 // PendingBySeq returns the task with that Seq if it waits for a node, or nil.
@@ -180,9 +167,9 @@ func (c *change) enqueue(t *task.Task) {
 		c.removeStale(w)
 		w.head = e
 	}
-	c.pending.insert(pendingEntry{seq: t.Seq, task: t})
-	c.byNeed.insert(e)
-	c.lines.insert(e)
+	c.pending.Insert(pendingEntry{seq: t.Seq, task: t})
+	c.byNeed.Insert(e)
+	c.lines.Insert(e)
 	c.lastQueued = c.index
 }
 
@@ -194,13 +181,13 @@ const maxStale = 24
 // so removing each at once would copy a leaf of both trees for every placement. Readers skip stale
 // entries by starting at the owner's head.
 func (c *change) dequeue(t *task.Task) {
-	c.pending.remove(pendingEntry{seq: t.Seq})
+	c.pending.Remove(pendingEntry{seq: t.Seq})
 	w := c.changeWaiting(t.Owner)
 	if t.Seq != w.FirstSeq() {
 		c.removeEntry(queued(t))
 		return
 	}
-	next := following(c.lines.work, w.head)
+	next := following(c.lines.Current(), w.head)
 	if w.stale++; w.stale == maxStale || next.seq == 0 {
 		c.removeStale(w)
 	}
@@ -214,7 +201,7 @@ func (c *change) removeStale(w *OwnerRecord) {
 		return
 	}
 	stale := make([]queueEntry, 0, maxStale)
-	c.lines.work.Ascend(queueEntry{owner: w.head.owner, late: math.MinInt32}, func(e queueEntry) bool {
+	c.lines.Current().Ascend(queueEntry{owner: w.head.owner, late: math.MinInt32}, func(e queueEntry) bool {
 		stale = append(stale, e)
 		return len(stale) < w.stale
 	})
@@ -225,6 +212,6 @@ func (c *change) removeStale(w *OwnerRecord) {
 }
 
 func (c *change) removeEntry(e queueEntry) {
-	c.byNeed.remove(e)
-	c.lines.remove(e)
+	c.byNeed.Remove(e)
+	c.lines.Remove(e)
 }

@@ -29,5 +29,5 @@ func (sn *Snapshot) OwnersSince(earlier *Snapshot) (owners []string, known bool)
 		}
 		owners = append(owners, at.owner)
 	}
-	return owners, earlier.queues.recent != nil && sn.ceilings.Root() == earlier.ceilings.Root()
+	return owners, earlier.queues.recent != nil && sn.ceilings == earlier.ceilings
 }

@@ -6,9 +6,7 @@ import (
 	"slices"
 	"time"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-	"github.com/tidwall/btree"
-
+	"ecs/control/state/tree"
 	"ecs/internal/task"
 )
 
@@ -29,27 +27,27 @@ type Snapshot struct {
 	recoveredAt uint64
 	inUse       logVersionInUse
 
-	tasks    *iradix.Tree[*task.Task] // unfinished tasks by ID
-	on       *iradix.Tree[*task.Task] // live tasks by node, zero byte, task ID; nil at every node's prefix
-	prewarms []Prewarm                // prewarm requests by image; immutable
-	batches  *iradix.Tree[*Batch]     // by ID
+	tasks    tree.Radix[*task.Task] // unfinished tasks by ID
+	on       tree.Radix[*task.Task] // live tasks by node, zero byte, task ID; nil at every node's prefix
+	prewarms []Prewarm              // prewarm requests by image; immutable
+	batches  tree.Radix[*Batch]     // by ID
 
-	packed   *btree.BTreeG[packedTask]
-	accepted *btree.BTreeG[seqEntry]
-	pending  *btree.BTreeG[pendingEntry]
-	owners   *btree.BTreeG[ownerEntry]
-	keys     *btree.BTreeG[keyEntry]
-	ended    *btree.BTreeG[timeEntry]
-	spooled  *btree.BTreeG[timeEntry]
-	due      *btree.BTreeG[timeEntry]
-	nodes    *btree.BTreeG[nodeEntry]
-	touched  *btree.BTreeG[nodeEntry]
-	waiting  *btree.BTreeG[waitingEntry]
+	packed   tree.Sorted[packedTask]
+	accepted tree.Sorted[seqEntry]
+	pending  tree.Sorted[pendingEntry]
+	owners   tree.Sorted[ownerEntry]
+	keys     tree.Sorted[keyEntry]
+	ended    tree.Sorted[timeEntry]
+	spooled  tree.Sorted[timeEntry]
+	due      tree.Sorted[timeEntry]
+	nodes    tree.Sorted[nodeEntry]
+	touched  tree.Sorted[nodeEntry]
+	waiting  tree.Sorted[waitingEntry]
 
-	endedItems  *btree.BTreeG[itemEntry]
-	itemRecords *btree.BTreeG[ItemRecords]
+	endedItems  tree.Sorted[itemEntry]
+	itemRecords tree.Sorted[ItemRecords]
 
-	unsupplied        *btree.BTreeG[pendingEntry]
+	unsupplied        tree.Sorted[pendingEntry]
 	unsuppliedChanged treeWatch
 
 	deliveries        deliveries
@@ -72,9 +70,9 @@ type Counts struct {
 
 func emptySnapshot(x *indexes) *Snapshot {
 	sn := &Snapshot{
-		tasks:        iradix.New[*task.Task](),
-		on:           iradix.New[*task.Task](),
-		batches:      iradix.New[*Batch](),
+		tasks:        tree.NewRadix[*task.Task](),
+		on:           tree.NewRadix[*task.Task](),
+		batches:      tree.NewRadix[*Batch](),
 		accessRecord: emptyAccess(),
 		gossipRecord: emptyGossip(),
 
@@ -91,22 +89,22 @@ func emptySnapshot(x *indexes) *Snapshot {
 }
 
 func (sn *Snapshot) publish(x *indexes) {
-	sn.packed = x.packed.publish()
-	sn.accepted = x.accepted.publish()
-	sn.pending = x.pending.publish()
-	sn.owners = x.owners.publish()
-	sn.keys = x.keys.publish()
-	sn.ended = x.ended.publish()
-	sn.spooled = x.spooled.publish()
-	sn.due = x.due.publish()
-	sn.nodes = x.nodes.publish()
-	sn.waiting = x.waiting.publish()
-	sn.touched = x.touched.publish()
-	sn.unsupplied = x.unsupplied.publish()
-	sn.endedItems = x.endedItems.publish()
-	sn.itemRecords = x.itemRecords.publish()
-	sn.queues.byNeed = x.byNeed.publish()
-	sn.queues.lines = x.lines.publish()
+	sn.packed = x.packed.Publish()
+	sn.accepted = x.accepted.Publish()
+	sn.pending = x.pending.Publish()
+	sn.owners = x.owners.Publish()
+	sn.keys = x.keys.Publish()
+	sn.ended = x.ended.Publish()
+	sn.spooled = x.spooled.Publish()
+	sn.due = x.due.Publish()
+	sn.nodes = x.nodes.Publish()
+	sn.waiting = x.waiting.Publish()
+	sn.touched = x.touched.Publish()
+	sn.unsupplied = x.unsupplied.Publish()
+	sn.endedItems = x.endedItems.Publish()
+	sn.itemRecords = x.itemRecords.Publish()
+	sn.queues.byNeed = x.byNeed.Publish()
+	sn.queues.lines = x.lines.Publish()
 }
 
 // Index is the index of the last log entry applied, 0 before the first.
@@ -180,15 +178,15 @@ func (sn *Snapshot) bySeq(seq uint64) *task.Task {
 // many times a second.
 func (sn *Snapshot) WatchTask(id task.ID) (*task.Task, <-chan struct{}) {
 	n := toFixedID(id)
-	changed, t, ok := sn.tasks.Root().GetWatch(n[:])
-	if !ok {
+	t, changed := sn.tasks.Watch(n[:])
+	if t == nil {
 		t = sn.Task(id)
 	}
 	return t, changed
 }
 
 // Watch returns a channel that closes when any task changes.
-func (sn *Snapshot) Watch() <-chan struct{} { return watchPrefix(sn.tasks, nil) }
+func (sn *Snapshot) Watch() <-chan struct{} { return sn.tasks.WatchPrefix(nil) }
 
 // ByKey finds an owner's task by its idempotency key, or returns nil.
 func (sn *Snapshot) ByKey(owner, key string) *task.Task {
@@ -230,7 +228,7 @@ func (sn *Snapshot) NewestOf(owner string, before uint64, traits ...Traits) iter
 }
 
 // Unfinished iterates over the tasks that have not finished, in no particular order.
-func (sn *Snapshot) Unfinished() iter.Seq[*task.Task] { return values(sn.tasks, nil) }
+func (sn *Snapshot) Unfinished() iter.Seq[*task.Task] { return sn.tasks.Values(nil) }
 
 // UnfinishedTask is Task, but returns nil for a finished one, which would have to be decoded.
 func (sn *Snapshot) UnfinishedTask(id task.ID) *task.Task {
@@ -323,7 +321,7 @@ func (sn *Snapshot) Live() iter.Seq[*task.Task] { return sn.liveBelow(nil) }
 
 func (sn *Snapshot) liveBelow(prefix []byte) iter.Seq[*task.Task] {
 	return func(yield func(*task.Task) bool) {
-		for t := range values(sn.on, prefix) {
+		for t := range sn.on.Values(prefix) {
 			if t != nil && !yield(t) { // nil is the node's own entry
 				return
 			}
@@ -334,29 +332,7 @@ func (sn *Snapshot) liveBelow(prefix []byte) iter.Seq[*task.Task] {
 // WatchOn returns a channel that closes when the tasks On a node change. While the node
 // is unknown it may also close for other nodes.
 func (sn *Snapshot) WatchOn(node task.NodeID) <-chan struct{} {
-	return watchPrefix(sn.on, nodePrefix(node))
-}
-
-// values iterates over the values under a prefix of a tree, in the order of their keys.
-func values[T any](tree *iradix.Tree[T], prefix []byte) iter.Seq[T] {
-	return valuesBelow(tree.Root(), prefix)
-}
-
-// valuesBelow is values for the root of a tree or of a transaction.
-func valuesBelow[T any](root *iradix.Node[T], prefix []byte) iter.Seq[T] {
-	return func(yield func(T) bool) {
-		it := root.Iterator()
-		it.SeekPrefix(prefix)
-		for _, v, ok := it.Next(); ok; _, v, ok = it.Next() {
-			if !yield(v) {
-				return
-			}
-		}
-	}
-}
-
-func watchPrefix[T any](tree *iradix.Tree[T], prefix []byte) <-chan struct{} {
-	return tree.Root().Iterator().SeekPrefixWatch(prefix)
+	return sn.on.WatchPrefix(nodePrefix(node))
 }
 
 // treeWatch is closed when a B-tree changes.

@@ -3,8 +3,7 @@ package state
 import (
 	"iter"
 
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
-
+	"ecs/control/state/tree"
 	"ecs/internal/task"
 )
 
@@ -48,9 +47,9 @@ func (c *change) trackUnsupplied(t *task.Task) {
 	switch {
 	case t.StoredFiles == nil:
 	case t.State == task.Assigned:
-		c.unsupplied.insert(pendingEntry{seq: t.Seq, task: t})
+		c.unsupplied.Insert(pendingEntry{seq: t.Seq, task: t})
 	default:
-		c.unsupplied.remove(pendingEntry{seq: t.Seq})
+		c.unsupplied.Remove(pendingEntry{seq: t.Seq})
 	}
 }
 
@@ -73,11 +72,11 @@ func (b *Batch) AwaitsFiles() bool {
 
 // FilesToCopy returns the batches of which a retry still waits for a copy of the files. Such a batch
 // is not removed, because its files would go with it.
-func (sn *Snapshot) FilesToCopy() map[task.ID]bool { return filesToCopy(sn.batches.Root()) }
+func (sn *Snapshot) FilesToCopy() map[task.ID]bool { return filesToCopy(sn.batches) }
 
-func filesToCopy(in *iradix.Node[*Batch]) map[task.ID]bool {
+func filesToCopy(in tree.Reader[*Batch]) map[task.ID]bool {
 	sources := make(map[task.ID]bool)
-	for b := range valuesBelow(in, nil) {
+	for b := range in.Values(nil) {
 		if b.RetryOf != "" && b.AwaitsFiles() {
 			sources[b.RetryOf] = true
 		}

@@ -1,8 +1,7 @@
 package state
 
 import (
-	"github.com/tidwall/btree"
-
+	"ecs/control/state/tree"
 	"ecs/internal/task"
 )
 
@@ -41,7 +40,7 @@ type waitingEntry struct {
 
 func (a waitingEntry) less(b waitingEntry) bool { return a.owner < b.owner }
 
-func recordOf(in *btree.BTreeG[waitingEntry], owner string) OwnerRecord {
+func recordOf(in tree.Sorted[waitingEntry], owner string) OwnerRecord {
 	if e, ok := in.Get(waitingEntry{owner: owner}); ok {
 		return *e.record
 	}
@@ -76,7 +75,7 @@ func (c *change) waitingOf(owner string) Waiting {
 	if w := c.recounted[owner]; w != nil {
 		return w.Waiting
 	}
-	return recordOf(c.waiting.work, owner).Waiting
+	return recordOf(c.waiting.Current(), owner).Waiting
 }
 
 // changeWaiting returns a copy of an owner's record that the caller may change. commit stores the
@@ -84,7 +83,7 @@ func (c *change) waitingOf(owner string) Waiting {
 func (c *change) changeWaiting(owner string) *OwnerRecord {
 	w := c.recounted[owner]
 	if w == nil {
-		w = new(recordOf(c.waiting.work, owner))
+		w = new(recordOf(c.waiting.Current(), owner))
 		c.recounted[owner] = w
 	}
 	return w
@@ -94,9 +93,9 @@ func (c *change) storeWaiting() {
 	for owner, w := range c.recounted { // the order does not matter
 		c.noteOwner(owner)
 		if w.Waiting == (Waiting{}) {
-			c.waiting.remove(waitingEntry{owner: owner})
+			c.waiting.Remove(waitingEntry{owner: owner})
 		} else {
-			c.waiting.insert(waitingEntry{owner: owner, record: w})
+			c.waiting.Insert(waitingEntry{owner: owner, record: w})
 		}
 	}
 }

@@ -5,6 +5,7 @@ package lint
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -13,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -21,6 +23,7 @@ type pkg struct {
 	ImportPath   string
 	Name         string
 	Dir          string
+	Export       string // the file of the compiled package
 	GoFiles      []string
 	Imports      []string
 	Deps         []string
@@ -28,14 +31,15 @@ type pkg struct {
 	XTestImports []string
 }
 
+var listing = sync.OnceValues(exec.Command("go", "list", "-export", "-json=ImportPath,Name,Dir,Export,GoFiles,Imports,Deps", "ecs/...").Output)
+
 func list(t *testing.T) map[string]pkg {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-json=ImportPath,Name,Dir,GoFiles,Imports,Deps", "ecs/...")
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("go list: %v\n%s", err, stderr.String())
+	out, err := listing()
+	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
+		t.Fatalf("go list: %v\n%s", err, failed.Stderr)
+	} else if err != nil {
+		t.Fatal(err)
 	}
 	all := make(map[string]pkg)
 	for dec := json.NewDecoder(bytes.NewReader(out)); ; {
@@ -164,7 +168,7 @@ func TestPureCoreReadsNoClock(t *testing.T) {
 	all := list(t)
 	forbiddenImport := []string{"net", "os", "log", "log/slog", "math/rand", "math/rand/v2", "crypto/rand", "sync/atomic"}
 	forbiddenCall := map[string][]string{"time": {"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}}
-	for _, path := range []string{"ecs/internal/task", "ecs/internal/access", "ecs/internal/task/wire", "ecs/control/state", "ecs/control/place"} {
+	for _, path := range []string{"ecs/internal/task", "ecs/internal/access", "ecs/internal/task/wire", "ecs/control/state", "ecs/control/state/tree", "ecs/control/place"} {
 		for _, name := range all[path].GoFiles {
 			file := filepath.Join(all[path].Dir, name)
 			tree, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)
