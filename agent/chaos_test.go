@@ -9,10 +9,11 @@ import (
 
 	"ecs/agent/runtime/fake"
 	"ecs/internal/task"
+	"ecs/test/harness/scale"
 )
 
 // chaosSeeds is the number of random histories of TestNoProgramOutlivesItsLease.
-const chaosSeeds = 40
+var chaosSeeds = scale.Of(12, 40)
 
 // With any faults of the network, the leaders and the agent's clock: a program under the
 // default lease has ended before the leader may place the next attempt, a registration

@@ -12,6 +12,7 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/task"
+	"ecs/test/harness/scale"
 	"ecs/test/simulation/memnet"
 )
 
@@ -174,7 +175,7 @@ func TestNothingIsLostOrDuplicatedWhileNodesFail(t *testing.T) {
 			}
 		}
 		cl := c.startClients(8)
-		for range 3 {
+		for range scale.Of(1, 3) {
 			l := c.leader()
 			f := c.follower(l)
 			c.net.Isolate(l.name)

@@ -1,4 +1,4 @@
-//go:build full && !race
+//go:build long
 
 package state_test
 
@@ -9,10 +9,6 @@ import (
 
 	"ecs/test/simulation/mistake"
 )
-
-// `make test-long` runs more seeds, except with the race detector: the model test has no concurrency, and takes ten
-// times as long with it.
-func init() { *seeds = 8 }
 
 // TestSeededMistakesAreCaught builds the state machine with a deliberate mistake, and
 // expects the model test to fail. The simulated cluster does not produce the necessary

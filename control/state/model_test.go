@@ -11,10 +11,11 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/task"
+	"ecs/test/harness/scale"
 )
 
 var (
-	seeds = flag.Uint64("seeds", 2, "how many seeds the model test runs")
+	seeds = flag.Uint64("seeds", scale.Of[uint64](1, 8), "how many seeds the model test runs")
 	steps = flag.Int("steps", 2000, "how many entries each seed applies")
 )
 

@@ -21,13 +21,14 @@ import (
 
 	"ecs/internal/wait"
 	gcefake "ecs/test/fake/gce"
+	"ecs/test/harness/scale"
 )
 
 // TestWholeLife creates a cluster, scales it, loses a machine, upgrades and removes it,
 // while requests fail and every command is killed again and again. The instances are
 // records with simulated nodes (simulation_test.go). Time is simulated too.
 func TestWholeLife(t *testing.T) {
-	for seed := range uint64(2) {
+	for seed := range scale.Of[uint64](1, 2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { live(t, seed) })
 		})
@@ -43,7 +44,7 @@ func live(t *testing.T, seed uint64) {
 	}
 	complete := func(ctx context.Context, m *Manager, f Fleet) error { return m.AwaitNodes(ctx, f) }
 	settled := func(ctx context.Context, m *Manager, f Fleet) error { return m.AwaitAgents(ctx, f) }
-	scale := func(wanted Scale) {
+	resize := func(wanted Scale) {
 		t.Helper()
 		s.command("scale to "+wanted.String(), d, func(ctx context.Context, m *Manager, _ Fleet) error { return m.SetAgents(ctx, wanted, false) })
 		s.command("wait for the agents", d, settled)
@@ -54,16 +55,16 @@ func live(t *testing.T, seed uint64) {
 	s.expect(3, 2)
 
 	s.api.SetFull("europe-west1-b", true)
-	scale(Scale{Min: 4, Max: 4})
+	resize(Scale{Min: 4, Max: 4})
 	s.expect(3, 4)
 	s.api.SetFull("europe-west1-b", false)
-	scale(Scale{Min: 1, Max: 1})
+	resize(Scale{Min: 1, Max: 1})
 	s.expect(3, 1)
 	s.lose(roleAgent)
 	s.command("wait for the agents", d, settled)
 	s.expect(3, 1)
 
-	scale(Scale{Min: 1, Max: 4})
+	resize(Scale{Min: 1, Max: 4})
 	s.submit(100)
 	s.await("4 agents for the queue", func() bool { return s.count(roleAgent) == 4 })
 	s.await("1 agent for the steady light load", func() bool { return s.count(roleAgent) == 1 })
@@ -73,7 +74,7 @@ func live(t *testing.T, seed uint64) {
 	s.command("wait for the cluster", d, complete)
 	s.expect(3, 1)
 
-	scale(Scale{Min: 2, Max: 2})
+	resize(Scale{Min: 2, Max: 2})
 	s.running.Go(func() {
 		if wait.Sleep(s.ctx, s.between(30, 400)) == nil {
 			s.lose(roleControl)

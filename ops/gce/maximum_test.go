@@ -11,9 +11,10 @@ import (
 	"time"
 
 	"ecs/internal/wait"
+	"ecs/test/harness/scale"
 )
 
-var scalerSeeds = flag.Uint64("scaler-seeds", 2, "how many histories the test of the scaler's maximum runs")
+var scalerSeeds = flag.Uint64("scaler-seeds", scale.Of[uint64](1, 4), "how many histories the test of the scaler's maximum runs")
 
 // simulate runs a test on a simulated cluster whose agents are within the scale.
 func simulate(t *testing.T, seed uint64, scale Scale, test func(*simulation, *Deployment)) {
@@ -57,7 +58,7 @@ func (s *simulation) pass(d time.Duration) {
 // Bursts leave long tasks on the agents, so that these still drain when the next burst comes.
 // Meanwhile machines are preempted, calls fail and scalers are killed. Odd seeds upgrade too.
 func TestThereAreNeverMoreMachinesThanTheMaximum(t *testing.T) {
-	for seed := range *scalerSeeds {
+	for seed := uint64(1); seed <= *scalerSeeds; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			scale := Scale{Min: int(seed % 3), Max: 3 + int(seed%4)}
 			simulate(t, seed, scale, func(s *simulation, d *Deployment) {

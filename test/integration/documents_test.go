@@ -29,7 +29,7 @@ func TestDocumentsNameCommandsThatExist(t *testing.T) {
 		pages = append(pages, found...)
 	}
 	sections, _ := runbook.Pages(pages...) // other pages may have blocks of any form
-	checked := 0
+	checked, helps := 0, make(map[string]string)
 	for _, s := range sections {
 		for _, c := range s.Inline {
 			words := strings.Fields(c.Text)
@@ -37,7 +37,7 @@ func TestDocumentsNameCommandsThatExist(t *testing.T) {
 				continue
 			}
 			checked++
-			if err := exists(words[1:]); err != nil {
+			if err := exists(words[1:], helps); err != nil {
 				t.Errorf("%s:%d: %s: %v", c.Page, c.Line, c.Text, err)
 			}
 		}
@@ -47,8 +47,9 @@ func TestDocumentsNameCommandsThatExist(t *testing.T) {
 	}
 }
 
-// exists returns an error if ecsctl has no such command, or the command no such flag.
-func exists(words []string) error {
+// exists returns an error if ecsctl has no such command, or the command no such flag. helps keeps
+// the help texts that were asked for already.
+func exists(words []string, helps map[string]string) error {
 	var path, flags []string
 	for _, w := range words {
 		if strings.HasPrefix(w, "--") {
@@ -57,11 +58,18 @@ func exists(words []string) error {
 			path = append(path, w)
 		}
 	}
-	out, err := exec.Command(filepath.Join(harness.Binaries, "ecsctl"), append([]string{"help"}, path...)...).CombinedOutput()
-	help := string(out)
+	name := strings.Join(path, " ")
+	if helps[name] == "" {
+		out, err := exec.Command(filepath.Join(harness.Binaries, "ecsctl"), append([]string{"help"}, path...)...).CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("no help for it: %w %s", err, out)
+		}
+		helps[name] = string(out)
+	}
+	help := helps[name]
 	usage := regexp.MustCompile(`(?m)^  ecsctl((?: [a-z-]+)*)`).FindStringSubmatch(help)
-	if err != nil || usage == nil {
-		return fmt.Errorf("no help for it: %w %s", err, help)
+	if usage == nil {
+		return fmt.Errorf("its help has no usage: %s", help)
 	}
 	if strings.Contains(help, "Available Commands:") && len(path) > len(strings.Fields(usage[1])) {
 		return errors.New("there is no such command")

@@ -3,7 +3,6 @@
 package integration
 
 import (
-	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -21,13 +20,15 @@ func TestExitCodesAreTheProgramsOwn(t *testing.T) {
 		if got.Outcome != api.OutcomeExited || got.ExitCode == nil || *got.ExitCode != code {
 			t.Errorf("exit %d: got %s %s (%s)", code, got.Outcome, harness.CodeOf(got), got.Reason)
 		}
-		t.Run(fmt.Sprint("v1 exit ", code), func(t *testing.T) {
-			needsNetwork(t)
-			if v1 := c.v1(t, i, harness.Prog, "prog", "exit", sizeOf(code)); v1.ExitCode != code {
-				t.Errorf("got %d", v1.ExitCode)
-			}
-		})
 	}
+	t.Run("v1", func(t *testing.T) {
+		needsNetwork(t)
+		for i, code := range []int{125, 255} {
+			if v1 := c.v1(t, i, harness.Prog, "prog", "exit", sizeOf(code)); v1.ExitCode != code {
+				t.Errorf("exit %d: got %d", code, v1.ExitCode)
+			}
+		}
+	})
 	got := c.Run(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("sh -c 'kill -TERM $$'; echo survived; exit $?")})
 	if text := string(harness.Content(t, got.Stdout)); got.Outcome != api.OutcomeExited || text != "survived\n" {
 		t.Errorf("a child killed by a signal: got %s %q", got.Outcome, text)

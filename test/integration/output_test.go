@@ -100,40 +100,37 @@ func agentMemory(t *testing.T, c *cluster) int64 {
 // TestSlowReaderLosesNothing reads 1.3 to 1.5 MB of output through a client that stalls
 // for 10 s in the middle. Docker's own attach would lose the end.
 func TestSlowReaderLosesNothing(t *testing.T) {
+	t.Parallel()
 	c := sharedCluster(t)
-	for n := 1_300_000; n <= 1_500_000; n += 50_000 {
-		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			t.Parallel()
-			task := c.Start(t, 0, api.TaskRequest{Image: harness.Prog, Command: []string{"prog", "spew", sizeOf(n), ";", "exit", "3"},
-				MaxOutput: 4 << 20, Timeouts: api.Timeouts{Queue: api.Duration(5 * time.Minute)}})
-			req, err := http.NewRequest(http.MethodGet, c.Endpoints[n%len(c.Endpoints)]+"/v2/tasks/"+task.ID+"/output?stream=stdout&follow=true", nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			req.SetBasicAuth(c.Key, c.Secret)
-			resp, err := harness.HTTPClient.Do(req)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer resp.Body.Close()
-			head := make([]byte, 1000)
-			if _, err := io.ReadFull(resp.Body, head); err != nil {
-				t.Fatalf("status %d: %v", resp.StatusCode, err)
-			}
-			<-time.After(10 * time.Second) // the stall is what this tests
-			rest, err := io.ReadAll(resp.Body)
-			if err != nil {
-				t.Fatal(err)
-			}
-			done := c.Await(t, task.ID, time.Minute)
-			if done.ExitCode == nil || *done.ExitCode != 3 || done.Stdout.Bytes != int64(n) || done.Stdout.Truncated {
-				t.Errorf("got exit %v, %d bytes, truncated %v; want 3, %d, false", done.ExitCode, done.Stdout.Bytes, done.Stdout.Truncated, n)
-			}
-			sum := sha256.Sum256(append(head, rest...))
-			if got := hex.EncodeToString(sum[:]); got != done.Stdout.SHA256 || len(head)+len(rest) != n {
-				t.Errorf("read %d bytes with hash %s, want %d with %s", len(head)+len(rest), got, n, done.Stdout.SHA256)
-			}
-		})
+	const n = 1_400_000 // the conformance test of the runtimes tries the sizes around it
+	task := c.Start(t, 0, api.TaskRequest{Image: harness.Prog, Command: []string{"prog", "spew", sizeOf(n), ";", "exit", "3"},
+		MaxOutput: 4 << 20, Timeouts: api.Timeouts{Queue: api.Duration(5 * time.Minute)}})
+	req, err := http.NewRequest(http.MethodGet, c.Endpoints[n%len(c.Endpoints)]+"/v2/tasks/"+task.ID+"/output?stream=stdout&follow=true", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.SetBasicAuth(c.Key, c.Secret)
+	resp, err := harness.HTTPClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	head := make([]byte, 1000)
+	if _, err := io.ReadFull(resp.Body, head); err != nil {
+		t.Fatalf("status %d: %v", resp.StatusCode, err)
+	}
+	<-time.After(10 * time.Second) // the stall is what this tests
+	rest, err := io.ReadAll(resp.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	done := c.Await(t, task.ID, time.Minute)
+	if done.ExitCode == nil || *done.ExitCode != 3 || done.Stdout.Bytes != int64(n) || done.Stdout.Truncated {
+		t.Errorf("got exit %v, %d bytes, truncated %v; want 3, %d, false", done.ExitCode, done.Stdout.Bytes, done.Stdout.Truncated, n)
+	}
+	sum := sha256.Sum256(append(head, rest...))
+	if got := hex.EncodeToString(sum[:]); got != done.Stdout.SHA256 || len(head)+len(rest) != n {
+		t.Errorf("read %d bytes with hash %s, want %d with %s", len(head)+len(rest), got, n, done.Stdout.SHA256)
 	}
 }
 

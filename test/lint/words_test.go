@@ -31,15 +31,22 @@ func TestTextsUseOrdinaryTerms(t *testing.T) {
 		"`(?:long|often|many|second|seconds)` (?:an|a|it|to|of|the|may|does|running|tasks|requests|containers)": "the placeholder DURATION or N",
 	}
 	type rule struct {
-		pattern *regexp.Regexp
-		instead string
+		anywhere []*regexp.Regexp // these find candidates quickly, because each begins with fixed text
+		pattern  *regexp.Regexp
+		instead  string
 	}
 	var rules []rule
 	for words, term := range instead {
+		alternatives := []string{words}
 		if !strings.ContainsAny(words[:1], "-`") {
+			alternatives = strings.Split(words, "|")
 			words = `\b(?:` + words + `)\b`
 		}
-		rules = append(rules, rule{regexp.MustCompile(`(?i)` + words), term})
+		var anywhere []*regexp.Regexp
+		for _, a := range alternatives {
+			anywhere = append(anywhere, regexp.MustCompile(a))
+		}
+		rules = append(rules, rule{anywhere, regexp.MustCompile(`(?i)` + words), term})
 	}
 	// Names of the protocol, of stored labels and of released metrics stay.
 	protocol := regexp.MustCompile(`(?:ecsv1|rpc)\.\w+|\b(?:Get|Set)?(?:Wish|Wishes|Parked)\b|"[a-z.-]*(?:parked|wish)[a-z.-]*"|"Lineage"`)
@@ -58,10 +65,13 @@ func TestTextsUseOrdinaryTerms(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		for i, line := range strings.Split(string(text), "\n") {
-			line = protocol.ReplaceAllString(line, "")
-			for _, r := range rules {
-				if found := r.pattern.FindString(line); found != "" {
+		lower := strings.ToLower(string(text))
+		for _, r := range rules {
+			if !slices.ContainsFunc(r.anywhere, func(a *regexp.Regexp) bool { return a.MatchString(lower) }) {
+				continue
+			}
+			for i, line := range strings.Split(string(text), "\n") {
+				if found := r.pattern.FindString(protocol.ReplaceAllString(line, "")); found != "" {
 					t.Errorf("%s:%d: %q: write %s", path, i+1, found, r.instead)
 				}
 			}

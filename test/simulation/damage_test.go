@@ -21,10 +21,11 @@ import (
 	"ecs/internal/task"
 	"ecs/proto/api"
 	"ecs/test/chaos/damage"
+	"ecs/test/harness/scale"
 	"ecs/test/simulation"
 )
 
-var damages = flag.Int("damages", 2*damagesPerCluster, "how many seeded damages TestDamagedFilesLoseNoTask causes")
+var damages = flag.Int("damages", scale.Of(1, 2)*damagesPerCluster, "how many seeded damages TestDamagedFilesLoseNoTask causes")
 
 const (
 	damagesPerCluster = 10

@@ -1,4 +1,4 @@
-//go:build full && !race
+//go:build long
 
 package simulation_test
 
@@ -9,10 +9,6 @@ import (
 
 	"ecs/test/simulation/mistake"
 )
-
-// `make test-long` runs more seeds, which take a few minutes on two cores. These seeds are left out under
-// the race detector, which makes a run ten times as slow.
-func init() { *seeds = 100 }
 
 // mistakenSeeds is enough to find a mistake that one run in ten triggers: a fault has to
 // hit a node that runs an at-most-once task. The run ends at the first violation.

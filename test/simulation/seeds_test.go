@@ -12,11 +12,12 @@ import (
 	"time"
 
 	"ecs/proto/api"
+	"ecs/test/harness/scale"
 	"ecs/test/simulation"
 )
 
 var (
-	seeds = flag.Int("seeds", 4, "how many seeded runs")
+	seeds = flag.Int("seeds", scale.Of(4, 100), "how many seeded runs")
 	seed  = flag.Uint64("seed", 0, "run this one seed only")
 )
 

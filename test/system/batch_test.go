@@ -17,15 +17,14 @@ import (
 
 	"ecs/proto/api"
 	harness "ecs/test/harness/cluster"
+	"ecs/test/harness/scale"
 )
 
 // TestBatchOfRealContainersOutlivesItsClient runs 2,000 items. It kills ecsctl twice, and continues once
 // with the same key and once with the results that are left.
 func TestBatchOfRealContainersOutlivesItsClient(t *testing.T) {
-	const (
-		items = 2000
-		long  = 20_000 // digits of every hundredth item, which is more than the control nodes keep
-	)
+	const long = 20_000 // digits of every hundredth item, which is more than the control nodes keep
+	items := scale.Of(600, 2000)
 	c := ownCluster(t, "--runtime", "direct", "--agent-cpus", "2")
 	var input strings.Builder
 	for n := range items {
@@ -68,7 +67,7 @@ func TestBatchOfRealContainersOutlivesItsClient(t *testing.T) {
 	if ids, stderr, _ := c.Ecsctl("tasks", "ls", "-q"); strings.Count(ids, b.ID+"-") != items || strings.Count(ids, "\n") != items {
 		t.Errorf("the cluster has %d tasks, want one for each item: %s", strings.Count(ids, "\n"), stderr)
 	}
-	if got, stderr, _ := c.Ecsctl("logs", b.ID+"-001200"); got != all[1200]+"\n" {
+	if got, stderr, _ := c.Ecsctl("logs", b.ID+"-000400"); got != all[400]+"\n" {
 		t.Errorf("the logs of an item's task: got %.80q, %s", got, stderr)
 	}
 }

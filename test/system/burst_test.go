@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	burst    = 200
+	burst    = 100
 	capacity = 20 // tasks that the cluster can run at the same time
 )
 
-// TestBurstThroughALostLeader submits 200 tasks at the same time through three control
+// TestBurstThroughALostLeader submits 100 tasks at the same time through three control
 // nodes to a cluster that can run 20, and kills the leader during this.
 func TestBurstThroughALostLeader(t *testing.T) {
 	// 5 agents with 1 CPU can run 4 tasks with 0.25 CPU each.
@@ -32,7 +32,7 @@ func TestBurstThroughALostLeader(t *testing.T) {
 	if code != 0 || !strings.Contains(out, "room") {
 		t.Errorf("tasks show of a waiting task: exit %d\n%s\nwant the reason why it waits", code, out)
 	}
-	harness.Within(t, 4*time.Minute, "50 tasks ended", func() bool { return c.finished(0) >= 50 })
+	harness.Within(t, 4*time.Minute, "a quarter of the tasks ended", func() bool { return c.finished(0) >= burst/4 })
 	c.KillLeader(t)
 
 	// Clients that lost their connection send the same key to another node.

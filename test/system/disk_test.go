@@ -53,7 +53,7 @@ func newSmallDisk(t *testing.T) *smallDisk {
 	t.Cleanup(func() { m.must(t, engine+"/enter", harness.Binaries+"/ecsctl", "dev", "down", "--dir", m.dir+"/dev") })
 	c := cluster{new(harness.Cluster)}
 	up := m.must(t, engine+"/enter", harness.Binaries+"/ecsctl", "dev", "up", "--json", "--dir", m.dir+"/dev", "--controls", "1", "--agents", "1", "--zones", "a",
-		"--runtime", os.Getenv("ECS_TEST_RUNTIME"), "--warm-count", "0")
+		"--runtime", harness.Runtime("docker"), "--warm-count", "0")
 	if err := json.Unmarshal(up, &c); err != nil {
 		t.Fatalf("dev up answered %s: %v", up, err)
 	}

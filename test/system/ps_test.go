@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-func TestNodesPSShowsDirectContainers(t *testing.T) {
+func TestNodesPSShowsContainersOfTheEngine(t *testing.T) {
 	t.Parallel()
-	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--runtime", "direct")
-	if got := c.CheckPS(t); !strings.HasPrefix(got.ID, got.Task+".1.") {
-		t.Errorf("got the container %s, want one that was started directly", got.ID)
+	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--runtime", "docker")
+	if got := c.CheckPS(t); strings.HasPrefix(got.ID, got.Task+".1.") {
+		t.Errorf("got the container %s, want one that the engine has started", got.ID)
 	}
 }

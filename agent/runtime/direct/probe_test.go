@@ -29,6 +29,7 @@ const noAppArmor = "AppArmor enabled on system but the docker-default profile co
 	`error: exec: "apparmor_parser": executable file not found in $PATH`
 
 func TestEngineThatStartsNothingIsUnfitUntilItDoes(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	g := newGate(t, c)
 	r := g.runtime(t, newCluster(t, c))

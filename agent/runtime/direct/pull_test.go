@@ -99,6 +99,7 @@ func TestListNamesWhatIsTagged(t *testing.T) {
 }
 
 func TestPullsThatFailSayWhy(t *testing.T) {
+	t.Parallel()
 	c := engine(t)
 	r := newRuntime(t, c, newCluster(t, c), "n1", false)
 	reg, host := fakeRegistry(t)

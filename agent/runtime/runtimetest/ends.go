@@ -9,6 +9,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
+	"ecs/test/harness/scale"
 )
 
 func exitCodes(t *testing.T, h Harness) {
@@ -112,7 +113,7 @@ func times(t *testing.T, h Harness) {
 
 // fastExits runs many programs that may end before Start returns.
 func fastExits(t *testing.T, h Harness) {
-	const workers, each = 4, 50
+	workers, each := 4, scale.Of(4, 50)
 	var all sync.WaitGroup
 	for range workers {
 		all.Go(func() {

@@ -15,9 +15,10 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 
 	"ecs/test/chaos/damage"
+	"ecs/test/harness/scale"
 )
 
-var damages = flag.Int("damages", 300, "how many seeded damages TestDamageIsNoticedOrLosesNothing tries")
+var damages = flag.Int("damages", scale.Of(150, 300), "how many seeded damages TestDamageIsNoticedOrLosesNothing tries")
 
 // opened opens the directory at path, and closes it again after f.
 func opened(t testing.TB, path string, f func(*Stores) error) error {

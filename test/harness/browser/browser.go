@@ -1,3 +1,5 @@
+//go:build full
+
 // Package browser starts a headless Chromium for tests of web pages.
 package browser
 

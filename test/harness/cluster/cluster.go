@@ -5,6 +5,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -143,6 +144,7 @@ type Node struct {
 
 // Shared returns a cluster with 3 control nodes and 3 agents for many tests. A test that
 // damages it or counts all its tasks must not run in parallel, and has to repair it, also if the test fails.
+// The agents have the runtime of a new installation, which needs far less CPU time for a task than the runtime docker.
 func Shared(t *testing.T) *Cluster {
 	t.Helper()
 	Prepare(t)
@@ -154,7 +156,7 @@ func Shared(t *testing.T) *Cluster {
 		if port, shared.release, shared.err = ports.Take(); shared.err != nil {
 			return
 		}
-		shared.c, shared.err = devUp(filepath.Join(shared.dir, "dev"), port, "--agent-cpus", "4") // no task of parallel tests waits for CPUs
+		shared.c, shared.err = devUp(filepath.Join(shared.dir, "dev"), port, "--runtime", Runtime("auto"), "--agent-cpus", "4") // no task of parallel tests waits for CPUs
 	})
 	if shared.err != nil {
 		t.Fatalf("shared cluster: %v", shared.err)
@@ -163,7 +165,7 @@ func Shared(t *testing.T) *Cluster {
 }
 
 // Own returns a cluster for one test, which may damage it. Nothing of it may be
-// left afterwards.
+// left afterwards. The agents have the runtime docker unless the flags name another one.
 func Own(t *testing.T, flags ...string) *Cluster {
 	t.Helper()
 	Prepare(t)
@@ -182,9 +184,12 @@ func Own(t *testing.T, flags ...string) *Cluster {
 	return c
 }
 
+// Runtime returns the runtime that ECS_TEST_RUNTIME names for the agents of all tests, or else usual.
+func Runtime(usual string) string { return cmp.Or(os.Getenv("ECS_TEST_RUNTIME"), usual) }
+
 // devUp starts a cluster whose control nodes serve HTTP from a port upwards.
 func devUp(dir string, port int, flags ...string) (*Cluster, error) {
-	args := append([]string{"dev", "up", "--json", "--dir", dir, "--http-port", strconv.Itoa(port), "--runtime", os.Getenv("ECS_TEST_RUNTIME"), "--warm-count", "0"}, flags...)
+	args := append([]string{"dev", "up", "--json", "--dir", dir, "--http-port", strconv.Itoa(port), "--runtime", Runtime("docker"), "--warm-count", "0"}, flags...)
 	cmd := exec.Command(filepath.Join(Binaries, "ecsctl"), args...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

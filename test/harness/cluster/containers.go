@@ -52,11 +52,7 @@ func (c *Cluster) ContainerID(t *testing.T, id string) string {
 // initOf returns the process id of a container's init.
 func (c *Cluster) initOf(t *testing.T, container string) (pid int) {
 	t.Helper()
-	if os.Getenv("ECS_TEST_RUNTIME") != "direct" {
-		in, err := Engine.ContainerInspect(t.Context(), container)
-		if err != nil {
-			t.Fatal(err)
-		}
+	if in, err := Engine.ContainerInspect(t.Context(), container); err == nil && Runtime("") != "direct" {
 		return in.State.Pid
 	}
 	info, err := Engine.Info(t.Context())
@@ -67,7 +63,7 @@ func (c *Cluster) initOf(t *testing.T, container string) (pid int) {
 		}
 	}
 	if pid <= 1 {
-		t.Fatalf("container %s was not started directly: %v", container, errors.Join(err, unread))
+		t.Fatalf("container %s is not among those of its runtime: %v", container, errors.Join(err, unread))
 	}
 	return pid
 }

@@ -26,7 +26,7 @@ func TestTheSDKWorksUnchanged(t *testing.T) {
 	if out, err := exec.Command("../../scripts/setup/e2b.sh").CombinedOutput(); err != nil {
 		t.Fatalf("install the SDK: %v\n%s", err, out)
 	}
-	c := harness.Own(t, "--agents", "1", "--agent-cpus", "4")
+	c := harness.Own(t, "--runtime", harness.Runtime("auto"), "--agents", "1", "--agent-cpus", "4")
 	isolation := cmp.Or(os.Getenv("ECS_TEST_ISOLATION"), "default") // make test-runtimes asks for gvisor
 	configure(t, c, "e2b_image: "+harness.Busybox+"\ne2b_memory: 128MiB\ne2b_isolation: "+isolation+"\n")
 

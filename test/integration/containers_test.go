@@ -1,3 +1,0 @@
-//go:build engine || full
-
-package integration
