@@ -6,7 +6,15 @@ export VERSION
 # Checks, tools and tests are built with the settings of the programs. Go compiles all dependencies again
 # for each other combination, which takes minutes. Only the race detector needs cgo.
 export CGO_ENABLED := 0
-export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS 2>/dev/null)) -trimpath
+# Only debuggers read DWARF, which takes a sixth of a build. Stack traces and profiles have names and
+# lines without it, and a plain `go build` still makes a program for a debugger.
+go_flags := -trimpath -gcflags=all=-dwarf=false -ldflags=-w
+# Google's generated clients are very large and only wait for the network, so they are not optimised.
+go_flags += '-gcflags=google.golang.org/api/...=-dwarf=false -N -l'
+# The compiler and the linker collect garbage less often. The tests do not inherit these variables.
+go_flags += '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB'
+# The caller's flags come last, so that they win. A nested make finds ours among them.
+export GOFLAGS := $(strip $(go_flags) $(subst $(go_flags),,$(shell $(GO) env GOFLAGS 2>/dev/null)))
 
 .DEFAULT_GOAL := help
 .PHONY: help
@@ -16,7 +24,7 @@ help: ## list the targets
 .PHONY: build
 build: ## build the programs into bin/
 	@test/scripts/setup/go.sh
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-X ecs/internal/version.linked=$(VERSION)' -o bin/ ./cmd/...
+	$(GO) build -ldflags '-w -X ecs/internal/version.linked=$(VERSION)' -o bin/ ./cmd/...
 
 .PHONY: dist
 dist: ## make packages for Debian and Ubuntu, tar archives, container images, ecsctl for macOS and Windows, and the Python client in dist/
@@ -50,9 +58,8 @@ DEMO_GCE ?=
 .PHONY: demo-gce
 demo-gce: ## show the life of a cluster on Google Compute Engine, with a fake of Google (DEMO_GCE='-drains 3')
 	@test/scripts/setup/go.sh
+	@test/scripts/setup/tools.sh docker busybox mmdebstrap haproxy python3
 	@test/scripts/setup/engine.sh up
-	@test/scripts/setup/busybox.sh
-	@test/scripts/setup/tools.sh mmdebstrap haproxy python3
 	$(GO) build -o bin/tools/ ./test/system/gce
 	bin/tools/gce $(DEMO_GCE)
 
@@ -68,7 +75,7 @@ test-all: ## the quick and the full tier, as root: also the race detector, machi
 	@test/scripts/run all $(TEST)
 
 .PHONY: test-long
-test-long: ## what takes too long for CI: the race detector on all other packages, and the simulations with all seeds
+test-long: ## what takes too long for CI: machines on a fake of Compute Engine, more of the race detector, and all seeds
 	@test/scripts/run long $(TEST)
 
 # The linters are faster if they collect garbage less often.
@@ -78,9 +85,9 @@ check: export GOMEMLIMIT := 4GiB
 check: check-python check-js ## gofmt, vet, staticcheck, tidy go.mod, check-python and check-js
 	@test/scripts/setup/go.sh
 	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$unformatted" ] || { echo "gofmt would change:" $$unformatted; exit 1; }
-	$(GO) vet -tags full,measure ./...
-	$(GO) vet ./agent/images ./agent/runtime/direct ./agent/runtime/docker ./agent/runtime/egress ./cmd/ecs-init # `make test` compiles these only with a tag
-	$(GO) tool staticcheck -tags full,measure ./...
+	$(GO) vet -tags full,long,measure ./...
+	$(GO) vet ./agent/images ./agent/runtime/direct ./agent/runtime/docker ./agent/runtime/egress ./cmd/ecs-init ./test/harness/scale # these have other files without the tags
+	$(GO) tool staticcheck -tags full,long,measure ./...
 	$(GO) mod tidy -diff
 
 .PHONY: check-python
@@ -98,9 +105,8 @@ BENCH ?= -json docs/bench.json -svg docs/bench.svg
 
 .PHONY: bench
 bench: build bench-dashboard ## measure ECS beside the raw engine and its peers (BENCH='-quick -only ...', PEER_NOMAD=path)
+	@test/scripts/setup/tools.sh docker busybox crun bwrap
 	@test/scripts/setup/engine.sh up
-	@test/scripts/setup/busybox.sh
-	@test/scripts/setup/tools.sh crun bwrap
 	$(GO) build -o bin/tools/ ./test/bench/load
 	bin/tools/load $(BENCH) $(if $(PEER_NOMAD),-nomad $(PEER_NOMAD))
 	$(GO) run ./test/bench/load/describe docs/bench.json proto/api/openapi.yaml
@@ -122,9 +128,8 @@ SOAK ?= -tasks 20000 -span 1h
 
 .PHONY: soak
 soak: build ## run warm and cold tasks mixed for an hour and look for leaks (SOAK='-tasks 300 -span 1m')
+	@test/scripts/setup/tools.sh docker busybox crun ip
 	@test/scripts/setup/engine.sh up
-	@test/scripts/setup/busybox.sh
-	@test/scripts/setup/tools.sh crun ip
 	$(GO) build -o bin/tools/ ./test/bench/load
 	bin/tools/load soak $(SOAK)
 
@@ -134,9 +139,8 @@ CHAOS ?= -for 200s
 .PHONY: chaos
 chaos: ## break a cluster of real processes on purpose and check its promises (CHAOS='-seed N -for 200s')
 	@test/scripts/setup/go.sh
+	@test/scripts/setup/tools.sh docker busybox ip mkfs.ext4
 	@test/scripts/setup/engine.sh up
-	@test/scripts/setup/busybox.sh
-	@test/scripts/setup/tools.sh ip mkfs.ext4
 	$(GO) build -o bin/tools/ ./test/chaos
 	bin/tools/chaos $(CHAOS)
 
@@ -150,8 +154,8 @@ UPGRADE ?= -count 1
 .PHONY: test-upgrade
 test-upgrade: ## upgrade clusters of every release node by node, in every order, and to an invented next version (UPGRADE='-count 10')
 	@test/scripts/setup/go.sh
+	@test/scripts/setup/tools.sh docker busybox
 	@test/scripts/setup/engine.sh up
-	@test/scripts/setup/busybox.sh
 	$(GO) test -tags full -v -timeout 3h $(UPGRADE) ./test/compat/upgrade -all
 
 .PHONY: test-damage
@@ -163,7 +167,7 @@ test-damage: ## damage the files of control nodes with many more seeds than `mak
 .PHONY: test-batch
 test-batch: ## run a batch of 100,000 items in a simulated cluster whose leader and client are killed
 	@test/scripts/setup/go.sh
-	TMPDIR=/dev/shm $(GO) test -count 1 -timeout 1h -run '^TestALargeBatchSurvivesKillsAndSparesAnotherKey$$' -v ./test/simulation -batch-items 100000
+	TMPDIR=/dev/shm $(GO) test -count 1 -tags full -timeout 1h -run '^TestALargeBatchSurvivesKillsAndSparesAnotherKey$$' -v ./test/simulation -batch-items 100000
 
 .PHONY: test-dist
 test-dist: ## make and check the packages for amd64 and arm64; `make test-all` does so for this machine's only
@@ -192,11 +196,10 @@ test-clients: ## check the API's description with linters and generated clients 
 reference: ## regenerate docs/commands.md and docs/settings.md from the help of the programs
 	$(GO) test -vet=off -count 1 -run '^TestReferencesAreFresh$$' ./test/lint -update
 
-# The programs are discarded, so they are compiled in the quickest way, and for one architecture of each system.
 .PHONY: cross
-cross: ## check that ecsctl compiles for macOS and Windows
+cross: ## type-check ecsctl and its dependencies for macOS and Windows; `make dist` compiles them
 	@test/scripts/setup/go.sh
-	for target in darwin/arm64 windows/amd64; do GOGC=400 GOOS=$${target%/*} GOARCH=$${target#*/} $(GO) build -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o /dev/null ./cmd/ecsctl || exit; done
+	$(GO) test -tags full -vet=off -count 1 -run '^TestEcsctlIsValidForLaptops$$' ./test/lint
 
 .PHONY: test-wine
 test-wine: ## run ecsctl for Windows under Wine against a cluster on this machine
@@ -204,5 +207,6 @@ test-wine: ## run ecsctl for Windows under Wine against a cluster on this machin
 
 .PHONY: generate
 generate: ## regenerate Go from proto/
+	@test/scripts/setup/tools.sh protoc
 	$(GO) build -o bin/tools/ google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc
 	PATH="$(CURDIR)/bin/tools:$$PATH" protoc -I proto --go_out=proto --go_opt=module=ecs/proto --go-grpc_out=proto --go-grpc_opt=module=ecs/proto proto/ecs/v1/ecs.proto proto/ecs/v1/rpc/rpc.proto

@@ -70,7 +70,7 @@ func build() error {
 	}
 	busybox, err := os.ReadFile("/bin/busybox")
 	if err != nil {
-		return fmt.Errorf("%w: run test/scripts/setup/busybox.sh", err)
+		return fmt.Errorf("%w: run test/scripts/setup/tools.sh busybox", err)
 	}
 	prog, err := os.ReadFile(static)
 	if err != nil {

@@ -19,7 +19,7 @@ func fakeGCS(t *testing.T) (endpoint string) {
 		build.Args = append(build.Args, "-gcflags=cloud.google.com/go/"+client+"/...=-N -l -dwarf=false")
 	}
 	// The settings are those of the Makefile, also if this test runs with the race detector.
-	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-trimpath", "GOGC=400")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build fake-gcs-server: %v\n%s", err, out)
 	}

@@ -39,7 +39,7 @@ func Install(ctx context.Context, dir string, packages ...string) error {
 	}
 	defer unlock()
 	// Without -buildvcs=false the programs would contain the commit id, and be linked again after every commit.
-	if _, err := goCommand(ctx, append([]string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", built + "/"}, packages...)...); err != nil {
+	if _, err := goCommand(ctx, append([]string{"build", "-race=false", "-buildvcs=false", "-ldflags=-s -w", "-o", built + "/"}, packages...)...); err != nil {
 		return err
 	}
 	// Another process copies them. If the test opened them itself, its cached result would depend on their
@@ -80,10 +80,10 @@ func dependOnSources(ctx context.Context, root string, packages []string) error 
 	return nil
 }
 
-// goCommand runs go with the settings of the Makefile, so that all builds share one cache, and returns its output.
+// goCommand runs go and returns its output. It inherits GOFLAGS, so it finds the packages that were compiled for the test.
 func goCommand(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-trimpath")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	var said strings.Builder
 	cmd.Stderr = &said
 	out, err := cmd.Output()

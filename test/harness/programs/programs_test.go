@@ -44,9 +44,9 @@ func TestAChangeInAProgramEndsTheCachedResult(t *testing.T) {
 	}
 	expect := func(when, want string) {
 		t.Helper()
-		cmd := exec.CommandContext(t.Context(), "go", "test", "-v", "./using")
+		cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-v", "./using")
 		cmd.Dir = module
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-trimpath -vet=off")
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
 			t.Fatalf("%s, go test does not print %q (%v):\n%s", when, want, err, out)
 		}

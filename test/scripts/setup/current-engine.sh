@@ -90,7 +90,7 @@ find_gvisor() {
 		fetch
 		echo "$programs/runsc"
 	else
-		if ! command -v runsc >/dev/null; then install runsc; fi
+		./tools.sh runsc
 		command -v runsc
 	fi
 }
@@ -105,7 +105,7 @@ up() {
 	[ "$(id -u)" = 0 ] || stop "Only root can start a second Docker Engine; run: sudo $0 up $dir"
 	[ ${#dir} -le 60 ] || stop "$dir is too long for the path of a unix socket; name one with at most 60 characters"
 	if [ -n "$(ls -A "$dir" 2>/dev/null)" ]; then stop "$dir is not empty; run: $0 down $dir"; fi
-	if ! command -v ip >/dev/null; then install iproute2; fi
+	./tools.sh ip
 	if [ -z "$installed" ]; then newest; fi
 	mkdir -p "$dir"
 	trap 'down' EXIT

@@ -15,7 +15,6 @@ cd "$(dirname "$0")"
 run_dir=${ECS_RUN_DIR:-/run}
 socket=$run_dir/docker.sock
 log=/var/log/ecs-dockerd.log
-packages=(docker.io iptables ca-certificates)
 
 # Everything an engine is asked has a deadline: one that hangs does not answer.
 engine() { timeout 15 docker "$@"; }
@@ -107,25 +106,15 @@ end_started() {
 
 up() {
 	if answers; then return; fi
-	case ${DOCKER_HOST:-} in
-	"" | "unix:///var/run/docker.sock" | "unix:///run/docker.sock") ;;
-	*) stop "No engine answers at DOCKER_HOST=$DOCKER_HOST; start it there, or run: unset DOCKER_HOST" ;;
-	esac
+	if remote_engine; then stop "No engine answers at DOCKER_HOST=$DOCKER_HOST; start it there, or run: unset DOCKER_HOST"; fi
 	if refused_for_permission; then
 		stop "You may not use Docker Engine; run: sudo usermod -aG docker $(id -un) && newgrp docker"
 	fi
-	if [ "$(id -u)" != 0 ]; then
-		if command -v dockerd >/dev/null; then stop "Docker Engine does not answer; run: sudo $PWD/engine.sh up"; fi
-		if is_debian; then stop "Docker Engine is missing; run: sudo apt-get install -y ${packages[*]}"; fi
-	fi
-	if ! is_debian && ! installed; then
-		stop "Docker Engine is missing; install it (https://docs.docker.com/engine/install/) and run: sudo systemctl start docker"
-	fi
+	./tools.sh docker
+	if [ "$(id -u)" != 0 ]; then stop "Docker Engine does not answer; run: sudo $PWD/engine.sh up"; fi
 	if [ "${ECS_INSTALL_DOCKER:-}" = no ]; then
 		stop "No container engine answers and ECS_INSTALL_DOCKER=no; run: env -u ECS_INSTALL_DOCKER $PWD/engine.sh up"
 	fi
-	# First, because without a client no engine answers.
-	if ! installed; then install_engine; fi
 	if ! answers && [ -n "$(running dockerd)" ]; then
 		say "Waiting for the dockerd that runs already (pid $(running dockerd))"
 		wait_until_it_answers 30 ||
@@ -133,15 +122,6 @@ up() {
 	fi
 	if ! answers; then start; fi
 	say "Docker Engine $(engine version --format '{{.Server.Version}}') answers."
-}
-
-installed() { command -v dockerd >/dev/null && command -v docker >/dev/null; }
-
-# Newer releases have the client in a package of its own.
-install_engine() {
-	may_install || stop "Docker Engine is missing; run as root: apt-get install -y ${packages[*]}"
-	if offers docker-cli; then packages+=(docker-cli); fi
-	install "${packages[@]}"
 }
 
 down() {

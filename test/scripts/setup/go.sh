@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# go.sh [race]    makes sure that this machine can build ECS: Linux, a Go that is
-# new enough, the modules and, for `race`, a C compiler. Otherwise one line says
+# go.sh [-test] [PACKAGE...]    makes sure that this machine can build the packages, by default
+# the programs: it needs Linux, a Go that is new enough, and the modules. Otherwise one line says
 # what is missing and what to run, exit 2. Quick when all is there.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -23,15 +23,13 @@ if [ "$(printf '%s\n%s\n' "$want" "$have" | sort -V | head -n 1)" != "$want" ]; 
 		stop "Go $have is too old, ECS needs $want; install it from https://go.dev/dl"
 fi
 
+if [ $# = 0 ]; then set -- ./cmd/...; fi
+if [[ $(cd "$root" && GOPROXY=off "$go" list -deps "$@" 2>&1 >/dev/null) != *"disabled by GOPROXY"* ]]; then exit 0; fi
+say "Downloading the Go modules that ECS uses."
 # Any other problem is for the compiler to tell.
-if ! problem=$(cd "$root" && "$go" list -deps -test ./... 2>&1 >/dev/null); then
+if ! problem=$(cd "$root" && "$go" list -deps "$@" 2>&1 >/dev/null); then
 	case $problem in
 	*dial\ tcp* | *"no such host"* | *"connection refused"* | *"i/o timeout"* | *"proxyconnect"* | *"disabled by GOPROXY"* | *"TLS handshake"* | *"reading http"*)
 		stop "Go modules can't be fetched (GOPROXY=$(cd "$root" && "$go" env GOPROXY)); go online or name a proxy you reach, e.g. run: go env -w GOPROXY=https://proxy.golang.org" ;;
 	esac
-fi
-
-if [ "${1:-}" = race ] && ! command -v "$(cd "$root" && "$go" env CC)" >/dev/null; then
-	may_install || stop "The race detector needs a C compiler; run: apt-get install -y gcc libc6-dev"
-	install gcc libc6-dev
 fi

@@ -17,31 +17,25 @@ is_debian() { [ -r /etc/debian_version ] && command -v apt-get >/dev/null; }
 
 may_install() { [ "$(id -u)" = 0 ] && is_debian && [ "${ECS_INSTALL_DOCKER:-}" != no ]; }
 
-# refresh fetches the package lists, once: a fresh machine has none, and what a
-# release offers can't be asked before.
-refresh() {
-	if [ -n "${refreshed:-}" ]; then return; fi
-	say "Fetching the package lists: apt-get update"
-	apt-get -qq -o DPkg::Lock::Timeout=300 update >&2 ||
-		stop "apt-get could not fetch the package lists; run: apt-get update"
-	refreshed=yes
+# remote_engine: DOCKER_HOST names another engine than the one that this machine's packages start.
+remote_engine() { [[ ! ${DOCKER_HOST:-} =~ ^(unix://(/var)?/run/docker\.sock)?$ ]]; }
+
+# quietly COMMAND... prints the command's output only if it fails.
+quietly() {
+	local said
+	if said=$("$@" 2>&1 </dev/null); then return; fi
+	say "$said"
+	return 1
 }
 
-# offers PACKAGE: the release has a package of that name.
-offers() {
-	refresh
-	apt-cache show "$1" 2>/dev/null | awk -v name="$1" '$1 == "Package:" && $2 == name { found = 1 } END { exit !found }'
+# apt_get ARGUMENT... asks no question, because nobody would see it. It keeps changed configuration files.
+apt_get() {
+	DEBIAN_FRONTEND=noninteractive quietly apt-get -q -y -o DPkg::Lock::Timeout=300 \
+		-o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
 }
 
-# install PACKAGE...: says what it will install, leaves five seconds to object,
-# and installs it.
-install() {
-	say "Will install with apt-get in 5 s: $* (Ctrl-C stops; ECS_INSTALL_DOCKER=no never installs)"
-	sleep 5
-	refresh
-	DEBIAN_FRONTEND=noninteractive apt-get -qq -y -o DPkg::Lock::Timeout=300 install --no-install-recommends "$@" >&2 ||
-		stop "apt-get could not install $*; run: apt-get update && apt-get install -y $*"
-}
+# refresh fetches the package lists, of which a fresh machine has none.
+refresh() { apt_get update || stop "apt-get could not fetch the package lists, for the reason above. To try again, run: apt-get update"; }
 
 # serve COMMAND... becomes a daemon that outlives the script: it holds none of the
 # files that are open here, or who reads a caller's output would never see its end.

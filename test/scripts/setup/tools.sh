@@ -1,34 +1,79 @@
 #!/usr/bin/env bash
 # tools.sh PROGRAM...    makes sure that these programs are there. It names the packages of
-# those that are missing and installs them. If it may not, one line names the command to
-# run, exit 2.
+# those that are missing and installs them in one step. If it may not, one line names the
+# command to run, exit 2. A program after the word --optional is installed only where that is possible.
 set -euo pipefail
 cd "$(dirname "$0")"
 . ./lib.sh
 
-packages=()
-for program; do
-	if command -v "$program" >/dev/null; then continue; fi
-	# This one is a module, without which Debian's Python creates no virtual environment.
-	if [ "$program" = python3-venv ] && python3 -c 'import ensurepip, venv' 2>/dev/null; then continue; fi
-	if [[ $program = fonts-* ]] && dpkg -s "$program" >/dev/null 2>&1; then continue; fi
-	case $program in
-	bwrap) packages+=(bubblewrap) ;;
-	chromium) command -v google-chrome >/dev/null || packages+=(chromium fonts-dejavu-core) ;;
-	ip) packages+=(iproute2) ;;
-	mkfs.ext4) packages+=(e2fsprogs) ;;
-	wine) packages+=(wine wine64) ;;
-	x86_64-w64-mingw32-ld) packages+=(binutils-mingw-w64-x86-64) ;;
-	*) packages+=("$program") ;;
+present() {
+	case $1 in
+	# The images of the tests and the demo hold nothing else, so a dynamic busybox would find no libraries.
+	busybox) [ -x /bin/busybox ] && ! ldd /bin/busybox ;;
+	chromium) command -v chromium || command -v google-chrome ;;
+	# The engine need not be a program of this machine. engine.sh reports one that does not answer.
+	docker) command -v docker && { command -v dockerd || remote_engine || timeout 15 docker version; } ;;
+	fonts-*) dpkg -s "$1" ;;
+	gcc) command -v "${CC:-gcc}" ;;
+	python3-venv) python3 -c 'import ensurepip, venv' ;;
+	*) command -v "$1" ;;
+	esac >/dev/null 2>&1
+}
+
+# packages_of PROGRAM prints the packages of Debian and Ubuntu that it needs.
+packages_of() {
+	case $1 in
+	busybox) echo busybox-static ;;
+	bwrap) echo bubblewrap ;;
+	chromium) echo chromium fonts-dejavu-core ;;
+	docker) echo docker.io iptables ca-certificates ;;
+	gcc) echo gcc libc6-dev ;;
+	ip) echo iproute2 ;;
+	mkfs.ext4) echo e2fsprogs ;;
+	protoc) echo protobuf-compiler ;;
+	qemu-system-x86_64) echo qemu-system-x86 ;;
+	wine) echo wine wine64 ;;
+	x86_64-w64-mingw32-ld) echo binutils-mingw-w64-x86-64 ;;
+	*) echo "$1" ;;
 	esac
+}
+
+# offered PACKAGE: the release has a package of that name.
+offered() { apt-cache show "$1" 2>/dev/null | awk -v name="$1" '$1 == "Package:" && $2 == name { found = 1 } END { exit !found }'; }
+
+wanted() { [[ " ${packages[*]} " == *" $1 "* ]]; }
+
+packages=() optional=() required=yes
+for program; do
+	if [ "$program" = --optional ]; then required= && continue; fi
+	if present "$program"; then continue; fi
+	read -ra names <<<"$(packages_of "$program")"
+	if [ -n "$required" ]; then packages+=("${names[@]}"); else optional+=("${names[@]}"); fi
 done
-if [ ${#packages[@]} = 0 ]; then exit 0; fi
+if [ ${#packages[@]} = 0 ]; then
+	if [ ${#optional[@]} = 0 ] || ! may_install; then exit 0; fi
+	trap 'exit 0' EXIT # the caller can go on even if apt-get fails
+	trap 'trap - EXIT; exit 130' INT
+fi
+is_debian || stop "Some programs are missing. Install your system's equivalents of these Debian packages: ${packages[*]}"
 may_install || stop "Some programs are missing; run as root: apt-get install -y ${packages[*]}"
+
+say "These packages are missing: $(xargs <<<"${packages[*]} ${optional[*]}")"
+say "apt-get installs them in 5 s. Ctrl-C stops that, and ECS_INSTALL_DOCKER=no always prevents it."
+sleep 5 &
+refresh
+wait $!
+if wanted docker.io; then optional+=(docker-cli); fi # newer releases have the client in a package of its own
+for package in "${optional[@]}"; do
+	if offered "$package"; then packages+=("$package"); fi
+done
 
 # These packages start a server for the whole machine when they are new. Tests start their own.
 servers=()
 for package in docker-registry haproxy; do
-	if [[ " ${packages[*]} " == *" $package "* ]] && ! dpkg -s "$package" >/dev/null 2>&1; then servers+=("$package"); fi
+	if wanted $package && ! dpkg -s $package >/dev/null 2>&1; then servers+=("$package"); fi
 done
-install "${packages[@]}"
+say "Installing, which may take a minute."
+apt_get install --no-install-recommends "${packages[@]}" ||
+	stop "apt-get could not install the packages, for the reason above. To try again, run: apt-get install -y ${packages[*]}"
 if [ -d /run/systemd/system ] && [ ${#servers[@]} -gt 0 ]; then systemctl disable --now "${servers[@]}" >&2; fi
