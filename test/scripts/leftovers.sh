@@ -55,6 +55,30 @@ remove() {
 	done >/dev/null 2>&1
 }
 
+# Docker Engine 20.10 can lose count of a network's endpoints. It then refuses to remove the empty network
+# with these words, until it is restarted (moby/moby issue 42119).
+refusal='has active endpoints'
+
+# stuck_networks prints the ids of the added networks that the engine does not remove although they are empty.
+stuck_networks() {
+	local id
+	for id in $(added | awk '$1 == "network" { print $2 }'); do
+		if [ "$(docker network inspect --format '{{len .Containers}}' "$id")" != 0 ]; then continue; fi
+		if [[ $(docker network rm "$id" 2>&1) == *"$refusal"* ]]; then echo "$id"; fi
+	done
+}
+
+# remove_stuck ID... restarts the engine for that, unless it may be running somebody's containers.
+remove_stuck() {
+	if [ ! -e "$own/started" ]; then
+		say "Docker Engine refuses to remove an empty network of the tests. After its next restart, run: docker network rm $*"
+		return
+	fi
+	say "Docker Engine refuses to remove an empty network of the tests, so it is restarted."
+	test/scripts/setup/engine.sh down "$own/started"
+	test/scripts/setup/engine.sh up "$own/started" && docker network rm "$@" >/dev/null
+}
+
 # processes RUN: the processes that the tests of a run have started. Their command line has
 # the run's directory, and so has their TMPDIR or their program. Somebody who reads a log
 # there is not among them.
@@ -85,6 +109,7 @@ others_at_work() {
 	for dir in /proc/[0-9]*; do
 		{ read -rd '' program <"$dir/cmdline"; } 2>/dev/null || continue
 		case $program in
+		"$own"/sim/*) ;; # the simulations of this run use no engine
 		*.test) return 0 ;;
 		ecs-agent | */ecs-agent)
 			config=$(tr '\0' '\n' 2>/dev/null <"$dir/cmdline" | awk 'last == "--config"; { last = $0 }')
@@ -136,9 +161,9 @@ remember_machine() {
 }
 
 # leave_nothing removes everything that the tests have left. Test images and images from a
-# test's registry are expected; anything else is a failure.
+# test's registry are expected, and a stuck network is not their fault; anything else is a failure.
 leave_nothing() {
-	local left pid
+	local left pid stuck
 	set +e
 	test/scripts/setup/current-engine.sh down "$own/engine"
 	left=$(find "$own/t" -mindepth 1 -maxdepth 1 ! -name '*.lock' ! -name 'go-build*')
@@ -151,6 +176,11 @@ leave_nothing() {
 		left+=$'\n'$(added | grep -v '^image ')
 		added | grep '^container ' | remove
 		added | remove
+		mapfile -t stuck < <(stuck_networks)
+		if [ ${#stuck[@]} -gt 0 ]; then
+			left=$(grep -vF "$(printf 'network %s\n' "${stuck[@]}")" <<<"$left")
+			remove_stuck "${stuck[@]}"
+		fi
 		parent_cgroups | grep -vxFf "$own/cgroups" | xargs -r rmdir 2>/dev/null # one that is in use stays
 	fi
 	left=$(sed '/^$/d' <<<"$left")

@@ -1,4 +1,4 @@
-# Runs tests, and notices when the engine hangs; sourced by test/scripts/run, whose directory is $own.
+# Runs tests, and repeats them after a known fault of the engine; sourced by test/scripts/run, whose directory is $own.
 # shellcheck shell=bash disable=SC2154
 
 # docker has a timeout, so that the result of the tests is printed even if the engine
@@ -38,24 +38,29 @@ watched() {
 	rm -f "$own/hung"
 	watch_engine &
 	watch=$!
-	"$@" || status=$?
+	"$@" 2>&1 | tee "$own/output" || status=$?
 	kill $watch 2>/dev/null && wait $watch 2>/dev/null
 	watch=
 	return $status
 }
 
-# guarded COMMAND... runs tests. If an engine of this run hangs, it is restarted and the
-# tests run again.
+# guarded COMMAND... runs tests. They run once more if an engine of this run hung, or if an engine
+# refused to remove a network (see $refusal). A test that leaves a container in its network fails again.
 guarded() {
 	local pid
 	if watched "$@"; then return; fi
-	if [ ! -e "$own/hung" ] || ! own_engine >/dev/null; then return 1; fi
-	test/scripts/setup/engine.sh kill "$own/started"
-	test/scripts/setup/engine.sh up "$own/started" || return
-	# The stopped tests could not clean up, so this is not a failure.
+	if [ -e "$own/hung" ] && own_engine >/dev/null; then
+		test/scripts/setup/engine.sh kill "$own/started"
+		test/scripts/setup/engine.sh up "$own/started" || return
+		say "The engine was restarted, and these tests run again."
+	elif grep -qF "$refusal" "$own/output"; then
+		say "Docker Engine has refused to remove a network, which is a known fault of it. These tests run again."
+	else
+		return 1
+	fi
+	# The tests could not clean up, so this is not a failure.
 	for pid in $(processes "$own"); do end_process "$pid"; done
 	find "$own/t" -mindepth 1 -maxdepth 1 ! -name '*.lock' ! -name 'go-build*' -exec rm -rf {} + || true
 	{ added | grep '^container ' | remove; added | grep -v '^image ' | remove; } || true
-	echo "The engine was restarted, and these tests run again." >&2
 	watched "$@"
 }
