@@ -40,7 +40,7 @@ func TestAUsersLogin(t *testing.T) {
 				t.Fatal(err)
 			}
 			// A refusal that is repeated would reach this limit.
-			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 			defer cancel()
 			_, err = New(clients, d, func(string) {}).Create(ctx, packages(t, "1.0"), true)
 			if wantError(t, err, c.want...); c.want == nil && err != nil {

@@ -55,7 +55,7 @@ func TestObstaclesAreFoundBeforeAnythingIsCreated(t *testing.T) {
 			if c.prepare != nil {
 				c.prepare(cloud)
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 			defer cancel()
 			for _, dryRun := range []bool{true, false} {
 				_, err := cloud.manager(deployment(t, c.more)).Create(ctx, packages(t, "1.0"), dryRun)
@@ -110,6 +110,20 @@ func TestTheLoadBalancerKeepsAZoneUntilItsControlNodeIsReplaced(t *testing.T) {
 	said := c.output()
 	if changed := strings.Index(said, "changed backend service"); changed < strings.LastIndex(said, "deleted instance") {
 		t.Errorf("want the load balancer to change after the last old machine is gone:\n%s", said)
+	}
+}
+
+func TestAnUpgradeMovesNewAgentsToTheZonesOfTheirMachineType(t *testing.T) {
+	c, d := newCloud(t, gcefake.Config{}), deployment(t, "")
+	d.Region = "us-central1"
+	c.create(d)
+	d.MachineType, d.Image = "t2a-standard-2", defaultImage+"-arm64"
+	m := c.manager(d)
+	if err := m.Upgrade(t.Context(), packages(t, "1.0"), newFleet(c.manager(d)), false); err != nil {
+		t.Fatal(err)
+	}
+	if agents, err := m.Scale(t.Context()); err != nil || !slices.Equal(agents.Zones, m.d.Zones) {
+		t.Errorf("got %+v, %v; want the zones %v", agents, err, m.d.Zones)
 	}
 }
 

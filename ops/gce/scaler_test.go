@@ -143,3 +143,33 @@ func TestAScalerThatWasDeposedRepeatsNoRequest(t *testing.T) {
 		t.Errorf("got %v and %d instances, want only the 3 control instances", err, len(c.Instances()))
 	}
 }
+
+func TestAnAgentThatIsTakenBackTakesTasksAgain(t *testing.T) {
+	c, d := newCloud(t, gcefake.Config{}), deployment(t, "")
+	c.create(d)
+	f := newFleet(c.manager(d))
+	resize := func(n int) {
+		t.Helper()
+		if err := f.m.SetAgents(t.Context(), Scale{Min: n, Max: n}, false); err != nil {
+			t.Fatal(err)
+		}
+		for range 4 {
+			if err := NewScaler(c.manager(d), f).Step(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	resize(1)
+	all, err := f.m.Instances(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	name := ofRole(all, roleAgent)[0].Name
+	f.tasks[name] = 1 // so it cannot leave
+	if resize(0); !f.drained["agent of "+name] {
+		t.Fatalf("the surplus agent is not drained:\n%s", c.output())
+	}
+	if resize(1); f.drained["agent of "+name] || len(c.Instances()) != 4 {
+		t.Errorf("want the same agent to take tasks again:\n%s", c.output())
+	}
+}

@@ -92,7 +92,7 @@ func TestFilesInBothDirections(t *testing.T) {
 	c := sharedCluster(t)
 	dir := t.TempDir()
 	src := filepath.Join(dir, "src")
-	big := bytes.Repeat([]byte("0123456789abcdef\n"), 200_000_000/17)
+	big := bytes.Repeat([]byte("0123456789abcdef\n"), 70_000_000/17) // more than 64 MiB, and twice the memory of the task
 	err := errors.Join(os.MkdirAll(src+"/.git/refs/tags", 0o755), os.WriteFile(src+"/.git/pack", big, 0o444),
 		os.WriteFile(src+"/build", []byte("#!/bin/sh\nsha256sum .git/pack >out/sum\n"), 0o755), os.Mkdir(src+"/out", 0o755), os.Symlink(".git/pack", src+"/link"))
 	if err != nil {
@@ -145,6 +145,10 @@ func TestFilesAreBoundedAndSaidWhenThereAreNone(t *testing.T) {
 		Command: harness.Sh(`mkdir /out; printf small >/out/a; truncate -s 100G /out/sparse`)})
 	if o := cut.Outputs; o == nil || !o.Truncated || o.Lost != "" || o.Bytes > api.MaxOutputs {
 		t.Errorf("a file of 100 GiB: got %+v of %s, want it truncated", o, cut.Outcome)
+	}
+	missing := c.Run(t, 0, api.TaskRequest{Image: harness.Busybox, Outputs: []string{"/nowhere", "/etc/passwd/x", "/loop/x"}, Command: harness.Sh(`ln -s loop /loop`)})
+	if o := missing.Outputs; o == nil || o.Lost != "" || len(o.Missing) != 3 {
+		t.Errorf("paths that lead nowhere: got %+v, want all three missing", o)
 	}
 	timedOut := c.Run(t, 2, api.TaskRequest{Image: harness.Busybox, Outputs: []string{"/out"}, Timeouts: api.Timeouts{Run: api.Duration(2 * time.Second)},
 		Command: harness.Sh(`mkdir /out; printf "so far" >/out/a; sleep 60`)})

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/internal/task"
 	"ecs/proto/api"
 	"ecs/test/simulation"
 )
@@ -169,5 +170,14 @@ func TestItemsThatRunAtMostOnceDoNotStartAfterARecovery(t *testing.T) {
 		if got := repeatable.results()[2]; !got.Succeeded() {
 			c.T.Errorf("at least once: got %+v", got)
 		}
+	})
+}
+
+func TestABatchRunsWithAQuotaOfOne(t *testing.T) {
+	simulation.Bubble(t, simulation.Options{KeyQuota: 1}, func(c *simulation.Cluster) {
+		b := startBatch(c, api.BatchRequest{Task: simulation.Script("exit", "0")}, make([]api.BatchItem, 3))
+		c.Until(time.Minute, "three items that have succeeded", func() bool {
+			return c.Leader().Snapshot().Batch(task.ID(b.id)).Succeeded == 3
+		})
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"ecs/control/state/tree"
+	"ecs/internal/wait"
 )
 
 func TestPublishedIndexesKeepTheirEntries(t *testing.T) {
@@ -81,20 +82,11 @@ func TestOnlyNotifyWakesWatchers(t *testing.T) {
 	_, unchanged := before.Watch([]byte("b"))
 	txn := before.Txn()
 	txn.Insert([]byte("a"), "new")
-	if got, _ := txn.Commit().Get([]byte("a")); got != "new" || closed(changed) {
-		t.Errorf("after Commit the value is %q, and closed(watch) = %v; want new and false", got, closed(changed))
+	if got, _ := txn.Commit().Get([]byte("a")); got != "new" || wait.IsClosed(changed) {
+		t.Errorf("after Commit the value is %q, and closed(watch) = %v; want new and false", got, wait.IsClosed(changed))
 	}
 	txn.Notify()
-	if !closed(changed) || closed(unchanged) {
+	if !wait.IsClosed(changed) || wait.IsClosed(unchanged) {
 		t.Error("Notify must wake the watcher of the changed key, and not that of the other")
-	}
-}
-
-func closed(watch <-chan struct{}) bool {
-	select {
-	case <-watch:
-		return true
-	default:
-		return false
 	}
 }

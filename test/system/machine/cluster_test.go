@@ -32,7 +32,6 @@ dpkg-deb --build earlier && dpkg --install earlier.deb`
 // TestThreeMachines runs the commands of docs/first-cluster.md, switches all machines off and
 // on, and runs the runbooks. On m2, the agent's package is an upgrade.
 func TestThreeMachines(t *testing.T) {
-	t.Parallel()
 	packages := buildPackages(t, runtime.GOARCH) // while the machines are made
 	machines := machine.NewNetwork(t).Start(container.Trixie, container.Trixie, container.Bookworm)
 	file := saveBusybox(t)

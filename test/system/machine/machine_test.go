@@ -51,7 +51,6 @@ export ECS_KEY=${pair%%:*} ECS_SECRET=${pair#*:}
 // removes the packages. The machine turns forwarding off as the images of Compute Engine do. It has
 // the engine's data below /home, so the engine starts its containers until allowDirectStarts.
 func TestUnits(t *testing.T) {
-	t.Parallel()
 	packages := buildPackages(t, runtime.GOARCH) // while the machine is made
 	m := machine.Start(t, "m1")
 	moveEngineHome(m)

@@ -24,13 +24,12 @@ import (
 type packages struct {
 	dir     string
 	wait    func() error // ends with the build
-	checked sync.Once
+	checked bool
 }
 
 var built = struct {
 	ctx    context.Context // ends builds that nobody waits for
 	dir    string
-	mu     sync.Mutex // guards byArch
 	byArch map[string]*packages
 }{byArch: map[string]*packages{}}
 
@@ -59,7 +58,6 @@ func TestMain(m *testing.M) {
 // TestPackages checks only this machine's architecture by default, because Go needs minutes to compile
 // everything for another one. `make test-dist` checks all.
 func TestPackages(t *testing.T) {
-	t.Parallel()
 	for arch := range strings.SplitSeq(*architectures, ",") {
 		buildPackages(t, arch)()
 	}
@@ -69,8 +67,6 @@ func TestPackages(t *testing.T) {
 // yet. The function that it returns waits for them, and gives their directory.
 func buildPackages(t *testing.T, arch string) (done func() string) {
 	t.Helper()
-	built.mu.Lock()
-	defer built.mu.Unlock()
 	p := built.byArch[arch]
 	if p == nil {
 		p = &packages{dir: filepath.Join(built.dir, arch)}
@@ -97,7 +93,10 @@ func buildPackages(t *testing.T, arch string) (done func() string) {
 		if err := p.wait(); err != nil {
 			t.Fatal(err)
 		}
-		p.checked.Do(func() { checkPackages(t, p.dir, arch) })
+		if !p.checked {
+			p.checked = true
+			checkPackages(t, p.dir, arch)
+		}
 		return p.dir
 	}
 }
