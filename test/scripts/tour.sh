@@ -7,15 +7,18 @@ title() { if [ -t 1 ]; then printf '\n\033[1m%s\033[0m\n' "$*"; else printf '\n%
 # show LINE prints a command line and runs it. It prints the output too, and keeps it in $output.
 show() {
 	echo "\$ $1"
-	output=$(eval "$1")
+	output=$(eval "$1") || fail "The command failed with status $?. $output"
 	if [ -n "$output" ]; then echo "$output"; fi
 }
 
 # expect TEXT ends the demo unless $output contains the text.
-expect() {
-	if [[ $output == *"$1"* ]]; then return; fi
-	say "The demo expected '$1', but got: $output"
-	say "The logs of the nodes are in $dir/*/daemon.log."
+expect() { [[ $output == *"$1"* ]] || fail "The demo expected '$1', but got: $output"; }
+
+# fail MESSAGE ends the demo.
+fail() {
+	tail -n 3 "$dir"/*/daemon.log >&2
+	say "$1"
+	say "The ends of the nodes' logs are above. make demo-down removes the cluster."
 	exit 1
 }
 
@@ -25,7 +28,7 @@ member() { [[ $output =~ \"$1\":(\"[^\"]*\"|[0-9]+) ]] && echo "${BASH_REMATCH[0
 # call sends $request, and prints the main members of the answer with the time that curl has measured.
 call() {
 	local container=new
-	output=$(eval "$request -sS --noproxy '*' -w ' %{time_total}'")
+	output=$(eval "$request -sS --noproxy '*' -w ' %{time_total}'") || fail "The call failed."
 	expect '"data":"hi\n"'
 	if [ "$(member warm)" = '"warm":"hit"' ]; then container=warm; fi
 	printf '{%s,"stdout":{%s},...}  %4d ms in a %s container\n' \
@@ -85,13 +88,13 @@ restart() {
 	health=$({ "$ecsctl" dev status --dir "$dir" --json 2>/dev/null || true; } |
 		awk -F '"' -v wanted="$1" '$2 == "name" { name = $4 } $2 == "health" && name == wanted { print $4 }')
 	quietly curl -fsS --noproxy '*' --retry 30 --retry-delay 1 --retry-connrefused "$health/readyz" ||
-		stop "The control node $1 did not start again; see $home/daemon.log"
+		fail "The control node $1 did not start again; see $home/daemon.log"
 }
 
 show_failover() {
 	local run="$ecsctl run $image sh -c 'echo started; sleep 3; echo finished'" old new line
 	title "5. A task survives when the leader of the cluster is killed"
-	old=$(leader) || stop "The cluster has no leader; see: $ecsctl cluster status"
+	old=$(leader) || fail "The cluster has no leader; see: $ecsctl cluster status"
 	echo "\$ $run"
 	output='>'
 	while IFS= read -r line; do
@@ -102,9 +105,9 @@ show_failover() {
 			kill -9 "${old#* }"
 		fi
 	done < <(eval "$run")
-	wait $!
+	wait $! || fail "The task failed with status $?."
 	expect '> started finished'
-	new=$(leader) || stop "The cluster has no leader; see: $ecsctl cluster status"
+	new=$(leader) || fail "The cluster has no leader; see: $ecsctl cluster status"
 	restart "${old% *}"
 	echo "The task ran once. ${new% *} has become the leader, and the demo has restarted ${old% *}."
 }

@@ -21,10 +21,6 @@ engine() { timeout 15 docker "$@"; }
 
 answers() { command -v docker >/dev/null && engine version --format '{{.Server.Version}}' >/dev/null 2>&1; }
 
-refused_for_permission() {
-	command -v docker >/dev/null && grep -qi 'permission denied' <<<"$(engine version 2>&1 >/dev/null)"
-}
-
 # alive PID NAME: a process of that name, and not only what is left of one that
 # nobody waits for.
 alive() {

@@ -20,6 +20,8 @@ may_install() { [ "$(id -u)" = 0 ] && is_debian && [ "${ECS_INSTALL_DOCKER:-}" !
 # remote_engine: DOCKER_HOST names another engine than the one that this machine's packages start.
 remote_engine() { [[ ! ${DOCKER_HOST:-} =~ ^(unix://(/var)?/run/docker\.sock)?$ ]]; }
 
+refused_for_permission() { grep -qi 'permission denied' <<<"$(timeout 15 docker version 2>&1 >/dev/null)"; }
+
 # quietly COMMAND... prints the command's output only if it fails.
 quietly() {
 	local said
@@ -28,10 +30,15 @@ quietly() {
 	return 1
 }
 
-# apt_get ARGUMENT... asks no question, because nobody would see it. It keeps changed configuration files.
+# apt_get ARGUMENT... prints its output only after a failure. It asks no question, and keeps changed configuration files.
+# A new machine is often still updating itself, so it waits up to 5 minutes for apt's locks.
 apt_get() {
-	DEBIAN_FRONTEND=noninteractive quietly apt-get -q -y -o DPkg::Lock::Timeout=300 \
-		-o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
+	local said tries=0
+	until said=$(LC_ALL=C DEBIAN_FRONTEND=noninteractive apt-get -q -y -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@" 2>&1 </dev/null); do
+		if [[ $said != *"Could not get lock"* ]] || ((++tries > 100)); then say "$said" && return 1; fi
+		if [ $tries = 1 ]; then say "Another program is using apt. Waiting for it, at most 5 minutes."; fi
+		sleep 3
+	done
 }
 
 # refresh fetches the package lists, of which a fresh machine has none.

@@ -12,7 +12,7 @@ present() {
 	busybox) [ -x /bin/busybox ] && ! ldd /bin/busybox ;;
 	chromium) command -v chromium || command -v google-chrome ;;
 	# The engine need not be a program of this machine. engine.sh reports one that does not answer.
-	docker) command -v docker && { command -v dockerd || remote_engine || timeout 15 docker version; } ;;
+	docker) command -v docker && { command -v dockerd || remote_engine || refused_for_permission || timeout 15 docker version; } ;;
 	fonts-*) dpkg -s "$1" ;;
 	gcc) command -v "${CC:-gcc}" ;;
 	python3-venv) python3 -c 'import ensurepip, venv' ;;
@@ -26,7 +26,8 @@ packages_of() {
 	busybox) echo busybox-static ;;
 	bwrap) echo bubblewrap ;;
 	chromium) echo chromium fonts-dejavu-core ;;
-	docker) echo docker.io iptables ca-certificates ;;
+	# Where the kernel has AppArmor, the engine starts no container without its tools.
+	docker) echo docker.io iptables ca-certificates "$(grep -qsx Y /sys/module/apparmor/parameters/enabled && echo apparmor)" ;;
 	gcc) echo gcc libc6-dev ;;
 	ip) echo iproute2 ;;
 	mkfs.ext4) echo e2fsprogs ;;
@@ -58,7 +59,7 @@ fi
 is_debian || stop "Some programs are missing. Install your system's equivalents of these Debian packages: ${packages[*]}"
 may_install || stop "Some programs are missing; run as root: apt-get install -y ${packages[*]}"
 
-say "These packages are missing: $(xargs <<<"${packages[*]} ${optional[*]}")"
+say "These packages are needed: $(xargs <<<"${packages[*]} ${optional[*]}")"
 say "apt-get installs them in 5 s. Ctrl-C stops that, and ECS_INSTALL_DOCKER=no always prevents it."
 sleep 5 &
 refresh
