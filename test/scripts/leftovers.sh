@@ -59,12 +59,15 @@ remove() {
 # with these words, until it is restarted (moby/moby issue 42119).
 refusal='has active endpoints'
 
+added_networks() { added | awk '$1 == "network" { print $2 }'; }
+
+is_empty() { [ "$(docker network inspect --format '{{len .Containers}}' "$1")" = 0 ]; }
+
 # stuck_networks prints the ids of the added networks that the engine does not remove although they are empty.
 stuck_networks() {
 	local id
-	for id in $(added | awk '$1 == "network" { print $2 }'); do
-		if [ "$(docker network inspect --format '{{len .Containers}}' "$id")" != 0 ]; then continue; fi
-		if [[ $(docker network rm "$id" 2>&1) == *"$refusal"* ]]; then echo "$id"; fi
+	for id in $(added_networks); do
+		if is_empty "$id" && [[ $(docker network rm "$id" 2>&1) == *"$refusal"* ]]; then echo "$id"; fi
 	done
 }
 

@@ -1,5 +1,5 @@
 # Runs tests, and repeats them after a known fault of the engine; sourced by test/scripts/run, whose directory is $own.
-# shellcheck shell=bash disable=SC2154
+# shellcheck shell=bash disable=SC2034,SC2154
 
 # docker has a timeout, so that the result of the tests is printed even if the engine
 # hangs.
@@ -38,14 +38,26 @@ watched() {
 	rm -f "$own/hung"
 	watch_engine &
 	watch=$!
-	"$@" 2>&1 | tee "$own/output" || status=$?
+	"$@" 2>&1 | tee -i "$own/output" || status=$?
 	kill $watch 2>/dev/null && wait $watch 2>/dev/null
 	watch=
 	return $status
 }
 
+# only_refusals: the engine's $refusal explains every failure in the output, and no container is left in
+# a network of the tests. A subtest's refusal also explains the failures of its test and its package.
+only_refusals() {
+	local id
+	for id in $(added_networks); do is_empty "$id" || return 1; done
+	awk -v refusal="$refusal" '
+		/^These have failed:/ { exit }
+		$1 == "FAILED:" { package = $2; test = $3; sub("/.*", "", test); failed[package, test] = 1 }
+		index($0, refusal) { seen = explained[package, test] = explained[package, ""] = 1 }
+		END { for (name in failed) if (!(name in explained)) exit 1; exit !seen }' "$own/output"
+}
+
 # guarded COMMAND... runs tests. They run once more if an engine of this run hung, or if an engine
-# refused to remove a network (see $refusal). A test that leaves a container in its network fails again.
+# refused to remove an empty network. $repeated then has a remark for the summary.
 guarded() {
 	local pid
 	if watched "$@"; then return; fi
@@ -53,11 +65,12 @@ guarded() {
 		test/scripts/setup/engine.sh kill "$own/started"
 		test/scripts/setup/engine.sh up "$own/started" || return
 		say "The engine was restarted, and these tests run again."
-	elif grep -qF "$refusal" "$own/output"; then
+	elif only_refusals; then
 		say "Docker Engine has refused to remove a network, which is a known fault of it. These tests run again."
 	else
 		return 1
 	fi
+	repeated=' (repeated after a fault of the engine)'
 	# The tests could not clean up, so this is not a failure.
 	for pid in $(processes "$own"); do end_process "$pid"; done
 	find "$own/t" -mindepth 1 -maxdepth 1 ! -name '*.lock' ! -name 'go-build*' -exec rm -rf {} + || true

@@ -34,6 +34,7 @@ docker() {
 }
 leave() { echo "$1" >"$own/network"; }
 refuse() { touch "$own/refuses"; docker network rm e480; }
+fail() { echo "FAILED: $*"; false; }
 tests() { echo 'the tests run'; eval "$TESTS"; }
 
 failed=0
@@ -54,13 +55,15 @@ func TestOnlyTheEnginesRefusalToRemoveAnEmptyNetworkIsForgiven(t *testing.T) {
 		runs   int
 		passes bool
 	}{
-		"no fault":                 {"true", 1, true},
-		"an ordinary failure":      {"false", 1, false},
-		"a forgotten network":      {"leave 0", 1, false},
-		"one refusal":              {`[ -e "$own/network" ] || { leave 0; refuse; }`, 2, true},
-		"an unnoticed refusal":     {"leave 0; refuse || true", 1, true},
-		"a refusal in every run":   {"leave 0; refuse", 2, false},
-		"a network that is in use": {`[ -e "$own/network" ] || { leave 1; refuse; }`, 2, false},
+		"no fault":                  {"true", 1, true},
+		"an ordinary failure":       {"false", 1, false},
+		"a forgotten network":       {"leave 0", 1, false},
+		"one refusal":               {`[ -e "$own/network" ] || { leave 0; refuse; }`, 2, true},
+		"an unnoticed refusal":      {"leave 0; refuse || true", 1, true},
+		"a refusal in every run":    {"leave 0; refuse", 2, false},
+		"a network that is in use":  {`[ -e "$own/network" ] || { leave 1; refuse; }`, 1, false},
+		"a refusal in a subtest":    {`[ -e "$own/network" ] || { leave 0; fail p TestA/x; refuse; fail p TestA; fail p; }`, 2, true},
+		"another failure beside it": {`leave 0; fail p TestA; refuse; fail p TestB`, 1, false},
 	} {
 		cmd := exec.CommandContext(t.Context(), "bash", "-c", run)
 		cmd.Dir, cmd.Env = "../..", append(os.Environ(), "own="+t.TempDir()+"/own", "TESTS="+c.tests)
