@@ -14,7 +14,8 @@ go_flags += '-gcflags=google.golang.org/api/...=-dwarf=false -N -l'
 # The compiler and the linker collect garbage less often. The tests do not inherit these variables.
 go_flags += '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB'
 # The caller's flags come last, so that they win. A nested make finds ours among them.
-export GOFLAGS := $(strip $(go_flags) $(subst $(go_flags),,$(shell $(GO) env GOFLAGS 2>/dev/null)))
+override GOFLAGS := $(strip $(go_flags) $(subst $(go_flags),,$(or $(GOFLAGS),$(shell $(GO) env GOFLAGS 2>/dev/null))))
+export GOFLAGS
 
 .DEFAULT_GOAL := help
 .PHONY: help
@@ -71,11 +72,11 @@ test: ## the quick tests: all packages, the real engine and one cluster; install
 	@test/scripts/run quick $(TEST)
 
 .PHONY: test-all
-test-all: ## the quick and the full tier, as root: also the race detector, machines, upgrades, the browser and chaos
+test-all: ## the quick and the full tier, as root: also the race detector, a machine with systemd, upgrades and the browser
 	@test/scripts/run all $(TEST)
 
 .PHONY: test-long
-test-long: ## what takes too long for CI: machines on a fake of Compute Engine, more of the race detector, and all seeds
+test-long: ## what takes too long for CI, as root: chaos, clusters of machines, all upgrades, more of the race detector, and all seeds
 	@test/scripts/run long $(TEST)
 
 # The linters are faster if they collect garbage less often.

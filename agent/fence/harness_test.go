@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"ecs/internal/cgroup"
 	"ecs/internal/cgroup/cgrouptest"
 )
 
@@ -197,17 +196,4 @@ func asNobody(t *testing.T, socket string) string {
 		t.Fatal(err)
 	}
 	return strings.TrimSpace(string(out))
-}
-
-// saturate keeps every CPU busy with twice as many processes.
-func saturate(t *testing.T, number int) {
-	t.Helper()
-	g := cgrouptest.Make(t)
-	g.Run(t, strings.Repeat("while :; do :; done & ", number)+"wait")
-	g.Await(t, number)
-	t.Cleanup(func() {
-		if err := cgroup.Kill(context.Background(), g.Dir); err != nil {
-			t.Error(err)
-		}
-	})
 }

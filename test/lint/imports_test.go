@@ -23,7 +23,6 @@ type pkg struct {
 	ImportPath   string
 	Name         string
 	Dir          string
-	Export       string // the file of the compiled package
 	GoFiles      []string
 	Imports      []string
 	Deps         []string
@@ -31,7 +30,7 @@ type pkg struct {
 	XTestImports []string
 }
 
-var listing = sync.OnceValues(exec.Command("go", "list", "-export", "-json=ImportPath,Name,Dir,Export,GoFiles,Imports,Deps", "ecs/...").Output)
+var listing = sync.OnceValues(exec.Command("go", "list", "-json=ImportPath,Name,Dir,GoFiles,Imports,Deps", "ecs/...").Output)
 
 func list(t *testing.T) map[string]pkg {
 	t.Helper()

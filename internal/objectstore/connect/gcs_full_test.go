@@ -14,11 +14,10 @@ import (
 func fakeGCS(t *testing.T) (endpoint string) {
 	program := filepath.Join(t.TempDir(), "gcs")
 	// Most of it is clients that the server never uses. The tag leaves out some, and the rest are compiled in the quickest way.
-	build := exec.Command("go", "build", "-C", "../../../test/fake/store/gcs", "-buildvcs=false", "-ldflags=-s -w", "-o", program, "-tags=disable_grpc_modules")
+	build := exec.Command("go", "build", "-C", "../../../test/fake/store/gcs", "-race=false", "-buildvcs=false", "-ldflags=-s -w", "-o", program, "-tags=disable_grpc_modules")
 	for _, client := range []string{"storage", "pubsub", "monitoring"} {
 		build.Args = append(build.Args, "-gcflags=cloud.google.com/go/"+client+"/...=-N -l -dwarf=false")
 	}
-	// The settings are those of the Makefile, also if this test runs with the race detector.
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build fake-gcs-server: %v\n%s", err, out)

@@ -1,0 +1,70 @@
+//go:build full
+
+package fence
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"ecs/internal/cgroup"
+	"ecs/internal/cgroup/cgrouptest"
+)
+
+func TestDeadlineKillsOnASaturatedMachine(t *testing.T) {
+	for name, script := range map[string]string{
+		"program that computes": strings.Repeat("while :; do :; done & ", 4*runtime.NumCPU()) + "wait",
+		"fork bomb":             `f() { f & f & while :; do :; done; }; f 2>/dev/null`,
+		"stopped program":       "sleep 60 & sleep 60 & kill -STOP $! $$",
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			process(t, dir)
+			c, _ := connect(t, dir)
+			g := cgrouptest.Make(t)
+			e := mustAdd(t, c, "x", g, 3*time.Second)
+			saturate(t, 2*runtime.NumCPU())
+			g.Run(t, script)
+			g.Await(t, 2)
+			wantKilled(t, g, e)
+		})
+	}
+}
+
+// saturate keeps every CPU busy with twice as many processes.
+func saturate(t *testing.T, number int) {
+	t.Helper()
+	g := cgrouptest.Make(t)
+	g.Run(t, strings.Repeat("while :; do :; done & ", number)+"wait")
+	g.Await(t, number)
+	t.Cleanup(func() {
+		if err := cgroup.Kill(context.Background(), g.Dir); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestEntriesAreBounded(t *testing.T) {
+	dir := t.TempDir()
+	here(t, dir)
+	c, _ := connect(t, dir)
+	g, short := cgrouptest.Make(t), cgrouptest.Make(t)
+	mustAdd(t, c, "short", short, time.Hour)
+	for i := range maxEntries - 1 {
+		mustAdd(t, c, fmt.Sprint(i), g, time.Hour)
+	}
+	one := Entry{ID: "one too many", Cgroup: g.Dir, Deadline: Boottime() + time.Hour}
+	if err := c.Add(soon(t), one); err == nil || !strings.Contains(err.Error(), "which is its limit") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+	short.Gone(t)
+	if err := c.Add(soon(t), one); err != nil {
+		t.Errorf("got %v, want it to replace the entry whose cgroup was removed", err)
+	}
+	if held, err := c.List(soon(t)); err != nil || len(held) != maxEntries {
+		t.Errorf("got %d entries, %v, want %d", len(held), err, maxEntries)
+	}
+}
