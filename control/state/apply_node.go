@@ -93,6 +93,9 @@ func (cmd SetNode) apply(c *change) Outcome {
 	if d := cmd.Description; d != nil && c.logVersion >= LogVersionLabels {
 		n.Attributes, n.Version, n.Engine = d.Attributes, d.Version, d.Engine
 	}
+	if d := cmd.Description; d != nil && c.logVersion >= LogVersionCapacity {
+		n.Capacity = d.Capacity // attempts that no longer fit continue
+	}
 	if cmd.Unfit != nil {
 		n.Unfit = *cmd.Unfit
 	}

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"cmp"
+
 	"ecs/internal/task"
 )
 
@@ -48,3 +50,20 @@ func mayHaveObjects(t *task.Task) bool {
 // Forgotten returns the tasks and batches whose records the log entry of this snapshot has deleted,
 // and that may have objects in the object store.
 func (sn *Snapshot) Forgotten() []task.ID { return sn.forgotten }
+
+// NoteStore changes the cluster's notes on its object store. An empty field changes nothing.
+type NoteStore struct {
+	Prepared string // the URL of the store in which the cluster's directory has been created
+	Swept    string // the recovery after which an operator has allowed the deletion of unknown objects
+}
+
+func (cmd NoteStore) apply(c *change) Outcome {
+	if c.logVersion < LogVersionCopies {
+		return Outcome{Err: ErrLogVersionPending("a note on the object store")}
+	}
+	c.storeNotes = NoteStore{Prepared: cmp.Or(cmd.Prepared, c.storeNotes.Prepared), Swept: cmp.Or(cmd.Swept, c.storeNotes.Swept)}
+	return Outcome{}
+}
+
+// StoreNotes returns the latest values that NoteStore has set.
+func (sn *Snapshot) StoreNotes() NoteStore { return sn.storeNotes }

@@ -37,6 +37,9 @@ type change struct {
 	recovery    string
 	recoveredAt uint64
 	inUse       logVersionInUse
+	copyOf      string
+	storeNotes  NoteStore
+	settings    *Settings
 	lastQueued  uint64
 	recent      *ownerChange
 	deliveries  deliveries
@@ -64,6 +67,9 @@ func newChange(before *Snapshot, x *indexes, lim Limits, index uint64) *change {
 		recovery:    before.recovery,
 		recoveredAt: before.recoveredAt,
 		inUse:       before.inUse,
+		copyOf:      before.copyOf,
+		storeNotes:  before.storeNotes,
+		settings:    before.settings,
 		lastQueued:  before.queues.lastQueued,
 		recent:      before.queues.recent,
 		deliveries:  before.deliveries,
@@ -92,6 +98,9 @@ func (c *change) commit() (*Snapshot, func()) {
 		recovery:    c.recovery,
 		recoveredAt: c.recoveredAt,
 		inUse:       c.inUse,
+		copyOf:      c.copyOf,
+		storeNotes:  c.storeNotes,
+		settings:    c.settings,
 
 		justFinished: c.justFinished,
 		departed:     c.departed,
@@ -112,7 +121,9 @@ func (c *change) commit() (*Snapshot, func()) {
 	wakeUnsupplied := sn.unsuppliedChanged.follow(c.before.unsuppliedChanged, sn.unsupplied != c.before.unsupplied)
 	wakeNodes := sn.nodesChanged.follow(c.before.nodesChanged, sn.nodes != c.before.nodes)
 	wakeDeliveries := sn.deliveriesChanged.follow(c.before.deliveriesChanged, sn.deliveries != c.before.deliveries)
+	wakeSettings := sn.settingsChanged.follow(c.before.settingsChanged, sn.settings != c.before.settings || sn.inUse != c.before.inUse)
 	return sn, func() {
+		wakeSettings()
 		wakeDeliveries()
 		c.tasks.Notify()
 		wakePending()

@@ -104,7 +104,7 @@ type LoseAttempt struct {
 // SetNode sets whether a node is drained (by an operator) and why it is unfit (by its
 // agent); nil changes nothing. Epoch is checked for what the agent sets.
 type SetNode struct {
-	// Description has the attributes, version and engine of an agent that has restarted and kept
+	// Description has the attributes, version, engine and capacity of an agent that has restarted and kept
 	// its registration.
 	Description *task.Node
 
@@ -126,6 +126,7 @@ type Expire struct {
 // Forget removes finished tasks and their idempotency keys.
 type Forget struct {
 	Tasks []task.ID
+	Early bool // they go before their retention ends, to make room; see Usage.DeletedEarly
 }
 
 // Prewarm is a prewarm request: it asks for Count warm containers over the whole cluster,

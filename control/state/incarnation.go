@@ -15,3 +15,7 @@ func (sn *Snapshot) IncarnationID() IncarnationID {
 func (id IncarnationID) Foreign(other IncarnationID) bool {
 	return id.Cluster != "" && other.Cluster != "" && id != other
 }
+
+// CopyOf returns the identity of the cluster from whose backup this one was restored for a drill, or ""
+// if this cluster is no copy.
+func (sn *Snapshot) CopyOf() string { return sn.copyOf }

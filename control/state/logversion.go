@@ -24,6 +24,7 @@ const (
 	logVersionGrace         = 5
 	logVersionTeams         = 5
 	logVersionCeilings      = 7
+	logVersionFairQueue     = 8
 )
 
 // LogVersionSealedInput is the first log version in which the standard input and the files of a task
@@ -44,6 +45,21 @@ const LogVersionExec = 7
 
 // LogVersionObjectStore is the first log version in which results and files can be in an object store.
 const LogVersionObjectStore = 7
+
+// LogVersionSettings is the first log version with ChangeSettings and NoteLocalSettings.
+const LogVersionSettings = 8
+
+// LogVersionUsage is the first log version that counts usage, and has a ceiling on stored bytes.
+const LogVersionUsage = 8
+
+// LogVersionStopKey is the first log version with RevokeKey.Stop.
+const LogVersionStopKey = 8
+
+// LogVersionCopies is the first log version with Snapshot.CopyOf and NoteStore.
+const LogVersionCopies = 8
+
+// LogVersionCapacity is the first log version in which SetNode.Description changes a node's capacity.
+const LogVersionCapacity = 8
 
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
@@ -90,6 +106,9 @@ func Stamp(m *ecsv1.Command, inUse uint32) {
 	}
 	if t := m.GetSubmit().GetTask(); t != nil && inUse < logVersionCeilings {
 		t.Repository = ""
+	}
+	if forget := m.GetForget(); forget != nil && inUse < LogVersionUsage {
+		forget.Early = false
 	}
 }
 

@@ -68,6 +68,11 @@ func (sn *Snapshot) Write(w io.Writer) error {
 		RulesVersion: sn.inUse.version,
 
 		BatchRecords: sn.countBatchRecords(),
+		CopyOf:       sn.copyOf,
+	}
+	sn.settings.writeTo(header)
+	if notes := sn.storeNotes; notes != (NoteStore{}) {
+		header.StoreNotes = &ecsv1.NoteStore{Prepared: notes.Prepared, Swept: notes.Swept}
 	}
 	records := recordWriter{out: out}
 	records.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Header{Header: header}})
@@ -182,7 +187,8 @@ func (c *change) read(r *bufio.Reader) error {
 	c.inUse = logVersionInUse{logVersion: header.GetRules(), version: header.GetRulesVersion()}
 	c.index = header.GetIndex()
 	c.cluster, c.incarnation, c.recovery = header.GetCluster(), header.GetIncarnation(), header.GetRecovery()
-	c.recoveredAt = header.GetRecoveredAt()
+	c.recoveredAt, c.copyOf, c.settings = header.GetRecoveredAt(), header.GetCopyOf(), settingsOf(header)
+	c.storeNotes = NoteStore{Prepared: header.GetStoreNotes().GetPrepared(), Swept: header.GetStoreNotes().GetSwept()}
 	if n := header.GetWishes(); n > MaxPrewarms {
 		return fmt.Errorf("%d prewarm requests, at most %d are allowed", n, MaxPrewarms)
 	}

@@ -13,7 +13,7 @@ import (
 // Snapshot is the whole replicated state at one index of the log. It never changes and
 // may be read by any number of goroutines.
 type Snapshot struct {
-	pendingChanged, nodesChanged treeWatch
+	pendingChanged, nodesChanged, settingsChanged treeWatch
 
 	index        uint64
 	counts       Counts
@@ -26,6 +26,9 @@ type Snapshot struct {
 	recovery    string
 	recoveredAt uint64
 	inUse       logVersionInUse
+	copyOf      string
+	storeNotes  NoteStore
+	settings    *Settings
 
 	tasks    tree.Radix[*task.Task] // unfinished tasks by ID
 	on       tree.Radix[*task.Task] // live tasks by node, zero byte, task ID; nil at every node's prefix
@@ -78,6 +81,9 @@ func emptySnapshot(x *indexes) *Snapshot {
 
 		pendingChanged: make(treeWatch),
 		nodesChanged:   make(treeWatch),
+
+		settings:        new(Settings),
+		settingsChanged: make(treeWatch),
 
 		unsuppliedChanged: make(treeWatch),
 

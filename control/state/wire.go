@@ -70,7 +70,7 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 	case Expire:
 		m.Kind = &ecsv1.Command_Expire{Expire: &ecsv1.Expire{Tasks: toStrings(c.Tasks), Held: c.Held}}
 	case Forget:
-		m.Kind = &ecsv1.Command_Forget{Forget: &ecsv1.Forget{Tasks: toStrings(c.Tasks)}}
+		m.Kind = &ecsv1.Command_Forget{Forget: &ecsv1.Forget{Tasks: toStrings(c.Tasks), Early: c.Early}}
 	case Prewarm:
 		m.Kind = &ecsv1.Command_Wish{Wish: FromPrewarm(c)}
 	case Resume:
@@ -87,6 +87,12 @@ func ToWire(c Command, now time.Time) *ecsv1.Command {
 		m.Kind = &ecsv1.Command_NoteStoredOutput{NoteStoredOutput: &ecsv1.NoteStoredOutput{Task: string(c.Task), Names: c.Names}}
 	case NoteStoredFiles:
 		m.Kind = &ecsv1.Command_NoteStoredFiles{NoteStoredFiles: &ecsv1.NoteStoredFiles{Of: string(c.Of), Files: wire.FromStoredFiles(&c.Files)}}
+	case NoteStore:
+		m.Kind = &ecsv1.Command_NoteStore{NoteStore: &ecsv1.NoteStore{Prepared: c.Prepared, Swept: c.Swept}}
+	case ChangeSettings:
+		m.Kind = &ecsv1.Command_ChangeSettings{ChangeSettings: &ecsv1.ChangeSettings{Set: c.Set, Unset: c.Unset, By: c.By}}
+	case NoteLocalSettings:
+		m.Kind = &ecsv1.Command_NoteLocalSettings{NoteLocalSettings: &ecsv1.NoteLocalSettings{Node: c.Node, Settings: fromLocalSettings(c.Settings), Members: c.Members}}
 	case UseLogVersion:
 		m.Kind = &ecsv1.Command_UseRules{UseRules: &ecsv1.UseRules{Rules: c.LogVersion, Version: c.Version}}
 	default:
@@ -171,7 +177,7 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 	case *ecsv1.Command_Expire:
 		return Expire{Tasks: toIDs(k.Expire.GetTasks()), Held: k.Expire.GetHeld()}, now, nil
 	case *ecsv1.Command_Forget:
-		return Forget{Tasks: toIDs(k.Forget.GetTasks())}, now, nil
+		return Forget{Tasks: toIDs(k.Forget.GetTasks()), Early: k.Forget.GetEarly()}, now, nil
 	case *ecsv1.Command_Wish:
 		return toPrewarm(k.Wish), now, nil
 	case *ecsv1.Command_Resume:
@@ -192,6 +198,13 @@ func FromWire(m *ecsv1.Command) (Command, time.Time, error) {
 			c.Files = *files
 		}
 		return c, now, nil
+	case *ecsv1.Command_NoteStore:
+		return NoteStore{Prepared: k.NoteStore.GetPrepared(), Swept: k.NoteStore.GetSwept()}, now, nil
+	case *ecsv1.Command_ChangeSettings:
+		return ChangeSettings{Set: k.ChangeSettings.GetSet(), Unset: k.ChangeSettings.GetUnset(), By: k.ChangeSettings.GetBy()}, now, nil
+	case *ecsv1.Command_NoteLocalSettings:
+		n := k.NoteLocalSettings
+		return NoteLocalSettings{Node: n.GetNode(), Settings: toLocalSettings(n.GetSettings()), Members: n.GetMembers()}, now, nil
 	case *ecsv1.Command_UseRules:
 		return UseLogVersion{LogVersion: k.UseRules.GetRules(), Version: k.UseRules.GetVersion()}, now, nil
 	}

@@ -16,6 +16,7 @@ type Ceilings struct {
 	// default counts against it.
 	Run          time.Duration
 	Result       int64    // bytes that a task may keep of each stream, and of its files
+	Stored       int64    // bytes that all tasks and batches may keep together
 	Networks     []string // that a task may use, besides none
 	Registries   []string // from which it may run images
 	Capabilities []string // that it may add
@@ -40,6 +41,7 @@ const (
 	FieldMemory       = "max_memory"
 	FieldRun          = "max_run"
 	FieldResult       = "max_result"
+	FieldStored       = "max_stored"
 	FieldNetworks     = "networks"
 	FieldRegistries   = "registries"
 	FieldCapabilities = "capabilities"
@@ -53,7 +55,7 @@ func (c *Ceilings) None() bool { return c.Equal(&Ceilings{}) }
 func (c *Ceilings) Equal(other *Ceilings) bool {
 	same := func(a, b []string) bool { return (a == nil) == (b == nil) && slices.Equal(a, b) }
 	return c.Running == other.Running && c.MilliCPU == other.MilliCPU && c.Memory == other.Memory && c.Run == other.Run && c.Weight == other.Weight &&
-		c.Result == other.Result && same(c.Networks, other.Networks) && same(c.Registries, other.Registries) && same(c.Capabilities, other.Capabilities)
+		c.Result == other.Result && c.Stored == other.Stored && same(c.Networks, other.Networks) && same(c.Registries, other.Registries) && same(c.Capabilities, other.Capabilities)
 }
 
 // InRegistries reports whether a repository is in one of the registries, or below one of their
@@ -83,6 +85,8 @@ func (k *Key) Set(field string, from *Key) bool {
 		k.Ceilings.Run = from.Ceilings.Run
 	case FieldResult:
 		k.Ceilings.Result = from.Ceilings.Result
+	case FieldStored:
+		k.Ceilings.Stored = from.Ceilings.Stored
 	case FieldNetworks:
 		k.Ceilings.Networks = from.Ceilings.Networks
 	case FieldRegistries:

@@ -2113,6 +2113,9 @@ type Command struct {
 	//	*Command_MoveDeadline
 	//	*Command_NoteStoredOutput
 	//	*Command_NoteStoredFiles
+	//	*Command_NoteStore
+	//	*Command_ChangeSettings
+	//	*Command_NoteLocalSettings
 	Kind isCommand_Kind `protobuf_oneof:"kind"`
 	// The version of the rules with which the command is applied, so that old entries keep
 	// their original effect. Package version lists the rules.
@@ -2471,6 +2474,33 @@ func (x *Command) GetNoteStoredFiles() *NoteStoredFiles {
 	return nil
 }
 
+func (x *Command) GetNoteStore() *NoteStore {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_NoteStore); ok {
+			return x.NoteStore
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetChangeSettings() *ChangeSettings {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ChangeSettings); ok {
+			return x.ChangeSettings
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetNoteLocalSettings() *NoteLocalSettings {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_NoteLocalSettings); ok {
+			return x.NoteLocalSettings
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetRules() uint32 {
 	if x != nil {
 		return x.Rules
@@ -2618,6 +2648,18 @@ type Command_NoteStoredFiles struct {
 	NoteStoredFiles *NoteStoredFiles `protobuf:"bytes,151,opt,name=note_stored_files,json=noteStoredFiles,proto3,oneof"`
 }
 
+type Command_NoteStore struct {
+	NoteStore *NoteStore `protobuf:"bytes,160,opt,name=note_store,json=noteStore,proto3,oneof"`
+}
+
+type Command_ChangeSettings struct {
+	ChangeSettings *ChangeSettings `protobuf:"bytes,161,opt,name=change_settings,json=changeSettings,proto3,oneof"`
+}
+
+type Command_NoteLocalSettings struct {
+	NoteLocalSettings *NoteLocalSettings `protobuf:"bytes,162,opt,name=note_local_settings,json=noteLocalSettings,proto3,oneof"`
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Register) isCommand_Kind() {}
@@ -2685,6 +2727,12 @@ func (*Command_MoveDeadline) isCommand_Kind() {}
 func (*Command_NoteStoredOutput) isCommand_Kind() {}
 
 func (*Command_NoteStoredFiles) isCommand_Kind() {}
+
+func (*Command_NoteStore) isCommand_Kind() {}
+
+func (*Command_ChangeSettings) isCommand_Kind() {}
+
+func (*Command_NoteLocalSettings) isCommand_Kind() {}
 
 // UseRules switches the cluster to newer rules, which every control node must know. After
 // this entry, entries, snapshots and messages may use the features of these rules.
@@ -3461,7 +3509,7 @@ type SetNode struct {
 	HasUnfit      bool                   `protobuf:"varint,4,opt,name=has_unfit,json=hasUnfit,proto3" json:"has_unfit,omitempty"`
 	Unfit         string                 `protobuf:"bytes,5,opt,name=unfit,proto3" json:"unfit,omitempty"`
 	Epoch         uint64                 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`            // for unfit and description: refused if the epoch is over
-	Description   *Node                  `protobuf:"bytes,7,opt,name=description,proto3" json:"description,omitempty"` // since rules 6; only its attributes, version and engine are used
+	Description   *Node                  `protobuf:"bytes,7,opt,name=description,proto3" json:"description,omitempty"` // since rules 6; only its attributes, version, engine and (since log version 8) capacity are used
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3603,6 +3651,7 @@ func (x *Expire) GetHeld() bool {
 type Forget struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tasks         []string               `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	Early         bool                   `protobuf:"varint,2,opt,name=early,proto3" json:"early,omitempty"` // since log version 8: they go before their retention ends, to make room
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3642,6 +3691,13 @@ func (x *Forget) GetTasks() []string {
 		return x.Tasks
 	}
 	return nil
+}
+
+func (x *Forget) GetEarly() bool {
+	if x != nil {
+		return x.Early
+	}
+	return false
 }
 
 // Wish is a prewarm request: `count` warm containers in the whole cluster for tasks like
@@ -4838,6 +4894,413 @@ func (x *NoteStoredFiles) GetFiles() *StoredFiles {
 	return nil
 }
 
+// NoteStore changes the notes on the object store that are not empty. Since log version 8.
+type NoteStore struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Prepared      string                 `protobuf:"bytes,1,opt,name=prepared,proto3" json:"prepared,omitempty"`
+	Swept         string                 `protobuf:"bytes,2,opt,name=swept,proto3" json:"swept,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NoteStore) Reset() {
+	*x = NoteStore{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NoteStore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NoteStore) ProtoMessage() {}
+
+func (x *NoteStore) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NoteStore.ProtoReflect.Descriptor instead.
+func (*NoteStore) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *NoteStore) GetPrepared() string {
+	if x != nil {
+		return x.Prepared
+	}
+	return ""
+}
+
+func (x *NoteStore) GetSwept() string {
+	if x != nil {
+		return x.Swept
+	}
+	return ""
+}
+
+// ChangeSettings sets and removes settings of the whole cluster. Since log version 8.
+type ChangeSettings struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Set           map[string]string      `protobuf:"bytes,1,rep,name=set,proto3" json:"set,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Unset         []string               `protobuf:"bytes,2,rep,name=unset,proto3" json:"unset,omitempty"`
+	By            string                 `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"` // the API key that made the request
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeSettings) Reset() {
+	*x = ChangeSettings{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeSettings) ProtoMessage() {}
+
+func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
+func (*ChangeSettings) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *ChangeSettings) GetSet() map[string]string {
+	if x != nil {
+		return x.Set
+	}
+	return nil
+}
+
+func (x *ChangeSettings) GetUnset() []string {
+	if x != nil {
+		return x.Unset
+	}
+	return nil
+}
+
+func (x *ChangeSettings) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
+// Setting is a value that ChangeSettings has set.
+type Setting struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Value         string                 `protobuf:"bytes,1,opt,name=value,proto3" json:"value,omitempty"`
+	By            string                 `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
+	At            int64                  `protobuf:"varint,3,opt,name=at,proto3" json:"at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Setting) Reset() {
+	*x = Setting{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Setting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Setting) ProtoMessage() {}
+
+func (x *Setting) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Setting.ProtoReflect.Descriptor instead.
+func (*Setting) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *Setting) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *Setting) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
+func (x *Setting) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+// NoteLocalSettings records the local settings of a control node. Since log version 8.
+type NoteLocalSettings struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Settings      *LocalSettings         `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	Members       []string               `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"` // the records of other nodes than these are removed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NoteLocalSettings) Reset() {
+	*x = NoteLocalSettings{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NoteLocalSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NoteLocalSettings) ProtoMessage() {}
+
+func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NoteLocalSettings.ProtoReflect.Descriptor instead.
+func (*NoteLocalSettings) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *NoteLocalSettings) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *NoteLocalSettings) GetSettings() *LocalSettings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *NoteLocalSettings) GetMembers() []string {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+// LocalSettings are the values that a control node's file and flags give to the settings of the cluster.
+type LocalSettings struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // of the node
+	Values        map[string]string      `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Problem       string                 `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"` // why the node cannot apply a setting
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LocalSettings) Reset() {
+	*x = LocalSettings{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LocalSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LocalSettings) ProtoMessage() {}
+
+func (x *LocalSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LocalSettings.ProtoReflect.Descriptor instead.
+func (*LocalSettings) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *LocalSettings) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LocalSettings) GetValues() map[string]string {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *LocalSettings) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+// DailyUsage is what the tasks of one owner have used on one day. Package state describes the units.
+// Since log version 8.
+type DailyUsage struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Day            int64                  `protobuf:"varint,1,opt,name=day,proto3" json:"day,omitempty"`
+	Owner          string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Tasks          int64                  `protobuf:"varint,3,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	Attempts       int64                  `protobuf:"varint,4,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	ReservedCpu    int64                  `protobuf:"varint,5,opt,name=reserved_cpu,json=reservedCpu,proto3" json:"reserved_cpu,omitempty"`
+	UsedCpu        int64                  `protobuf:"varint,6,opt,name=used_cpu,json=usedCpu,proto3" json:"used_cpu,omitempty"`
+	ReservedMemory int64                  `protobuf:"varint,7,opt,name=reserved_memory,json=reservedMemory,proto3" json:"reserved_memory,omitempty"`
+	UsedMemory     int64                  `protobuf:"varint,8,opt,name=used_memory,json=usedMemory,proto3" json:"used_memory,omitempty"`
+	DeletedEarly   int64                  `protobuf:"varint,9,opt,name=deleted_early,json=deletedEarly,proto3" json:"deleted_early,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *DailyUsage) Reset() {
+	*x = DailyUsage{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DailyUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DailyUsage) ProtoMessage() {}
+
+func (x *DailyUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
+func (*DailyUsage) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *DailyUsage) GetDay() int64 {
+	if x != nil {
+		return x.Day
+	}
+	return 0
+}
+
+func (x *DailyUsage) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *DailyUsage) GetTasks() int64 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+func (x *DailyUsage) GetAttempts() int64 {
+	if x != nil {
+		return x.Attempts
+	}
+	return 0
+}
+
+func (x *DailyUsage) GetReservedCpu() int64 {
+	if x != nil {
+		return x.ReservedCpu
+	}
+	return 0
+}
+
+func (x *DailyUsage) GetUsedCpu() int64 {
+	if x != nil {
+		return x.UsedCpu
+	}
+	return 0
+}
+
+func (x *DailyUsage) GetReservedMemory() int64 {
+	if x != nil {
+		return x.ReservedMemory
+	}
+	return 0
+}
+
+func (x *DailyUsage) GetUsedMemory() int64 {
+	if x != nil {
+		return x.UsedMemory
+	}
+	return 0
+}
+
+func (x *DailyUsage) GetDeletedEarly() int64 {
+	if x != nil {
+		return x.DeletedEarly
+	}
+	return 0
+}
+
 // PutKey creates an API key. With `first` it does so only if there never was one.
 type PutKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4849,7 +5312,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4861,7 +5324,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4874,7 +5337,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{52}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PutKey) GetKey() *APIKey {
@@ -4895,14 +5358,15 @@ func (x *PutKey) GetFirst() bool {
 type RevokeKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	By            string                 `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"` // the key that made the request
+	By            string                 `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`      // the key that made the request
+	Stop          bool                   `protobuf:"varint,3,opt,name=stop,proto3" json:"stop,omitempty"` // since log version 8: also end its tasks, batches and webhooks
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RevokeKey) Reset() {
 	*x = RevokeKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4914,7 +5378,7 @@ func (x *RevokeKey) String() string {
 func (*RevokeKey) ProtoMessage() {}
 
 func (x *RevokeKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4927,7 +5391,7 @@ func (x *RevokeKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKey.ProtoReflect.Descriptor instead.
 func (*RevokeKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{53}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RevokeKey) GetId() string {
@@ -4944,6 +5408,13 @@ func (x *RevokeKey) GetBy() string {
 	return ""
 }
 
+func (x *RevokeKey) GetStop() bool {
+	if x != nil {
+		return x.Stop
+	}
+	return false
+}
+
 // UpdateKey changes the fields of an API key that `fields` names. Since rules 5.
 type UpdateKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4955,7 +5426,7 @@ type UpdateKey struct {
 
 func (x *UpdateKey) Reset() {
 	*x = UpdateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4967,7 +5438,7 @@ func (x *UpdateKey) String() string {
 func (*UpdateKey) ProtoMessage() {}
 
 func (x *UpdateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4980,7 +5451,7 @@ func (x *UpdateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKey.ProtoReflect.Descriptor instead.
 func (*UpdateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *UpdateKey) GetKey() *APIKey {
@@ -5008,7 +5479,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5020,7 +5491,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5033,7 +5504,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *PutToken) GetToken() *JoinToken {
@@ -5064,7 +5535,7 @@ type SpendToken struct {
 
 func (x *SpendToken) Reset() {
 	*x = SpendToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5076,7 +5547,7 @@ func (x *SpendToken) String() string {
 func (*SpendToken) ProtoMessage() {}
 
 func (x *SpendToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5089,7 +5560,7 @@ func (x *SpendToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpendToken.ProtoReflect.Descriptor instead.
 func (*SpendToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SpendToken) GetHash() []byte {
@@ -5131,7 +5602,7 @@ type RevokeCertificate struct {
 
 func (x *RevokeCertificate) Reset() {
 	*x = RevokeCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5143,7 +5614,7 @@ func (x *RevokeCertificate) String() string {
 func (*RevokeCertificate) ProtoMessage() {}
 
 func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5156,7 +5627,7 @@ func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificate.ProtoReflect.Descriptor instead.
 func (*RevokeCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RevokeCertificate) GetCertificate() *RevokedCertificate {
@@ -5181,7 +5652,7 @@ type RotateGossipKey struct {
 
 func (x *RotateGossipKey) Reset() {
 	*x = RotateGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5193,7 +5664,7 @@ func (x *RotateGossipKey) String() string {
 func (*RotateGossipKey) ProtoMessage() {}
 
 func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5206,7 +5677,7 @@ func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKey.ProtoReflect.Descriptor instead.
 func (*RotateGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RotateGossipKey) GetOld() *GossipKey {
@@ -5249,7 +5720,7 @@ type ConfirmGossipKey struct {
 
 func (x *ConfirmGossipKey) Reset() {
 	*x = ConfirmGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5261,7 +5732,7 @@ func (x *ConfirmGossipKey) String() string {
 func (*ConfirmGossipKey) ProtoMessage() {}
 
 func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5274,7 +5745,7 @@ func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmGossipKey.ProtoReflect.Descriptor instead.
 func (*ConfirmGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ConfirmGossipKey) GetNode() string {
@@ -5304,7 +5775,7 @@ type AdvanceGossipKey struct {
 
 func (x *AdvanceGossipKey) Reset() {
 	*x = AdvanceGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5316,7 +5787,7 @@ func (x *AdvanceGossipKey) String() string {
 func (*AdvanceGossipKey) ProtoMessage() {}
 
 func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5329,7 +5800,7 @@ func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceGossipKey.ProtoReflect.Descriptor instead.
 func (*AdvanceGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *AdvanceGossipKey) GetVersion() uint64 {
@@ -5364,7 +5835,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5376,7 +5847,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5389,7 +5860,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *GossipKey) GetId() string {
@@ -5422,7 +5893,7 @@ type GossipKeys struct {
 
 func (x *GossipKeys) Reset() {
 	*x = GossipKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5434,7 +5905,7 @@ func (x *GossipKeys) String() string {
 func (*GossipKeys) ProtoMessage() {}
 
 func (x *GossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5447,7 +5918,7 @@ func (x *GossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeys.ProtoReflect.Descriptor instead.
 func (*GossipKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *GossipKeys) GetVersion() uint64 {
@@ -5510,7 +5981,7 @@ type GossipHolder struct {
 
 func (x *GossipHolder) Reset() {
 	*x = GossipHolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5522,7 +5993,7 @@ func (x *GossipHolder) String() string {
 func (*GossipHolder) ProtoMessage() {}
 
 func (x *GossipHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5535,7 +6006,7 @@ func (x *GossipHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHolder.ProtoReflect.Descriptor instead.
 func (*GossipHolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *GossipHolder) GetNode() string {
@@ -5574,7 +6045,7 @@ type APIKey struct {
 
 func (x *APIKey) Reset() {
 	*x = APIKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5586,7 +6057,7 @@ func (x *APIKey) String() string {
 func (*APIKey) ProtoMessage() {}
 
 func (x *APIKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5599,7 +6070,7 @@ func (x *APIKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APIKey.ProtoReflect.Descriptor instead.
 func (*APIKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *APIKey) GetId() string {
@@ -5703,15 +6174,16 @@ type Ceilings struct {
 	Networks      *Names                 `protobuf:"bytes,5,opt,name=networks,proto3" json:"networks,omitempty"`
 	Registries    *Names                 `protobuf:"bytes,6,opt,name=registries,proto3" json:"registries,omitempty"`
 	Capabilities  *Names                 `protobuf:"bytes,7,opt,name=capabilities,proto3" json:"capabilities,omitempty"`
-	Weight        int64                  `protobuf:"varint,8,opt,name=weight,proto3" json:"weight,omitempty"` // in the fair order; 0 is 1
-	Result        int64                  `protobuf:"varint,9,opt,name=result,proto3" json:"result,omitempty"` // since log version 7: bytes that a task keeps of each stream, and of its files
+	Weight        int64                  `protobuf:"varint,8,opt,name=weight,proto3" json:"weight,omitempty"`  // in the fair order; 0 is 1
+	Result        int64                  `protobuf:"varint,9,opt,name=result,proto3" json:"result,omitempty"`  // since log version 7: bytes that a task keeps of each stream, and of its files
+	Stored        int64                  `protobuf:"varint,10,opt,name=stored,proto3" json:"stored,omitempty"` // since log version 8: bytes that all tasks and batches keep together
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Ceilings) Reset() {
 	*x = Ceilings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5723,7 +6195,7 @@ func (x *Ceilings) String() string {
 func (*Ceilings) ProtoMessage() {}
 
 func (x *Ceilings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5736,7 +6208,7 @@ func (x *Ceilings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ceilings.ProtoReflect.Descriptor instead.
 func (*Ceilings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Ceilings) GetRunning() int64 {
@@ -5802,6 +6274,13 @@ func (x *Ceilings) GetResult() int64 {
 	return 0
 }
 
+func (x *Ceilings) GetStored() int64 {
+	if x != nil {
+		return x.Stored
+	}
+	return 0
+}
+
 // Names is a list that may be empty, unlike an absent one.
 type Names struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5812,7 +6291,7 @@ type Names struct {
 
 func (x *Names) Reset() {
 	*x = Names{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5824,7 +6303,7 @@ func (x *Names) String() string {
 func (*Names) ProtoMessage() {}
 
 func (x *Names) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5837,7 +6316,7 @@ func (x *Names) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Names.ProtoReflect.Descriptor instead.
 func (*Names) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Names) GetNames() []string {
@@ -5868,7 +6347,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5880,7 +6359,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5893,7 +6372,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -5978,7 +6457,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5990,7 +6469,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6003,7 +6482,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *TokenUse) GetNode() string {
@@ -6041,7 +6520,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6053,7 +6532,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6066,7 +6545,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RevokedCertificate) GetSerial() string {
@@ -6124,6 +6603,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Batch
 	//	*SnapshotRecord_BatchPiece
 	//	*SnapshotRecord_BatchEnds
+	//	*SnapshotRecord_Usage
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6131,7 +6611,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6143,7 +6623,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6156,7 +6636,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -6283,6 +6763,15 @@ func (x *SnapshotRecord) GetBatchEnds() *BatchEnds {
 	return nil
 }
 
+func (x *SnapshotRecord) GetUsage() *DailyUsage {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_Usage); ok {
+			return x.Usage
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -6339,6 +6828,10 @@ type SnapshotRecord_BatchEnds struct {
 	BatchEnds *BatchEnds `protobuf:"bytes,112,opt,name=batch_ends,json=batchEnds,proto3,oneof"` // of the batch before it
 }
 
+type SnapshotRecord_Usage struct {
+	Usage *DailyUsage `protobuf:"bytes,160,opt,name=usage,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Node) isSnapshotRecord_Kind() {}
@@ -6365,6 +6858,8 @@ func (*SnapshotRecord_BatchPiece) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_BatchEnds) isSnapshotRecord_Kind() {}
 
+func (*SnapshotRecord_Usage) isSnapshotRecord_Kind() {}
+
 type SnapshotHeader struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
@@ -6383,16 +6878,22 @@ type SnapshotHeader struct {
 	GossipKeys    bool                   `protobuf:"varint,40,opt,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"` // there is a ring
 	GossipHolders uint64                 `protobuf:"varint,41,opt,name=gossip_holders,json=gossipHolders,proto3" json:"gossip_holders,omitempty"`
 	// The rules in use, with format 2. A snapshot of format 1 uses rules 2 or older.
-	Rules         uint32 `protobuf:"varint,50,opt,name=rules,proto3" json:"rules,omitempty"`
-	RulesVersion  string `protobuf:"bytes,51,opt,name=rules_version,json=rulesVersion,proto3" json:"rules_version,omitempty"`   // see UseRules
-	BatchRecords  uint64 `protobuf:"varint,110,opt,name=batch_records,json=batchRecords,proto3" json:"batch_records,omitempty"` // since rules 7: batches, their pieces and their ends
+	Rules        uint32 `protobuf:"varint,50,opt,name=rules,proto3" json:"rules,omitempty"`
+	RulesVersion string `protobuf:"bytes,51,opt,name=rules_version,json=rulesVersion,proto3" json:"rules_version,omitempty"`   // see UseRules
+	BatchRecords uint64 `protobuf:"varint,110,opt,name=batch_records,json=batchRecords,proto3" json:"batch_records,omitempty"` // since rules 7: batches, their pieces and their ends
+	// Since log version 8.
+	CopyOf        string                    `protobuf:"bytes,160,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"` // the cluster from whose backup this one was restored as a copy
+	StoreNotes    *NoteStore                `protobuf:"bytes,161,opt,name=store_notes,json=storeNotes,proto3" json:"store_notes,omitempty"`
+	Settings      map[string]*Setting       `protobuf:"bytes,162,rep,name=settings,proto3" json:"settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	LocalSettings map[string]*LocalSettings `protobuf:"bytes,163,rep,name=local_settings,json=localSettings,proto3" json:"local_settings,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by the id of the control node
+	Usage         uint64                    `protobuf:"varint,164,opt,name=usage,proto3" json:"usage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6404,7 +6905,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6417,7 +6918,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -6546,6 +7047,41 @@ func (x *SnapshotHeader) GetBatchRecords() uint64 {
 	return 0
 }
 
+func (x *SnapshotHeader) GetCopyOf() string {
+	if x != nil {
+		return x.CopyOf
+	}
+	return ""
+}
+
+func (x *SnapshotHeader) GetStoreNotes() *NoteStore {
+	if x != nil {
+		return x.StoreNotes
+	}
+	return nil
+}
+
+func (x *SnapshotHeader) GetSettings() map[string]*Setting {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *SnapshotHeader) GetLocalSettings() map[string]*LocalSettings {
+	if x != nil {
+		return x.LocalSettings
+	}
+	return nil
+}
+
+func (x *SnapshotHeader) GetUsage() uint64 {
+	if x != nil {
+		return x.Usage
+	}
+	return 0
+}
+
 // WebhookTarget is the receiver of a webhook. It is only stored encrypted.
 type WebhookTarget struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6557,7 +7093,7 @@ type WebhookTarget struct {
 
 func (x *WebhookTarget) Reset() {
 	*x = WebhookTarget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6569,7 +7105,7 @@ func (x *WebhookTarget) String() string {
 func (*WebhookTarget) ProtoMessage() {}
 
 func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6582,7 +7118,7 @@ func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookTarget.ProtoReflect.Descriptor instead.
 func (*WebhookTarget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *WebhookTarget) GetUrl() string {
@@ -6606,17 +7142,18 @@ type Delivery struct {
 	Owner         string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
 	Target        []byte                 `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"` // an encrypted WebhookTarget
 	FinishedAt    int64                  `protobuf:"varint,4,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	Key           string                 `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`                                  // the idempotency key of the task or batch
-	Outcome       string                 `protobuf:"bytes,6,opt,name=outcome,proto3" json:"outcome,omitempty"`                          // of a task
-	ExitCode      *int64                 `protobuf:"varint,7,opt,name=exit_code,json=exitCode,proto3,oneof" json:"exit_code,omitempty"` // of a task
-	Batch         *ItemEnds              `protobuf:"bytes,8,opt,name=batch,proto3" json:"batch,omitempty"`                              // absent for a task
+	Key           string                 `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`                                    // the idempotency key of the task or batch
+	Outcome       string                 `protobuf:"bytes,6,opt,name=outcome,proto3" json:"outcome,omitempty"`                            // of a task
+	ExitCode      *int64                 `protobuf:"varint,7,opt,name=exit_code,json=exitCode,proto3,oneof" json:"exit_code,omitempty"`   // of a task
+	Batch         *ItemEnds              `protobuf:"bytes,8,opt,name=batch,proto3" json:"batch,omitempty"`                                // absent for a task
+	SubmittedBy   string                 `protobuf:"bytes,9,opt,name=submitted_by,json=submittedBy,proto3" json:"submitted_by,omitempty"` // since log version 8, as in Task
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6628,7 +7165,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6641,7 +7178,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Delivery) GetId() *DeliveryID {
@@ -6700,6 +7237,13 @@ func (x *Delivery) GetBatch() *ItemEnds {
 	return nil
 }
 
+func (x *Delivery) GetSubmittedBy() string {
+	if x != nil {
+		return x.SubmittedBy
+	}
+	return ""
+}
+
 type DeliveryID struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // of the log entry that added the delivery
@@ -6710,7 +7254,7 @@ type DeliveryID struct {
 
 func (x *DeliveryID) Reset() {
 	*x = DeliveryID{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6722,7 +7266,7 @@ func (x *DeliveryID) String() string {
 func (*DeliveryID) ProtoMessage() {}
 
 func (x *DeliveryID) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6735,7 +7279,7 @@ func (x *DeliveryID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryID.ProtoReflect.Descriptor instead.
 func (*DeliveryID) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DeliveryID) GetIndex() uint64 {
@@ -6764,7 +7308,7 @@ type ItemEnds struct {
 
 func (x *ItemEnds) Reset() {
 	*x = ItemEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6776,7 +7320,7 @@ func (x *ItemEnds) String() string {
 func (*ItemEnds) ProtoMessage() {}
 
 func (x *ItemEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6789,7 +7333,7 @@ func (x *ItemEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemEnds.ProtoReflect.Descriptor instead.
 func (*ItemEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ItemEnds) GetSucceeded() int64 {
@@ -6823,7 +7367,7 @@ type RemoveDeliveries struct {
 
 func (x *RemoveDeliveries) Reset() {
 	*x = RemoveDeliveries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6835,7 +7379,7 @@ func (x *RemoveDeliveries) String() string {
 func (*RemoveDeliveries) ProtoMessage() {}
 
 func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6848,7 +7392,7 @@ func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeliveries.ProtoReflect.Descriptor instead.
 func (*RemoveDeliveries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *RemoveDeliveries) GetIds() []*DeliveryID {
@@ -6868,7 +7412,7 @@ type TriesRequest struct {
 
 func (x *TriesRequest) Reset() {
 	*x = TriesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6880,7 +7424,7 @@ func (x *TriesRequest) String() string {
 func (*TriesRequest) ProtoMessage() {}
 
 func (x *TriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6893,7 +7437,7 @@ func (x *TriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesRequest.ProtoReflect.Descriptor instead.
 func (*TriesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *TriesRequest) GetOf() []string {
@@ -6913,7 +7457,7 @@ type TriesAnswer struct {
 
 func (x *TriesAnswer) Reset() {
 	*x = TriesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6925,7 +7469,7 @@ func (x *TriesAnswer) String() string {
 func (*TriesAnswer) ProtoMessage() {}
 
 func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6938,7 +7482,7 @@ func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesAnswer.ProtoReflect.Descriptor instead.
 func (*TriesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *TriesAnswer) GetTries() map[string]*DeliveryTries {
@@ -6967,7 +7511,7 @@ type DeliveryTries struct {
 
 func (x *DeliveryTries) Reset() {
 	*x = DeliveryTries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6979,7 +7523,7 @@ func (x *DeliveryTries) String() string {
 func (*DeliveryTries) ProtoMessage() {}
 
 func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6992,7 +7536,7 @@ func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryTries.ProtoReflect.Descriptor instead.
 func (*DeliveryTries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *DeliveryTries) GetCount() int32 {
@@ -7046,7 +7590,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7058,7 +7602,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7071,7 +7615,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Member) GetId() string {
@@ -7239,7 +7783,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7251,7 +7795,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7264,7 +7808,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *AgentMessage) GetKind() isAgentMessage_Kind {
@@ -7383,7 +7927,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7395,7 +7939,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7408,7 +7952,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Hello) GetNode() *Node {
@@ -7458,7 +8002,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7470,7 +8014,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7483,7 +8027,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Heartbeat) GetNumber() uint64 {
@@ -7553,7 +8097,7 @@ type Parked struct {
 
 func (x *Parked) Reset() {
 	*x = Parked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7565,7 +8109,7 @@ func (x *Parked) String() string {
 func (*Parked) ProtoMessage() {}
 
 func (x *Parked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7578,7 +8122,7 @@ func (x *Parked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parked.ProtoReflect.Descriptor instead.
 func (*Parked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Parked) GetShape() uint64 {
@@ -7608,7 +8152,7 @@ type AttemptStatus struct {
 
 func (x *AttemptStatus) Reset() {
 	*x = AttemptStatus{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7620,7 +8164,7 @@ func (x *AttemptStatus) String() string {
 func (*AttemptStatus) ProtoMessage() {}
 
 func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7633,7 +8177,7 @@ func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptStatus.ProtoReflect.Descriptor instead.
 func (*AttemptStatus) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *AttemptStatus) GetToken() *Token {
@@ -7674,7 +8218,7 @@ type HandOn struct {
 
 func (x *HandOn) Reset() {
 	*x = HandOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7686,7 +8230,7 @@ func (x *HandOn) String() string {
 func (*HandOn) ProtoMessage() {}
 
 func (x *HandOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7699,7 +8243,7 @@ func (x *HandOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOn.ProtoReflect.Descriptor instead.
 func (*HandOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
 }
 
 // Taken answers a Take. Without a problem, all of the output is stored on this node and
@@ -7718,7 +8262,7 @@ type Taken struct {
 
 func (x *Taken) Reset() {
 	*x = Taken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7730,7 +8274,7 @@ func (x *Taken) String() string {
 func (*Taken) ProtoMessage() {}
 
 func (x *Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7743,7 +8287,7 @@ func (x *Taken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taken.ProtoReflect.Descriptor instead.
 func (*Taken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Taken) GetToken() *Token {
@@ -7797,7 +8341,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7809,7 +8353,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7822,7 +8366,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
 }
 
 // ControlMessage is a message from the leader in a session.
@@ -7851,7 +8395,7 @@ type ControlMessage struct {
 
 func (x *ControlMessage) Reset() {
 	*x = ControlMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7863,7 +8407,7 @@ func (x *ControlMessage) String() string {
 func (*ControlMessage) ProtoMessage() {}
 
 func (x *ControlMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7876,7 +8420,7 @@ func (x *ControlMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlMessage.ProtoReflect.Descriptor instead.
 func (*ControlMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ControlMessage) GetTerm() uint64 {
@@ -8096,7 +8640,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8108,7 +8652,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8121,7 +8665,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Grant) GetToken() *Token {
@@ -8155,7 +8699,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8167,7 +8711,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8180,7 +8724,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Take) GetToken() *Token {
@@ -8243,7 +8787,7 @@ type CallOff struct {
 
 func (x *CallOff) Reset() {
 	*x = CallOff{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8255,7 +8799,7 @@ func (x *CallOff) String() string {
 func (*CallOff) ProtoMessage() {}
 
 func (x *CallOff) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8268,7 +8812,7 @@ func (x *CallOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallOff.ProtoReflect.Descriptor instead.
 func (*CallOff) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *CallOff) GetToken() *Token {
@@ -8290,7 +8834,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8302,7 +8846,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8315,7 +8859,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Held) GetBytes() int64 {
@@ -8354,7 +8898,7 @@ type HandedOn struct {
 
 func (x *HandedOn) Reset() {
 	*x = HandedOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8366,7 +8910,7 @@ func (x *HandedOn) String() string {
 func (*HandedOn) ProtoMessage() {}
 
 func (x *HandedOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8379,7 +8923,7 @@ func (x *HandedOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandedOn.ProtoReflect.Descriptor instead.
 func (*HandedOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *HandedOn) GetTotal() uint32 {
@@ -8433,7 +8977,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8445,7 +8989,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8458,7 +9002,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
 }
 
 // Welcome answers Hello. Attempts in `forget` do not (or no longer) belong to the agent:
@@ -8473,7 +9017,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8485,7 +9029,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8498,7 +9042,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Welcome) GetForget() []*Token {
@@ -8526,7 +9070,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8538,7 +9082,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8551,7 +9095,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *HeartbeatAnswer) GetNumber() uint64 {
@@ -8592,7 +9136,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8604,7 +9148,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8617,7 +9161,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Assignment) GetToken() *Token {
@@ -8689,7 +9233,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8701,7 +9245,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8714,7 +9258,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -8758,7 +9302,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8770,7 +9314,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8783,7 +9327,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -8818,7 +9362,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8830,7 +9374,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8843,7 +9387,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Redirect) GetId() string {
@@ -8872,7 +9416,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8884,7 +9428,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8897,7 +9441,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -8928,7 +9472,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8940,7 +9484,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8953,7 +9497,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -9011,7 +9555,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9023,7 +9567,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9036,7 +9580,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -9086,7 +9630,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9098,7 +9642,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9111,7 +9655,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -9143,7 +9687,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9155,7 +9699,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9168,7 +9712,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 // TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
@@ -9182,7 +9726,7 @@ type TunnelPiece struct {
 
 func (x *TunnelPiece) Reset() {
 	*x = TunnelPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9194,7 +9738,7 @@ func (x *TunnelPiece) String() string {
 func (*TunnelPiece) ProtoMessage() {}
 
 func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9207,7 +9751,7 @@ func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
 func (*TunnelPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *TunnelPiece) GetToken() *Token {
@@ -9245,7 +9789,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9257,7 +9801,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9270,7 +9814,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -9356,7 +9900,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9368,7 +9912,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9381,7 +9925,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -9415,7 +9959,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9427,7 +9971,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9440,7 +9984,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -9469,7 +10013,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9481,7 +10025,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9494,7 +10038,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -9522,7 +10066,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9534,7 +10078,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9547,7 +10091,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -9566,7 +10110,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9578,7 +10122,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9591,7 +10135,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -9616,7 +10160,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9628,7 +10172,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9641,7 +10185,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -9703,7 +10247,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9715,7 +10259,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9728,7 +10272,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -9752,7 +10296,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9764,7 +10308,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9777,7 +10321,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -9834,7 +10378,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9846,7 +10390,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9859,7 +10403,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Refusal) GetCode() string {
@@ -9891,7 +10435,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9903,7 +10447,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9916,7 +10460,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 type ReadIndexAnswer struct {
@@ -9929,7 +10473,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9941,7 +10485,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9954,7 +10498,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -9981,7 +10525,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9993,7 +10537,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10006,7 +10550,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -10027,7 +10571,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10039,7 +10583,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10052,7 +10596,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -10086,7 +10630,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10098,7 +10642,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10111,7 +10655,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -10132,7 +10676,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10144,7 +10688,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10157,7 +10701,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -10194,7 +10738,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10206,7 +10750,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10219,7 +10763,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -10260,7 +10804,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10272,7 +10816,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10285,7 +10829,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -10349,7 +10893,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10361,7 +10905,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10374,7 +10918,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -10421,7 +10965,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10433,7 +10977,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10446,7 +10990,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -10487,7 +11031,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10499,7 +11043,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10512,7 +11056,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -10539,7 +11083,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10551,7 +11095,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10564,7 +11108,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
 }
 
 type UpgradeAnswer struct {
@@ -10577,7 +11121,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10589,7 +11133,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10602,7 +11146,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -10628,7 +11172,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10640,7 +11184,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10653,7 +11197,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
 }
 
 type GoAnswer struct {
@@ -10665,7 +11209,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10677,7 +11221,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10690,7 +11234,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -10711,7 +11255,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10723,7 +11267,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10736,7 +11280,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -10762,7 +11306,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10774,7 +11318,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10787,7 +11331,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -10812,7 +11356,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10824,7 +11368,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10837,7 +11381,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -10890,7 +11434,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10902,7 +11446,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10915,7 +11459,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
 }
 
 // ContainersRequest asks an agent for the containers in which programs run.
@@ -10927,7 +11471,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10939,7 +11483,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10952,7 +11496,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
 }
 
 type ContainersAnswer struct {
@@ -10964,7 +11508,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10976,7 +11520,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10989,7 +11533,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -11017,7 +11561,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11029,7 +11573,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11042,7 +11586,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -11114,7 +11658,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11126,7 +11670,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11139,7 +11683,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -11181,7 +11725,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11193,7 +11737,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11206,7 +11750,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -11240,7 +11784,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11252,7 +11796,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11265,7 +11809,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -11285,7 +11829,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11297,7 +11841,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11310,7 +11854,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -11336,7 +11880,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11348,7 +11892,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11361,7 +11905,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -11377,7 +11921,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11389,7 +11933,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11402,7 +11946,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -11437,7 +11981,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11449,7 +11993,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11462,7 +12006,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -11485,7 +12029,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11497,7 +12041,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11510,7 +12054,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -11532,6 +12076,87 @@ func (x *GossipRing) GetRefusal() *Refusal {
 		return x.Refusal
 	}
 	return nil
+}
+
+// DiscardRequest asks an agent to delete the output of an attempt that has ended.
+type DiscardRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiscardRequest) Reset() {
+	*x = DiscardRequest{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiscardRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiscardRequest) ProtoMessage() {}
+
+func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
+func (*DiscardRequest) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+}
+
+func (x *DiscardRequest) GetToken() *Token {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+type DiscardAnswer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiscardAnswer) Reset() {
+	*x = DiscardAnswer{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiscardAnswer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiscardAnswer) ProtoMessage() {}
+
+func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
+func (*DiscardAnswer) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
 }
 
 var File_ecs_v1_ecs_proto protoreflect.FileDescriptor
@@ -11775,7 +12400,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"4\n" +
 	"\x05Entry\x12+\n" +
-	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xdd\x0e\n" +
+	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xa4\x10\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12(\n" +
 	"\x06submit\x18\x02 \x01(\v2\x0e.ecs.v1.SubmitH\x00R\x06submit\x12.\n" +
@@ -11818,7 +12443,11 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x0eforget_batches\x18q \x01(\v2\x15.ecs.v1.ForgetBatchesH\x00R\rforgetBatches\x12<\n" +
 	"\rmove_deadline\x18\x8c\x01 \x01(\v2\x14.ecs.v1.MoveDeadlineH\x00R\fmoveDeadline\x12I\n" +
 	"\x12note_stored_output\x18\x96\x01 \x01(\v2\x18.ecs.v1.NoteStoredOutputH\x00R\x10noteStoredOutput\x12F\n" +
-	"\x11note_stored_files\x18\x97\x01 \x01(\v2\x17.ecs.v1.NoteStoredFilesH\x00R\x0fnoteStoredFiles\x12\x14\n" +
+	"\x11note_stored_files\x18\x97\x01 \x01(\v2\x17.ecs.v1.NoteStoredFilesH\x00R\x0fnoteStoredFiles\x123\n" +
+	"\n" +
+	"note_store\x18\xa0\x01 \x01(\v2\x11.ecs.v1.NoteStoreH\x00R\tnoteStore\x12B\n" +
+	"\x0fchange_settings\x18\xa1\x01 \x01(\v2\x16.ecs.v1.ChangeSettingsH\x00R\x0echangeSettings\x12L\n" +
+	"\x13note_local_settings\x18\xa2\x01 \x01(\v2\x19.ecs.v1.NoteLocalSettingsH\x00R\x11noteLocalSettings\x12\x14\n" +
 	"\x05rules\x18\x16 \x01(\rR\x05rulesB\x06\n" +
 	"\x04kind\":\n" +
 	"\bUseRules\x12\x14\n" +
@@ -11887,9 +12516,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\vdescription\x18\a \x01(\v2\f.ecs.v1.NodeR\vdescription\"2\n" +
 	"\x06Expire\x12\x14\n" +
 	"\x05tasks\x18\x01 \x03(\tR\x05tasks\x12\x12\n" +
-	"\x04held\x18\x02 \x01(\bR\x04held\"\x1e\n" +
+	"\x04held\x18\x02 \x01(\bR\x04held\"4\n" +
 	"\x06Forget\x12\x14\n" +
-	"\x05tasks\x18\x01 \x03(\tR\x05tasks\"T\n" +
+	"\x05tasks\x18\x01 \x03(\tR\x05tasks\x12\x14\n" +
+	"\x05early\x18\x02 \x01(\bR\x05early\"T\n" +
 	"\x04Wish\x12 \n" +
 	"\x04spec\x18\x01 \x01(\v2\f.ecs.v1.SpecR\x04spec\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
@@ -11980,13 +12610,51 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"L\n" +
 	"\x0fNoteStoredFiles\x12\x0e\n" +
 	"\x02of\x18\x01 \x01(\tR\x02of\x12)\n" +
-	"\x05files\x18\x02 \x01(\v2\x13.ecs.v1.StoredFilesR\x05files\"@\n" +
+	"\x05files\x18\x02 \x01(\v2\x13.ecs.v1.StoredFilesR\x05files\"=\n" +
+	"\tNoteStore\x12\x1a\n" +
+	"\bprepared\x18\x01 \x01(\tR\bprepared\x12\x14\n" +
+	"\x05swept\x18\x02 \x01(\tR\x05swept\"\xa1\x01\n" +
+	"\x0eChangeSettings\x121\n" +
+	"\x03set\x18\x01 \x03(\v2\x1f.ecs.v1.ChangeSettings.SetEntryR\x03set\x12\x14\n" +
+	"\x05unset\x18\x02 \x03(\tR\x05unset\x12\x0e\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\x1a6\n" +
+	"\bSetEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +
+	"\aSetting\x12\x14\n" +
+	"\x05value\x18\x01 \x01(\tR\x05value\x12\x0e\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\x12\x0e\n" +
+	"\x02at\x18\x03 \x01(\x03R\x02at\"t\n" +
+	"\x11NoteLocalSettings\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x121\n" +
+	"\bsettings\x18\x02 \x01(\v2\x15.ecs.v1.LocalSettingsR\bsettings\x12\x18\n" +
+	"\amembers\x18\x03 \x03(\tR\amembers\"\xb3\x01\n" +
+	"\rLocalSettings\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
+	"\x06values\x18\x02 \x03(\v2!.ecs.v1.LocalSettings.ValuesEntryR\x06values\x12\x18\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\x1a9\n" +
+	"\vValuesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x93\x02\n" +
+	"\n" +
+	"DailyUsage\x12\x10\n" +
+	"\x03day\x18\x01 \x01(\x03R\x03day\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
+	"\x05tasks\x18\x03 \x01(\x03R\x05tasks\x12\x1a\n" +
+	"\battempts\x18\x04 \x01(\x03R\battempts\x12!\n" +
+	"\freserved_cpu\x18\x05 \x01(\x03R\vreservedCpu\x12\x19\n" +
+	"\bused_cpu\x18\x06 \x01(\x03R\ausedCpu\x12'\n" +
+	"\x0freserved_memory\x18\a \x01(\x03R\x0ereservedMemory\x12\x1f\n" +
+	"\vused_memory\x18\b \x01(\x03R\n" +
+	"usedMemory\x12#\n" +
+	"\rdeleted_early\x18\t \x01(\x03R\fdeletedEarly\"@\n" +
 	"\x06PutKey\x12 \n" +
 	"\x03key\x18\x01 \x01(\v2\x0e.ecs.v1.APIKeyR\x03key\x12\x14\n" +
-	"\x05first\x18\x02 \x01(\bR\x05first\"+\n" +
+	"\x05first\x18\x02 \x01(\bR\x05first\"?\n" +
 	"\tRevokeKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x0e\n" +
-	"\x02by\x18\x02 \x01(\tR\x02by\"E\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
+	"\x04stop\x18\x03 \x01(\bR\x04stop\"E\n" +
 	"\tUpdateKey\x12 \n" +
 	"\x03key\x18\x01 \x01(\v2\x0e.ecs.v1.APIKeyR\x03key\x12\x16\n" +
 	"\x06fields\x18\x02 \x03(\tR\x06fields\"E\n" +
@@ -12048,7 +12716,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"revoked_by\x18\v \x01(\tR\trevokedBy\x12\x12\n" +
 	"\x04team\x18P \x01(\tR\x04team\x12,\n" +
-	"\bceilings\x18Q \x01(\v2\x10.ecs.v1.CeilingsR\bceilings\"\xa8\x02\n" +
+	"\bceilings\x18Q \x01(\v2\x10.ecs.v1.CeilingsR\bceilings\"\xc0\x02\n" +
 	"\bCeilings\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\x03R\arunning\x12\x1b\n" +
 	"\tmilli_cpu\x18\x02 \x01(\x03R\bmilliCpu\x12\x16\n" +
@@ -12060,7 +12728,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"registries\x121\n" +
 	"\fcapabilities\x18\a \x01(\v2\r.ecs.v1.NamesR\fcapabilities\x12\x16\n" +
 	"\x06weight\x18\b \x01(\x03R\x06weight\x12\x16\n" +
-	"\x06result\x18\t \x01(\x03R\x06result\"\x1d\n" +
+	"\x06result\x18\t \x01(\x03R\x06result\x12\x16\n" +
+	"\x06stored\x18\n" +
+	" \x01(\x03R\x06stored\"\x1d\n" +
 	"\x05Names\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\"\x97\x02\n" +
 	"\tJoinToken\x12\x12\n" +
@@ -12090,7 +12760,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"revoked_by\x18\x04 \x01(\tR\trevokedBy\x12\x1d\n" +
 	"\n" +
-	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\xf3\x04\n" +
+	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\xa0\x05\n" +
 	"\x0eSnapshotRecord\x120\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.ecs.v1.SnapshotHeaderH\x00R\x06header\x12\"\n" +
 	"\x04node\x18\x02 \x01(\v2\f.ecs.v1.NodeH\x00R\x04node\x12\"\n" +
@@ -12108,8 +12778,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\vbatch_piece\x18o \x01(\v2\x12.ecs.v1.BatchPieceH\x00R\n" +
 	"batchPiece\x122\n" +
 	"\n" +
-	"batch_ends\x18p \x01(\v2\x11.ecs.v1.BatchEndsH\x00R\tbatchEndsB\x06\n" +
-	"\x04kind\"\x8b\x04\n" +
+	"batch_ends\x18p \x01(\v2\x11.ecs.v1.BatchEndsH\x00R\tbatchEnds\x12+\n" +
+	"\x05usage\x18\xa0\x01 \x01(\v2\x12.ecs.v1.DailyUsageH\x00R\x05usageB\x06\n" +
+	"\x04kind\"\xae\a\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x14\n" +
@@ -12132,10 +12803,22 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x0egossip_holders\x18) \x01(\x04R\rgossipHolders\x12\x14\n" +
 	"\x05rules\x182 \x01(\rR\x05rules\x12#\n" +
 	"\rrules_version\x183 \x01(\tR\frulesVersion\x12#\n" +
-	"\rbatch_records\x18n \x01(\x04R\fbatchRecords\"3\n" +
+	"\rbatch_records\x18n \x01(\x04R\fbatchRecords\x12\x18\n" +
+	"\acopy_of\x18\xa0\x01 \x01(\tR\x06copyOf\x123\n" +
+	"\vstore_notes\x18\xa1\x01 \x01(\v2\x11.ecs.v1.NoteStoreR\n" +
+	"storeNotes\x12A\n" +
+	"\bsettings\x18\xa2\x01 \x03(\v2$.ecs.v1.SnapshotHeader.SettingsEntryR\bsettings\x12Q\n" +
+	"\x0elocal_settings\x18\xa3\x01 \x03(\v2).ecs.v1.SnapshotHeader.LocalSettingsEntryR\rlocalSettings\x12\x15\n" +
+	"\x05usage\x18\xa4\x01 \x01(\x04R\x05usage\x1aL\n" +
+	"\rSettingsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12%\n" +
+	"\x05value\x18\x02 \x01(\v2\x0f.ecs.v1.SettingR\x05value:\x028\x01\x1aW\n" +
+	"\x12LocalSettingsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.ecs.v1.LocalSettingsR\x05value:\x028\x01\"3\n" +
 	"\rWebhookTarget\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\fR\x03key\"\x81\x02\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\"\xa4\x02\n" +
 	"\bDelivery\x12\"\n" +
 	"\x02id\x18\x01 \x01(\v2\x12.ecs.v1.DeliveryIDR\x02id\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
@@ -12145,7 +12828,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x03key\x18\x05 \x01(\tR\x03key\x12\x18\n" +
 	"\aoutcome\x18\x06 \x01(\tR\aoutcome\x12 \n" +
 	"\texit_code\x18\a \x01(\x03H\x00R\bexitCode\x88\x01\x01\x12&\n" +
-	"\x05batch\x18\b \x01(\v2\x10.ecs.v1.ItemEndsR\x05batchB\f\n" +
+	"\x05batch\x18\b \x01(\v2\x10.ecs.v1.ItemEndsR\x05batch\x12!\n" +
+	"\fsubmitted_by\x18\t \x01(\tR\vsubmittedByB\f\n" +
 	"\n" +
 	"_exit_code\"2\n" +
 	"\n" +
@@ -12488,7 +13172,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"GossipRing\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\fR\x04keys\x12)\n" +
-	"\arefusal\x18\x03 \x01(\v2\x0f.ecs.v1.RefusalR\arefusalB\x18Z\x16ecs/proto/ecs/v1;ecsv1b\x06proto3"
+	"\arefusal\x18\x03 \x01(\v2\x0f.ecs.v1.RefusalR\arefusal\"5\n" +
+	"\x0eDiscardRequest\x12#\n" +
+	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\"\x0f\n" +
+	"\rDiscardAnswerB\x18Z\x16ecs/proto/ecs/v1;ecsv1b\x06proto3"
 
 var (
 	file_ecs_v1_ecs_proto_rawDescOnce sync.Once
@@ -12502,7 +13189,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 152)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 164)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                // 0: ecs.v1.Task
 	(*Spec)(nil),                // 1: ecs.v1.Spec
@@ -12556,106 +13243,118 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*MovedOutput)(nil),         // 49: ecs.v1.MovedOutput
 	(*NoteStoredOutput)(nil),    // 50: ecs.v1.NoteStoredOutput
 	(*NoteStoredFiles)(nil),     // 51: ecs.v1.NoteStoredFiles
-	(*PutKey)(nil),              // 52: ecs.v1.PutKey
-	(*RevokeKey)(nil),           // 53: ecs.v1.RevokeKey
-	(*UpdateKey)(nil),           // 54: ecs.v1.UpdateKey
-	(*PutToken)(nil),            // 55: ecs.v1.PutToken
-	(*SpendToken)(nil),          // 56: ecs.v1.SpendToken
-	(*RevokeCertificate)(nil),   // 57: ecs.v1.RevokeCertificate
-	(*RotateGossipKey)(nil),     // 58: ecs.v1.RotateGossipKey
-	(*ConfirmGossipKey)(nil),    // 59: ecs.v1.ConfirmGossipKey
-	(*AdvanceGossipKey)(nil),    // 60: ecs.v1.AdvanceGossipKey
-	(*GossipKey)(nil),           // 61: ecs.v1.GossipKey
-	(*GossipKeys)(nil),          // 62: ecs.v1.GossipKeys
-	(*GossipHolder)(nil),        // 63: ecs.v1.GossipHolder
-	(*APIKey)(nil),              // 64: ecs.v1.APIKey
-	(*Ceilings)(nil),            // 65: ecs.v1.Ceilings
-	(*Names)(nil),               // 66: ecs.v1.Names
-	(*JoinToken)(nil),           // 67: ecs.v1.JoinToken
-	(*TokenUse)(nil),            // 68: ecs.v1.TokenUse
-	(*RevokedCertificate)(nil),  // 69: ecs.v1.RevokedCertificate
-	(*SnapshotRecord)(nil),      // 70: ecs.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),      // 71: ecs.v1.SnapshotHeader
-	(*WebhookTarget)(nil),       // 72: ecs.v1.WebhookTarget
-	(*Delivery)(nil),            // 73: ecs.v1.Delivery
-	(*DeliveryID)(nil),          // 74: ecs.v1.DeliveryID
-	(*ItemEnds)(nil),            // 75: ecs.v1.ItemEnds
-	(*RemoveDeliveries)(nil),    // 76: ecs.v1.RemoveDeliveries
-	(*TriesRequest)(nil),        // 77: ecs.v1.TriesRequest
-	(*TriesAnswer)(nil),         // 78: ecs.v1.TriesAnswer
-	(*DeliveryTries)(nil),       // 79: ecs.v1.DeliveryTries
-	(*Member)(nil),              // 80: ecs.v1.Member
-	(*AgentMessage)(nil),        // 81: ecs.v1.AgentMessage
-	(*Hello)(nil),               // 82: ecs.v1.Hello
-	(*Heartbeat)(nil),           // 83: ecs.v1.Heartbeat
-	(*Parked)(nil),              // 84: ecs.v1.Parked
-	(*AttemptStatus)(nil),       // 85: ecs.v1.AttemptStatus
-	(*HandOn)(nil),              // 86: ecs.v1.HandOn
-	(*Taken)(nil),               // 87: ecs.v1.Taken
-	(*Goodbye)(nil),             // 88: ecs.v1.Goodbye
-	(*ControlMessage)(nil),      // 89: ecs.v1.ControlMessage
-	(*Grant)(nil),               // 90: ecs.v1.Grant
-	(*Take)(nil),                // 91: ecs.v1.Take
-	(*CallOff)(nil),             // 92: ecs.v1.CallOff
-	(*Held)(nil),                // 93: ecs.v1.Held
-	(*HandedOn)(nil),            // 94: ecs.v1.HandedOn
-	(*Leave)(nil),               // 95: ecs.v1.Leave
-	(*Welcome)(nil),             // 96: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),     // 97: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),          // 98: ecs.v1.Assignment
-	(*StopAttempt)(nil),         // 99: ecs.v1.StopAttempt
-	(*StatusAnswer)(nil),        // 100: ecs.v1.StatusAnswer
-	(*Redirect)(nil),            // 101: ecs.v1.Redirect
-	(*Refused)(nil),             // 102: ecs.v1.Refused
-	(*OutputRequest)(nil),       // 103: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),         // 104: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),          // 105: ecs.v1.FilesPiece
-	(*FilesStored)(nil),         // 106: ecs.v1.FilesStored
-	(*TunnelPiece)(nil),         // 107: ecs.v1.TunnelPiece
-	(*AttachInput)(nil),         // 108: ecs.v1.AttachInput
-	(*InputData)(nil),           // 109: ecs.v1.InputData
-	(*WindowSize)(nil),          // 110: ecs.v1.WindowSize
-	(*AttachAck)(nil),           // 111: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),      // 112: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),       // 113: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),           // 114: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),      // 115: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),       // 116: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),             // 117: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),    // 118: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),     // 119: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),      // 120: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),       // 121: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),       // 122: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),        // 123: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),          // 124: ecs.v1.ImageCount
-	(*JoinRequest)(nil),         // 125: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),          // 126: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),        // 127: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),         // 128: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),      // 129: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),       // 130: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),           // 131: ecs.v1.GoRequest
-	(*GoAnswer)(nil),            // 132: ecs.v1.GoAnswer
-	(*HashRequest)(nil),         // 133: ecs.v1.HashRequest
-	(*HashAnswer)(nil),          // 134: ecs.v1.HashAnswer
-	(*Comparison)(nil),          // 135: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),      // 136: ecs.v1.ComparedAnswer
-	(*ContainersRequest)(nil),   // 137: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),    // 138: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),    // 139: ecs.v1.RunningContainer
-	(*LogRequest)(nil),          // 140: ecs.v1.LogRequest
-	(*LogAnswer)(nil),           // 141: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),        // 142: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),         // 143: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),        // 144: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil), // 145: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),          // 146: ecs.v1.GossipHeld
-	(*GossipRing)(nil),          // 147: ecs.v1.GossipRing
-	nil,                         // 148: ecs.v1.Spec.LabelsEntry
-	nil,                         // 149: ecs.v1.Node.AttributesEntry
-	nil,                         // 150: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                         // 151: ecs.v1.TriesAnswer.TriesEntry
+	(*NoteStore)(nil),           // 52: ecs.v1.NoteStore
+	(*ChangeSettings)(nil),      // 53: ecs.v1.ChangeSettings
+	(*Setting)(nil),             // 54: ecs.v1.Setting
+	(*NoteLocalSettings)(nil),   // 55: ecs.v1.NoteLocalSettings
+	(*LocalSettings)(nil),       // 56: ecs.v1.LocalSettings
+	(*DailyUsage)(nil),          // 57: ecs.v1.DailyUsage
+	(*PutKey)(nil),              // 58: ecs.v1.PutKey
+	(*RevokeKey)(nil),           // 59: ecs.v1.RevokeKey
+	(*UpdateKey)(nil),           // 60: ecs.v1.UpdateKey
+	(*PutToken)(nil),            // 61: ecs.v1.PutToken
+	(*SpendToken)(nil),          // 62: ecs.v1.SpendToken
+	(*RevokeCertificate)(nil),   // 63: ecs.v1.RevokeCertificate
+	(*RotateGossipKey)(nil),     // 64: ecs.v1.RotateGossipKey
+	(*ConfirmGossipKey)(nil),    // 65: ecs.v1.ConfirmGossipKey
+	(*AdvanceGossipKey)(nil),    // 66: ecs.v1.AdvanceGossipKey
+	(*GossipKey)(nil),           // 67: ecs.v1.GossipKey
+	(*GossipKeys)(nil),          // 68: ecs.v1.GossipKeys
+	(*GossipHolder)(nil),        // 69: ecs.v1.GossipHolder
+	(*APIKey)(nil),              // 70: ecs.v1.APIKey
+	(*Ceilings)(nil),            // 71: ecs.v1.Ceilings
+	(*Names)(nil),               // 72: ecs.v1.Names
+	(*JoinToken)(nil),           // 73: ecs.v1.JoinToken
+	(*TokenUse)(nil),            // 74: ecs.v1.TokenUse
+	(*RevokedCertificate)(nil),  // 75: ecs.v1.RevokedCertificate
+	(*SnapshotRecord)(nil),      // 76: ecs.v1.SnapshotRecord
+	(*SnapshotHeader)(nil),      // 77: ecs.v1.SnapshotHeader
+	(*WebhookTarget)(nil),       // 78: ecs.v1.WebhookTarget
+	(*Delivery)(nil),            // 79: ecs.v1.Delivery
+	(*DeliveryID)(nil),          // 80: ecs.v1.DeliveryID
+	(*ItemEnds)(nil),            // 81: ecs.v1.ItemEnds
+	(*RemoveDeliveries)(nil),    // 82: ecs.v1.RemoveDeliveries
+	(*TriesRequest)(nil),        // 83: ecs.v1.TriesRequest
+	(*TriesAnswer)(nil),         // 84: ecs.v1.TriesAnswer
+	(*DeliveryTries)(nil),       // 85: ecs.v1.DeliveryTries
+	(*Member)(nil),              // 86: ecs.v1.Member
+	(*AgentMessage)(nil),        // 87: ecs.v1.AgentMessage
+	(*Hello)(nil),               // 88: ecs.v1.Hello
+	(*Heartbeat)(nil),           // 89: ecs.v1.Heartbeat
+	(*Parked)(nil),              // 90: ecs.v1.Parked
+	(*AttemptStatus)(nil),       // 91: ecs.v1.AttemptStatus
+	(*HandOn)(nil),              // 92: ecs.v1.HandOn
+	(*Taken)(nil),               // 93: ecs.v1.Taken
+	(*Goodbye)(nil),             // 94: ecs.v1.Goodbye
+	(*ControlMessage)(nil),      // 95: ecs.v1.ControlMessage
+	(*Grant)(nil),               // 96: ecs.v1.Grant
+	(*Take)(nil),                // 97: ecs.v1.Take
+	(*CallOff)(nil),             // 98: ecs.v1.CallOff
+	(*Held)(nil),                // 99: ecs.v1.Held
+	(*HandedOn)(nil),            // 100: ecs.v1.HandedOn
+	(*Leave)(nil),               // 101: ecs.v1.Leave
+	(*Welcome)(nil),             // 102: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),     // 103: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),          // 104: ecs.v1.Assignment
+	(*StopAttempt)(nil),         // 105: ecs.v1.StopAttempt
+	(*StatusAnswer)(nil),        // 106: ecs.v1.StatusAnswer
+	(*Redirect)(nil),            // 107: ecs.v1.Redirect
+	(*Refused)(nil),             // 108: ecs.v1.Refused
+	(*OutputRequest)(nil),       // 109: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),         // 110: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),          // 111: ecs.v1.FilesPiece
+	(*FilesStored)(nil),         // 112: ecs.v1.FilesStored
+	(*TunnelPiece)(nil),         // 113: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),         // 114: ecs.v1.AttachInput
+	(*InputData)(nil),           // 115: ecs.v1.InputData
+	(*WindowSize)(nil),          // 116: ecs.v1.WindowSize
+	(*AttachAck)(nil),           // 117: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),      // 118: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),       // 119: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),           // 120: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),      // 121: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),       // 122: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),             // 123: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),    // 124: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),     // 125: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),      // 126: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),       // 127: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),       // 128: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),        // 129: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),          // 130: ecs.v1.ImageCount
+	(*JoinRequest)(nil),         // 131: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),          // 132: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),        // 133: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),         // 134: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),      // 135: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),       // 136: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),           // 137: ecs.v1.GoRequest
+	(*GoAnswer)(nil),            // 138: ecs.v1.GoAnswer
+	(*HashRequest)(nil),         // 139: ecs.v1.HashRequest
+	(*HashAnswer)(nil),          // 140: ecs.v1.HashAnswer
+	(*Comparison)(nil),          // 141: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),      // 142: ecs.v1.ComparedAnswer
+	(*ContainersRequest)(nil),   // 143: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),    // 144: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),    // 145: ecs.v1.RunningContainer
+	(*LogRequest)(nil),          // 146: ecs.v1.LogRequest
+	(*LogAnswer)(nil),           // 147: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),        // 148: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),         // 149: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),        // 150: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil), // 151: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),          // 152: ecs.v1.GossipHeld
+	(*GossipRing)(nil),          // 153: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),      // 154: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),       // 155: ecs.v1.DiscardAnswer
+	nil,                         // 156: ecs.v1.Spec.LabelsEntry
+	nil,                         // 157: ecs.v1.Node.AttributesEntry
+	nil,                         // 158: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                         // 159: ecs.v1.ChangeSettings.SetEntry
+	nil,                         // 160: ecs.v1.LocalSettings.ValuesEntry
+	nil,                         // 161: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                         // 162: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                         // 163: ecs.v1.TriesAnswer.TriesEntry
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -12663,17 +13362,17 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	8,   // 2: ecs.v1.Task.result:type_name -> ecs.v1.Result
 	13,  // 3: ecs.v1.Task.bill:type_name -> ecs.v1.Bill
 	2,   // 4: ecs.v1.Task.stored_files:type_name -> ecs.v1.StoredFiles
-	148, // 5: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	156, // 5: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	5,   // 6: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	4,   // 7: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	110, // 8: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	116, // 8: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	3,   // 9: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	12,  // 10: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
 	12,  // 11: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
 	10,  // 12: ecs.v1.Result.outputs:type_name -> ecs.v1.Outputs
 	9,   // 13: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	11,  // 14: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	149, // 15: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	157, // 15: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	16,  // 16: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	18,  // 17: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
 	19,  // 18: ecs.v1.Command.register:type_name -> ecs.v1.Register
@@ -12690,18 +13389,18 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	43,  // 29: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
 	45,  // 30: ecs.v1.Command.found:type_name -> ecs.v1.Found
 	46,  // 31: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
-	52,  // 32: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
-	53,  // 33: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
-	55,  // 34: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
-	56,  // 35: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
-	57,  // 36: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
+	58,  // 32: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
+	59,  // 33: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
+	61,  // 34: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
+	62,  // 35: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
+	63,  // 36: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
 	48,  // 37: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
-	58,  // 38: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
-	59,  // 39: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
-	60,  // 40: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
-	76,  // 41: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
+	64,  // 38: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
+	65,  // 39: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
+	66,  // 40: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
+	82,  // 41: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
 	17,  // 42: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
-	54,  // 43: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
+	60,  // 43: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
 	38,  // 44: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
 	39,  // 45: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
 	41,  // 46: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
@@ -12709,129 +13408,142 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	26,  // 48: ecs.v1.Command.move_deadline:type_name -> ecs.v1.MoveDeadline
 	50,  // 49: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
 	51,  // 50: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
-	0,   // 51: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	14,  // 52: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	20,  // 53: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	22,  // 54: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	20,  // 55: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	20,  // 56: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	8,   // 57: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	13,  // 58: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	20,  // 59: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	14,  // 60: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	1,   // 61: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	0,   // 62: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	36,  // 63: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	33,  // 64: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
-	34,  // 65: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
-	40,  // 66: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
-	44,  // 67: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	47,  // 68: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	49,  // 69: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	150, // 70: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
-	2,   // 71: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	64,  // 72: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	64,  // 73: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	67,  // 74: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	69,  // 75: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	61,  // 76: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	61,  // 77: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	61,  // 78: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	65,  // 79: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	66,  // 80: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	66,  // 81: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	66,  // 82: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	68,  // 83: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	71,  // 84: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	14,  // 85: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 86: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	32,  // 87: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	64,  // 88: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	67,  // 89: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	69,  // 90: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	73,  // 91: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
-	62,  // 92: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	63,  // 93: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	33,  // 94: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
-	34,  // 95: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
-	37,  // 96: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
-	74,  // 97: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	75,  // 98: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	74,  // 99: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	151, // 100: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	117, // 101: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	82,  // 102: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	83,  // 103: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	85,  // 104: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	88,  // 105: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	86,  // 106: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	87,  // 107: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	14,  // 108: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	20,  // 109: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	84,  // 110: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	20,  // 111: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	8,   // 112: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	13,  // 113: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	20,  // 114: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	96,  // 115: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	97,  // 116: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	98,  // 117: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	99,  // 118: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	100, // 119: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	101, // 120: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	102, // 121: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	95,  // 122: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	90,  // 123: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	91,  // 124: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	94,  // 125: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	92,  // 126: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	20,  // 127: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	20,  // 128: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	93,  // 129: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	93,  // 130: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	93,  // 131: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	20,  // 132: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	20,  // 133: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	32,  // 134: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	20,  // 135: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	1,   // 136: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	6,   // 137: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	20,  // 138: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	20,  // 139: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	20,  // 140: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	20,  // 141: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	20,  // 142: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	20,  // 143: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	109, // 144: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	110, // 145: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	16,  // 146: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	114, // 147: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 148: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	14,  // 149: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	117, // 150: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	16,  // 151: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 152: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	14,  // 153: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	117, // 154: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	117, // 155: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	117, // 156: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	124, // 157: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	117, // 158: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	117, // 159: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	117, // 160: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	117, // 161: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	117, // 162: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	139, // 163: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	20,  // 164: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	117, // 165: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	69,  // 166: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	117, // 167: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	79,  // 168: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	169, // [169:169] is the sub-list for method output_type
-	169, // [169:169] is the sub-list for method input_type
-	169, // [169:169] is the sub-list for extension type_name
-	169, // [169:169] is the sub-list for extension extendee
-	0,   // [0:169] is the sub-list for field type_name
+	52,  // 51: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
+	53,  // 52: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
+	55,  // 53: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
+	0,   // 54: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	14,  // 55: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	20,  // 56: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	22,  // 57: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	20,  // 58: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	20,  // 59: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	8,   // 60: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	13,  // 61: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	20,  // 62: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	14,  // 63: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	1,   // 64: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	0,   // 65: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	36,  // 66: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	33,  // 67: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	34,  // 68: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	40,  // 69: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	44,  // 70: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	47,  // 71: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	49,  // 72: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	158, // 73: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	2,   // 74: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
+	159, // 75: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	56,  // 76: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
+	160, // 77: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	70,  // 78: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	70,  // 79: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	73,  // 80: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	75,  // 81: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	67,  // 82: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	67,  // 83: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	67,  // 84: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	71,  // 85: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	72,  // 86: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	72,  // 87: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	72,  // 88: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	74,  // 89: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	77,  // 90: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	14,  // 91: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 92: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	32,  // 93: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	70,  // 94: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	73,  // 95: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	75,  // 96: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	79,  // 97: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	68,  // 98: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	69,  // 99: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	33,  // 100: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	34,  // 101: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	37,  // 102: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	57,  // 103: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
+	52,  // 104: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
+	161, // 105: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	162, // 106: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	80,  // 107: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	81,  // 108: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	80,  // 109: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	163, // 110: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	123, // 111: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	88,  // 112: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	89,  // 113: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	91,  // 114: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	94,  // 115: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	92,  // 116: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	93,  // 117: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	14,  // 118: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	20,  // 119: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	90,  // 120: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	20,  // 121: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	8,   // 122: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	13,  // 123: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	20,  // 124: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	102, // 125: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	103, // 126: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	104, // 127: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	105, // 128: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	106, // 129: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	107, // 130: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	108, // 131: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	101, // 132: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	96,  // 133: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	97,  // 134: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	100, // 135: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	98,  // 136: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	20,  // 137: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	20,  // 138: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	99,  // 139: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	99,  // 140: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	99,  // 141: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	20,  // 142: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	20,  // 143: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	32,  // 144: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	20,  // 145: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	1,   // 146: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	6,   // 147: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	20,  // 148: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	20,  // 149: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	20,  // 150: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	20,  // 151: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	20,  // 152: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	20,  // 153: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	115, // 154: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	116, // 155: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	16,  // 156: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	120, // 157: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 158: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	14,  // 159: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	123, // 160: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	16,  // 161: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 162: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	14,  // 163: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	123, // 164: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	123, // 165: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	123, // 166: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	130, // 167: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	123, // 168: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	123, // 169: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	123, // 170: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	123, // 171: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	123, // 172: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	145, // 173: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	20,  // 174: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	123, // 175: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	75,  // 176: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	123, // 177: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	20,  // 178: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	54,  // 179: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	56,  // 180: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	85,  // 181: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	182, // [182:182] is the sub-list for method output_type
+	182, // [182:182] is the sub-list for method input_type
+	182, // [182:182] is the sub-list for extension type_name
+	182, // [182:182] is the sub-list for extension extendee
+	0,   // [0:182] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -12875,8 +13587,11 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_MoveDeadline)(nil),
 		(*Command_NoteStoredOutput)(nil),
 		(*Command_NoteStoredFiles)(nil),
+		(*Command_NoteStore)(nil),
+		(*Command_ChangeSettings)(nil),
+		(*Command_NoteLocalSettings)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[70].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[76].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Task)(nil),
@@ -12890,9 +13605,10 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_Batch)(nil),
 		(*SnapshotRecord_BatchPiece)(nil),
 		(*SnapshotRecord_BatchEnds)(nil),
+		(*SnapshotRecord_Usage)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[73].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[81].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[79].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[87].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
@@ -12900,7 +13616,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[89].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[95].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
 		(*ControlMessage_Assignment)(nil),
@@ -12914,7 +13630,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_HandedOn)(nil),
 		(*ControlMessage_CallOff)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[108].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[114].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -12925,7 +13641,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   152,
+			NumMessages:   164,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

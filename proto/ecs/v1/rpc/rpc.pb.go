@@ -43,9 +43,10 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 	"\aUpgrade\x12\x16.ecs.v1.UpgradeRequest\x1a\x15.ecs.v1.UpgradeAnswer\x12)\n" +
 	"\x02Go\x12\x11.ecs.v1.GoRequest\x1a\x10.ecs.v1.GoAnswer\x12/\n" +
 	"\x04Hash\x12\x13.ecs.v1.HashRequest\x1a\x12.ecs.v1.HashAnswer\x126\n" +
-	"\bCompared\x12\x12.ecs.v1.Comparison\x1a\x16.ecs.v1.ComparedAnswer2>\n" +
+	"\bCompared\x12\x12.ecs.v1.Comparison\x1a\x16.ecs.v1.ComparedAnswer2x\n" +
 	"\x06Output\x124\n" +
-	"\x04Read\x12\x15.ecs.v1.OutputRequest\x1a\x13.ecs.v1.OutputChunk0\x012\xae\x01\n" +
+	"\x04Read\x12\x15.ecs.v1.OutputRequest\x1a\x13.ecs.v1.OutputChunk0\x01\x128\n" +
+	"\aDiscard\x12\x16.ecs.v1.DiscardRequest\x1a\x15.ecs.v1.DiscardAnswer2\xae\x01\n" +
 	"\x06Attach\x124\n" +
 	"\x06Attach\x12\x13.ecs.v1.AttachInput\x1a\x11.ecs.v1.AttachAck(\x010\x01\x126\n" +
 	"\tSendFiles\x12\x12.ecs.v1.FilesPiece\x1a\x13.ecs.v1.FilesStored(\x01\x126\n" +
@@ -76,34 +77,36 @@ var file_ecs_v1_rpc_rpc_proto_goTypes = []any{
 	(*v1.HashRequest)(nil),         // 10: ecs.v1.HashRequest
 	(*v1.Comparison)(nil),          // 11: ecs.v1.Comparison
 	(*v1.OutputRequest)(nil),       // 12: ecs.v1.OutputRequest
-	(*v1.AttachInput)(nil),         // 13: ecs.v1.AttachInput
-	(*v1.FilesPiece)(nil),          // 14: ecs.v1.FilesPiece
-	(*v1.TunnelPiece)(nil),         // 15: ecs.v1.TunnelPiece
-	(*v1.LogRequest)(nil),          // 16: ecs.v1.LogRequest
-	(*v1.ContainersRequest)(nil),   // 17: ecs.v1.ContainersRequest
-	(*v1.RenewRequest)(nil),        // 18: ecs.v1.RenewRequest
-	(*v1.WatchRevoked)(nil),        // 19: ecs.v1.WatchRevoked
-	(*v1.GossipHeld)(nil),          // 20: ecs.v1.GossipHeld
-	(*v1.ControlMessage)(nil),      // 21: ecs.v1.ControlMessage
-	(*v1.ForwardAnswer)(nil),       // 22: ecs.v1.ForwardAnswer
-	(*v1.ReadIndexAnswer)(nil),     // 23: ecs.v1.ReadIndexAnswer
-	(*v1.ExplainAnswer)(nil),       // 24: ecs.v1.ExplainAnswer
-	(*v1.ImagesAnswer)(nil),        // 25: ecs.v1.ImagesAnswer
-	(*v1.TriesAnswer)(nil),         // 26: ecs.v1.TriesAnswer
-	(*v1.JoinAnswer)(nil),          // 27: ecs.v1.JoinAnswer
-	(*v1.LeaveAnswer)(nil),         // 28: ecs.v1.LeaveAnswer
-	(*v1.UpgradeAnswer)(nil),       // 29: ecs.v1.UpgradeAnswer
-	(*v1.GoAnswer)(nil),            // 30: ecs.v1.GoAnswer
-	(*v1.HashAnswer)(nil),          // 31: ecs.v1.HashAnswer
-	(*v1.ComparedAnswer)(nil),      // 32: ecs.v1.ComparedAnswer
-	(*v1.OutputChunk)(nil),         // 33: ecs.v1.OutputChunk
-	(*v1.AttachAck)(nil),           // 34: ecs.v1.AttachAck
-	(*v1.FilesStored)(nil),         // 35: ecs.v1.FilesStored
-	(*v1.LogAnswer)(nil),           // 36: ecs.v1.LogAnswer
-	(*v1.ContainersAnswer)(nil),    // 37: ecs.v1.ContainersAnswer
-	(*v1.RenewAnswer)(nil),         // 38: ecs.v1.RenewAnswer
-	(*v1.RevokedCertificates)(nil), // 39: ecs.v1.RevokedCertificates
-	(*v1.GossipRing)(nil),          // 40: ecs.v1.GossipRing
+	(*v1.DiscardRequest)(nil),      // 13: ecs.v1.DiscardRequest
+	(*v1.AttachInput)(nil),         // 14: ecs.v1.AttachInput
+	(*v1.FilesPiece)(nil),          // 15: ecs.v1.FilesPiece
+	(*v1.TunnelPiece)(nil),         // 16: ecs.v1.TunnelPiece
+	(*v1.LogRequest)(nil),          // 17: ecs.v1.LogRequest
+	(*v1.ContainersRequest)(nil),   // 18: ecs.v1.ContainersRequest
+	(*v1.RenewRequest)(nil),        // 19: ecs.v1.RenewRequest
+	(*v1.WatchRevoked)(nil),        // 20: ecs.v1.WatchRevoked
+	(*v1.GossipHeld)(nil),          // 21: ecs.v1.GossipHeld
+	(*v1.ControlMessage)(nil),      // 22: ecs.v1.ControlMessage
+	(*v1.ForwardAnswer)(nil),       // 23: ecs.v1.ForwardAnswer
+	(*v1.ReadIndexAnswer)(nil),     // 24: ecs.v1.ReadIndexAnswer
+	(*v1.ExplainAnswer)(nil),       // 25: ecs.v1.ExplainAnswer
+	(*v1.ImagesAnswer)(nil),        // 26: ecs.v1.ImagesAnswer
+	(*v1.TriesAnswer)(nil),         // 27: ecs.v1.TriesAnswer
+	(*v1.JoinAnswer)(nil),          // 28: ecs.v1.JoinAnswer
+	(*v1.LeaveAnswer)(nil),         // 29: ecs.v1.LeaveAnswer
+	(*v1.UpgradeAnswer)(nil),       // 30: ecs.v1.UpgradeAnswer
+	(*v1.GoAnswer)(nil),            // 31: ecs.v1.GoAnswer
+	(*v1.HashAnswer)(nil),          // 32: ecs.v1.HashAnswer
+	(*v1.ComparedAnswer)(nil),      // 33: ecs.v1.ComparedAnswer
+	(*v1.OutputChunk)(nil),         // 34: ecs.v1.OutputChunk
+	(*v1.DiscardAnswer)(nil),       // 35: ecs.v1.DiscardAnswer
+	(*v1.AttachAck)(nil),           // 36: ecs.v1.AttachAck
+	(*v1.FilesStored)(nil),         // 37: ecs.v1.FilesStored
+	(*v1.LogAnswer)(nil),           // 38: ecs.v1.LogAnswer
+	(*v1.ContainersAnswer)(nil),    // 39: ecs.v1.ContainersAnswer
+	(*v1.RenewAnswer)(nil),         // 40: ecs.v1.RenewAnswer
+	(*v1.RevokedCertificates)(nil), // 41: ecs.v1.RevokedCertificates
+	(*v1.GossipRing)(nil),          // 42: ecs.v1.GossipRing
 }
 var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	0,  // 0: ecs.v1.rpc.Sessions.Session:input_type -> ecs.v1.AgentMessage
@@ -119,37 +122,39 @@ var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	10, // 10: ecs.v1.rpc.Peers.Hash:input_type -> ecs.v1.HashRequest
 	11, // 11: ecs.v1.rpc.Peers.Compared:input_type -> ecs.v1.Comparison
 	12, // 12: ecs.v1.rpc.Output.Read:input_type -> ecs.v1.OutputRequest
-	13, // 13: ecs.v1.rpc.Attach.Attach:input_type -> ecs.v1.AttachInput
-	14, // 14: ecs.v1.rpc.Attach.SendFiles:input_type -> ecs.v1.FilesPiece
-	15, // 15: ecs.v1.rpc.Attach.Tunnel:input_type -> ecs.v1.TunnelPiece
-	16, // 16: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
-	17, // 17: ecs.v1.rpc.Containers.List:input_type -> ecs.v1.ContainersRequest
-	18, // 18: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
-	19, // 19: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
-	20, // 20: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
-	21, // 21: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
-	22, // 22: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
-	23, // 23: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
-	24, // 24: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
-	25, // 25: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
-	26, // 26: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
-	27, // 27: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
-	28, // 28: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
-	29, // 29: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
-	30, // 30: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
-	31, // 31: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
-	32, // 32: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
-	33, // 33: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
-	34, // 34: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
-	35, // 35: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
-	15, // 36: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
-	36, // 37: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
-	37, // 38: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
-	38, // 39: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
-	39, // 40: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
-	40, // 41: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
-	21, // [21:42] is the sub-list for method output_type
-	0,  // [0:21] is the sub-list for method input_type
+	13, // 13: ecs.v1.rpc.Output.Discard:input_type -> ecs.v1.DiscardRequest
+	14, // 14: ecs.v1.rpc.Attach.Attach:input_type -> ecs.v1.AttachInput
+	15, // 15: ecs.v1.rpc.Attach.SendFiles:input_type -> ecs.v1.FilesPiece
+	16, // 16: ecs.v1.rpc.Attach.Tunnel:input_type -> ecs.v1.TunnelPiece
+	17, // 17: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
+	18, // 18: ecs.v1.rpc.Containers.List:input_type -> ecs.v1.ContainersRequest
+	19, // 19: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
+	20, // 20: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
+	21, // 21: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
+	22, // 22: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
+	23, // 23: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
+	24, // 24: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
+	25, // 25: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
+	26, // 26: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
+	27, // 27: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
+	28, // 28: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
+	29, // 29: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
+	30, // 30: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
+	31, // 31: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
+	32, // 32: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
+	33, // 33: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
+	34, // 34: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
+	35, // 35: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
+	36, // 36: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
+	37, // 37: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
+	16, // 38: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
+	38, // 39: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
+	39, // 40: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
+	40, // 41: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
+	41, // 42: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
+	42, // 43: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
+	22, // [22:44] is the sub-list for method output_type
+	0,  // [0:22] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

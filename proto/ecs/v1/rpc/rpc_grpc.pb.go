@@ -611,7 +611,8 @@ var Peers_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Output_Read_FullMethodName = "/ecs.v1.rpc.Output/Read"
+	Output_Read_FullMethodName    = "/ecs.v1.rpc.Output/Read"
+	Output_Discard_FullMethodName = "/ecs.v1.rpc.Output/Discard"
 )
 
 // OutputClient is the client API for Output service.
@@ -622,6 +623,8 @@ const (
 // a heartbeat.
 type OutputClient interface {
 	Read(ctx context.Context, in *v1.OutputRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.OutputChunk], error)
+	// Discard succeeds also if the agent does not have the output. Only control nodes may call it.
+	Discard(ctx context.Context, in *v1.DiscardRequest, opts ...grpc.CallOption) (*v1.DiscardAnswer, error)
 }
 
 type outputClient struct {
@@ -651,6 +654,16 @@ func (c *outputClient) Read(ctx context.Context, in *v1.OutputRequest, opts ...g
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Output_ReadClient = grpc.ServerStreamingClient[v1.OutputChunk]
 
+func (c *outputClient) Discard(ctx context.Context, in *v1.DiscardRequest, opts ...grpc.CallOption) (*v1.DiscardAnswer, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.DiscardAnswer)
+	err := c.cc.Invoke(ctx, Output_Discard_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // OutputServer is the server API for Output service.
 // All implementations must embed UnimplementedOutputServer
 // for forward compatibility.
@@ -659,6 +672,8 @@ type Output_ReadClient = grpc.ServerStreamingClient[v1.OutputChunk]
 // a heartbeat.
 type OutputServer interface {
 	Read(*v1.OutputRequest, grpc.ServerStreamingServer[v1.OutputChunk]) error
+	// Discard succeeds also if the agent does not have the output. Only control nodes may call it.
+	Discard(context.Context, *v1.DiscardRequest) (*v1.DiscardAnswer, error)
 	mustEmbedUnimplementedOutputServer()
 }
 
@@ -671,6 +686,9 @@ type UnimplementedOutputServer struct{}
 
 func (UnimplementedOutputServer) Read(*v1.OutputRequest, grpc.ServerStreamingServer[v1.OutputChunk]) error {
 	return status.Error(codes.Unimplemented, "method Read not implemented")
+}
+func (UnimplementedOutputServer) Discard(context.Context, *v1.DiscardRequest) (*v1.DiscardAnswer, error) {
+	return nil, status.Error(codes.Unimplemented, "method Discard not implemented")
 }
 func (UnimplementedOutputServer) mustEmbedUnimplementedOutputServer() {}
 func (UnimplementedOutputServer) testEmbeddedByValue()                {}
@@ -704,13 +722,36 @@ func _Output_Read_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Output_ReadServer = grpc.ServerStreamingServer[v1.OutputChunk]
 
+func _Output_Discard_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.DiscardRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(OutputServer).Discard(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Output_Discard_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(OutputServer).Discard(ctx, req.(*v1.DiscardRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Output_ServiceDesc is the grpc.ServiceDesc for Output service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
 var Output_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "ecs.v1.rpc.Output",
 	HandlerType: (*OutputServer)(nil),
-	Methods:     []grpc.MethodDesc{},
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Discard",
+			Handler:    _Output_Discard_Handler,
+		},
+	},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Read",
