@@ -63,6 +63,8 @@ func explainCeiling(sn *state.Snapshot, h Hints, t *task.Task) string {
 	who, r := access.OwnerText(t.Owner), t.Spec.Resources
 	var reason, flag string
 	switch name {
+	case access.FieldStored:
+		return state.StoredTooMuch(t.Owner, sn.StoredBy(t.Owner), c.Stored)
 	case access.FieldRunning:
 		reason, flag = fmt.Sprintf("%s may run %s at a time, and %d run", who, plural(c.Running, "task"), held.Running), "max-running"
 	case access.FieldCPU:

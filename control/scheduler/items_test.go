@@ -41,8 +41,10 @@ func TestABatchDisplacesNoRecordOfAnotherKey(t *testing.T) {
 		synctest.Wait()
 
 		sn, kept := r.store.Snapshot(), make(map[string]int)
-		for items := range sn.ItemRecords() {
-			kept[items.Owner] = items.Count
+		for records := range sn.Records() {
+			if records.Items {
+				kept[records.Owner] = records.Count
+			}
 		}
 		if sn.Counts().Finished != 2*most || sn.Task("t0") == nil || kept["ann"] != small.Items || kept["bob"] < most/3 || kept["cy"] < most/3 {
 			t.Errorf("got %d records, of items %v; want all single tasks, all of the small batch, and a fair share of the others", sn.Counts().Finished, kept)

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -19,14 +18,7 @@ const (
 	minReapInterval = 250 * time.Millisecond
 	// maxReapInterval is the maximum time between two checks.
 	maxReapInterval = 10 * time.Second
-
-	// finishedBytes is the average size that finished tasks may have. If they are larger, the
-	// cluster keeps fewer of them. Usual tasks are smaller.
-	finishedBytes = (1 << 30) / DefaultMaxFinished
 )
-
-// DefaultMaxFinished is how many finished tasks a cluster keeps by default.
-const DefaultMaxFinished = 100_000
 
 // Reap acts on the deadlines of tasks until ctx ends: it ends tasks at their queue
 // or total limit, puts tasks back into the queue after their backoff, and removes
@@ -50,11 +42,11 @@ func (s *Scheduler) Reap(ctx context.Context, maxFinished int) error {
 			return err
 		}
 		next, pauses = min(next, left, max(minReapInterval, maxReapInterval-time.Since(listed))), rest
-		more, err := s.limitFinished(ctx, sn, maxFinished)
+		more, err := s.limitRecords(ctx, false, maxFinished)
 		if err != nil {
 			return err
 		}
-		moreItems, err := s.limitItems(ctx, sn, maxFinished)
+		moreItems, err := s.limitRecords(ctx, true, maxFinished)
 		if err != nil {
 			return err
 		}
@@ -93,7 +85,7 @@ func (s *Scheduler) due(ctx context.Context, sn *state.Snapshot, now time.Time) 
 		case t.Overdue(now):
 			late = append(late, t.ID)
 		case t.BackingOff:
-			if queueHasSpace(sn, len(again)) {
+			if sn.QueueHasSpace(t.Owner, len(again)) { // otherwise it continues to back off
 				again = append(again, t.ID)
 			}
 		case t.State == task.Pending && s.heldBack(sn, t):
@@ -179,77 +171,16 @@ func (s *Scheduler) resumeWaited(ctx context.Context, sn *state.Snapshot, pauses
 // into one command, and the remaining backoffs.
 func elapsed(sn *state.Snapshot, pauses []backoff, now time.Time) (over []state.Waited, rest []backoff) {
 	for i, p := range pauses {
-		if p.over.After(now) || len(over) == maxReaped || !queueHasSpace(sn, len(over)) {
+		if p.over.After(now) || len(over) == maxReaped {
 			return over, pauses[i:]
 		}
 		t := sn.Task(p.Task)
 		if t != nil && t.BackingOff && len(t.Attempts) == p.Attempt {
+			if !sn.QueueHasSpace(t.Owner, len(over)) {
+				return over, pauses[i:]
+			}
 			over = append(over, p.Waited)
 		}
 	}
 	return over, nil
-}
-
-// queueHasSpace reports whether the queue can take another task. added counts the tasks that are
-// about to enter it. While it is full, tasks continue to back off.
-func queueHasSpace(sn *state.Snapshot, added int) bool {
-	counts := sn.Counts()
-	return counts.Pending+added < state.DefaultMaxPending && counts.PendingBytes < state.DefaultMaxPendingBytes
-}
-
-// limitFinished removes the oldest finished tasks if there are too many. It reports
-// whether one command was not enough.
-func (s *Scheduler) limitFinished(ctx context.Context, sn *state.Snapshot, most int) (more bool, err error) {
-	counts := sn.Counts()
-	for items := range sn.ItemRecords() {
-		counts.Finished -= items.Count
-		counts.FinishedBytes -= items.Bytes
-	}
-	var old []task.ID
-	for t := range sn.Ended() {
-		if counts.Finished <= most && counts.FinishedBytes <= int64(most)*finishedBytes || len(old) == maxReaped {
-			break
-		}
-		old = append(old, t.ID)
-		counts.Finished--
-		counts.FinishedBytes -= state.Size(t)
-	}
-	if len(old) == 0 {
-		return false, nil
-	}
-	_, err = s.state.Propose(ctx, state.Forget{Tasks: old}, "remove the oldest finished tasks")
-	return len(old) == maxReaped, err
-}
-
-// limitItems removes records of finished items if there are too many. It removes the oldest of the
-// owner who has the most, so that an owner keeps at least an equal share. It reports whether it has
-// removed some but not enough.
-func (s *Scheduler) limitItems(ctx context.Context, sn *state.Snapshot, most int) (more bool, err error) {
-	owners := slices.Collect(sn.ItemRecords())
-	var all state.ItemRecords
-	for _, r := range owners {
-		all.Count, all.Bytes = all.Count+r.Count, all.Bytes+r.Bytes
-	}
-	// used measures records in the unit of the limit that they are closest to.
-	used, limit := func(r state.ItemRecords) int64 { return r.Bytes }, int64(most)*finishedBytes
-	if int64(all.Count)*finishedBytes > all.Bytes {
-		used = func(r state.ItemRecords) int64 { return int64(r.Count) * finishedBytes }
-	}
-	if used(all) <= limit {
-		return false, nil
-	}
-	largest := slices.MaxFunc(owners, func(a, b state.ItemRecords) int { return cmp.Compare(used(a), used(b)) })
-	excess := used(all) - limit
-	enough := min(excess, used(largest)-limit/int64(len(owners)))
-	var old []task.ID
-	var removed state.ItemRecords
-	for id, size := range sn.EndedItems(largest.Owner) {
-		old = append(old, id)
-		removed.Count, removed.Bytes = removed.Count+1, removed.Bytes+size
-		if used(removed) >= enough || len(old) == maxReaped {
-			break
-		}
-	}
-	_, err = s.state.Propose(ctx, state.Forget{Tasks: old}, "remove the oldest finished items")
-	return used(removed) < excess, err
 }

@@ -31,6 +31,8 @@ type PutKey struct {
 type RevokeKey struct {
 	ID string
 	By string // the key that asks
+	// Stop also ends the work of the key, even if it was revoked before; see stopWorkOf.
+	Stop bool
 }
 
 // PutToken creates a join token, or a link to the dashboard (see RoleLink).
@@ -108,6 +110,14 @@ func (cmd PutKey) apply(c *change) Outcome {
 }
 
 func (cmd RevokeKey) apply(c *change) Outcome {
+	out := cmd.revoke(c)
+	if cmd.Stop && out.Err == nil && c.logVersion >= LogVersionStopKey {
+		c.stopWorkOf(cmd.ID)
+	}
+	return out
+}
+
+func (cmd RevokeKey) revoke(c *change) Outcome {
 	keys := c.access.keysByID
 	old, ok := keys.Get([]byte(cmd.ID))
 	switch {
@@ -259,7 +269,7 @@ func accessToWire(c Command, m *ecsv1.Command) {
 	case UpdateKey:
 		m.Kind = &ecsv1.Command_UpdateKey{UpdateKey: fromUpdateKey(c)}
 	case RevokeKey:
-		m.Kind = &ecsv1.Command_RevokeKey{RevokeKey: &ecsv1.RevokeKey{Id: c.ID, By: c.By}}
+		m.Kind = &ecsv1.Command_RevokeKey{RevokeKey: &ecsv1.RevokeKey{Id: c.ID, By: c.By, Stop: c.Stop}}
 	case PutToken:
 		m.Kind = &ecsv1.Command_PutToken{PutToken: &ecsv1.PutToken{Token: wire.FromJoinToken(&c.Token), Ttl: int64(c.TTL)}}
 	case SpendToken:
@@ -281,7 +291,7 @@ func accessFromWire(m *ecsv1.Command) Command {
 	case *ecsv1.Command_UpdateKey:
 		return toUpdateKey(k.UpdateKey)
 	case *ecsv1.Command_RevokeKey:
-		return RevokeKey{ID: k.RevokeKey.GetId(), By: k.RevokeKey.GetBy()}
+		return RevokeKey{ID: k.RevokeKey.GetId(), By: k.RevokeKey.GetBy(), Stop: k.RevokeKey.GetStop()}
 	case *ecsv1.Command_PutToken:
 		c := PutToken{TTL: time.Duration(k.PutToken.GetTtl())}
 		if t := wire.ToJoinToken(k.PutToken.GetToken()); t != nil {

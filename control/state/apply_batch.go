@@ -56,9 +56,8 @@ type ForgetBatches struct {
 
 // batchChange collects the changes of batches in one log entry.
 type batchChange struct {
-	byID    tree.Txn[*Batch]
-	copies  map[task.ID]*Batch // the batches that no snapshot shares yet
-	removed []task.ID          // those that had files in the object store
+	byID   tree.Txn[*Batch]
+	copies map[task.ID]*Batch // the batches that no snapshot shares yet
 }
 
 func (x *batchChange) get(id task.ID) *Batch {
@@ -89,10 +88,11 @@ func (x *batchChange) change(id task.ID) *Batch {
 	return &b
 }
 
-func (x *batchChange) remove(id task.ID) {
-	delete(x.copies, id)
-	if b, had := x.byID.Delete([]byte(id)); had && b.Template.StoredFiles != nil {
-		x.removed = append(x.removed, id)
+func (c *change) removeBatch(id task.ID) {
+	delete(c.batches.copies, id)
+	if b, had := c.batches.byID.Delete([]byte(id)); had && b.Template.StoredFiles != nil {
+		c.forgotten = append(c.forgotten, id)
+		c.countStored(b.Template.Owner, -StoredBytes(b.Template))
 	}
 }
 
@@ -133,7 +133,7 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	case !known.Uploading():
 		return Outcome{Existed: true}
 	default:
-		c.batches.remove(known.ID())
+		c.removeBatch(known.ID())
 	}
 	if err := c.refuseForbidden(&t); err != nil {
 		return Outcome{Err: err}
@@ -144,7 +144,7 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	t.Seq, t.SubmittedAt, t.Repository, t.StoredFiles = c.nextSeq(), c.now, "", nil
 	b := &Batch{Template: &t, Items: asked.Items, Parallel: asked.Parallel, Quota: asked.Quota, RetryOf: asked.RetryOf,
 		PieceCount: asked.PieceCount, PieceBytes: asked.PieceBytes, StoredAt: c.now}
-	if err := c.batches.makeRoom(b); err != nil {
+	if err := c.makeRoomForBatch(b); err != nil {
 		return Outcome{Err: err}
 	}
 	c.batches.put(b)
@@ -243,9 +243,7 @@ func (c *change) addEnd(b *Batch, e End) {
 // countItem counts a task of a batch that enters (sign 1) or leaves (sign -1) its state.
 func (c *change) countItem(t *task.Task, sign int) {
 	switch {
-	case t.Batch == "" || t.BackingOff:
-	case t.State == task.Finished:
-		c.countItemRecord(t, sign)
+	case t.Batch == "" || t.BackingOff || t.State == task.Finished:
 	case t.State == task.Pending:
 		c.batches.change(t.Batch).Queued += sign
 	default:
@@ -257,7 +255,7 @@ func (cmd ForgetBatches) apply(c *change) Outcome {
 	needed := filesToCopy(c.batches.byID)
 	for _, id := range cmd.Batches {
 		if b := c.batches.get(id); b != nil && !needed[id] && (b.Finished() || b.Uploading()) {
-			c.batches.remove(id)
+			c.removeBatch(id)
 		}
 	}
 	return Outcome{}

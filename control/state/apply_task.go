@@ -159,7 +159,7 @@ func (cmd Finish) apply(c *change) Outcome {
 	if !slices.Contains(task.Outcomes(), cmd.Result.Outcome) {
 		return refuse(task.CodeBadRequest, fmt.Sprintf("%q is not an outcome", cmd.Result.Outcome))
 	}
-	next := c.endAttempt(t, cmd.Result.Outcome, cmd.Result.Reason)
+	next := c.endAttempt(t, cmd.Result.Outcome, cmd.Result.Reason, cmd.Result.Usage)
 	if ended := &next.Attempts[len(next.Attempts)-1]; ended.StartedAt.IsZero() {
 		ended.StartedAt = cmd.StartedAt
 	}
@@ -294,6 +294,9 @@ func (cmd Forget) apply(c *change) Outcome {
 	for _, id := range cmd.Tasks {
 		if t := c.task(id); t != nil && t.State == task.Finished {
 			c.removeTask(t)
+			if cmd.Early && c.now.Before(t.FinishedAt.Add(t.Spec.Retention)) {
+				c.usageOn(DayOf(c.now), t.Owner).DeletedEarly++
+			}
 			out.Ended = append(out.Ended, id)
 		}
 	}

@@ -137,10 +137,10 @@ func sameBatches(t *testing.T, got, want *state.Snapshot) {
 		for b := range sn.Batches() {
 			lines = append(lines, fmt.Sprint(b.ID(), b.Queued, b.Running, b.Succeeded, b.Cancelled))
 		}
-		for r := range sn.ItemRecords() {
+		for r := range sn.Records() {
 			lines = append(lines, fmt.Sprint(r))
-			for id := range sn.EndedItems(r.Owner) {
-				lines = append(lines, string(id))
+			for t := range sn.Oldest(r) {
+				lines = append(lines, string(t.ID))
 			}
 		}
 		return lines

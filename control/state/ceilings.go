@@ -71,7 +71,7 @@ func (sn *Snapshot) CeilingsOf(owner string) *access.Ceilings {
 		return nil
 	}
 	c, _ := sn.ceilings.Get([]byte(owner))
-	return c
+	return withStoredReached(c, sn.stored, owner)
 }
 
 // Reached returns the name of the ceiling that one more task with the resources r would exceed,
@@ -79,6 +79,8 @@ func (sn *Snapshot) CeilingsOf(owner string) *access.Ceilings {
 func Reached(c *access.Ceilings, running int, held task.Capacity, r task.Resources) string {
 	switch {
 	case c == nil:
+	case c.StoredReached:
+		return access.FieldStored
 	case c.Running > 0 && running >= c.Running:
 		return access.FieldRunning
 	case c.MilliCPU > 0 && held.MilliCPU+r.MilliCPU > c.MilliCPU:
@@ -98,7 +100,7 @@ func (c *change) ceilingReached(t *task.Task) string {
 		return ""
 	}
 	w := c.waitingOf(t.Owner)
-	return Reached(ceilings, w.Running, w.Reserved, t.Spec.Resources)
+	return Reached(withStoredReached(ceilings, c.stored.Current(), t.Owner), w.Running, w.Reserved, t.Spec.Resources)
 }
 
 func fromUpdateKey(c UpdateKey) *ecsv1.UpdateKey {

@@ -31,6 +31,7 @@ type change struct {
 	forgotten    []task.ID                  // see Snapshot.Forgotten
 	recounted    map[string]*OwnerRecord    // see changeWaiting
 	reserved     map[task.NodeID]*task.Node // see reserve
+	lastUsage    *Usage                     // the last result of usageOn, which no snapshot shares yet
 
 	cluster     string
 	incarnation uint64
@@ -104,7 +105,7 @@ func (c *change) commit() (*Snapshot, func()) {
 
 		justFinished: c.justFinished,
 		departed:     c.departed,
-		forgotten:    append(c.forgotten, c.batches.removed...),
+		forgotten:    c.forgotten,
 		deliveries:   c.deliveries,
 
 		tasks:    c.tasks.Commit(),
@@ -117,7 +118,7 @@ func (c *change) commit() (*Snapshot, func()) {
 	}
 	sn.publish(c.indexes)
 	sn.queues.lastQueued, sn.queues.recent = c.lastQueued, c.recent
-	wakePending := sn.pendingChanged.follow(c.before.pendingChanged, sn.pending != c.before.pending)
+	wakePending := sn.pendingChanged.follow(c.before.pendingChanged, sn.pending != c.before.pending || sn.ceilings != c.before.ceilings)
 	wakeUnsupplied := sn.unsuppliedChanged.follow(c.before.unsuppliedChanged, sn.unsupplied != c.before.unsupplied)
 	wakeNodes := sn.nodesChanged.follow(c.before.nodesChanged, sn.nodes != c.before.nodes)
 	wakeDeliveries := sn.deliveriesChanged.follow(c.before.deliveriesChanged, sn.deliveries != c.before.deliveries)
@@ -186,6 +187,7 @@ func (c *change) liveTask(id task.AttemptID) *task.Task {
 // add inserts a new task.
 func (c *change) add(t *task.Task) {
 	c.list(t)
+	c.countStored(t.Owner, StoredBytes(t))
 	if t.Key != "" {
 		k := keyOf(t.Owner, t.Key)
 		k.id = toFixedID(t.ID)
@@ -207,6 +209,7 @@ func (c *change) list(t *task.Task) {
 
 // put replaces a task by its changed copy.
 func (c *change) put(old, t *task.Task) {
+	c.countStored(t.Owner, StoredBytes(t)-StoredBytes(old))
 	if a, b := old.Live(), t.Live(); a != nil && b != nil && a.Node == b.Node {
 		c.on.Insert(liveKey(b.Node, t.ID), t) // no other index changes
 		c.moveDeadline(old, t)
@@ -248,6 +251,7 @@ func (c *change) removeTask(t *task.Task) {
 	if mayHaveObjects(t) {
 		c.forgotten = append(c.forgotten, t.ID)
 	}
+	c.countStored(t.Owner, -StoredBytes(t))
 	c.removeFromIndexes(t)
 	c.accepted.Remove(seqEntry{seq: t.Seq})
 	c.owners.Remove(ownedBy(t.Owner, t.Seq))
@@ -272,14 +276,9 @@ func (c *change) addToIndexes(t *task.Task) {
 		c.countWaiting(t, 1)
 		c.enqueue(t)
 	case t.State == task.Finished:
-		c.counts.Finished++
-		c.counts.FinishedBytes += Size(t)
-		at := timeEntry{at: wire.FromTime(t.FinishedAt), seq: t.Seq}
-		if t.Batch == "" {
-			c.ended.Insert(at)
-		}
+		c.countRecord(t, 1)
 		if t.Result.OutputAddr != "" {
-			c.spooled.Insert(at)
+			c.spooled.Insert(timeEntry{at: wire.FromTime(t.FinishedAt), seq: t.Seq})
 		}
 	default:
 		live := t.Live()
@@ -307,14 +306,9 @@ func (c *change) removeFromIndexes(t *task.Task) {
 		c.countWaiting(t, -1)
 		c.dequeue(t)
 	case t.State == task.Finished:
-		c.counts.Finished--
-		c.counts.FinishedBytes -= Size(t)
-		at := timeEntry{at: wire.FromTime(t.FinishedAt), seq: t.Seq}
-		if t.Batch == "" {
-			c.ended.Remove(at)
-		}
+		c.countRecord(t, -1)
 		if t.Result.OutputAddr != "" {
-			c.spooled.Remove(at)
+			c.spooled.Remove(timeEntry{at: wire.FromTime(t.FinishedAt), seq: t.Seq})
 		}
 	default:
 		live := t.Live()

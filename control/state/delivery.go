@@ -33,10 +33,11 @@ const deliverFor = 24 * time.Hour
 // needs, because it may outlive the record of its task or batch. It is immutable.
 type Delivery struct {
 	DeliveryID
-	Owner      string
-	Target     []byte // the sealed URL and secret
-	FinishedAt time.Time
-	Key        string // the idempotency key of the task or batch
+	Owner       string
+	SubmittedBy string // as in a task
+	Target      []byte // the sealed URL and secret
+	FinishedAt  time.Time
+	Key         string // the idempotency key of the task or batch
 
 	Outcome  task.Outcome // of a task
 	ExitCode *int         // of a task, if it has one
@@ -139,12 +140,22 @@ func (c *change) refuseWebhook(owner string, target []byte) error {
 	return nil
 }
 
+// newDelivery returns the delivery of a task, or of the batch whose template t is, without its result.
+func (c *change) newDelivery(t *task.Task) *Delivery {
+	d := &Delivery{DeliveryID: DeliveryID{c.index, string(t.ID)}, Owner: t.Owner, Target: t.Webhook, FinishedAt: c.now, Key: t.Key}
+	if c.logVersion >= LogVersionStopKey {
+		d.SubmittedBy = t.SubmittedBy
+	}
+	return d
+}
+
 // deliverTask moves the webhook of a task that has just finished into a delivery.
 func (c *change) deliverTask(t *task.Task) {
 	if len(t.Webhook) == 0 {
 		return
 	}
-	d := &Delivery{DeliveryID: DeliveryID{c.index, string(t.ID)}, Owner: t.Owner, Target: t.Webhook, FinishedAt: c.now, Key: t.Key, Outcome: t.Result.Outcome}
+	d := c.newDelivery(t)
+	d.Outcome = t.Result.Outcome
 	if t.Result.HasExit {
 		d.ExitCode = new(t.Result.ExitCode)
 	}
@@ -155,8 +166,9 @@ func (c *change) deliverTask(t *task.Task) {
 // deliverBatch adds the delivery of a batch that has just finished. The batch keeps its webhook for a retry.
 func (c *change) deliverBatch(b *Batch) {
 	if t := b.Template; len(t.Webhook) > 0 {
-		c.deliveries.add(&Delivery{DeliveryID: DeliveryID{c.index, string(t.ID)}, Owner: t.Owner, Target: t.Webhook, FinishedAt: c.now, Key: t.Key,
-			Batch: &ItemEnds{Succeeded: b.Succeeded, Failed: b.Items - b.Succeeded - b.Cancelled, Cancelled: b.Cancelled}})
+		d := c.newDelivery(t)
+		d.Batch = &ItemEnds{Succeeded: b.Succeeded, Failed: b.Items - b.Succeeded - b.Cancelled, Cancelled: b.Cancelled}
+		c.deliveries.add(d)
 	}
 }
 
@@ -201,7 +213,7 @@ func (sn *Snapshot) WatchDeliveries() <-chan struct{} { return sn.deliveriesChan
 func (x *deliveries) records() iter.Seq[*ecsv1.SnapshotRecord] {
 	return func(yield func(*ecsv1.SnapshotRecord) bool) {
 		for d := range x.all.Values(nil) {
-			m := &ecsv1.Delivery{Id: fromDeliveryID(d.DeliveryID), Owner: d.Owner, Target: d.Target,
+			m := &ecsv1.Delivery{Id: fromDeliveryID(d.DeliveryID), Owner: d.Owner, SubmittedBy: d.SubmittedBy, Target: d.Target,
 				FinishedAt: wire.FromTime(d.FinishedAt), Key: d.Key, Outcome: string(d.Outcome)}
 			if d.ExitCode != nil {
 				m.ExitCode = new(int64(*d.ExitCode))
@@ -221,7 +233,7 @@ func (c *change) readDelivery(record *ecsv1.SnapshotRecord) error {
 	if m == nil {
 		return fmt.Errorf("unexpected record %T", record.GetKind())
 	}
-	d := &Delivery{DeliveryID: toDeliveryID(m.GetId()), Owner: m.GetOwner(), Target: m.GetTarget(),
+	d := &Delivery{DeliveryID: toDeliveryID(m.GetId()), Owner: m.GetOwner(), SubmittedBy: m.GetSubmittedBy(), Target: m.GetTarget(),
 		FinishedAt: wire.ToTime(m.GetFinishedAt()), Key: m.GetKey(), Outcome: task.Outcome(m.GetOutcome())}
 	if m.ExitCode != nil {
 		d.ExitCode = new(int(m.GetExitCode()))

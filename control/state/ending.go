@@ -10,7 +10,8 @@ import (
 
 // endAttempt returns a copy of the task with its live attempt ended. The caller decides
 // how the task continues.
-func (c *change) endAttempt(t *task.Task, o task.Outcome, reason string) *task.Task {
+func (c *change) endAttempt(t *task.Task, o task.Outcome, reason string, used task.Usage) *task.Task {
+	c.countAttempt(t, used)
 	next := *t
 	next.Attempts = slices.Clone(t.Attempts)
 	live := next.Live()
@@ -23,7 +24,7 @@ func (c *change) endAttempt(t *task.Task, o task.Outcome, reason string) *task.T
 // loseAttempt ends the live attempt of a task whose node is lost. The task goes back to
 // the queue or ends.
 func (c *change) loseAttempt(t *task.Task, reason string) *task.Task {
-	next := c.endAttempt(t, task.NodeLost, reason)
+	next := c.endAttempt(t, task.NodeLost, reason, task.Usage{})
 	result := task.Result{Outcome: task.NodeLost, Reason: reason, Attempt: len(next.Attempts)}
 	if !c.retry(next, &result) {
 		c.finish(next, finalResult(next, result))
@@ -110,6 +111,7 @@ func (c *change) finish(t *task.Task, r task.Result) {
 	t.Spec = t.Spec.Wiped()
 	t.Timings.LeaderTotal = max(0, c.now.Sub(t.SubmittedAt)) // two leaders' clocks may differ
 	c.justFinished = append(c.justFinished, t)
+	c.usageOn(DayOf(c.now), t.Owner).Tasks++
 	c.endItem(t)
 }
 

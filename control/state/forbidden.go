@@ -26,7 +26,8 @@ func Forbidding(c *access.Ceilings, t *task.Task) (ceilings []string) {
 	forbid(access.FieldRun, c.Run > 0 && s.Timeouts.Run > LongestRun(c.Run, s.Timeouts))
 	forbid(access.FieldCPU, c.MilliCPU > 0 && s.Resources.MilliCPU > c.MilliCPU)
 	forbid(access.FieldMemory, c.Memory > 0 && s.Resources.Memory > c.Memory)
-	forbid(access.FieldResult, c.Result > 0 && (s.MaxOutput > c.Result || len(s.Outputs) > 0 && s.OutputsLimit() > c.Result))
+	most := c.LargestResult()
+	forbid(access.FieldResult, most > 0 && (s.MaxOutput > most || len(s.Outputs) > 0 && s.OutputsLimit() > most))
 	forbid(access.FieldNetworks, c.Networks != nil && !slices.Contains(c.Networks, string(s.Network)) || len(t.Webhook) > 0 && !MayUseWebhooks(c))
 	forbid(access.FieldCapabilities, ForbiddenCapability(c, s) != "")
 	return ceilings
@@ -56,13 +57,19 @@ func ForbiddenCapability(c *access.Ceilings, s *task.Spec) string {
 	return ""
 }
 
-// refuseForbidden refuses a new task that the ceilings of its owner forbid. Its proposer has
-// checked that as well, but may not have known the newest ones.
+// refuseForbidden refuses a new task that the ceilings of its owner forbid, or whose key is revoked.
+// Its proposer may not have known the newest state.
 func (c *change) refuseForbidden(t *task.Task) error {
 	if c.logVersion < logVersionCeilings {
 		return nil
 	}
+	if k, ok := c.access.keysByID.Get([]byte(t.Submitter())); ok && !k.Counts() && c.logVersion >= LogVersionStopKey {
+		return &task.Error{Code: task.CodeForbidden, Message: "the key has just been revoked"}
+	}
 	ceilings, _ := c.access.ceilings.Get([]byte(t.Owner))
+	if ceilings != nil && withStoredReached(ceilings, c.stored.Current(), t.Owner).StoredReached {
+		return &task.Error{Code: task.CodeForbidden, Message: StoredTooMuch(t.Owner, storedBy(c.stored.Current(), t.Owner), ceilings.Stored)}
+	}
 	names := Forbidding(ceilings, t)
 	if names == nil {
 		return nil

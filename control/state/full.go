@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"ecs/internal/access"
+	"ecs/internal/shares"
 	"ecs/internal/task"
 )
 
@@ -39,11 +40,30 @@ func (s *Store) Full(t *task.Task, quota int) error {
 	return o.refuseWaiting(t, quota)
 }
 
-// refuseRetries refuses every new task if too many tasks back off before a retry. All owners
-// share that limit, so the quota also keeps one owner from filling it with failed tasks.
+// fits reports whether the owner may take n more of a pool. limit is what an owner gets if it is alone,
+// used is what all owners hold, and held is what this one holds.
+func (o *occupied) fits(limit, used, held, n int64) bool {
+	if o.logVersion < logVersionFairQueue {
+		return used+n <= limit
+	}
+	return shares.Allows(2*limit, used, held, n)
+}
+
+// QueueHasSpace reports whether a queue with the default limits can take another task of an owner, after
+// the number of tasks that are about to be added.
+func (sn *Snapshot) QueueHasSpace(owner string, added int) bool {
+	o := occupied{Counts: sn.counts, own: sn.WaitingOf(owner), logVersion: sn.LogVersion()}
+	return o.fits(DefaultMaxPending, int64(o.Pending), int64(o.own.Tasks), int64(added)+1) && o.fits(DefaultMaxPendingBytes, o.PendingBytes, o.own.Bytes, 1)
+}
+
+// refuseRetries refuses every new task of an owner who has too many tasks that back off before a retry.
 func (o *occupied) refuseRetries(quota int) error {
-	if o.BackingOff >= o.limits.MaxPending || o.BackingOffBytes >= o.limits.MaxPendingBytes {
-		return &task.Error{Code: task.CodeQueueFull, Message: fmt.Sprintf("%d tasks back off before a retry already, which is the limit", o.BackingOff)}
+	// Tasks that were accepted earlier can overfill this pool when they fail. That must not stop the
+	// owners who hold less than a thousandth of it.
+	fits := func(limit, used, held int64) bool { return o.fits(limit, min(used, 2*limit-limit/500), held, 1) }
+	if !fits(int64(o.limits.MaxPending), int64(o.BackingOff), int64(o.own.BackingOff)) || !fits(o.limits.MaxPendingBytes, o.BackingOffBytes, o.own.BackingOffBytes) {
+		return &task.Error{Code: task.CodeQueueFull, Message: fmt.Sprintf("%d tasks back off before a retry already, and %s has used its share with %d of them",
+			o.BackingOff, access.OwnerText(o.owner), o.own.BackingOff)}
 	}
 	if quota <= 0 {
 		return nil
@@ -61,11 +81,13 @@ func (o *occupied) refuseRetries(quota int) error {
 // refuseWaiting refuses a task that would have to wait for a node if too many tasks do so
 // already, or too many of its owner.
 func (o *occupied) refuseWaiting(t *task.Task, quota int) error {
-	if o.Pending >= o.limits.MaxPending {
-		return &task.Error{Code: task.CodeQueueFull, Message: fmt.Sprintf("%d tasks wait for a node already, which is the limit", o.Pending)}
+	if !o.fits(int64(o.limits.MaxPending), int64(o.Pending), int64(o.own.Tasks), 1) {
+		return &task.Error{Code: task.CodeQueueFull, Message: fmt.Sprintf("%d tasks wait for a node already, and %s has used its share with %d of them",
+			o.Pending, access.OwnerText(o.owner), o.own.Tasks)}
 	}
-	if o.PendingBytes+Size(t) > o.limits.MaxPendingBytes {
-		return &task.Error{Code: task.CodeQueueFull, Message: fmt.Sprintf("the tasks that wait for a node use %d MiB already, which is the limit", o.PendingBytes>>20)}
+	if !o.fits(o.limits.MaxPendingBytes, o.PendingBytes, o.own.Bytes, Size(t)) {
+		return &task.Error{Code: task.CodeQueueFull, Message: fmt.Sprintf("the tasks that wait for a node use %d MiB already, and %s has used its share with %d MiB",
+			o.PendingBytes>>20, access.OwnerText(o.owner), o.own.Bytes>>20)}
 	}
 	if quota <= 0 {
 		return nil

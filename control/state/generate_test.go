@@ -278,7 +278,7 @@ func (m *model) some(n int) []task.ID {
 		list[i] = m.someTask()
 	}
 	// Also remove the oldest finished tasks, or the state grows without limit.
-	for t := range m.w.sn().Ended() {
+	for t := range m.w.sn().FinishedSince(time.Unix(0, 0)) {
 		list = append(list, t.ID)
 		if len(list) == 2*n {
 			break

@@ -90,7 +90,7 @@ type indexes struct {
 	accepted tree.Index[seqEntry]      // by Seq
 	owners   tree.Index[ownerEntry]    // by owner and Seq
 	keys     tree.Index[keyEntry]      // by owner and idempotency key
-	ended    tree.Index[timeEntry]     // finished tasks by FinishedAt, without the items of batches
+	ended    tree.Index[endedEntry]    // finished tasks by Records and FinishedAt
 	spooled  tree.Index[timeEntry]     // finished tasks with output on an agent, by FinishedAt
 	due      tree.Index[timeEntry]     // by Deadline
 	pending  tree.Index[pendingEntry]  // waiting tasks by Seq
@@ -103,8 +103,9 @@ type indexes struct {
 
 	unsupplied tree.Index[pendingEntry] // see Snapshot.Unsupplied
 
-	endedItems  tree.Index[itemEntry]   // finished items of batches by owner and FinishedAt
-	itemRecords tree.Index[ItemRecords] // their totals, by owner
+	recordTotals tree.Index[Records] // by owner
+	stored       tree.Index[Stored]  // by owner
+	usage        tree.Index[*Usage]  // by day and owner; it is no index of other data, so snapshots contain it
 }
 
 func newIndexes() *indexes {
@@ -113,7 +114,7 @@ func newIndexes() *indexes {
 		accepted: tree.NewIndex(degree, seqEntry.less),
 		owners:   tree.NewIndex(degree, ownerEntry.less),
 		keys:     tree.NewIndex(degree, keyEntry.less),
-		ended:    tree.NewIndex(degree, timeEntry.less),
+		ended:    tree.NewIndex(degree, endedEntry.less),
 		spooled:  tree.NewIndex(degree, timeEntry.less),
 		due:      tree.NewIndex(degree, timeEntry.less),
 		pending:  tree.NewIndex(degree, pendingEntry.less),
@@ -126,8 +127,9 @@ func newIndexes() *indexes {
 
 		unsupplied: tree.NewIndex(degree, pendingEntry.less),
 
-		endedItems:  tree.NewIndex(degree, itemEntry.less),
-		itemRecords: tree.NewIndex(degree, ItemRecords.less),
+		recordTotals: tree.NewIndex(smallDegree, Records.less),
+		stored:       tree.NewIndex(smallDegree, Stored.less),
+		usage:        tree.NewIndex(smallDegree, (*Usage).less),
 	}
 }
 

@@ -82,7 +82,7 @@ func (m *model) lists(sn *state.Snapshot, want state.Counts, due int) {
 	}
 	ended := 0
 	var at time.Time
-	for t := range sn.Ended() {
+	for t := range sn.FinishedSince(time.Unix(0, 0)) {
 		if ended++; t.FinishedAt.Before(at) || t.State != task.Finished {
 			m.Errorf("ended: %s is in the wrong place", t.ID)
 		}

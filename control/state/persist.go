@@ -38,7 +38,7 @@ func (sn *Snapshot) format() uint32 {
 }
 
 // Write writes the whole state: a header, the nodes by ID, the batches by ID, the tasks by Seq, the
-// prewarm requests by image, then keys, tokens, revoked certificates, deliveries, and the gossip key ring
+// prewarm requests by image, then keys, tokens, revoked certificates, deliveries, usage, and the gossip key ring
 // with the nodes that confirmed it. Equal states give equal bytes. Write may run
 // concurrently with Apply.
 func (sn *Snapshot) Write(w io.Writer) error {
@@ -69,6 +69,7 @@ func (sn *Snapshot) Write(w io.Writer) error {
 
 		BatchRecords: sn.countBatchRecords(),
 		CopyOf:       sn.copyOf,
+		Usage:        uint64(sn.usage.Len()),
 	}
 	sn.settings.writeTo(header)
 	if notes := sn.storeNotes; notes != (NoteStore{}) {
@@ -95,7 +96,7 @@ func (sn *Snapshot) Write(w io.Writer) error {
 	for _, w := range sn.prewarms {
 		records.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Wish{Wish: FromPrewarm(w)}})
 	}
-	for _, part := range []iter.Seq[*ecsv1.SnapshotRecord]{sn.accessRecord.records(), sn.deliveries.records(), sn.gossipRecord.records()} {
+	for _, part := range []iter.Seq[*ecsv1.SnapshotRecord]{sn.accessRecord.records(), sn.deliveries.records(), sn.usageRecords(), sn.gossipRecord.records()} {
 		for m := range part {
 			records.write(m)
 		}
@@ -205,9 +206,15 @@ func (c *change) read(r *bufio.Reader) error {
 		{header.GetTokens(), "token", c.readToken},
 		{header.GetRevoked(), "revoked certificate", c.readRevoked},
 		{header.GetDeliveries(), "delivery", c.readDelivery},
+		{header.GetUsage(), "day of usage", c.readUsage},
 	} {
 		if err := readRecords(r, part.count, part.what, part.take); err != nil {
 			return err
+		}
+	}
+	for b := range c.batches.byID.Values(nil) {
+		if b.Template.StoredFiles != nil {
+			c.countStored(b.Template.Owner, StoredBytes(b.Template))
 		}
 	}
 	if err := c.readGossipKeys(r, header); err != nil {

@@ -61,7 +61,7 @@ func same(t *testing.T, got, want *state.Snapshot) {
 	}
 	lists := func(sn *state.Snapshot) string {
 		s := fmt.Sprint(taskIDs(slices.Collect(sn.Newest(0))), taskIDs(slices.Collect(sn.Pending())),
-			taskIDs(slices.Collect(sn.Ended())), taskIDs(slices.Collect(sn.NewestOf("ann", 0))))
+			taskIDs(slices.Collect(sn.FinishedSince(time.Unix(0, 0)))), taskIDs(slices.Collect(sn.NewestOf("ann", 0))))
 		for at, t := range sn.Deadlines() {
 			s += fmt.Sprint(" ", t.ID, at)
 		}

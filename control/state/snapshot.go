@@ -1,9 +1,7 @@
 package state
 
 import (
-	"cmp"
 	"iter"
-	"slices"
 	"time"
 
 	"ecs/control/state/tree"
@@ -40,15 +38,16 @@ type Snapshot struct {
 	pending  tree.Sorted[pendingEntry]
 	owners   tree.Sorted[ownerEntry]
 	keys     tree.Sorted[keyEntry]
-	ended    tree.Sorted[timeEntry]
+	ended    tree.Sorted[endedEntry]
 	spooled  tree.Sorted[timeEntry]
 	due      tree.Sorted[timeEntry]
 	nodes    tree.Sorted[nodeEntry]
 	touched  tree.Sorted[nodeEntry]
 	waiting  tree.Sorted[waitingEntry]
 
-	endedItems  tree.Sorted[itemEntry]
-	itemRecords tree.Sorted[ItemRecords]
+	recordTotals tree.Sorted[Records]
+	stored       tree.Sorted[Stored]
+	usage        tree.Sorted[*Usage]
 
 	unsupplied        tree.Sorted[pendingEntry]
 	unsuppliedChanged treeWatch
@@ -107,8 +106,9 @@ func (sn *Snapshot) publish(x *indexes) {
 	sn.waiting = x.waiting.Publish()
 	sn.touched = x.touched.Publish()
 	sn.unsupplied = x.unsupplied.Publish()
-	sn.endedItems = x.endedItems.Publish()
-	sn.itemRecords = x.itemRecords.Publish()
+	sn.recordTotals = x.recordTotals.Publish()
+	sn.stored = x.stored.Publish()
+	sn.usage = x.usage.Publish()
 	sn.queues.byNeed = x.byNeed.Publish()
 	sn.queues.lines = x.lines.Publish()
 }
@@ -251,33 +251,8 @@ func (sn *Snapshot) Pending() iter.Seq[*task.Task] {
 	}
 }
 
-// WatchPending returns a channel that closes when the set of pending tasks changes.
+// WatchPending returns a channel that closes when the set of pending tasks changes, or the result of CeilingsOf.
 func (sn *Snapshot) WatchPending() <-chan struct{} { return sn.pendingChanged }
-
-// Ended iterates over the finished tasks that are not items of a batch, first finished first.
-func (sn *Snapshot) Ended() iter.Seq[*task.Task] {
-	return func(yield func(*task.Task) bool) {
-		sn.ended.Scan(func(p timeEntry) bool { return yield(sn.bySeq(p.seq)) })
-	}
-}
-
-// FinishedSince iterates over the tasks that finished at or after a time, including the items of
-// batches, first finished first.
-func (sn *Snapshot) FinishedSince(since time.Time) iter.Seq[*task.Task] {
-	found := slices.Collect(sn.ended.Scan)
-	for item := range sn.endedItems.Scan {
-		found = append(found, timeEntry{at: item.at, seq: item.seq})
-	}
-	found = slices.DeleteFunc(found, func(e timeEntry) bool { return e.at < since.UnixNano() })
-	slices.SortFunc(found, func(a, b timeEntry) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.seq, b.seq)) })
-	return func(yield func(*task.Task) bool) {
-		for _, e := range found {
-			if !yield(sn.bySeq(e.seq)) {
-				return
-			}
-		}
-	}
-}
 
 // Spooled iterates over the finished tasks whose output is partly or wholly on an agent,
 // last finished first.

@@ -74,7 +74,7 @@ func TestListsAreSorted(t *testing.T) {
 	w.finish(w.task("t4").Live().AttemptID("t4"), task.Exited)
 	w.finish(w.task("t1").Live().AttemptID("t1"), task.Exited)
 	w.must(state.Stop{Task: "t3", Outcome: task.Cancelled})
-	check("ended", taskIDs(slices.Collect(w.sn().Ended())), "[t4 t1 t3]")
+	check("ended", taskIDs(slices.Collect(w.sn().FinishedSince(time.Unix(0, 0)))), "[t4 t1 t3]")
 	unfinished := slices.SortedFunc(w.sn().Unfinished(), func(a, b *task.Task) int { return cmp.Compare(a.ID, b.ID) })
 	check("unfinished", taskIDs(unfinished), "[t2 t5]")
 

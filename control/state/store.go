@@ -22,7 +22,8 @@ import (
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
-// Limits bound the waiting tasks. Apply depends on them, so they must be the same on
+// Limits bound the waiting tasks of an owner who is alone. All owners together have less than twice as
+// much; see package shares. Apply depends on them, so they must be the same on
 // every control node of a cluster.
 type Limits struct {
 	MaxPending      int   // tasks; default 100,000

@@ -32,6 +32,7 @@ func (cmd NoteStoredFiles) apply(c *change) Outcome {
 		template := *b.Template
 		template.StoredFiles = &cmd.Files
 		c.batches.change(cmd.Of).Template = &template
+		c.countStored(template.Owner, StoredBytes(&template))
 	case t != nil && t.Spec.AwaitFiles && t.Batch == "" && t.State != task.Finished:
 		next := *t
 		next.StoredFiles = &cmd.Files

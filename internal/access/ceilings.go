@@ -23,6 +23,9 @@ type Ceilings struct {
 	// Weight is the owner's share when several owners wait: an owner with weight 2 gets twice as much of the
 	// cluster as one with weight 1. The value 0 counts as 1.
 	Weight int
+	// StoredReached says that the owner keeps as much as Stored allows. It is no part of a key: the
+	// replicated state sets it when it is asked for an owner's ceilings.
+	StoredReached bool
 }
 
 // The highest values of ceilings.
@@ -99,4 +102,12 @@ func (k *Key) Set(field string, from *Key) bool {
 		return false
 	}
 	return true
+}
+
+// LargestResult returns how many bytes one task may keep of each stream, and of its files, or 0 for no limit.
+func (c *Ceilings) LargestResult() int64 {
+	if c.Stored > 0 && (c.Result == 0 || c.Stored < c.Result) {
+		return c.Stored
+	}
+	return c.Result
 }

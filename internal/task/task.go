@@ -272,6 +272,9 @@ type Usage struct {
 	PidsRefused int64 // processes and threads that were refused at the limit of Resources.Pids
 }
 
+// Submitter returns the API key that submitted the task.
+func (t *Task) Submitter() string { return cmp.Or(t.SubmittedBy, t.Owner) }
+
 // Succeeded reports whether the program exited with 0.
 func (r *Result) Succeeded() bool { return r.Outcome == Exited && r.HasExit && r.ExitCode == 0 }
 

@@ -1,0 +1,77 @@
+package state
+
+import (
+	"fmt"
+	"iter"
+
+	"ecs/control/state/tree"
+	"ecs/internal/access"
+	"ecs/internal/task"
+)
+
+// Stored is how many bytes the tasks and batches of one owner keep; see StoredBytes.
+type Stored struct {
+	Owner string
+	Bytes int64
+}
+
+func (a Stored) less(b Stored) bool { return a.Owner < b.Owner }
+
+// StoredBytes returns what a task keeps until its record is deleted: its output and output files,
+// wherever they are, and the files that were uploaded to the object store for it.
+func StoredBytes(t *task.Task) (n int64) {
+	plausible := func(size int64) int64 { return min(max(size, 0), task.MaxResult) } // an agent may report anything
+	if t.StoredFiles != nil {
+		n = plausible(t.StoredFiles.Bytes)
+	}
+	if r := t.Result; r != nil {
+		n += plausible(r.Stdout.Kept) + plausible(r.Stderr.Kept)
+		if r.Outputs != nil {
+			n += plausible(r.Outputs.Bytes)
+		}
+	}
+	return n
+}
+
+func storedBy(in tree.Sorted[Stored], owner string) int64 {
+	s, _ := in.Get(Stored{Owner: owner})
+	return s.Bytes
+}
+
+// StoredBy returns how many bytes the tasks and batches of an owner keep.
+func (sn *Snapshot) StoredBy(owner string) int64 { return storedBy(sn.stored, owner) }
+
+// Stored iterates over the owners who keep any bytes, by name.
+func (sn *Snapshot) Stored() iter.Seq[Stored] { return sn.stored.Scan }
+
+// countStored counts more bytes for an owner, or fewer if more is negative.
+func (c *change) countStored(owner string, more int64) {
+	if more == 0 {
+		return
+	}
+	before := storedBy(c.stored.Current(), owner)
+	if now := (Stored{Owner: owner, Bytes: before + more}); now.Bytes == 0 {
+		c.stored.Remove(now)
+	} else {
+		c.stored.Insert(now)
+	}
+	if limits, ok := c.access.ceilings.Get([]byte(owner)); ok && (before >= limits.Stored) != (before+more >= limits.Stored) {
+		c.access.ceilings.Insert([]byte(owner), limits) // for the scheduler, which looks again when this tree changes
+	}
+}
+
+// withStoredReached returns the ceilings of an owner, which may be nil, with the field StoredReached.
+func withStoredReached(c *access.Ceilings, stored tree.Sorted[Stored], owner string) *access.Ceilings {
+	if c == nil || c.Stored <= 0 || storedBy(stored, owner) < c.Stored {
+		return c
+	}
+	reached := *c
+	reached.StoredReached = true
+	return &reached
+}
+
+// StoredTooMuch explains why the tasks of an owner at its ceiling on stored bytes do not start.
+func StoredTooMuch(owner string, stored, ceiling int64) string {
+	return fmt.Sprintf("%s keeps %d MiB of results and files, and may keep %d MiB: delete finished tasks with `ecsctl tasks rm`, or wait until their retention ends "+
+		"(an admin can change the ceiling with `ecsctl keys update %s --max-stored`)", access.OwnerText(owner), stored>>20, ceiling>>20, owner)
+}
