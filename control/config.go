@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
 	"time"
 
 	"github.com/armon/go-metrics"
@@ -22,7 +21,6 @@ import (
 	"ecs/control/objects"
 	"ecs/control/replica"
 	"ecs/control/tracing"
-	"ecs/control/webhook/target"
 	"ecs/internal/access"
 	"ecs/internal/gossip"
 	"ecs/internal/pki"
@@ -58,13 +56,9 @@ type Config struct {
 	DialAgent   func(addr string) (*grpc.ClientConn, error) // an agent's output port
 	Peer        func(context.Context) (pki.Identity, error)
 
-	// E2B describes the sandboxes that E2B's clients create. The zero value means api.DefaultE2B.
-	E2B api.E2B
-	// WebhookGuard says which addresses webhooks may call.
-	WebhookGuard target.Guard
-	// PauseWebhooks keeps this node from calling webhooks while it leads.
-	PauseWebhooks bool
-	// DialWebhook connects to the receiver of a webhook. Nil: the machine's network, behind WebhookGuard.
+	// Settings are this node's local values for the settings of the cluster; see package settings.
+	Settings map[string]string
+	// DialWebhook connects to the receiver of a webhook. Nil: the machine's network, as far as webhook_allow permits.
 	DialWebhook func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	// Objects is the object store for results and files. The zero value means none.
@@ -74,8 +68,6 @@ type Config struct {
 	// Keys are the keys of an htpasswd file. They are valid in addition to the replicated
 	// ones. Nil: no file.
 	Keys *auth.Htpasswd
-	// KeysRole is the role of the file's keys.
-	KeysRole access.Role
 	// FirstKey, if set, stores the admin key that is created in a cluster without keys.
 	FirstKey auth.FirstKey
 	// GivenKey, if set, is created instead. It has an id and the hash of a secret that only
@@ -83,14 +75,10 @@ type Config struct {
 	GivenKey *access.Key
 	// Auth, if set, replaces both kinds of keys.
 	Auth           api.Authenticator
-	Limits         api.Limits
-	Proxies        []netip.Prefix // trusted proxies; see api.Config
-	Registries     api.Registries
 	Log            *slog.Logger
 	Recent         *telemetry.Ring  // the latest lines of Log; nil: they can't be searched
 	Audit          *telemetry.Audit // the audit log; nil: none
 	Traces         *tracing.Tracer  // exports spans; nil: none
-	AuditArgv      bool             // write command lines to the audit log, instead of their hashes
 	Metrics        *metrics.Metrics
 	MetricsHandler http.Handler
 	// Now is a monotonic clock for leases. It must also run while the machine is
@@ -122,15 +110,6 @@ type Config struct {
 	SnapshotInterval time.Duration
 	// SegmentSize is the size of the log's files in bytes. 0: the default of replica.Config.
 	SegmentSize int
-	// CompareInterval is how often this node, as the leader, compares the states of all control
-	// nodes. 0: never.
-	CompareInterval time.Duration
-	// MaxFinished is how many finished tasks the cluster keeps; the leader removes the oldest.
-	// 0: scheduler.DefaultMaxFinished.
-	MaxFinished int
-	// FinalizeAfter is how long all control nodes must have run a new version before the
-	// leader switches to its log version automatically. 0: only on request.
-	FinalizeAfter time.Duration
 	// Fatal must end the process at once. It is called if the disk hangs, the log can't
 	// be read or the data is damaged; see replica.Config.
 	Fatal func(error)

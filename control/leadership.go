@@ -1,7 +1,6 @@
 package control
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ecs/control/inputs"
-	"ecs/control/scheduler"
+	"ecs/control/settings"
 	"ecs/internal/wait"
 )
 
@@ -66,6 +65,7 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	if err := s.replica.Barrier(ctx); err != nil {
 		return fmt.Errorf("apply the entries before term %d: %w", term, err)
 	}
+	s.settings.Current() // the parts below must not begin with the settings of an older state
 	if err := s.roster.NameCluster(ctx); err != nil {
 		return err
 	}
@@ -75,7 +75,6 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.sessions.Lead(ctx, term) })
 	g.Go(func() error { return s.scheduler.Schedule(ctx) })
-	g.Go(func() error { return s.scheduler.Reap(ctx, cmp.Or(s.cfg.MaxFinished, scheduler.DefaultMaxFinished)) })
 	g.Go(func() error { return s.batches.Feed(ctx) })
 	g.Go(func() error { return inputs.NewSender(s.files, s.batches, s.relay).Run(ctx) })
 	g.Go(func() error { return s.roster.KeepVoters(ctx) })
@@ -83,8 +82,16 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	g.Go(func() error { return s.rotator.Lead(ctx) })
 	g.Go(func() error { return s.keys.CreateFirst(ctx) })
 	g.Go(func() error { return s.upgrader.Lead(ctx) })
-	g.Go(func() error { return s.comparer.Lead(ctx) })
-	g.Go(func() error { return s.webhooks.Lead(ctx) })
+	g.Go(func() error { return s.settings.Follow(ctx, s.leadWith) })
 	g.Go(func() error { return s.cleaner.Lead(ctx) })
+	return g.Wait()
+}
+
+// leadWith runs those goroutines of the leader that begin again when the settings change.
+func (s *Server) leadWith(ctx context.Context, v *settings.Values) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return s.scheduler.Reap(ctx, v.MaxFinished) })
+	g.Go(func() error { return s.comparer.Lead(ctx, v.CompareInterval) })
+	g.Go(func() error { return s.webhooks.Lead(ctx, v.WebhookGuard, v.WebhookPause) })
 	return g.Wait()
 }

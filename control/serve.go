@@ -63,13 +63,13 @@ func (s *Server) handlerFor(callers api.Authenticator) (*api.Handler, error) {
 		Tasks: s.intake, Queue: s.intake, Batches: s.batches, Files: s.files, Reader: s.peers, Explainer: s.scheduler, Images: s.scheduler, Outputs: s.relay, Inputs: s.relay, Tunnels: s.relay, Agents: s.relay,
 		Logs:    relay.NewLogs(s.cfg.ID, s.cfg.Recent, s.store.Snapshot, s.directory, s.controls, s.agents),
 		Cluster: s, Keys: s.keys, Authority: s.authority, Sealer: s.cfg.Seal, Auth: callers,
-		Metrics: s.cfg.MetricsHandler, Log: s.cfg.Log, Version: s.cfg.Version, Stats: s.cfg.Metrics, Audit: s.cfg.Audit, AuditArgv: s.cfg.AuditArgv,
-		Limits: s.cfg.Limits, Proxies: s.cfg.Proxies, Registries: s.cfg.Registries, History: s.history, Change: s.peers.Change,
+		Metrics: s.cfg.MetricsHandler, Log: s.cfg.Log, Version: s.cfg.Version, Stats: s.cfg.Metrics, Audit: s.cfg.Audit,
+		Policy: func() *api.Policy { return &s.settings.Current().Policy }, Settings: s.settings, CaughtUp: s.peers.CaughtUp, History: s.history, Change: s.peers.Change,
 		Pages:    func(w http.ResponseWriter, r *http.Request, v *api.Visit) { pages.Serve(w, r, v) },
+		Discard:  s.relay.Discard,
 		BackedUp: s.health.BackedUp,
-		E2B:      s.cfg.E2B,
 		Objects:  s.objects, Monitor: s.monitor, Copier: s.copier,
-		Webhooks: api.Webhooks{Guard: s.cfg.WebhookGuard, Tries: s.webhooks.LeadersTries(s.peers)},
+		Webhooks: api.Webhooks{Tries: s.webhooks.LeadersTries(s.peers)},
 		NewID:    func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) },
 	}
 	if s.cfg.Traces != nil { // a nil pointer in an interface is not nil
@@ -98,9 +98,6 @@ func (s *Server) serveRedirect(ctx context.Context) error {
 // the server down.
 func (s *Server) serveHTTP(ctx context.Context, l net.Listener, secure *tls.Config, handler http.Handler, end func(*http.Server)) error {
 	h := api.NewServer(handler)
-	if len(s.cfg.Proxies) > 0 {
-		h.IdleTimeout = api.ProxiedIdleTimeout
-	}
 	run := func() error { return h.Serve(l) }
 	if secure != nil {
 		h.TLSConfig = secure

@@ -26,10 +26,12 @@ import (
 	"ecs/control/relay"
 	"ecs/control/replica"
 	"ecs/control/scheduler"
+	"ecs/control/settings"
 	"ecs/control/state"
 	"ecs/control/tasklog"
 	"ecs/control/upgrade"
 	"ecs/control/webhook"
+	"ecs/internal/access"
 	"ecs/internal/gossip"
 	"ecs/internal/pki"
 	"ecs/internal/task"
@@ -49,6 +51,7 @@ type Server struct {
 	controls, agents *peer.Pool // connections to other control nodes, and to agents' output ports
 	peers            *peer.Client
 
+	settings   *settings.Source
 	membership *membership.Node
 	departure  *membership.Departure
 	roster     *membership.Roster
@@ -89,6 +92,10 @@ func New(cfg Config) (*Server, error) {
 	s.directory = peer.NewDirectory(cfg.ID, s.replica, s.members)
 	s.peers = peer.NewClient(s.replica, s.store, s.directory, s.controls, cfg.Log)
 	s.objects = objects.NewStore(cfg.Objects, s.store.Snapshot)
+	var err error
+	if s.settings, err = settings.New(s.settingsConfig()); err != nil {
+		return nil, err
+	}
 	s.relay = relay.New(s.peers, s.agents, s.objects, cfg.Log)
 	s.monitor, s.cleaner = objects.NewMonitor(s.objects, cfg.Log), objects.NewCleaner(s.objects, s.peers, cfg.Log)
 	s.copier = objects.NewCopier(s.objects, s.monitor, s.peers, s.relay.Fetch, cfg.Log)
@@ -100,14 +107,13 @@ func New(cfg Config) (*Server, error) {
 	s.batches = batch.New(s.peers, place.Possible, cfg.Seal, cfg.Log)
 	s.files = inputs.NewKeeper(s.objects, s.peers, cfg.Log)
 	s.tasklog = tasklog.New(cfg.Log, cfg.Audit, cfg.Traces)
-	s.webhooks = webhook.New(webhook.Config{State: s.peers, Seal: cfg.Seal, Guard: cfg.WebhookGuard, Paused: cfg.PauseWebhooks,
-		Dial: cfg.DialWebhook, Log: cfg.Log, Metrics: cfg.Metrics})
+	s.webhooks = webhook.New(webhook.Config{State: s.peers, Seal: cfg.Seal, Dial: cfg.DialWebhook, Log: cfg.Log, Metrics: cfg.Metrics})
 
 	if cfg.Auth == nil {
-		s.keyring = auth.NewKeyring(cfg.Keys, cfg.KeysRole, s.peers)
+		s.keyring = auth.NewKeyring(cfg.Keys, access.Role(s.settings.Current().HtpasswdRole.Value), s.peers)
 		s.cfg.Auth = s.keyring
 	}
-	s.upgrader = upgrade.New(upgrade.Config{Version: cfg.Version, FinalizeAfter: cfg.FinalizeAfter,
+	s.upgrader = upgrade.New(upgrade.Config{Version: cfg.Version, FinalizeAfter: func() time.Duration { return s.settings.Current().FinalizeAfter },
 		Raft: s.replica, Gossip: s.members, Peers: s.peers, Log: cfg.Log, Audit: cfg.Audit})
 	s.keys = auth.NewKeys(auth.KeysConfig{State: s.peers, OneVersion: s.upgrader.OneVersion,
 		Given: cfg.GivenKey, First: cfg.FirstKey, Log: cfg.Log, Audit: cfg.Audit})
@@ -121,12 +127,12 @@ func New(cfg Config) (*Server, error) {
 	s.departure = membership.NewDeparture(member)
 	s.membership = membership.NewNode(member, s.departure, s.keys.CreatesFirst())
 	s.roster = membership.NewRoster(member, s.departure, s.upgrader, s.sessions)
-	s.comparer = compare.New(compare.Config{ID: cfg.ID, Version: cfg.Version, Interval: cfg.CompareInterval,
+	s.comparer = compare.New(compare.Config{ID: cfg.ID, Version: cfg.Version,
 		Raft: s.replica, Peers: s.peers, Directory: s.directory, Log: cfg.Log})
 	s.health = health.New(health.Config{ID: cfg.ID, Name: cfg.Name, Cluster: cfg.Cluster, Version: cfg.Version, DataDir: cfg.DataDir,
 		Raft: s.replica, Gossip: s.members, Peers: s.peers, Directory: s.directory, Draining: s.departure.Draining,
 		Rotation: s.rotator.Status, Comparison: s.comparer.Last, NotAfter: cfg.NotAfter, PublicNotAfter: cfg.PublicNotAfter,
-		Objects: s.objects, Monitor: s.monitor, Copier: s.copier})
+		Objects: s.objects, Monitor: s.monitor, Copier: s.copier, Settings: s.settings.Report})
 	return s, nil
 }
 
@@ -152,6 +158,22 @@ func (s *Server) replicaConfig() replica.Config {
 	c.Marked = func(sn *state.Snapshot) { s.comparer.Marked(sn) }
 	c.Closed = true
 	return c
+}
+
+func (s *Server) settingsConfig() settings.Config {
+	return settings.Config{ID: s.cfg.ID, Name: s.cfg.Name, Local: s.cfg.Settings, State: s.peers, Audit: s.cfg.Audit, Log: s.cfg.Log,
+		Members: func() (ids []string) {
+			for _, v := range s.replica.Voters() {
+				ids = append(ids, v.ID)
+			}
+			return ids
+		},
+		Apply: func(v *settings.Values) {
+			if s.keyring != nil {
+				s.keyring.SetFileRole(access.Role(v.HtpasswdRole.Value))
+			}
+		},
+	}
 }
 
 // applied passes the effects of a log entry to the parts that follow the log.
@@ -218,6 +240,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(func() error { return s.catchUp(life) })
 	g.Go(func() error { return s.terms(life) })
 	g.Go(func() error { return s.peers.Run(life) })
+	g.Go(func() error { return s.settings.Run(life) })
 	g.Go(func() error { return s.tasklog.Run(life) })
 	g.Go(func() error { return s.monitor.Run(life) })
 	g.Go(func() error { return s.copier.Run(life, s.peers.Leads) })

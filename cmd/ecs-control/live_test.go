@@ -81,7 +81,7 @@ func startLive(t *testing.T) *live { return startLiveWith(t, false) }
 // certificate itself.
 func startLiveWith(t *testing.T, own bool, more ...string) *live {
 	t.Helper()
-	dir, flags := settings(t, pki.RoleControl)
+	dir, flags := nodeFiles(t, pki.RoleControl)
 	flags = append(flags, more...)
 	file := func(name string) string { return filepath.Join(dir, name) }
 	addrs := freeAddrs(t, 5)

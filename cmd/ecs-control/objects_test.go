@@ -11,7 +11,7 @@ import (
 
 func TestOtherNodesGetTheStoreWithWhatTheEnvironmentAdds(t *testing.T) {
 	t.Setenv("STORAGE_EMULATOR_HOST", "127.0.0.1:1")
-	_, flags := settings(t, pki.RoleControl)
+	_, flags := nodeFiles(t, pki.RoleControl)
 	o, set := new(options), flag.NewFlagSet("", flag.ContinueOnError)
 	o.define(set)
 	if err := set.Parse(append(flags, "--object-store", "gs://bucket/", "--max-result", "1TiB")); err != nil {
@@ -30,7 +30,7 @@ func TestOtherNodesGetTheStoreWithWhatTheEnvironmentAdds(t *testing.T) {
 }
 
 func TestBadSettingsOfTheStoreAreNamed(t *testing.T) {
-	_, flags := settings(t, pki.RoleControl)
+	_, flags := nodeFiles(t, pki.RoleControl)
 	for given, want := range map[string]string{
 		"--object-store=s3://id:hidden@bucket": "--object-store: the URL must not contain credentials",
 		"--object-store-credentials=/missing":  "--object-store-credentials /missing",

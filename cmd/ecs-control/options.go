@@ -6,25 +6,20 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
-	"ecs/control/api"
 	"ecs/control/auth"
 	"ecs/control/ca"
-	"ecs/control/compare"
 	"ecs/control/replica"
-	"ecs/control/scheduler"
+	"ecs/control/settings"
 	"ecs/control/tracing"
-	"ecs/control/upgrade"
 	"ecs/internal/access"
 	"ecs/internal/daemon"
 	"ecs/internal/node"
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/internal/pki/seal"
-	"ecs/internal/telemetry"
 )
 
 // leastSnapshotEntries is the minimum of --snapshot-entries. With fewer entries the log
@@ -44,17 +39,13 @@ type options struct {
 	httpAddr, healthAddr, rpcAddr, raftAddr string
 	htpasswd, sealKey                       string
 	otlp                                    string
-	auditLog                                daemon.LogFiles
-	auditArgv                               bool
-	drain, finalizeAfter, compareInterval   time.Duration
-	snapshotEntries, maxFinished            int
+	drain                                   time.Duration
+	snapshotEntries                         int
 	snapshotInterval                        time.Duration
 
+	cluster settings.Values // the local values
 	publicOptions
 	instanceOptions
-	registryOptions
-	webhookOptions
-	e2bOptions
 	objectOptions
 	firstAdmin string      // KEY:HASH
 	givenKey   *access.Key // parsed from firstAdmin
@@ -65,8 +56,6 @@ type options struct {
 	gossipKey []byte
 	box       *seal.Box
 	keys      *auth.Htpasswd
-	role      daemon.Choice
-	limits    api.Limits
 	flags     *flag.FlagSet // the flags from which the settings were read
 }
 
@@ -82,34 +71,18 @@ func (o *options) define(fs *flag.FlagSet) {
 	fs.StringVar(&o.rpcAddr, "rpc-addr", ":7448", "`HOST:PORT` for agents and other control nodes")
 	fs.StringVar(&o.raftAddr, "raft-addr", ":7449", "`HOST:PORT` for Raft")
 	fs.StringVar(&o.htpasswd, "htpasswd", defaultHtpasswd, "`FILE` with additional API keys and hashes of their secrets; empty, or the default file is missing: only the keys created with ecsctl")
-	o.role = daemon.Choice{Value: string(access.Run), Allowed: []string{string(access.Run), string(access.Operate), string(access.Admin)}}
-	fs.Var(&o.role, "htpasswd-role", "`ROLE` of the keys in the htpasswd file: run (their own tasks), operate (all tasks) or admin")
 	fs.StringVar(&o.caKey, "ca-key", "", "`FILE` with the key of the cluster's authority, with which this node creates join tokens, admits nodes and renews certificates; empty: it does not")
-	o.defineLimits(fs)
+	o.cluster.Define(fs)
 	o.publicOptions.define(fs)
 	o.instanceOptions.define(fs)
-	o.registryOptions.define(fs)
-	o.webhookOptions.define(fs)
-	o.e2bOptions.define(fs)
 	o.objectOptions.define(fs)
 	fs.StringVar(&o.firstAdmin, "first-admin-key", "", "`KEY:HASH` of the admin key that a new cluster begins with, with $sha256$ and the SHA-256 of its secret in hexadecimal as the hash; empty: the first leader draws a key and stores it in a file")
 	fs.StringVar(&o.sealKey, "seal-key", "/etc/ecs/seal.key", "`FILE` with the key that encrypts secrets in the replicated log")
 	fs.DurationVar(&o.drain, "drain", 20*time.Second, "`DURATION` to accept requests after the health check fails when the node stops or leaves, so that load balancers notice; the only control node stops without it")
-	fs.IntVar(&o.maxFinished, "max-finished", scheduler.DefaultMaxFinished, "`N` finished tasks that the cluster keeps at most, until their retention ends, and as many items of batches; docs/performance.md says what they need")
-	fs.DurationVar(&o.finalizeAfter, "upgrade-finalize-after", upgrade.DefaultFinalizeAfter, "`DURATION` for which all control nodes must run a new version before the cluster switches to its log version, after which you cannot downgrade; 0: switch only with ecsctl cluster upgrade finalize")
 	usual := replica.DefaultConfig()
 	fs.IntVar(&o.snapshotEntries, "snapshot-entries", int(usual.SnapshotThreshold), "`N` log entries after which a snapshot is made and the log is truncated")
-	fs.DurationVar(&o.compareInterval, "compare-interval", compare.DefaultInterval, "`DURATION` between the leader's checks that all control nodes have the same state; 0: no checks")
 	fs.DurationVar(&o.snapshotInterval, "snapshot-interval", usual.SnapshotInterval, "`DURATION` between checks whether a snapshot is due")
-	o.auditLog.Define(fs, "audit-log", "`FILE` for the audit log, as JSON lines; empty: none", usualAuditLog())
 	fs.StringVar(&o.otlp, "otlp-endpoint", "", "`URL` to which traces are sent, such as http://127.0.0.1:4318; the OTEL_ variables set more options; empty: OTEL_EXPORTER_OTLP_ENDPOINT, or none")
-	fs.BoolVar(&o.auditArgv, "audit-argv", false, "write command lines to the audit log as text instead of hashes; they may contain secrets")
-}
-
-// usualAuditLog are the default limits of the audit log. Auditors commonly ask for the
-// records of a year.
-func usualAuditLog() telemetry.Keep {
-	return telemetry.Keep{Bytes: 4 << 30, Files: 64, Age: 400 * 24 * time.Hour}
 }
 
 func (o *options) check() error {
@@ -117,7 +90,7 @@ func (o *options) check() error {
 	faults := []error{
 		o.Place.Check(),
 		o.metrics.Check(),
-		o.auditLog.Check(),
+		o.cluster.Check(),
 		o.signalfx.Check(),
 		daemon.CheckAddr("http-addr", o.httpAddr),
 		daemon.CheckAddr("health-addr", o.healthAddr),
@@ -131,15 +104,6 @@ func (o *options) check() error {
 	if o.snapshotEntries < leastSnapshotEntries {
 		faults = append(faults, fmt.Errorf("--snapshot-entries %d: want %d or more", o.snapshotEntries, leastSnapshotEntries))
 	}
-	if o.maxFinished < 1 {
-		faults = append(faults, fmt.Errorf("--max-finished %d: want 1 or more", o.maxFinished))
-	}
-	if o.compareInterval != 0 && o.compareInterval < time.Second {
-		faults = append(faults, fmt.Errorf("--compare-interval %s: want 1s or more, or 0 for no checks", o.compareInterval))
-	}
-	if o.finalizeAfter < 0 {
-		faults = append(faults, fmt.Errorf("--upgrade-finalize-after %s: must not be negative", o.finalizeAfter))
-	}
 	if o.snapshotInterval < time.Second {
 		faults = append(faults, fmt.Errorf("--snapshot-interval %s: want 1s or more", o.snapshotInterval))
 	}
@@ -149,7 +113,7 @@ func (o *options) check() error {
 	if _, err := tracing.Wanted(o.otlp, os.Getenv); err != nil {
 		faults = append(faults, err)
 	}
-	faults = append(faults, o.checkLimits(), o.checkPublic(), o.checkInstances(), o.checkRegistries(), o.checkWebhooks(), o.checkE2B(), o.checkFirstAdmin())
+	faults = append(faults, o.checkPublic(), o.checkInstances(), o.checkFirstAdmin())
 	if _, err := os.Stat(o.htpasswd); o.htpasswd == "" || o.htpasswd == defaultHtpasswd && errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(faults...) // only the keys of the replicated state
 	}
@@ -218,22 +182,11 @@ func (o *options) checkFirstAdmin() error {
 	return nil
 }
 
-// commonSettings are the settings that should be the same on all control nodes of a
-// cluster, because any of them may serve a client or become the leader. A new control
-// node gets them from the one that admits it. Addresses, files and ports of a single
-// machine are not included.
-var commonSettings = []string{
-	"address-concurrency", "address-rate", "docs-concurrency", "docs-rate", "gce-agent-account", "gce-control-account", "gce-project", "key-concurrency", "key-quota", "key-rate",
-	"api-domain", "audit-argv", "compare-interval", "default-registry", "htpasswd-role", "max-finished", "max-result", "object-store", "registries", "tls-ciphers", "tls-versions", "trusted-proxies", "upgrade-finalize-after", "webhook-allow",
-}
-
-// common returns the common settings that were set on this node or by its cluster.
+// common returns the settings that a new control node copies from this one, by the names of their flags.
 func (o *options) common() map[string]string {
 	given := make(map[string]string)
-	o.flags.Visit(func(f *flag.Flag) {
-		if slices.Contains(commonSettings, f.Name) {
-			given[f.Name] = f.Value.String()
-		}
-	})
+	for name, value := range settings.Given(o.flags) {
+		given[settings.FlagName(name)] = value
+	}
 	return given
 }

@@ -15,9 +15,9 @@ import (
 	"ecs/internal/pki/clusterfiles"
 )
 
-// settings creates a directory with everything that a node needs and returns the flags
+// nodeFiles creates a directory with everything that a node needs and returns the flags
 // for it.
-func settings(t *testing.T, role pki.Role) (dir string, flags []string) {
+func nodeFiles(t *testing.T, role pki.Role) (dir string, flags []string) {
 	t.Helper()
 	dir = t.TempDir()
 	ca, err := clusterfiles.Init(dir, "test", time.Now())
@@ -46,7 +46,7 @@ func checkConfig(args ...string) (status int, said string) {
 }
 
 func TestWholeConfigurationIsValidAndChangesNothing(t *testing.T) {
-	dir, flags := settings(t, pki.RoleControl)
+	dir, flags := nodeFiles(t, pki.RoleControl)
 	if status, said := checkConfig(flags...); status != daemon.ExitOK {
 		t.Fatalf("got status %d: %s", status, said)
 	}
@@ -56,7 +56,7 @@ func TestWholeConfigurationIsValidAndChangesNothing(t *testing.T) {
 }
 
 func TestEveryProblemIsNamedAtOnce(t *testing.T) {
-	dir, flags := settings(t, pki.RoleControl)
+	dir, flags := nodeFiles(t, pki.RoleControl)
 	if err := os.WriteFile(filepath.Join(dir, clusterfiles.SealKey), []byte("short"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -73,14 +73,14 @@ func TestEveryProblemIsNamedAtOnce(t *testing.T) {
 }
 
 func TestCertificateOfAnotherRoleIsRefused(t *testing.T) {
-	_, flags := settings(t, pki.RoleAgent)
+	_, flags := nodeFiles(t, pki.RoleAgent)
 	if status, said := checkConfig(flags...); status != daemon.ExitUsage || !strings.Contains(said, "for the role agent, want control") {
 		t.Errorf("got status %d: %s", status, said)
 	}
 }
 
 func TestUnknownKeyOfTheFileIsNamed(t *testing.T) {
-	dir, flags := settings(t, pki.RoleControl)
+	dir, flags := nodeFiles(t, pki.RoleControl)
 	file := filepath.Join(dir, "ecs-control.yaml")
 	if err := os.WriteFile(file, []byte("zone: a\nhtpaswd: /x\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -92,7 +92,7 @@ func TestUnknownKeyOfTheFileIsNamed(t *testing.T) {
 }
 
 func TestClientsKeyIsNotTakenForTheNodesKey(t *testing.T) {
-	_, flags := settings(t, pki.RoleControl)
+	_, flags := nodeFiles(t, pki.RoleControl)
 	t.Setenv("ECS_KEY", "an api key")
 	t.Setenv("ECS_CONTROL_ZONE", "z")
 	if status, said := checkConfig(flags...); status != daemon.ExitOK {
@@ -101,7 +101,7 @@ func TestClientsKeyIsNotTakenForTheNodesKey(t *testing.T) {
 }
 
 func TestAnOpenPortWithoutTLSIsRefusedWithARemedy(t *testing.T) {
-	dir, flags := settings(t, pki.RoleControl)
+	dir, flags := nodeFiles(t, pki.RoleControl)
 	for _, addr := range []string{":8448", "0.0.0.0:8448", "[::]:8448", "192.0.2.1:8448"} {
 		status, said := checkConfig(append(flags, "--http-addr", addr)...)
 		if status != daemon.ExitUsage || !strings.Contains(said, "--tls-cert") || !strings.Contains(said, "--ca-key") || !strings.Contains(said, "--insecure-listen") {
@@ -149,13 +149,13 @@ func TestAnOpenPortWithoutTLSIsRefusedWithARemedy(t *testing.T) {
 func TestKeysOfAFileRunTheirOwnTasksUnlessToldOtherwise(t *testing.T) {
 	var o options
 	o.define(flag.NewFlagSet("", flag.ContinueOnError))
-	if o.role.Value != string(access.Run) {
-		t.Errorf("got the role %q", o.role.Value)
+	if o.cluster.HtpasswdRole.Value != string(access.Run) {
+		t.Errorf("got the role %q", o.cluster.HtpasswdRole.Value)
 	}
 }
 
 func TestNoHtpasswdFileIsNeeded(t *testing.T) {
-	_, flags := settings(t, pki.RoleControl)
+	_, flags := nodeFiles(t, pki.RoleControl)
 	if status, said := checkConfig(append(flags, "--htpasswd", "")...); status != daemon.ExitOK {
 		t.Errorf("got status %d: %s", status, said)
 	}

@@ -4,9 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"net/netip"
 
-	"ecs/control/api/limit"
 	"ecs/control/api/publictls"
 	"ecs/internal/daemon"
 	"ecs/internal/pki"
@@ -21,11 +19,9 @@ type publicOptions struct {
 	versions, ciphers     daemon.List
 	redirectAddr          string
 	insecure              bool
-	proxies               daemon.List
 
 	public   *publictls.Source // nil: no TLS
 	warnings []string
-	trusted  []netip.Prefix // of proxies
 }
 
 func (o *publicOptions) define(fs *flag.FlagSet) {
@@ -38,17 +34,12 @@ func (o *publicOptions) define(fs *flag.FlagSet) {
 	fs.Var(&o.versions, "tls-versions", "TLS `VERSIONS`: TLSv1.2, TLSv1.3; default: both")
 	fs.Var(&o.ciphers, "tls-ciphers", "cipher `SUITES` for TLS 1.2, with OpenSSL's names; default: Mozilla's intermediate configuration")
 	fs.StringVar(&o.redirectAddr, "http-redirect-addr", "", "`HOST:PORT` without TLS that redirects all requests to the API; empty: none")
-	fs.Var(&o.proxies, "trusted-proxies", "`ADDRESSES` or prefixes of trusted proxies: the last other hop in their X-Forwarded-For is used as the client's address for limits and the audit log, and X-Forwarded-Proto as its protocol; default: none")
 	fs.BoolVar(&o.insecure, "insecure-listen", false, "allow --http-addr to be reachable from other machines without TLS: API keys and secrets are then sent without encryption")
 }
 
 // checkPublic reads the certificates, and returns an error if the port is open without
 // TLS.
 func (o *options) checkPublic() error {
-	var bad error
-	if o.trusted, bad = limit.ParseProxies(o.proxies); bad != nil {
-		return fmt.Errorf("--trusted-proxies: want addresses, or prefixes such as 10.0.0.0/8: %w", bad)
-	}
 	own := o.signsOwn()
 	if o.cert == "" && o.key == "" && !own {
 		return o.checkPlain()

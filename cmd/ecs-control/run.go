@@ -18,6 +18,7 @@ import (
 	"ecs/control/auth"
 	"ecs/control/membership"
 	"ecs/control/replica"
+	"ecs/control/settings"
 	"ecs/control/tracing"
 	"ecs/internal/access"
 	"ecs/internal/daemon"
@@ -80,8 +81,8 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	if !daemon.Loopback(o.httpAddr) && o.public == nil {
 		log.Warn("API keys and secrets are sent without encryption: HTTP listens beyond loopback without TLS", "addr", o.httpAddr)
 	}
-	if o.keys != nil && o.role.Value != string(access.Run) {
-		log.Warn("the keys in the htpasswd file have more permissions than running their own tasks", "role", o.role.Value, "path", o.htpasswd)
+	if o.keys != nil && o.cluster.HtpasswdRole.Value != string(access.Run) {
+		log.Warn("the keys in the htpasswd file have more permissions than running their own tasks", "role", o.cluster.HtpasswdRole.Value, "path", o.htpasswd)
 	}
 	o.WarnOfCertificate(log, o.Name)
 	o.Locate(ctx, log)
@@ -98,13 +99,11 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 		return err
 	}
 	cfg.Gossip.Keys = keys
-	cfg.Recent, cfg.AuditArgv = ring, o.auditArgv
-	if o.auditLog.Path != "" {
-		if cfg.Audit, err = telemetry.OpenAudit(o.auditLog.Path, o.auditLog.Keep(), log, slog.String("node", id.ID)); err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, cfg.Audit.Close()) }()
+	cfg.Recent = ring
+	if cfg.Audit, err = telemetry.OpenAudit(o.cluster.AuditLog.Path, o.cluster.AuditLog.Keep(), log, slog.String("node", id.ID)); err != nil {
+		return err
 	}
+	defer func() { err = errors.Join(err, cfg.Audit.Close()) }()
 	cfg.Traces, err = tracing.FromEnv(ctx, tracing.Config{Endpoint: o.otlp, Service: "ecs-control", Node: id.ID, Zone: o.Zone, Release: version.String()})
 	if err != nil {
 		return err
@@ -182,11 +181,10 @@ func (o *options) config(ctx context.Context, log *slog.Logger, measured *teleme
 		DialAgent:       node.Dialer(o.node, pki.RoleAgent),
 		Peer:            pki.FromContext,
 		SnapshotEntries: uint64(o.snapshotEntries), SnapshotInterval: o.snapshotInterval,
-		Seal: o.box, Keys: o.keys, KeysRole: access.Role(o.role.Value), Limits: o.limits, Proxies: o.trusted, Registries: o.registries, Authority: o.authority, Guard: o.node, Log: log, Metrics: measured.Sink, MetricsHandler: measured.Handler(),
-		Now: daemon.Boottime, NotAfter: o.node.Expires, DrainFor: o.drain, FinalizeAfter: o.finalizeAfter, MaxFinished: o.maxFinished,
-		CompareInterval: o.compareInterval, WebhookGuard: o.webhookGuard, PauseWebhooks: o.webhookPause, E2B: o.e2b, Objects: o.objects, Fatal: func(err error) { fatal(log, err) },
+		Seal: o.box, Keys: o.keys, Settings: settings.Given(o.flags), Authority: o.authority, Guard: o.node, Log: log, Metrics: measured.Sink, MetricsHandler: measured.Handler(),
+		Now: daemon.Boottime, NotAfter: o.node.Expires, DrainFor: o.drain, Objects: o.objects, Fatal: func(err error) { fatal(log, err) },
 	}
-	if cfg.GivenKey = o.givenKey; o.givenKey == nil && (o.keys == nil || o.role.Value != string(access.Admin)) {
+	if cfg.GivenKey = o.givenKey; o.givenKey == nil && (o.keys == nil || o.cluster.HtpasswdRole.Value != string(access.Admin)) {
 		cfg.FirstKey = &auth.FirstKeyFile{Path: filepath.Join(o.DataDir, clusterfiles.FirstKey), Log: log} // without a file no operator could get the first key
 	}
 	if o.public != nil {

@@ -6,10 +6,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"ecs/control/settings"
 )
 
-func TestRunbookListsTheCommonSettings(t *testing.T) {
-	const page, heading = "ops/runbooks/keys-and-certificates.md", "Settings that all control nodes share"
+func TestTheManualListsTheSettingsOfTheCluster(t *testing.T) {
+	const page, heading = "docs/cluster-settings.md", "Which settings these are"
 	text, err := os.ReadFile("../../" + page)
 	if err != nil {
 		t.Fatal(err)
@@ -18,10 +20,13 @@ func TestRunbookListsTheCommonSettings(t *testing.T) {
 	table := regexp.MustCompile(`(?m)(^\|.*\n)+`).FindString(section)
 	var got []string
 	for _, name := range regexp.MustCompile("`(\\w+)`").FindAllStringSubmatch(table, -1) {
-		got = append(got, strings.ReplaceAll(name[1], "_", "-"))
+		got = append(got, name[1])
+		if program().Flags().Lookup(settings.FlagName(name[1])) == nil {
+			t.Errorf("there is no setting %s", name[1])
+		}
 	}
 	slices.Sort(got)
-	if want := slices.Sorted(slices.Values(commonSettings)); !slices.Equal(got, want) {
+	if want := settings.Names(); !slices.Equal(got, want) {
 		t.Errorf("%s, table in %q:\ngot  %v\nwant %v", page, heading, got, want)
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"ecs/cmd/ecsctl/run"
 	"ecs/cmd/ecsctl/statuspage"
 	"ecs/cmd/ecsctl/tasks"
+	"ecs/cmd/ecsctl/usage"
 )
 
 var ecsctl = cli.Program{
@@ -33,7 +34,7 @@ var ecsctl = cli.Program{
 		tasks.Command, tasks.PS, tasks.Logs, tasks.Inspect, tasks.Wait, tasks.Stop, tasks.Kill, tasks.Copy,
 	}},
 	{Title: "Operating a cluster", Commands: []cli.Command{
-		cluster.Command, nodes.Command, keys.Command, check.Doctor, check.Verify, check.Load, statuspage.Command, statuspage.SLA,
+		cluster.Command, nodes.Command, keys.Command, usage.Command, check.Doctor, check.Verify, check.Load, statuspage.Command, statuspage.SLA,
 	}},
 	{Title: "Setting up a cluster", Commands: []cli.Command{
 		dev.Command, dep.Command, cluster.Join, cluster.Leave, ca.Command, keys.Creds,

@@ -15,7 +15,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
 	"time"
 
 	"github.com/armon/go-metrics"
@@ -65,14 +64,15 @@ type Config struct {
 	Monitor   *objects.Monitor
 	Copier    *objects.Copier
 
-	// Limits are the limits for callers. The zero value is no limits.
-	Limits Limits
-	// Registries are those from which images may come.
-	Registries Registries
+	// Policy returns the settings that are in effect now. Nil: no limits, and DefaultE2B.
+	Policy   func() *Policy
+	Settings Settings
+	// CaughtUp reports whether the state has been up to date since the node started. Nil: it has.
+	CaughtUp func() bool
+	// Discard deletes the output of a finished task from the agent that has it. It may be nil.
+	Discard func(context.Context, *task.Task) error
 	// BackedUp is called when a snapshot was sent as a whole. It may be nil.
 	BackedUp func()
-	// Proxies are the addresses of proxies whose X-Forwarded-For header is trusted.
-	Proxies []netip.Prefix
 	// OutputBudget limits the memory for output in all answers that are being sent, in
 	// bytes. Default 64 MiB. Requests beyond it get status 503.
 	OutputBudget int64
@@ -81,14 +81,10 @@ type Config struct {
 	CapAdd []string
 	// V1Memory is the memory of an API v1 task, in bytes. Default 1 GiB.
 	V1Memory int64
-	// E2B describes the sandboxes that E2B's clients create. The zero value means DefaultE2B.
-	E2B E2B
 	// Traces exports spans. If nil, a caller's trace context is passed on unchanged.
 	Traces Traces
 	// Audit receives a record of every change and every refused request. It may be nil.
 	Audit *telemetry.Audit
-	// AuditArgv writes command lines to the audit stream in clear text instead of hashed.
-	AuditArgv bool
 	// Pages serves the dashboard. If it is nil, there is none.
 	Pages Pages
 	// Stats receives the metrics of the HTTP API. It may be nil.
@@ -120,11 +116,11 @@ func New(cfg Config) *Handler {
 	view := &stateView{Reader: cfg.Reader, explainer: cfg.Explainer, log: log}
 	output := stream.NewReader(view, cfg.Outputs)
 	attachments := stream.NewAttachments(view, output, cfg.Inputs, log)
-	callers, budget, pressure := limit.NewCallers(cfg.Limits), limit.NewBudget(cfg.OutputBudget), limit.NewBackpressure()
-	audit := &auditor{stream: cfg.Audit, argv: cfg.AuditArgv, mac: cfg.Sealer.MAC, refused: newRefusalSampler()}
+	callers, budget, pressure := limit.NewCallers(func() Limits { return cfg.Policy().Limits }), limit.NewBudget(cfg.OutputBudget), limit.NewBackpressure()
+	audit := &auditor{stream: cfg.Audit, policy: cfg.Policy, mac: cfg.Sealer.MAC, refused: newRefusalSampler()}
 	problems := &problemWriter{queue: cfg.Queue, log: log}
-	submit := &submitter{tasks: cfg.Tasks, queue: cfg.Queue, state: view, sealer: cfg.Sealer, registries: cfg.Registries, objects: cfg.Objects,
-		guard: cfg.Webhooks.Guard, callers: callers, pressure: pressure, audit: audit, newID: cfg.NewID, now: cfg.Now}
+	submit := &submitter{tasks: cfg.Tasks, queue: cfg.Queue, state: view, sealer: cfg.Sealer, policy: cfg.Policy, objects: cfg.Objects,
+		caughtUp: cfg.CaughtUp, callers: callers, pressure: pressure, audit: audit, newID: cfg.NewID, now: cfg.Now}
 	answers := &taskWriter{state: view, output: output, budget: budget, stats: stats{cfg.Stats}, stopping: attachments.Closing(), now: cfg.Now, log: log}
 	boxes := &sandboxes{state: view, tunnels: cfg.Tunnels, stopping: attachments.Closing(), limits: cmp.Or(cfg.callLimits, defaultCallLimits), log: log}
 	all := resources{
@@ -142,9 +138,12 @@ func New(cfg Config) *Handler {
 		overview:    &overviewHandler{cluster: cfg.Cluster, state: view, history: cfg.History, now: cfg.Now},
 		links:       &linkHandler{change: cfg.Change, keys: cfg.Auth, state: view, now: cfg.Now},
 		containers:  &containerHandler{agents: cfg.Agents, state: view},
-		images:      &imageHandler{images: cfg.Images, state: view, registries: cfg.Registries, log: log},
+		images:      &imageHandler{images: cfg.Images, state: view, policy: cfg.Policy, log: log},
 		cluster:     &clusterHandler{cluster: cfg.Cluster, state: view, backedUp: cfg.BackedUp, log: log},
-		keys:        &keyHandler{keys: cfg.Keys, state: view, allowedCaps: cfg.CapAdd, log: log},
+		settings:    &settingsHandler{settings: cfg.Settings, state: view},
+		usage:       &usageHandler{state: view, now: cfg.Now},
+		removal:     &removalHandler{state: view, change: cfg.Change, discard: cfg.Discard, log: log},
+		keys:        &keyHandler{change: cfg.Change, keys: cfg.Keys, state: view, allowedCaps: cfg.CapAdd, log: log},
 		tokens:      &tokenHandler{authority: cfg.Authority, state: view, log: log},
 		join:        &joinHandler{authority: cfg.Authority, state: view, guesses: limit.New(limit.MaxCallers), log: log},
 		revocations: &revocationHandler{authority: cfg.Authority, cluster: cfg.Cluster, state: view, log: log},
@@ -157,8 +156,8 @@ func New(cfg Config) *Handler {
 	active := &activeRequests{keys: cfg.Auth, log: log, all: make(map[*activeRequest]struct{})}
 	root := &middleware{next: router, gate: gate, active: active, discarder: newDiscarder(), problems: problems,
 		observer: &observer{log: log, refusals: newRefusalSampler(), audit: audit, stats: stats{cfg.Stats}, traces: cfg.Traces},
-		proxies:  cfg.Proxies, pressure: pressure, stopping: attachments.Closing(), now: cfg.Now, log: log}
-	root.e2b = e2b.New(&e2bCluster{settings: cmp.Or(cfg.E2B, DefaultE2B()), tasks: cfg.Tasks, state: view, submitter: submit, sandboxes: boxes,
+		policy:   cfg.Policy, pressure: pressure, stopping: attachments.Closing(), now: cfg.Now, log: log}
+	root.e2b = e2b.New(&e2bCluster{tasks: cfg.Tasks, state: view, submitter: submit, sandboxes: boxes,
 		sessions: gate.sessions, budget: budget, audit: audit, problems: problems, now: cfg.Now})
 	if cfg.Pages != nil {
 		root.pages = &pageHandler{render: cfg.Pages, router: router, gate: gate, sessions: gate.sessions, links: all.links, problems: problems}
@@ -170,6 +169,10 @@ func New(cfg Config) *Handler {
 func (cfg *Config) setDefaults() {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
+	}
+	if cfg.Policy == nil {
+		policy := &Policy{E2B: DefaultE2B()}
+		cfg.Policy = func() *Policy { return policy }
 	}
 	if cfg.History == nil {
 		cfg.History = history.New(cfg.Now)

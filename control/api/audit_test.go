@@ -47,7 +47,7 @@ func (r *records) all(t *testing.T, n int) []map[string]any {
 
 func auditedWorld(t *testing.T, argv bool) (*world, *records) {
 	var kept records
-	return newWorld(t, func(c *Config) { c.Audit, c.AuditArgv = telemetry.NewAudit(&kept), argv }), &kept
+	return newWorld(t, func(c *Config) { c.Audit, c.Policy().AuditArgv = telemetry.NewAudit(&kept), argv }), &kept
 }
 
 func TestAuditSaysWhoDidWhatWithWhichOutcome(t *testing.T) {

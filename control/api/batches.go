@@ -117,7 +117,7 @@ func (h *batchHandler) list(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	owner, err := listedOwner(r, q.Get("owner"), "batches")
+	whose, err := selectionOf(r, h.state.Snapshot(), q.Get("owner"), "batches")
 	if err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func (h *batchHandler) list(w http.ResponseWriter, r *http.Request) error {
 	}
 	page, size := api.BatchList{Batches: []api.Batch{}}, int64(0)
 	for _, b := range slices.Backward(slices.Collect(h.state.Snapshot().Batches())) {
-		if owner != allOwners && b.Template.Owner != owner || before != "" && b.ID() >= before {
+		if !whose.has(b.Template.Owner, b.Template.SubmittedBy) || before != "" && b.ID() >= before {
 			continue
 		}
 		if n := len(page.Batches); n == limit || size > maxPageBytes {

@@ -94,7 +94,7 @@ func newLaggingNode(t *testing.T, seed uint64, logVersion uint32) *laggingNode {
 	f.applyUpTo(len(f.log))
 	f.handler = newWorld(t, func(cfg *Config) {
 		cfg.Tasks, cfg.Reader, cfg.Auth, cfg.Log = f, f, auth.NewKeyring(nil, access.Run, keysOf{f}), slog.New(slog.DiscardHandler)
-		cfg.Registries = Registries{Allowed: clusterRegistries, Default: clusterRegistries[0]}
+		cfg.Policy().Registries = Registries{Allowed: clusterRegistries, Default: clusterRegistries[0]}
 	}).handler
 	return f
 }

@@ -22,7 +22,6 @@ const e2bUploadWithin = time.Hour
 
 // e2bCluster implements e2b.Cluster. A sandbox is an idle task, and its metadata are the task's labels.
 type e2bCluster struct {
-	settings  E2B
 	tasks     Tasks
 	state     *stateView
 	submitter *submitter
@@ -47,7 +46,7 @@ func (c *e2bCluster) describe(t *task.Task) e2b.Sandbox {
 	s := e2b.Sandbox{ID: string(t.ID), Template: t.Spec.Image, StartedAt: t.SubmittedAt, EndAt: t.Deadline(), Metadata: t.Spec.Labels,
 		CPUs: (t.Spec.Resources.MilliCPULimit + 999) / 1000, MemoryMB: t.Spec.Resources.Memory >> 20, DiskMB: t.Spec.Resources.Disk >> 20,
 		Internet: t.Spec.Network == task.NetworkEgress}
-	if s.Template == c.settings.Image {
+	if s.Template == c.submitter.policy().E2B.Image {
 		s.Template = e2b.BaseTemplate
 	}
 	return s

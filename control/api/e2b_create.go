@@ -102,7 +102,10 @@ func (c *e2bCluster) Create(w http.ResponseWriter, r *http.Request, spec e2b.Spe
 	if err := c.submitter.refuseEarly(w, r); err != nil {
 		return e2b.Sandbox{}, err
 	}
-	req, err := c.settings.request(spec)
+	if err := c.submitter.awaitPolicy(r.Context()); err != nil {
+		return e2b.Sandbox{}, err
+	}
+	req, err := c.submitter.policy().E2B.request(spec)
 	if err != nil {
 		return e2b.Sandbox{}, err
 	}

@@ -13,6 +13,7 @@ import (
 
 // filter selects the tasks for a list.
 type filter struct {
+	whose  selection
 	states map[task.State]bool // empty: any
 	labels []label             // all of them must match
 	failed *bool               // nil: either
@@ -71,7 +72,8 @@ func filterOf(q url.Values, sn *state.Snapshot) (filter, error) {
 
 func (f *filter) matches(t *task.Task) bool {
 	switch {
-	case len(f.states) > 0 && !f.states[t.State],
+	case !f.whose.has(t.Owner, t.SubmittedBy),
+		len(f.states) > 0 && !f.states[t.State],
 		f.failed != nil && *f.failed != t.Failed(),
 		f.image != "" && !f.matchesImage(t.Spec.Image),
 		f.nodes != nil && !slices.ContainsFunc(t.Attempts, f.matchesNode),

@@ -51,7 +51,7 @@ func goodCaller(t *testing.T, url string, count int) []time.Duration {
 // goodWorld returns a world with one key in the replicated state.
 func goodWorld(t *testing.T) *world {
 	ring := auth.NewKeyring(nil, access.Run, (&keysOnly{access.Key{ID: "good", Role: access.Run, Hash: auth.HashSecret("right")}}).record(t))
-	return newWorld(t, func(c *Config) { c.Auth, c.Limits = ring, Limits{KeyRate: 1_000_000, AddressRate: 1_000_000} })
+	return newWorld(t, func(c *Config) { c.Auth, c.Policy().Limits = ring, Limits{KeyRate: 1_000_000, AddressRate: 1_000_000} })
 }
 
 // halfOpen opens connections that start a request without ending it. It then sends one
@@ -104,7 +104,7 @@ func TestHalfOpenConnectionsDoNotBlockOthers(t *testing.T) {
 // clients could use up the file descriptors with one request for each connection. The
 // same applies to requests that exceed the limits of their key.
 func TestOnlyAcceptedRequestsAuthenticateAConnection(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.Limits = Limits{KeyConcurrency: 1} })
+	w := newWorld(t, func(c *Config) { c.Policy().Limits = Limits{KeyConcurrency: 1} })
 	id := w.submitted(hello)
 	addr := w.url[len("http://"):]
 	dial := func(path, authorization string, want int) net.Conn {

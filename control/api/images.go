@@ -46,10 +46,10 @@ type ImageCount struct {
 
 // imageHandler serves /v2/images.
 type imageHandler struct {
-	images     ImageStore
-	state      *stateView
-	registries Registries
-	log        *slog.Logger
+	images ImageStore
+	state  *stateView
+	policy func() *Policy
+	log    *slog.Logger
 }
 
 // list serves GET /v2/images.
@@ -100,7 +100,7 @@ func (h *imageHandler) warm(w http.ResponseWriter, r *http.Request) error {
 		if err := h.state.sync(r.Context()); err != nil { // the ceilings may have been lowered a moment ago
 			return err
 		}
-		if err := permitImage(h.registries, h.state.Snapshot().CeilingsOf(prewarm.Owner), prewarm.Owner, prewarm.Spec.Image); err != nil {
+		if err := permitImage(h.policy().Registries, h.state.Snapshot().CeilingsOf(prewarm.Owner), prewarm.Owner, prewarm.Spec.Image); err != nil {
 			return err
 		}
 	}

@@ -8,24 +8,25 @@ import (
 	"net/http"
 
 	"ecs/control/api/codec"
+	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
-// Keys creates and revokes API keys. Errors that a caller can act on are *task.Error.
+// Keys creates and changes API keys. Errors that a caller can act on are *task.Error.
 // Once a method has returned without an error, Reader includes the change.
 type Keys interface {
 	// PutKey creates a key with a random secret, of which only a hash is stored.
 	PutKey(ctx context.Context, k access.Key, secret string) error
 	// UpdateKey changes the named fields of the key with the ID of k to those of k.
 	UpdateKey(ctx context.Context, k access.Key, fields []string) error
-	RevokeKey(ctx context.Context, id, by string) error
 }
 
 // keyHandler serves /v2/keys.
 type keyHandler struct {
 	keys        Keys
+	change      Change
 	state       *stateView
 	allowedCaps []string // the capabilities that tasks may request
 	log         *slog.Logger
@@ -98,7 +99,18 @@ func (h *keyHandler) update(w http.ResponseWriter, r *http.Request) error {
 // revoke serves DELETE /v2/keys/{id}.
 func (h *keyHandler) revoke(w http.ResponseWriter, r *http.Request) error {
 	id, by := r.PathValue("id"), exchangeOf(r).principal.Key
-	if err := h.keys.RevokeKey(r.Context(), id, by); err != nil {
+	stop, err := boolOf(r.URL.Query(), "stop")
+	if err != nil {
+		return err
+	}
+	var stopped *api.StoppedWork
+	if stop {
+		if stopped, err = h.workToStop(r.Context(), id); err != nil {
+			return err
+		}
+		exchangeOf(r).auditAttrs = []slog.Attr{slog.Any("stopped", stopped)}
+	}
+	if err := h.change(r.Context(), state.RevokeKey{ID: id, By: by, Stop: stop}, "revoke key "+id); err != nil {
 		if errors.Is(err, &task.Error{Code: task.CodeNotFound}) {
 			return refusal(api.CodeNotFound, "there is no such key; to revoke a key of an htpasswd file, delete its line on every control node")
 		}
@@ -108,6 +120,21 @@ func (h *keyHandler) revoke(w http.ResponseWriter, r *http.Request) error {
 	if k == nil { // the oldest revoked keys are deleted
 		return refusal(api.CodeNotFound, "there is no such key")
 	}
-	h.log.InfoContext(r.Context(), "key revoked", "key", id, "by", by)
-	return writeJSON(w, http.StatusOK, codec.RenderKey(k))
+	h.log.InfoContext(r.Context(), "key revoked", "key", id, "by", by, "stop", stop)
+	answer := codec.RenderKey(k)
+	answer.Stopped = stopped
+	return writeJSON(w, http.StatusOK, answer)
+}
+
+// workToStop counts the unfinished work of a key, or returns why the cluster can't stop it.
+func (h *keyHandler) workToStop(ctx context.Context, id string) (*api.StoppedWork, error) {
+	if err := h.state.sync(ctx); err != nil {
+		return nil, err
+	}
+	sn := h.state.Snapshot()
+	if sn.LogVersion() < state.LogVersionStopKey {
+		return nil, state.ErrLogVersionPending("the key is still valid, so revoke it without stopping its work; stopping that")
+	}
+	work := sn.WorkOf(id)
+	return &api.StoppedWork{Tasks: work.Tasks, Batches: work.Batches, Webhooks: work.Deliveries}, nil
 }

@@ -43,7 +43,13 @@ func (k *keysOnly) record(tb testing.TB) auth.Record {
 	return fixedState{store}
 }
 
-func limited(l Limits) func(*Config) { return func(c *Config) { c.Limits = l } }
+// policyWith returns a Config.Policy whose result a test may change.
+func policyWith(l Limits) func() *Policy {
+	p := &Policy{Limits: l, E2B: DefaultE2B()}
+	return func() *Policy { return p }
+}
+
+func limited(l Limits) func(*Config) { return func(c *Config) { c.Policy().Limits = l } }
 
 // excess checks that an answer names a limit, and returns the seconds in Retry-After.
 func (w *world) excess(a answer, code api.Code, limit string) int {
@@ -203,7 +209,7 @@ func TestAKeysOwnLimitsComeFirst(t *testing.T) {
 // wrong secrets.
 func BenchmarkRefusedGuess(b *testing.B) {
 	h := New(Config{Auth: auth.NewKeyring(nil, access.Run, (&keysOnly{access.Key{ID: "good", Role: access.Run, Hash: auth.HashSecret("right")}}).record(b)),
-		Sealer: benchSealer{}, Log: telemetry.NewLogger(io.Discard, slog.LevelInfo), Limits: limit.DefaultLimits()})
+		Sealer: benchSealer{}, Log: telemetry.NewLogger(io.Discard, slog.LevelInfo), Policy: policyWith(limit.DefaultLimits())})
 	b.ReportAllocs()
 	for b.Loop() {
 		r := httptest.NewRequest(http.MethodPost, "/v2/tasks", strings.NewReader("{}"))

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"net/netip"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -70,7 +69,7 @@ type middleware struct {
 	discarder *discarder
 	problems  *problemWriter
 	observer  *observer
-	proxies   []netip.Prefix
+	policy    func() *Policy
 	pressure  *limit.Backpressure
 	stopping  <-chan struct{} // closed when the node shuts down
 	now       func() time.Time
@@ -86,7 +85,7 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx := context.WithValue(telemetry.WithCID(r.Context(), cid), exchangeKey{}, x)
 	r = r.WithContext(ctx)
-	x.secure = limit.ResolveClient(r, m.proxies) || r.TLS != nil
+	x.secure = limit.ResolveClient(r, m.policy().Proxies) || r.TLS != nil
 	rec := &recorder{ResponseWriter: w, control: http.NewResponseController(w), exchange: x, streams: r.ProtoMajor > 1}
 	rec.setDeadline() // replace the deadline that an earlier request on this connection set
 	rec.clearDeadline()

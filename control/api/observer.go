@@ -169,7 +169,7 @@ func (s *refusalSampler) allow(key string) (leftOut int64, ok bool) {
 // auditor writes audit records of requests and their results.
 type auditor struct {
 	stream *telemetry.Audit // nil: no audit
-	argv   bool             // write command lines in clear text
+	policy func() *Policy
 	mac    func([]byte) []byte
 
 	refused *refusalSampler
@@ -178,7 +178,7 @@ type auditor struct {
 // started records that a request had an effect before its answer is complete. The answer
 // may take long or fail. Another record has the result.
 func (a *auditor) started(r *http.Request, x *exchange) {
-	if a.stream == nil {
+	if !a.stream.On() {
 		return
 	}
 	a.note(r, x, "begun", a.requestAttrs(r, x))
@@ -198,7 +198,7 @@ func (x *exchange) keystroke() bool {
 
 // request records changes, auditedReads and refused requests. Other reads and keystrokes are only in the log.
 func (a *auditor) request(r *http.Request, x *exchange, took time.Duration) {
-	if a.stream == nil {
+	if !a.stream.On() {
 		return
 	}
 	read := (r.Method == http.MethodGet || r.Method == http.MethodHead) && !auditedReads[x.route]
@@ -249,7 +249,7 @@ func (a *auditor) flush(ctx context.Context) {
 // AuditArgv is set, the record has a hash of it, made with the cluster's key: equal
 // command lines have equal hashes, and nobody without the key can test guesses.
 func (a *auditor) taskAttrs(s *task.Spec) []slog.Attr {
-	if a.stream == nil {
+	if !a.stream.On() {
 		return nil
 	}
 	attrs := []slog.Attr{slog.String("image", s.Image), slog.String("network", string(s.Network)), slog.String("user", s.User)}
@@ -265,7 +265,7 @@ func (a *auditor) taskAttrs(s *task.Spec) []slog.Attr {
 	if len(s.CapAdd) > 0 {
 		attrs = append(attrs, slog.Any("cap_add", s.CapAdd))
 	}
-	if a.argv {
+	if a.policy().AuditArgv {
 		return append(attrs, slog.Any("entrypoint", s.Entrypoint), slog.Any("argv", s.Command))
 	}
 	return append(attrs, a.argvHash(s.Entrypoint, s.Command))
@@ -273,11 +273,11 @@ func (a *auditor) taskAttrs(s *task.Spec) []slog.Attr {
 
 // commandAttrs is like taskAttrs for a command in a running task.
 func (a *auditor) commandAttrs(c sandbox.Command) []slog.Attr {
-	if a.stream == nil {
+	if !a.stream.On() {
 		return nil
 	}
 	attrs := []slog.Attr{slog.String("command", c.Name), slog.String("user", c.User)}
-	if a.argv {
+	if a.policy().AuditArgv {
 		return append(attrs, slog.Any("argv", c.Argv))
 	}
 	return append(attrs, a.argvHash(nil, c.Argv))

@@ -333,7 +333,7 @@ func TestListIsPagedAndKeepsItsFilter(t *testing.T) {
 }
 
 func TestLimitsOfAKeyCountForItsPages(t *testing.T) {
-	w := newWorld(t, withPages, func(c *Config) { c.Limits = Limits{KeyRate: 1, AddressRate: 1, AddressConcurrency: 1} })
+	w := newWorld(t, withPages, func(c *Config) { c.Policy().Limits = Limits{KeyRate: 1, AddressRate: 1, AddressConcurrency: 1} })
 	b := w.signedIn(alice)
 	w.shows(b.get("/ui/tasks"), http.StatusOK)
 	a := b.get("/ui/tasks")
@@ -368,7 +368,7 @@ func TestAssetsNeedNoSessionAndAreCached(t *testing.T) {
 // Behind a proxy that terminates TLS, the session cookie is as strict as with TLS on this
 // node.
 func TestSessionBehindAProxyIsSecure(t *testing.T) {
-	w := newWorld(t, withPages, func(c *Config) { c.Proxies, _ = limit.ParseProxies([]string{"127.0.0.1"}) })
+	w := newWorld(t, withPages, func(c *Config) { c.Policy().Proxies, _ = limit.ParseProxies([]string{"127.0.0.1"}) })
 	b := w.browser()
 	a := b.do(http.MethodPost, "/ui/sign-in", "key="+alice+"&secret=a-secret", "X-Forwarded-For", "192.0.2.1", "X-Forwarded-Proto", "https")
 	if cookie := a.header.Get("Set-Cookie"); a.status != http.StatusSeeOther || !strings.HasPrefix(cookie, cookieSecure+"=") || !strings.Contains(cookie, "Secure") {

@@ -13,7 +13,7 @@ import (
 // Behind a proxy, limits and guesses are counted for each client. A join token must not
 // be sent unencrypted, even if the proxy is on this machine.
 func TestCallersBehindAProxyAreToldApart(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.Proxies, _ = limit.ParseProxies([]string{"127.0.0.1"}) }, limited(Limits{AddressRate: 1}))
+	w := newWorld(t, func(c *Config) { c.Policy().Proxies, _ = limit.ParseProxies([]string{"127.0.0.1"}) }, limited(Limits{AddressRate: 1}))
 	ask := func(from string) int {
 		return w.do(http.MethodGet, "/v2/tasks", "", "X-Forwarded-For", from, "Authorization", "").status
 	}

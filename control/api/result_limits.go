@@ -15,10 +15,10 @@ import (
 // maxResultOf returns how many bytes a task may keep of each stream, and of its files, if its owner
 // has the ceilings c. Both arguments may be nil.
 func maxResultOf(store *objects.Store, c *access.Ceilings) int64 {
-	if c == nil || c.Result == 0 {
+	if c == nil || c.LargestResult() == 0 {
 		return store.MaxResult()
 	}
-	return min(store.MaxResult(), c.Result)
+	return min(store.MaxResult(), c.LargestResult())
 }
 
 // storeIsPending reports whether this node has an object store that it can't use with the log

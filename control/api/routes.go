@@ -40,6 +40,9 @@ type resources struct {
 	containers  *containerHandler
 	images      *imageHandler
 	cluster     *clusterHandler
+	settings    *settingsHandler
+	usage       *usageHandler
+	removal     *removalHandler
 	keys        *keyHandler
 	tokens      *tokenHandler
 	join        *joinHandler
@@ -62,6 +65,7 @@ func (h resources) routes() []route {
 		{post, "/v2/tasks", h.tasks.submit, false},
 		{get, "/v2/tasks", h.tasks.list, false},
 		{get, "/v2/tasks/:id", h.tasks.get, false},
+		{del, "/v2/tasks/:id", noBody(noQuery(h.removal.remove)), false},
 		{post, "/v2/tasks/:id/cancel", h.tasks.cancel, false},
 		{post, "/v2/tasks/:id/deadline", noQuery(h.tasks.moveDeadline), false},
 		{get, "/v2/tasks/:id/output", h.output.raw, false},
@@ -95,6 +99,7 @@ func (h resources) routes() []route {
 		{post, "/v2/batches/:id/retry", noBody(noQuery(h.batches.retry)), false},
 
 		{get, "/v2/overview", h.overview.get, false},
+		{get, "/v2/usage", h.usage.get, false},
 		{post, "/v2/dashboard/links", noBody(noQuery(h.links.create)), false},
 
 		{get, "/v2/nodes", noQuery(h.nodes.list), false},
@@ -110,6 +115,8 @@ func (h resources) routes() []route {
 		{get, "/v2/cluster", noQuery(h.cluster.get), false},
 		{post, "/v2/cluster/snapshot", noBody(noQuery(h.cluster.snapshot)), false},
 		{post, "/v2/cluster/gossip-key", noBody(noQuery(h.cluster.rotateGossipKey)), false},
+		{get, "/v2/cluster/settings", noQuery(h.settings.get), false},
+		{http.MethodPatch, "/v2/cluster/settings", noQuery(h.settings.change), false},
 		{get, "/v2/cluster/upgrade", noQuery(h.cluster.upgrade), false},
 		{post, "/v2/cluster/upgrade", noBody(noQuery(h.cluster.finalizeUpgrade)), false},
 
@@ -149,7 +156,7 @@ func roleFor(rt route) access.Role {
 	}
 	switch {
 	case under("/v2/tasks"), under("/v2/batches"), under("/v1.0"), under("/v1.1"), under("/v2/logs"), under("/v2/webhooks"),
-		under("/v2/overview"), under("/v2/dashboard"), rt.path == "/v2/store":
+		under("/v2/overview"), under("/v2/usage"), under("/v2/dashboard"), rt.path == "/v2/store":
 		return access.Run
 	case under("/v2/nodes") && !strings.HasSuffix(rt.path, "/leave"), under("/v2/containers"), under("/v2/images"), under("/metrics"),
 		under("/v2/store"), under("/v2/cluster") && read:

@@ -14,7 +14,6 @@ import (
 const (
 	readHeaderTimeout = 5 * time.Second
 	readTimeout       = 30 * time.Second // for a whole request; handlers that wait remove the deadline after they have read it
-	idleTimeout       = 60 * time.Second
 	maxHeaderBytes    = 16 << 10
 	maxStreams        = 100 // of one HTTP/2 connection
 )
@@ -32,12 +31,12 @@ const (
 	authenticateWithin = time.Second
 )
 
-// ProxiedIdleTimeout is the IdleTimeout of a server behind trusted proxies. A proxy must
+// idleTimeout is how long a connection without a request stays open. A proxy must
 // close an idle connection first: if the server does, a request may already be on its way,
 // and the caller gets 502. Google's application load balancers keep connections for 600 s
 // and ask for more than that (https://cloud.google.com/load-balancing/docs/https, "Timeouts
 // and retries").
-const ProxiedIdleTimeout = 620 * time.Second
+const idleTimeout = 620 * time.Second
 
 // NewServer returns a server that limits slow and idle clients. It has no write timeout,
 // because that would end long polls. Instead, each write has a deadline.

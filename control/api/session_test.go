@@ -28,7 +28,7 @@ func TestTheSessionIsSentToTheDashboardOnly(t *testing.T) {
 
 // A browser may still have a cookie for all paths from an earlier version.
 func TestAnEarlierCookieCountsUntilSigningInOrOut(t *testing.T) {
-	w := newWorld(t, withPages, func(c *Config) { c.Proxies, _ = limit.ParseProxies([]string{"127.0.0.1"}) })
+	w := newWorld(t, withPages, func(c *Config) { c.Policy().Proxies, _ = limit.ParseProxies([]string{"127.0.0.1"}) })
 	token := w.signedIn(olga).cookiesFor(PagesPath)[0].Value
 	for _, tt := range []struct{ scheme, earlier, name string }{
 		{"http", "ecs_session", "ecs_session"},

@@ -17,7 +17,6 @@ import (
 	"ecs/control/api/limit"
 	"ecs/control/objects"
 	"ecs/control/state"
-	"ecs/control/webhook/target"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
@@ -58,18 +57,18 @@ type Sealer interface {
 
 // submitter turns a parsed request into a committed task, for all versions of the API.
 type submitter struct {
-	tasks      Tasks
-	queue      Queue // may be nil
-	state      *stateView
-	sealer     Sealer
-	registries Registries
-	objects    *objects.Store // may be nil
-	guard      target.Guard
-	callers    *limit.Callers
-	pressure   *limit.Backpressure
-	audit      *auditor
-	newID      func() task.ID
-	now        func() time.Time
+	tasks    Tasks
+	queue    Queue // may be nil
+	state    *stateView
+	sealer   Sealer
+	policy   func() *Policy
+	objects  *objects.Store // may be nil
+	caughtUp func() bool    // may be nil
+	callers  *limit.Callers
+	pressure *limit.Backpressure
+	audit    *auditor
+	newID    func() task.ID
+	now      func() time.Time
 }
 
 // refuseEarly refuses a new task if the cluster can't accept it. It comes before everything else
@@ -132,12 +131,24 @@ func (s *submitter) accept(r *http.Request, req codec.Request, waiting bool) (*t
 	return committed, own, nil
 }
 
+// awaitPolicy waits until a node that has just started knows the current settings. With older ones it
+// might allow an image, or choose an isolation, that the cluster no longer does.
+func (s *submitter) awaitPolicy(ctx context.Context) error {
+	if s.caughtUp == nil || s.caughtUp() {
+		return nil
+	}
+	return s.state.sync(ctx)
+}
+
 // newTask returns a task with a new ID that belongs to the caller. It has its webhook, but no spec yet.
 func (s *submitter) newTask(r *http.Request, req codec.Request) (task.Task, error) {
+	if err := s.awaitPolicy(r.Context()); err != nil {
+		return task.Task{}, err
+	}
 	key, err := keyOf(r)
 	x := exchangeOf(r)
 	t := task.Task{ID: s.newID(), CID: telemetry.CID(r.Context()), Trace: x.trace.parent, Owner: x.owner, Key: key,
-		API: req.API, Repository: s.registries.RepositoryOf(req.Spec.Image)}
+		API: req.API, Repository: s.policy().Registries.RepositoryOf(req.Spec.Image)}
 	if x.principal.Key != x.owner {
 		t.SubmittedBy = x.principal.Key
 	}
@@ -170,7 +181,7 @@ func (s *submitter) admit(r *http.Request, t *task.Task, ceilings *access.Ceilin
 	if err := fitResults(&t.Spec, s.objects, ceilings); err != nil {
 		return err
 	}
-	return permit(s.registries, ceilings, t)
+	return permit(s.policy().Registries, ceilings, t)
 }
 
 // propose specifies t and submits it. Its results are those of accept.
@@ -274,7 +285,7 @@ func fitDefaults(s *task.Spec, version task.API, c *access.Ceilings) {
 func permit(cluster Registries, c *access.Ceilings, t *task.Task) error {
 	var faults []task.Fault
 	if !access.InRegistries(cluster.Allowed, t.Repository) {
-		text := fmt.Sprintf("%s is not allowed in this cluster, only images of %s (whoever operates the control nodes can change this with their setting registries)",
+		text := fmt.Sprintf("%s is not allowed in this cluster, only images of %s (an admin can change this with the cluster's setting registries)",
 			t.Repository, strings.Join(cluster.Allowed, ", "))
 		faults = append(faults, task.Fault{Pointer: "/image", Detail: text})
 	}
@@ -328,10 +339,14 @@ func ceilingFault(ceiling string, c *access.Ceilings, t *task.Task) task.Fault {
 	case access.FieldMemory:
 		return fault("/resources/memory", "max-memory", "all tasks of %s together may have %s of memory, and this one alone asks for %s", who, api.Size(c.Memory), api.Size(s.Resources.Memory))
 	case access.FieldResult:
-		if s.MaxOutput > c.Result {
-			return fault("/max_output", "max-result", "a task of %s may keep at most %s of each output stream, not %s", who, api.Size(c.Result), api.Size(s.MaxOutput))
+		most, flag := c.LargestResult(), "max-result"
+		if most != c.Result {
+			flag = "max-stored"
 		}
-		return fault("/max_outputs", "max-result", "a task of %s may keep at most %s of files, not %s", who, api.Size(c.Result), api.Size(s.OutputsLimit()))
+		if s.MaxOutput > most {
+			return fault("/max_output", flag, "a task of %s may keep at most %s of each output stream, not %s", who, api.Size(most), api.Size(s.MaxOutput))
+		}
+		return fault("/max_outputs", flag, "a task of %s may keep at most %s of files, not %s", who, api.Size(most), api.Size(s.OutputsLimit()))
 	case access.FieldNetworks:
 		if slices.Contains(c.Networks, string(s.Network)) {
 			return fault("/webhook", "networks", "%s may not use webhooks, because it may not use the network %s", who, task.NetworkEgress)

@@ -72,7 +72,7 @@ func benchmarkSubmit(b *testing.B, queue Queue, want string) {
 	backend := instant{state.NewStore(state.Limits{})}
 	s := NewServer(New(Config{Tasks: backend, Reader: backend, Queue: queue, Sealer: seals{}, Log: log, Stats: stats, NewID: func() task.ID { return "01kcsqymwz3x9a7v0e2r5t8b4c" },
 		Auth:   auth.NewKeyring(nil, access.Run, (&keysOnly{access.Key{ID: "good", Role: access.Run, Hash: auth.HashSecret("right")}}).record(b)),
-		Limits: Limits{KeyRate: 1_000_000, AddressRate: 1_000_000, KeyConcurrency: 1000, AddressConcurrency: 1000}}))
+		Policy: policyWith(Limits{KeyRate: 1_000_000, AddressRate: 1_000_000, KeyConcurrency: 1000, AddressConcurrency: 1000})}))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)

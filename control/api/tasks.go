@@ -10,9 +10,7 @@ import (
 	"time"
 
 	"ecs/control/api/codec"
-	"ecs/control/history"
 	"ecs/control/state"
-	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -152,14 +150,13 @@ func (h *taskHandler) list(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	tasks, err := h.tasksOf(r, q.Get("owner"), f)
-	if err != nil {
+	if f.whose, err = selectionOf(r, h.state.Snapshot(), q.Get("owner"), "tasks"); err != nil {
 		return err
 	}
 	page := api.TaskList{Tasks: make([]api.Task, 0, min(f.limit, api.DefaultList))}
 	examined, passed, last := 0, 0, uint64(0)
 	read, size := int64(0), int64(0)
-	for t := range tasks {
+	for t := range h.tasksOf(f) {
 		if len(page.Tasks) == f.limit || examined == maxScanned || read > maxReadBytes || size > maxPageBytes {
 			page.Next = strconv.FormatUint(last, 36)
 			break
@@ -180,46 +177,30 @@ func (h *taskHandler) list(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, page)
 }
 
-// allOwners selects the tasks of all keys.
-const allOwners = history.AllOwners
-
-// listedOwner returns whose tasks or batches a list shows, given the parameter ?owner.
-func listedOwner(r *http.Request, owner, what string) (string, error) {
-	own := exchangeOf(r).owner
-	if owner != "" && owner != own && !isOperator(r) {
-		return "", refusal(api.CodeForbidden, fmt.Sprintf("listing the %s of other keys needs the role %s", what, access.Operate))
-	}
-	return cmp.Or(owner, own), nil
-}
-
-// tasksOf returns the tasks of an owner, newest first. The owner "" is the caller. If
-// that is cheap, it leaves out tasks that the filter excludes.
-func (h *taskHandler) tasksOf(r *http.Request, owner string, f filter) (iter.Seq[*task.Task], error) {
-	owner, err := listedOwner(r, owner, "tasks")
-	if err != nil {
-		return nil, err
-	}
-	sn := h.state.Snapshot()
+// tasksOf returns the tasks of the filter's owner, newest first. If that is cheap, it leaves out
+// tasks that the filter excludes.
+func (h *taskHandler) tasksOf(f filter) iter.Seq[*task.Task] {
+	sn, owner := h.state.Snapshot(), f.whose.owner
 	n := sn.Counts()
 	few := n.Pending+n.BackingOff+n.Live <= maxScanned // of all owners
 	switch {
 	case len(f.states) == 0 || f.states[task.Finished]:
 	case !f.states[task.Pending] && n.Live <= maxLive:
-		return newestFirst(sn.Live(), owner, f), nil
+		return newestFirst(sn.Live(), f)
 	case few:
-		return newestFirst(sn.Unfinished(), owner, f), nil
+		return newestFirst(sn.Unfinished(), f)
 	}
 	if owner == allOwners {
-		return sn.Newest(f.before, f.traits()...), nil
+		return sn.Newest(f.before, f.traits()...)
 	}
-	return sn.NewestOf(owner, f.before, f.traits()...), nil
+	return sn.NewestOf(owner, f.before, f.traits()...)
 }
 
-// newestFirst returns an owner's tasks among the given ones that match the filter, newest first.
-func newestFirst(tasks iter.Seq[*task.Task], owner string, f filter) iter.Seq[*task.Task] {
+// newestFirst returns those of the given tasks that match the filter, newest first.
+func newestFirst(tasks iter.Seq[*task.Task], f filter) iter.Seq[*task.Task] {
 	var found []*task.Task
 	for t := range tasks {
-		if (owner == allOwners || t.Owner == owner) && (f.before == 0 || t.Seq < f.before) && f.matches(t) {
+		if (f.before == 0 || t.Seq < f.before) && f.matches(t) {
 			found = append(found, t)
 		}
 	}

@@ -1,8 +1,8 @@
 package api
 
 import (
-	"cmp"
 	"context"
+	"iter"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -24,7 +24,6 @@ const removedAtOnce = 1000
 
 // Webhooks is what the API needs for webhooks.
 type Webhooks struct {
-	Guard target.Guard
 	// Tries returns the failed calls of the webhooks of these tasks and batches, as far as they are known.
 	Tries func(ctx context.Context, ids []string) map[string]*ecsv1.DeliveryTries
 }
@@ -34,7 +33,7 @@ func (s *submitter) sealWebhook(to *target.Target, owner string) ([]byte, error)
 	if to == nil {
 		return nil, nil
 	}
-	if err := s.guard.CheckURL(to.URL); err != nil {
+	if err := s.policy().WebhookGuard.CheckURL(to.URL); err != nil {
 		return nil, &task.Error{Code: task.CodeInvalidTask, Message: "the webhook can't be called", Faults: []task.Fault{{Pointer: "/webhook/url", Detail: err.Error()}}}
 	}
 	return to.Seal(s.sealer.Seal, owner)
@@ -62,15 +61,11 @@ func (h *webhookHandler) list(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	owner, err := listedOwner(r, q.Get("owner"), "webhooks")
+	whose, err := selectionOf(r, h.state.Snapshot(), q.Get("owner"), "webhooks")
 	if err != nil {
 		return err
 	}
-	sn := h.state.Snapshot()
-	waiting, count := sn.DeliveriesOf(owner, from), sn.DeliveryCountOf(owner)
-	if owner == allOwners {
-		waiting, count = sn.Deliveries(from), sn.DeliveryCount()
-	}
+	waiting, count := deliveriesOf(h.state.Snapshot(), whose, from)
 	page := api.WebhookList{Deliveries: []api.WebhookDelivery{}, Waiting: count}
 	var ids []string
 	for d := range waiting {
@@ -91,6 +86,20 @@ func (h *webhookHandler) list(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, page)
 }
 
+// deliveriesOf returns the selected deliveries from a position on, and how many are selected in all.
+func deliveriesOf(sn *state.Snapshot, whose selection, from state.DeliveryID) (iter.Seq[*state.Delivery], int) {
+	switch {
+	case whose.owner == allOwners:
+		return sn.Deliveries(from), sn.DeliveryCount()
+	case whose.key == "":
+		return sn.DeliveriesOf(whose.owner, from), sn.DeliveryCountOf(whose.owner)
+	}
+	ofKey := func(from state.DeliveryID) []*state.Delivery {
+		return slices.DeleteFunc(slices.Collect(sn.DeliveriesOf(whose.owner, from)), func(d *state.Delivery) bool { return d.SubmittedBy != whose.key })
+	}
+	return slices.Values(ofKey(from)), len(ofKey(state.DeliveryID{}))
+}
+
 // remove serves DELETE /v2/webhooks. It removes the deliveries that list shows on all of its pages.
 func (h *webhookHandler) remove(w http.ResponseWriter, r *http.Request) error {
 	q, err := query(r, []string{"owner"})
@@ -98,23 +107,19 @@ func (h *webhookHandler) remove(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	x := exchangeOf(r)
-	owner := cmp.Or(q.Get("owner"), x.owner)
-	if owner != x.owner && !isOperator(r) {
+	whose, err := selectionOf(r, h.state.Snapshot(), q.Get("owner"), "webhooks")
+	if err != nil {
 		return refusal(api.CodeForbidden, "removing the webhooks of other keys needs the role "+string(access.Operate))
 	}
 	if err := h.state.sync(r.Context()); err != nil {
 		return err
 	}
-	sn := h.state.Snapshot()
-	waiting := sn.DeliveriesOf(owner, state.DeliveryID{})
-	if owner == allOwners {
-		waiting = sn.Deliveries(state.DeliveryID{})
-	}
+	waiting, _ := deliveriesOf(h.state.Snapshot(), whose, state.DeliveryID{})
 	var ids []state.DeliveryID
 	for d := range waiting {
 		ids = append(ids, d.DeliveryID)
 	}
-	x.auditAttrs = append(x.auditAttrs, slog.String("owner", owner), slog.Int("deliveries", len(ids)))
+	x.auditAttrs = append(x.auditAttrs, slog.String("owner", whose.owner), slog.Int("deliveries", len(ids)))
 	for some := range slices.Chunk(ids, removedAtOnce) {
 		if err := h.change(r.Context(), state.RemoveDeliveries{IDs: some}, "remove waiting webhooks"); err != nil {
 			return err

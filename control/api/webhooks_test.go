@@ -23,7 +23,9 @@ func webhookTo(url string) string {
 }
 
 func TestWebhooksThatMayNotBeCalledAreRefusedAtOnce(t *testing.T) {
-	w, key := keyWorld(t, func(cfg *Config) { cfg.Webhooks.Guard.Allowed = []netip.Prefix{netip.MustParsePrefix("127.0.0.2/32")} })
+	w, key := keyWorld(t, func(cfg *Config) {
+		cfg.Policy().WebhookGuard.Allowed = []netip.Prefix{netip.MustParsePrefix("127.0.0.2/32")}
+	})
 	ann := key(access.Key{ID: "ann"})
 	submit := func(url string) answer { return w.do(http.MethodPost, "/v2/tasks", v2(webhookTo(url)), ann...) }
 	for _, url := range []string{"http://127.0.0.1/token", "http://localhost/token", "https://[::1]/token"} {

@@ -130,7 +130,7 @@ func newWorldOn(t *testing.T, server func(*http.Server), changes ...func(*Config
 		Log:     slog.New(slog.NewTextHandler(t.Output(), nil)), NewID: w.newID, Version: "1.2.3", Stats: telemetry.Discard()}
 	cfg.Batches, cfg.Change = w.newBatches(cfg.Log), w.Change
 	w.history = history.New(time.Now)
-	cfg.History = w.history
+	cfg.History, cfg.Policy = w.history, policyWith(Limits{})
 	for _, change := range changes {
 		change(&cfg)
 	}
@@ -200,10 +200,6 @@ func (w *world) PutKey(_ context.Context, k access.Key, secret string) error {
 
 func (w *world) UpdateKey(_ context.Context, k access.Key, fields []string) error {
 	return w.apply(state.UpdateKey{Key: k, Fields: fields}).Err
-}
-
-func (w *world) RevokeKey(_ context.Context, id, by string) error {
-	return w.apply(state.RevokeKey{ID: id, By: by}).Err
 }
 
 func (w *world) Submit(_ context.Context, t *task.Task, quota int) (*task.Task, bool, error) {

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ecs/control/api/limit"
@@ -71,7 +72,7 @@ type Record interface {
 // one CPU core. A correct pair is remembered until its hash changes.
 type Keyring struct {
 	file     *Htpasswd
-	fileRole access.Role
+	fileRole atomic.Pointer[access.Role]
 	record   Record
 	guesses  *limit.Limiter
 	hashing  chan struct{} // holds one element while a slow hash is computed
@@ -86,13 +87,18 @@ type Keyring struct {
 func NewKeyring(file *Htpasswd, role access.Role, record Record) *Keyring {
 	memory := make([]byte, sha256.Size)
 	_, _ = rand.Read(memory) // never returns an error, see crypto/rand
-	return &Keyring{
-		file: file, fileRole: role, record: record, macKey: memory,
+	k := &Keyring{
+		file: file, record: record, macKey: memory,
 		guesses:  limit.New(maxAddresses),
 		hashing:  make(chan struct{}, 1),
 		verified: make(map[string][sha256.Size]byte),
 	}
+	k.SetFileRole(role)
+	return k
 }
+
+// SetFileRole changes the role of all keys of the htpasswd file.
+func (k *Keyring) SetFileRole(role access.Role) { k.fileRole.Store(&role) }
 
 // LogTo sets the logger for changes of the htpasswd file, unless it was set before.
 func (k *Keyring) LogTo(log *slog.Logger) {
@@ -125,7 +131,7 @@ func (k *Keyring) find(key string) (entry, bool) {
 	if !ok {
 		return entry{}, false
 	}
-	return entry{access.Principal{Key: key, Owner: key, Role: k.fileRole, Proof: sha256.Sum256([]byte(h.stored))}, h}, true
+	return entry{access.Principal{Key: key, Owner: key, Role: *k.fileRole.Load(), Proof: sha256.Sum256([]byte(h.stored))}, h}, true
 }
 
 // Holder returns the principal of a key without checking a secret. stamp changes when the

@@ -36,7 +36,7 @@ type KeysConfig struct {
 	Audit Auditor // may be nil
 }
 
-// Keys creates, changes and revokes the API keys in the replicated state.
+// Keys creates and changes the API keys in the replicated state.
 type Keys struct{ cfg KeysConfig }
 
 // NewKeys returns a Keys.
@@ -53,6 +53,8 @@ func (k *Keys) PutKey(ctx context.Context, key access.Key, secret string) (err e
 		return state.ErrLogVersionPending("a ceiling or weight of a key")
 	} else if logVersion < state.LogVersionObjectStore && key.Ceilings.Result != 0 {
 		return state.ErrLogVersionPending("the ceiling " + access.FieldResult)
+	} else if logVersion < state.LogVersionUsage && key.Ceilings.Stored != 0 {
+		return state.ErrLogVersionPending("the ceiling " + access.FieldStored)
 	}
 	if key.Hash, err = k.hashSecret(secret); err != nil {
 		return fmt.Errorf("hash a key's secret: %w", err)
@@ -75,11 +77,8 @@ func (k *Keys) UpdateKey(ctx context.Context, key access.Key, fields []string) e
 		return state.ErrLogVersionPending("a change of a key's limits and ceilings")
 	} else if logVersion < state.LogVersionObjectStore && slices.Contains(fields, access.FieldResult) {
 		return state.ErrLogVersionPending("the ceiling " + access.FieldResult)
+	} else if logVersion < state.LogVersionUsage && slices.Contains(fields, access.FieldStored) {
+		return state.ErrLogVersionPending("the ceiling " + access.FieldStored)
 	}
 	return k.cfg.State.Change(ctx, state.UpdateKey{Key: key, Fields: fields}, "change key "+key.ID)
-}
-
-// RevokeKey revokes an API key.
-func (k *Keys) RevokeKey(ctx context.Context, id, by string) error {
-	return k.cfg.State.Change(ctx, state.RevokeKey{ID: id, By: by}, "revoke key "+id)
 }

@@ -39,7 +39,6 @@ const (
 // Config configures a Comparer.
 type Config struct {
 	ID, Version string
-	Interval    time.Duration // between comparisons; 0: this node starts none
 	Raft        *replica.Node
 	Peers       *peer.Client
 	Directory   *peer.Directory
@@ -82,13 +81,13 @@ func (c *Comparer) Last() *api.Comparison {
 		Different: last.GetDifferent(), Undecided: last.GetUndecided(), Skipped: last.GetSkipped()}
 }
 
-// Lead compares the states regularly while this node leads.
-func (c *Comparer) Lead(ctx context.Context) error {
-	if c.cfg.Interval == 0 {
+// Lead compares the states once in each interval while this node leads, or never if that is 0.
+func (c *Comparer) Lead(ctx context.Context, interval time.Duration) error {
+	if interval == 0 {
 		return nil
 	}
 	for {
-		if err := wait.Sleep(ctx, c.untilNext()); err != nil {
+		if err := wait.Sleep(ctx, c.untilNext(interval)); err != nil {
 			return err
 		}
 		if members := c.cfg.Raft.Voters(); len(members) > 1 {
@@ -99,12 +98,11 @@ func (c *Comparer) Lead(ctx context.Context) error {
 	}
 }
 
-func (c *Comparer) untilNext() time.Duration {
-	least, last := min(soon, c.cfg.Interval), c.last.Load()
+func (c *Comparer) untilNext(interval time.Duration) time.Duration {
+	least, last := min(soon, interval), c.last.Load()
 	if last == nil {
 		return least
 	}
-	interval := c.cfg.Interval
 	if len(last.GetEqual()) < len(c.cfg.Raft.Voters()) {
 		interval = min(interval, again)
 	}

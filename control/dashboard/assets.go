@@ -98,7 +98,7 @@ func loadTemplates(base string) (*template.Template, error) {
 		"size": size, "count": count, "cores": cores, "ms": milliseconds, "moment": moment, "clock": clock, "ago": ago,
 		"memory":   func(s api.Size) string { return size(int64(s)) },
 		"duration": func(d api.Duration) string { return duration(time.Duration(d)) },
-		"gauges":   gaugesOf, "outcome": outcomeBadge,
+		"gauges":   gaugesOf, "outcome": outcomeBadge, "hours": hours, "count64": count64,
 		"base":    func() string { return base },
 		"nonce":   rand.Text,
 		"problem": func(c api.Code) string { return "/docs#" + string(c) },

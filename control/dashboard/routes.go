@@ -24,6 +24,10 @@ var routes = map[string]func(*request) error{
 	"GET run":     runPage,
 	"POST run":    submitRun,
 
+	"GET usage":      usagePage,
+	"GET usage.csv":  downloadUsage("csv"),
+	"GET usage.json": downloadUsage("json"),
+
 	"GET tasks":           tasksPage,
 	"GET tasks/*":         taskPage,
 	"GET tasks/*/output":  downloadStream,

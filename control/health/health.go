@@ -36,6 +36,7 @@ type Config struct {
 	Draining   func() bool
 	Rotation   func() api.Rotation
 	Comparison func() *protoapi.Comparison
+	Settings   func() protoapi.ClusterSettings
 	Objects    *objects.Store // nil: there is no object store
 	Monitor    *objects.Monitor
 	Copier     *objects.Copier
@@ -76,7 +77,10 @@ func (r *Reporter) Info() api.ClusterInfo {
 	}
 	info.Gossip, info.Comparison = r.cfg.Rotation(), r.cfg.Comparison()
 	info.ScalerError, _ = r.scalerError.Load().(string)
-	info.Warnings = append(r.othersEnding(members, time.Now()), r.othersDisks(members)...)
+	info.Warnings = slices.Concat(r.othersEnding(members, time.Now()), r.othersDisks(members), recordsGoEarly(r.cfg.Peers.Snapshot(), time.Now()))
+	for _, problem := range r.cfg.Settings().Problems {
+		info.Warnings = append(info.Warnings, problem+" (runbook: Control nodes differ in a setting)")
+	}
 	return info
 }
 

@@ -37,6 +37,7 @@ func (r *Reporter) Measure(set func(name string, value float64, labels ...string
 	for k, n := range members {
 		set("ecs_members", float64(n), k.role, k.version)
 	}
+	set("ecs_setting_problems", float64(len(r.cfg.Settings().Problems)))
 	r.measureObjectStore(set)
 	measureState(r.cfg.Peers.Snapshot(), time.Now(), set)
 }
@@ -53,6 +54,7 @@ func measureState(sn *state.Snapshot, now time.Time, set func(name string, value
 	}
 	set("ecs_queue_age_seconds", age.Seconds())
 	set("ecs_webhooks_waiting", float64(sn.DeliveryCount()))
+	set("ecs_records_deleted_early", float64(deletedEarly(sn, now)))
 	set("ecs_agents_missing", float64(place.Demand(sn)))
 	agents := map[string]int{"ready": 0, "unfit": 0, "draining": 0, "lost": 0}
 	for n := range sn.Nodes() {

@@ -45,7 +45,7 @@ type Config struct {
 	Version string // this node's release
 	// FinalizeAfter is how long all control nodes must have run a new release before the leader
 	// switches by itself. Until then a downgrade is possible. With 0 it waits for a request.
-	FinalizeAfter time.Duration
+	FinalizeAfter func() time.Duration
 	Raft          *replica.Node
 	Gossip        *gossip.Members
 	Peers         *peer.Client
@@ -138,8 +138,8 @@ func (up *Upgrader) Status() protoapi.Upgrade {
 		}
 		u.Nodes = append(u.Nodes, agent)
 	}
-	if u.Known > u.Rules && !missing && up.cfg.FinalizeAfter > 0 {
-		u.FinalizeAt = since.Add(up.cfg.FinalizeAfter).UTC()
+	if after := up.cfg.FinalizeAfter(); u.Known > u.Rules && !missing && after > 0 {
+		u.FinalizeAt = since.Add(after).UTC()
 	}
 	u.Reversible = newestControl(u).Rules > u.Rules
 	u.Next = nextStep(u)

@@ -39,10 +39,10 @@ type result struct {
 
 // newTransport returns the transport for the calls. It uses no proxy, because the guard would then
 // see the proxy's address. It is used without an http.Client, so no redirect is followed.
-func newTransport(cfg Config) *http.Transport {
+func newTransport(cfg Config, guard target.Guard) *http.Transport {
 	dial := cfg.Dial
 	if dial == nil {
-		dial = (&net.Dialer{Timeout: callTimeout, Control: cfg.Guard.Control}).DialContext
+		dial = (&net.Dialer{Timeout: callTimeout, Control: guard.Control}).DialContext
 	}
 	return &http.Transport{DialContext: dial, TLSHandshakeTimeout: callTimeout, DisableCompression: true, MaxResponseHeaderBytes: maxAnswer,
 		MaxIdleConns: callsOfOwner, MaxIdleConnsPerHost: callsToReceiver, IdleConnTimeout: 30 * time.Second}

@@ -29,7 +29,7 @@ var (
 
 func callOnce(t *testing.T, guard target.Guard, url string) result {
 	t.Helper()
-	transport := newTransport(Config{Guard: guard})
+	transport := newTransport(Config{}, guard)
 	defer transport.CloseIdleConnections()
 	if transport.Proxy != nil {
 		t.Error("the transport may use a proxy")

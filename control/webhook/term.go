@@ -61,8 +61,8 @@ type term struct {
 	remove   <-chan time.Time   // fires when they are to be removed
 }
 
-func newTerm(s *Sender) *term {
-	return &term{Sender: s, transport: newTransport(s.cfg), called: make(chan *job), owners: make(map[string]*lines), paused: btree.NewBTreeG((*job).dueBefore)}
+func newTerm(s *Sender, guard target.Guard) *term {
+	return &term{Sender: s, transport: newTransport(s.cfg, guard), called: make(chan *job), owners: make(map[string]*lines), paused: btree.NewBTreeG((*job).dueBefore)}
 }
 
 func (t *term) run(ctx context.Context) error {

@@ -151,7 +151,7 @@ func TestAPausedLeaderCallsNobody(t *testing.T) {
 		if n := w.after(48 * time.Hour); n != 1 {
 			w.t.Errorf("%d deliveries wait, want 1", n)
 		}
-	}, func(c *Config) { c.Paused = true })
+	}, func(w *world) { w.paused = true })
 }
 
 func TestRemovedDeliveriesGetNoFurtherCall(t *testing.T) {

@@ -32,11 +32,9 @@ type State interface {
 
 // Config is what New needs.
 type Config struct {
-	State  State
-	Seal   *seal.Box
-	Guard  target.Guard
-	Paused bool // no call is made, and the deliveries wait
-	// Dial, if set, replaces the machine's network, and with it Guard.
+	State State
+	Seal  *seal.Box
+	// Dial, if set, replaces the machine's network, and with it the guard of Lead.
 	Dial    func(ctx context.Context, network, addr string) (net.Conn, error)
 	Log     *slog.Logger
 	Metrics *metrics.Metrics
@@ -55,10 +53,15 @@ func New(cfg Config) *Sender {
 	return &Sender{cfg: cfg, failed: make(map[string]*ecsv1.DeliveryTries)}
 }
 
-// Lead sends the deliveries until ctx ends or the log refuses an entry.
-func (s *Sender) Lead(ctx context.Context) error {
-	if s.cfg.Paused {
-		s.cfg.Log.Warn("no webhook is called, because this node has the setting webhook_pause")
+// Lead sends the deliveries until ctx ends or the log refuses an entry. guard says which addresses may be
+// called. If paused is set, or the cluster is a copy, Lead returns at once and the deliveries wait.
+func (s *Sender) Lead(ctx context.Context, guard target.Guard, paused bool) error {
+	if s.cfg.State.Snapshot().CopyOf() != "" {
+		s.cfg.Log.Info("no webhook is called, because this cluster is a copy")
+		return nil
+	}
+	if paused {
+		s.cfg.Log.Warn("no webhook is called, because of the setting webhook_pause")
 		return nil
 	}
 	defer func() {
@@ -66,7 +69,7 @@ func (s *Sender) Lead(ctx context.Context) error {
 		defer s.mu.Unlock()
 		clear(s.failed)
 	}()
-	return newTerm(s).run(ctx)
+	return newTerm(s, guard).run(ctx)
 }
 
 // note keeps the failed tries of a delivery. Nil forgets them.

@@ -29,6 +29,7 @@ type world struct {
 	t      *testing.T
 	box    *seal.Box
 	sender *Sender
+	paused bool
 	log    bytes.Buffer // read it only after synctest.Wait
 
 	mu       sync.Mutex
@@ -37,7 +38,7 @@ type world struct {
 }
 
 // bubble runs f while a Sender leads. receive answers for all hosts.
-func bubble(t *testing.T, receive http.HandlerFunc, f func(w *world), changes ...func(*Config)) {
+func bubble(t *testing.T, receive http.HandlerFunc, f func(w *world), changes ...func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New(1)
 		listener, err := network.Host("receiver").Listen(80)
@@ -53,14 +54,14 @@ func bubble(t *testing.T, receive http.HandlerFunc, f func(w *world), changes ..
 				return network.Host("leader").Dial(ctx, "tcp", "receiver:80")
 			}}
 		for _, change := range changes {
-			change(&cfg)
+			change(w)
 		}
 		w.sender = New(cfg)
 		server := &http.Server{Handler: receive}
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { _ = server.Serve(listener) })
-		running.Go(func() { _ = w.sender.Lead(ctx) })
+		running.Go(func() { _ = w.sender.Lead(ctx, target.Guard{}, w.paused) })
 		defer running.Wait()
 		defer server.Close()
 		defer cancel()

@@ -58,7 +58,7 @@ func newSettings(p Program) *settings {
 	s.log.Define(s.flags, "log", "`FILE` for log messages; empty: standard error, which systemd's journal keeps", usualLog())
 	s.flags.StringVar(&s.debugAddr, "debug-addr", "", "loopback `HOST:PORT` for Go's profiles under /debug/pprof/; empty: none")
 	p.Define(s.flags)
-	s.flags.VisitAll(describeType)
+	s.flags.VisitAll(DescribeType)
 	return s
 }
 

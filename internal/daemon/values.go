@@ -157,8 +157,8 @@ func (t typed) IsBoolFlag() bool {
 	return yes
 }
 
-// describeType makes the errors of a flag say what it must be.
-func describeType(f *flag.Flag) {
+// DescribeType makes the errors of a flag say what it must be.
+func DescribeType(f *flag.Flag) {
 	value, ok := f.Value.(flag.Getter)
 	if !ok {
 		return

@@ -206,6 +206,23 @@ func (c *Client) RotateGossipKey(ctx context.Context) (*GossipKey, error) {
 	return k, err
 }
 
+// RemovedTask is the answer to Remove.
+type RemovedTask struct {
+	ID         string `json:"id"`
+	FreedBytes int64  `json:"freed_bytes"` // of the owner's stored bytes
+	// LeftOnAgent is set if an agent has output that it could not be asked to delete. Nobody can read
+	// that any more, and the agent deletes it when the task's retention would have ended.
+	LeftOnAgent bool `json:"left_on_agent,omitempty"`
+}
+
+// Remove deletes a finished task with its output and files, and frees its idempotency key. If the answer
+// is lost, the error is an *Uncertain.
+func (c *Client) Remove(ctx context.Context, id string) (*RemovedTask, error) {
+	removed := new(RemovedTask)
+	_, err := c.do(ctx, call{method: http.MethodDelete, path: taskPath(id), once: true, into: removed})
+	return removed, err
+}
+
 func (c *Client) task(ctx context.Context, q call) (*Task, error) {
 	t := new(Task)
 	q.into = t

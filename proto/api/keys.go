@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -42,6 +43,7 @@ type Ceilings struct {
 	MaxMemory    Size     `json:"max_memory,omitzero"`  // likewise
 	MaxRun       Duration `json:"max_run,omitzero"`     // highest Timeouts.Run, with the part of Grace beyond 10s
 	MaxResult    Size     `json:"max_result,omitzero"`  // that a task may keep of each stream, and of its files
+	MaxStored    Size     `json:"max_stored,omitzero"`  // output and files that all tasks and batches keep together
 	Networks     []string `json:"networks,omitzero"`
 	Registries   []string `json:"registries,omitzero"` // HOST[:PORT][/PATH] of images
 	Capabilities []string `json:"capabilities,omitzero"`
@@ -69,6 +71,15 @@ type Key struct {
 	CreatedBy   string    `json:"created_by,omitempty"` // a key
 	RevokedAt   time.Time `json:"revoked_at,omitzero"`
 	RevokedBy   string    `json:"revoked_by,omitempty"`
+	// Stopped is only in the answer of RevokeKeyAndStop.
+	Stopped *StoppedWork `json:"stopped,omitempty"`
+}
+
+// StoppedWork counts what a key had not finished just before it was revoked.
+type StoppedWork struct {
+	Tasks    int `json:"tasks"` // without the items of batches
+	Batches  int `json:"batches"`
+	Webhooks int `json:"webhooks"` // calls that their receivers had not accepted yet
 }
 
 // KeyList is every stored key, by id. Keys of htpasswd files are not included.
@@ -111,5 +122,16 @@ func (c *Client) UpdateKey(ctx context.Context, id string, change KeyChange) (*K
 func (c *Client) RevokeKey(ctx context.Context, id string) (*Key, error) {
 	k := new(Key)
 	_, err := c.do(ctx, call{method: http.MethodDelete, path: "/v2/keys/" + url.PathEscape(id), into: k})
+	return k, err
+}
+
+// RevokeKeyAndStop is RevokeKey, but also cancels the tasks and batches that the key has submitted, and
+// drops their webhooks. It works on a key that was revoked before, too.
+func (c *Client) RevokeKeyAndStop(ctx context.Context, id string) (*Key, error) {
+	k := new(Key)
+	_, err := c.do(ctx, call{method: http.MethodDelete, path: "/v2/keys/" + url.PathEscape(id), query: url.Values{"stop": {"true"}}, into: k})
+	if err == nil && k.Stopped == nil { // older versions ignore the parameter
+		err = errors.New("the key is revoked, but the control node is too old to stop its work: cancel its tasks and batches yourself")
+	}
 	return k, err
 }

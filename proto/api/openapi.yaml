@@ -154,6 +154,29 @@ paths:
         '429': {$ref: '#/components/responses/Limited'}
         '404': {$ref: '#/components/responses/NoTask'}
         '503': {$ref: '#/components/responses/Later'}
+    delete:
+      tags: [tasks]
+      operationId: removeTask
+      summary: Delete a finished task
+      description: |
+        Deletes the task with its output and files, which frees their part of the ceiling `max_stored`.
+        Its idempotency key is forgotten too, so a request that is repeated afterwards runs again.
+      responses:
+        '200':
+          description: The task is deleted
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RemovedTask'}
+        '400': {$ref: '#/components/responses/BadAction'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoTask'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has not finished (`not_finished`).'}
 
   /v2/tasks/{id}/cancel:
     parameters: [{$ref: '#/components/parameters/taskID'}]
@@ -1379,6 +1402,82 @@ paths:
         '429': {$ref: '#/components/responses/Limited'}
         '409': {$ref: '#/components/responses/Problem', description: 'Another rotation is in progress (`rotation_refused`).'}
         '503': {$ref: '#/components/responses/Later'}
+  /v2/usage:
+    get:
+      tags: [cluster]
+      operationId: getUsage
+      summary: Get the usage of teams and keys
+      description: |
+        Returns the tasks, CPU time and memory of each owner by day of UTC, and the bytes that it stores now.
+        An attempt is counted when it ends, and stays counted when its task is deleted.
+      parameters:
+        - {name: owner, in: query, description: '`team:NAME`, a key without a team, or `*` for all. Other owners require the role `operate`, whose default is all.', schema: {type: string}}
+        - {name: days, in: query, description: 'How many days, including today.', schema: {type: integer, minimum: 1, maximum: 90, default: 90}}
+        - {name: totals, in: query, description: Leaves out the single days., schema: {type: boolean}}
+        - {name: format, in: query, description: 'JSON holds at most 100,000 days of all owners together. CSV has no limit.', schema: {type: string, enum: [json, csv], default: json}}
+      responses:
+        '200':
+          description: The usage
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/UsageReport'}
+            text/csv:
+              schema: {type: string}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '403': {$ref: '#/components/responses/NeedsOperate'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The request needs a feature that an unfinished upgrade has not enabled yet (`upgrade_pending`).'}
+  /v2/cluster/settings:
+    get:
+      tags: [cluster]
+      operationId: getSettings
+      summary: Get the settings of the cluster
+      description: |
+        Requires the role `operate`. Returns the settings that should be the same on all control nodes, where each
+        value comes from, and which nodes differ.
+      responses:
+        '200':
+          description: The settings
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ClusterSettings'}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '403': {$ref: '#/components/responses/NeedsOperate'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+    patch:
+      tags: [cluster]
+      operationId: changeSettings
+      summary: Change settings of the cluster
+      description: |
+        Requires the role `admin`. The values apply on all control nodes without a restart, and override their files.
+        `null` returns a setting to the value in each node's file. If one value is refused, none is changed.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: {type: [string, number, boolean, array, 'null'], items: {type: string}}}
+            examples:
+              records:
+                value: {max_finished: 200000, key_rate: null}
+      responses:
+        '200':
+          description: The settings after the change
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ClusterSettings'}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The request needs a feature that an unfinished upgrade has not enabled yet (`upgrade_pending`).'}
   /v2/cluster/upgrade:
     get:
       tags: [cluster]
@@ -1510,9 +1609,10 @@ paths:
       summary: Revoke an API key
       description: |
         The key becomes invalid at once and permanently.
-        Requires the role `admin`. The key's tasks continue; cancel them if necessary.
-        Revoking the key again changes nothing. The answer is 409 `last_admin_key` for the
-        only admin key.
+        Requires the role `admin`. The key's tasks continue unless `stop` is set, which also works on a key
+        that was revoked before. The answer is 409 `last_admin_key` for the only admin key.
+      parameters:
+        - {name: stop, in: query, description: 'Also kills the tasks and batches that this key has submitted, and drops their webhooks.', schema: {type: boolean}}
       responses:
         '200':
           description: 'The key, revoked'
@@ -1523,7 +1623,7 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/NeedsAdmin'}
         '404': {$ref: '#/components/responses/NoKey'}
-        '409': {$ref: '#/components/responses/Problem', description: 'It is the only admin key, so create another one first (`last_admin_key`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'It is the only admin key, so create another one first (`last_admin_key`), or `stop` needs an upgrade to be finalized (`upgrade_pending`).'}
         '408': {$ref: '#/components/responses/TooSlow'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '415': {$ref: '#/components/responses/Encoded'}
@@ -2354,7 +2454,7 @@ components:
         priority: {type: integer, minimum: -100, maximum: 100, description: 'Orders the waiting tasks of one key, the highest first; default 0. Tasks of other keys are not affected.'}
         registry_auth: {$ref: '#/components/schemas/RegistryAuth', description: 'The caller''s login at the registry of the image'}
         max_output: {$ref: '#/components/schemas/Size', description: 'How much of each stream is kept; default 1MiB. The most is 64MiB, or with an object store the `max_result` of the cluster, and no more than the `max_result` of the key. A size of up to 64MiB is lowered to that limit, and a larger one is refused.'}
-        max_outputs: {$ref: '#/components/schemas/Size', description: 'How large the tar of `outputs` may be, at least 1KiB. It has the same limit as `max_output`, and that limit is its default.'}
+        max_outputs: {$ref: '#/components/schemas/Size', description: 'How large the tar of `outputs` may be, at least 1KiB. It has the same limit as `max_output`, and that limit is its default. A request whose `User-Agent` begins with `Go-http-client/` has the default 64MiB, because older Go clients cannot fetch more.'}
         max_inline: {$ref: '#/components/schemas/Size', description: 'How much of each stream the answer holds; default 1MiB, at most 64MiB'}
         labels:
           description: Names and values by which `GET /v2/tasks` finds the task
@@ -3269,6 +3369,7 @@ components:
         max_cpu: &max_cpu {oneOf: [{type: number, minimum: 0}, {type: string}], description: 'CPU that the running tasks reserve together (`resources.cpu`)'}
         max_memory: &max_memory {oneOf: [{type: string}, {type: integer, minimum: 0}], description: 'Memory that the running tasks have together'}
         max_result: &max_result {oneOf: [{type: string}, {type: integer, minimum: 0}], description: 'How much a task may keep of each stream (`max_output`), and of its files (`max_outputs`)'}
+        max_stored: &max_stored {oneOf: [{type: string}, {type: integer, minimum: 0}], description: 'How much output and files all tasks and batches may keep together. At this ceiling new ones are refused with 403, and waiting ones do not start.'}
         max_run: &max_run {type: string, description: 'The highest `timeouts.run` of a task. The part of `timeouts.grace` beyond 10s counts as run time.'}
         networks: &networks {type: array, maxItems: 100, items: {enum: [none, egress]}, description: 'That a task may use; `none` is always among them'}
         registries: &registries {type: array, maxItems: 100, items: {type: string}, description: 'HOST[:PORT][/PATH] of which a task may run images. A name without a registry means the default one.'}
@@ -3287,6 +3388,7 @@ components:
         max_cpu: {type: [number, string, 'null'], description: 'Cores that the running tasks reserve together; null: no limit'}
         max_memory: {type: [string, integer, 'null'], description: 'Memory that the running tasks have together, in bytes or with a unit; null: no limit'}
         max_result: {type: [string, integer, 'null'], description: 'How much a task may keep of each stream, and of its files, in bytes or with a unit; null: as much as the cluster allows'}
+        max_stored: {type: [string, integer, 'null'], description: 'How much output and files all tasks and batches may keep together; null: no limit'}
         max_run: {type: [string, 'null'], description: 'The highest `timeouts.run` of a task, such as `10m`; null: no limit'}
         networks: {type: [array, 'null'], items: {enum: [none, egress]}, description: 'The networks that a task may use, always including `none`; null: no limit'}
         registries: {type: [array, 'null'], items: {type: string}, description: 'HOST[:PORT][/PATH] of which a task may run images; null: the key has no limit of its own'}
@@ -3312,6 +3414,7 @@ components:
         max_cpu: *max_cpu
         max_memory: *max_memory
         max_result: *max_result
+        max_stored: *max_stored
         max_run: *max_run
         networks: *networks
         registries: *registries
@@ -3321,6 +3424,84 @@ components:
         created_by: {type: string, description: 'The key that created it'}
         revoked_at: {type: string, format: date-time, description: 'When it was revoked; absent while it is valid'}
         revoked_by: {type: string, description: 'The key that revoked it'}
+        stopped:
+          type: object
+          description: Only in the answer to a revocation with `stop`. It counts the work that was unfinished just before.
+          additionalProperties: false
+          required: [tasks, batches, webhooks]
+          properties:
+            tasks: {type: integer, description: Without the items of batches}
+            batches: {type: integer, description: Batches with unfinished items}
+            webhooks: {type: integer, description: Calls that their receivers had not accepted yet}
+    RemovedTask:
+      type: object
+      additionalProperties: false
+      required: [id, freed_bytes]
+      properties:
+        id: {type: string, description: The id of the task}
+        freed_bytes: {type: integer, description: By how much the stored bytes of its owner have fallen}
+        left_on_agent: {type: boolean, description: 'An agent could not be asked to delete the output. Nobody can read it, and it is deleted when the retention of the task would have ended.'}
+    ClusterSettings:
+      type: object
+      additionalProperties: false
+      required: [node, settings]
+      properties:
+        node: {type: string, description: The name of the answering control node}
+        settings: {type: array, items: {$ref: '#/components/schemas/ClusterSetting'}, description: By name}
+        problems: {type: array, items: {type: string}, description: 'Which control nodes differ or cannot apply a value, for people'}
+    ClusterSetting:
+      type: object
+      additionalProperties: false
+      required: [name, value, source, settable]
+      properties:
+        name: {type: string, description: As in the file of a control node}
+        value: {type: string, description: On the answering node. The items of a list are separated by commas.}
+        source: {type: string, enum: [cluster, node, default], description: 'Whether an admin has set the value, or the file, variables or flags of the node, or nobody'}
+        settable: {type: boolean, description: Whether it can be changed while the cluster runs}
+        set_by: {type: string, description: The key that set it}
+        set_at: {type: string, format: date-time, description: When it was set}
+        nodes:
+          type: array
+          description: 'The value of each control node, only if they differ'
+          items:
+            type: object
+            additionalProperties: false
+            required: [node, value]
+            properties:
+              node: {type: string, description: Its name}
+              value: {type: string, description: Its value}
+    UsageReport:
+      type: object
+      additionalProperties: false
+      required: [from, to, owners]
+      properties:
+        from: {type: string, format: date, description: The first day}
+        to: {type: string, format: date, description: 'The last day, which is today'}
+        owners: {type: array, items: {$ref: '#/components/schemas/OwnerUsage'}, description: Sorted by owner}
+    OwnerUsage:
+      type: object
+      additionalProperties: false
+      required: [owner, stored_bytes, total]
+      properties:
+        owner: {type: string, description: '`team:NAME`, or the id of a key'}
+        name: {type: string, description: The name of the key}
+        stored_bytes: {type: integer, description: The output and files that its tasks and batches keep now}
+        max_stored: {$ref: '#/components/schemas/Size', description: The ceiling on those bytes}
+        total: {$ref: '#/components/schemas/UsageFigures', description: The sum over the days}
+        days: {type: array, items: {$ref: '#/components/schemas/UsageFigures'}, description: 'Oldest first, without days on which nothing was used'}
+    UsageFigures:
+      type: object
+      additionalProperties: false
+      required: [tasks, attempts, reserved_cpu_seconds, used_cpu_seconds, reserved_memory_gib_seconds, used_memory_gib_seconds, deleted_early]
+      properties:
+        day: {type: string, format: date, description: Absent in a total}
+        tasks: {type: integer, description: Tasks that have finished}
+        attempts: {type: integer, description: Attempts that have ended}
+        reserved_cpu_seconds: {type: number, description: 'The reserved cores, times the seconds from the placement of each attempt to its end'}
+        used_cpu_seconds: {type: number, description: The CPU time that the programs have used}
+        reserved_memory_gib_seconds: {type: number, description: 'The reserved memory, times the same seconds'}
+        used_memory_gib_seconds: {type: number, description: 'The peak memory of each attempt, times the same seconds'}
+        deleted_early: {type: integer, description: 'Finished tasks that were deleted before their retention ended, to make room'}
     TokenRequest:
       type: object
       additionalProperties: false

@@ -22,7 +22,6 @@ import (
 	"ecs/agent/runtime/fake"
 	"ecs/agent/spool"
 	"ecs/control"
-	controlapi "ecs/control/api"
 	"ecs/control/auth"
 	"ecs/control/objects"
 	"ecs/control/replica"
@@ -184,11 +183,10 @@ func (n *Control) Start() {
 		HTTP: listen(httpPort), Health: listen(healthPort), RPC: listen(rpcPort),
 		Raft:   replica.NewStream(listen(raftPort), addr(raftPort), h.DialFunc()),
 		Stores: n.stores, DataDir: n.dir, SegmentSize: 4 << 10, Gossip: c.gossipConfig(h, keys),
-		SnapshotEntries: c.opts.SnapshotEntries, SnapshotInterval: snapshotInterval, CompareInterval: c.opts.Compare,
+		SnapshotEntries: c.opts.SnapshotEntries, SnapshotInterval: snapshotInterval,
 		ServerCreds: insecure.NewCredentials(), DialPeer: dialer(h), DialAgent: dialer(h), DialWebhook: h.Dial, Peer: peerOf,
 		Seal: box, Auth: anyone{}, Log: c.logger(h.Name()), Recent: c.ring(h.Name()), Audit: audit, Metrics: telemetry.Discard(),
-		Now: since(time.Now()), DrainFor: c.opts.Drain, FinalizeAfter: FinalizeAfter,
-		Limits: controlapi.Limits{KeyQuota: c.opts.KeyQuota}, MaxFinished: c.opts.MaxFinished,
+		Now: since(time.Now()), DrainFor: c.opts.Drain, Settings: c.localSettings(),
 		Objects: objects.Config{Store: c.opts.Store, URL: "memory://"},
 	})
 	if err != nil {

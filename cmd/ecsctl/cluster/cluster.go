@@ -23,7 +23,8 @@ func Command(e *cli.Env) *cobra.Command {
 	cli.Show(e, c, func(ctx context.Context, client *api.Client, _ []string) (*api.Cluster, error) {
 		return client.Cluster(ctx)
 	}, func(info *api.Cluster) error { return showCluster(e.Stdout, info) })
-	return cli.Group("cluster", "Create a cluster, show its state, and save, recover or upgrade it", c,
+	return cli.Group("cluster", "Create a cluster, show its state, change its settings, and save, recover or upgrade it", c,
+		clusterSettings(e), clusterSet(e), clusterUnset(e),
 		clusterInit(e), clusterBackup(e), clusterSnapshot(e), clusterRestore(e), clusterRecover(e), rotateGossipKey(e), clusterUpgrade(e))
 }
 

@@ -60,6 +60,7 @@ func ceilingFlags(flags *pflag.FlagSet) keyChange {
 	k.flag(flags, "max-memory", "max_memory", "`SIZE` of memory that the running tasks may have together; none: no limit", quantity(api.ParseSize))
 	k.flag(flags, "max-run", "max_run", "longest `DURATION` that a task may run, with the part of its --stop-timeout beyond 10s; none: no limit", longest)
 	k.flag(flags, "max-result", "max_result", "`SIZE` that a task may keep of each output stream, and of its files; none: as much as the cluster allows", quantity(api.ParseSize))
+	k.flag(flags, "max-stored", "max_stored", "`SIZE` of output and files that all tasks may keep together, at which no further task starts; none: no limit", quantity(api.ParseSize))
 	k.flag(flags, "networks", "networks", "`NETWORKS` that tasks may use: none, egress; any: all", listed)
 	k.flag(flags, "registries", "registries", "`REGISTRIES` of which tasks may run images, such as 127.0.0.1:5000,registry.example.com/team; docker.io: also names without a registry; any: all", listed)
 	k.flag(flags, "capabilities", "capabilities", "`CAPABILITIES` that tasks may add; none: no capability; any: all that tasks may have", func(text string) (any, error) {
@@ -160,6 +161,7 @@ func ceilingText(c *api.Ceilings) string {
 	add("memory", c.MaxMemory.String(), c.MaxMemory > 0)
 	add("run", c.MaxRun.String(), c.MaxRun > 0)
 	add("result", c.MaxResult.String(), c.MaxResult > 0)
+	add("stored", c.MaxStored.String(), c.MaxStored > 0)
 	add("networks", list(c.Networks), c.Networks != nil)
 	add("registries", list(c.Registries), c.Registries != nil)
 	add("capabilities", list(c.Capabilities), c.Capabilities != nil)

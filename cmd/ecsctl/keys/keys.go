@@ -8,12 +8,10 @@ import (
 	"strconv"
 	"time"
 
-	"ecs/internal/pki/clusterfiles"
-
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/cli"
-	"ecs/internal/access"
+	"ecs/internal/pki/clusterfiles"
 	"ecs/proto/api"
 )
 
@@ -95,19 +93,26 @@ func limitText(n *int) string {
 }
 
 func keysRevoke(e *cli.Env) *cobra.Command {
-	c := &cobra.Command{Use: "revoke KEY", Short: "Revoke a key, at once and permanently", Args: cli.ExactlyOne("a key"), Example: "  ecsctl keys revoke 8c29be1cc67ddcb952afbba1146f68e3"}
+	c := &cobra.Command{Use: "revoke KEY", Short: "Revoke a key, at once and permanently", Args: cli.ExactlyOne("a key"),
+		Example: "  ecsctl keys revoke 8c29be1cc67ddcb952afbba1146f68e3\n  ecsctl keys revoke --stop 8c29be1cc67ddcb952afbba1146f68e3"}
+	stop := c.Flags().Bool("stop", false, "also kill the tasks and batches that this key has submitted, and drop their webhooks; those of its team's other keys continue")
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, args []string) (*api.Key, error) {
-		k, err := client.RevokeKey(ctx, args[0])
+		revoke := client.RevokeKey
+		if *stop {
+			revoke = client.RevokeKeyAndStop
+		}
+		k, err := revoke(ctx, args[0])
 		if err != nil {
 			return nil, fmt.Errorf("revoke key %s: %w", args[0], cli.WithListHint(err, cli.ListsKeys))
 		}
 		return k, nil
 	}, func(k *api.Key) error {
-		owner := k.ID
-		if k.Team != "" {
-			owner = access.TeamOwner(k.Team)
+		if s := k.Stopped; s != nil {
+			fmt.Fprintf(e.Stdout, "%s revoked, and its work is stopped (tasks: %d, batches: %d, waiting webhooks: %d)\n", cli.Cell(k.ID), s.Tasks, s.Batches, s.Webhooks)
+			return nil
 		}
-		fmt.Fprintf(e.Stdout, "%s revoked; its tasks continue (ecsctl tasks ls --owner %s)\n", cli.Cell(k.ID), cli.Cell(owner))
+		fmt.Fprintf(e.Stdout, "%s revoked; its tasks continue (ecsctl tasks ls --owner %[1]s)\n", cli.Cell(k.ID))
+		e.Say("to end its tasks, batches and webhooks, run this command again with --stop")
 		return nil
 	})
 }

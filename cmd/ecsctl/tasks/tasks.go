@@ -20,8 +20,8 @@ import (
 
 // Command is `ecsctl tasks`.
 func Command(e *cli.Env) *cobra.Command {
-	return cli.Group("tasks", "List, show and cancel tasks, and get their output",
-		tasksList(e), tasksShow(e), tasksLogs(e), Copy(e), tasksDeadline(e), stopCommand(e, false))
+	return cli.Group("tasks", "List, show, cancel and delete tasks, and get their output",
+		tasksList(e), tasksShow(e), tasksLogs(e), Copy(e), tasksDeadline(e), stopCommand(e, false), tasksRemove(e))
 }
 
 // nameNodes replaces the ids of nodes with their names. Unknown nodes keep their id.

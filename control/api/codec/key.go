@@ -15,6 +15,10 @@ import (
 const (
 	maxKeyName  = 128 // bytes in the name of a key
 	maxListItem = 512 // bytes in one item of a list of a key
+
+	// The range of the ceiling max_stored. A smaller value has probably lost its unit.
+	minStored = 1 << 20
+	maxStored = 1 << 60
 )
 
 // ParseKey parses the body of POST /v2/keys. allowedCaps are the capabilities that the
@@ -78,6 +82,7 @@ func keyFields(o *strictjson.Fields, allowedCaps []string) access.Key {
 		MilliCPU: o.CPU(access.FieldCPU, 0, maxMilliCPU), Memory: o.Size(access.FieldMemory, 0, maxMemory),
 		Run:      o.Duration(access.FieldRun, 0, task.MaxTimeout),
 		Result:   o.Size(access.FieldResult, 0, task.MaxResult),
+		Stored:   o.Size(access.FieldStored, 0, maxStored),
 		Networks: names(o, access.FieldNetworks), Registries: names(o, access.FieldRegistries),
 	}
 	c := &k.Ceilings
@@ -89,6 +94,9 @@ func keyFields(o *strictjson.Fields, allowedCaps []string) access.Key {
 	}
 	if c.Result > 0 && c.Result < minResult {
 		o.Faults.Add(o.At(access.FieldResult), "", "must be at least %s, or 0 for the limit of the cluster", api.Size(minResult))
+	}
+	if c.Stored > 0 && c.Stored < minStored {
+		o.Faults.Add(o.At(access.FieldStored), "", "must be at least %s, or 0 for no limit", api.Size(minStored))
 	}
 	if asked := names(o, access.FieldCapabilities); asked != nil {
 		c.Capabilities = append([]string{}, capabilities(o.Faults, o.At(access.FieldCapabilities), asked, allowedCaps)...)
@@ -121,7 +129,7 @@ func renderCeilings(c *access.Ceilings) *api.Ceilings {
 		return nil
 	}
 	return &api.Ceilings{MaxRunning: c.Running, MaxCPU: api.CPU(c.MilliCPU), MaxMemory: api.Size(c.Memory), MaxRun: api.Duration(c.Run),
-		MaxResult: api.Size(c.Result), Networks: c.Networks, Registries: c.Registries, Capabilities: c.Capabilities, Weight: c.Weight}
+		MaxResult: api.Size(c.Result), MaxStored: api.Size(c.Stored), Networks: c.Networks, Registries: c.Registries, Capabilities: c.Capabilities, Weight: c.Weight}
 }
 
 // keyLimit reads one limit of a key. Absent means the default, 0 means no limit.

@@ -43,29 +43,29 @@ func AddressOf(r *http.Request) string { return connlimit.Network(r.RemoteAddr) 
 // progress, and that function ends it. A request over a limit gets an *Excess. The methods
 // may be called concurrently.
 type Callers struct {
-	limits                Limits
+	limits                func() Limits
 	keys, addresses, docs *Limiter
 	logs                  *Limiter      // searches for log lines, by key
 	searches              chan struct{} // all searches for log lines in progress
 	searchTimes           RetryTimes
 }
 
-// NewCallers returns a Callers that has counted no request yet.
-func NewCallers(l Limits) *Callers {
+// NewCallers returns a Callers that has counted no request yet. It asks for the limits at each use.
+func NewCallers(l func() Limits) *Callers {
 	return &Callers{limits: l, keys: New(MaxCallers), addresses: New(MaxCallers), docs: New(MaxCallers),
 		logs: New(MaxCallers), searches: make(chan struct{}, MaxSearches)}
 }
 
 // Anonymous counts a request for a route that needs no key.
 func (c *Callers) Anonymous(r *http.Request, now time.Time) (func(), error) {
-	return c.docs.Take(AddressOf(r), perSecond(c.limits.DocsRate, c.limits.DocsConcurrency),
+	return c.docs.Take(AddressOf(r), perSecond(c.limits().DocsRate, c.limits().DocsConcurrency),
 		[2]string{"docs_rate", "docs_concurrency"}, now)
 }
 
 // Address counts a request for its address while the caller is unknown. Call end when the caller was
 // checked: the request of a valid key does not count any more.
 func (c *Callers) Address(r *http.Request, now time.Time) (end func(valid bool), err error) {
-	who, b := AddressOf(r), perSecond(c.limits.AddressRate, c.limits.AddressConcurrency)
+	who, b := AddressOf(r), perSecond(c.limits().AddressRate, c.limits().AddressConcurrency)
 	done, err := c.addresses.Take(who, b, [2]string{"address_rate", "address_concurrency"}, now)
 	return func(valid bool) {
 		done()
@@ -86,8 +86,8 @@ func (c *Callers) Quota(p access.Principal) int { return max(c.limitsOf(p).Quota
 
 // limitsOf returns the limits of a key: its own, and those of the node for the rest.
 func (c *Callers) limitsOf(p access.Principal) access.Limits {
-	return p.Limits.Over(access.Limits{Rate: cmp.Or(c.limits.KeyRate, access.NoLimit),
-		Concurrency: cmp.Or(c.limits.KeyConcurrency, access.NoLimit), Quota: cmp.Or(c.limits.KeyQuota, access.NoLimit)})
+	return p.Limits.Over(access.Limits{Rate: cmp.Or(c.limits().KeyRate, access.NoLimit),
+		Concurrency: cmp.Or(c.limits().KeyConcurrency, access.NoLimit), Quota: cmp.Or(c.limits().KeyQuota, access.NoLimit)})
 }
 
 // Search counts a search for log lines. Each key may have one in progress.

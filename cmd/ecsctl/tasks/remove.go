@@ -1,0 +1,45 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/proto/api"
+)
+
+func tasksRemove(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{Use: "rm ID...", Short: "Delete finished tasks with their output and files",
+		Long: "Delete finished tasks with their output and files, and print their ids. This frees their stored bytes\n" +
+			"and their idempotency keys: a request that is repeated afterwards runs again. Their usage stays counted.",
+		Example: "  ecsctl tasks rm 01j8zk5m7q\n  ecsctl tasks rm --label job=nightly"}
+	find := takesGroups(e, c, "all finished tasks", []string{api.StateFinished})
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
+		ids, err := find(ctx, client, args)
+		if err != nil {
+			return err
+		}
+		if len(ids) == 0 {
+			e.Say("no finished task has these labels")
+		}
+		var faults []error
+		for i, id := range ids {
+			removed, err := client.Remove(ctx, id)
+			if err != nil {
+				faults = append(faults, fmt.Errorf("delete task %s: %w", id, cli.WithListHint(err, cli.ListsTasks)))
+				if left := len(ids) - i - 1; left > 0 && !aboutOneTask(err) {
+					return errors.Join(append(faults, fmt.Errorf("%d more tasks were not deleted", left))...)
+				}
+				continue
+			}
+			fmt.Fprintln(e.Stdout, cli.Cell(removed.ID))
+			if removed.LeftOnAgent {
+				faults = append(faults, fmt.Errorf("task %s is deleted, but the agent with its output is unreachable or too old, and keeps that on its disk until the task's retention ends", id))
+			}
+		}
+		return errors.Join(faults...)
+	})
+}

@@ -1,0 +1,173 @@
+package settings
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ecs/control/state"
+	"ecs/internal/telemetry"
+	"ecs/internal/wait"
+)
+
+// retryEvery is the pause after a node has failed to apply the settings, or to note its local ones.
+const retryEvery = 5 * time.Second
+
+// State is the replicated state; see peer.Client.
+type State interface {
+	Snapshot() *state.Snapshot
+	Change(ctx context.Context, c state.Command, what string) error
+	CaughtUp() bool
+	Synced() <-chan struct{}
+}
+
+// Config configures a Source.
+type Config struct {
+	ID, Name string            // of this control node
+	Local    map[string]string // see Given
+	State    State
+	Members  func() []string // returns the ids of all control nodes
+	// Apply passes new values to the parts of the node that do not ask for them at each use.
+	Apply func(*Values)
+	// CheckStore returns the full form of a new value for object_store, or why the cluster can't use it.
+	CheckStore func(ctx context.Context, url string) (string, error)
+	Audit      *telemetry.Audit // already opened with the local values; may be nil
+	Log        *slog.Logger
+}
+
+// Source provides the values that are in effect on this node. Its methods are safe for concurrent use.
+type Source struct {
+	cfg      Config
+	defaults map[string]string
+	latest   atomic.Pointer[inEffect]
+	updating sync.Mutex // held while latest is replaced
+	audit    auditFile  // guarded by updating
+}
+
+// inEffect is the result of one version of the replicated settings. It never changes.
+type inEffect struct {
+	from    *state.Settings
+	values  *Values // stays the same pointer while texts is equal
+	texts   map[string]string
+	problem string
+}
+
+// New returns a Source, or the faults of the local values. It calls none of the functions in cfg.
+func New(cfg Config) (*Source, error) {
+	values, texts, err := parse(cfg.Local)
+	if err != nil {
+		return nil, err
+	}
+	s := &Source{cfg: cfg, audit: auditFile{log: cfg.Audit, inUse: values.AuditLog, local: values.AuditLog.Path}}
+	s.latest.Store(&inEffect{from: cfg.State.Snapshot().Settings(), values: values, texts: texts})
+	_, s.defaults, err = parse(nil)
+	return s, err
+}
+
+// Current returns the values for this node's current state. The caller must not change them.
+func (s *Source) Current() *Values {
+	if latest := s.latest.Load(); latest.from == s.cfg.State.Snapshot().Settings() {
+		return latest.values
+	}
+	return s.update().values
+}
+
+// merged returns the local values, overridden by those that admins have set.
+func (s *Source) merged(set map[string]state.Setting) map[string]string {
+	given := make(map[string]string)
+	maps.Copy(given, s.cfg.Local)
+	for name, setting := range set {
+		given[name] = setting.Value
+	}
+	return given
+}
+
+// update applies the settings of the current state.
+func (s *Source) update() *inEffect {
+	s.updating.Lock()
+	defer s.updating.Unlock()
+	old := s.latest.Load()
+	next := &inEffect{from: s.cfg.State.Snapshot().Settings(), values: old.values, texts: old.texts}
+	values, texts, err := parse(s.merged(next.from.Set))
+	if err == nil && !maps.Equal(texts, old.texts) {
+		next.values, next.texts = values, texts
+		s.record(old, next)
+		s.cfg.Apply(values)
+	}
+	// While a node replays its log it sees old values, whose lower limits would delete audit records.
+	if err == nil && s.cfg.State.CaughtUp() {
+		err = s.audit.use(values.AuditLog, s.cfg.Log)
+	}
+	if err != nil {
+		if next.problem = err.Error(); next.problem != old.problem {
+			s.cfg.Log.Error("this node can't apply a setting of the cluster, and keeps the previous value", "err", err)
+		}
+	}
+	s.latest.Store(next)
+	return next
+}
+
+// record logs the changed values. It comes before a change of the audit log, so that the old file says why it ends.
+func (s *Source) record(old, next *inEffect) {
+	for _, name := range Names() {
+		if value, by := next.texts[name], next.from.Set[name].By; value != old.texts[name] {
+			s.cfg.Log.Info("setting applied", "name", name, "value", value, "was", old.texts[name], "by", by)
+			s.cfg.Audit.Note(context.Background(), "setting applied",
+				slog.String("name", name), slog.String("value", value), slog.String("was", old.texts[name]), slog.String("who", by))
+		}
+	}
+}
+
+// Run applies new settings, and keeps this node's local values in the replicated state, until ctx ends.
+func (s *Source) Run(ctx context.Context) error {
+	err := wait.Signal(ctx, s.cfg.State.Synced())
+	for err == nil {
+		sn := s.cfg.State.Snapshot()
+		problem := s.update().problem
+		if s.noteLocal(ctx, sn, problem) != nil || problem != "" {
+			err = wait.Either(ctx, retryEvery, sn.WatchSettings(), nil)
+		} else {
+			err = wait.Signal(ctx, sn.WatchSettings())
+		}
+	}
+	return err
+}
+
+// noteLocal records this node's local values, unless the state has them already.
+func (s *Source) noteLocal(ctx context.Context, sn *state.Snapshot, problem string) error {
+	noted, ok := sn.Settings().Local[s.cfg.ID]
+	if sn.LogVersion() < state.LogVersionSettings || ok && noted.Name == s.cfg.Name && noted.Problem == problem && maps.Equal(noted.Values, s.cfg.Local) {
+		return nil
+	}
+	return s.cfg.State.Change(ctx, state.NoteLocalSettings{Node: s.cfg.ID, Members: s.cfg.Members(),
+		Settings: state.LocalSettings{Name: s.cfg.Name, Values: s.cfg.Local, Problem: problem}}, "note the local settings")
+}
+
+// Follow calls run with the current values, and cancels and repeats the call whenever they change. It
+// returns when ctx ends, or when run fails for another reason.
+func (s *Source) Follow(ctx context.Context, run func(context.Context, *Values) error) error {
+	for ctx.Err() == nil {
+		values := s.Current()
+		valid, outdate := context.WithCancel(ctx)
+		var watching sync.WaitGroup
+		watching.Go(func() {
+			defer outdate()
+			for {
+				changed := s.cfg.State.Snapshot().WatchSettings()
+				if s.Current() != values || wait.Signal(valid, changed) != nil {
+					return
+				}
+			}
+		})
+		if err := run(valid, values); err != nil && valid.Err() == nil {
+			outdate()
+			watching.Wait()
+			return err
+		}
+		watching.Wait()
+	}
+	return ctx.Err()
+}
