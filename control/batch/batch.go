@@ -10,9 +10,9 @@ import (
 	"log/slog"
 	"slices"
 
-	"ecs/control/shares"
 	"ecs/control/state"
 	"ecs/internal/pki/seal"
+	"ecs/internal/shares"
 	"ecs/internal/task"
 )
 
@@ -37,12 +37,12 @@ type Service struct {
 	possible Possible
 	box      *seal.Box
 	logger   *slog.Logger
-	uploads  shares.Memory
+	uploads  *shares.Pool
 }
 
 // New returns a Service.
 func New(log Log, possible Possible, box *seal.Box, logger *slog.Logger) *Service {
-	return &Service{log: log, possible: possible, box: box, logger: logger, uploads: shares.Memory{Own: ownUploads, All: allUploads}}
+	return &Service{log: log, possible: possible, box: box, logger: logger, uploads: shares.NewPool(allUploads)}
 }
 
 // ID makes the ID of a batch from that of a new task. It keeps the time at the beginning, by which

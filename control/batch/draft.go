@@ -10,8 +10,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"ecs/control/shares"
 	"ecs/control/state"
+	"ecs/internal/shares"
 	"ecs/internal/task"
 	"ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
@@ -23,8 +23,7 @@ const (
 	pieceItems = 1024
 	pieceBytes = 128 << 10
 
-	// ownUploads limits the memory for the drafts of one owner on this node, and allUploads that for all.
-	ownUploads = 256 << 20
+	// allUploads is the memory that the drafts of all owners share on this node.
 	allUploads = 512 << 20
 	// draftBytes is what a draft needs besides its pieces, mostly for compressing them.
 	draftBytes = 2 << 20
@@ -44,7 +43,7 @@ type Item struct {
 // Draft collects a batch in memory, so that nothing of a faulty request reaches the log. It must not
 // be used concurrently.
 type Draft struct {
-	uploads  *shares.Memory
+	uploads  *shares.Pool
 	owner    string
 	reserved int64
 
@@ -67,12 +66,12 @@ type piece struct {
 // NewDraft returns an empty draft, which the caller must close. Its methods fail with task.CodeBusy
 // if too many batches are being submitted to this node.
 func (s *Service) NewDraft(owner string) *Draft {
-	return &Draft{uploads: &s.uploads, owner: owner, sum: sha256.New()}
+	return &Draft{uploads: s.uploads, owner: owner, sum: sha256.New()}
 }
 
 // Reserve counts n bytes of memory that the draft's request needs, until the draft is closed.
 func (d *Draft) Reserve(n int) error {
-	if !d.uploads.Add(d.owner, int64(n)) {
+	if !d.uploads.Take(d.owner, int64(n)) {
 		return &task.Error{Code: task.CodeBusy, Message: "this node is receiving too many batches at once; try again, or use another node"}
 	}
 	d.reserved += int64(n)
@@ -81,7 +80,7 @@ func (d *Draft) Reserve(n int) error {
 
 // Close releases the draft's memory. It may be called more than once.
 func (d *Draft) Close() {
-	d.uploads.Add(d.owner, -d.reserved)
+	d.uploads.Release(d.owner, d.reserved)
 	*d = Draft{uploads: d.uploads, owner: d.owner}
 }
 

@@ -110,8 +110,10 @@ func TestTheItemBeyondTheLimitIsRefused(t *testing.T) {
 func TestOneOwnersUploadsLeaveRoomForOthers(t *testing.T) {
 	s := newService(t)
 	large := s.NewDraft("ann")
-	if err := large.Reserve(ownUploads); err != nil {
+	if err := large.Reserve(256 << 20); err != nil {
 		t.Fatal(err)
+	}
+	for second := s.NewDraft("cy"); second.Reserve(1<<20) == nil; {
 	}
 	if own, other := s.NewDraft("ann").Add(Item{}), s.NewDraft("bob").Add(Item{}); !errors.Is(own, &task.Error{Code: task.CodeBusy}) || other != nil {
 		t.Errorf("got %v and %v, want only the owner's refused", own, other)

@@ -21,6 +21,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/objectstore"
 	"ecs/internal/objectstore/storetest"
+	"ecs/internal/shares"
 	"ecs/internal/task"
 	"ecs/internal/version"
 	ecsv1 "ecs/proto/ecs/v1"
@@ -112,7 +113,7 @@ func TestRepeatedUploadsLeaveOnlyTheFirstCompleteOne(t *testing.T) {
 func TestSlowCallersHarmOnlyTheirOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		w.keeper.memory.Own = 20 * firstRoom
+		w.keeper.memory = shares.NewPool(2 * 20 * firstRoom)
 		for i := range 20 { // more than the Uploader has buffers
 			defer w.begin(task.ID(fmt.Sprint("slow", i)), "bob", []byte("x")).Close()
 		}

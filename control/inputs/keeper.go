@@ -14,16 +14,14 @@ import (
 	"time"
 
 	"ecs/control/objects"
-	"ecs/control/shares"
 	"ecs/control/state"
 	"ecs/internal/objectstore"
+	"ecs/internal/shares"
 	"ecs/internal/task"
-	"ecs/internal/wait"
 )
 
 const (
-	// ownMemory limits the memory for the uploads of one owner on this node, and allMemory that for all.
-	ownMemory = 128 << 20
+	// allMemory is the memory that the uploads of all owners share on this node.
 	allMemory = 256 << 20
 	// firstRoom is the memory with which an upload begins. It doubles up to smallRoom, and then becomes the
 	// size of an object at once. So the uploads that wait for memory hold little, and the others can end.
@@ -37,7 +35,7 @@ const (
 var (
 	// ErrNoStore means that the cluster has no object store.
 	ErrNoStore = errors.New("the cluster has no object store")
-	// ErrBusy means that the uploads to this node use all their memory.
+	// ErrBusy means that the owner's uploads to this node use its whole share of the memory.
 	ErrBusy = errors.New("this node is receiving too many files at once")
 	// ErrEmpty means that an upload had no content.
 	ErrEmpty = errors.New("the tar is empty")
@@ -54,12 +52,12 @@ type Keeper struct {
 	store  *objects.Store
 	log    Log
 	logger *slog.Logger
-	memory shares.Memory
+	memory *shares.Pool
 }
 
 // NewKeeper returns a Keeper. store is nil if the cluster has none.
 func NewKeeper(store *objects.Store, log Log, logger *slog.Logger) *Keeper {
-	return &Keeper{store: store, log: log, logger: logger, memory: shares.Memory{Own: ownMemory, All: allMemory}}
+	return &Keeper{store: store, log: log, logger: logger, memory: shares.NewPool(allMemory)}
 }
 
 // HasStore reports whether this node was given an object store.
@@ -143,17 +141,15 @@ func (u *Upload) grow() {
 	}
 	ctx, cancel := context.WithTimeout(u.ctx, memoryWithin)
 	defer cancel()
-	for pauses := (wait.Backoff{First: 10 * time.Millisecond, Longest: 200 * time.Millisecond}); !u.keeper.memory.Add(u.of.Owner, int64(room-cap(u.part))); {
-		if pauses.Wait(ctx) != nil {
-			u.err = ErrBusy
-			return
-		}
+	if u.keeper.memory.Await(ctx, u.of.Owner, int64(room-cap(u.part))) != nil {
+		u.err = ErrBusy
+		return
 	}
 	u.part = append(make([]byte, 0, room), u.part...)
 }
 
 func (u *Upload) free() {
-	u.keeper.memory.Add(u.of.Owner, -int64(cap(u.part)))
+	u.keeper.memory.Release(u.of.Owner, int64(cap(u.part)))
 	u.part = nil
 }
 
