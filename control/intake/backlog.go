@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ecs/control/api/limit"
+	"ecs/internal/shares"
 	"ecs/internal/task"
 )
 
@@ -20,6 +21,11 @@ const (
 	// maxOverloaded is how many uncommitted tasks an overloaded node allows. That many still
 	// fill log entries of an efficient size.
 	maxOverloaded = 384
+	// spare is how many places the backlog has beyond either limit. The rule of package shares gives them
+	// only to owners that hold little, so those who cause an overload are the ones that are refused.
+	spare = 128
+	// An owner with less than fewTasks does not have to wait until the burst of another has been committed.
+	fewTasks = 8
 	// calmAfter is how long after its last refusal the node is no longer overloaded.
 	calmAfter = time.Second
 )
@@ -30,6 +36,7 @@ var errBacklog = &task.Error{Code: task.CodeBusy, Message: "more tasks arrive th
 type backlog struct {
 	mu    sync.Mutex
 	tasks int
+	held  map[string]int // the tasks by owner
 	// reached is the arrival time of the newest task that has left the backlog, or of the
 	// task that entered an empty backlog. Its age is how far commits lag.
 	reached time.Time
@@ -38,33 +45,47 @@ type backlog struct {
 }
 
 // enter counts a task. Its result is the argument of leave.
-func (b *backlog) enter(now time.Time) (arrived time.Time) {
+func (b *backlog) enter(owner string, now time.Time) (arrived time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.tasks == 0 {
 		b.reached = now
 	}
+	if b.held == nil {
+		b.held = make(map[string]int)
+	}
 	b.tasks++
+	b.held[owner]++
 	return now
 }
 
 // leave stops counting a task, which was committed or has failed.
-func (b *backlog) leave(arrived time.Time) {
+func (b *backlog) leave(owner string, arrived time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.tasks--
+	if b.held[owner]--; b.held[owner] == 0 {
+		delete(b.held, owner)
+	}
 	if arrived.After(b.reached) {
 		b.reached = arrived
 	}
 	b.times.Freed(1, time.Now())
 }
 
-// full reports whether a new task has to be refused.
-func (b *backlog) full(now time.Time) bool {
+// full reports whether a new task of the owner has to be refused.
+func (b *backlog) full(owner string, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	overloaded := b.tasks >= maxBurst || now.Sub(b.reached) > maxBehind || now.Sub(b.refused) < calmAfter
 	if !overloaded || b.tasks < maxOverloaded {
+		return false
+	}
+	size, held := int64(maxOverloaded+spare), int64(b.held[owner])
+	if held < fewTasks {
+		size = maxBurst + spare
+	}
+	if shares.Allows(size, int64(b.tasks), held, 1) {
 		return false
 	}
 	b.refused = now

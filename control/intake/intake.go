@@ -66,7 +66,7 @@ func (in *Intake) Submit(ctx context.Context, t *task.Task, quota int) (*task.Ta
 	if known, err := in.possible(ctx, t); known != nil || err != nil {
 		return known, known != nil, err
 	}
-	defer in.backlog.leave(in.backlog.enter(time.Now()))
+	defer in.backlog.leave(t.Owner, in.backlog.enter(t.Owner, time.Now()))
 	d, err := in.peers.Commit(ctx, state.Submit{Task: t, Quota: quota}, "submit task "+string(t.ID))
 	if err != nil {
 		return nil, false, err
@@ -130,7 +130,7 @@ func (in *Intake) MoveDeadline(ctx context.Context, move state.MoveDeadline) (*t
 // thousands of those a second. key is the request's idempotency key: a repeated request is not
 // refused for a full queue, because its task exists.
 func (in *Intake) Refuse(owner, key string, quota int) error {
-	if in.backlog.full(time.Now()) {
+	if in.backlog.full(owner, time.Now()) {
 		return errBacklog
 	}
 	if in.raft.LastContact() > maxSilence || !in.peers.CaughtUp() {
