@@ -16,6 +16,9 @@ import (
 	"ecs/proto/api"
 )
 
+// outputMemory is what refusals call the budget of Config.OutputBudget.
+const outputMemory = "memory for answers"
+
 // taskWriter waits for tasks and answers with them and their output.
 type taskWriter struct {
 	state    *stateView
@@ -154,12 +157,13 @@ func (h *taskWriter) writeFinished(w http.ResponseWriter, r *http.Request, t *ta
 	if own != nil {
 		own.Finished = h.now()
 	}
-	maxInline = min(maxInline, h.budget.Total()/2)
+	maxInline = min(maxInline, h.budget.Most()/2)
 	need := stream.Missing(&t.Result.Stdout, maxInline) + stream.Missing(&t.Result.Stderr, maxInline)
-	if !h.budget.Reserve(need) {
-		return h.budget.Refusal(t.Owner, "read the output from /v2/tasks/"+string(t.ID)+"/output")
+	reader := exchangeOf(r).owner // an operator must not use up the share of the task's owner
+	if !h.budget.Reserve(reader, need) {
+		return h.budget.Refusal(reader, outputMemory, "read the output from /v2/tasks/"+string(t.ID)+"/output")
 	}
-	defer h.budget.Release(need)
+	defer h.budget.Release(reader, need)
 
 	v := codec.RenderTask(t, h.state.Snapshot())
 	stdout, stderr, err := h.inline(r.Context(), t, maxInline, &v.OutputIncomplete)

@@ -81,7 +81,7 @@ func (h *batchHandler) results(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
-	p := &resultsPage{answers: h.answers, batch: b, query: q}
+	p := &resultsPage{answers: h.answers, reader: exchangeOf(r).owner, batch: b, query: q}
 	defer p.release()
 	if err := p.fill(r.Context()); err != nil {
 		return err
@@ -127,6 +127,7 @@ func (h *batchHandler) addItems(b *state.Batch, page *api.BatchResults) error {
 type resultsPage struct {
 	api.BatchResults
 	answers  *taskWriter
+	reader   string // the owner of the calling key
 	batch    *state.Batch
 	query    resultsQuery
 	size     int     // of the output in the page, in bytes
@@ -161,15 +162,15 @@ func (p *resultsPage) add(ctx context.Context, v api.BatchResult) (added bool, e
 		return true, nil
 	}
 	budget := p.answers.budget
-	inline := min(p.query.inline, budget.Total()/2)
+	inline := min(p.query.inline, budget.Most()/2)
 	if need := stream.Missing(&t.Result.Stdout, inline) + stream.Missing(&t.Result.Stderr, inline); need > 0 {
 		switch {
-		case budget.Reserve(need):
+		case budget.Reserve(p.reader, need):
 			p.reserved = append(p.reserved, need)
 		case len(p.Results) > 0:
 			return false, nil
 		default:
-			return false, budget.Refusal(t.Owner, "ask for less with ?max_inline")
+			return false, budget.Refusal(p.reader, outputMemory, "ask for less with ?max_inline")
 		}
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, resultsWithin)
@@ -187,6 +188,6 @@ func (p *resultsPage) add(ctx context.Context, v api.BatchResult) (added bool, e
 // release returns the memory of the page to the node's budget.
 func (p *resultsPage) release() {
 	for _, n := range p.reserved {
-		p.answers.budget.Release(n)
+		p.answers.budget.Release(p.reader, n)
 	}
 }

@@ -185,9 +185,10 @@ func readKept(out *sandbox.Output, memory *answerMemory) (kept [2]codec.Kept, er
 
 // answerMemory counts an answer of unknown size against the budget while it grows.
 type answerMemory struct {
-	budget         *limit.Budget
-	owner, instead string // for the refusal
-	size, steps    int
+	budget      *limit.Budget
+	owner       string
+	instead     string // the advice in a refusal
+	size, steps int
 }
 
 const (
@@ -198,8 +199,8 @@ const (
 
 func (m *answerMemory) grow(n int) error {
 	for m.size += n; m.size > freeMemory+m.steps*memoryStep; m.steps++ {
-		if !m.budget.Reserve(memoryStep) {
-			return m.budget.Refusal(m.owner, m.instead)
+		if !m.budget.Reserve(m.owner, memoryStep) {
+			return m.budget.Refusal(m.owner, outputMemory, m.instead)
 		}
 	}
 	return nil
@@ -207,7 +208,7 @@ func (m *answerMemory) grow(n int) error {
 
 func (m *answerMemory) release() {
 	for m.size = 0; m.steps > 0; m.steps-- {
-		m.budget.Release(memoryStep)
+		m.budget.Release(m.owner, memoryStep)
 	}
 }
 

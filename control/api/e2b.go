@@ -181,10 +181,11 @@ func (c *e2bCluster) Body(w http.ResponseWriter, r *http.Request, limit int64) (
 
 // Reserve implements e2b.Cluster.
 func (c *e2bCluster) Reserve(r *http.Request, bytes int64) error {
-	if !c.budget.Reserve(bytes) {
-		return refusal(api.CodeBusy, "this node is sending too many large answers; try again")
+	owner := exchangeOf(r).owner
+	if !c.budget.Reserve(owner, bytes) {
+		return c.budget.Refusal(owner, outputMemory, "try again")
 	}
-	context.AfterFunc(r.Context(), func() { c.budget.Release(bytes) })
+	context.AfterFunc(r.Context(), func() { c.budget.Release(owner, bytes) })
 	return nil
 }
 

@@ -85,7 +85,7 @@ func (g *gate) admitKey(r *http.Request, who access.Principal) (end func(), err 
 	x.principal, x.owner = who, who.Owner
 	if end, err = g.callers.Key(who, time.Now()); err == nil {
 		// Only now, because a request over the limits of its key must not keep a connection open.
-		limit.MarkAuthenticated(r)
+		limit.MarkAuthenticated(r, who.Owner)
 	}
 	return end, err
 }

@@ -73,7 +73,7 @@ func (h *inputHandler) attach(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	x := exchangeOf(r)
-	return h.attachments.Serve(w, r, x.principal.Key, t, from, func() {
+	return h.attachments.Serve(w, r, x.owner, t, from, func() {
 		x.task = t.ID
 		h.audit.started(r, x)
 	})

@@ -195,7 +195,7 @@ func (l *jsonList) add(element any) error {
 	if err != nil {
 		return err
 	}
-	if most := min(maxListBytes, l.memory.budget.Total()/2); int64(len(l.text)+len(text)) > most {
+	if most := min(maxListBytes, l.memory.budget.Most()/2); int64(len(l.text)+len(text)) > most {
 		return refusal(api.CodeBadRequest, fmt.Sprintf("the list has more than %s; ask for a part of it", api.Size(most)))
 	}
 	if l.memory.size > 0 {

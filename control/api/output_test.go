@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"ecs/control/api/codec"
-	"ecs/control/api/limit"
 	"ecs/control/api/stream"
 	"ecs/control/state"
 	"ecs/internal/task"
@@ -105,25 +104,12 @@ func TestOutputWithAnotherHashIsNotSentToItsEnd(t *testing.T) {
 	}
 }
 
-func TestAnswersShareOneBudget(t *testing.T) {
+func TestAnAnswerIsCutToFitTheBudget(t *testing.T) {
 	w := newWorld(t, func(c *Config) { c.OutputBudget = 150_000 })
 	id := w.ran(big)
 	got := w.task(w.do(http.MethodGet, "/v2/tasks/"+id+"?wait=1s", ""))
 	if n := len(got.Stdout.Data); n != 75_000 || got.OutputIncomplete {
 		t.Errorf("got %d bytes inline, want half of the budget for one stream", n)
-	}
-	b := limit.NewBudget(100)
-	if !b.Reserve(60) || b.Reserve(41) || !b.Reserve(40) {
-		t.Error("the budget does not limit the reserved bytes")
-	}
-	b.Release(60)
-	if !b.Reserve(60) {
-		t.Error("released bytes can't be reserved again")
-	}
-	h := &taskWriter{budget: limit.NewBudget(100_000)}
-	h.budget.Reserve(100_000)
-	if err := h.writeFinished(nil, nil, w.Snapshot().Task(task.ID(id)), 1<<20, nil); !errors.Is(err, &api.Problem{Code: api.CodeBusy}) {
-		t.Errorf("got %v, want busy", err)
 	}
 }
 

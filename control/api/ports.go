@@ -23,7 +23,7 @@ func (h *portHandler) connect(w http.ResponseWriter, r *http.Request, box sandbo
 		return badParameter("port", "must be a number between 1 and 65535")
 	}
 	x := exchangeOf(r)
-	return h.attachments.ServePort(w, r, x.principal.Key, func() (stream.Port, error) {
+	return h.attachments.ServePort(w, r, x.owner, func() (stream.Port, error) {
 		p, open := new(port), box.Open
 		box.Open = func(ctx context.Context) (io.ReadWriteCloser, error) {
 			call, err := open(ctx)

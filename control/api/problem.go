@@ -88,6 +88,10 @@ func (h *problemWriter) problemFor(r *http.Request, err error) *api.Problem {
 		if refused.Code == task.CodeQueueFull || refused.Code == task.CodeQuota || refused.Code == task.CodeBusy {
 			p.RetryAfter = queueRetryAfter(h.queue, r, refused.Code)
 		}
+		if refused.Code == task.CodeUnknown && r.Header.Get(api.HeaderIdempotencyKey) == "" {
+			// The usual advice, to repeat the request, is safe only with a key.
+			p.Detail = "it is unknown whether the request was carried out; check that before you repeat it"
+		}
 	case errors.Is(err, context.Canceled) && errors.Is(context.Cause(r.Context()), errKeyInvalid):
 		p = &api.Problem{Code: api.CodeUnauthorized, Detail: errKeyInvalid.Error()}
 	case errors.Is(err, context.Canceled) && r.Context().Err() != nil:

@@ -8,6 +8,7 @@ import (
 
 	"ecs/control/api/limit"
 	"ecs/control/connlimit"
+	"ecs/internal/shares"
 )
 
 // Limits of a connection. They also limit how long a slow client can occupy one.
@@ -32,6 +33,10 @@ const (
 	authenticateWithin = time.Second
 )
 
+// maxAuthenticated is the pool of connections that stay open because they have sent a valid key. It is
+// half of the file descriptors that the systemd unit allows.
+const maxAuthenticated = 32768
+
 // ProxiedIdleTimeout is the IdleTimeout of a server behind trusted proxies. A proxy must
 // close an idle connection first: if the server does, a request may already be on its way,
 // and the caller gets 502. Google's application load balancers keep connections for 600 s
@@ -50,7 +55,7 @@ func NewServer(handler http.Handler) *http.Server {
 		MaxHeaderBytes:    maxHeaderBytes,
 		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
 	}
-	limit.Connections(s, connlimit.NewWithGrace(maxUnauthenticated, maxArriving, authenticateWithin))
+	limit.Connections(s, connlimit.NewWithGrace(maxUnauthenticated, maxArriving, authenticateWithin), shares.NewPool(maxAuthenticated))
 	return s
 }
 

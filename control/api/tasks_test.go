@@ -181,7 +181,7 @@ func TestRefusalsOfTheClusterReachTheCaller(t *testing.T) {
 	w := newWorld(t)
 	for code, status := range map[task.Code]int{task.CodeNoLeader: 503, task.CodeUnknown: 503, task.CodeQueueFull: 503, task.CodeUnschedulable: 422, task.CodeTooLarge: 413} {
 		w.refuse = &task.Error{Code: code, Message: "because"}
-		if p := w.problem(w.do(http.MethodPost, "/v2/tasks", hello), status, api.Code(code)); p.Detail != "because" {
+		if p := w.problem(w.do(http.MethodPost, "/v2/tasks", hello, api.HeaderIdempotencyKey, "k"), status, api.Code(code)); p.Detail != "because" {
 			t.Errorf("%s: got %+v, want the reason", code, p)
 		}
 	}

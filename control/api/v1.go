@@ -136,18 +136,13 @@ func truncated(w http.ResponseWriter, result *task.Result) {
 	}
 }
 
-// v1OutputMemory is how much memory an answer of API v1 needs for output of any size: a
-// chunk, its base64 encoding and the write buffer.
-const v1OutputMemory = 256 << 10
-
 // exited answers with status 201, the exit code and the output. The output is streamed.
 // If it can't be read to its end, the connection is closed, so that the client notices
 // that the answer is incomplete.
+//
+// Like a download, it needs only a few buffers and takes nothing from the budget for output. A refusal
+// would make the client run the task again.
 func (h *v1Handler) exited(w http.ResponseWriter, r *http.Request, t *task.Task, code int) error {
-	if !h.budget.Reserve(v1OutputMemory) {
-		return h.budget.Refusal(t.Owner, "repeat the request with the same Idempotency-Key")
-	}
-	defer h.budget.Release(v1OutputMemory)
 	for _, name := range []string{api.Stdout, api.Stderr} {
 		if err := h.output.Check(r.Context(), t, name); err != nil {
 			return err

@@ -81,7 +81,7 @@ func TestV1TellsEveryOutcome(t *testing.T) {
 }
 
 func TestV1StreamsLargeOutput(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.OutputBudget = v1OutputMemory })
+	w := newWorld(t, func(c *Config) { c.OutputBudget = 1 })
 	out := make([]byte, 2<<20+1)
 	rand.New(rand.NewSource(1)).Read(out)
 	w.runs(func(id task.ID) task.Result {
@@ -152,4 +152,12 @@ func TestV1NeverReturnsIncompleteOutput(t *testing.T) {
 	if a, err := w.try(http.MethodPost, "/v1.1/tasks", v1(""), api.HeaderIdempotencyKey, "k"); err == nil {
 		t.Errorf("got a clean answer of %d bytes with the wrong content", len(a.body))
 	}
+}
+
+func TestV1AdvisesNoIdempotencyKeyThatWasNotSent(t *testing.T) {
+	const advice = "repeat it with the same Idempotency-Key"
+	w := newWorld(t)
+	w.refuse = &task.Error{Code: task.CodeUnknown, Message: advice}
+	w.problemSays(w.do(http.MethodPost, "/v1.1/tasks", v1(""), api.HeaderIdempotencyKey, "k"), http.StatusServiceUnavailable, api.CodeUnknown, advice)
+	w.problemSays(w.do(http.MethodPost, "/v1.1/tasks", v1("")), http.StatusServiceUnavailable, api.CodeUnknown, "check that before you repeat it")
 }

@@ -8,12 +8,14 @@ import (
 	"sync"
 
 	"ecs/control/connlimit"
+	"ecs/internal/shares"
 )
 
 // connTracker limits the unauthenticated idle connections of a server. Requests in
 // progress are not counted; they have limits of their own.
 type connTracker struct {
 	idle *connlimit.Set
+	kept *shares.Pool // the authenticated connections
 
 	mu    sync.Mutex
 	conns map[net.Conn]*connInfo
@@ -21,13 +23,17 @@ type connTracker struct {
 
 // connInfo is the state of an open connection.
 type connInfo struct {
-	requests      int  // requests in progress
-	authenticated bool // a valid key was sent over this connection
+	requests      int    // requests in progress
+	authenticated bool   // a valid key was sent over this connection, and it has a place in kept
+	owner         string // of that key
 }
 
 // Connections makes a server close unauthenticated connections without a request in progress
 // when there are more than the set idle allows. Its handler has to call MarkAuthenticated.
-func Connections(s *http.Server, idle *connlimit.Set) { (&connTracker{idle: idle}).install(s) }
+// Connections beyond their owner's share of kept are served, but count as unauthenticated.
+func Connections(s *http.Server, idle *connlimit.Set, kept *shares.Pool) {
+	(&connTracker{idle: idle, kept: kept}).install(s)
+}
 
 func (d *connTracker) install(s *http.Server) {
 	d.conns = make(map[net.Conn]*connInfo)
@@ -53,10 +59,10 @@ type trackedConn struct {
 	conn    net.Conn
 }
 
-// MarkAuthenticated marks the connection of a request as authenticated.
-func MarkAuthenticated(r *http.Request) {
+// MarkAuthenticated marks the connection of a request as authenticated by a key of the owner.
+func MarkAuthenticated(r *http.Request, owner string) {
 	if g, ok := r.Context().Value(connKey{}).(*trackedConn); ok {
-		g.tracker.authenticated(g.conn)
+		g.tracker.authenticated(g.conn, owner)
 	}
 }
 
@@ -68,6 +74,9 @@ func (d *connTracker) stateChanged(c net.Conn, state http.ConnState) {
 		d.conns[c] = &connInfo{}
 		d.addIdle(c)
 	case http.StateClosed, http.StateHijacked:
+		if v := d.conns[c]; v != nil && v.authenticated {
+			d.kept.Release(v.owner, 1)
+		}
 		delete(d.conns, c)
 		d.idle.Forget(c)
 	}
@@ -94,11 +103,11 @@ func (d *connTracker) requestEnded(c net.Conn) {
 	}
 }
 
-func (d *connTracker) authenticated(c net.Conn) {
+func (d *connTracker) authenticated(c net.Conn, owner string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if v := d.conns[c]; v != nil {
-		v.authenticated = true
+	if v := d.conns[c]; v != nil && !v.authenticated {
+		v.authenticated, v.owner = d.kept.Take(owner, 1), owner
 	}
 }
 

@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"ecs/control/connlimit"
+	"ecs/internal/shares"
 )
 
 func TestOldestIdleConnectionIsClosedFirst(t *testing.T) {
-	d := &connTracker{idle: connlimit.New(2)}
+	d := &connTracker{idle: connlimit.New(2), kept: shares.NewPool(2)}
 	s := &http.Server{Handler: http.NotFoundHandler()}
 	d.install(s)
 	var pipes []net.Conn
@@ -23,7 +24,7 @@ func TestOldestIdleConnectionIsClosedFirst(t *testing.T) {
 		switch len(pipes) {
 		case 2: // the second connection has sent a valid key
 			d.requestStarted(a)
-			d.authenticated(a)
+			d.authenticated(a, "ann")
 			d.requestEnded(a)
 		case 4: // the fourth connection has a request in progress
 			d.requestStarted(a)
@@ -49,5 +50,33 @@ func TestOldestIdleConnectionIsClosedFirst(t *testing.T) {
 	}
 	if got := d.idle.Len() + len(d.conns); got != 0 {
 		t.Errorf("%d connections are remembered after all were closed", got)
+	}
+}
+
+func TestOneOwnersIdleConnectionsLeaveRoomForOthers(t *testing.T) {
+	d := &connTracker{idle: connlimit.New(2), kept: shares.NewPool(8)}
+	d.install(&http.Server{})
+	owners := make(map[net.Conn]string)
+	for i := range 41 {
+		c, _ := net.Pipe()
+		if owners[c] = "greedy"; i == 20 {
+			owners[c] = "small"
+		}
+		d.stateChanged(c, http.StateNew)
+		for range 2 {
+			d.requestStarted(c)
+			d.authenticated(c, owners[c])
+			d.requestEnded(c)
+		}
+	}
+	open := make(map[string]int)
+	for c, owner := range owners {
+		if c.SetDeadline(time.Time{}) == nil {
+			open[owner]++
+		}
+		d.stateChanged(c, http.StateClosed)
+	}
+	if open["greedy"] != 4+2 || open["small"] != 1 || d.kept.Used() != 0 {
+		t.Errorf("%v stayed open, and %d places are taken after all were closed; want 6 and 1, and none", open, d.kept.Used())
 	}
 }

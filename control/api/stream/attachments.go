@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/coder/websocket"
 
@@ -15,7 +14,7 @@ import (
 	"ecs/proto/api"
 )
 
-// maxAttached limits the clients that are attached over one node at the same time.
+// maxAttached limits the clients of one owner that are attached over one node at the same time.
 const maxAttached = 1000
 
 // Resume says where a client that attaches continues. Its numbers are 0 for a new client.
@@ -36,29 +35,28 @@ type Attachments struct {
 	log     *slog.Logger
 	closing chan struct{}
 	running sync.WaitGroup
-	times   limit.RetryTimes
+	places  *limit.Budget
 
 	mu     sync.Mutex
-	n      int
 	closed bool
 }
 
 // NewAttachments returns an Attachments without clients.
 func NewAttachments(tasks Tasks, output *Reader, inputs Inputs, log *slog.Logger) *Attachments {
-	return &Attachments{tasks: tasks, output: output, inputs: inputs, log: log, closing: make(chan struct{})}
+	return &Attachments{tasks: tasks, output: output, inputs: inputs, log: log, places: limit.NewBudget(maxAttached), closing: make(chan struct{})}
 }
 
-// Serve turns a request of an API key into a WebSocket that is attached to t, and returns
+// Serve turns a request of an owner into a WebSocket that is attached to t, and returns
 // when the attachment has ended. It calls opened as soon as the WebSocket is open. If it
 // returns an error, it has not answered the request.
-func (s *Attachments) Serve(w http.ResponseWriter, r *http.Request, key string, t *task.Task, from Resume, opened func()) error {
+func (s *Attachments) Serve(w http.ResponseWriter, r *http.Request, owner string, t *task.Task, from Resume, opened func()) error {
 	if err := needWebSocket(r); err != nil {
 		return err
 	}
-	if err := s.enter(key); err != nil {
+	if err := s.enter(owner); err != nil {
 		return err
 	}
-	defer s.leave()
+	defer s.leave(owner)
 	conn, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{api.AttachProtocol}})
 	if err != nil {
 		s.log.DebugContext(r.Context(), "cannot open a WebSocket", "task", t.ID, "err", err)
@@ -89,26 +87,21 @@ func needWebSocket(r *http.Request) error {
 }
 
 // enter counts a new attachment, or returns why there can be none now.
-func (s *Attachments) enter(key string) error {
+func (s *Attachments) enter(owner string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.closed:
 		return &api.Problem{Code: api.CodeBusy, Detail: "this node is shutting down; use another one"}
-	case s.n == maxAttached:
-		return &api.Problem{Code: api.CodeBusy, RetryAfter: s.times.Next(key, s.n, time.Now()),
-			Detail: "too many clients are attached over this node; try again or use another one"}
+	case !s.places.Reserve(owner, 1):
+		return s.places.Refusal(owner, "places for attached clients and ports", "close some, or use another node")
 	}
-	s.n++
 	s.running.Add(1)
 	return nil
 }
 
-func (s *Attachments) leave() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.n--
-	s.times.Freed(1, time.Now())
+func (s *Attachments) leave(owner string) {
+	s.places.Release(owner, 1)
 	s.running.Done()
 }
 

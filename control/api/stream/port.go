@@ -29,17 +29,17 @@ const (
 	portLinger = 5 * time.Second
 )
 
-// ServePort turns a request of an API key into a WebSocket that is connected to the port that dial
+// ServePort turns a request of an owner into a WebSocket that is connected to the port that dial
 // returns. Messages are bytes, and an empty one ends its direction. The connection counts as an
 // attachment. If ServePort returns an error, it has not answered the request.
-func (s *Attachments) ServePort(w http.ResponseWriter, r *http.Request, key string, dial func() (Port, error)) error {
+func (s *Attachments) ServePort(w http.ResponseWriter, r *http.Request, owner string, dial func() (Port, error)) error {
 	if err := needWebSocket(r); err != nil {
 		return err
 	}
-	if err := s.enter(key); err != nil {
+	if err := s.enter(owner); err != nil {
 		return err
 	}
-	defer s.leave()
+	defer s.leave(owner)
 	port, err := dial()
 	if err != nil {
 		return err
