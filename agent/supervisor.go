@@ -275,7 +275,7 @@ func (s *supervisor) Programs() (map[task.AttemptID]*health.Program, error) {
 			kill := func(reason string) { // do fails only when nothing runs any more
 				_ = s.do(func() { m.Stop(&runner.Stopped{Outcome: task.Exited, Reason: reason}, 0) })
 			}
-			all[id] = &health.Program{Container: m.Container(), DiskLimit: m.spec.Resources.Disk, Ended: m.ended, Kill: kill, Log: m.Log()}
+			all[id] = &health.Program{Owner: m.Owner(), Container: m.Container(), DiskLimit: m.spec.Resources.Disk, Ended: m.ended, Kill: kill, Log: m.Log()}
 		}
 	})
 }

@@ -1,11 +1,13 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"maps"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,7 +25,7 @@ const (
 	diskSoonest  = 20 * time.Millisecond
 	diskSpeed    = 4 << 30
 	diskEndsPart = 2 // see endsBelow
-	// A program is not ended for lack of space on the node if it has written less than
+	// A program is not ended for lack of space on the node if its owner's programs have written less than
 	// endsBelow divided by worthwhile.
 	worthwhile = 4
 	// Counting a program's files may take firstCount. If that was not enough, the time limit
@@ -35,7 +37,7 @@ const (
 	// count is countShare times as long as the count took.
 	countEvery = 30 * time.Second
 	countShare = 20
-	// chooseAfter is how long endLargest waits for the first count of every program.
+	// chooseAfter is how long endLargest waits for a new count of every program.
 	chooseAfter = 200 * time.Millisecond
 	// countSlots is how many programs' files are counted at the same time.
 	countSlots = 4
@@ -57,6 +59,7 @@ type Attempts interface {
 
 // Program describes an attempt at one moment.
 type Program struct {
+	Owner     string
 	Container runtime.Container // nil until the program runs
 	DiskLimit int64             // in bytes; 0 means no limit
 	Ended     bool
@@ -84,7 +87,7 @@ type writer struct {
 	*Program
 	bytes    int64 // the size of its files at the last count
 	counting bool
-	counted  bool          // its files were counted at least once
+	counted  time.Time     // when the last count ended; zero: there was none
 	at       int64         // the value of diskWatch.shrunk when the last count began
 	next     time.Time     // the earliest time of the next count
 	timeout  time.Duration // for the next count
@@ -200,7 +203,7 @@ func (w *diskWatch) isDue(t *writer) bool {
 	switch {
 	case t.counting || time.Now().Before(t.next) || limit == 0 && !short:
 		return false
-	case !t.counted && short, short && w.shrunk > t.at:
+	case t.counted.IsZero() && short, short && w.shrunk > t.at:
 		return true
 	case limit == 0:
 		return false
@@ -235,7 +238,7 @@ func (w *diskWatch) note(c counted) {
 	if t == nil {
 		return
 	}
-	t.counting, t.counted, t.bytes = false, true, c.bytes
+	t.counting, t.counted, t.bytes = false, time.Now(), c.bytes
 	t.next = time.Now().Add(countShare * c.took)
 	if c.err != nil {
 		t.timeout = min(2*t.timeout, longestCount)
@@ -243,30 +246,44 @@ func (w *diskWatch) note(c counted) {
 	}
 }
 
-// endLargest ends the program that has written most, if that helps. Programs with a disk
-// limit are chosen last, because they stay within what they asked for.
+// endLargest ends a program of the owner whose programs have written most, if that helps.
 func (w *diskWatch) endLargest(d Disk) {
-	var largest *writer
-	freed := int64(0) // what the programs that have ended will free soon
+	var running []*writer
+	written := make(map[string]int64) // by owner
+	freed := int64(0)                 // what the programs that have ended will free soon
 	for _, t := range w.writers {
 		switch {
 		case !t.over.IsZero():
 			if time.Since(t.over) < removedWithin {
 				freed += t.bytes
 			}
-		case t.counting && !t.counted && time.Since(w.short) < chooseAfter:
+		case t.counting && t.counted.Before(w.short) && time.Since(w.short) < chooseAfter:
 			return
-		case t.bytes < endsBelow(d)/worthwhile:
-		case largest == nil || t.unlimited() && !largest.unlimited() || t.unlimited() == largest.unlimited() && t.bytes > largest.bytes:
-			largest = t
+		default:
+			running = append(running, t)
+			written[t.Owner] += t.bytes
 		}
 	}
-	if largest != nil && d.Free+freed < endsBelow(d) {
-		w.end(largest, fmt.Sprintf("the disk of its node was nearly full, and it had written most: %s", rounded(largest.bytes)))
+	if len(running) == 0 || d.Free+freed >= endsBelow(d) {
+		return
+	}
+	least := endsBelow(d) / worthwhile
+	largest := slices.MaxFunc(running, func(a, b *writer) int {
+		return cmp.Or(cmp.Compare(written[a.Owner], written[b.Owner]), cmp.Compare(a.unbounded(least), b.unbounded(least)), cmp.Compare(a.bytes, b.bytes))
+	})
+	if all := written[largest.Owner]; all >= least {
+		w.end(largest, fmt.Sprintf("the disk of its node was nearly full, and it had written most: %s of the %s of its key or team", rounded(largest.bytes), rounded(all)))
 	}
 }
 
-func (t *writer) unlimited() bool { return t.DiskLimit == 0 }
+// unbounded returns what a program without a disk limit has written, or 0 if that is less than least. Such
+// programs are ended before the others of their owner, which stay within what they asked for.
+func (t *writer) unbounded(least int64) int64 {
+	if t.DiskLimit > 0 || t.bytes < least {
+		return 0
+	}
+	return t.bytes
+}
 
 // end kills a program at once.
 func (w *diskWatch) end(t *writer, why string) {

@@ -8,6 +8,7 @@ import (
 	"ecs/agent/files"
 	"ecs/agent/runtime"
 	"ecs/agent/spool"
+	"ecs/internal/shares"
 	"ecs/internal/task"
 )
 
@@ -17,7 +18,7 @@ const (
 	// collectTimeout for each piece.
 	collectTimeout = 30 * time.Second
 	collectWait    = 45 * time.Second
-	// collectSlots is how many attempts collect files at the same time, which needs the
+	// collectSlots is how many attempts of one owner collect files at the same time, which needs the
 	// engine and the spool's disk.
 	collectSlots = 4
 )
@@ -82,25 +83,25 @@ func (r *Runner) spoolLimits() files.Limits {
 }
 
 func (r *Runner) collectToSpool(ctx context.Context, limits files.Limits) (task.Outputs, error) {
-	return r.collector.collect(ctx, r.container.handle, r.assigned.Spec.Outputs, r.entry, limits)
+	return r.collector.collect(ctx, r.assigned.Owner, r.container.handle, r.assigned.Spec.Outputs, r.entry, limits)
 }
 
-// collector is a semaphore that limits how many attempts of a node collect files at the same time.
-type collector chan struct{}
+// collector limits how many attempts of a node collect files at the same time.
+type collector struct{ slots *shares.Pool }
+
+func newCollector() collector { return collector{shares.NewPool(2 * collectSlots)} }
 
 // collect waits for a free slot, and then stores the files at the paths in the spool.
-func (slots collector) collect(ctx context.Context, from files.Source, paths []string, entry *spool.Entry, limits files.Limits) (task.Outputs, error) {
+func (c collector) collect(ctx context.Context, owner string, from files.Source, paths []string, entry *spool.Entry, limits files.Limits) (task.Outputs, error) {
 	if ctx.Err() != nil {
 		return task.Outputs{}, context.Cause(ctx)
 	}
-	select {
-	case slots <- struct{}{}:
-		defer func() { <-slots }()
-	case <-time.After(collectWait):
-		return task.Outputs{}, errCollectTurn
-	case <-ctx.Done():
-		return task.Outputs{}, context.Cause(ctx)
+	turn, stop := context.WithTimeoutCause(ctx, collectWait, errCollectTurn)
+	defer stop()
+	if c.slots.Await(turn, owner, 1) != nil {
+		return task.Outputs{}, context.Cause(turn)
 	}
+	defer c.slots.Release(owner, 1)
 	ctx, cancel := context.WithTimeoutCause(ctx, collectTimeout, files.ErrCollectTimeout)
 	defer cancel()
 	to, err := entry.Tar()

@@ -87,7 +87,7 @@ type Factory struct {
 
 // NewFactory returns a Factory.
 func NewFactory(cfg Config) *Factory {
-	return &Factory{cfg: cfg, collector: make(collector, collectSlots),
+	return &Factory{cfg: cfg, collector: newCollector(),
 		remover: &remover{slots: make(chan struct{}, cfg.Removals), burst: burst{memory: cfg.Memory / postponedPart}}}
 }
 
@@ -251,6 +251,9 @@ func (r *Runner) secure() {
 	case <-timeout.C:
 	}
 }
+
+// Owner returns the owner of the task.
+func (r *Runner) Owner() string { return r.assigned.Owner }
 
 // Log returns the logger of the attempt.
 func (r *Runner) Log() *slog.Logger { return r.log }

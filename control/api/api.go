@@ -73,8 +73,8 @@ type Config struct {
 	BackedUp func()
 	// Proxies are the addresses of proxies whose X-Forwarded-For header is trusted.
 	Proxies []netip.Prefix
-	// OutputBudget limits the memory for output in all answers that are being sent, in
-	// bytes. Default 64 MiB. Requests beyond it get status 503.
+	// OutputBudget limits the memory for output in the answers that are being sent to one owner, in
+	// bytes; see limit.NewBudget. Default 64 MiB. Requests beyond it get status 503.
 	OutputBudget int64
 	// CapAdd are the capabilities that a task may request, in upper case and without
 	// CAP_. Default: those that Docker gives every container.
@@ -131,7 +131,7 @@ func New(cfg Config) *Handler {
 		status:      &statusHandler{version: cfg.Version, dashboard: cfg.Pages != nil, cluster: cfg.Cluster, state: view, exporter: cfg.Metrics},
 		tasks:       &taskHandler{tasks: cfg.Tasks, state: view, submitter: submit, answers: answers, allowedCaps: cfg.CapAdd},
 		batches:     &batchHandler{batches: cfg.Batches, keeper: cfg.Files, state: view, submitter: submit, answers: answers, problems: problems, allowedCaps: cfg.CapAdd, log: log},
-		v1:          &v1Handler{submitter: submit, answers: answers, queue: cfg.Queue, output: output, budget: budget, memory: cfg.V1Memory, now: cfg.Now, log: log},
+		v1:          &v1Handler{submitter: submit, answers: answers, queue: cfg.Queue, output: output, memory: cfg.V1Memory, now: cfg.Now, log: log},
 		output:      &outputHandler{state: view, output: output, agents: cfg.Outputs, log: log},
 		input:       &inputHandler{state: view, files: cfg.Inputs, keeper: cfg.Files, attachments: attachments, audit: audit, log: log},
 		sandboxes:   boxes,

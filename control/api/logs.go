@@ -58,7 +58,7 @@ func (h *logHandler) search(w http.ResponseWriter, r *http.Request) error {
 	if isOperator(r) {
 		search.Owner = "" // of all keys
 	}
-	end, err := h.callers.Search(exchangeOf(r).principal.Key, time.Now())
+	end, err := h.callers.Search(exchangeOf(r).principal, time.Now())
 	if err != nil {
 		return err
 	}

@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"ecs/control/api/limit"
+	"ecs/internal/access"
 	"ecs/proto/api"
 )
 
@@ -38,35 +38,29 @@ func TestLogsAreSearchedForTheCallerAloneUnlessItOperates(t *testing.T) {
 	}
 }
 
-// Each search asks every node, so a key may have one at a time, and a node a few.
-func TestLogSearchesAreLimited(t *testing.T) {
-	w := newWorld(t)
-	g := w.handler.root.gate.callers
-	var ends []func()
+// Each search asks every node, so a key may have one at a time, and an owner a few.
+func TestOneTeamsLogSearchesLeaveRoomForOthers(t *testing.T) {
+	const path = "/v2/logs?cid=c"
+	w, key := keyWorld(t)
+	var searching []string
+	var leave func()
 	for i := range limit.MaxSearches {
-		end, err := g.Search(fmt.Sprint("key", i), time.Now())
-		if err != nil {
-			t.Fatal(err)
+		var status int
+		searching = key(access.Key{ID: fmt.Sprint("key", i), Team: "a"})
+		if status, leave = w.stall(path, searching); status != http.StatusOK {
+			t.Fatalf("search %d got %d", i, status)
 		}
-		ends = append(ends, end)
 	}
-	w.problem(w.do(http.MethodGet, "/v2/logs?cid=c", ""), http.StatusServiceUnavailable, api.CodeBusy)
-	ends[0]()
-	if a := w.do(http.MethodGet, "/v2/logs?cid=c", ""); a.status != http.StatusOK {
-		t.Errorf("got %d %s", a.status, a.body)
+	colleague := key(access.Key{ID: "ben", Team: "a"})
+	w.excess(w.do(http.MethodGet, path, "", searching...), api.CodeRateLimited, "logs_concurrency")
+	w.problem(w.do(http.MethodGet, path, "", colleague...), http.StatusServiceUnavailable, api.CodeBusy)
+	status, leaveToo := w.stall(path, key(access.Key{ID: "other"}))
+	if status != http.StatusOK {
+		t.Errorf("another owner got %d", status)
 	}
-	end, err := g.Search(alice, time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.excess(w.do(http.MethodGet, "/v2/logs?cid=c", ""), api.CodeRateLimited, "logs_concurrency")
-	end()
-	for _, end := range ends[1:] {
-		end()
-	}
-	for i := range limit.MaxSearches {
-		if _, err := g.Search(fmt.Sprint("key", i), time.Now()); err != nil {
-			t.Errorf("got %v: a search never ended", err)
-		}
+	leave()
+	leaveToo()
+	if a := w.do(http.MethodGet, path, "", colleague...); a.status != http.StatusOK {
+		t.Errorf("got %d after a search had ended", a.status)
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"ecs/control/api/codec"
-	"ecs/control/api/limit"
 	"ecs/control/api/stream"
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -34,7 +33,6 @@ type v1Handler struct {
 	answers   *taskWriter
 	queue     Queue // may be nil
 	output    *stream.Reader
-	budget    *limit.Budget
 	memory    int64 // of every task, in bytes
 	now       func() time.Time
 	log       *slog.Logger

@@ -7,7 +7,6 @@ import (
 
 	"ecs/control/connlimit"
 	"ecs/internal/access"
-	"ecs/proto/api"
 )
 
 // Limits are the limits for callers on one node. 0 means no limit. Limits of a single key
@@ -33,7 +32,7 @@ func DefaultLimits() Limits {
 // MaxCallers is how many keys or addresses one limiter of the HTTP API remembers.
 const MaxCallers = 10_000
 
-// MaxSearches limits the concurrent searches for log lines, because each one asks every node.
+// MaxSearches limits one owner's concurrent searches for log lines, because each one asks every node.
 const MaxSearches = 4
 
 // AddressOf returns the network of a request's client. Limits by address apply to all of it.
@@ -45,15 +44,14 @@ func AddressOf(r *http.Request) string { return connlimit.Network(r.RemoteAddr) 
 type Callers struct {
 	limits                Limits
 	keys, addresses, docs *Limiter
-	logs                  *Limiter      // searches for log lines, by key
-	searches              chan struct{} // all searches for log lines in progress
-	searchTimes           RetryTimes
+	logs                  *Limiter // searches for log lines, by key
+	searches              *Budget  // all searches for log lines in progress
 }
 
 // NewCallers returns a Callers that has counted no request yet.
 func NewCallers(l Limits) *Callers {
 	return &Callers{limits: l, keys: New(MaxCallers), addresses: New(MaxCallers), docs: New(MaxCallers),
-		logs: New(MaxCallers), searches: make(chan struct{}, MaxSearches)}
+		logs: New(MaxCallers), searches: NewBudget(MaxSearches)}
 }
 
 // Anonymous counts a request for a route that needs no key.
@@ -91,18 +89,16 @@ func (c *Callers) limitsOf(p access.Principal) access.Limits {
 }
 
 // Search counts a search for log lines. Each key may have one in progress.
-func (c *Callers) Search(who string, now time.Time) (func(), error) {
-	end, err := c.logs.Take(who, Bound{AtOnce: 1}, [2]string{"", "logs_concurrency"}, now)
+func (c *Callers) Search(p access.Principal, now time.Time) (func(), error) {
+	end, err := c.logs.Take(p.Key, Bound{AtOnce: 1}, [2]string{"", "logs_concurrency"}, now)
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case c.searches <- struct{}{}:
-		return func() { <-c.searches; c.searchTimes.Freed(1, time.Now()); end() }, nil
-	default:
+	if !c.searches.Reserve(p.Owner, 1) {
 		end()
-		return nil, &api.Problem{Code: api.CodeBusy, RetryAfter: c.searchTimes.Next(who, MaxSearches, now), Detail: "too many searches for log lines are in progress on this node; try again or use another node"}
+		return nil, c.searches.Refusal(p.Owner, "searches for log lines", "try again or use another node")
 	}
+	return func() { c.searches.Release(p.Owner, 1); end() }, nil
 }
 
 // perSecond returns a bound that allows the requests of one second at once.
