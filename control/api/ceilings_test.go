@@ -13,7 +13,7 @@ import (
 )
 
 func TestATaskThatAKeyNeverAllowsIsRefused(t *testing.T) {
-	w, key := keyWorld(t, func(cfg *Config) { cfg.Registries.Default = "127.0.0.1:5000" })
+	w, key := keyWorld(t, func(cfg *Config) { cfg.Policy().Registries.Default = "127.0.0.1:5000" })
 	ann := key(access.Key{ID: "ann", Ceilings: access.Ceilings{Run: time.Minute, MilliCPU: 2000, Memory: 1 << 30, Networks: []string{"none"},
 		Registries: []string{"127.0.0.1:5000"}, Capabilities: []string{"CHOWN"}}})
 	submit := func(body string, more ...string) answer {
@@ -131,7 +131,7 @@ func TestKeysAreChanged(t *testing.T) {
 }
 
 func TestRegistriesOfAllKeys(t *testing.T) {
-	w := newWorld(t, func(cfg *Config) { cfg.Registries.Allowed = []string{"docker.io", "127.0.0.1:5000/team"} })
+	w := newWorld(t, func(cfg *Config) { cfg.Policy().Registries.Allowed = []string{"docker.io", "127.0.0.1:5000/team"} })
 	for image, allowed := range map[string]bool{"busybox": true, "docker.io/x/y:1": true, "ecs-demo/busybox@sha256:" + strings.Repeat("a", 64): true,
 		"127.0.0.1:5000/team/app:1": true, "127.0.0.1:5000/teams/app:1": false, "127.0.0.1:5001/team/app": false, "127.0.0.1/team/app": false, "localhost/a": false, "quay.io/busybox": false} {
 		a := w.do(http.MethodPost, "/v2/tasks", fmt.Sprintf(`{"image":%q}`, image))

@@ -80,6 +80,9 @@ func writeReplay(t *testing.T, name string) string {
 	addDeliveries(m.w)
 	addMovedDeadlines(m.w)
 	addStoredResults(m.w)
+	addStoppedKey(m.w)
+	addStoredCeiling(m.w)
+	addSettings(m.w)
 	var log bytes.Buffer
 	for _, e := range m.w.log {
 		log.Write(binary.AppendUvarint(nil, uint64(len(e))))

@@ -357,8 +357,11 @@ type anyone struct{}
 
 func (anyone) Remembered(key, _ string) (access.Principal, bool) {
 	who := access.Principal{Key: key, Owner: key, Role: access.Run}
-	if key == Operator {
+	switch key {
+	case Operator:
 		who.Role = access.Operate
+	case Admin:
+		who.Role = access.Admin
 	}
 	return who, key != ""
 }

@@ -2,6 +2,9 @@ package simulation
 
 import "strconv"
 
+// Admin is the API key that has the role admin.
+const Admin = "admin"
+
 // localSettings returns what the file of a control node would set. Callers have no limits but KeyQuota.
 func (c *Cluster) localSettings() map[string]string {
 	given := map[string]string{

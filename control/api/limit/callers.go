@@ -24,7 +24,7 @@ type Limits struct {
 
 // DefaultLimits returns limits that are higher than one program with hundreds of parallel
 // tasks needs, and much lower than the capacity of a node, so that no caller can use all
-// of it. Many callers may share an address. One key may fill half of the queue.
+// of it. Many callers may share an address. One key may fill a quarter of the queue.
 func DefaultLimits() Limits {
 	return Limits{KeyRate: 200, KeyConcurrency: 1000, KeyQuota: 50_000, AddressRate: 400, AddressConcurrency: 2000, DocsRate: 50, DocsConcurrency: 50}
 }

@@ -22,6 +22,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
+	"ecs/internal/version"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -50,6 +51,7 @@ func New(t testing.TB, agents int) *Scene {
 	s := &Scene{t: t, store: state.NewStore(state.Limits{}), history: history.New(time.Now), Pages: make(map[string]string),
 		info: api.ClusterInfo{Name: "production", Node: "c1", Leader: "c1", Term: 4, Version: "1.4.0"}}
 	yesterday := time.Now().Add(-24 * time.Hour)
+	s.apply(yesterday, state.UseLogVersion{LogVersion: version.Log})
 	s.apply(yesterday, state.PutKey{Key: access.Key{ID: Key, Role: access.Operate, Hash: auth.HashSecret(Secret)}})
 	for i, zone := range zones {
 		id, name, host := fmt.Sprint("c", i+1), fmt.Sprint("control-", i+1), fmt.Sprint("192.0.2.", i+1)

@@ -147,15 +147,21 @@ func newCluster(t *testing.T, settings string) *node {
 
 func (n *node) url() string { return "https://127.0.0.1:" + n.http }
 
-// token creates a join token with the first admin key.
-func (n *node) token(role string) string {
+// asAdmin runs ecsctl with the first admin key, which this node has created.
+func (n *node) asAdmin(args ...string) (out string, code int) {
 	n.t.Helper()
 	text, err := os.ReadFile(n.in("data/first-admin-key"))
 	if err != nil {
 		n.t.Fatal(err)
 	}
 	key, secret, _ := strings.Cut(strings.TrimSpace(string(text)), ":")
-	out, code := n.ecsctl([]string{"ECS_KEY=" + key, "ECS_SECRET=" + secret, "ECS_CA_CERT=" + n.in("etc/ca.crt")}, "ca", "token", "--role", role, "--endpoint", n.url())
+	return n.ecsctl([]string{"ECS_ENDPOINT=" + n.url(), "ECS_KEY=" + key, "ECS_SECRET=" + secret, "ECS_CA_CERT=" + n.in("etc/ca.crt")}, args...)
+}
+
+// token creates a join token.
+func (n *node) token(role string) string {
+	n.t.Helper()
+	out, code := n.asAdmin("ca", "token", "--role", role)
 	if code != 0 {
 		n.t.Fatalf("create a token: %s", out)
 	}
