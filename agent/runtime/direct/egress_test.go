@@ -93,8 +93,8 @@ func TestAgentsMakeOneNetworkBetweenThem(t *testing.T) {
 	if n := networks(t, c, cluster); n != 1 {
 		t.Errorf("networks: got %d, want 1", n)
 	}
-	if n := rules(t, cluster); n != 3 {
-		t.Errorf("rules: got %d, want 3: the host, the metadata server and what is denied", n)
+	if n := rules(t, cluster); n != 4 {
+		t.Errorf("rules: got %d, want 4: the host, the metadata server, Azure's host service and what is denied", n)
 	}
 	// Closing an agent does not affect the others.
 	o := requestOf(imageOf(t, c, images.Prog), task.Spec{Command: []string{"prog", "id"}, Network: task.NetworkEgress})
@@ -220,7 +220,7 @@ func TestCleanupTakesOneClusterOnly(t *testing.T) {
 	}
 	want := 2
 	if root {
-		want = 6 // and a network with three rules, or four with IPv6
+		want = 7 // and a network with four rules, or five with IPv6
 	}
 	removed, err := direct.Cleanup(t.Context(), c, mine)
 	if err != nil || removed < want || removed > want+1 {

@@ -35,13 +35,13 @@ func TestEgressRules(t *testing.T) {
 		return f.rules("ecs-x")
 	}
 	world := of(nil, "10.0.0.2", "127.0.0.1", "::1", "fe80::1%eth0")
-	if n := len(world); n != 3 {
-		t.Errorf("a name server out in the world: got %d rules, want 3", n)
+	if n := len(world); n != 4 {
+		t.Errorf("a name server out in the world: got %d rules, want 4", n)
 	}
-	for server, chain := range map[string]string{"169.254.169.254": chainUser, "10.0.0.2": chainUser, "10.0.0.9": chainInput} {
+	for server, chain := range map[string]string{"169.254.169.254": chainUser, "168.63.129.16": chainUser, "10.0.0.2": chainUser, "10.0.0.9": chainInput} {
 		rules := of(lan, server, server)
-		if n := len(rules); n != 3+1+2 {
-			t.Errorf("%s: got %d rules, want 6", server, n)
+		if n := len(rules); n != 4+1+2 {
+			t.Errorf("%s: got %d rules, want 7", server, n)
 		}
 		rejected := false
 		for _, r := range rules {
@@ -62,6 +62,16 @@ func TestEgressRules(t *testing.T) {
 		// to be last.
 		if !rules[len(rules)-1].exception || !rules[len(rules)-2].exception {
 			t.Errorf("last: got %v, want the exceptions", rules[len(rules)-2:])
+		}
+	}
+}
+
+func TestTheServicesOfCloudsAreAlwaysDenied(t *testing.T) {
+	rules := filter{cluster: "x", forward: chainUser}.rules("ecs-x")
+	for _, network := range []string{"169.254.0.0/16", "168.63.129.16/32"} {
+		want := strings.Fields("-i ecs-x -d " + network + " -m comment --comment ecs.cluster=x -j REJECT")
+		if !slices.ContainsFunc(rules, func(r rule) bool { return r.chain == chainUser && slices.Equal(r.match, want) }) {
+			t.Errorf("got no rule that rejects all packets to %s", network)
 		}
 	}
 }

@@ -10,15 +10,13 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"ecs/internal/cloudaddr"
 )
 
-const (
-	// linkLocal is the range in which clouds have their metadata servers.
-	linkLocal = "169.254.0.0/16"
-	// tablesCall is the time limit of one iptables command, which may have to wait for
-	// the lock of the tables.
-	tablesCall = 10 * time.Second
-)
+// tablesCall is the time limit of one iptables command, which may have to wait for
+// the lock of the tables.
+const tablesCall = 10 * time.Second
 
 // Chains of the table "filter". The engine provides chainUser for other programs' rules,
 // except when it uses nftables.
@@ -68,7 +66,7 @@ func ensureRules(ctx context.Context, rules []rule) error {
 type filter struct {
 	cluster string
 	forward string              // the chain that forwarded packets pass
-	denied  []netip.Prefix      // in addition to linkLocal
+	denied  []netip.Prefix      // in addition to cloudaddr.Networks
 	servers []netip.Addr        // name servers that tasks use
 	own     map[netip.Addr]bool // this machine's addresses
 }
@@ -88,7 +86,7 @@ func (f filter) rules(bridge string) []rule {
 		// Tasks have no IPv6, unless one with more capabilities enables it.
 		{program: "ip6tables", chain: chainInput, match: append(on(), "-j", "REJECT"), optional: true},
 	}
-	denied := append([]netip.Prefix{netip.MustParsePrefix(linkLocal)}, f.denied...)
+	denied := append(cloudaddr.Networks(), f.denied...)
 	for _, d := range denied {
 		rules = append(rules, rule{program: "iptables", chain: f.forward, match: append(on("-d", d.String()), "-j", "REJECT")})
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"ecs/internal/cloudaddr"
 )
 
 // ErrNotPublic refuses an address. It completes a sentence about a URL.
@@ -22,13 +24,11 @@ var (
 	globalIPv6 = netip.MustParsePrefix("2000::/3")
 	nat64      = netip.MustParsePrefix("64:ff9b::/96")
 
-	// special are the addresses that are not public, besides those of IPv6 outside of globalIPv6.
+	// special are the addresses that are not public, besides those of cloudaddr and those of IPv6 outside of globalIPv6.
 	special = prefixes(
 		"0.0.0.0/8", "127.0.0.0/8", // this machine
 		"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", // private
 		"100.64.0.0/10",                                   // carrier-grade NAT
-		"169.254.0.0/16",                                  // link-local, with the metadata servers of clouds
-		"168.63.129.16/32",                                // the services that Azure offers to its machines
 		"224.0.0.0/3",                                     // multicast, reserved and broadcast
 		"192.0.0.0/24", "192.88.99.0/24", "198.18.0.0/15", // protocols and benchmarks
 		"192.0.2.0/24", "198.51.100.0/24", "203.0.113.0/24", "2001:db8::/32", "3fff::/20", // documentation
@@ -51,7 +51,7 @@ func (g Guard) Permits(addr netip.Addr) bool {
 		addr = netip.AddrFrom4([4]byte(addr.AsSlice()[12:]))
 	}
 	contains := func(p netip.Prefix) bool { return p.Contains(addr) }
-	public := (addr.Is4() || globalIPv6.Contains(addr)) && !slices.ContainsFunc(special, contains)
+	public := (addr.Is4() || globalIPv6.Contains(addr)) && !slices.ContainsFunc(special, contains) && !cloudaddr.Contains(addr)
 	return public || slices.ContainsFunc(g.Allowed, contains)
 }
 
