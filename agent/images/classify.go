@@ -36,8 +36,8 @@ func classify(ref reference, trusted trust, err error) (f *runtime.Failure, agai
 	switch {
 	case errors.Is(err, http.ErrSchemeMismatch) && !trusted.plain:
 		why = "it does not speak TLS; the operator can add it to the engine's insecure-registries"
-	case errors.Is(err, errLinkLocal):
-		why = "its address is link-local, which is not allowed for registries"
+	case errors.Is(err, errReserved):
+		why = "its address is link-local or that of a cloud's host service, which is not allowed for registries"
 	case errors.As(err, &dns) && dns.IsNotFound:
 		why = "no host has this name: check the registry's name"
 	case errors.As(err, &certificate):
@@ -156,6 +156,10 @@ func invalid(ref reference, why string, err error) *runtime.Failure {
 		f.Err = cause{err}
 	}
 	return f
+}
+
+func tooLarge(ref reference, limit int64) *runtime.Failure {
+	return invalid(ref, fmt.Sprintf("its layers are larger than the %d MiB that this node allows", limit>>20), nil)
 }
 
 // needsZstd is the failure for an image that is sound, on an engine that is too old for it.

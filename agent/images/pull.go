@@ -10,7 +10,11 @@ import (
 	"ecs/internal/task"
 )
 
-var errStalled = errors.New("no data received")
+// The reasons for which pullOnce cancels a pull.
+var (
+	errStalled  = errors.New("no data received")
+	errTooLarge = errors.New("the layers are too large")
+)
 
 // pulled is the result of a shared pull.
 type pulled struct {
@@ -40,8 +44,13 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 	if stored, err := i.cfg.Store.Inspect(ctx, name); !errors.Is(err, runtime.ErrNoImage) {
 		return stored, err // an earlier pull has just finished
 	}
-	if err := i.checkManifest(ctx, ref, digest, q.Auth); err != nil {
-		return runtime.StoredImage{}, err
+	// Docker Hub counts each GET of a manifest as a pull, so its manifests are read only to explain a
+	// failure. Unlike a caller's own registry, it can be trusted to have the digest that it has named.
+	metered := ref.registry() == dockerHub
+	if !metered {
+		if err := i.checkManifest(ctx, ref, digest, q.Auth); err != nil {
+			return runtime.StoredImage{}, err
+		}
 	}
 	end, err := i.turns.take(ctx, q.Owner)
 	if err != nil {
@@ -52,10 +61,18 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 	corrupt := 0
 	err = retry(ctx, func() (again bool, err error) {
 		err = i.pullOnce(ctx, ref, name, q.Auth)
+		if errors.Is(err, errTooLarge) {
+			return false, tooLarge(ref, i.cfg.MaxBytes)
+		}
 		switch outcome(err) {
 		case task.ImageUnavailable:
 			return !errors.Is(err, errStalled), err
 		case task.ImageInvalid:
+			if metered && corrupt == 0 {
+				if why := i.checkManifest(ctx, ref, digest, q.Auth); outcome(why) == task.ImageInvalid {
+					return false, why
+				}
+			}
 			corrupt++ // perhaps in transit
 			return corrupt == 1, err
 		}
@@ -75,7 +92,7 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 }
 
 // pullOnce cancels a pull that receives no data for too long. The engine itself would
-// wait forever.
+// wait forever. It also cancels one whose layers exceed the limit, and then returns errTooLarge.
 func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth *task.RegistryAuth) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -84,7 +101,15 @@ func (i *Images) pullOnce(ctx context.Context, ref reference, name string, auth 
 	if anonymous(auth) {
 		auth = nil
 	}
-	err := i.cfg.Store.Pull(ctx, name, auth, func() { watch.Reset(i.cfg.StallAfter) })
+	err := i.cfg.Store.Pull(ctx, name, auth, func(size int64) {
+		watch.Reset(i.cfg.StallAfter)
+		if i.cfg.MaxBytes >= 0 && size > i.cfg.MaxBytes {
+			cancel(errTooLarge)
+		}
+	})
+	if err != nil && errors.Is(context.Cause(ctx), errTooLarge) {
+		return errTooLarge
+	}
 	if err != nil && errors.Is(context.Cause(ctx), errStalled) {
 		return unavailable(ref, fmt.Sprintf("it sent no data for %s; try again later", i.cfg.StallAfter), errStalled)
 	}

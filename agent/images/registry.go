@@ -62,7 +62,7 @@ func isFinal(err error) bool {
 	return errors.As(err, &network)
 }
 
-// checkManifest reads the manifest of digest before the pull, and rejects images that are
+// checkManifest reads the manifest of digest, and rejects images that are
 // too large, for another platform or in a format that the engine can't unpack. It also
 // proves that the registry has the manifest: if an engine already has an image, perhaps
 // for another caller, it accepts that image from any registry that names its digest.
@@ -114,7 +114,7 @@ func (i *Images) checkSize(ref reference, layers []v1.Descriptor) error {
 	var sum int64
 	for _, layer := range layers {
 		if layer.Size < 0 || layer.Size > i.cfg.MaxBytes || sum > i.cfg.MaxBytes-layer.Size {
-			return invalid(ref, fmt.Sprintf("its layers are larger than the %d MiB that this node allows", i.cfg.MaxBytes>>20), nil)
+			return tooLarge(ref, i.cfg.MaxBytes)
 		}
 		sum += layer.Size
 	}

@@ -138,10 +138,10 @@ func TestAnOutageIsBridgedForAnHourAndForTheSameCallerOnly(t *testing.T) {
 func TestAPullWithoutBytesIsGivenUp(t *testing.T) {
 	bubble(t, func(t *testing.T, b *bench) {
 		b.push(t, "team/app", "1")
-		b.store.onPull = func(ctx context.Context, _ string, _ *task.RegistryAuth, progress func()) error {
+		b.store.onPull = func(ctx context.Context, _ string, _ *task.RegistryAuth, progress func(int64)) error {
 			for range 5 { // slow, but not stalled
 				time.Sleep(50 * time.Second)
-				progress()
+				progress(0)
 			}
 			<-ctx.Done()
 			return ctx.Err()
@@ -163,7 +163,7 @@ func TestAPullLivesAsLongAsSomebodyWaits(t *testing.T) {
 		digest := b.push(t, "team/app", "1")
 		ref := b.host + "/team/app:1"
 		var ended error
-		b.store.onPull = func(ctx context.Context, _ string, _ *task.RegistryAuth, _ func()) error {
+		b.store.onPull = func(ctx context.Context, _ string, _ *task.RegistryAuth, _ func(int64)) error {
 			select {
 			case <-time.After(30 * time.Second):
 			case <-ctx.Done():
@@ -239,12 +239,13 @@ func TestCredentialsNeverLeaveInTheClear(t *testing.T) {
 	}
 }
 
-func TestLinkLocalAddressesAreRefused(t *testing.T) {
+func TestLinkLocalAndCloudAddressesAreRefused(t *testing.T) {
 	for address, want := range map[string]error{
-		"169.254.169.254:80": errLinkLocal, "[fe80::1]:443": errLinkLocal, "[::ffff:169.254.169.254]:80": errLinkLocal,
+		"169.254.169.254:80": errReserved, "[fe80::1]:443": errReserved, "[::ffff:169.254.169.254]:80": errReserved,
+		"168.63.129.16:80": errReserved, "[::ffff:168.63.129.16]:32526": errReserved, "168.63.129.17:80": nil,
 		"10.0.0.1:443": nil, "127.0.0.1:5000": nil, "[2001:db8::1]:443": nil,
 	} {
-		if err := refuseLinkLocal(t.Context(), "tcp", address, nil); !errors.Is(err, want) {
+		if err := refuseReserved(t.Context(), "tcp", address, nil); !errors.Is(err, want) {
 			t.Errorf("%s: got %v, want %v", address, err, want)
 		}
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
+
+	"ecs/internal/cloudaddr"
 )
 
 const (
@@ -26,13 +28,13 @@ const (
 
 var (
 	errPlain      = errors.New("the registry does not support TLS and is not one of the insecure registries")
-	errLinkLocal  = errors.New("registries on link-local addresses are not allowed")
+	errReserved   = errors.New("registries on link-local addresses or on a cloud's host service are not allowed")
 	errNoManifest = errors.New("the answer is not an image's manifest")
 	errTooMuch    = fmt.Errorf("the registry's answer is longer than %d bytes", maxAnswer)
 )
 
 // hosts connects to the servers that tasks name as registries, and remembers what they are. It
-// never connects to link-local addresses (a cloud's metadata server).
+// never connects to link-local addresses or to those of cloudaddr.
 type hosts struct {
 	dial         func(ctx context.Context, network, address string) (net.Conn, error)
 	answerWithin time.Duration
@@ -42,7 +44,7 @@ type hosts struct {
 }
 
 func newHosts(cfg Config) *hosts {
-	dialer := &net.Dialer{Timeout: connectWithin, KeepAlive: 30 * time.Second, ControlContext: refuseLinkLocal}
+	dialer := &net.Dialer{Timeout: connectWithin, KeepAlive: 30 * time.Second, ControlContext: refuseReserved}
 	return &hosts{dial: dialer.DialContext, answerWithin: cfg.AnswerWithin,
 		inside: newLRU[string, struct{}](knownNames), registries: newLRU[string, struct{}](knownNames)}
 }
@@ -95,15 +97,15 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// refuseLinkLocal checks the address after the name was resolved, so that a DNS name
+// refuseReserved checks the address after the name was resolved, so that a DNS name
 // can't bypass the check.
-func refuseLinkLocal(_ context.Context, _, address string, _ syscall.RawConn) error {
+func refuseReserved(_ context.Context, _, address string, _ syscall.RawConn) error {
 	at, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return err
 	}
-	if at.Addr().Unmap().IsLinkLocalUnicast() {
-		return errLinkLocal
+	if at.Addr().Unmap().IsLinkLocalUnicast() || cloudaddr.Contains(at.Addr()) {
+		return errReserved
 	}
 	return nil
 }

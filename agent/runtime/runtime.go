@@ -66,6 +66,8 @@ type Engine struct {
 	Exec        bool   // tasks can have Spec.Exec
 	Direct      string // the OCI runtime that starts containers without the engine; empty: none does
 	DirectWhy   string // why none does although that was asked for
+	// DirectEgressWhy is why the engine starts the tasks with NetworkEgress although Direct is set.
+	DirectEgressWhy string
 }
 
 // StartRequest is the input of Create.
@@ -279,9 +281,9 @@ type ImageStore interface {
 	// ErrNoImage if there is none.
 	Inspect(ctx context.Context, ref string) (StoredImage, error)
 	// Pull fetches repository@digest with the task's own credentials until ctx ends. It
-	// creates no tag. progress is called whenever bytes have arrived. Errors are *Failure
-	// where the outcome is known.
-	Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func()) error
+	// creates no tag. progress is called whenever bytes have arrived, with the total size of the
+	// layers whose download has begun. Errors are *Failure where the outcome is known.
+	Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(size int64)) error
 	// PullSettings returns how the engine pulls at the moment.
 	PullSettings(ctx context.Context) (PullSettings, error)
 	// List returns every tagged reference on the engine.

@@ -41,6 +41,13 @@ install() { dpkg --configure -a && apt update && apt install --install-recommend
 
 if ! command -v curl >/dev/null; then again "install curl" install curl ca-certificates; fi
 
+# Docker Hub limits the pulls of each address, which machines behind Cloud NAT share. Those from Google's
+# mirror do not count. An image that brings its own Docker Engine or settings for it keeps them.
+if ! command -v dockerd >/dev/null && [ ! -s /etc/docker/daemon.json ]; then
+	mkdir -p /etc/docker
+	echo '{"registry-mirrors": ["https://mirror.gcr.io"]}' >/etc/docker/daemon.json
+fi
+
 packages=$(again "read the metadata" from_metadata attributes/ecs-packages)
 role=$(again "read the metadata" from_metadata attributes/ecs-role)
 bucket=${packages%%/*}

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -24,8 +25,22 @@ func TestOnlyNewBytesAndStatesAreProgress(t *testing.T) {
 		{[]string{still, done, done}, 2},
 	} {
 		got := 0
-		if err := follow(strings.NewReader(strings.Join(tt.lines, "\n")), func() { got++ }); err != nil || got != tt.want {
+		if err := follow(strings.NewReader(strings.Join(tt.lines, "\n")), func(int64) { got++ }); err != nil || got != tt.want {
 			t.Errorf("%s: got progress %d times and %v, want %d", tt.lines, got, err, tt.want)
 		}
+	}
+}
+
+func TestProgressCountsTheSizeOfEachLayerOnce(t *testing.T) {
+	const stream = `{"status":"Downloading","progressDetail":{"current":10,"total":100},"id":"a"}
+		{"status":"Downloading","progressDetail":{"current":20,"total":100},"id":"a"}
+		{"status":"Retrying in 1 second","id":"a"}
+		{"status":"Downloading","progressDetail":{"current":5,"total":100},"id":"a"}
+		{"status":"Downloading","progressDetail":{"current":7},"id":"of unknown size"}
+		{"status":"Extracting","progressDetail":{"current":900,"units":"s"},"id":"a"}`
+	var got []int64
+	err := follow(strings.NewReader(stream), func(size int64) { got = append(got, size) })
+	if want := []int64{100, 100, 100, 100, 107, 107}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -32,7 +33,7 @@ const (
 
 // Pull implements runtime.ImageStore. It has no time limit of its own, and the engine
 // waits forever for a registry that does not answer. So the caller watches progress.
-func (s *Images) Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func()) error {
+func (s *Images) Pull(ctx context.Context, ref string, auth *task.RegistryAuth, progress func(size int64)) error {
 	name, err := canonical(ref)
 	if err != nil {
 		return fmt.Errorf("pull: %w", err)
@@ -71,6 +72,7 @@ type pullMessage struct {
 	Status   string `json:"status"`
 	Progress struct {
 		Current int64 `json:"current"`
+		Total   int64 `json:"total"` // 0: unknown
 	} `json:"progressDetail"`
 	Error       string `json:"error"`
 	ErrorDetail struct {
@@ -86,17 +88,21 @@ func (e errStream) Error() string { return e.text }
 // follow reads a pull's stream to its end. Only a new state of a layer, or more bytes of
 // it, count as progress: with the containerd image store the engine repeats every layer's
 // position ten times a second, even if the registry sends nothing.
-func follow(stream io.Reader, progress func()) error {
+func follow(stream io.Reader, progress func(size int64)) error {
 	type state struct {
 		status string
 		bytes  int64
 	}
-	layers := map[string]state{}
+	layers, sizes, total := map[string]state{}, map[string]int64{}, int64(0)
 	return eachMessage(stream, func(m pullMessage) {
+		if size := max(m.Progress.Total, m.Progress.Current); m.Status == "Downloading" && size > sizes[m.ID] {
+			total += min(size-sizes[m.ID], math.MaxInt64-total) // a manifest may claim any size
+			sizes[m.ID] = size
+		}
 		now := state{m.Status, m.Progress.Current}
 		if before, known := layers[m.ID]; !known || before != now {
 			layers[m.ID] = now
-			progress()
+			progress(total)
 		}
 	})
 }
