@@ -87,6 +87,17 @@ func TestDirectConformance(t *testing.T) {
 	})
 }
 
+// The other tests would also pass with runc, which steps in if crun refuses the engine's configuration.
+func TestDirectStartsUseTheInstalledCrun(t *testing.T) {
+	c := rootEngine(t)
+	if err := oci.CheckVersion(t.Context(), "crun"); err != nil {
+		t.Skip(err)
+	}
+	if e, err := directRuntime(t, c, newCluster(t, c), false).Probe(t.Context()); err != nil || e.Direct != "crun" {
+		t.Errorf("got %+v, %v; want crun", e, err)
+	}
+}
+
 func TestCommandsInDirectContainers(t *testing.T) {
 	c := rootEngine(t)
 	checkHelper(t, directRuntime(t, c, newCluster(t, c), false), imageOf(t, c, images.Busybox), "")
@@ -154,13 +165,18 @@ func ociConfig(t *testing.T, dir string) (config map[string]any) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	delete(config, "hooks") // the engine's hook for its network
+	delete(config, "ociVersion") // copies name an older one, for the sake of crun
+	delete(config, "hooks")      // the engine's hook for its network
 	delete(config["root"].(map[string]any), "path")
 	delete(config["linux"].(map[string]any), "cgroupsPath")
 	mounts := map[any]any{} // the engine does not keep their order
 	for _, m := range config["mounts"].([]any) {
 		m := m.(map[string]any)
 		if mounts[m["destination"]] = m; m["type"] == "bind" {
+			options := m["options"].([]any)
+			if source, err := os.Stat(m["source"].(string)); err == nil && !source.IsDir() && slices.Contains(options, "rro") {
+				options[slices.Index(options, "rro")] = "ro" // the same for a file
+			}
 			delete(m, "source")
 		}
 	}

@@ -22,6 +22,10 @@ import (
 
 const configFile = "config.json"
 
+// specVersion replaces the engine's version 1.x of the OCI specification. crun 1.8.1 and 1.14.1 refuse all but 1.0
+// whatever the configuration contains, and later releases no longer look at it (containers/crun, pull request 1417).
+const specVersion = "1.0.2"
+
 // The files that the engine writes for each container with a network.
 const (
 	Hosts      = "/etc/hosts"
@@ -127,6 +131,11 @@ func isDir(path string) bool {
 	return err == nil && info.IsDir()
 }
 
+func isFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
 // statusNumber returns a number of /proc/PID/status, or 0.
 func statusNumber(pid int, name string) int {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
@@ -154,6 +163,11 @@ func parseConfig(text []byte) (*config, error) {
 		has := func(option string) bool { return slices.Contains(options, option) }
 		switch bind := m.text("type") == "bind" || has("bind") || has("rbind"); {
 		case !bind || has("ro") || has("rro"):
+			// crun before 1.14.4 fails at "rro" for a file. Nothing can be mounted below one, so "ro" means the same.
+			if i := slices.Index(options, "rro"); i >= 0 && isFile(m.text("source")) {
+				options[i] = "ro"
+				m = m.with("options", options)
+			}
 			c.mounts = append(c.mounts, m)
 		case slices.Contains([]string{Hosts, ResolvConf, hostname}, m.text("destination")) && path.Base(m.text("source")) == path.Base(m.text("destination")):
 			c.mounts, c.files[m.text("destination")] = append(c.mounts, m), m.text("source")
@@ -168,6 +182,9 @@ func parseConfig(text []byte) (*config, error) {
 		c.parent = path.Dir(group)
 	default:
 		return nil, Unsupported("the engine has a cgroup-parent that is a slice of systemd or a relative path")
+	}
+	if strings.HasPrefix(c.all.text("ociVersion"), "1.") {
+		c.all = c.all.with("ociVersion", specVersion)
 	}
 	delete(c.all, "hooks") // check allows none that copies need
 	return &c, known.check()

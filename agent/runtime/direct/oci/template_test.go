@@ -29,6 +29,30 @@ func TestCopiesKeepUnknownMembersAndShareNothing(t *testing.T) {
 	}
 }
 
+func TestCopiesHaveAVersionThatEveryCrunAccepts(t *testing.T) {
+	for engine, want := range map[string]string{"1.0.2-dev": "1.0.2", "1.2.0": "1.0.2", "1.3.0": "1.0.2", "2.0.0": "2.0.0"} {
+		c, err := parseConfig([]byte(`{"ociVersion":"` + engine + `"}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if text, err := c.copyFor(&Container{dir: "/d/id"}, Init{}); err != nil || !strings.Contains(string(text), `"ociVersion":"`+want+`"`) {
+			t.Errorf("%s: got %s, %v; want version %s", engine, text, err, want)
+		}
+	}
+}
+
+func TestOnlyDirectoriesAreRecursivelyReadOnly(t *testing.T) {
+	for source, want := range map[string]string{"template.go": `["rbind","ro"]`, ".": `["rbind","rro"]`, "missing": `["rbind","rro"]`} {
+		c, err := parseConfig([]byte(`{"mounts":[{"destination":"/a","source":"` + source + `","options":["rbind","rro"]}]}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := string(c.mounts[0]["options"]); got != want {
+			t.Errorf("%s: got %s, want %s", source, got, want)
+		}
+	}
+}
+
 func TestConfigurationsThatCantBeCopied(t *testing.T) {
 	for _, text := range []string{
 		`{"linux":{"cgroupsPath":"limited.slice:docker:1"}}`,
