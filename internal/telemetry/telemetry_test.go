@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/armon/go-metrics"
@@ -155,10 +156,19 @@ func TestMetricsOfLibrariesLandInTheSameRegistry(t *testing.T) {
 	}
 }
 
-func TestDiscardTakesEverything(t *testing.T) {
-	m := Discard()
-	m.IncrCounter([]string{"x"}, 1)
-	m.AddSample([]string{"y"}, 1)
+func TestDiscardNeitherFeedsNorReplacesTheRealMetrics(t *testing.T) {
+	kept := NewMetrics(Control, true)
+	synctest.Test(t, func(*testing.T) { // it fails if a goroutine remains
+		m := Discard()
+		m.IncrCounter([]string{"unwanted", "counter"}, 1)
+		m.AddSample([]string{"unwanted", "sample"}, 1)
+	})
+	metrics.IncrCounter([]string{"library"}, 2)
+	rec := httptest.NewRecorder()
+	kept.Handler().ServeHTTP(rec, httptest.NewRequest("GET", "/metrics", nil))
+	if got := rec.Body.String(); strings.Contains(got, "unwanted") || !strings.Contains(got, "ecs_library 2") {
+		t.Errorf("got these metrics, want ecs_library and no unwanted ones:\n%s", got)
+	}
 }
 
 func TestCorrelationIDTravelsOverGRPC(t *testing.T) {

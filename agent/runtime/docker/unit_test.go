@@ -46,8 +46,8 @@ func TestAttemptIDsSurviveLabels(t *testing.T) {
 
 func TestNameServers(t *testing.T) {
 	got := parseResolvConf("# x\nnameserver 169.254.169.254\nsearch a b\nnameserver fe80::1%eth0\nnameserver\nnameserver nonsense\n")
-	if len(got) != 2 || got[0].String() != "169.254.169.254" {
-		t.Errorf("got %v, want two", got)
+	if len(got) != 2 || got[0].String() != "169.254.169.254" || got[1].String() != "fe80::1%eth0" {
+		t.Errorf("got %v, want the two valid addresses, the second with its zone", got)
 	}
 }
 
