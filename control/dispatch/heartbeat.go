@@ -197,14 +197,18 @@ func (t *leadership) notifyLocked() {
 }
 
 // describe commits what has changed about an agent that has resumed its registration, such as its
-// labels after a restart. If the log version in use does not allow that yet, a later call does it.
+// labels or capacity after a restart. If the log version in use does not allow that yet, a later call does it.
 func (s *session) describe(ctx context.Context) error {
 	sn, now := s.cfg.Snapshot(), s.description
 	if now == nil || sn.LogVersion() < state.LogVersionLabels {
 		return nil
 	}
-	s.description = nil
-	if n := sn.Node(s.node); n == nil || maps.Equal(n.Attributes, now.Attributes) && n.Version == now.Version && n.Engine == now.Engine {
+	n, withCapacity := sn.Node(s.node), sn.LogVersion() >= state.LogVersionCapacity
+	if withCapacity {
+		s.description = nil
+	}
+	if n == nil || maps.Equal(n.Attributes, now.Attributes) && n.Version == now.Version && n.Engine == now.Engine &&
+		(!withCapacity || n.Capacity == now.Capacity) {
 		return nil
 	}
 	if _, err := s.cfg.Log.Propose(ctx, state.SetNode{Node: s.node, Epoch: s.epoch, Description: now}); err != nil {

@@ -31,7 +31,7 @@ type session struct {
 	node        task.NodeID
 	epoch       uint64
 	logVersion  uint32     // the newest that the agent supports
-	description *task.Node // from its Hello, until describe has compared it
+	description *task.Node // from its Hello, until describe has compared all of it
 	cancel      context.CancelCauseFunc
 	out         chan *ecsv1.ControlMessage
 	beats       chan heartbeat          // one slot, for the newest

@@ -56,7 +56,7 @@ func TestLabelsThatChangeAreNoticed(t *testing.T) {
 	w := newWorld(t)
 	w.node("a", "z")
 	describe := func(name, value string) {
-		w.all(state.SetNode{Node: "a", Epoch: w.sn().Node("a").Epoch, Description: &task.Node{Attributes: map[string]string{"label.disk": "ssd", name: value}}})
+		w.all(state.SetNode{Node: "a", Epoch: w.sn().Node("a").Epoch, Description: &task.Node{Capacity: w.sn().Node("a").Capacity, Attributes: map[string]string{"label.disk": "ssd", name: value}}})
 	}
 	w.submit("t", onSSD)
 	p := place.NewPlanner(w.sn(), place.Hints{})

@@ -54,11 +54,12 @@ type Capacity struct {
 // AcceptsTasks reports whether the node accepts new attempts.
 func (n *Node) AcceptsTasks() bool { return n.Status == Ready && !n.Drain && n.Unfit == "" }
 
-// Free returns the capacity that is not reserved.
+// Free returns the capacity that is not reserved. It is never negative, although running tasks
+// keep their reservations when the capacity is lowered.
 func (n *Node) Free() Capacity {
 	return Capacity{
-		MilliCPU: n.Capacity.MilliCPU - n.Reserved.MilliCPU,
-		Memory:   n.Capacity.Memory - n.Reserved.Memory,
+		MilliCPU: max(n.Capacity.MilliCPU-n.Reserved.MilliCPU, 0),
+		Memory:   max(n.Capacity.Memory-n.Reserved.Memory, 0),
 	}
 }
 
@@ -98,6 +99,10 @@ const (
 	AttributeDirect    = "direct"     // the OCI runtime with which the agent starts containers itself
 	AttributeDirectWhy = "direct_why" // why it does not although it may, for people
 )
+
+// AttributeDirectEgressWhy is the registration attribute with the reason, for people, why a node with
+// AttributeDirect leaves tasks with a network to the engine. Older agents do not report it.
+const AttributeDirectEgressWhy = "direct_egress_why"
 
 // AttributeExec is the registration attribute that is "true" for a node that can run tasks with Spec.Exec.
 const AttributeExec = "exec"
