@@ -85,6 +85,26 @@ func TestDamageNamesTheFileAndDeletesNothing(t *testing.T) {
 	}
 }
 
+// After a snapshot the log begins in the middle of a file, so a cut can leave only deleted entries.
+func TestACutBeforeTheFirstEntryNamesTheCutFile(t *testing.T) {
+	original := t.TempDir()
+	must(t, opened(t, original, func(s *Stores) error {
+		for index := range uint64(8) {
+			must(t, s.Log.StoreLog(entry(index+1)))
+		}
+		snapshot(t, s.Snapshots, 6)
+		return s.Log.DeleteRange(1, 5)
+	}))
+	for size := int64(0); size < 500; size += 70 {
+		dir := copyOf(t, original)
+		file := files(t, dir, "wal/*.wal")[0]
+		must(t, os.Truncate(file, size))
+		wantDamage(t, opened(t, dir, whole), file, "it had entries up to 8")
+	}
+	database := replaceText(t, original, "wal/*.db", `"MinIndex":6`, `"MinIndex":9`)
+	wantDamage(t, opened(t, original, whole), database, "malformed")
+}
+
 func TestDamageThatLosesNothingIsDeleted(t *testing.T) {
 	dir := fixture(t)
 	replaceText(t, dir, "wal/*.wal", "PAY-1040", "PAY-9040")

@@ -56,6 +56,9 @@ func (v *verifier) verify() (found length, err error) {
 		return found, err
 	}
 	if first > last {
+		if v.recorded != nil && last < v.recorded.LogIndex {
+			return found, v.lostEnd(last) // only entries that had been deleted are left of the file
+		}
 		return found, asDamage(v.meta.path, errMalformed)
 	}
 	found.LogIndex = last
@@ -115,8 +118,13 @@ func (v *verifier) checkEnd(found length) error {
 	case v.segments.missingTail != "":
 		return &Damage{Path: v.segments.missingTail, Problem: "the file was missing"}
 	}
-	return &Damage{Path: v.log.segmentOf(found.LogIndex + 1),
-		Problem: fmt.Sprintf("the log ends with entry %d, but it had entries up to %d", found.LogIndex, v.recorded.LogIndex)}
+	return v.lostEnd(found.LogIndex)
+}
+
+// lostEnd returns the damage of a log that ends with the entry last, before its recorded end.
+func (v *verifier) lostEnd(last uint64) *Damage {
+	return &Damage{Path: v.log.segmentOf(last + 1),
+		Problem: fmt.Sprintf("the log ends with entry %d, but it had entries up to %d", last, v.recorded.LogIndex)}
 }
 
 // maxTermGain is more than the term can have grown while an earlier release, which keeps no
