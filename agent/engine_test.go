@@ -130,7 +130,10 @@ func (e *engine) history(tok task.AttemptID) (runs []ran) {
 }
 
 func (e *engine) Probe(ctx context.Context) (runtime.Engine, error) {
-	return e.engine, e.enter(ctx, "probe")
+	err := e.enter(ctx, "probe")
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.engine, err
 }
 
 func (e *engine) Create(ctx context.Context, o runtime.StartRequest) (runtime.Container, error) {

@@ -132,3 +132,17 @@ func TestANodeWithAFullDiskIsUnfitUntilThereIsSpace(t *testing.T) {
 		c.until("its recovery", probeEvery+time.Second, func() bool { return last() == "" })
 	})
 }
+
+func TestTheLeaderLearnsWhenTasksWithANetworkFallBack(t *testing.T) {
+	inBubble(t, func(c *cluster) {
+		c.connected(5 * time.Second)
+		for i, why := range []string{"a name server is on loopback", ""} {
+			c.engine.mu.Lock()
+			c.engine.engine.DirectEgressWhy = why
+			c.engine.mu.Unlock()
+			if got := c.helloNumber(i+2, 2*probeEvery).node.Attributes[task.AttributeDirectEgressWhy]; got != why {
+				t.Errorf("got %q, want %q", got, why)
+			}
+		}
+	})
+}

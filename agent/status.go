@@ -97,6 +97,9 @@ func (a *Agent) describe() *task.Node {
 	} else if engine.DirectWhy != "" {
 		attributes[task.AttributeDirectWhy] = engine.DirectWhy
 	}
+	if engine.DirectEgressWhy != "" {
+		attributes[task.AttributeDirectEgressWhy] = engine.DirectEgressWhy
+	}
 	attributes[task.AttributeWarmSlots] = strconv.Itoa(warm.Slots(a.cfg.WarmCount, a.cfg.WarmMemory))
 	gossip := ""
 	if a.cfg.GossipAddr != nil {

@@ -142,7 +142,8 @@ func (h *Monitor) SetEngine(engine runtime.Engine) {
 	before := h.mu.engine
 	h.mu.engine = engine
 	if before.Description != "" && (before.GVisor != engine.GVisor || before.Direct != engine.Direct ||
-		before.DirectWhy != engine.DirectWhy || (before.GVisorWhy == "") != (engine.GVisorWhy == "")) {
+		before.DirectWhy != engine.DirectWhy || before.DirectEgressWhy != engine.DirectEgressWhy ||
+		(before.GVisorWhy == "") != (engine.GVisorWhy == "")) {
 		wait.Notify(h.features)
 	}
 	h.mu.Unlock()

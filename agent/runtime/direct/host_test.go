@@ -57,7 +57,7 @@ func networkSuitsTheHost(t *testing.T, mode direct.Mode) {
 	offered := func(r *direct.Runtime) runtime.Engine {
 		t.Helper()
 		e, err := r.Probe(t.Context())
-		if err != nil || !e.Egress {
+		if err != nil || !e.Egress || e.DirectEgressWhy != "" {
 			t.Fatalf("probe: got %+v, %v; want egress", e, err)
 		}
 		return e
@@ -179,9 +179,23 @@ func TestEngineStepsInForTheNetwork(t *testing.T) {
 	}
 	c := engine(t)
 	cluster := newCluster(t, c)
-	w := startWaiting(t, directRuntime(t, c, cluster, true), imageOf(t, c, images.Busybox), task.Spec{Network: task.NetworkEgress}, "hostname -i")
+	r := directRuntime(t, c, cluster, true)
+	if e, err := r.Probe(t.Context()); err != nil || !strings.Contains(e.DirectEgressWhy, "default-address-pools") {
+		t.Errorf("got %+v, %v; want the reason and its remedy before any task has run", e, err)
+	}
+	w := startWaiting(t, r, imageOf(t, c, images.Busybox), task.Spec{Network: task.NetworkEgress}, "hostname -i")
 	if _, out := w.finish(t); !strings.HasPrefix(out, "10.88.") || len(directDirs(t, c, cluster, "")) != 0 {
 		t.Errorf("with a small subnet: got %q, want an address in it, and a container of the engine", out)
+	}
+}
+
+func TestANameServerOnLoopbackIsReported(t *testing.T) {
+	if !apart(t, "--installed", "--dns=127.0.0.1") {
+		return
+	}
+	c := engine(t)
+	if e, err := directRuntime(t, c, newCluster(t, c), true).Probe(t.Context()); err != nil || !strings.Contains(e.DirectEgressWhy, `"dns"`) {
+		t.Errorf("got %+v, %v; want the reason and its remedy", e, err)
 	}
 }
 

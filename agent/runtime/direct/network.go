@@ -25,6 +25,21 @@ func attachmentOf(offer egress.Offer) attachment {
 	return attachment{offer.Name, nameServerLines(offer.NameServers), docker.ResolverSettings()}
 }
 
+// obstacle returns why only the engine can connect containers with these settings, or "".
+func (a attachment) obstacle() string {
+	if a.network == "" {
+		return ""
+	}
+	if a.nameServers == "" {
+		return "only the engine can resolve names as this machine does, which has a name server on a loopback address, none with an IPv4 address, " +
+			`or a systemd-resolved that uses DNS over TLS or chooses servers by domain; name other servers in "dns" of /etc/docker/daemon.json`
+	}
+	if err := egress.CheckSubnet(a.network); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
 // attachmentFor checks the network and its firewall rules, if the shape needs them. network is nil if
 // tasks can't have one. The error is an oci.Unsupported if only the engine can connect the container.
 func attachmentFor(ctx context.Context, network *egress.Network, s task.Shape) (attachment, error) {

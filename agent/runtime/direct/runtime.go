@@ -138,6 +138,9 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 	if err != nil {
 		return runtime.Engine{}, err
 	}
+	if e.Direct != "" && e.Egress {
+		e.DirectEgressWhy = attachmentOf(r.templates.network.LastOffer()).obstacle()
+	}
 	e.Exec = r.dirs.HasHelper()
 	return e, nil
 }

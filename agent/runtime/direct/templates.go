@@ -170,9 +170,8 @@ func (ts *templates) acquire(ctx context.Context, s task.Shape, id string) (*tem
 
 // make has the engine start a template, and reads its configuration.
 func (ts *templates) make(ctx context.Context, t *template) error {
-	if t.attached.network != "" && t.attached.nameServers == "" {
-		return oci.Unsupported("only the engine can resolve names as this machine does: it has a name server on a loopback address, none with an IPv4 address, " +
-			"or a systemd-resolved with routing domains or DNS over TLS")
+	if why := t.attached.obstacle(); why != "" {
+		return oci.Unsupported(why)
 	}
 	engine, err := ts.engine.Facts(ctx)
 	if err != nil {

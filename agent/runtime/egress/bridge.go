@@ -46,9 +46,18 @@ var (
 	turns     atomic.Uint32
 )
 
-// OpenBridge returns the bridge of the network with that name, after it has connected an empty namespace as a
-// test. The caller must keep the engine from removing the network, by running one of its containers there.
-func OpenBridge(name string) (*Bridge, error) {
+var errSmallSubnet = errors.New("too small to share with the engine")
+
+// CheckSubnet returns the error that OpenBridge would return if the network's subnet is too small. It
+// ignores other faults, which may last only a moment.
+func CheckSubnet(name string) error {
+	if _, err := findBridge(name); errors.Is(err, errSmallSubnet) {
+		return err
+	}
+	return nil
+}
+
+func findBridge(name string) (*Bridge, error) {
 	link, err := netlink.LinkByName(name)
 	if err != nil {
 		return nil, fmt.Errorf("find the bridge %s: %w", name, err)
@@ -62,8 +71,18 @@ func OpenBridge(name string) (*Bridge, error) {
 		return nil, err
 	}
 	if b.gateway.Bits() > maxPrefix {
-		return nil, fmt.Errorf(`the subnet %s is too small to share with the engine; give "default-address-pools" in /etc/docker/daemon.json a size of %d or less`,
-			b.gateway.Masked(), maxPrefix)
+		return nil, fmt.Errorf(`the subnet %s is %w; give "default-address-pools" in /etc/docker/daemon.json a size of %d or less`,
+			b.gateway.Masked(), errSmallSubnet, maxPrefix)
+	}
+	return b, nil
+}
+
+// OpenBridge returns the bridge of the network with that name, after it has connected an empty namespace as a
+// test. The caller must keep the engine from removing the network, by running one of its containers there.
+func OpenBridge(name string) (*Bridge, error) {
+	b, err := findBridge(name)
+	if err != nil {
+		return nil, err
 	}
 	var empty netns.NsHandle
 	if err := elsewhere(func() (err error) { empty, err = netns.New(); return err }); err != nil {

@@ -67,6 +67,7 @@ func printLimitations(w io.Writer, nodes []api.Node) error {
 		add(n, "No network on", n.Attributes[task.AttributeEgressWhy])
 		add(n, "No gVisor on", n.Attributes[task.AttributeGVisorWhy])
 		add(n, "No direct starts on", n.Attributes[task.AttributeDirectWhy])
+		add(n, "No direct starts for tasks with a network on", n.Attributes[task.AttributeDirectEgressWhy])
 	}
 	for _, l := range all {
 		if _, err := fmt.Fprintf(w, "\n%s %s: %s\n", l.what, strings.Join(names[l], ", "), cli.Cell(l.why)); err != nil {
@@ -158,10 +159,18 @@ func Status(n api.Node) string {
 	if n.Drain && status == "ready" {
 		status = "draining"
 	}
-	if n.Unfit != "" {
+	if unfit(n) != "" {
 		status += ", unfit"
 	}
 	return status
+}
+
+// unfit returns why a node takes no tasks. The last report of a node that has left no longer applies.
+func unfit(n api.Node) string {
+	if n.Status == string(task.Left) {
+		return ""
+	}
+	return n.Unfit
 }
 
 func nodesShow(e *cli.Env) *cobra.Command {
@@ -183,7 +192,7 @@ func showNode(w io.Writer, n *api.Node, now time.Time) error {
 	s.Line("Labels", nodeLabels(*n))
 	s.Line("Reserved for the team", n.Team)
 	s.Line("Status", Status(*n))
-	s.Line("Accepts no tasks because", n.Unfit)
+	s.Line("Accepts no tasks because", unfit(*n))
 	s.Line("Tasks", strconv.Itoa(n.Attempts))
 	s.Line("CPU", fmt.Sprintf("%s, %s reserved, %s free", n.Capacity.CPU, n.Reserved.CPU, n.Free.CPU))
 	s.Line("Memory", fmt.Sprintf("%s, %s reserved, %s free", cli.BytesText(int64(n.Capacity.Memory)),

@@ -72,3 +72,19 @@ func TestAgentsThatCannotRegisterAreNamedWithTheReason(t *testing.T) {
 		t.Errorf("got %q, want one line with name, zone and reason", got)
 	}
 }
+
+func TestAFallbackForTasksWithANetworkIsShown(t *testing.T) {
+	var out bytes.Buffer
+	err := printLimitations(&out, []api.Node{{Name: "a1", Status: "ready", Attributes: map[string]string{"direct": "crun", "direct_egress_why": "a small subnet"}}})
+	if want := "\nNo direct starts for tasks with a network on a1: a small subnet\n"; err != nil || out.String() != want {
+		t.Errorf("got %q, %v; want %q", out.String(), err, want)
+	}
+}
+
+func TestANodeThatHasLeftIsNotLeaving(t *testing.T) {
+	var out bytes.Buffer
+	err := showNode(&out, &api.Node{Name: "a1", Status: "left", Unfit: "the node is leaving"}, time.Now())
+	if got := out.String(); err != nil || !strings.Contains(got, " left\n") || strings.Contains(got, "leaving") {
+		t.Errorf("got %q, %v; want only that it has left", got, err)
+	}
+}

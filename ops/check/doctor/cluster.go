@@ -135,6 +135,7 @@ func agents(nodes []api.Node) []Finding {
 	ready := 0
 	for _, n := range nodes {
 		switch {
+		case n.Status == "left": // its last report was that it is leaving
 		case n.Status == "lost":
 			found = append(found, warn("See \"An agent is lost\" in the runbooks. If the machine is gone for good: ecsctl leave --force --role agent --node "+n.Name, "agent %s is lost", n.Name))
 		case n.Unfit != "":
@@ -149,25 +150,40 @@ func agents(nodes []api.Node) []Finding {
 	return or(found, "%d take tasks", ready)
 }
 
-// runtimes recommends direct starts for the agents that have not tried them. An agent that has tried
-// and failed gives a reason, which `ecsctl nodes ls` shows.
+// runtimes recommends direct starts for the agents that have not tried them, and names those that use them
+// only for tasks without a network. An agent that has tried and failed gives a reason, which `ecsctl nodes ls` shows.
 func runtimes(nodes []api.Node) []Finding {
-	const mostNames = 5
-	var names []string
+	var untried []string
+	fallBack := make(map[string][]string) // by reason
 	for _, n := range nodes {
-		if n.Status == "ready" && n.Unfit == "" && n.Attributes[task.AttributeDirect] == "" && n.Attributes[task.AttributeDirectWhy] == "" {
-			names = append(names, n.Name)
+		switch why := n.Attributes[task.AttributeDirectEgressWhy]; {
+		case n.Status != "ready" || n.Unfit != "":
+		case why != "":
+			fallBack[why] = append(fallBack[why], n.Name)
+		case n.Attributes[task.AttributeDirect] == "" && n.Attributes[task.AttributeDirectWhy] == "":
+			untried = append(untried, n.Name)
 		}
 	}
-	if len(names) == 0 {
-		return nil
+	var found []Finding
+	for _, why := range slices.Sorted(maps.Keys(fallBack)) {
+		found = append(found, Finding{Severity: Advice, Remedy: `See "Network" in docs/direct.md.`,
+			Detail: "tasks with a network start slowly, through Docker Engine, on " + firstNames(fallBack[why]) + ": " + why})
 	}
-	slices.Sort(names)
-	list := strings.Join(names[:min(len(names), mostNames)], ", ")
-	if len(names) > mostNames {
-		list += fmt.Sprintf(" and %d more", len(names)-mostNames)
+	if len(untried) == 0 {
+		return found
 	}
-	return []Finding{{Severity: Advice, Detail: "tasks would start several times as fast on " + list + " without Docker Engine",
+	return append(found, Finding{Severity: Advice, Detail: "tasks would start several times as fast on " + firstNames(untried) + " without Docker Engine",
 		Remedy: "Upgrade the agent if it is older than ecsctl. Then install crun, set `runtime: auto` and `warm_count: 8` in /etc/ecs/agent.yaml, and restart the agent (docs/direct.md). " +
-			"For a cluster of `ecsctl dep create`, add `\"runtime\": \"auto\"` to deployment.json and run `ecsctl dep upgrade`."}}
+			"For a cluster of `ecsctl dep create`, add `\"runtime\": \"auto\"` to deployment.json and run `ecsctl dep upgrade`."})
+}
+
+// firstNames sorts names, lists the first few and counts the others.
+func firstNames(names []string) string {
+	const most = 5
+	slices.Sort(names)
+	list := strings.Join(names[:min(len(names), most)], ", ")
+	if len(names) > most {
+		list += fmt.Sprintf(" and %d more", len(names)-most)
+	}
+	return list
 }

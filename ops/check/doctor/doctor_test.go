@@ -118,3 +118,13 @@ func TestDirectStartsAreRecommended(t *testing.T) {
 	}
 	want(t, "docker", runtimes(nodes), Advice, " on a, b, c, d, e and 2 more ")
 }
+
+func TestAFallbackForTasksWithANetworkIsReported(t *testing.T) {
+	slow := map[string]string{"direct": "crun", "direct_egress_why": "a small subnet"}
+	nodes := []api.Node{{Name: "b", Status: "ready", Attributes: slow}, {Name: "a", Status: "ready", Attributes: slow}, {Name: "c", Status: "left", Attributes: slow}}
+	want(t, "fallback", runtimes(nodes), Advice, "on a, b: a small subnet")
+}
+
+func TestAnAgentThatHasLeftIsNoProblem(t *testing.T) {
+	want(t, "left", agents([]api.Node{{Name: "a", Status: "ready"}, {Name: "b", Status: "left", Unfit: "the node is leaving"}}), OK, "1 take tasks")
+}
