@@ -84,7 +84,7 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	g.Go(func() error { return s.keys.CreateFirst(ctx) })
 	g.Go(func() error { return s.upgrader.Lead(ctx) })
 	g.Go(func() error { return s.comparer.Lead(ctx) })
-	g.Go(func() error { return s.webhooks.Lead(ctx) })
-	g.Go(func() error { return s.cleaner.Lead(ctx) })
+	g.Go(func() error { return s.membership.Undisputed(ctx, s.webhooks.Lead) })
+	g.Go(func() error { return s.membership.Undisputed(ctx, s.cleaner.Lead) })
 	return g.Wait()
 }

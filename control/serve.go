@@ -24,7 +24,8 @@ import (
 )
 
 func (s *Server) serveRPC(ctx context.Context) error {
-	server := grpc.NewServer(append(rpc.ServerOptions(), grpc.Creds(s.cfg.ServerCreds),
+	options := append(rpc.ServerOptions(), s.takeover.ServerOptions(s.cfg.Peer)...)
+	server := grpc.NewServer(append(options, grpc.Creds(s.cfg.ServerCreds),
 		grpc.ChainUnaryInterceptor(telemetry.UnaryServerCID()),
 		grpc.ChainStreamInterceptor(telemetry.StreamServerCID()))...)
 	rpc.RegisterSessionsServer(server, s.sessions)

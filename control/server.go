@@ -51,6 +51,7 @@ type Server struct {
 
 	membership *membership.Node
 	departure  *membership.Departure
+	takeover   *membership.Takeover
 	roster     *membership.Roster
 	upgrader   *upgrade.Upgrader
 	comparer   *compare.Comparer
@@ -120,6 +121,7 @@ func New(cfg Config) (*Server, error) {
 		Directory: s.directory, DrainFor: cfg.DrainFor, Log: cfg.Log, Audit: cfg.Audit}
 	s.departure = membership.NewDeparture(member)
 	s.membership = membership.NewNode(member, s.departure, s.keys.CreatesFirst())
+	s.takeover = membership.NewTakeover(member)
 	s.roster = membership.NewRoster(member, s.departure, s.upgrader, s.sessions)
 	s.comparer = compare.New(compare.Config{ID: cfg.ID, Version: cfg.Version, Interval: cfg.CompareInterval,
 		Raft: s.replica, Peers: s.peers, Directory: s.directory, Log: cfg.Log})
@@ -215,6 +217,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(func() error { return s.serveHealth(life) })
 	g.Go(func() error { return s.serveRedirect(life) })
 	g.Go(func() error { return s.membership.Run(life) })
+	g.Go(func() error { return s.takeover.Run(life) })
 	g.Go(func() error { return s.catchUp(life) })
 	g.Go(func() error { return s.terms(life) })
 	g.Go(func() error { return s.peers.Run(life) })

@@ -113,6 +113,7 @@ func usualAuditLog() telemetry.Keep {
 }
 
 func (o *options) check() error {
+	o.separateCopy()
 	var err error
 	faults := []error{
 		o.Place.Check(),

@@ -159,7 +159,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	beside.Go(func() error { return o.signalfx.Run(life, measured, log, &o.Place, id) })
 	err = server.Run(ctx)
 	end()
-	if errors.Is(err, membership.ErrStale) || errors.Is(err, membership.ErrApart) {
+	if membership.Yields(err) {
 		err = daemon.Final(err)
 	}
 	err = errors.Join(err, beside.Wait())

@@ -1,6 +1,7 @@
 // Package membership decides which nodes belong to the cluster. Node forms or joins a cluster,
 // and notices if the cluster was recovered without this node. Departure stops this node or makes
-// it leave. Roster is the leader's side: it admits and removes other nodes.
+// it leave. Roster is the leader's side: it admits and removes other nodes. Takeover keeps a
+// recovered cluster from taking the nodes of one that still works.
 package membership
 
 import (
@@ -45,24 +46,6 @@ const (
 	checkInterval = 5 * time.Second
 )
 
-// ErrStale stops a node whose cluster was recovered without it. Such a node must not return
-// with its present data.
-var ErrStale = errors.New("the cluster was recovered without this node, so its data is outdated: " +
-	"remove the directory raft in its data directory and start it again (runbook: Lost majority)")
-
-// ErrApart stops a node if two control nodes were recovered separately, each to a cluster
-// of its own.
-var ErrApart = errors.New("the cluster was recovered twice, on this node and on another one, which are now separate clusters: " +
-	"choose one, remove the directory raft in the data directory of the other node and start that again (runbook: Lost majority)")
-
-// errSplit is logged when another control node was recovered although this one belongs to
-// a majority.
-var errSplit = errors.New("another control node was recovered to a separate cluster, although this one belongs to a majority: " +
-	"choose one, remove the directory raft in the data directory of the other node and start that again (runbook: Lost majority)")
-
-// recentStart is how long after its start a node counts as just started.
-const recentStart = 30 * time.Second
-
 // Node brings this control node into a cluster and keeps it there.
 type Node struct {
 	cfg        Config
@@ -86,12 +69,11 @@ func (n *Node) Run(ctx context.Context) error {
 	if err := wait.Signal(ctx, n.cfg.Raft.Ready()); err != nil {
 		return err
 	}
-	hadState := n.cfg.Raft.HasState()
 	if err := n.joinOrForm(ctx); err != nil {
 		return err
 	}
 	n.cfg.Gossip.Update(func(m *gossip.Member) { m.Bootstrapped = true })
-	return n.stayMember(ctx, hadState)
+	return n.stayMember(ctx)
 }
 
 // joinOrForm returns once this node has state or was admitted to a cluster.
@@ -136,17 +118,15 @@ func established(members []gossip.Member) bool {
 
 // stayMember asks to be admitted again whenever Raft's configuration does not have this
 // node at its address, or this node has no leader although a cluster exists.
-//
-// hadState says that this node started with existing data.
-func (n *Node) stayMember(ctx context.Context, hadState bool) error {
+func (n *Node) stayMember(ctx context.Context) error {
 	logged := make(map[string]bool) // the IDs of foreign recoveries that are in the log already
 	for {
 		changed, elected := n.cfg.Gossip.Changed(), n.cfg.Raft.LeaderChanged()
 		n.announceRecovery()
 		members := n.cfg.Gossip.Snapshot()
 		n.endFounding(members)
-		if hadState {
-			if err := n.compareRecoveries(members, n.hasLeader(), logged); err != nil {
+		if !n.cfg.Raft.Provisional() {
+			if err := n.compareRecoveries(members, logged); err != nil {
 				return err
 			}
 		}
@@ -162,49 +142,18 @@ func (n *Node) stayMember(ctx context.Context, hadState bool) error {
 	}
 }
 
-// announceRecovery publishes in gossip which recovery this node's state belongs to.
+// announceRecovery publishes in gossip which recovery this node's state belongs to. A provisional
+// node does not, because nodes of earlier releases would believe it and exit.
 func (n *Node) announceRecovery() {
+	if n.cfg.Raft.Provisional() {
+		return
+	}
 	sn := n.cfg.Peers.Snapshot()
 	n.cfg.Gossip.Update(func(m *gossip.Member) {
 		if sn.Incarnation() >= m.Incarnation {
 			m.Incarnation, m.Recovery = sn.Incarnation(), sn.Recovery()
 		}
 	})
-}
-
-// hasLeader reports whether this node belongs to a majority, as far as it knows.
-func (n *Node) hasLeader() bool {
-	id, _ := n.cfg.Raft.Leader()
-	return id != "" || n.cfg.Raft.LastContact() <= checkInterval
-}
-
-// compareRecoveries stops this node if the cluster was recovered without it. Gossip alone
-// is no proof of that, so a node that belongs to a majority continues, unless it has just
-// started with old data. If two nodes were recovered separately, the one that started
-// later stops. If both were running before, because of a network partition or a mistake,
-// only an operator can decide, and both log that.
-func (n *Node) compareRecoveries(members []gossip.Member, led bool, logged map[string]bool) error {
-	sn := n.cfg.Peers.Snapshot()
-	for _, m := range members {
-		switch {
-		case m.Role != roleControl || m.ID == n.cfg.Self.ID || m.Incarnation < sn.Incarnation():
-		case m.Incarnation > sn.Incarnation():
-			if !led || time.Since(n.started) < recentStart {
-				return ErrStale
-			}
-			if !logged[m.Recovery] {
-				logged[m.Recovery] = true
-				n.cfg.Log.Error("the cluster has split", "with", m.ID, "err", errSplit)
-			}
-		case m.Recovery == "" || m.Recovery == sn.Recovery() || logged[m.Recovery]:
-		case time.Since(n.started) < recentStart:
-			return ErrApart
-		default:
-			logged[m.Recovery] = true
-			n.cfg.Log.Error("the cluster has split", "with", m.ID, "err", ErrApart)
-		}
-	}
-	return nil
 }
 
 // inConfiguration reports whether Raft's configuration has this node at its address, as
@@ -261,7 +210,7 @@ func (n *Node) askToJoin(ctx context.Context, empty bool) (incarnation state.Inc
 			continue
 		}
 		asked[addr] = true
-		answer, err := n.requestJoin(ctx, addr, req)
+		answer, err := requestJoin(ctx, n.cfg.Peers, addr, req)
 		if err != nil {
 			last = err
 			continue
@@ -269,6 +218,9 @@ func (n *Node) askToJoin(ctx context.Context, empty bool) (incarnation state.Inc
 		refusal := wire.ToError(answer.GetRefusal())
 		if refusal == nil {
 			return state.IncarnationID{Cluster: answer.GetCluster(), Recovery: answer.GetRecovery()}, nil
+		}
+		if ours := n.cfg.Raft.IncarnationID(); !empty && answer.GetCluster() == ours.Cluster && answer.GetRecovery() != ours.Recovery {
+			continue // it may be a drill; compareRecoveries decides about other incarnations
 		}
 		last = refusal
 		if refusal.Code != task.CodeNoLeader {
@@ -279,8 +231,8 @@ func (n *Node) askToJoin(ctx context.Context, empty bool) (incarnation state.Inc
 	return incarnation, last
 }
 
-func (n *Node) requestJoin(ctx context.Context, addr string, req *ecsv1.JoinRequest) (*ecsv1.JoinAnswer, error) {
-	client, err := n.cfg.Peers.Dial(addr)
+func requestJoin(ctx context.Context, peers *peer.Client, addr string, req *ecsv1.JoinRequest) (*ecsv1.JoinAnswer, error) {
+	client, err := peers.Dial(addr)
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", addr, err)
 	}

@@ -78,7 +78,7 @@ func (s *Service) checkIncarnation(ctx context.Context) error {
 	theirs := state.IncarnationID{Cluster: first(headerCluster), Recovery: first(headerRecovery)}
 	if ours := s.raft.IncarnationID(); ours.Foreign(theirs) {
 		return status.Errorf(codes.FailedPrecondition, "a control node of cluster %s, recovery %q, called one of cluster %s, recovery %q: "+
-			"remove the directory raft in its data directory and start it again (runbook: Lost majority)", theirs.Cluster, theirs.Recovery, ours.Cluster, ours.Recovery)
+			"these are separate clusters (runbook: Lost majority)", theirs.Cluster, theirs.Recovery, ours.Cluster, ours.Recovery)
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func Recover(dir, id string, log *slog.Logger) (*Recovery, error) {
 // none. The node id at addr becomes the only control node of the cluster. term is the old
 // cluster's last known term. It can be repeated after an interruption.
 func Restore(dir, id, addr string, record io.Reader, term uint64, log *slog.Logger) (*Recovery, error) {
-	return whileStopped(dir, log, func(s *Stores) (*Recovery, error) { return s.restore(id, addr, record, term) })
+	return whileStopped(dir, log, func(s *Stores) (*Recovery, error) { return s.Restore(id, addr, record, term) })
 }
 
 // whileStopped calls f with the stores of a control node that does not run.
@@ -103,7 +103,8 @@ func (s *Stores) Recover(id string) (*Recovery, error) {
 	return r, nil
 }
 
-func (s *Stores) restore(id, addr string, record io.Reader, term uint64) (*Recovery, error) {
+// Restore does what the function Restore does, on stores that are open already.
+func (s *Stores) Restore(id, addr string, record io.Reader, term uint64) (*Recovery, error) {
 	err := s.checkEmpty()
 	old := &oldState{store: state.NewStore(state.Limits{}), term: term}
 	if err == nil {
@@ -194,6 +195,9 @@ func (s *Stores) startIncarnation(old *oldState, id, addr string) (*Recovery, er
 	term, err := s.nextTerm(old.term)
 	if err != nil {
 		return nil, err
+	}
+	if err := s.Stable.SetUint64(provisionalKey, index); err != nil {
+		return nil, fmt.Errorf("mark the recovery as provisional: %w", err)
 	}
 	counts := old.store.Snapshot().Counts()
 	sn := old.store.Recovered(index, ulid.Make().String())

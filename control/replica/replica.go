@@ -45,6 +45,8 @@ type Node struct {
 	// up is set when Raft has started, and stays set after Run has returned.
 	up atomic.Pointer[running]
 
+	provisional atomic.Bool // see Provisional
+
 	applied signal // fires after each entry is applied
 	lead    signal // fires when this node's leadership may have changed
 	leader  signal // fires when the known leader may have changed
@@ -168,6 +170,10 @@ func (n *Node) start(stores *Stores, log *parallelLog, admission *state.Incarnat
 	if err != nil {
 		up.transport.closeAll()
 		return nil, fmt.Errorf("start raft on %s: %w", n.cfg.ID, err)
+	}
+	if err := n.loadProvisional(stores.Stable); err != nil {
+		n.stop(up)
+		return nil, err
 	}
 	if !up.hasState() {
 		n.gate.stored.Store(nil) // the node may have been admitted once, but it never received state

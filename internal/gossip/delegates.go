@@ -46,6 +46,11 @@ func (e events) NotifyLeave(n *memberlist.Node) { e.m.drop(n.Name) }
 type conflicts struct{ m *Members }
 
 func (c conflicts) NotifyConflict(existing, other *memberlist.Node) {
+	if member, err := decode(other.Meta); err == nil && other.Name == c.m.cfg.Name {
+		c.m.mu.Lock()
+		c.m.mu.namesake = member
+		c.m.mu.Unlock()
+	}
 	select {
 	case c.m.conflicts <- conflict{name: existing.Name, known: addrOf(existing), second: addrOf(other)}:
 	default: // one is being reported already

@@ -72,9 +72,10 @@ type Members struct {
 
 	mu struct {
 		sync.Mutex
-		self    Member
-		members map[string]Member // by memberlist name
-		changed chan struct{}
+		self     Member
+		members  map[string]Member // by memberlist name
+		changed  chan struct{}
+		namesake Member
 	}
 	joiner joiner
 	// update tells Run to spread new metadata of this member.
@@ -205,6 +206,14 @@ func (m *Members) Snapshot() []Member {
 	}
 	slices.SortFunc(all, func(a, b Member) int { return strings.Compare(a.ID, b.ID) })
 	return all
+}
+
+// Namesake returns the last process that was seen with this member's name at another address.
+// Snapshot never lists it, and it may have ended since.
+func (m *Members) Namesake() (Member, bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.mu.namesake, m.mu.namesake.ID != ""
 }
 
 // Changed returns a channel that is closed at the next change of Snapshot.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -26,6 +27,8 @@ type Trust struct {
 	// The result of Load, and the reason why a renewed certificate was ignored.
 	node    *pki.Node
 	renewed error
+
+	clusterFile string // set by Use
 }
 
 // Define declares the settings.
@@ -41,7 +44,13 @@ func (t *Trust) Define(fs *flag.FlagSet) {
 // Program.ClusterFile. The file is next to the certificate, because both were received
 // together.
 func (t *Trust) ClusterFile() string {
-	return strings.TrimSuffix(t.Cert, filepath.Ext(t.Cert)) + ".cluster.yaml"
+	return cmp.Or(t.clusterFile, strings.TrimSuffix(t.Cert, filepath.Ext(t.Cert))+".cluster.yaml")
+}
+
+// Use replaces the certificates and keys that the settings name. ClusterFile stays the same.
+func (t *Trust) Use(files clusterfiles.Places) {
+	t.clusterFile = t.ClusterFile()
+	t.CA, t.Cert, t.Key, t.GossipKey = files.CA, files.Cert, files.Key, files.GossipKey
 }
 
 // Awaited reports whether the node must wait for its certificate.

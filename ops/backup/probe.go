@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -16,14 +15,10 @@ import (
 	"syscall"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"ecs/control/state"
 	"ecs/internal/daemon/admin"
-	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 	"ecs/ops/usage"
-	ecsv1 "ecs/proto/ecs/v1"
 )
 
 // probeTimeout is how long the restored control node may take to become the leader and be ready.
@@ -47,7 +42,7 @@ func FindControl(given string) (string, error) {
 	return found, nil
 }
 
-// Probe tests a backup. It restores the files into a temporary directory and runs the program
+// Probe tests a backup. It makes a Copy in a temporary directory and runs the program
 // ecs-control there, on loopback ports, until it is ready. It returns the state in the backup.
 func Probe(ctx context.Context, binary string, files []File) (_ *state.Snapshot, err error) {
 	dir, err := os.MkdirTemp("", "ecs-probe-")
@@ -59,28 +54,30 @@ func Probe(ctx context.Context, binary string, files []File) (_ *state.Snapshot,
 		return nil, err
 	}
 	etc, data := filepath.Join(dir, Config), filepath.Join(dir, "data")
-	ca, err := clusterfiles.OpenCA(etc)
-	if err != nil {
+	// A copy does not use these keys, but a real restore needs them.
+	_, errCA := clusterfiles.OpenCA(etc)
+	_, errGossip := clusterfiles.ReadKey(filepath.Join(etc, clusterfiles.GossipKey))
+	if err := errors.Join(errCA, errGossip); err != nil {
 		return nil, err
-	}
-	id := pki.Identity{Cluster: ca.Cluster(), Role: pki.RoleControl, ID: "probe"}
-	if err := clusterfiles.IssueNode(ca, id, filepath.Join(dir, "node"), []string{"127.0.0.1"}, time.Now(), time.Hour); err != nil {
-		return nil, fmt.Errorf("issue a certificate for the probe: %w", err)
 	}
 	ports, err := freePorts(5)
 	if err != nil {
 		return nil, err
 	}
-	saved, err := restoreAlone(data, id.ID, ports[0], filepath.Join(dir, State))
+	store, term, err := load(bytes.NewReader(Get(files, State)))
 	if err != nil {
 		return nil, err
 	}
-	// The copy must never get the setting object_store: it has the cluster's identity, and would delete the
-	// results of all tasks that are newer than the backup. So it has no --config, and its certificate
-	// is not in etc, where it would find the cluster's settings beside it.
-	cmd := exec.CommandContext(ctx, binary, "--data-dir", data, "--name", "probe", "--bootstrap-expect", "0", "--advertise", "127.0.0.1",
-		"--ca", filepath.Join(etc, clusterfiles.CACert), "--cert", filepath.Join(dir, "node", clusterfiles.NodeCert), "--key", filepath.Join(dir, "node", clusterfiles.NodeKey),
-		"--gossip-key", filepath.Join(etc, clusterfiles.GossipKey), "--seal-key", filepath.Join(etc, clusterfiles.SealKey), "--htpasswd", "", "--drain", "0s",
+	saved := store.Snapshot()
+	if _, err := writeCopy(data, ports[0], store, term, slog.New(slog.DiscardHandler)); err != nil {
+		return nil, err
+	}
+	// A node reads the settings beside --cert. Those of the backup or of this machine may name an
+	// object store, for which this user need not have credentials.
+	own, _ := clusterfiles.OfCopy(data)
+	cmd := exec.CommandContext(ctx, binary, "--data-dir", data, "--name", "probe", "--zone", "probe", "--bootstrap-expect", "0", "--advertise", "127.0.0.1",
+		"--ca", own.CA, "--cert", own.Cert, "--key", own.Key, "--gossip-key", own.GossipKey,
+		"--seal-key", filepath.Join(etc, clusterfiles.SealKey), "--htpasswd", "", "--drain", "0s",
 		"--raft-addr", ports[0], "--rpc-addr", ports[1], "--http-addr", ports[2], "--health-addr", ports[3], "--gossip-addr", ports[4])
 	return saved, runUntilReady(ctx, cmd, data)
 }
@@ -91,8 +88,6 @@ func runUntilReady(ctx context.Context, cmd *exec.Cmd, data string) error {
 	cmd.Stdout, cmd.Stderr = &log, &log
 	// Settings in the environment, such as the object store, are meant for another cluster.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ECS_") })
-	// The copy must not call the cluster's webhooks. Programs of earlier releases ignore the variable, but would refuse a flag.
-	cmd.Env = append(cmd.Env, "ECS_CONTROL_WEBHOOK_PAUSE=true")
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 20 * time.Second
 	if err := cmd.Start(); err != nil {
@@ -134,46 +129,6 @@ func awaitReady(ctx context.Context, data string) error {
 			return context.Cause(ctx)
 		}
 	}
-}
-
-// restoreAlone creates the data directory of a control node that knows no other node. It returns
-// the state as it is in the snapshot.
-func restoreAlone(data, id, raftAddr, snapshot string) (*state.Snapshot, error) {
-	archive, err := os.ReadFile(snapshot)
-	if err != nil {
-		return nil, err
-	}
-	store, term, err := load(bytes.NewReader(archive))
-	if err != nil {
-		return nil, err
-	}
-	saved := store.Snapshot()
-	record, err := withoutAgents(store)
-	if err != nil {
-		return nil, err
-	}
-	_, err = restoreLog(data, Identity{id: id}, raftAddr, record, term, slog.New(slog.DiscardHandler))
-	return saved, err
-}
-
-// withoutAgents marks all agents in a store as having left, and returns the encoded state.
-//
-// A control node gossips with the agents that its state lists, so the probe would join the live
-// cluster. The nodes there would believe that a restored cluster has replaced them: agents would
-// end their tasks, and control nodes would refuse to start.
-func withoutAgents(store *state.Store) (io.Reader, error) {
-	for n := range store.Snapshot().Nodes() {
-		leaves := state.ToWire(state.LoseNode{Node: n.ID, Epoch: n.Epoch, Left: true}, time.Now())
-		entry, err := proto.Marshal(&ecsv1.Entry{Commands: []*ecsv1.Command{leaves}})
-		if err != nil {
-			return nil, err
-		}
-		if _, err := store.Apply(store.Snapshot().Index()+1, entry); err != nil {
-			return nil, err
-		}
-	}
-	var changed bytes.Buffer
-	return &changed, store.Snapshot().Write(&changed)
 }
 
 // freePorts returns loopback addresses that are free at the moment.

@@ -4,69 +4,14 @@ import (
 	"bytes"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"ecs/control/state"
 	"ecs/internal/pki/clusterfiles"
-	"ecs/internal/task"
-	ecsv1 "ecs/proto/ecs/v1"
 )
-
-// A probe that met the cluster's agents would disturb the cluster.
-func TestAProbeFindsNoAgents(t *testing.T) {
-	store := state.NewStore(state.Limits{})
-	for i, id := range []task.NodeID{"a1", "a2"} {
-		node := state.Register{Node: task.Node{ID: id, Name: string(id), GossipAddr: "10.0.0.7:7947", Capacity: task.Capacity{MilliCPU: 1000, Memory: 1 << 30}}}
-		entry, err := proto.Marshal(&ecsv1.Entry{Commands: []*ecsv1.Command{state.ToWire(node, time.Now())}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if out, err := store.Apply(uint64(i)+1, entry); err != nil || out[0].Err != nil {
-			t.Fatal(out, err)
-		}
-	}
-	var saved bytes.Buffer
-	if err := store.Snapshot().Archive(&saved, 7); err != nil {
-		t.Fatal(err)
-	}
-	store, term, err := load(&saved)
-	if err != nil || term != 7 {
-		t.Fatalf("got term %d, %v", term, err)
-	}
-	record, err := withoutAgents(store)
-	if err != nil {
-		t.Fatal(err)
-	}
-	restored := state.NewStore(state.Limits{})
-	if err := restored.Restore(record); err != nil {
-		t.Fatal(err)
-	}
-	agents := 0
-	for n := range restored.Snapshot().Nodes() {
-		agents++
-		if n.Status != task.Left { // A control node gossips with every agent that has not left.
-			t.Errorf("the probe would contact agent %s, which is %s", n.ID, n.Status)
-		}
-	}
-	if agents != 2 {
-		t.Errorf("got %d agents, want 2", agents)
-	}
-}
-
-// The copy has the deliveries of the cluster, and ends its tasks in other ways than the cluster does.
-func TestAProbeCallsNoWebhooks(t *testing.T) {
-	t.Setenv("ECS_CONTROL_WEBHOOK_PAUSE", "false")
-	err := runUntilReady(t.Context(), exec.CommandContext(t.Context(), "sh", "-c", "echo pause=$ECS_CONTROL_WEBHOOK_PAUSE"), t.TempDir())
-	if err == nil || !strings.HasSuffix(err.Error(), "pause=true") {
-		t.Errorf("got %v, want the output of a program with the setting", err)
-	}
-}
 
 // After a restore, root copies the files to /etc/ecs, and the control node's user reads them.
 func TestOnlyKeysOfABackupAreSecretFiles(t *testing.T) {
@@ -86,7 +31,7 @@ func TestOnlyKeysOfABackupAreSecretFiles(t *testing.T) {
 	}
 }
 
-// The copy would delete the stored results of all tasks that are newer than the backup.
+// A backup can be tested on a machine that has no access to the store.
 func TestAProbeGetsNoObjectStore(t *testing.T) {
 	const store = "file:///results-of-the-real-cluster"
 	t.Setenv("ECS_CONTROL_OBJECT_STORE", store)
@@ -103,7 +48,7 @@ func TestAProbeGetsNoObjectStore(t *testing.T) {
 	for _, name := range []string{"control.cluster.yaml", "node.cluster.yaml"} {
 		files = append(files, File{Config + "/" + name, []byte("object_store: " + store)})
 	}
-	for _, name := range []string{clusterfiles.CACert, clusterfiles.CAKey} {
+	for _, name := range []string{clusterfiles.CACert, clusterfiles.CAKey, clusterfiles.GossipKey} {
 		data, err := os.ReadFile(filepath.Join(dir, Config, name))
 		if err != nil {
 			t.Fatal(err)

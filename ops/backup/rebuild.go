@@ -37,7 +37,7 @@ func ReadIdentity(cert string) (Identity, error) {
 		}
 	}
 	if cert == "" {
-		return Identity{}, usage.Errorf("this machine has no certificate of a control node (%s): restore the files in /etc/ecs from a backup, or use --cert",
+		return Identity{}, usage.Errorf("this machine has no certificate of a control node (%s): restore the files in /etc/ecs from a backup, or use --cert; a drill with --copy needs none",
 			strings.Join(ControlCerts, ", "))
 	}
 	id, err := pki.IdentityInFile(cert)
@@ -75,6 +75,9 @@ func renew(cert string) ([]byte, error) {
 // incarnation of the cluster, with the state in snapshot. It returns a report for the operator,
 // one line per item. This process permanently becomes the user who owns the directory.
 func Restore(dataDir string, self Identity, raftAddr string, snapshot *os.File, log *slog.Logger) ([]string, error) {
+	if _, isCopy := clusterfiles.OfCopy(dataDir); isCopy {
+		return nil, usage.Errorf("%s contains a copy from a drill: stop its control node and empty that directory first", dataDir)
+	}
 	record, term, err := state.OpenArchive(snapshot)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", snapshot.Name(), err)

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ import (
 	"ecs/control"
 	controlapi "ecs/control/api"
 	"ecs/control/auth"
+	"ecs/control/membership"
 	"ecs/control/objects"
 	"ecs/control/replica"
 	"ecs/control/state"
@@ -137,6 +139,11 @@ type Control struct {
 	damage error  // with which the last process has ended
 	disk   ringDisk
 	server *control.Server
+	label  string // of gossip, if the node belongs to a separate cluster
+
+	// MayYield lets the node end in favour of another incarnation without failing the test.
+	MayYield bool
+	yielded  error
 }
 
 // Start starts the node with its existing log.
@@ -173,6 +180,8 @@ func (n *Control) Start() {
 		audit = telemetry.NewAudit(c.opts.Audit, slog.String("node", h.Name()))
 	}
 	keys := n.disk.keyring(c)
+	gossiping := c.gossipConfig(h, keys)
+	gossiping.Label = cmp.Or(n.label, gossiping.Label)
 	var firstKey auth.FirstKey
 	if c.opts.FirstKey != nil {
 		firstKey = c.opts.FirstKey(h.Name())
@@ -183,7 +192,7 @@ func (n *Control) Start() {
 		HTTPAdvertise: addr(httpPort), RPCAdvertise: addr(rpcPort), RaftAdvertise: addr(raftPort),
 		HTTP: listen(httpPort), Health: listen(healthPort), RPC: listen(rpcPort),
 		Raft:   replica.NewStream(listen(raftPort), addr(raftPort), h.DialFunc()),
-		Stores: n.stores, DataDir: n.dir, SegmentSize: 4 << 10, Gossip: c.gossipConfig(h, keys),
+		Stores: n.stores, DataDir: n.dir, SegmentSize: 4 << 10, Gossip: gossiping,
 		SnapshotEntries: c.opts.SnapshotEntries, SnapshotInterval: snapshotInterval, CompareInterval: c.opts.Compare,
 		ServerCreds: insecure.NewCredentials(), DialPeer: dialer(h), DialAgent: dialer(h), DialWebhook: h.Dial, Peer: peerOf,
 		Seal: box, Auth: anyone{}, Log: c.logger(h.Name()), Recent: c.ring(h.Name()), Audit: audit, Metrics: telemetry.Discard(),
@@ -208,6 +217,9 @@ func (n *Control) Start() {
 		<-watched
 		if n.damage = nil; replica.IsDamage(err) {
 			n.damage, err = err, nil
+		}
+		if n.yielded = nil; n.MayYield && membership.Yields(err) {
+			n.yielded, err = err, nil
 		}
 		return err
 	})
@@ -241,6 +253,7 @@ type Agent struct {
 	boot   int
 	clock  func() time.Duration
 	agent  *agent.Agent
+	only   *Control // if set, the agent joins this node instead of the cluster
 }
 
 func newAgent(c *Cluster, i int) *Agent {
@@ -279,10 +292,14 @@ func (a *Agent) Start() {
 	keys := a.disk.keyring(c)
 	cfg := c.gossipConfig(h, keys)
 	cfg.Self = gossip.Member{ID: h.Name(), Role: "agent", Zone: a.zone, Version: "test"}
+	if n := a.only; n != nil {
+		cfg.Label, cfg.Join = cmp.Or(n.label, cfg.Label), []string{gossiptest.Addr(n.Name(), gossipPort)}
+	}
 	members := gossip.New(cfg)
 	dial := dialer(h)
 	a.agent = agent.New(agent.Config{
 		ID: a.ID(), Name: h.Name(), Zone: a.zone, Version: "test", Capacity: c.opts.Capacity,
+		GossipAddr: members.Addr,
 		OutputAddr: fmt.Sprintf("%s:%d", h.Name(), outputPort),
 		Runtime:    a.engine.For(h.Name()), Images: a.engine.Images(), Spool: files,
 		JournalDir: filepath.Join(a.dir, "journal"), BootID: strconv.Itoa(a.boot),

@@ -25,6 +25,7 @@ var aWebhook = &api.Webhook{URL: "http://receiver/url-token", Secret: "whsec_MDE
 type receiver struct {
 	mu       sync.Mutex
 	calls    int
+	from     []string                    // the address of each call
 	accepted map[string]api.WebhookEvent // by webhook-id
 }
 
@@ -47,6 +48,7 @@ func receive(c *simulation.Cluster) (rc *receiver, stop func()) {
 		}
 		rc.mu.Lock()
 		defer rc.mu.Unlock()
+		rc.from = append(rc.from, r.RemoteAddr)
 		if rc.calls++; rc.calls%2 == 1 {
 			w.WriteHeader(http.StatusInternalServerError)
 			return
@@ -62,6 +64,12 @@ func (rc *receiver) count() int {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
 	return len(rc.accepted)
+}
+
+func (rc *receiver) callers() []string {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	return rc.from
 }
 
 func (rc *receiver) event(id string) api.WebhookEvent {

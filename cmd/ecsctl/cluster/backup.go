@@ -129,7 +129,7 @@ func backupOpen(e *cli.Env) *cobra.Command {
 
 func backupTest(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{Use: "test FILE|DIRECTORY", Short: "Restore a backup, or the latest one in a directory, into a temporary cluster", Args: cli.ExactlyOne("a backup"),
-		Long: "Start a control node with the content of a backup, on loopback ports and with its data in a\n" +
+		Long: "Start a control node with a copy of the saved cluster, on loopback ports and with its data in a\n" +
 			"temporary directory, and report whether it becomes ready. It contacts no other node and is removed\n" +
 			"afterwards. The machine needs the package ecs-control, but need not belong to the cluster.",
 		Example: "  ecsctl cluster backup test /var/backups/ecs"}

@@ -38,10 +38,16 @@ after the snapshot are lost, and tasks that were running then may run again.
  - API keys and certificates that were revoked after the snapshot are valid again:
    revoke them again. Keys that were created after it are lost. There are no join tokens.
  - At-most-once tasks that are waiting in the snapshot may have run: they end as node_lost.
- - With the setting object_store, the new cluster deletes the stored results of all tasks
-   that are not in the snapshot. If it is only a copy of a cluster that still runs, put
-   object_store: "" and webhook_pause: true into its settings before you start it.
-All nodes of the old cluster must be stopped.
+ - The stored results of tasks that are not in the snapshot stay in the object store until
+   you run "ecsctl cluster sweep".
+The control node refuses to start while the old cluster has a majority. For a drill, use --copy.
+`
+
+const copyWarning = `A copy is a separate cluster for drills, with its own authority and gossip key. It cannot
+talk to the original's nodes, deletes none of its objects, and calls no webhook. It needs
+the original's seal key, and accepts the API keys in the snapshot.
+ - If you add agents to the copy, they run the snapshot's unfinished at-least-once tasks
+   once more, with their real secrets. Cancel those first if that would do harm.
 `
 
 const recoverWarning = `This creates a cluster with only this control node, from the data on its disk.
@@ -62,11 +68,12 @@ Do this only if a majority of the control nodes is permanently lost.
 
 func clusterRestore(e *cli.Env) *cobra.Command {
 	var dataDir, cert, raftAddr string
-	var yes bool
+	var yes, separate bool
 	c := &cobra.Command{Use: "restore FILE", Args: cli.ExactlyOne("the file of a snapshot"),
 		Short:   "Create a new cluster from a snapshot",
-		Long:    "Run this command as root on the machine of the control node while the control node is\nstopped. Start it afterwards. Then further control nodes can join.\n\n" + restoreWarning,
-		Example: "  ecsctl cluster restore state.snapshot"}
+		Long:    "Run this command as root on the machine of the control node while the control node is\nstopped. Start it afterwards. Then further control nodes can join.\n\n" + restoreWarning + "\n" + copyWarning,
+		Example: "  ecsctl cluster restore state.snapshot\n  ecsctl cluster restore --copy state.snapshot"}
+	c.Flags().BoolVar(&separate, "copy", false, "create a separate cluster for a drill, in an empty data directory and with a new certificate")
 	c.Flags().StringVar(&dataDir, "data-dir", enroll.ControlDir, "data `DIRECTORY` of the control node")
 	c.Flags().StringVar(&cert, "cert", "", "`FILE` with the control node's certificate, PEM (default: the existing one of "+strings.Join(backup.ControlCerts, ", ")+")")
 	c.Flags().StringVar(&raftAddr, "raft-addr", "", "`HOST:PORT` of its Raft for other control nodes (default: this machine's private address, port "+backup.RaftPort+")")
@@ -76,15 +83,18 @@ func clusterRestore(e *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		self, err := backup.ReadIdentity(cert)
-		if err != nil {
-			return err
-		}
 		f, err := os.Open(args[0])
 		if err != nil {
 			return err
 		}
 		defer f.Close()
+		if separate {
+			return rebuild(e, copyWarning, yes, func(log *slog.Logger) ([]string, error) { return backup.Copy(dataDir, addr, f, log) })
+		}
+		self, err := backup.ReadIdentity(cert)
+		if err != nil {
+			return err
+		}
 		return rebuild(e, restoreWarning, yes, func(log *slog.Logger) ([]string, error) { return backup.Restore(dataDir, self, addr, f, log) })
 	})
 }

@@ -83,6 +83,14 @@ func (c *threeMachines) runbooks(r *runbook.Runner) {
 	r.Run("size.md", "Service a machine")
 	r.Run("size.md", "Remove a machine")
 	m3.Run(asNew)
+	saved := strings.TrimSpace(m1.Run("ls /var/backups/ecs/*.backup"))
+	for from, to := range map[string]string{saved: "ecs-ecs-20261220T212505Z.backup", "/root/backup.key": "backup.key"} {
+		file := filepath.Join(c.t.TempDir(), to)
+		m1.Fetch(from, file)
+		m3.Copy(file, "/root/"+to)
+	}
+	r.Run("backup.md", "Restore a copy for a drill")
+	m3.Run(asNew)
 	r.Run("size.md", "Add a machine")
 
 	all(c.t, c.machines[1:], crash)
@@ -92,11 +100,5 @@ func (c *threeMachines) runbooks(r *runbook.Runner) {
 
 	all(c.t, c.machines[:2], "systemctl stop ecs-control")
 	m3.Run(asNew)
-	saved := strings.TrimSpace(m1.Run("ls /var/backups/ecs/*.backup"))
-	for from, to := range map[string]string{saved: "ecs-ecs-20261220T212505Z.backup", "/root/backup.key": "backup.key"} {
-		file := filepath.Join(c.t.TempDir(), to)
-		m1.Fetch(from, file)
-		m3.Copy(file, "/root/"+to)
-	}
 	r.Run("backup.md", "Restore the cluster")
 }

@@ -1,0 +1,45 @@
+package state
+
+import (
+	"cmp"
+	"time"
+
+	"ecs/internal/task"
+	"ecs/internal/version"
+)
+
+// Copied changes the state into that of a separate cluster for drills, with the identity cluster.
+// It has neither the addresses of the original's agents nor its gossip keys, and the attempts
+// that were running are lost. Recovered must follow.
+func (s *Store) Copied(cluster string, now time.Time) *Snapshot {
+	before := s.latest.Load()
+	c := newChange(before, s.indexes, s.limits, before.index+1)
+	// Most objects of a copy of a copy are those of the first original.
+	c.cluster, c.copyOf = cluster, cmp.Or(before.copyOf, before.cluster)
+	// Earlier releases, which would call the original's webhooks, refuse this log version.
+	UseLogVersion{LogVersion: LogVersionCopies, Version: version.String()}.apply(c)
+	c.now, c.logVersion = now, c.inUse.logVersion
+	c.gossip.clear()
+	for n := range before.Nodes() {
+		unreachable := *n
+		unreachable.GossipAddr, unreachable.OutputAddr = "", ""
+		c.putNode(&unreachable)
+		LoseNode{Node: n.ID, Epoch: n.Epoch, Left: true}.apply(c)
+	}
+	for t := range before.Spooled() {
+		next, result := *t, *t.Result
+		result.OutputAddr, result.OutputNode = "", ""
+		next.Result = &result
+		c.put(t, &next)
+	}
+	after, notify := c.commit()
+	s.latest.Store(after)
+	notify()
+	return after
+}
+
+// RegisteredSinceRecovery reports whether an agent has registered with this incarnation of the cluster.
+func (sn *Snapshot) RegisteredSinceRecovery(id task.NodeID) bool {
+	n := sn.Node(id)
+	return n != nil && n.Epoch>>ordinalBits > sn.recoveredAt
+}
