@@ -83,7 +83,7 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	g.Go(func() error { return s.keys.CreateFirst(ctx) })
 	g.Go(func() error { return s.upgrader.Lead(ctx) })
 	g.Go(func() error { return s.settings.Follow(ctx, s.leadWith) })
-	g.Go(func() error { return s.cleaner.Lead(ctx) })
+	g.Go(func() error { return s.membership.Undisputed(ctx, s.cleaner.Lead) })
 	return g.Wait()
 }
 
@@ -92,6 +92,8 @@ func (s *Server) leadWith(ctx context.Context, v *settings.Values) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.scheduler.Reap(ctx, v.MaxFinished) })
 	g.Go(func() error { return s.comparer.Lead(ctx, v.CompareInterval) })
-	g.Go(func() error { return s.webhooks.Lead(ctx, v.WebhookGuard, v.WebhookPause) })
+	g.Go(func() error {
+		return s.membership.Undisputed(ctx, func(ctx context.Context) error { return s.webhooks.Lead(ctx, v.WebhookGuard, v.WebhookPause) })
+	})
 	return g.Wait()
 }

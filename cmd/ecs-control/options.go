@@ -86,6 +86,7 @@ func (o *options) define(fs *flag.FlagSet) {
 }
 
 func (o *options) check() error {
+	o.separateCopy()
 	var err error
 	faults := []error{
 		o.Place.Check(),
