@@ -30,7 +30,7 @@ func Open(url, credentials string) (objectstore.Store, error) {
 	case location.File:
 		return &directory{path: at.Path}, nil
 	case location.S3:
-		client, err = openS3(at, credentials)
+		client, err = openS3(at, credentials, newTransport())
 	case location.GCS:
 		client, err = openGCS(at, credentials)
 	}

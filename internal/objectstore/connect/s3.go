@@ -31,7 +31,7 @@ type s3 struct {
 	unconditional  atomic.Bool // the server does not implement If-None-Match
 }
 
-func openS3(at location.Location, file string) (*s3, error) {
+func openS3(at location.Location, file string, transport http.RoundTripper) (*s3, error) {
 	endpoint, err := url.Parse(cmp.Or(at.Endpoint, "https://s3.amazonaws.com"))
 	if err != nil {
 		return nil, err
@@ -43,7 +43,7 @@ func openS3(at location.Location, file string) (*s3, error) {
 		return keys, keys.Expiration, err
 	}}
 	s.api.Client, err = minio.New(endpoint.Host, &minio.Options{Secure: endpoint.Scheme == "https", Region: s.region,
-		Creds: credentials.New(lastKeys{s.keys}), Transport: newTransport(), MaxRetries: 1}) // it counts the first try
+		Creds: credentials.New(lastKeys{s.keys}), Transport: toRegion{s, transport}, MaxRetries: 1}) // it counts the first try
 	return s, err
 }
 
