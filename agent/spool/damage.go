@@ -40,12 +40,10 @@ func (r *record) damaged() bool {
 }
 
 // refusesLocked reports whether a reader gets ErrDamaged whichever block it asks for. That is so if
-// the checksums can't tell which blocks of a damaged file are intact. It is also so for an ended
-// stream, unless the reader follows it: a control node tries the last byte before it answers, and
-// can then still name the damage. The caller holds mu.
-func (s *stream) refusesLocked(follow bool) bool {
+// the checksums can't tell which blocks of a damaged file are intact. The caller holds mu.
+func (s *stream) refusesLocked() bool {
 	covered := s.mu.sums.from == 0 && s.mu.sums.end == s.mu.kept
-	return s.mu.damaged && (!covered || s.mu.ended && !follow)
+	return s.mu.damaged && !covered
 }
 
 // errOpen marks an error of opening a file that says nothing about the file, such as a lack of

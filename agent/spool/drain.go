@@ -61,7 +61,7 @@ func (d *Drain) Await(ctx context.Context, end int64) (int64, error) {
 // Copy writes the bytes between two offsets, for which Await has waited. It can be repeated until
 // Advance is called. It returns ErrGap, the errors of Spool.Read, and those of to.
 func (d *Drain) Copy(to io.Writer, offset, end int64) error {
-	r := reader{from: d.from, offset: offset, all: true, follow: true}
+	r := reader{from: d.from, offset: offset, all: true}
 	defer r.close()
 	for r.offset < end {
 		v := d.from.view(r.offset, false, true)

@@ -42,8 +42,8 @@ func TestIntactBlocksOfARunningTaskAreReadAfterDamage(t *testing.T) {
 	if got, err := read(2*ChunkBytes, 0, true); err != nil || !bytes.Equal(got, data[2*ChunkBytes:]) {
 		t.Errorf("got %d bytes, %v, want a follower to get the rest after the end", len(got), err)
 	}
-	if _, err := read(int64(len(data))-1, 1, false); !errors.Is(err, ErrDamaged) {
-		t.Errorf("got %v for the last byte of the finished stream, want ErrDamaged", err)
+	if _, err := read(int64(len(data))-1, 1, false); err != nil {
+		t.Errorf("got %v for the last byte of the finished stream, which is intact", err)
 	}
 }
 

@@ -107,7 +107,7 @@ func (r *reader) fromFile(n int64) ([]byte, error) {
 	}
 	s := r.from
 	s.mu.Lock()
-	if s.refusesLocked(r.follow) {
+	if s.refusesLocked() {
 		s.mu.Unlock()
 		return nil, ErrDamaged
 	}

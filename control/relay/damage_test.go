@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -20,13 +21,18 @@ import (
 // changeByte changes a byte in the middle of a task's file, in whichever spool below root has it.
 func changeByte(t *testing.T, root, id, suffix string) {
 	t.Helper()
+	change(t, root, id, suffix, func(data []byte) { data[len(data)/2]++ })
+}
+
+func change(t *testing.T, root, id, suffix string, edit func([]byte)) {
+	t.Helper()
 	files, _ := filepath.Glob(filepath.Join(root, "*", "spool", id+"*"+suffix))
 	if len(files) != 1 {
 		t.Fatalf("got %v, want one file", files)
 	}
 	data, err := os.ReadFile(files[0])
 	if err == nil {
-		data[len(data)/2]++
+		edit(data)
 		err = os.WriteFile(files[0], data, 0o600)
 	}
 	if err != nil {
@@ -120,5 +126,26 @@ func TestFollowersOfARunningTaskLearnOfDamageAtOnce(t *testing.T) {
 			t.Errorf("attached: got %v, want the damage while the task runs", err)
 		}
 		c.Settle(time.Minute)
+	})
+}
+
+func TestAChangedByteCostsOnlyItsBlock(t *testing.T) {
+	const block, blocks = 32 << 10, 4
+	simulation.Bubble(t, simulation.Options{Controls: 1, Agents: 1}, func(c *simulation.Cluster) {
+		t, want := c.T, simulation.Spewed(blocks*block)
+		for bad := range blocks {
+			done, err := c.Client.Run(c.Controls[0], simulation.Script("spew", fmt.Sprint(len(want))))
+			if err != nil {
+				t.Fatal(err)
+			}
+			change(t, filepath.Dir(t.TempDir()), done.ID, ".stdout", func(data []byte) { data[(bad+1)*block-1]++ })
+			for i := range blocks {
+				from := (bad + i) % blocks * block // the damaged block comes first
+				status, got, err := c.Client.Read(c.Controls[0], done.ID, "output", fmt.Sprintf("bytes=%d-%d", from, from+block-1))
+				if i == 0 && status != http.StatusGone || i > 0 && !bytes.Equal(got, want[from:from+block]) {
+					t.Errorf("block %d is damaged: got %d, %d bytes and %v for block %d", bad, status, len(got), err, from/block)
+				}
+			}
+		}
 	})
 }
