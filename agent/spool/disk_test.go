@@ -108,6 +108,7 @@ func TestAtTheLimitWithOnlyLiveEntriesOutputIsCutNotBlocked(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, 50_000)
 	a, b := s.Create(attemptID(1), big), s.Create(attemptID(2), big)
+	b.ChargeTo("another owner")
 	data := noise(1, 60_000)
 	write(t, a.Stdout(), data[:40_000], 8000)
 	write(t, b.Stdout(), data, 6000)

@@ -1,6 +1,10 @@
 package spool
 
-import "slices"
+import (
+	"slices"
+
+	"ecs/internal/shares"
+)
 
 // ChargeTo counts the entry as output of that owner. Call it before anything is written, also after
 // Reopen. Entries without an owner count as those of one further owner.
@@ -12,6 +16,25 @@ func (e *Entry) ChargeTo(owner string) {
 	r.spool.mu.files.charge(r, -n)
 	r.owner = owner
 	r.spool.mu.files.charge(r, n)
+}
+
+// Owner returns the owner that ChargeTo has set.
+func (e *Entry) Owner() string {
+	e.record.spool.mu.Lock()
+	defer e.record.spool.mu.Unlock()
+	return e.record.owner
+}
+
+// leavesRoomLocked reports whether n more bytes for a live record leave enough for other owners, who cannot
+// evict them. Live records may fill the first half of the spool freely, and owners share the second half.
+// An owner's only live record is exempt, so that a small spool can still take one large output.
+func (s *Spool) leavesRoomLocked(r *record, n int64) bool {
+	f := &s.mu.files
+	own := f.owners[r.owner]
+	if own == nil || own.live == r.disk {
+		return true
+	}
+	return shares.Allows(s.limit, f.live, min(own.live, f.live-s.limit/2), n)
 }
 
 // nextVictimLocked returns the record to evict next: the oldest finished one of the owner that

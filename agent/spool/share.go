@@ -5,10 +5,11 @@ import (
 	"container/list"
 )
 
-// shares records how much of the spool's files each owner uses. Each change takes a time that is
+// usage records how much of the spool's files each owner uses. Each change takes a time that is
 // logarithmic in the number of owners. It is guarded by Spool.mu.
-type shares struct {
+type usage struct {
 	bytes  int64 // including those of live records
+	live   int64 // the bytes that cannot be evicted
 	count  int   // of finished records
 	owners map[string]*share
 	// These contain the owners that have a finished record, which could be evicted.
@@ -18,13 +19,14 @@ type shares struct {
 // share is what one owner uses. Output whose owner is not known has the owner "".
 type share struct {
 	bytes    int64     // including those of live records
+	live     int64     // the bytes that cannot be evicted
 	finished list.List // its records, in the order in which they finished
 }
 
 func (o *share) oldest() *record { return o.finished.Front().Value.(*record) }
 
-func newShares() shares {
-	return shares{
+func newUsage() usage {
+	return usage{
 		owners:  map[string]*share{},
 		byBytes: ranking{index: map[*share]int{}, use: func(o *share) int64 { return o.bytes }},
 		byCount: ranking{index: map[*share]int{}, use: func(o *share) int64 { return int64(o.finished.Len()) }},
@@ -32,29 +34,39 @@ func newShares() shares {
 }
 
 // charge adds n bytes, which may be negative, to a record and its owner.
-func (f *shares) charge(r *record, n int64) {
+func (f *usage) charge(r *record, n int64) {
 	r.disk += n
-	f.change(r.owner, func(o *share) { o.bytes += n })
+	f.change(r.owner, func(o *share) {
+		o.bytes += n
+		if r.place == nil || r.inMemory {
+			o.live += n
+		}
+	})
 }
 
 // hold counts a record as finished at r.at.
-func (f *shares) hold(r *record) {
-	f.change(r.owner, func(o *share) { r.place = insertByAge(&o.finished, r) })
+func (f *usage) hold(r *record) {
+	f.change(r.owner, func(o *share) {
+		o.live -= r.disk
+		r.place = insertByAge(&o.finished, r)
+	})
 }
 
 // take stops counting a record and its bytes.
-func (f *shares) take(r *record) {
+func (f *usage) take(r *record) {
 	f.change(r.owner, func(o *share) {
 		o.bytes -= r.disk
 		if r.place != nil {
 			o.finished.Remove(r.place)
 			r.place = nil
+		} else {
+			o.live -= r.disk
 		}
 	})
 }
 
 // putBack undoes take for a record that was the oldest of its owner.
-func (f *shares) putBack(r *record) {
+func (f *usage) putBack(r *record) {
 	f.change(r.owner, func(o *share) {
 		o.bytes += r.disk
 		r.place = o.finished.PushFront(r)
@@ -62,15 +74,16 @@ func (f *shares) putBack(r *record) {
 }
 
 // change edits the share of an owner, and keeps the totals and the rankings right.
-func (f *shares) change(owner string, edit func(*share)) {
+func (f *usage) change(owner string, edit func(*share)) {
 	o := f.owners[owner]
 	if o == nil {
 		o = new(share)
 		f.owners[owner] = o
 	}
-	bytes, count := o.bytes, o.finished.Len()
+	bytes, live, count := o.bytes, o.live, o.finished.Len()
 	edit(o)
 	f.bytes += o.bytes - bytes
+	f.live += o.live - live
 	f.count += o.finished.Len() - count
 	f.byBytes.update(o)
 	f.byCount.update(o)

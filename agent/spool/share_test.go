@@ -138,6 +138,41 @@ func TestRunningTasksDisplaceNoOwnerThatHoldsLess(t *testing.T) {
 	wantTasks(t, s, "a1", "b1", "b2", "c1")
 }
 
+func TestRunningTasksOfOneOwnerLeaveRoomForOthers(t *testing.T) {
+	const limit = 32 * smallWindow
+	data := filler(fewKept+smallWindow/2, 1)
+	for name, kept := range map[string]int64{"buffers of attached clients": fewKept, "kept output": 1 << 30} {
+		t.Run(name, func(t *testing.T) {
+			s := openAt(t, t.TempDir(), limit)
+			s.window = smallWindow
+			run := func(owner string, id task.AttemptID, kept int64) *Entry {
+				e := s.Create(id, kept)
+				e.ChargeTo(owner)
+				e.AwaitReader()
+				_, _ = e.Stdout().Write(data)
+				return e
+			}
+			var running []*Entry
+			for i := range 100 {
+				running = append(running, run("greedy", attemptNamed(fmt.Sprint("g", i)), kept))
+			}
+			if _, used := s.Usage(); used < limit/4*3-smallWindow || used > limit/4*3 {
+				t.Errorf("one owner holds %d bytes of %d, want three quarters", used, limit)
+			}
+			if out, _ := run("other", liveAttemptID, fewKept).Finish(); out.Kept != fewKept || wantAttached(t, s, data) != len(data)-fewKept {
+				t.Errorf("another owner keeps %d bytes of %d, or its attached client misses output", out.Kept, fewKept)
+			}
+			for _, e := range running {
+				e.Finish()
+			}
+			run("greedy", attemptNamed("later"), 1<<30)
+			if out, _ := run("greedy", attemptNamed("last"), 1<<30).Finish(); out.Truncated {
+				t.Error("the tasks that have finished still count as running")
+			}
+		})
+	}
+}
+
 func TestASpoolThatIsFullOfSmallOutputTakesALargerOne(t *testing.T) {
 	s := openAt(t, t.TempDir(), 16*unit)
 	for i := range 16 {
@@ -176,7 +211,7 @@ func TestOwnersWithoutOutputAreForgotten(t *testing.T) {
 	}
 	taking.Drop()
 	s.Expire(time.Now().Add(time.Hour), time.Minute)
-	if f := &s.mu.files; len(f.owners) != 0 || f.byBytes.Len() != 0 || f.byCount.Len() != 0 || f.bytes != 0 || f.count != 0 {
+	if f := &s.mu.files; len(f.owners) != 0 || f.byBytes.Len() != 0 || f.byCount.Len() != 0 || f.bytes != 0 || f.live != 0 || f.count != 0 {
 		t.Errorf("got %+v, want nothing left", f)
 	}
 }

@@ -13,8 +13,8 @@
 // see Attach and Drain.
 //
 // A full spool evicts the oldest finished entry of the owner that uses the most of the limit that
-// is reached. Live entries count towards their owner's bytes, but are never evicted. No output
-// displaces that of an owner that holds less.
+// is reached. Live entries count towards their owner's bytes, but are never evicted, so those of one
+// owner must leave room for others. No output displaces that of an owner that holds less.
 //
 // What is read from a file is checked against checksums first, so a reader gets the bytes that
 // were written or ErrDamaged. Only files that an earlier version wrote have no checksums.
@@ -77,7 +77,7 @@ type Spool struct {
 	mu struct {
 		sync.Mutex
 		records map[task.AttemptID]*record
-		files   shares
+		files   usage
 		// inMemory has the finished records without files, in the order in which they finished.
 		inMemory  list.List
 		memory    int64 // bytes of finished records' heads
@@ -96,7 +96,7 @@ type Spool struct {
 // Receive.
 func Open(dir string, limit int64, log *slog.Logger) (*Spool, error) {
 	s := &Spool{dir: dir, limit: limit, entries: heldEntries, window: windowBytes, log: log}
-	s.mu.records, s.mu.orphans, s.mu.files = map[task.AttemptID]*record{}, map[string]bool{}, newShares()
+	s.mu.records, s.mu.orphans, s.mu.files = map[task.AttemptID]*record{}, map[string]bool{}, newUsage()
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make the output spool: %w", err)
 	}
@@ -215,7 +215,7 @@ func (s *Spool) holdLocked(r *record, memory int64, at time.Time) {
 // necessary. If that would not be enough, it evicts nothing.
 func (s *Spool) reserve(r *record, n int64) bool {
 	s.mu.Lock()
-	if s.mu.records[r.tok] != r {
+	if s.mu.records[r.tok] != r || !s.leavesRoomLocked(r, n) {
 		s.mu.Unlock()
 		return false
 	}

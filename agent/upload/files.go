@@ -7,6 +7,7 @@ import (
 
 	"ecs/agent/files"
 	"ecs/internal/objectstore"
+	"ecs/internal/shares"
 	"ecs/internal/task"
 )
 
@@ -14,9 +15,9 @@ import (
 // would not fit into the spool. The container keeps them meanwhile.
 const filesPatience = 10 * time.Minute
 
-// crowdedAtOnce is how many uploads with more than task.MaxOutputsEntries files run at the same time.
-// The names of a million files take 40 MB of memory.
-const crowdedAtOnce = 2
+// crowdedTurns is the size of the pool for uploads with more than task.MaxOutputsEntries files. It gives two
+// turns to one owner, and three to all. The names of a million files take 40 MB of memory.
+const crowdedTurns = 4
 
 // Files is the request to upload the files of a container whose program has ended.
 type Files struct {
@@ -36,7 +37,7 @@ func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, fina
 	if a.broken != nil {
 		return task.Outputs{}, true, a.broken
 	}
-	turn := &turn{among: a.crowded}
+	turn := &turn{among: a.crowded, owner: a.owner}
 	defer turn.leave()
 	stored, final, err = a.tryFiles(ctx, f, turn)
 	if errors.Is(err, errCrowded) {
@@ -54,7 +55,7 @@ func (a *Attempt) Files(ctx context.Context, f Files) (stored task.Outputs, fina
 func (a *Attempt) tryFiles(ctx context.Context, f Files, turn *turn) (stored task.Outputs, final bool, err error) {
 	name := objectstore.NewName(task.StreamOutputs)
 	// The Writer outlives the time limit of the collection, after which Collect may still end the tar.
-	to := &sink{turn: turn, to: a.uploader.Writer(ctx, a.folder, name, 0), room: f.Room, silence: f.Silence}
+	to := &sink{turn: turn, to: a.uploader.Writer(ctx, a.owner, a.folder, name, 0), room: f.Room, silence: f.Silence}
 	defer to.to.Discard()
 	collecting, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -75,37 +76,29 @@ var errCrowded = errors.New("other tasks are uploading very many files")
 
 // turn is the permission to upload very many files.
 type turn struct {
-	among chan struct{} // a semaphore
+	among *shares.Pool
+	owner string
 	taken bool
 }
 
 // Crowded implements files.CrowdSink. It takes a turn if one is free.
 func (p *turn) Crowded() error {
-	if p.taken {
-		return nil
-	}
-	select {
-	case p.among <- struct{}{}:
-		p.taken = true
-		return nil
-	default:
+	if p.taken = p.taken || p.among.Take(p.owner, 1); !p.taken {
 		return errCrowded
 	}
+	return nil
 }
 
 func (p *turn) await(ctx context.Context) error {
-	select {
-	case p.among <- struct{}{}:
-		p.taken = true
-		return nil
-	case <-ctx.Done():
+	if p.taken = p.among.Await(ctx, p.owner, 1) == nil; !p.taken {
 		return context.Cause(ctx)
 	}
+	return nil
 }
 
 func (p *turn) leave() {
 	if p.taken {
-		<-p.among
+		p.among.Release(p.owner, 1)
 	}
 }
 

@@ -35,25 +35,36 @@ func withFiles(t *testing.T, n int) Files {
 	return Files{From: container(data.Bytes()), Paths: []string{"/out"}, Bytes: 1 << 30, Silence: time.Minute, Room: 1 << 30}
 }
 
-func TestVeryManyFilesWaitForTheirTurnAndFewDoNot(t *testing.T) {
-	many, few := withFiles(t, task.MaxOutputsEntries+1), withFiles(t, 3)
+func TestVeryManyFilesWaitOnlyForThoseOfTheirOwner(t *testing.T) {
+	const count = task.MaxOutputsEntries + 1
+	many, few := withFiles(t, count), withFiles(t, 3)
 	synctest.Test(t, func(t *testing.T) {
-		a := &Attempt{Service: New(nil, telemetry.Discard()), log: slog.New(slog.DiscardHandler), folder: objectstore.Folder{Store: new(storetest.Memory), Path: "c/t"}}
-		for range crowdedAtOnce {
-			a.crowded <- struct{}{}
+		s := New(nil, telemetry.Discard())
+		upload := func(owner string, f Files) <-chan int {
+			a := &Attempt{Service: s, owner: owner, log: slog.New(slog.DiscardHandler), folder: objectstore.Folder{Store: new(storetest.Memory), Path: "c/t"}}
+			entries := make(chan int, 1)
+			go func() {
+				stored, _, _ := a.Files(t.Context(), f)
+				entries <- stored.Entries
+			}()
+			synctest.Wait()
+			return entries
 		}
-		entries := make(chan int, 1)
-		go func() {
-			stored, _, _ := a.Files(t.Context(), many)
-			entries <- stored.Entries
-		}()
+		for s.crowded.Take("greedy", 1) {
+		}
+		held := s.crowded.Used()
+		further, small, other := upload("greedy", many), upload("greedy", few), &turn{among: s.crowded, owner: "other"}
+		if err := other.Crowded(); err != nil {
+			t.Errorf("another owner gets no turn: %v", err)
+		}
+		other.leave()
 		time.Sleep(time.Hour) // on the simulated clock
-		if stored, _, err := a.Files(t.Context(), few); err != nil || stored.Entries != 3 || len(entries) > 0 {
-			t.Fatalf("got %d entries and %v, want the few files while the many wait", stored.Entries, err)
+		if got := <-small; got != 3 || len(further) > 0 {
+			t.Errorf("got %d entries, want the few files while the many wait", got)
 		}
-		<-a.crowded
-		if got := <-entries; got != task.MaxOutputsEntries+1 || len(a.crowded) != crowdedAtOnce-1 {
-			t.Errorf("got %d entries and %d turns in use, want all entries and the turn given back", got, len(a.crowded))
+		s.crowded.Release("greedy", 1)
+		if got := <-further; got != count || s.crowded.Used() != held-1 {
+			t.Errorf("got %d entries and %d turns in use, want all entries and the turn given back", got, s.crowded.Used())
 		}
 	})
 }

@@ -123,7 +123,7 @@ func (s *stream) exceedsSpool(ctx context.Context) bool {
 }
 
 func (s *stream) sendOnce(ctx context.Context, end int64, patient bool) error {
-	to, sum := s.of.uploader.Writer(ctx, s.of.folder, s.stored.Name, s.stored.Bytes), s.stored.sum()
+	to, sum := s.of.uploader.Writer(ctx, s.of.owner, s.of.folder, s.stored.Name, s.stored.Bytes), s.stored.sum()
 	defer to.Discard()
 	if patient {
 		to.Patience = streamPatience

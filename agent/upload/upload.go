@@ -17,6 +17,7 @@ import (
 
 	"ecs/agent/spool"
 	"ecs/internal/objectstore"
+	"ecs/internal/shares"
 	"ecs/internal/task"
 )
 
@@ -32,7 +33,7 @@ type Service struct {
 	open     func(url string) (objectstore.Store, error)
 	uploader *objectstore.Uploader
 	metrics  *metrics.Metrics
-	crowded  chan struct{} // one for each upload of very many files
+	crowded  *shares.Pool // one for each upload of very many files
 
 	mu       sync.Mutex
 	stores   map[string]objectstore.Store // by URL
@@ -44,7 +45,7 @@ func New(open func(url string) (objectstore.Store, error), m *metrics.Metrics) *
 	if open == nil {
 		open = func(string) (objectstore.Store, error) { return nil, errors.ErrUnsupported }
 	}
-	return &Service{open: open, uploader: objectstore.NewUploader(), metrics: m, crowded: make(chan struct{}, crowdedAtOnce), stores: map[string]objectstore.Store{}}
+	return &Service{open: open, uploader: objectstore.NewUploader(), metrics: m, crowded: shares.NewPool(crowdedTurns), stores: map[string]objectstore.Store{}}
 }
 
 // Problem returns why the last upload has failed, or nil if one has succeeded since.
@@ -78,6 +79,7 @@ func (s *Service) store(url string) (objectstore.Store, error) {
 type Attempt struct {
 	*Service
 	log       *slog.Logger
+	owner     string
 	maxOutput int64
 	folder    objectstore.Folder
 	broken    error // why the store cannot be used at all
@@ -87,9 +89,9 @@ type Attempt struct {
 }
 
 // Begin starts to upload the first maxOutput bytes of each stream of entry, until ctx ends. Call it
-// before the program writes.
+// before the program writes, and after Entry.ChargeTo.
 func (s *Service) Begin(ctx context.Context, place Place, entry *spool.Entry, maxOutput int64, log *slog.Logger) *Attempt {
-	a := &Attempt{Service: s, log: log, maxOutput: maxOutput, folder: objectstore.Folder{Path: place.Folder}}
+	a := &Attempt{Service: s, log: log, owner: entry.Owner(), maxOutput: maxOutput, folder: objectstore.Folder{Path: place.Folder}}
 	ctx, a.cancel = context.WithCancel(ctx)
 	if a.folder.Store, a.broken = s.store(place.URL); a.broken != nil {
 		return a

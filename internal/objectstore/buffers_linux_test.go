@@ -18,7 +18,7 @@ func TestWritersReturnTheirBuffers(t *testing.T) {
 		"Close":   (*Writer).Close,
 		"Discard": func(w *Writer) error { w.Discard(); return nil },
 	} {
-		w := u.Writer(t.Context(), Folder{Store: accepting{}}, "s", 0)
+		w := u.Writer(t.Context(), "ann", Folder{Store: accepting{}}, "s", 0)
 		_, err := w.Write(make([]byte, PartBytes+1))
 		if err := errors.Join(err, end(w)); err != nil || u.buffers.inUse != 0 {
 			t.Errorf("after %s: got the error %v and %d buffers in use, want neither", name, err, u.buffers.inUse)

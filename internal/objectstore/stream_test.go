@@ -14,6 +14,7 @@ import (
 
 	"ecs/internal/objectstore"
 	"ecs/internal/objectstore/storetest"
+	"ecs/internal/wait"
 )
 
 const part, block = objectstore.PartBytes, objectstore.BlockBytes
@@ -30,7 +31,7 @@ func newFolder() (*storetest.Memory, objectstore.Folder) {
 }
 
 func write(t *testing.T, u *objectstore.Uploader, f objectstore.Folder, name string, data []byte) error {
-	w := u.Writer(t.Context(), f, name, 0)
+	w := u.Writer(t.Context(), "ann", f, name, 0)
 	defer w.Discard()
 	for r := rand.New(rand.NewPCG(1, 2)); len(data) > 0; {
 		n, err := w.Write(data[:min(len(data), r.IntN(5*block))])
@@ -161,6 +162,25 @@ func TestAnOutageDelaysOnlyTheFirstUpload(t *testing.T) {
 		store.Fail(nil)
 		if err := write(t, u, f, "s", []byte("x")); err != nil || problem == nil || u.Problem() != nil {
 			t.Errorf("got %v, and the problem %v before and %v afterwards, want one only before", err, problem, u.Problem())
+		}
+	})
+}
+
+func TestOneOwnerCannotHoldAllBuffers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, f := newFolder()
+		store.Fail(func(ctx context.Context, _, _ string) error { return wait.Sleep(ctx, 3*time.Second) })
+		u := objectstore.NewUploader()
+		for err := error(nil); err == nil; {
+			w := u.Writer(t.Context(), "greedy", f, "slow", 0)
+			defer w.Discard()
+			_, err = w.Write([]byte("x"))
+		}
+		if err := u.Problem(); err != nil {
+			t.Errorf("an owner's wait for its own buffers counts as a failure of the store: %v", err)
+		}
+		if err := write(t, u, f, "s", []byte("x")); err != nil {
+			t.Errorf("another owner: %v", err)
 		}
 	})
 }

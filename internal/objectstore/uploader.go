@@ -4,15 +4,17 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"ecs/internal/shares"
 	"ecs/internal/wait"
 )
 
 const (
-	// uploadBuffers is how many objects a process fills or sends at the same time. Each takes
-	// PartBytes of memory.
-	uploadBuffers = 8
+	// uploadBuffers limits the objects that a process fills or sends at the same time. Each takes
+	// PartBytes of memory. One owner gets at most half of them.
+	uploadBuffers = 16
 	// usualPatience is how long a Writer waits for a store that makes no progress. For rememberFor
 	// after such a wait in vain, writers wait only shortPatience, so that an outage delays few tasks.
 	usualPatience = 10 * time.Second
@@ -26,8 +28,9 @@ const (
 // Uploader limits the memory of all uploads of a process, and remembers how they went. Its methods
 // are safe for concurrent use.
 type Uploader struct {
-	slots   chan struct{} // one for each buffer in use
-	buffers bufferPool
+	slots    *shares.Pool // one for each buffer in use
+	creating atomic.Int64 // how many objects wait for the store
+	buffers  bufferPool
 
 	mu      sync.Mutex
 	problem error     // why an upload was given up, if none has succeeded since
@@ -36,7 +39,7 @@ type Uploader struct {
 
 // NewUploader returns an Uploader.
 func NewUploader() *Uploader {
-	return &Uploader{slots: make(chan struct{}, uploadBuffers)}
+	return &Uploader{slots: shares.NewPool(uploadBuffers)}
 }
 
 // Problem returns why the last upload was given up. It is nil if the store has accepted an object since.
@@ -67,6 +70,8 @@ func (u *Uploader) note(problem error, waited time.Duration) {
 
 // create stores an object. It tries until it succeeds or ctx ends, and passes each error to failed.
 func (u *Uploader) create(ctx context.Context, store Store, name string, data []byte, failed func(error)) error {
+	u.creating.Add(1)
+	defer u.creating.Add(-1)
 	pauses := wait.Backoff{First: 50 * time.Millisecond, Longest: 2 * time.Second}
 	for limit := firstTry; ; {
 		try, cancel := context.WithTimeout(ctx, limit)

@@ -1,6 +1,7 @@
 package objectstore
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -26,6 +27,7 @@ type Writer struct {
 	Patience time.Duration
 
 	uploader *Uploader
+	owner    string
 	folder   Folder
 	name     string
 	ctx      context.Context
@@ -41,9 +43,10 @@ type Writer struct {
 }
 
 // Writer begins to write the stream with that name from an offset on, which is 0 or continues an
-// earlier Writer at a multiple of PartBytes. The same name must always get the same bytes.
-func (u *Uploader) Writer(ctx context.Context, folder Folder, name string, offset int64) *Writer {
-	w := &Writer{uploader: u, folder: folder, name: name, offset: offset, sent: make(chan struct{}, sendsAtOnce)}
+// earlier Writer at a multiple of PartBytes. The same name must always get the same bytes. The buffers
+// count towards the share of owner.
+func (u *Uploader) Writer(ctx context.Context, owner string, folder Folder, name string, offset int64) *Writer {
+	w := &Writer{uploader: u, owner: owner, folder: folder, name: name, offset: offset, sent: make(chan struct{}, sendsAtOnce)}
 	w.ctx, w.cancel = context.WithCancelCause(ctx)
 	return w
 }
@@ -53,11 +56,11 @@ func (u *Uploader) Writer(ctx context.Context, folder Folder, name string, offse
 func (w *Writer) Write(p []byte) (n int, err error) {
 	for n < len(p) {
 		if w.buffer == nil {
-			if err := w.await(func() bool { return false }, w.uploader.slots); err != nil {
+			if err := w.awaitSlot(); err != nil {
 				return n, err
 			}
 			if w.buffer, err = w.uploader.buffers.get(); err != nil {
-				<-w.uploader.slots
+				w.uploader.slots.Release(w.owner, 1)
 				w.cancel(err)
 				return n, err
 			}
@@ -85,7 +88,7 @@ func (w *Writer) endBlock(length int) {
 
 // send begins to store the buffer as an object.
 func (w *Writer) send() error {
-	if err := w.await(func() bool { return w.sending < sendsAtOnce }, nil); err != nil {
+	if err := w.await(func() bool { return w.sending < sendsAtOnce }); err != nil {
 		return err
 	}
 	buffer, data, object := w.buffer, w.buffer[:w.filled], w.folder.object(w.name, w.offset-1)
@@ -102,23 +105,40 @@ func (w *Writer) send() error {
 
 func (w *Writer) release(buffer *[storedPart]byte) {
 	w.uploader.buffers.put(buffer)
-	<-w.uploader.slots
+	w.uploader.slots.Release(w.owner, 1)
 }
 
-// await waits until done returns true, or until it has taken a slot. The patience begins again with
-// each object that is stored.
-func (w *Writer) await(done func() bool, slot chan<- struct{}) error {
+func (w *Writer) patience() time.Duration { return cmp.Or(w.Patience, w.uploader.patience()) }
+
+// awaitSlot waits until the owner may use another buffer. The patience begins again if an object of this
+// Writer was stored meanwhile.
+func (w *Writer) awaitSlot() error {
+	for w.ctx.Err() == nil {
+		patience, stored := w.patience(), len(w.sent)
+		ctx, cancel := context.WithTimeout(w.ctx, patience)
+		err := w.uploader.slots.Await(ctx, w.owner, 1)
+		cancel()
+		switch {
+		case err == nil:
+			return nil
+		case w.ctx.Err() != nil, len(w.sent) > stored:
+		case w.uploader.creating.Load() > 0:
+			w.giveUp(patience)
+		default: // the store is not at fault, so the uploads of other owners keep their patience
+			w.cancel(fmt.Errorf("%w for %s, because other uploads hold the memory", ErrStalled, patience))
+		}
+	}
+	return context.Cause(w.ctx)
+}
+
+// await waits until done returns true. The patience begins again with each object that is stored.
+func (w *Writer) await(done func() bool) error {
 	for w.ctx.Err() == nil {
 		if done() {
 			return nil
 		}
-		patience := w.Patience
-		if patience == 0 {
-			patience = w.uploader.patience()
-		}
+		patience := w.patience()
 		select {
-		case slot <- struct{}{}:
-			return nil
 		case <-w.sent:
 			w.sending--
 		case <-time.After(patience):
@@ -149,7 +169,7 @@ func (w *Writer) Close() error {
 			return err
 		}
 	}
-	return w.await(func() bool { return w.sending == 0 }, nil)
+	return w.await(func() bool { return w.sending == 0 })
 }
 
 // Discard ends the requests in progress, and frees the memory. It does nothing after Close. The

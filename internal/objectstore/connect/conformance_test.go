@@ -142,7 +142,7 @@ func conformance(t *testing.T, s objectstore.Store) {
 	t.Run("a stream of two objects", func(t *testing.T) {
 		folder, data := objectstore.Folder{Store: s, Path: cluster + "stream"}, make([]byte, objectstore.PartBytes+1000)
 		rand.Read(data)
-		w := objectstore.NewUploader().Writer(ctx, folder, "stdout", 0)
+		w := objectstore.NewUploader().Writer(ctx, "ann", folder, "stdout", 0)
 		w.Patience = patience
 		_, err := w.Write(data)
 		must(t, errors.Join(err, w.Close()))
