@@ -1,9 +1,11 @@
 package objects
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,8 +20,9 @@ import (
 
 const (
 	// sweepEvery is how often the leader lists the store to find what it has missed, such as the objects of
-	// an agent that was cut off. After an error the next sweep comes after a growing pause.
+	// an agent that was cut off.
 	sweepEvery = time.Hour
+	// What has failed is tried again after a pause that grows from firstRetry to longestRetry.
 	firstRetry = 5 * time.Second
 	// deletesAtOnce is how many folders are deleted at the same time.
 	deletesAtOnce = 16
@@ -41,7 +44,7 @@ type Cleaner struct {
 	queued  []task.ID
 }
 
-// NewCleaner returns a Cleaner for store, which may be nil.
+// NewCleaner returns a Cleaner for store.
 func NewCleaner(store *Store, s State, log *slog.Logger) *Cleaner {
 	return &Cleaner{store: store, state: s, log: log, wake: make(chan struct{}, 1)}
 }
@@ -68,92 +71,121 @@ func (c *Cleaner) take(leading bool) []task.ID {
 	return ids
 }
 
-// Lead deletes objects until ctx ends. It begins with a sweep, because an earlier leader may not have
-// finished.
+// Lead deletes objects until ctx ends.
 func (c *Cleaner) Lead(ctx context.Context) error {
-	if c.store == nil {
-		return nil
-	}
-	if err := c.store.awaitEnabled(ctx); err != nil {
-		return err
-	}
-	c.take(true)
-	defer c.take(false)
-	pauses := wait.Backoff{First: firstRetry, Longest: time.Minute}
-	for nextSweep := time.Now(); ; {
-		var err error
-		if ids := c.take(true); time.Until(nextSweep) > 0 && len(ids) < maxQueued {
-			err = c.deleteFolders(ctx, ids)
-		} else {
-			err, nextSweep = c.sweep(ctx), time.Now().Add(sweepEvery)
+	for {
+		at, err := c.store.awaitEnabled(ctx)
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			pauses.Reset()
-			_ = wait.Either(ctx, time.Until(nextSweep), c.wake, nil) // ctx is checked below
-		} else if ctx.Err() == nil {
-			c.log.Warn("could not delete objects that are no longer needed, retrying", "err", err)
-			nextSweep = time.Now()
-			_ = pauses.Wait(ctx)
-		}
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
+		c.clean(ctx, at)
 	}
 }
 
-// sweep deletes the folders of all unknown tasks and batches, and test objects that were left behind.
-func (c *Cleaner) sweep(ctx context.Context) error {
-	store := limited{c.store.cfg.Store}
-	var unknown []task.ID
-	var tests []string
-	for name, err := range store.List(ctx, c.store.dir()) {
-		if err != nil {
-			return fmt.Errorf("list the object store: %w", err)
+// clean deletes objects until ctx ends or the store is replaced. It begins with a sweep, because an earlier
+// leader may not have finished. Folders that cannot be deleted do not delay the others.
+func (c *Cleaner) clean(ctx context.Context, at *setting) {
+	c.take(true)
+	defer c.take(false)
+	var left []task.ID // could not be deleted
+	var nextSweep, nextRetry time.Time
+	listPauses := wait.Backoff{First: firstRetry, Longest: time.Minute}
+	retryPauses := wait.Backoff{First: firstRetry, Longest: longestRetry}
+	for ctx.Err() == nil && !wait.IsClosed(at.replaced) {
+		ids := c.take(true)
+		var tests []string
+		if time.Until(nextSweep) <= 0 || len(ids) >= maxQueued {
+			unknown, found, err := c.findMissed(ctx, at.store)
+			if c.warn(ctx, err); err != nil {
+				nextSweep = time.Now().Add(listPauses.Next())
+			} else {
+				ids, tests, nextSweep = append(ids, unknown...), found, time.Now().Add(sweepEvery)
+				listPauses.Reset()
+			}
 		}
-		if id, folder := strings.CutSuffix(name, "/"); folder && !known(c.state.Snapshot(), task.ID(id)) {
-			unknown = append(unknown, task.ID(id))
-		} else if !folder && strings.HasPrefix(name, testObject+"-") {
-			tests = append(tests, name)
+		retries := len(left) == 0 || time.Until(nextRetry) <= 0
+		if retries {
+			ids, left = append(ids, left...), nil
 		}
+		slices.Sort(ids)
+		failed, err := c.deleteFolders(ctx, at.store, slices.Compact(ids))
+		c.warn(ctx, cmp.Or(err, deleteTests(ctx, at.store, tests)))
+		if left = append(left, failed[:min(len(failed), maxQueued-len(left))]...); len(left) == 0 {
+			nextRetry = nextSweep
+			retryPauses.Reset()
+		} else if retries {
+			nextRetry = time.Now().Add(retryPauses.Next())
+		}
+		_ = wait.Either(ctx, min(time.Until(nextSweep), time.Until(nextRetry)), c.wake, at.replaced) // the loop checks ctx
 	}
-	// This node may no longer lead, and then does not know the newest tasks. A task is committed before its
-	// first object is written, so the state has it after this call.
-	if err := c.state.Sync(ctx); err != nil {
-		return err
+}
+
+func (c *Cleaner) warn(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil {
+		c.log.Warn("could not delete objects that are no longer needed, retrying", "err", err)
 	}
-	if err := c.deleteFolders(ctx, unknown); err != nil || len(tests) == 0 {
-		return err
+}
+
+// findMissed is like list, but finds nothing while the deletion needs an operator's permission.
+func (c *Cleaner) findMissed(ctx context.Context, store objectstore.Store) (unknown []task.ID, tests []string, err error) {
+	if err := c.state.Sync(ctx); err != nil || awaitsSweep(c.state.Snapshot()) {
+		return nil, nil, err
+	}
+	return c.list(ctx, store)
+}
+
+// deleteTests deletes the objects and folders that checks have left behind, and returns the first error.
+func deleteTests(ctx context.Context, store objectstore.Store, names []string) (first error) {
+	if len(names) == 0 {
+		return nil
 	}
 	if err := wait.Sleep(ctx, checkWithin); err != nil { // the check that wrote one may still be in progress
 		return err
 	}
-	for _, name := range tests {
-		if err := store.Delete(ctx, c.store.dir()+name); err != nil {
-			return fmt.Errorf("delete a test object: %w", err)
+	for _, name := range names {
+		var err error
+		if path, folder := strings.CutSuffix(name, "/"); folder {
+			_, err = objectstore.Folder{Store: limited{store}, Path: path}.Delete(ctx)
+		} else {
+			err = limited{store}.Delete(ctx, name)
 		}
+		first = cmp.Or(first, err)
 	}
-	return nil
+	return first
 }
 
-func known(sn *state.Snapshot, id task.ID) bool { return sn.Task(id) != nil || sn.Batch(id) != nil }
+func (c *Cleaner) knows(id task.ID) bool {
+	sn := c.state.Snapshot()
+	return sn.Task(id) != nil || sn.Batch(id) != nil
+}
 
-// deleteFolders deletes the folders of those tasks and batches that have no record.
-func (c *Cleaner) deleteFolders(ctx context.Context, ids []task.ID) error {
-	deletes, ctx := errgroup.WithContext(ctx)
+// deleteFolders deletes the folders of those tasks and batches that have no record. It tries all of them,
+// and returns those that are left.
+func (c *Cleaner) deleteFolders(ctx context.Context, store objectstore.Store, ids []task.ID) (left []task.ID, err error) {
+	var deletes errgroup.Group
 	deletes.SetLimit(deletesAtOnce)
-	for _, id := range ids {
+	done := make([]bool, len(ids))
+	for i, id := range ids {
 		if ctx.Err() != nil {
 			break
 		}
-		if known(c.state.Snapshot(), id) {
+		if done[i] = c.knows(id); done[i] {
 			continue
 		}
 		deletes.Go(func() error {
-			folder := objectstore.Folder{Store: limited{c.store.cfg.Store}, Path: c.store.dir() + string(id)}
-			n, err := folder.Delete(ctx)
+			n, err := folderIn(limited{store}, c.state.Snapshot(), id).Delete(ctx)
 			c.log.Debug("objects deleted", "task", id, "objects", n)
+			done[i] = err == nil
 			return err
 		})
 	}
-	return deletes.Wait()
+	if err = cmp.Or(deletes.Wait(), ctx.Err()); err == nil {
+		return nil, nil
+	}
+	for i, id := range ids {
+		if !done[i] {
+			left = append(left, id)
+		}
+	}
+	return left, fmt.Errorf("%d of %d folders could not be deleted: %w", len(left), len(ids), err)
 }

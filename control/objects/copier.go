@@ -30,14 +30,6 @@ const (
 	longestRetry = 5 * time.Minute
 )
 
-// State is the replicated state. It is implemented by *peer.Client.
-type State interface {
-	Snapshot() *state.Snapshot
-	// Sync returns when the snapshot has everything that was committed before the call.
-	Sync(ctx context.Context) error
-	Propose(ctx context.Context, cmd state.Command, what string) (state.Outcome, error)
-}
-
 // Fetch writes a whole stream of a finished task, which an agent has, to a writer. If the agent no
 // longer has it, the error is a *task.Error with CodeOutputLost.
 type Fetch func(ctx context.Context, t *task.Task, stream string, to io.Writer) error
@@ -62,35 +54,39 @@ type retry struct {
 	pauses wait.Backoff
 }
 
-// NewCopier returns a Copier for store, which may be nil.
+// NewCopier returns a Copier for store.
 func NewCopier(store *Store, monitor *Monitor, s State, fetch Fetch, log *slog.Logger) *Copier {
 	return &Copier{store: store, monitor: monitor, state: s, fetch: fetch, log: log}
 }
 
 // Waiting returns how many results were only on an agent when this node last looked.
 func (c *Copier) Waiting() int {
+	if !c.store.Enabled() {
+		return 0
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.waiting
 }
 
-// Run counts the results that wait, until ctx ends. While leads returns true and the store works, it
+// Run counts the results that wait, until ctx ends. While this node leads and the store works, it
 // also copies them.
-func (c *Copier) Run(ctx context.Context, leads func() bool) error {
-	if c.store == nil {
-		return nil
-	}
+func (c *Copier) Run(ctx context.Context) error {
 	for {
+		at, err := c.store.awaitEnabled(ctx)
+		if err != nil {
+			return err
+		}
 		began := time.Now()
 		due := c.find()
 		pause := max(copyEvery, restFactor*time.Since(began))
 		var copies errgroup.Group
 		copies.SetLimit(copiesAtOnce)
 		for _, id := range due {
-			if ctx.Err() != nil || !leads() || c.monitor.Problem() != nil {
+			if ctx.Err() != nil || !c.state.Leads() || c.monitor.Problem() != nil || wait.IsClosed(at.replaced) {
 				break
 			}
-			copies.Go(func() error { c.copy(ctx, id); return nil })
+			copies.Go(func() error { c.copy(ctx, at, id); return nil })
 		}
 		_ = copies.Wait() // the copies log their errors
 		if err := wait.Sleep(ctx, pause); err != nil {
@@ -102,9 +98,6 @@ func (c *Copier) Run(ctx context.Context, leads func() bool) error {
 // find counts the results that wait, and returns those that are due. The oldest comes first, because a
 // full spool drops it first.
 func (c *Copier) find() (due []task.ID) {
-	if !c.store.Enabled() {
-		return nil
-	}
 	sn, waiting, retries := c.state.Snapshot(), 0, make(map[task.ID]retry)
 	for t := range sn.Spooled() {
 		if !c.holderIsThere(t) || len(t.Result.OnlyOnAgent()) == 0 {
@@ -127,13 +120,13 @@ func (c *Copier) find() (due []task.ID) {
 }
 
 // copy copies one result, and records that.
-func (c *Copier) copy(ctx context.Context, id task.ID) {
+func (c *Copier) copy(ctx context.Context, at *setting, id task.ID) {
 	t := c.state.Snapshot().Task(id)
 	if t == nil {
 		return
 	}
 	log := c.log.With("task", id, "cid", t.CID, "owner", t.Owner)
-	err := c.copyStreams(ctx, t, log)
+	err := c.copyStreams(ctx, at, t, log)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err == nil {
@@ -149,10 +142,11 @@ func (c *Copier) copy(ctx context.Context, id task.ID) {
 	}
 }
 
-func (c *Copier) copyStreams(ctx context.Context, t *task.Task, log *slog.Logger) error {
+func (c *Copier) copyStreams(ctx context.Context, at *setting, t *task.Task, log *slog.Logger) error {
+	folder := folderIn(at.store, c.state.Snapshot(), t.ID)
 	cmd := state.NoteStoredOutput{Task: t.ID, Names: make(map[string]string)}
 	for _, stream := range t.Result.OnlyOnAgent() {
-		switch name, err := c.copyStream(ctx, t, stream); {
+		switch name, err := c.copyStream(ctx, folder, t, stream); {
 		case err == nil:
 			cmd.Names[stream] = name
 			log.Info("output copied to the object store", "stream", stream)
@@ -161,6 +155,9 @@ func (c *Copier) copyStreams(ctx context.Context, t *task.Task, log *slog.Logger
 		default:
 			return err
 		}
+	}
+	if wait.IsClosed(at.replaced) {
+		return errors.New("the setting object_store has changed during the copy")
 	}
 	_, err := c.state.Propose(ctx, cmd, "record that the object store has a result")
 	return err
@@ -174,11 +171,10 @@ func (c *Copier) holderIsThere(t *task.Task) bool {
 }
 
 // copyStream copies one stream, and returns its name in the store.
-func (c *Copier) copyStream(ctx context.Context, t *task.Task, stream string) (string, error) {
-	folder, _ := c.store.Folder(t.ID) // it is enabled, or nothing would have been found
+func (c *Copier) copyStream(ctx context.Context, folder objectstore.Folder, t *task.Task, stream string) (string, error) {
 	want := t.Result.Stream(stream)
 	name := objectstore.NewName(stream)
-	to := c.store.uploader.Writer(ctx, folder, name, 0)
+	to := c.store.uploader.Writer(ctx, t.Owner, folder, name, 0)
 	defer to.Discard()
 	to.Patience = copyPatience
 	ctx, cancel := context.WithCancel(ctx)

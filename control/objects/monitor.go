@@ -30,38 +30,42 @@ const (
 // concurrent use. Those of a Monitor without a store report no problem.
 type Monitor struct {
 	store *Store
+	state State
 	log   *slog.Logger
 
 	mu      sync.Mutex
+	checked *setting // which problem is about
 	problem error
 }
 
-// NewMonitor returns a Monitor of store, which may be nil.
-func NewMonitor(store *Store, log *slog.Logger) *Monitor { return &Monitor{store: store, log: log} }
+// NewMonitor returns a Monitor of store.
+func NewMonitor(store *Store, s State, log *slog.Logger) *Monitor {
+	return &Monitor{store: store, state: s, log: log}
+}
 
-// Problem returns why the last check has failed, or nil.
+// Problem returns why the last check of the present store has failed, or nil.
 func (m *Monitor) Problem() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.checked != m.store.current() {
+		return nil
+	}
 	return m.problem
 }
 
-// Run checks the store until ctx ends.
+// Run checks the store until ctx ends. It checks a new one at once, because agents cannot write to a
+// shared directory before that.
 func (m *Monitor) Run(ctx context.Context) error {
-	if m.store == nil {
-		return nil
-	}
-	// The first check must come before the first task: it makes the cluster's directory in a store that
-	// is a directory.
-	if err := m.store.awaitEnabled(ctx); err != nil {
-		return err
-	}
 	for {
+		at, err := m.store.awaitEnabled(ctx)
+		if err != nil {
+			return err
+		}
 		pause := checkEvery
 		if m.Check(ctx) != nil {
 			pause = recheckEvery
 		}
-		if err := wait.Sleep(ctx, pause); err != nil {
+		if err := wait.Either(ctx, pause, at.replaced, nil); err != nil {
 			return err
 		}
 	}
@@ -69,25 +73,38 @@ func (m *Monitor) Run(ctx context.Context) error {
 
 // Check writes, reads and deletes a test object, and returns what has failed.
 func (m *Monitor) Check(ctx context.Context) error {
-	if !m.store.Enabled() {
+	at := m.store.current()
+	if !m.store.usable(at) {
 		return nil
 	}
 	within, cancel := context.WithTimeout(ctx, checkWithin)
 	defer cancel()
-	err := check(within, m.store.cfg.Store, m.store.dir()+objectstore.NewName(testObject))
+	err := checkOrPrepare(within, at, m.state)
 	if ctx.Err() != nil {
 		return ctx.Err() // that says nothing about the store
 	}
+	m.report(at, err)
+	if err != nil {
+		return err
+	}
+	if err := notePrepared(within, at, m.state); err != nil {
+		m.log.Debug("could not record that the object store is in use; the next check tries again", "err", err)
+	}
+	return nil
+}
+
+func (m *Monitor) report(at *setting, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	switch {
-	case err != nil && m.problem == nil:
-		m.log.Error("the object store fails, so new results stay on their agents", "store", m.store.URL(), "err", err)
-	case err == nil && m.problem != nil:
-		m.log.Info("the object store works again", "store", m.store.URL())
+	switch failing := m.checked == at && m.problem != nil; {
+	case at != m.store.current():
+		return
+	case err != nil && !failing:
+		m.log.Error("the object store fails, so new results stay on their agents", "store", at.url, "err", err)
+	case err == nil && failing:
+		m.log.Info("the object store works again", "store", at.url)
 	}
-	m.problem = err
-	return err
+	m.checked, m.problem = at, err
 }
 
 func check(ctx context.Context, store objectstore.Store, name string) error {

@@ -4,7 +4,9 @@
 package objects
 
 import (
+	"cmp"
 	"context"
+	"sync"
 	"time"
 
 	"ecs/control/state"
@@ -13,73 +15,113 @@ import (
 	"ecs/internal/wait"
 )
 
-// Config describes the cluster's object store. The zero value means that there is none.
+// Config describes the object store with which a node starts. The zero value means that there is none.
 type Config struct {
-	Store objectstore.Store
-	URL   string // with which agents open the same store
+	Store objectstore.Store // the store at URL; nil: there is none
+	URL   string            // with which agents open the same store
 	// MaxResult is how many bytes a task may keep of each stream, and of its files. Zero means
 	// task.DefaultMaxResult.
 	MaxResult int64
+	// Open opens the store at another URL. It must not use the network.
+	Open func(url string) (objectstore.Store, error)
 }
 
-// Store is the cluster's part of the object store. Its methods are safe for concurrent use. A nil
-// Store behaves like that of a cluster without an object store.
+// State is the replicated state. It is implemented by *peer.Client.
+type State interface {
+	Snapshot() *state.Snapshot
+	Leads() bool
+	// Sync returns when the snapshot has everything that was committed before the call.
+	Sync(ctx context.Context) error
+	// Propose commits a command if this node leads, and Change does so on any node.
+	Propose(ctx context.Context, cmd state.Command, what string) (state.Outcome, error)
+	Change(ctx context.Context, cmd state.Command, what string) error
+}
+
+// Store is the cluster's part of the object store, which can be added, replaced and removed while the node
+// runs. Its methods are safe for concurrent use. A nil Store answers like that of a cluster without an
+// object store, and cannot be changed.
 type Store struct {
 	cfg      Config
 	snapshot func() *state.Snapshot
 	uploader *objectstore.Uploader
+
+	mu        sync.Mutex
+	setting   *setting
+	maxResult int64
 }
 
-// NewStore returns the Store of the cluster whose state snapshot returns, or nil if it has none.
+// NewStore returns the Store of the cluster whose state snapshot returns.
 func NewStore(cfg Config, snapshot func() *state.Snapshot) *Store {
-	if cfg.Store == nil {
-		return nil
-	}
-	if cfg.MaxResult == 0 {
-		cfg.MaxResult = task.DefaultMaxResult
-	}
-	return &Store{cfg: cfg, snapshot: snapshot, uploader: objectstore.NewUploader()}
+	return &Store{cfg: cfg, snapshot: snapshot, uploader: objectstore.NewUploader(), setting: cfg.open(cfg.URL), maxResult: cfg.MaxResult}
 }
+
+// Configure replaces Config.URL and Config.MaxResult. It does not block. A store that cannot be opened
+// counts as one that fails.
+func (s *Store) Configure(url string, maxResult int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.maxResult = maxResult
+	if url != s.setting.url {
+		close(s.setting.replaced)
+		s.setting = s.cfg.open(url)
+	}
+}
+
+func (s *Store) current() *setting {
+	if s == nil {
+		return new(setting)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.setting
+}
+
+// Configured reports whether the settings name an object store, which may not be Enabled yet.
+func (s *Store) Configured() bool { return s.current().store != nil }
 
 // Enabled reports whether the cluster uses an object store. It does so only once all control nodes
 // understand the records that refer to it.
-func (s *Store) Enabled() bool {
-	if s == nil {
+func (s *Store) Enabled() bool { return s.usable(s.current()) }
+
+func (s *Store) usable(at *setting) bool {
+	if at.store == nil {
 		return false
 	}
 	sn := s.snapshot()
 	return sn.Cluster() != "" && sn.LogVersion() >= state.LogVersionObjectStore
 }
 
-// awaitEnabled waits until the Store is enabled, or ctx ends. It polls, because a snapshot cannot be watched
-// for the cluster's identity or its log version.
-func (s *Store) awaitEnabled(ctx context.Context) error {
-	for !s.Enabled() {
-		if err := wait.Sleep(ctx, 250*time.Millisecond); err != nil {
-			return err
+// awaitEnabled waits until the Store is enabled, or ctx ends. Once it is configured it polls, because a
+// snapshot cannot be watched for the cluster's identity or its log version.
+func (s *Store) awaitEnabled(ctx context.Context) (*setting, error) {
+	for ctx.Err() == nil { // which is also the error of the waits
+		switch at := s.current(); {
+		case s.usable(at):
+			return at, nil
+		case at.store == nil:
+			_ = wait.Signal(ctx, at.replaced)
+		default:
+			_ = wait.Sleep(ctx, 250*time.Millisecond)
 		}
 	}
-	return nil
+	return nil, ctx.Err()
 }
 
 // Folder returns the folder of a task or batch. ok is false unless the Store is enabled.
 func (s *Store) Folder(id task.ID) (folder objectstore.Folder, ok bool) {
-	if !s.Enabled() {
+	at := s.current()
+	if !s.usable(at) {
 		return objectstore.Folder{}, false
 	}
-	return objectstore.Folder{Store: s.cfg.Store, Path: s.dir() + string(id)}, true
+	return folderIn(at.store, s.snapshot(), id), true
 }
-
-// dir is the directory of the cluster. Its name is the cluster's unique identity, so that clusters
-// can share a bucket without deleting each other's objects.
-func (s *Store) dir() string { return s.snapshot().Cluster() + "/" }
 
 // URL returns the address of the store, or "" if there is none. It contains no credentials.
 func (s *Store) URL() string {
-	if s == nil {
-		return ""
+	if at := s.current(); at.store != nil {
+		return at.url
 	}
-	return s.cfg.URL
+	return ""
 }
 
 // MaxResult returns how many bytes a task may keep of each stream, and of its files.
@@ -87,7 +129,9 @@ func (s *Store) MaxResult() int64 {
 	if !s.Enabled() {
 		return task.MaxOutput
 	}
-	return s.cfg.MaxResult
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return cmp.Or(s.maxResult, task.DefaultMaxResult)
 }
 
 // Uploader returns the Uploader that all uploads of this control node share. The Store must not be nil.

@@ -33,8 +33,7 @@ type Relay struct {
 	log     *slog.Logger
 }
 
-// New returns a Relay. agents connects to the agents' output ports. store is nil if the cluster has no
-// object store.
+// New returns a Relay. agents connects to the agents' output ports.
 func New(peers *peer.Client, agents *peer.Pool, store *objects.Store, log *slog.Logger) *Relay {
 	return &Relay{peers: peers, agents: agents, objects: store, log: log}
 }

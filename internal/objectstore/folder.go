@@ -1,10 +1,13 @@
 package objectstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"strings"
 )
 
@@ -49,16 +52,48 @@ func blockSum(name string, offset int64, block []byte) uint32 {
 	return crc32.Update(place, table, block)
 }
 
-// Delete removes all objects in the folder, and returns how many it has removed.
-func (f Folder) Delete(ctx context.Context) (removed int, err error) {
+// Find returns nil if all objects of a stream with size bytes are there, and ErrNotFound if one is missing
+// or too short. It reads only the last byte of each.
+func (f Folder) Find(ctx context.Context, name string, size int64) error {
+	for offset := int64(0); offset < size; offset += PartBytes {
+		length := min(PartBytes, size-offset)
+		blocks := (length + BlockBytes - 1) / BlockBytes
+		if err := f.findByte(ctx, f.object(name, offset), length+blocks*crc32.Size-1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f Folder) findByte(ctx context.Context, object string, offset int64) error {
+	ctx, cancel := context.WithTimeout(ctx, readTries*readSilence)
+	defer cancel()
+	content, err := f.Store.Read(ctx, object, offset, 1)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	if _, err = io.ReadFull(content, make([]byte, 1)); errors.Is(err, io.EOF) {
+		return ErrNotFound
+	}
+	return err
+}
+
+// Delete removes the objects in the folder, and returns how many it has removed. It goes on after an
+// object that the store refuses to delete, and returns the first error.
+func (f Folder) Delete(ctx context.Context) (removed int, first error) {
 	for name, err := range f.Store.List(ctx, f.Path+"/") {
 		if err == nil {
 			err = f.Store.Delete(ctx, f.Path+"/"+name)
 		}
-		if err != nil {
-			return removed, fmt.Errorf("delete the objects in %s: %w", f.Path, err)
+		if err == nil {
+			removed++
+			continue
 		}
-		removed++
+		first = cmp.Or(first, fmt.Errorf("delete the objects in %s: %w", f.Path, err))
+		if ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) { // each further object could take as long
+			break
+		}
 	}
-	return removed, nil
+	return removed, first
 }

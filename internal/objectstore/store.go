@@ -21,6 +21,9 @@ var (
 	// ErrNotFound means that the store works, and does not have an object. A missing bucket is
 	// another error.
 	ErrNotFound = errors.New("the object store does not have it")
+	// ErrNoDirectory means that a store in a directory lacks the outermost directory of a name. Nothing
+	// deletes that, so it has not been made yet or the store is not mounted.
+	ErrNoDirectory = errors.New("the cluster's directory is missing in it. Check that the same shared directory is mounted there on all nodes")
 )
 
 // Store is a bucket or a directory. The names of objects are relative to it, and their elements
@@ -31,7 +34,7 @@ type Store interface {
 	// the name is taken, it returns ErrExists, unless the store can only replace objects.
 	//
 	// A store in a directory makes at most the innermost directory of the name. So an agent, which
-	// writes below the cluster's directory, fails if the shared directory is not mounted.
+	// writes below the cluster's directory, gets ErrNoDirectory if the shared directory is not mounted.
 	Create(ctx context.Context, name string, data []byte) error
 	// Read returns length bytes of an object from offset on, or fewer if the object ends before.
 	// length is positive. ctx also applies to the reader. A missing object is ErrNotFound.

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"time"
 )
 
 // ObjectStore describes the place where a cluster keeps results that must outlive their agent.
@@ -17,6 +18,9 @@ type ObjectStore struct {
 	Problem string `json:"problem,omitempty"`
 	// Waiting is how many results are only on an agent, and wait to be copied to the store.
 	Waiting int `json:"waiting,omitempty"`
+	// AwaitsSweep means that the cluster was restored or recovered, and keeps the objects that it does
+	// not know until Client.Sweep is called.
+	AwaitsSweep bool `json:"awaits_sweep,omitempty"`
 }
 
 // ObjectStore describes the cluster's object store. A cluster of an earlier release answers with
@@ -32,5 +36,31 @@ func (c *Client) ObjectStore(ctx context.Context) (*ObjectStore, error) {
 func (c *Client) CheckObjectStore(ctx context.Context) (*ObjectStore, error) {
 	s := new(ObjectStore)
 	_, err := c.do(ctx, call{method: http.MethodPost, path: "/v2/store/check", into: s})
+	return s, err
+}
+
+// Sweep describes the folders in the object store that belong to no task or batch of the cluster.
+type Sweep struct {
+	// Folders is how many PreviewSweep has found, or how many Sweep has deleted.
+	Folders int `json:"folders"`
+	// Awaited is like ObjectStore.AwaitsSweep.
+	Awaited bool `json:"awaited"`
+}
+
+// sweepWithin is how long the service may take to go through a large store.
+const sweepWithin = time.Hour
+
+// PreviewSweep counts the folders that Sweep would delete. It needs the role operate.
+func (c *Client) PreviewSweep(ctx context.Context) (*Sweep, error) {
+	s := new(Sweep)
+	_, err := c.do(ctx, call{method: http.MethodGet, path: "/v2/cluster/sweep", wait: sweepWithin, into: s})
+	return s, err
+}
+
+// Sweep deletes the objects that the cluster does not know, and lets a restored cluster do that by itself
+// from now on. It needs the role admin.
+func (c *Client) Sweep(ctx context.Context) (*Sweep, error) {
+	s := new(Sweep)
+	_, err := c.do(ctx, call{method: http.MethodPost, path: "/v2/cluster/sweep", wait: sweepWithin, into: s})
 	return s, err
 }

@@ -41,7 +41,7 @@ func begin(root *os.Root, name string) (file *os.File, err error) {
 	dir := path.Dir(name)
 	for range 10 { // a Delete may remove the directory while it is still empty
 		if err = root.Mkdir(dir, 0o700); errors.Is(err, fs.ErrNotExist) {
-			return nil, errNoCluster
+			return nil, objectstore.ErrNoDirectory
 		} else if err != nil && !errors.Is(err, fs.ErrExist) {
 			return nil, err
 		}

@@ -93,9 +93,6 @@ func (d *directory) failed(verb string, err error) error {
 	return fmt.Errorf("%s %s: %w%s", verb, d.path, err, remedy)
 }
 
-// errNoCluster is the error if the outermost directory of a name is missing. Nothing deletes it.
-var errNoCluster = errors.New("the cluster's directory is missing in it. Check that the same shared directory is mounted there on all nodes")
-
 // Create implements objectstore.Store.
 func (d *directory) Create(ctx context.Context, name string, data []byte) error {
 	content := &loan{data: data}
@@ -157,7 +154,7 @@ func (r reading) Close() error {
 func whyMissing(root *os.Root, name string) error {
 	if cluster, _, nested := strings.Cut(name, "/"); nested {
 		if _, err := root.Stat(cluster); errors.Is(err, fs.ErrNotExist) {
-			return errNoCluster
+			return objectstore.ErrNoDirectory
 		} else if err != nil {
 			return err
 		}

@@ -37,6 +37,10 @@ func objectStore(s *api.ObjectStore, err error) []Finding {
 		found = append(found, warn("The leader copies them as soon as the store works. If the number keeps growing, `not_stored_because` in a task's JSON says why its agent could not upload.",
 			"results that are only on an agent and wait for the store: %d", s.Waiting))
 	}
+	if s.AwaitsSweep {
+		found = append(found, Finding{Severity: Advice, Detail: "the cluster was restored or recovered, so objects in " + s.URL + " that it does not know wait for an operator to delete them",
+			Remedy: "Once you are sure that you will not go back to a newer state, run `ecsctl cluster sweep`. It counts them and asks first."})
+	}
 	return or(found, "a test object was written to %s, read and deleted", s.URL)
 }
 

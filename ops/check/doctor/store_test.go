@@ -33,6 +33,7 @@ func TestObjectStoreCheck(t *testing.T) {
 		"a bucket refuses":   {store: api.ObjectStore{Enabled: true, URL: "s3://b", Problem: "403"}, severity: Fault, part: "403", remedy: "credentials"},
 		"a directory":        {store: api.ObjectStore{Enabled: true, URL: "file:///d", Problem: "read-only"}, severity: Fault, part: "read-only", remedy: "ReadWritePaths"},
 		"results wait":       {store: api.ObjectStore{Enabled: true, URL: "gs://b", Waiting: 3}, severity: Warning, part: "store: 3"},
+		"after a restore":    {store: api.ObjectStore{Enabled: true, URL: "gs://b", AwaitsSweep: true}, severity: Advice, part: "restored", remedy: "cluster sweep"},
 		"during an upgrade":  {store: api.ObjectStore{URL: "gs://b"}, severity: Advice, part: "finalized"},
 	} {
 		found := objectStore(&c.store, c.err)

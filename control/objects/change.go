@@ -1,0 +1,115 @@
+package objects
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+
+	"ecs/control/state"
+	"ecs/internal/objectstore"
+	"ecs/internal/task"
+)
+
+// lookupsAtOnce is how many streams CheckChange looks for at the same time.
+const lookupsAtOnce = 64
+
+// CheckChange returns nil if the cluster can switch to the store with that URL, or to none if it is empty.
+// The store must work, it must have every result that is not lost already, and nothing may be writing to the
+// present one. That takes one request for each stored object. The node's state must be up to date. The error
+// is that of ctx, or a *task.Error with the remedy.
+func (s *Store) CheckChange(ctx context.Context, url string) error {
+	err := s.checkChange(ctx, s.current(), s.cfg.open(url))
+	if err == nil || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return &task.Error{Code: task.CodeBadRequest, Message: "object_store cannot be changed: " + err.Error()}
+}
+
+func (s *Store) checkChange(ctx context.Context, from, to *setting) error {
+	unusable := checkCandidate(ctx, to, s.snapshot())
+	// For an empty directory, the results that it lacks give the better remedy.
+	if unusable != nil && !errors.Is(unusable, objectstore.ErrNoDirectory) || from.store != nil && from.url == to.url {
+		return unusable
+	}
+	// More results may be stored during a round, so the last round is one that finds nothing new.
+	for seen := make(map[storedStream]bool); ; {
+		sn, before := s.snapshot(), len(seen)
+		if err := checkIdle(sn); err != nil && from.store != nil {
+			return err
+		}
+		lookups, ctx := errgroup.WithContext(ctx)
+		lookups.SetLimit(lookupsAtOnce)
+		for st := range storedStreams(sn) {
+			if ctx.Err() != nil {
+				break
+			}
+			if !seen[st] {
+				seen[st] = true
+				lookups.Go(func() error { return checkMoved(ctx, from, to, sn, st) })
+			}
+		}
+		if err := lookups.Wait(); err != nil {
+			return err
+		}
+		if len(seen) == before {
+			return unusable
+		}
+	}
+}
+
+// checkCandidate checks a store, and leaves nothing in it.
+func checkCandidate(ctx context.Context, at *setting, sn *state.Snapshot) error {
+	if at.store == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkWithin)
+	defer cancel()
+	err := checkInside(ctx, at.store, sn)
+	if errors.Is(err, objectstore.ErrNoDirectory) && isNew(ctx, at, sn) {
+		err = check(ctx, at.store, objectstore.NewName(testObject))
+	}
+	if err != nil {
+		return fmt.Errorf("correct the URL or repair the store, because this control node %w", err)
+	}
+	return nil
+}
+
+// checkIdle returns an error if something may be writing to the present store. An attempt keeps the store
+// with which it was assigned.
+func checkIdle(sn *state.Snapshot) error {
+	for t := range sn.Live() {
+		return fmt.Errorf("running tasks, such as %s, would leave their results in the present store. "+
+			"Run `ecsctl nodes drain` for each agent, and wait for these tasks or cancel them", t.ID)
+	}
+	for b := range sn.Batches() {
+		if b.AwaitsFiles() {
+			return fmt.Errorf("the files of batch %s may be on their way to the present store. Wait for them, or cancel the batch", b.ID())
+		}
+	}
+	return nil
+}
+
+// checkMoved returns an error if the change would make a stream unreadable.
+func checkMoved(ctx context.Context, from, to *setting, sn *state.Snapshot, st storedStream) error {
+	find := func(at *setting) error {
+		if at.store == nil {
+			return objectstore.ErrNoDirectory
+		}
+		return folderIn(at.store, sn, st.of).Find(ctx, st.name, st.bytes)
+	}
+	const orGiveUp = "delete the tasks that have stored results with `ecsctl tasks rm`, or wait until their retention has ended"
+	switch err := find(to); {
+	case err == nil:
+		return nil
+	case !absent(err):
+		return fmt.Errorf("the new store could not be searched for the objects of %s: %w", st.of, err)
+	case errors.Is(find(from), objectstore.ErrNotFound):
+		return nil // it is lost already
+	case to.store == nil:
+		return fmt.Errorf("stored results, such as that of %s, would become unreadable. First %s", st.of, orGiveUp)
+	}
+	return fmt.Errorf("the new store lacks stored results, such as that of %s. First copy the directory %s from the present store to it. To give the results up instead, %s",
+		st.of, sn.Cluster(), orGiveUp)
+}
