@@ -68,7 +68,7 @@ func (s *Server) handlerFor(callers api.Authenticator) (*api.Handler, error) {
 		Pages:    func(w http.ResponseWriter, r *http.Request, v *api.Visit) { pages.Serve(w, r, v) },
 		BackedUp: s.health.BackedUp,
 		E2B:      s.cfg.E2B,
-		Objects:  s.objects, Monitor: s.monitor, Copier: s.copier,
+		Objects:  s.objects, Monitor: s.monitor, Copier: s.copier, Cleaner: s.cleaner,
 		Webhooks: api.Webhooks{Guard: s.cfg.WebhookGuard, Tries: s.webhooks.LeadersTries(s.peers)},
 		NewID:    func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) },
 	}

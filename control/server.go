@@ -66,7 +66,7 @@ type Server struct {
 	webhooks  *webhook.Sender
 
 	relay   *relay.Relay
-	objects *objects.Store // nil: there is none
+	objects *objects.Store
 	monitor *objects.Monitor
 	copier  *objects.Copier
 	cleaner *objects.Cleaner
@@ -90,7 +90,7 @@ func New(cfg Config) (*Server, error) {
 	s.peers = peer.NewClient(s.replica, s.store, s.directory, s.controls, cfg.Log)
 	s.objects = objects.NewStore(cfg.Objects, s.store.Snapshot)
 	s.relay = relay.New(s.peers, s.agents, s.objects, cfg.Log)
-	s.monitor, s.cleaner = objects.NewMonitor(s.objects, cfg.Log), objects.NewCleaner(s.objects, s.peers, cfg.Log)
+	s.monitor, s.cleaner = objects.NewMonitor(s.objects, s.peers, cfg.Log), objects.NewCleaner(s.objects, s.peers, cfg.Log)
 	s.copier = objects.NewCopier(s.objects, s.monitor, s.peers, s.relay.Fetch, cfg.Log)
 
 	s.sessions = dispatch.New(dispatch.Config{Log: s.replica, Snapshot: s.store.Snapshot, LeaderAddr: s.directory.Leader,
@@ -220,7 +220,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(func() error { return s.peers.Run(life) })
 	g.Go(func() error { return s.tasklog.Run(life) })
 	g.Go(func() error { return s.monitor.Run(life) })
-	g.Go(func() error { return s.copier.Run(life, s.peers.Leads) })
+	g.Go(func() error { return s.copier.Run(life) })
 	g.Go(func() error { return s.authority.EnforceRevocations(life, s.cfg.Guard) })
 	open, closePublic := context.WithCancel(life)
 	defer closePublic()

@@ -64,6 +64,7 @@ type Config struct {
 	Objects   *objects.Store // nil: the cluster has no object store
 	Monitor   *objects.Monitor
 	Copier    *objects.Copier
+	Cleaner   *objects.Cleaner
 
 	// Limits are the limits for callers. The zero value is no limits.
 	Limits Limits
@@ -149,7 +150,7 @@ func New(cfg Config) *Handler {
 		join:        &joinHandler{authority: cfg.Authority, state: view, guesses: limit.New(limit.MaxCallers), log: log},
 		revocations: &revocationHandler{authority: cfg.Authority, cluster: cfg.Cluster, state: view, log: log},
 		logs:        &logHandler{logs: cfg.Logs, callers: callers},
-		store:       &storeHandler{store: cfg.Objects, monitor: cfg.Monitor, copier: cfg.Copier, state: view},
+		store:       &storeHandler{store: cfg.Objects, monitor: cfg.Monitor, copier: cfg.Copier, cleaner: cfg.Cleaner, state: view},
 		webhooks:    &webhookHandler{webhooks: cfg.Webhooks, change: cfg.Change, state: view},
 	}
 	router, open := newRouter(all.routes(), problems)

@@ -84,6 +84,8 @@ func callsOf(w *world) map[string]func() int {
 		"POST /v2/cluster/gossip-key": call(post, "/v2/cluster/gossip-key", ""),
 		"GET /v2/store":               call(get, "/v2/store", ""),
 		"POST /v2/store/check":        call(post, "/v2/store/check", ""),
+		"GET /v2/cluster/sweep":       call(get, "/v2/cluster/sweep", ""),
+		"POST /v2/cluster/sweep":      call(post, "/v2/cluster/sweep", ""),
 		"GET /v2/cluster/upgrade":     call(get, "/v2/cluster/upgrade", ""),
 		"POST /v2/cluster/upgrade":    call(post, "/v2/cluster/upgrade", ""),
 		"PUT /v2/tasks/{id}/files": func() int {

@@ -103,7 +103,7 @@ func (h *outputHandler) finishedOutput(w http.ResponseWriter, r *http.Request, t
 	// read, and a check before would only double the time for a small range.
 	fromStore := st.Stored != "" && offset >= int64(len(st.Head)) && r.Method != http.MethodHead
 	if n > 0 && offset+n > int64(len(st.Head)) && !fromStore {
-		if err := h.output.Check(r.Context(), t, name); err != nil {
+		if err := h.output.CheckAt(r.Context(), t, name, max(offset, int64(len(st.Head)))); err != nil {
 			return err
 		}
 	}

@@ -23,7 +23,7 @@ func maxResultOf(store *objects.Store, c *access.Ceilings) int64 {
 
 // storeIsPending reports whether this node has an object store that it can't use with the log
 // version that it knows.
-func storeIsPending(store *objects.Store) bool { return store != nil && !store.Enabled() }
+func storeIsPending(store *objects.Store) bool { return store.Configured() && !store.Enabled() }
 
 // keepSmallFiles limits the files of a task to what the released Go clients and ecsctl can fetch, unless the
 // request chooses a size. They would take a larger tar for damaged. They send the default User-Agent of Go.
@@ -60,7 +60,7 @@ func fitResults(s *task.Spec, store *objects.Store, c *access.Ceilings) error {
 // beyondCluster explains the cluster's limit on results, and who can change it.
 func beyondCluster(store *objects.Store) string {
 	most := api.Size(store.MaxResult())
-	if store == nil {
+	if !store.Configured() {
 		return fmt.Sprintf("must be at most %s, because this cluster has no object store (whoever operates the control nodes can add one with their setting object_store)", most)
 	}
 	return fmt.Sprintf("must be at most %s in this cluster (whoever operates the control nodes can change this with their setting max_result)", most)

@@ -122,7 +122,7 @@ func TestARequestIsRepeatedAfterMaxResultWasLowered(t *testing.T) {
 		return w.do(http.MethodPost, "/v2/tasks", `{"image":"a:1","max_output":"2GiB"}`, api.HeaderIdempotencyKey, key)
 	}
 	first := w.task(submit("k"))
-	*store = *objects.NewStore(objects.Config{Store: new(storetest.Memory), MaxResult: 1 << 30}, w.Snapshot)
+	store.Configure("", 1<<30)
 	if again := submit("k"); w.task(again).ID != first.ID {
 		t.Errorf("got %d %s, want task %s", again.status, again.body, first.ID)
 	}

@@ -107,6 +107,8 @@ func (h resources) routes() []route {
 		{post, "/v2/images/warm", noQuery(h.images.warm), false},
 		{get, "/v2/store", noQuery(h.store.get), false},
 		{post, "/v2/store/check", noBody(noQuery(h.store.check)), false},
+		{get, "/v2/cluster/sweep", noQuery(h.store.previewSweep), false},
+		{post, "/v2/cluster/sweep", noBody(noQuery(h.store.sweep)), false},
 		{get, "/v2/cluster", noQuery(h.cluster.get), false},
 		{post, "/v2/cluster/snapshot", noBody(noQuery(h.cluster.snapshot)), false},
 		{post, "/v2/cluster/gossip-key", noBody(noQuery(h.cluster.rotateGossipKey)), false},

@@ -63,7 +63,7 @@ func NewKeeper(store *objects.Store, log Log, logger *slog.Logger) *Keeper {
 }
 
 // HasStore reports whether this node was given an object store.
-func (k *Keeper) HasStore() bool { return k.store != nil }
+func (k *Keeper) HasStore() bool { return k.store.Configured() }
 
 // Upload is one tar on its way to the store. After an error it takes nothing more. One goroutine at a
 // time may use it, and must call Close in the end.
@@ -159,7 +159,7 @@ func (u *Upload) free() {
 
 func (u *Upload) flush() {
 	if u.writer == nil {
-		u.writer = u.keeper.store.Uploader().Writer(u.ctx, u.folder, u.files.Name, 0)
+		u.writer = u.keeper.store.Uploader().Writer(u.ctx, u.of.Owner, u.folder, u.files.Name, 0)
 	}
 	u.files.Bytes += int64(len(u.part))
 	_, u.err = u.writer.Write(u.part)

@@ -29,6 +29,7 @@ const (
 	CodeOutputLost    Code = "output_lost"
 	CodeMembership    Code = "membership_refused"
 	CodeRotation      Code = "rotation_refused"
+	CodeStoreFails    Code = "store_fails"
 	CodeUpgrade       Code = "upgrade_pending"
 	CodeTooLarge      Code = "too_large"
 	CodeTooSlow       Code = "too_slow"
@@ -133,6 +134,8 @@ func Codes() []CodeInfo {
 			"The task's result is still valid, but its output is no longer available; lost holds its size and hash."},
 		{CodeMembership, http.StatusConflict, "The node can't join or leave", false,
 			"The cluster would lose its majority, the node is not reachable, or it belongs to another cluster; the detail says what to do."},
+		{CodeStoreFails, http.StatusConflict, "The object store fails", false,
+			"A sweep could not list or delete objects. Repair what the detail names, and repeat the request."},
 		{CodeRotation, http.StatusConflict, "The gossip key can't be rotated now", false,
 			"Another rotation is in progress; the detail says what to do."},
 		{CodeUpgrade, http.StatusConflict, "The upgrade of the control nodes has to be finished first", false,

@@ -1299,6 +1299,43 @@ paths:
         '403': {$ref: '#/components/responses/NeedsRun'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
+  /v2/cluster/sweep:
+    get:
+      tags: [cluster]
+      operationId: previewSweep
+      summary: Count unknown objects
+      description: Counts the folders in the object store that belong to no task or batch of the cluster.
+      parameters: [{$ref: '#/components/parameters/cid'}]
+      responses:
+        '200':
+          description: What a sweep would delete
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Sweep'}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsOperate'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The object store fails (`store_fails`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
+    post:
+      tags: [cluster]
+      operationId: sweep
+      summary: Delete unknown objects
+      description: Requires the role `admin`. Deletes the folders that belong to no task or batch of the cluster. A restored or recovered cluster does that by itself only after this request.
+      parameters: [{$ref: '#/components/parameters/cid'}]
+      responses:
+        '200':
+          description: All of them were deleted
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Sweep'}
+        '400': {$ref: '#/components/responses/BadAction'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsAdmin'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The object store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`).'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
   /v2/store/check:
     post:
       tags: [cluster]
@@ -2846,6 +2883,15 @@ components:
         url: {type: string, description: Only for operators}
         problem: {type: string, description: 'Only for operators: why the answering node could not write, read and delete its last test object'}
         waiting: {type: integer, description: 'Only for operators: how many results are only on an agent, and wait to be copied to the store'}
+        awaits_sweep: {type: boolean, description: 'Only for operators: the cluster was restored or recovered, and keeps unknown objects until POST /v2/cluster/sweep'}
+
+    Sweep:
+      type: object
+      additionalProperties: false
+      required: [folders, awaited]
+      properties:
+        folders: {type: integer, description: How many folders were found or deleted}
+        awaited: {type: boolean, description: Whether the cluster keeps unknown objects until an admin calls for a sweep}
 
     Webhook:
       type: object

@@ -24,7 +24,7 @@ func Command(e *cli.Env) *cobra.Command {
 		return client.Cluster(ctx)
 	}, func(info *api.Cluster) error { return showCluster(e.Stdout, info) })
 	return cli.Group("cluster", "Create a cluster, show its state, and save, recover or upgrade it", c,
-		clusterInit(e), clusterBackup(e), clusterSnapshot(e), clusterRestore(e), clusterRecover(e), rotateGossipKey(e), clusterUpgrade(e))
+		clusterInit(e), clusterBackup(e), clusterSnapshot(e), clusterRestore(e), clusterRecover(e), clusterSweep(e), rotateGossipKey(e), clusterUpgrade(e))
 }
 
 func showCluster(w io.Writer, c *api.Cluster) error {

@@ -109,15 +109,19 @@ func (r *Reader) Fetch(ctx context.Context, t *task.Task, name string, n int64) 
 // Check checks that the output of a finished task can be read, before the answer
 // starts with a status that can't be changed any more.
 func (r *Reader) Check(ctx context.Context, t *task.Task, name string) error {
+	// Read the last byte, because the replicated state has the first ones.
+	return r.CheckAt(ctx, t, name, t.Result.Stream(name).Kept-1)
+}
+
+// CheckAt is like Check, but reads the byte at an offset, so that damage elsewhere does not count.
+func (r *Reader) CheckAt(ctx context.Context, t *task.Task, name string, offset int64) error {
 	if Missing(t.Result.Stream(name), api.MaxInline) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, FetchTimeout)
 	defer cancel()
-	st := t.Result.Stream(name)
 	got := false
-	// Read the last byte, because the replicated state has the first ones.
-	err := r.outputs.Output(ctx, t, name, st.Kept-1, 1, false, func(c Chunk) error {
+	err := r.outputs.Output(ctx, t, name, offset, 1, false, func(c Chunk) error {
 		got = got || len(c.Data) > 0
 		return nil
 	})

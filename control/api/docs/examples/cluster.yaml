@@ -147,6 +147,20 @@ checkStore:
       fmt.Println(store.Enabled, store.Problem)
     answer: *store
 
+previewSweep:
+  - go: |
+      found, err := client.PreviewSweep(ctx)
+      CHECK
+      fmt.Println(found.Folders)
+    answer: {folders: 0, awaited: false}
+
+sweep:
+  - go: |
+      deleted, err := client.Sweep(ctx)
+      CHECK
+      fmt.Println(deleted.Folders)
+    answer: {folders: 0, awaited: false}
+
 upgradeStatus:
   - go: |
       upgrade, err := client.Upgrade(ctx)
