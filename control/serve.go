@@ -69,7 +69,7 @@ func (s *Server) handlerFor(callers api.Authenticator) (*api.Handler, error) {
 		Pages:    func(w http.ResponseWriter, r *http.Request, v *api.Visit) { pages.Serve(w, r, v) },
 		Discard:  s.relay.Discard,
 		BackedUp: s.health.BackedUp,
-		Objects:  s.objects, Monitor: s.monitor, Copier: s.copier,
+		Objects:  s.objects, Monitor: s.monitor, Copier: s.copier, Cleaner: s.cleaner,
 		Webhooks: api.Webhooks{Tries: s.webhooks.LeadersTries(s.peers)},
 		NewID:    func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) },
 	}

@@ -63,6 +63,7 @@ type Config struct {
 	Objects   *objects.Store // nil: the cluster has no object store
 	Monitor   *objects.Monitor
 	Copier    *objects.Copier
+	Cleaner   *objects.Cleaner
 
 	// Policy returns the settings that are in effect now. Nil: no limits, and DefaultE2B.
 	Policy   func() *Policy
@@ -148,7 +149,7 @@ func New(cfg Config) *Handler {
 		join:        &joinHandler{authority: cfg.Authority, state: view, guesses: limit.New(limit.MaxCallers), log: log},
 		revocations: &revocationHandler{authority: cfg.Authority, cluster: cfg.Cluster, state: view, log: log},
 		logs:        &logHandler{logs: cfg.Logs, callers: callers},
-		store:       &storeHandler{store: cfg.Objects, monitor: cfg.Monitor, copier: cfg.Copier, state: view},
+		store:       &storeHandler{store: cfg.Objects, monitor: cfg.Monitor, copier: cfg.Copier, cleaner: cfg.Cleaner, state: view},
 		webhooks:    &webhookHandler{webhooks: cfg.Webhooks, change: cfg.Change, state: view},
 	}
 	router, open := newRouter(all.routes(), problems)
