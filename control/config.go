@@ -61,7 +61,8 @@ type Config struct {
 	// DialWebhook connects to the receiver of a webhook. Nil: the machine's network, as far as webhook_allow permits.
 	DialWebhook func(ctx context.Context, network, addr string) (net.Conn, error)
 
-	// Objects is the object store for results and files. The zero value means none.
+	// Objects is the object store for results and files. The zero value means none. Its URL and
+	// MaxResult must be those of Settings.
 	Objects objects.Config
 
 	Seal *seal.Box

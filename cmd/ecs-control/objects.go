@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"ecs/control/objects"
+	"ecs/internal/objectstore"
 	"ecs/internal/objectstore/connect"
 	"ecs/internal/objectstore/location"
 )
@@ -25,13 +26,14 @@ func (o *objectOptions) define(fs *flag.FlagSet) {
 // includes what the environment adds, because other nodes get it from this one.
 func (o *options) checkObjects() error {
 	var faults []error
+	o.objects = objects.Config{MaxResult: int64(o.cluster.MaxResult),
+		Open: func(url string) (objectstore.Store, error) { return connect.Open(url, o.objectCredentials) }}
 	var at location.Location
 	if o.cluster.ObjectStore != "" {
 		var err error
 		if at, err = location.Resolve(o.cluster.ObjectStore, os.Getenv); err == nil {
-			o.cluster.ObjectStore = at.String()
-			o.objects = objects.Config{URL: o.cluster.ObjectStore, MaxResult: int64(o.cluster.MaxResult)}
-			o.objects.Store, err = connect.Open(o.cluster.ObjectStore, o.objectCredentials)
+			o.cluster.ObjectStore, o.objects.URL = at.String(), at.String()
+			o.objects.Store, err = o.objects.Open(o.objects.URL)
 		}
 		if err != nil {
 			faults = append(faults, fmt.Errorf("--object-store: %w", err))

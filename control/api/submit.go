@@ -285,7 +285,7 @@ func fitDefaults(s *task.Spec, version task.API, c *access.Ceilings) {
 func permit(cluster Registries, c *access.Ceilings, t *task.Task) error {
 	var faults []task.Fault
 	if !access.InRegistries(cluster.Allowed, t.Repository) {
-		text := fmt.Sprintf("%s is not allowed in this cluster, only images of %s (an admin can change this with the cluster's setting registries)",
+		text := fmt.Sprintf("%s is not allowed in this cluster, only images of %s (whoever operates the control nodes can change this with their setting registries)",
 			t.Repository, strings.Join(cluster.Allowed, ", "))
 		faults = append(faults, task.Fault{Pointer: "/image", Detail: text})
 	}

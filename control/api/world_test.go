@@ -93,6 +93,16 @@ func (pairs) Changed() (<-chan struct{}, time.Duration) { return nil, 0 }
 // roles are the roles of the keys in pairs.
 var roles = map[string]access.Role{alice: access.Run, bob: access.Run, olga: access.Operate, root: access.Admin}
 
+// someSettings has a report with every field, which the description of the API must know.
+type someSettings struct{}
+
+func (someSettings) Change(context.Context, map[string]*string, string) error { return nil }
+
+func (someSettings) Report() api.ClusterSettings {
+	return api.ClusterSettings{Node: "c1", Problems: []string{"they differ"}, Settings: []api.ClusterSetting{
+		{Name: "key_rate", Value: "5", Source: api.SourceCluster, Settable: true, SetBy: root, SetAt: time.Now(), Nodes: []api.NodeSetting{{Node: "c2"}}}}}
+}
+
 // seals encrypts nothing, but adds what the value is bound to.
 type seals struct{}
 
@@ -124,7 +134,7 @@ func newWorldOn(t *testing.T, server func(*http.Server), changes ...func(*Config
 		info: ClusterInfo{Name: "test", Node: "c1", Version: "1.2.3", Leader: "c1", Term: 3,
 			Voters: []Voter{{ID: "c1", Addr: "c1:7449", Voter: true}, {ID: "c2", Addr: "c2:7449", Name: "dead-2"}}, Members: []Member{{ID: "c1", Role: "control", Zone: "a", Version: "1.2.3", HTTPAddr: "c1:8448"}}}}
 	w.explain = func(context.Context) (string, int, error) { return "0 of 1 nodes can take it", 2, nil }
-	cfg := Config{Tasks: w, Reader: w, Explainer: w, Outputs: w, Inputs: &w.keys, Tunnels: &w.helper, Cluster: w, Images: w, Logs: w, Agents: w, Keys: w, Authority: w, Sealer: seals{},
+	cfg := Config{Tasks: w, Reader: w, Explainer: w, Outputs: w, Inputs: &w.keys, Tunnels: &w.helper, Cluster: w, Images: w, Logs: w, Agents: w, Keys: w, Authority: w, Sealer: seals{}, Settings: someSettings{},
 		Auth:    pairs{alice: "a-secret", bob: "b-secret", olga: "o-secret", root: "r-secret"},
 		Metrics: http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) { io.WriteString(rw, "ecs_up 1\n") }),
 		Log:     slog.New(slog.NewTextHandler(t.Output(), nil)), NewID: w.newID, Version: "1.2.3", Stats: telemetry.Discard()}

@@ -2,12 +2,15 @@ package settings
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
+	"os"
 	"slices"
 
 	"ecs/control/state"
+	"ecs/internal/objectstore/location"
 	"ecs/internal/task"
 	"ecs/internal/text"
 )
@@ -21,7 +24,9 @@ func (s *Source) Change(ctx context.Context, values map[string]*string, by strin
 		return state.ErrLogVersionPending("changing a setting of the cluster")
 	}
 	cmd, err := s.command(ctx, sn.Settings(), values)
-	if err != nil {
+	if errors.As(err, new(*task.Error)) {
+		return err
+	} else if err != nil {
 		return &task.Error{Code: task.CodeBadRequest, Message: "nothing was changed: " + err.Error()}
 	}
 	cmd.By = by
@@ -66,16 +71,20 @@ func (s *Source) command(ctx context.Context, now *state.Settings, values map[st
 	return cmd, err
 }
 
-// checkStore is Config.CheckStore, but also refuses to let the nodes use different stores.
+// checkStore is Config.CheckStore, but also refuses to let the nodes use different stores. It returns
+// the URL with what this node's environment adds, so that all nodes use the same.
 func (s *Source) checkStore(ctx context.Context, after *state.Settings, url string) (string, error) {
 	if differing := s.differing(after, s.nodes(after), "object_store"); differing != nil {
 		return "", fmt.Errorf("the control nodes would use different object stores (%s): make their files equal first", listValues(differing))
 	}
-	url, err := s.cfg.CheckStore(ctx, url)
-	if err != nil {
-		return "", fmt.Errorf("object_store: %w", err)
+	if url != "" {
+		at, err := location.Resolve(url, os.Getenv)
+		if err != nil {
+			return "", fmt.Errorf("object_store: %w", err)
+		}
+		url = at.String()
 	}
-	return url, nil
+	return url, s.cfg.CheckStore(ctx, url)
 }
 
 func checkName(name string) error {

@@ -32,8 +32,8 @@ type Config struct {
 	Members  func() []string // returns the ids of all control nodes
 	// Apply passes new values to the parts of the node that do not ask for them at each use.
 	Apply func(*Values)
-	// CheckStore returns the full form of a new value for object_store, or why the cluster can't use it.
-	CheckStore func(ctx context.Context, url string) (string, error)
+	// CheckStore returns why the cluster can't switch to the object store with that URL, or nil.
+	CheckStore func(ctx context.Context, url string) error
 	Audit      *telemetry.Audit // already opened with the local values; may be nil
 	Log        *slog.Logger
 }
@@ -123,17 +123,18 @@ func (s *Source) record(old, next *inEffect) {
 
 // Run applies new settings, and keeps this node's local values in the replicated state, until ctx ends.
 func (s *Source) Run(ctx context.Context) error {
-	err := wait.Signal(ctx, s.cfg.State.Synced())
-	for err == nil {
-		sn := s.cfg.State.Snapshot()
-		problem := s.update().problem
-		if s.noteLocal(ctx, sn, problem) != nil || problem != "" {
-			err = wait.Either(ctx, retryEvery, sn.WatchSettings(), nil)
-		} else {
-			err = wait.Signal(ctx, sn.WatchSettings())
+	for ctx.Err() == nil { // which is also the error of the waits
+		sn, caughtUp := s.cfg.State.Snapshot(), s.cfg.State.CaughtUp()
+		switch problem := s.update().problem; {
+		case !caughtUp:
+			_ = wait.Either(ctx, retryEvery, sn.WatchSettings(), s.cfg.State.Synced())
+		case s.noteLocal(ctx, sn, problem) != nil || problem != "":
+			_ = wait.Either(ctx, retryEvery, sn.WatchSettings(), nil)
+		default:
+			_ = wait.Signal(ctx, sn.WatchSettings())
 		}
 	}
-	return err
+	return ctx.Err()
 }
 
 // noteLocal records this node's local values, unless the state has them already.

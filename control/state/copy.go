@@ -9,8 +9,8 @@ import (
 )
 
 // Copied changes the state into that of a separate cluster for drills, with the identity cluster.
-// It has neither the addresses of the original's agents nor its gossip keys, and the attempts
-// that were running are lost. Recovered must follow.
+// It has neither the addresses of the original's agents nor its gossip keys. Its unfinished work
+// is cancelled, because the original runs that, with the same secrets. Recovered must follow.
 func (s *Store) Copied(cluster string, now time.Time) *Snapshot {
 	before := s.latest.Load()
 	c := newChange(before, s.indexes, s.limits, before.index+1)
@@ -20,6 +20,15 @@ func (s *Store) Copied(cluster string, now time.Time) *Snapshot {
 	UseLogVersion{LogVersion: LogVersionCopies, Version: version.String()}.apply(c)
 	c.now, c.logVersion = now, c.inUse.logVersion
 	c.gossip.clear()
+	// Only the copy's own files say where it writes.
+	ChangeSettings{Unset: []string{"audit_log", "object_store"}}.apply(c)
+	const reason = "cancelled because this cluster is a copy"
+	for b := range before.Batches() {
+		StopBatch{Batch: b.ID(), Outcome: task.Cancelled, Reason: reason}.apply(c)
+	}
+	for t := range before.Unfinished() {
+		Stop{Task: t.ID, Outcome: task.Cancelled, Reason: reason}.apply(c)
+	}
 	for n := range before.Nodes() {
 		unreachable := *n
 		unreachable.GossipAddr, unreachable.OutputAddr = "", ""

@@ -48,6 +48,9 @@ func (c *Client) Settings(ctx context.Context) (*ClusterSettings, error) {
 	return s, err
 }
 
+// checkStoreWithin is how long the cluster may take to look for all its objects in a new store.
+const checkStoreWithin = 30 * time.Minute
+
 // ChangeSettings sets values on all control nodes, by name. A nil value returns a setting to the value
 // in each node's file. If one value is refused, none is changed. It needs the role admin.
 func (c *Client) ChangeSettings(ctx context.Context, values map[string]*string) (*ClusterSettings, error) {
@@ -55,7 +58,11 @@ func (c *Client) ChangeSettings(ctx context.Context, values map[string]*string) 
 	if err != nil {
 		return nil, fmt.Errorf("encode the settings: %w", err)
 	}
+	var wait time.Duration
+	if _, moves := values["object_store"]; moves {
+		wait = checkStoreWithin
+	}
 	s := new(ClusterSettings)
-	_, err = c.do(ctx, call{method: http.MethodPatch, path: "/v2/cluster/settings", body: body, into: s})
+	_, err = c.do(ctx, call{method: http.MethodPatch, path: "/v2/cluster/settings", body: body, wait: wait, into: s})
 	return s, err
 }

@@ -60,7 +60,9 @@ func TestUsageSurvivesLeadersAndDeletedRecords(t *testing.T) {
 				c.T.Fatal(err)
 			}
 			if round%2 == 0 {
-				c.Leader().Restart()
+				leader := c.Leader()
+				leader.Crash()
+				leader.Restart()
 			}
 			if got, err = client.Wait(ctx, got.ID); err != nil {
 				c.T.Fatal(err)
@@ -102,7 +104,9 @@ func TestSettingsApplyEverywhereWithoutARestart(t *testing.T) {
 			c.T.Fatal(err)
 		}
 		c.Until(time.Second, "the leader keeps one record", func() bool { return c.Leader().Snapshot().Counts().Finished == 1 })
-		c.Leader().Restart()
+		leader := c.Leader()
+		leader.Crash()
+		leader.Restart()
 		c.AddControl()
 		c.Until(time.Minute, "all nodes have noted their settings", func() bool { return c.Leader() != nil && len(c.Leader().Snapshot().Settings().Local) == 4 })
 		for _, n := range c.Controls {

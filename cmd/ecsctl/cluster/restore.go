@@ -46,8 +46,7 @@ The control node refuses to start while the old cluster has a majority. For a dr
 const copyWarning = `A copy is a separate cluster for drills, with its own authority and gossip key. It cannot
 talk to the original's nodes, deletes none of its objects, and calls no webhook. It needs
 the original's seal key, and accepts the API keys in the snapshot.
- - If you add agents to the copy, they run the snapshot's unfinished at-least-once tasks
-   once more, with their real secrets. Cancel those first if that would do harm.
+Tasks and batches that were unfinished in the snapshot are cancelled in the copy.
 `
 
 const recoverWarning = `This creates a cluster with only this control node, from the data on its disk.

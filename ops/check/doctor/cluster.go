@@ -24,7 +24,7 @@ func Cluster(client *api.Client) []Check {
 		}
 	}
 	return []Check{
-		{"control nodes", look(voters)}, {"data", look(data)}, {"versions", look(versions)}, {"certificates", look(certificates)},
+		{"control nodes", look(voters)}, {"data", look(data)}, {"shared settings", look(sameSettings)}, {"versions", look(versions)}, {"certificates", look(certificates)},
 		{"agents", func(ctx context.Context) []Finding {
 			nodes, err := client.Nodes(ctx)
 			if err != nil {

@@ -9,7 +9,7 @@ import (
 	"ecs/proto/api"
 )
 
-// namesRunbook begins the end of a control node's warnings about its disk, its data and the
+// namesRunbook begins the end of a control node's warnings about its disk, its data, its settings and the
 // object store. Its other warnings are about certificates.
 const namesRunbook = " (runbook: "
 
@@ -22,11 +22,23 @@ func data(c *api.Cluster) []Finding {
 		found = []Finding{fault(seeDamagedData, "replicas: %s", DescribeComparison(c))}
 	}
 	for _, w := range c.Health.Warnings {
-		if text, section, ok := strings.Cut(w, namesRunbook); ok && section != storeRunbook+")" {
+		if text, section, ok := strings.Cut(w, namesRunbook); ok && section != storeRunbook+")" && section != settingsRunbook+")" {
 			found = append(found, warn(fmt.Sprintf("See %q in the runbooks.", strings.TrimSuffix(section, ")")), "%s", text))
 		}
 	}
 	return found
+}
+
+const settingsRunbook = "Control nodes differ in a setting"
+
+// sameSettings reports control nodes that differ in a setting of the cluster, or can't apply one.
+func sameSettings(c *api.Cluster) (found []Finding) {
+	for _, w := range c.Health.Warnings {
+		if text, ok := strings.CutSuffix(w, namesRunbook+settingsRunbook+")"); ok {
+			found = append(found, warn(fmt.Sprintf("See %q in the runbooks.", settingsRunbook), "%s", text))
+		}
+	}
+	return or(found, "no control node is known to differ from the others")
 }
 
 // DescribeComparison says in one line whether the control nodes had the same state when they were

@@ -69,6 +69,8 @@ func (s *stage) variables(t *testing.T, e example) []string {
 		t.Cleanup(func() { ask[api.Task](t, s, "POST /v2/tasks/"+id+"/cancel?grace=0s", nil) })
 		harness.Within(t, time.Minute, "the task runs", func() bool { return s.Task(0, id).State == api.StateRunning })
 		return append(env, "TASK_ID="+id)
+	case "DELETE /v2/tasks/{id}":
+		return append(env, "TASK_ID="+s.Run(t, 0, api.TaskRequest{Image: images.Demo, Command: []string{"true"}}).ID)
 	case "PUT /v2/tasks/{id}/files":
 		id := s.Start(t, 0, api.TaskRequest{Image: images.Demo, Command: []string{"true"}, AwaitFiles: true}).ID
 		t.Cleanup(func() { ask[api.Task](t, s, "POST /v2/tasks/"+id+"/cancel?grace=0s", nil) })

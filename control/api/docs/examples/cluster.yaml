@@ -147,6 +147,45 @@ checkStore:
       fmt.Println(store.Enabled, store.Problem)
     answer: *store
 
+getUsage:
+  - path: /v2/usage?days=30&totals=true
+    go: |
+      report, err := client.Usage(ctx, api.UsageOptions{Days: 30, Totals: true})
+      CHECK
+      for _, o := range report.Owners {
+          fmt.Println(o.Owner, o.Total.Tasks, o.StoredBytes)
+      }
+    answer:
+      from: '2026-11-21'
+      to: '2026-12-20'
+      owners:
+        - owner: team:crawlers
+          stored_bytes: 7340032
+          total: {tasks: 120, attempts: 121, reserved_cpu_seconds: 90.5, used_cpu_seconds: 41.2, reserved_memory_gib_seconds: 90.5, used_memory_gib_seconds: 12.8, deleted_early: 0}
+
+getSettings:
+  - go: |
+      all, err := client.Settings(ctx)
+      CHECK
+      for _, s := range all.Settings {
+          fmt.Println(s.Name, s.Value, s.Source)
+      }
+    answer: &settings
+      node: c1
+      settings:
+        - {name: key_rate, value: '200', source: default, settable: true}
+
+changeSettings:
+  - body: records
+    go: |
+      records := "200000"
+      _, err = client.ChangeSettings(ctx, map[string]*string{
+          "max_finished": &records,
+          "key_rate":     nil,
+      })
+      CHECK
+    answer: *settings
+
 previewSweep:
   - go: |
       found, err := client.PreviewSweep(ctx)

@@ -126,6 +126,14 @@ cancelTask:
       fmt.Println(task.State)
     answer: {id: *task, state: finished, outcome: cancelled, cid: *cid, attempts: *attempts, submitted_at: *submitted, finished_at: *ended, spec: *spec}
 
+removeTask:
+  - path: /v2/tasks/$TASK_ID
+    go: |
+      removed, err := client.Remove(ctx, os.Getenv("TASK_ID"))
+      CHECK
+      fmt.Println(removed.FreedBytes)
+    answer: {id: *task, freed_bytes: 6}
+
 setDeadline:
   - path: /v2/tasks/$TASK_ID/deadline
     body: two_minutes
