@@ -40,12 +40,11 @@ func TestPublicPortSpeaksHTTP2OverTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &Server{}
 	ctx, cancel := context.WithCancel(t.Context())
 	served := make(chan error, 1)
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, r.Proto) })
 	go func() {
-		served <- s.serveHTTP(ctx, l, publicSource(t, time.Hour).TLS(), handler, func(h *http.Server) { shutdown(h, time.Second) })
+		served <- serveHTTP(ctx, l, publicSource(t, time.Hour).TLS(), handler, func(h *http.Server) { shutdown(h, time.Second) })
 	}()
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, ForceAttemptHTTP2: true}}
 	defer client.CloseIdleConnections()

@@ -49,7 +49,7 @@ func (s *Server) servePublic(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	watching.Go(func() { _ = handler.EndLapsed(ctx) }) // returns only when ctx ends
-	err = s.serveHTTP(ctx, handler.Paced(s.cfg.HTTP), s.cfg.TLS, handler, func(h *http.Server) { s.endPublic(h, handler) })
+	err = serveHTTP(ctx, handler.Paced(s.cfg.HTTP), s.cfg.TLS, handler, func(h *http.Server) { s.endPublic(h, handler) })
 	handler.Close() // needed if the server failed by itself
 	return err
 }
@@ -80,7 +80,7 @@ func (s *Server) handlerFor(callers api.Authenticator) (*api.Handler, error) {
 }
 
 func (s *Server) serveHealth(ctx context.Context) error {
-	return s.serveHTTP(ctx, s.cfg.Health, nil, api.NewHealth(s), func(h *http.Server) { shutdown(h, s.grace()) })
+	return serveHTTP(ctx, s.cfg.Health, nil, api.NewHealth(s), func(h *http.Server) { shutdown(h, s.cfg.grace()) })
 }
 
 // serveRedirect redirects clients without TLS to the HTTPS port.
@@ -92,12 +92,12 @@ func (s *Server) serveRedirect(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("redirect to %s: %w", s.cfg.HTTPAdvertise, err)
 	}
-	return s.serveHTTP(ctx, s.cfg.Redirect, nil, api.NewRedirect(port), func(h *http.Server) { shutdown(h, s.grace()) })
+	return serveHTTP(ctx, s.cfg.Redirect, nil, api.NewRedirect(port), func(h *http.Server) { shutdown(h, s.cfg.grace()) })
 }
 
 // serveHTTP serves until ctx ends, with TLS if secure is set. Then it calls end to shut
 // the server down.
-func (s *Server) serveHTTP(ctx context.Context, l net.Listener, secure *tls.Config, handler http.Handler, end func(*http.Server)) error {
+func serveHTTP(ctx context.Context, l net.Listener, secure *tls.Config, handler http.Handler, end func(*http.Server)) error {
 	h := api.NewServer(handler)
 	run := func() error { return h.Serve(l) }
 	if secure != nil {
@@ -118,7 +118,7 @@ const (
 	lastAnswers = time.Second
 )
 
-func (s *Server) grace() time.Duration { return cmp.Or(s.cfg.ShutdownGrace, shutdownGrace) }
+func (c *Config) grace() time.Duration { return cmp.Or(c.ShutdownGrace, shutdownGrace) }
 
 // endPublic shuts the API server down. Clients that wait for a task or are attached to
 // one are answered at once, and can continue on another node. Requests of API v1 may
@@ -127,7 +127,7 @@ func (s *Server) endPublic(h *http.Server, handler *api.Handler) {
 	var leaving sync.WaitGroup
 	leaving.Go(handler.Detach) // http.Server does not know about attached clients
 	defer leaving.Wait()
-	if finish(h, s.grace()) {
+	if finish(h, s.cfg.grace()) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), holdV1)

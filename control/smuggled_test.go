@@ -82,7 +82,6 @@ func TestHTTP2RequestsHideNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &Server{}
 	ctx, cancel := context.WithCancel(t.Context())
 	served := make(chan error, 1)
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -91,7 +90,7 @@ func TestHTTP2RequestsHideNothing(t *testing.T) {
 		}
 	})
 	go func() {
-		served <- s.serveHTTP(ctx, l, publicSource(t, time.Hour).TLS(), handler, func(h *http.Server) { shutdown(h, time.Second) })
+		served <- serveHTTP(ctx, l, publicSource(t, time.Hour).TLS(), handler, func(h *http.Server) { shutdown(h, time.Second) })
 	}()
 	defer func() { cancel(); <-served }()
 	good := [][2]string{{":method", "POST"}, {":scheme", "https"}, {":authority", "x"}, {":path", "/v2/tasks"}}

@@ -1461,7 +1461,7 @@ paths:
             text/csv:
               schema: {type: string}
         '400': {$ref: '#/components/responses/BadParameter'}
-        '403': {$ref: '#/components/responses/NeedsOperate'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key may not run tasks, or `owner` names others, which needs the role `operate` (`forbidden`).'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}

@@ -19,7 +19,7 @@ func Command(e *cli.Env) *cobra.Command {
 		Long: "Show the tasks, CPU time, memory and stored bytes of each team or key, by day of UTC. An attempt is counted\n" +
 			"when it ends. Memory is in GiB times seconds, and the used memory is each attempt's peak. Operators see\n" +
 			"all owners, and other keys see their own.",
-		Example: "  ecsctl usage --totals --days 30\n  ecsctl usage --owner team:crawlers\n  ecsctl usage --csv >usage.csv"}
+		Example: "  ecsctl usage --totals --days 30\n  ecsctl usage --owner team:crawlers\n  ecsctl usage --csv"}
 	var o api.UsageOptions
 	c.Flags().StringVar(&o.Owner, "owner", "", "only this `OWNER`: team:NAME, or the id of a key without a team")
 	c.Flags().IntVar(&o.Days, "days", 90, "the last `N` days, including today; at most 90")

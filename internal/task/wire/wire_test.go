@@ -70,7 +70,9 @@ func pairs() []pair {
 			return new(wire.ToAttemptID(over(t, wire.FromAttemptID(*v.(*task.AttemptID)))))
 		}},
 		{"APIKey", &access.Key{}, func(t *testing.T, v any) any {
-			return wire.ToKey(over(t, wire.FromKey(v.(*access.Key))))
+			k := wire.ToKey(over(t, wire.FromKey(v.(*access.Key))))
+			k.Ceilings.StoredReached = v.(*access.Key).Ceilings.StoredReached // it is no part of a key
+			return k
 		}},
 		{"JoinToken", &access.Token{}, func(t *testing.T, v any) any {
 			return wire.ToJoinToken(over(t, wire.FromJoinToken(v.(*access.Token))))
