@@ -82,18 +82,14 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	g.Go(func() error { return s.rotator.Lead(ctx) })
 	g.Go(func() error { return s.keys.CreateFirst(ctx) })
 	g.Go(func() error { return s.upgrader.Lead(ctx) })
-	g.Go(func() error { return s.settings.Follow(ctx, s.leadWith) })
 	g.Go(func() error { return s.membership.Undisputed(ctx, s.cleaner.Lead) })
-	return g.Wait()
-}
-
-// leadWith runs those goroutines of the leader that begin again when the settings change.
-func (s *Server) leadWith(ctx context.Context, v *settings.Values) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return s.scheduler.Reap(ctx, v.MaxFinished) })
-	g.Go(func() error { return s.comparer.Lead(ctx, v.CompareInterval) })
-	g.Go(func() error {
+	following := func(run func(context.Context, *settings.Values) error, names ...string) {
+		g.Go(func() error { return s.settings.Follow(ctx, names, run) })
+	}
+	following(func(ctx context.Context, v *settings.Values) error { return s.scheduler.Reap(ctx, v.MaxFinished) }, "max_finished")
+	following(func(ctx context.Context, v *settings.Values) error { return s.comparer.Lead(ctx, v.CompareInterval) }, "compare_interval")
+	following(func(ctx context.Context, v *settings.Values) error {
 		return s.membership.Undisputed(ctx, func(ctx context.Context) error { return s.webhooks.Lead(ctx, v.WebhookGuard, v.WebhookPause) })
-	})
+	}, "webhook_allow", "webhook_pause")
 	return g.Wait()
 }

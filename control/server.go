@@ -171,12 +171,7 @@ func (s *Server) settingsConfig() settings.Config {
 			return ids
 		},
 		CheckStore: s.objects.CheckChange,
-		Apply: func(v *settings.Values) {
-			s.objects.Configure(v.ObjectStore, int64(v.MaxResult))
-			if s.keyring != nil {
-				s.keyring.SetFileRole(access.Role(v.HtpasswdRole.Value))
-			}
-		},
+		Apply:      func(v *settings.Values) { s.objects.Configure(v.ObjectStore, int64(v.MaxResult)) },
 	}
 }
 

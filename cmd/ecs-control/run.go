@@ -100,8 +100,9 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	}
 	cfg.Gossip.Keys = keys
 	cfg.Recent = ring
-	if cfg.Audit, err = telemetry.OpenAudit(o.cluster.AuditLog.Path, o.cluster.AuditLog.Keep(), log, slog.String("node", id.ID)); err != nil {
-		return err
+	// The limits apply once the node knows those of its cluster.
+	if cfg.Audit, err = telemetry.OpenAudit(o.cluster.AuditLog.Path, telemetry.Keep{}, log, slog.String("node", id.ID)); err != nil {
+		return fmt.Errorf("%w; create its directory, or set audit_log in this node's own file", err)
 	}
 	defer func() { err = errors.Join(err, cfg.Audit.Close()) }()
 	cfg.Traces, err = tracing.FromEnv(ctx, tracing.Config{Endpoint: o.otlp, Service: "ecs-control", Node: id.ID, Zone: o.Zone, Release: version.String()})

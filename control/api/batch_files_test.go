@@ -8,6 +8,7 @@ import (
 	"ecs/control/inputs"
 	"ecs/control/objects"
 	"ecs/control/state"
+	"ecs/internal/access"
 	"ecs/internal/objectstore/storetest"
 	"ecs/proto/api"
 )
@@ -52,4 +53,17 @@ func TestFilesOfABatch(t *testing.T) {
 	w.batch(w.do(http.MethodPost, "/v2/batches/"+b.ID+"/cancel", ""))
 	w.problem(put(b, "tar"), http.StatusConflict, api.CodeStale)
 	w.problem(w.do(http.MethodPost, "/v2/batches/"+b.ID+"/retry", ""), http.StatusConflict, api.CodeNothingToRetry)
+}
+
+func TestFilesBeyondTheCeilingAreNotKept(t *testing.T) {
+	store := new(storetest.Memory)
+	w := batchWorld(t, keepingFiles(store))
+	w.apply(state.Found{Cluster: "c"})
+	w.apply(state.PutKey{Key: access.Key{ID: alice, Role: access.Run, Hash: "hash", Ceilings: access.Ceilings{Stored: 1 << 20}}})
+	path := "/v2/batches/" + w.batch(w.do(http.MethodPost, "/v2/batches", batchAwaitingFiles)).ID
+	w.problemSays(w.do(http.MethodPut, path+"/files", strings.Repeat("x", 2<<20)), http.StatusForbidden, api.CodeForbidden, "--max-stored")
+	if b := w.batch(w.do(http.MethodGet, path, "")); !b.Finished() || len(store.Names()) > 0 {
+		t.Errorf("got %+v and the objects %q", b, store.Names())
+	}
+	w.submitted(hello)
 }

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"ecs/control/api/limit"
@@ -72,7 +71,7 @@ type Record interface {
 // one CPU core. A correct pair is remembered until its hash changes.
 type Keyring struct {
 	file     *Htpasswd
-	fileRole atomic.Pointer[access.Role]
+	fileRole access.Role
 	record   Record
 	guesses  *limit.Limiter
 	hashing  chan struct{} // holds one element while a slow hash is computed
@@ -87,18 +86,13 @@ type Keyring struct {
 func NewKeyring(file *Htpasswd, role access.Role, record Record) *Keyring {
 	memory := make([]byte, sha256.Size)
 	_, _ = rand.Read(memory) // never returns an error, see crypto/rand
-	k := &Keyring{
-		file: file, record: record, macKey: memory,
+	return &Keyring{
+		file: file, fileRole: role, record: record, macKey: memory,
 		guesses:  limit.New(maxAddresses),
 		hashing:  make(chan struct{}, 1),
 		verified: make(map[string][sha256.Size]byte),
 	}
-	k.SetFileRole(role)
-	return k
 }
-
-// SetFileRole changes the role of all keys of the htpasswd file.
-func (k *Keyring) SetFileRole(role access.Role) { k.fileRole.Store(&role) }
 
 // LogTo sets the logger for changes of the htpasswd file, unless it was set before.
 func (k *Keyring) LogTo(log *slog.Logger) {
@@ -131,7 +125,7 @@ func (k *Keyring) find(key string) (entry, bool) {
 	if !ok {
 		return entry{}, false
 	}
-	return entry{access.Principal{Key: key, Owner: key, Role: *k.fileRole.Load(), Proof: sha256.Sum256([]byte(h.stored))}, h}, true
+	return entry{access.Principal{Key: key, Owner: key, Role: k.fileRole, Proof: sha256.Sum256([]byte(h.stored))}, h}, true
 }
 
 // Holder returns the principal of a key without checking a secret. stamp changes when the

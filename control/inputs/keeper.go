@@ -175,7 +175,8 @@ func (u *Upload) Commit() error {
 	}
 	err := u.keeper.log.Change(u.ctx, state.NoteStoredFiles{Of: u.of.ID, Files: u.files}, "record the files of "+string(u.of.ID))
 	if err != nil {
-		u.inUse = !errors.Is(err, state.ErrFilesNotAwaited) // after any other error, the command may still be committed
+		// After any other error than these refusals, the command may still be committed.
+		u.inUse = !errors.Is(err, state.ErrFilesNotAwaited) && !errors.Is(err, &task.Error{Code: task.CodeForbidden})
 		return err
 	}
 	sn := u.keeper.log.Snapshot()

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	"ecs/control/state"
@@ -22,7 +23,7 @@ func (s *Scheduler) limitRecords(ctx context.Context, items bool, most int) (mor
 	sn := s.state.Snapshot()
 	owners := slices.DeleteFunc(slices.Collect(sn.Records()), func(r state.Records) bool { return r.Items != items })
 	old := surplus(sn, owners, int64(most), func(r state.Records) int64 { return int64(r.Count) })
-	if large := surplus(sn, owners, int64(most)*finishedBytes, func(r state.Records) int64 { return r.Bytes }); len(large) > 0 {
+	if large := surplus(sn, owners, min(int64(most), math.MaxInt64/finishedBytes)*finishedBytes, func(r state.Records) int64 { return r.Bytes }); len(large) > 0 {
 		old, more = large, len(old) > 0
 	}
 	if len(old) == 0 {

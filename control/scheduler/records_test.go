@@ -25,6 +25,9 @@ func TestNoOwnerWithinItsShareLosesARecord(t *testing.T) {
 			}
 		}
 		before := r.Snapshot()
+		if _, err := (&Scheduler{state: r}).limitRecords(t.Context(), false, 999_999_999_999_999); err != nil || r.Snapshot() != before {
+			t.Fatalf("seed %d: a huge limit has deleted records: %v", seed, err)
+		}
 		for more := true; more; {
 			more, _ = (&Scheduler{state: r}).limitRecords(t.Context(), false, most)
 		}

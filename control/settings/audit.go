@@ -9,30 +9,30 @@ import (
 	"os"
 	"path/filepath"
 
-	"ecs/internal/daemon"
 	"ecs/internal/telemetry"
 )
 
 // auditFile moves a node's audit log to the file that the settings name.
 type auditFile struct {
 	log   *telemetry.Audit
-	inUse daemon.LogFiles
+	path  string
+	keep  telemetry.Keep
 	local string // the path in the node's own settings
 }
 
-func (a *auditFile) use(wanted daemon.LogFiles, faults *slog.Logger) error {
-	if wanted == a.inUse {
+func (a *auditFile) use(path string, keep telemetry.Keep, faults *slog.Logger) error {
+	if path == a.path && keep == a.keep {
 		return nil
 	}
-	if wanted.Path != a.local {
-		if err := checkAuditPath(wanted.Path); err != nil {
+	if path != a.local {
+		if err := checkAuditPath(path); err != nil {
 			return err
 		}
 	}
-	if err := a.log.Use(wanted.Path, wanted.Keep(), faults); err != nil {
+	if err := a.log.Use(path, keep, faults); err != nil {
 		return err
 	}
-	a.inUse = wanted
+	a.path, a.keep = path, keep
 	return nil
 }
 

@@ -8,7 +8,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -26,6 +28,7 @@ type cluster struct {
 	*state.Store
 	t       *testing.T
 	members []string
+	behind  bool
 }
 
 func newCluster(t *testing.T, logVersion uint32) *cluster {
@@ -34,7 +37,7 @@ func newCluster(t *testing.T, logVersion uint32) *cluster {
 	return c
 }
 
-func (c *cluster) CaughtUp() bool          { return true }
+func (c *cluster) CaughtUp() bool          { return !c.behind }
 func (c *cluster) Synced() <-chan struct{} { return nil }
 
 func (c *cluster) Change(_ context.Context, cmd state.Command, _ string) error {
@@ -86,14 +89,14 @@ func shown(s *Source, name string) api.ClusterSetting {
 	panic(name)
 }
 
-func TestTheTableHasExactlyTheValues(t *testing.T) {
+func TestTheTableAndTheValuesAgree(t *testing.T) {
 	_, texts, err := parse(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, when := range table {
-		if _, has := texts[name]; has != (when == atOnce) {
-			t.Errorf("%s is among the Values: %v", name, has)
+		if _, has := texts[name]; !has && when == atOnce {
+			t.Errorf("%s is not among the Values", name)
 		}
 		delete(texts, name)
 	}
@@ -129,7 +132,7 @@ func TestARefusedChangeChangesNothing(t *testing.T) {
 	for arg, want := range map[string]string{
 		"max_finishd=1": "did you mean max_finished?", "data_dir=/": "not a setting of the whole cluster", "tls_versions=TLSv1.3": "when a control node starts",
 		"max_finished=many": `"many" is not a whole number`, "max_finished=0": "max_finished 0: want 1 or more", "e2b_isolation=gvisr": "e2b_isolation",
-		"key-rate=2": "given twice", "webhook_allow=x": "webhook_allow: want addresses", "object_store": "different object stores",
+		"htpasswd_role=run": "could lock you out", "key-rate=2": "given twice", "webhook_allow=x": "webhook_allow: want addresses", "object_store": "different object stores",
 		"audit_log=audit.log": "not an absolute path", "audit_log=" + other: "is not a log", "audit_log=" + other + "-missing/a": "no file can be created",
 	} {
 		if err := set(s, "key_rate=1", arg); err == nil || !strings.Contains(err.Error(), want) || len(c.Snapshot().Settings().Set) > 0 {
@@ -160,6 +163,40 @@ func TestTheAuditLogFollowsItsSetting(t *testing.T) {
 		t.Errorf("got %s, %v, want a last record that says who has switched it off", text, err)
 	}
 	c.must(set(s, "audit_log="+path)) // an existing log is continued
+}
+
+func TestAStartingNodeDeletesNoAuditFileByOutdatedLimits(t *testing.T) {
+	c := newCluster(t, state.LogVersionSettings)
+	s, path := c.join("a", nil), filepath.Join(t.TempDir(), "audit.log")
+	old := path + ".20010101T000000.000000000Z"
+	c.must(os.WriteFile(old, nil, 0o600))
+	for i, change := range []string{"audit_log=" + path, "audit_log_age=0", "audit_log_age"} {
+		c.behind = i == 0
+		c.must(set(s, change))
+		s.Current()
+		if _, err := os.Stat(old); (err == nil) != (i < 2) || !s.cfg.Audit.On() {
+			t.Errorf("after %s, got %v for the old file", change, err)
+		}
+	}
+}
+
+func TestOnlyTheNamedSettingsRestartAFollower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, state.LogVersionSettings)
+		s, starts := c.join("a", nil), make(chan bool, 10)
+		var following sync.WaitGroup
+		t.Cleanup(following.Wait)
+		following.Go(func() {
+			_ = s.Follow(t.Context(), []string{"webhook_pause"}, func(_ context.Context, v *Values) error { starts <- v.WebhookPause; return nil })
+		})
+		for _, change := range []string{"docs_rate=1", "webhook_pause=true", "docs_rate=2"} {
+			synctest.Wait()
+			c.must(set(s, change))
+		}
+		if synctest.Wait(); len(starts) != 2 || <-starts || !<-starts {
+			t.Error("want one start without the pause, and one with it")
+		}
+	})
 }
 
 // FuzzChange checks that every node can parse what one has accepted, and gets the same values.

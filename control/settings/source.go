@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,7 +35,7 @@ type Config struct {
 	Apply func(*Values)
 	// CheckStore returns why the cluster can't switch to the object store with that URL, or nil.
 	CheckStore func(ctx context.Context, url string) error
-	Audit      *telemetry.Audit // already opened with the local values; may be nil
+	Audit      *telemetry.Audit // opened at the local path, but without limits; may be nil
 	Log        *slog.Logger
 }
 
@@ -49,10 +50,11 @@ type Source struct {
 
 // inEffect is the result of one version of the replicated settings. It never changes.
 type inEffect struct {
-	from    *state.Settings
-	values  *Values // stays the same pointer while texts is equal
-	texts   map[string]string
-	problem string
+	from     *state.Settings
+	values   *Values
+	texts    map[string]string
+	problem  string
+	caughtUp bool // otherwise the node may be replaying old changes
 }
 
 // New returns a Source, or the faults of the local values. It calls none of the functions in cfg.
@@ -61,18 +63,20 @@ func New(cfg Config) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Source{cfg: cfg, audit: auditFile{log: cfg.Audit, inUse: values.AuditLog, local: values.AuditLog.Path}}
+	s := &Source{cfg: cfg, audit: auditFile{log: cfg.Audit, path: values.AuditLog.Path, local: values.AuditLog.Path}}
 	s.latest.Store(&inEffect{from: cfg.State.Snapshot().Settings(), values: values, texts: texts})
 	_, s.defaults, err = parse(nil)
 	return s, err
 }
 
 // Current returns the values for this node's current state. The caller must not change them.
-func (s *Source) Current() *Values {
+func (s *Source) Current() *Values { return s.current().values }
+
+func (s *Source) current() *inEffect {
 	if latest := s.latest.Load(); latest.from == s.cfg.State.Snapshot().Settings() {
-		return latest.values
+		return latest
 	}
-	return s.update().values
+	return s.update()
 }
 
 // merged returns the local values, overridden by those that admins have set.
@@ -90,16 +94,21 @@ func (s *Source) update() *inEffect {
 	s.updating.Lock()
 	defer s.updating.Unlock()
 	old := s.latest.Load()
-	next := &inEffect{from: s.cfg.State.Snapshot().Settings(), values: old.values, texts: old.texts}
+	next := &inEffect{from: s.cfg.State.Snapshot().Settings(), values: old.values, texts: old.texts, caughtUp: s.cfg.State.CaughtUp()}
 	values, texts, err := parse(s.merged(next.from.Set))
 	if err == nil && !maps.Equal(texts, old.texts) {
 		next.values, next.texts = values, texts
-		s.record(old, next)
+		if old.caughtUp {
+			s.record(old, next)
+		}
 		s.cfg.Apply(values)
 	}
-	// While a node replays its log it sees old values, whose lower limits would delete audit records.
-	if err == nil && s.cfg.State.CaughtUp() {
-		err = s.audit.use(values.AuditLog, s.cfg.Log)
+	if err == nil {
+		var keep telemetry.Keep
+		if next.caughtUp { // outdated limits might delete records that are to be kept
+			keep = values.AuditLog.Keep()
+		}
+		err = s.audit.use(values.AuditLog.Path, keep, s.cfg.Log)
 	}
 	if err != nil {
 		if next.problem = err.Error(); next.problem != old.problem {
@@ -147,23 +156,24 @@ func (s *Source) noteLocal(ctx context.Context, sn *state.Snapshot, problem stri
 		Settings: state.LocalSettings{Name: s.cfg.Name, Values: s.cfg.Local, Problem: problem}}, "note the local settings")
 }
 
-// Follow calls run with the current values, and cancels and repeats the call whenever they change. It
-// returns when ctx ends, or when run fails for another reason.
-func (s *Source) Follow(ctx context.Context, run func(context.Context, *Values) error) error {
+// Follow calls run with the current values, and cancels and repeats the call whenever one of the
+// named settings changes. It returns when ctx ends, or when run fails for another reason.
+func (s *Source) Follow(ctx context.Context, names []string, run func(context.Context, *Values) error) error {
 	for ctx.Err() == nil {
-		values := s.Current()
+		used := s.current()
+		changes := func(name string) bool { return s.current().texts[name] != used.texts[name] }
 		valid, outdate := context.WithCancel(ctx)
 		var watching sync.WaitGroup
 		watching.Go(func() {
 			defer outdate()
 			for {
 				changed := s.cfg.State.Snapshot().WatchSettings()
-				if s.Current() != values || wait.Signal(valid, changed) != nil {
+				if slices.ContainsFunc(names, changes) || wait.Signal(valid, changed) != nil {
 					return
 				}
 			}
 		})
-		if err := run(valid, values); err != nil && valid.Err() == nil {
+		if err := run(valid, used.values); err != nil && valid.Err() == nil {
 			outdate()
 			watching.Wait()
 			return err

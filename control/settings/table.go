@@ -19,11 +19,11 @@ import (
 type effect int
 
 const (
-	// atOnce is for the settings of Values, which an admin can change while the cluster runs.
+	// atOnce is for settings that an admin can change while the cluster runs.
 	atOnce effect = iota + 1
-	// atStart is for settings that decide who can reach or join the cluster. They are always local, because
-	// a wrong value in the replicated state could lock out the admin who has to correct it. Their
-	// defaults are empty.
+	// atStart is for settings that decide who can reach, manage or join the cluster. They are always local, because
+	// a wrong value in the replicated state could lock out the admin who has to correct it. Unless
+	// they are among the Values, their defaults are empty.
 	atStart
 )
 
@@ -49,7 +49,7 @@ var table = map[string]effect{
 	"gce_agent_account":      atStart,
 	"gce_control_account":    atStart,
 	"gce_project":            atStart,
-	"htpasswd_role":          atOnce,
+	"htpasswd_role":          atStart,
 	"key_concurrency":        atOnce,
 	"key_quota":              atOnce,
 	"key_rate":               atOnce,

@@ -25,7 +25,7 @@ import (
 // leastMaxResult is the minimum of --max-result. A smaller value has probably lost its unit.
 const leastMaxResult = 1 << 20
 
-// Values are the settings that can change while the cluster runs. Define says what each one means.
+// Values are the settings of the cluster that package control applies. Define says what each one means.
 type Values struct {
 	api.Policy
 	HtpasswdRole                   daemon.Choice
@@ -155,7 +155,7 @@ func parse(given map[string]string) (v *Values, texts map[string]string, err err
 	v.Define(fs)
 	fs.VisitAll(daemon.DescribeType)
 	for _, name := range slices.Sorted(maps.Keys(given)) {
-		if table[name] != atOnce {
+		if fs.Lookup(FlagName(name)) == nil {
 			continue
 		}
 		if err := fs.Set(FlagName(name), given[name]); err != nil {

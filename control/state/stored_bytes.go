@@ -75,3 +75,14 @@ func StoredTooMuch(owner string, stored, ceiling int64) string {
 	return fmt.Sprintf("%s keeps %d MiB of results and files, and may keep %d MiB: delete finished tasks with `ecsctl tasks rm`, or wait until their retention ends "+
 		"(an admin can change the ceiling with `ecsctl keys update %s --max-stored`)", access.OwnerText(owner), stored>>20, ceiling>>20, owner)
 }
+
+// refuseFiles refuses input files with which an owner would reach its ceiling. They would keep their own
+// tasks from starting.
+func (c *change) refuseFiles(owner string, size int64) *task.Error {
+	limits, _ := c.access.ceilings.Get([]byte(owner))
+	stored := storedBy(c.stored.Current(), owner)
+	if limits == nil || limits.Stored <= 0 || size < limits.Stored-stored {
+		return nil
+	}
+	return &task.Error{Code: task.CodeForbidden, Message: fmt.Sprintf("the files of %d MiB do not fit, because %s", size>>20, StoredTooMuch(owner, stored, limits.Stored))}
+}

@@ -29,11 +29,18 @@ func (cmd NoteStoredFiles) apply(c *change) Outcome {
 	case b != nil && b.Template.StoredFiles != nil, t != nil && t.StoredFiles != nil:
 		return Outcome{Existed: true}
 	case b != nil && b.AwaitsFiles():
+		if err := c.refuseFiles(b.Template.Owner, cmd.Files.Bytes); err != nil {
+			StopBatch{Batch: cmd.Of, Outcome: task.StartFailed, Reason: err.Message}.apply(c)
+			return Outcome{Err: err}
+		}
 		template := *b.Template
 		template.StoredFiles = &cmd.Files
 		c.batches.change(cmd.Of).Template = &template
 		c.countStored(template.Owner, StoredBytes(&template))
 	case t != nil && t.Spec.AwaitFiles && t.Batch == "" && t.State != task.Finished:
+		if err := c.refuseFiles(t.Owner, cmd.Files.Bytes); err != nil {
+			return Outcome{Err: err} // its agent has them, so this attempt runs
+		}
 		next := *t
 		next.StoredFiles = &cmd.Files
 		c.put(t, &next)

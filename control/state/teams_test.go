@@ -70,6 +70,8 @@ func addStoredCeiling(w *world) {
 	w.submit("next", own)
 	w.must(aBatch(93, 1, own, awaiting))
 	w.must(state.NoteStoredFiles{Of: batchID(93), Files: task.StoredFiles{Name: "f", Bytes: 1 << 20}})
+	w.must(aBatch(94, 1, own, awaiting))
+	wantCode(w.t, w.do(state.NoteStoredFiles{Of: batchID(94), Files: task.StoredFiles{Name: "f", Bytes: 1 << 20}}).Err, task.CodeForbidden)
 	w.must(state.Finish{AttemptID: large, Result: task.Result{Outcome: task.Exited, Stdout: task.Stream{Bytes: 5 << 20, Kept: 1 << 20}}})
 
 	wantCode(w.t, w.do(state.Submit{Task: aTask("refused", own)}).Err, task.CodeForbidden)

@@ -3,9 +3,9 @@
 #
 # `ecs-control --help` and ecs-control(8) list every setting. After a change:
 #   ecs-control --config /etc/ecs/control.yaml --check-config
+#   systemctl restart ecs-control
 #
 # A value of `ecsctl cluster set` overrides this file. `ecsctl cluster settings` shows which applies.
-#   systemctl restart ecs-control
 
 # Where this machine is: a data centre, a rack or a cloud's zone. Tasks and control nodes
 # are spread over zones. An instance of Google Compute Engine finds its zone itself.

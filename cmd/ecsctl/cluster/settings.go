@@ -62,6 +62,9 @@ func changesSettings(e *cli.Env, c *cobra.Command, parse func(arg string) (name 
 	}
 	return cli.Show(e, c, func(ctx context.Context, client *api.Client, _ []string) (*api.ClusterSettings, error) {
 		s, err := client.ChangeSettings(ctx, values)
+		if p, ok := errors.AsType[*api.Problem](err); ok && p.Code == api.CodeBadRequest && len(p.Errors) == 0 {
+			return nil, errors.New(p.Detail) // its title is about requests that cannot be read
+		}
 		return s, explainOldNode(err)
 	}, func(s *api.ClusterSettings) error {
 		s.Settings = slices.DeleteFunc(s.Settings, func(v api.ClusterSetting) bool {

@@ -23,11 +23,14 @@ func tasksRemove(e *cli.Env) *cobra.Command {
 			return err
 		}
 		if len(ids) == 0 {
-			e.Say("no finished task has these labels")
+			e.Say("none of your finished tasks has these labels; name those of other owners by their ids")
 		}
 		var faults []error
 		for i, id := range ids {
 			removed, err := client.Remove(ctx, id)
+			if errors.Is(err, &api.Problem{Code: api.CodeNotAllowed}) {
+				err = errors.New("this control node is too old to delete tasks: upgrade it")
+			}
 			if err != nil {
 				faults = append(faults, fmt.Errorf("delete task %s: %w", id, cli.WithListHint(err, cli.ListsTasks)))
 				if left := len(ids) - i - 1; left > 0 && !aboutOneTask(err) {
