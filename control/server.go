@@ -163,15 +163,16 @@ func (s *Server) replicaConfig() replica.Config {
 }
 
 func (s *Server) settingsConfig() settings.Config {
-	return settings.Config{ID: s.cfg.ID, Name: s.cfg.Name, Local: s.cfg.Settings, State: s.peers, Audit: s.cfg.Audit, Log: s.cfg.Log,
+	return settings.Config{ID: s.cfg.ID, Name: s.cfg.Name, RPCAddr: s.cfg.RPCAdvertise, Local: s.cfg.Settings, State: s.peers, Audit: s.cfg.Audit, Log: s.cfg.Log,
 		Members: func() (ids []string) {
 			for _, v := range s.replica.Voters() {
 				ids = append(ids, v.ID)
 			}
 			return ids
 		},
-		CheckStore: s.objects.CheckChange,
-		Apply:      func(v *settings.Values) { s.objects.Configure(v.ObjectStore, int64(v.MaxResult)) },
+		Provisional: s.replica.Provisional,
+		CheckStore:  s.objects.CheckChange,
+		Apply:       func(v *settings.Values) { s.objects.Configure(v.ObjectStore, int64(v.MaxResult)) },
 	}
 }
 

@@ -45,7 +45,8 @@ func (i *Images) fetch(ctx context.Context, ref reference, digest string, q Requ
 		return stored, err // an earlier pull has just finished
 	}
 	// Docker Hub counts each GET of a manifest as a pull, so its manifests are read only to explain a
-	// failure. Unlike a caller's own registry, it can be trusted to have the digest that it has named.
+	// failure. Unlike a caller's own registry, it and the mirrors that the operator has chosen can be
+	// trusted to have the digest that they name.
 	metered := ref.registry() == dockerHub
 	if !metered {
 		if err := i.checkManifest(ctx, ref, digest, q.Auth); err != nil {

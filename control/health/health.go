@@ -81,6 +81,10 @@ func (r *Reporter) Info() api.ClusterInfo {
 	for _, problem := range r.cfg.Settings().Problems {
 		info.Warnings = append(info.Warnings, problem+" (runbook: Control nodes differ in a setting)")
 	}
+	if r.cfg.Raft.Provisional() && r.cfg.Peers.Snapshot().CopyOf() == "" {
+		info.Warnings = append(info.Warnings, "no node has joined this cluster since it was restored or recovered, so it calls no webhook and deletes no object; "+
+			"if its agents do not come within a minute, name one in the setting join (runbook: Back up and restore)")
+	}
 	return info
 }
 

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"ecs/control/replica"
 	"ecs/internal/gossip"
 	"ecs/internal/task"
@@ -27,6 +29,9 @@ const (
 	// takeoverAfter is how long another incarnation must have shown no leader before its nodes
 	// are accepted. It outlasts an election, and the restart of an only control node.
 	takeoverAfter = task.DefaultLease
+	// gossipWithin is how long a node that calls may take to show in gossip. One that takes longer never
+	// will, for example because the gossip key was rotated after the backup.
+	gossipWithin = 30 * time.Second
 	// askEvery is how often rivals are asked for their leader, and askWithin limits one question.
 	askEvery, askWithin = time.Second, 2 * time.Second
 	// forgetAfter is how long a node is remembered that neither calls nor shows in gossip.
@@ -99,9 +104,10 @@ func (t *Takeover) Run(ctx context.Context) error {
 func (t *Takeover) survey(ctx context.Context) error {
 	members := t.cfg.Gossip.Snapshot()
 	rivals := t.rivalsIn(members)
-	// If this node has the certificate of a running one, gossip does not list that one.
-	if m, ok := t.cfg.Gossip.Namesake(); ok && t.cfg.Raft.Provisional() && t.ask(ctx, m) == led {
-		return stillRuns(m)
+	if t.cfg.Raft.Provisional() {
+		if err := t.askUnlisted(ctx, members); err != nil {
+			return err
+		}
 	}
 	found := make([]finding, len(rivals))
 	var asking sync.WaitGroup
@@ -137,6 +143,31 @@ func (t *Takeover) survey(ctx context.Context) error {
 		t.meetLocked(m.ID, now)
 	}
 	return nil
+}
+
+// askUnlisted returns ErrStillRuns if a control node that gossip does not list has a leader. The backup
+// names those of its time, which gossip misses if its key or all agents have been replaced since. It also
+// misses a running node whose certificate this one has.
+func (t *Takeover) askUnlisted(ctx context.Context, members []gossip.Member) error {
+	var unlisted []gossip.Member
+	if m, ok := t.cfg.Gossip.Namesake(); ok {
+		unlisted = append(unlisted, m)
+	}
+	for id, former := range t.cfg.Peers.Snapshot().Settings().Local {
+		if !slices.ContainsFunc(members, func(m gossip.Member) bool { return m.RPCAddr == former.RPCAddr }) {
+			unlisted = append(unlisted, gossip.Member{ID: id, Name: former.Name, RPCAddr: former.RPCAddr})
+		}
+	}
+	asking, ctx := errgroup.WithContext(ctx)
+	for _, m := range unlisted {
+		asking.Go(func() error {
+			if t.ask(ctx, m) == led && t.cfg.Raft.Provisional() {
+				return stillRuns(m)
+			}
+			return nil
+		})
+	}
+	return asking.Wait()
 }
 
 func stillRuns(m gossip.Member) error {
@@ -212,7 +243,7 @@ func (t *Takeover) accept(id string, joins bool) error {
 	}
 	// Once gossip shows a node, it soon shows that node's control nodes too. A node that asks for
 	// the keys may be unable to gossip without them.
-	unseen := joins && !slices.ContainsFunc(members, func(m gossip.Member) bool { return m.ID == id })
+	unseen := joins && known < gossipWithin && !slices.ContainsFunc(members, func(m gossip.Member) bool { return m.ID == id })
 	enough := askEvery
 	if t.cfg.Raft.Provisional() {
 		enough = takeoverAfter

@@ -128,6 +128,9 @@ func (c *Cleaner) warn(ctx context.Context, err error) {
 
 // findMissed is like list, but finds nothing while the deletion needs an operator's permission.
 func (c *Cleaner) findMissed(ctx context.Context, store objectstore.Store) (unknown []task.ID, tests []string, err error) {
+	if err := markRecovery(ctx, store, c.state.Snapshot()); err != nil {
+		return nil, nil, err
+	}
 	if err := c.state.Sync(ctx); err != nil || awaitsSweep(c.state.Snapshot()) {
 		return nil, nil, err
 	}

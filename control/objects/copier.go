@@ -34,6 +34,9 @@ const (
 // longer has it, the error is a *task.Error with CodeOutputLost.
 type Fetch func(ctx context.Context, t *task.Task, stream string, to io.Writer) error
 
+// ErrPartlyDamaged is the error of a Fetch that has met a damaged block.
+var ErrPartlyDamaged = errors.New("a part of the output is damaged on its agent")
+
 // Copier copies results to the store that their agents could not upload. It also copies those of
 // agents that are too old to upload, and those from before the cluster had a store.
 type Copier struct {
@@ -131,6 +134,11 @@ func (c *Copier) copy(ctx context.Context, at *setting, id task.ID) {
 	defer c.mu.Unlock()
 	if err == nil {
 		c.waiting--
+		return
+	}
+	if errors.Is(err, ErrPartlyDamaged) {
+		c.retries[id] = retry{at: t.FinishedAt.Add(t.Spec.Retention + time.Hour)} // that is never
+		log.Warn("a result stays on its agent, where its intact parts can be read", "err", err)
 		return
 	}
 	again := c.retries[id]

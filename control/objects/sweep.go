@@ -2,6 +2,7 @@ package objects
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,6 +30,10 @@ func (c *Cleaner) Unknown(ctx context.Context) (int, error) {
 // Sweep deletes those folders for an operator, and returns their number. It also lets the leader delete
 // such folders from now on. Any control node can do it, and it can be repeated.
 func (c *Cleaner) Sweep(ctx context.Context) (int, error) {
+	if sn := c.state.Snapshot(); c.store.AwaitsSweep() && sn.CopyOf() == "" && !hasAgents(sn) {
+		return 0, &task.Error{Code: task.CodeStale, Message: "no agent has joined this cluster since it was restored, so the earlier cluster may still run " +
+			"and need these objects: wait for the agents, or add one"}
+	}
 	store := c.store.current().store
 	unknown, _, err := c.list(ctx, store)
 	if err != nil {
@@ -46,6 +51,34 @@ func (c *Cleaner) Sweep(ctx context.Context) (int, error) {
 	return len(unknown) - len(left), err
 }
 
+func hasAgents(sn *state.Snapshot) bool {
+	for n := range sn.Nodes() {
+		if sn.RegisteredSinceRecovery(n.ID) {
+			return true
+		}
+	}
+	return false
+}
+
+// recoveryMark begins the name of an object that a restored or recovered cluster leaves in its directory.
+// The rest is the id of its recovery, and these sort by time. Control nodes from before, which return with
+// their old data, would otherwise delete all newer results before gossip tells them of the recovery.
+const recoveryMark = "recovery-"
+
+// markRecovery writes that object, unless it exists or the cluster was never recovered.
+func markRecovery(ctx context.Context, store objectstore.Store, sn *state.Snapshot) error {
+	if sn.Recovery() == "" || sn.CopyOf() != "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestWithin)
+	defer cancel()
+	err := store.Create(ctx, dirOf(sn)+recoveryMark+sn.Recovery(), []byte(sn.Recovery()))
+	if err != nil && !errors.Is(err, objectstore.ErrExists) {
+		return fmt.Errorf("mark the recovery in the object store: %w", err)
+	}
+	return nil
+}
+
 // list returns the folders without a record, and the names of test objects. store may be nil.
 func (c *Cleaner) list(ctx context.Context, store objectstore.Store) (unknown []task.ID, tests []string, err error) {
 	if store == nil {
@@ -55,6 +88,10 @@ func (c *Cleaner) list(ctx context.Context, store objectstore.Store) (unknown []
 	for name, err := range (limited{store}).List(ctx, dir) {
 		if err != nil {
 			return nil, nil, fmt.Errorf("list the object store: %w", err)
+		}
+		if id, ok := strings.CutPrefix(name, recoveryMark); ok && id > c.state.Snapshot().Recovery() {
+			return nil, nil, fmt.Errorf("unknown objects are kept, because a cluster that was restored from this one has used the store; "+
+				"if that cluster is gone, delete the object %s", dir+name)
 		}
 		if strings.HasPrefix(name, testObject+"-") {
 			tests = append(tests, dir+name)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/internal/objectstore/storetest"
 	"ecs/proto/api"
 	"ecs/proto/api/attach"
 	"ecs/test/simulation"
@@ -146,6 +147,30 @@ func TestAChangedByteCostsOnlyItsBlock(t *testing.T) {
 					t.Errorf("block %d is damaged: got %d, %d bytes and %v for block %d", bad, status, len(got), err, from/block)
 				}
 			}
+		}
+	})
+}
+
+func TestDamagedOutputStaysReadableWhenTheStoreReturns(t *testing.T) {
+	const size, intact = 300_000, 290_000
+	store := new(storetest.Memory)
+	store.Fail(func(context.Context, string, string) error { return errors.New("down") })
+	simulation.Bubble(t, simulation.Options{Controls: 1, Agents: 1, Store: store}, func(c *simulation.Cluster) {
+		t := c.T
+		done, err := c.Client.Run(c.Controls[0], simulation.Script("spew", fmt.Sprint(size)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		changeByte(t, filepath.Dir(t.TempDir()), done.ID, ".stdout")
+		store.Fail(nil)
+		time.Sleep(time.Minute) // of the bubble, in which the leader tries to copy the result
+		r, err := c.Client.API(c.Controls[0]).Output(t.Context(), done.ID, api.Stdout, api.OutputOptions{Offset: intact})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, simulation.Spewed(size)[intact:]) {
+			t.Errorf("got %d bytes of the intact end, %v", len(got), err)
 		}
 	})
 }

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"ecs/internal/task"
@@ -18,6 +19,9 @@ func (r *Relay) Discard(ctx context.Context, t *task.Task) error {
 	holder := r.peers.Snapshot().Node(t.Result.Holder())
 	if t.Result.OutputAddr == "" || holder == nil || holder.Status == task.Left {
 		return nil
+	}
+	if !r.peers.Snapshot().RegisteredSinceRecovery(holder.ID) {
+		return errors.New("its agent has not joined this cluster since the restore, and may belong to one that still runs")
 	}
 	conn, err := r.agents.To(r.holderAddr(t.Result))
 	if err != nil {

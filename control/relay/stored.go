@@ -7,6 +7,8 @@ import (
 	"io"
 
 	"ecs/control/api"
+	"ecs/control/api/stream"
+	"ecs/control/objects"
 	"ecs/internal/objectstore"
 	"ecs/internal/task"
 )
@@ -58,9 +60,13 @@ func (r *Relay) storeError(ctx context.Context, t *task.Task, stream string, err
 }
 
 // Fetch implements objects.Fetch.
-func (r *Relay) Fetch(ctx context.Context, t *task.Task, stream string, to io.Writer) error {
-	return r.Output(ctx, t, stream, 0, 0, false, func(c api.OutputChunk) error {
+func (r *Relay) Fetch(ctx context.Context, t *task.Task, name string, to io.Writer) error {
+	err := r.Output(ctx, t, name, 0, 0, false, func(c api.OutputChunk) error {
 		_, err := to.Write(c.Data)
 		return err
 	})
+	if errors.As(err, new(*stream.Damaged)) {
+		return objects.ErrPartlyDamaged
+	}
+	return err
 }

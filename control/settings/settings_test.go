@@ -61,7 +61,7 @@ func (c *cluster) join(name string, local map[string]string) *Source {
 	c.t.Cleanup(func() { _ = audit.Close() })
 	c.members = append(c.members, name)
 	s, err := New(Config{ID: name, Local: local, State: c, Members: func() []string { return c.members }, Apply: func(*Values) {}, Audit: audit, Log: log,
-		CheckStore: func(context.Context, string) error { return nil }})
+		Provisional: func() bool { return false }, CheckStore: func(context.Context, string) error { return nil }})
 	c.must(err)
 	c.must(s.noteLocal(c.t.Context(), c.Snapshot(), ""))
 	return s

@@ -27,10 +27,12 @@ type State interface {
 
 // Config configures a Source.
 type Config struct {
-	ID, Name string            // of this control node
-	Local    map[string]string // see Given
-	State    State
-	Members  func() []string // returns the ids of all control nodes
+	ID, Name, RPCAddr string            // of this control node
+	Local             map[string]string // see Given
+	State             State
+	Members           func() []string // returns the ids of all control nodes
+	// Provisional reports whether this node was restored, and may still need the addresses of the earlier nodes.
+	Provisional func() bool
 	// Apply passes new values to the parts of the node that do not ask for them at each use.
 	Apply func(*Values)
 	// CheckStore returns why the cluster can't switch to the object store with that URL, or nil.
@@ -149,11 +151,16 @@ func (s *Source) Run(ctx context.Context) error {
 // noteLocal records this node's local values, unless the state has them already.
 func (s *Source) noteLocal(ctx context.Context, sn *state.Snapshot, problem string) error {
 	noted, ok := sn.Settings().Local[s.cfg.ID]
-	if sn.LogVersion() < state.LogVersionSettings || ok && noted.Name == s.cfg.Name && noted.Problem == problem && maps.Equal(noted.Values, s.cfg.Local) {
+	if sn.LogVersion() < state.LogVersionSettings || ok && noted.Name == s.cfg.Name && noted.RPCAddr == s.cfg.RPCAddr &&
+		noted.Problem == problem && maps.Equal(noted.Values, s.cfg.Local) {
 		return nil
 	}
-	return s.cfg.State.Change(ctx, state.NoteLocalSettings{Node: s.cfg.ID, Members: s.cfg.Members(),
-		Settings: state.LocalSettings{Name: s.cfg.Name, Values: s.cfg.Local, Problem: problem}}, "note the local settings")
+	kept := s.cfg.Members()
+	if s.cfg.Provisional() {
+		kept = slices.Collect(maps.Keys(sn.Settings().Local))
+	}
+	return s.cfg.State.Change(ctx, state.NoteLocalSettings{Node: s.cfg.ID, Members: kept,
+		Settings: state.LocalSettings{Name: s.cfg.Name, Values: s.cfg.Local, Problem: problem, RPCAddr: s.cfg.RPCAddr}}, "note the local settings")
 }
 
 // Follow calls run with the current values, and cancels and repeats the call whenever one of the

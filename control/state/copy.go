@@ -9,9 +9,10 @@ import (
 )
 
 // Copied changes the state into that of a separate cluster for drills, with the identity cluster.
-// It has neither the addresses of the original's agents nor its gossip keys. Its unfinished work
-// is cancelled, because the original runs that, with the same secrets. Recovered must follow.
-func (s *Store) Copied(cluster string, now time.Time) *Snapshot {
+// It has neither the addresses of the original's nodes nor its gossip keys. Its unfinished work
+// is cancelled, because the original runs that, with the same secrets. It loses the settings in unset.
+// Recovered must follow.
+func (s *Store) Copied(cluster string, now time.Time, unset ...string) *Snapshot {
 	before := s.latest.Load()
 	c := newChange(before, s.indexes, s.limits, before.index+1)
 	// Most objects of a copy of a copy are those of the first original.
@@ -20,8 +21,9 @@ func (s *Store) Copied(cluster string, now time.Time) *Snapshot {
 	UseLogVersion{LogVersion: LogVersionCopies, Version: version.String()}.apply(c)
 	c.now, c.logVersion = now, c.inUse.logVersion
 	c.gossip.clear()
-	// Only the copy's own files say where it writes.
-	ChangeSettings{Unset: []string{"audit_log", "object_store"}}.apply(c)
+	c.settings = &Settings{Set: c.settings.Set}
+	// On a machine of the original, the copy would write to the same audit log.
+	ChangeSettings{Unset: append([]string{"audit_log"}, unset...)}.apply(c)
 	const reason = "cancelled because this cluster is a copy"
 	for b := range before.Batches() {
 		StopBatch{Batch: b.ID(), Outcome: task.Cancelled, Reason: reason}.apply(c)

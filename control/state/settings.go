@@ -28,6 +28,8 @@ type LocalSettings struct {
 	Name    string // of the node
 	Values  map[string]string
 	Problem string // why the node cannot apply a setting; empty: it has applied all
+	// RPCAddr is where a node that is restored from a backup asks whether the cluster still runs.
+	RPCAddr string
 }
 
 // ChangeSettings sets and removes values in Settings.Set. Its proposer has checked them.
@@ -105,9 +107,9 @@ func settingsOf(header *ecsv1.SnapshotHeader) *Settings {
 }
 
 func fromLocalSettings(s LocalSettings) *ecsv1.LocalSettings {
-	return &ecsv1.LocalSettings{Name: s.Name, Values: s.Values, Problem: s.Problem}
+	return &ecsv1.LocalSettings{Name: s.Name, Values: s.Values, Problem: s.Problem, RpcAddr: s.RPCAddr}
 }
 
 func toLocalSettings(m *ecsv1.LocalSettings) LocalSettings {
-	return LocalSettings{Name: m.GetName(), Values: m.GetValues(), Problem: m.GetProblem()}
+	return LocalSettings{Name: m.GetName(), Values: m.GetValues(), Problem: m.GetProblem(), RPCAddr: m.GetRpcAddr()}
 }

@@ -127,7 +127,7 @@ func addSettings(w *world) {
 	w.must(state.ChangeSettings{Set: map[string]string{"key_rate": "5", "registries": "", "max_finished": "7"}, By: "root"})
 	w.must(state.ChangeSettings{Set: map[string]string{"key_rate": "5"}, Unset: []string{"max_finished"}, By: "other"})
 	for _, node := range []string{"gone", "c1", "c2"} {
-		w.must(state.NoteLocalSettings{Node: node, Members: []string{"c1", "c2"}, Settings: state.LocalSettings{Name: node, Values: map[string]string{"a": "b"}, Problem: "p"}})
+		w.must(state.NoteLocalSettings{Node: node, Members: []string{"c1", "c2"}, Settings: state.LocalSettings{Name: node, Values: map[string]string{"a": "b"}, Problem: "p", RPCAddr: "m1:7448"}})
 	}
 	w.all(state.NoteStore{Prepared: "file:///store"}, state.NoteStore{Swept: "recovery"})
 }

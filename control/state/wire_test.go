@@ -57,7 +57,7 @@ func everyCommand() []state.Command {
 		state.RotateGossipKey{Old: gossipKey("g1"), New: gossipKey("g2"), Version: 7, By: "k1"},
 		state.NoteStore{Prepared: "url", Swept: "recovery"},
 		state.ChangeSettings{Set: map[string]string{"a": "1"}, Unset: []string{"b"}, By: "k1"},
-		state.NoteLocalSettings{Node: "c1", Members: []string{"c1"}, Settings: state.LocalSettings{Name: "m1", Values: map[string]string{"a": "2"}, Problem: "p"}},
+		state.NoteLocalSettings{Node: "c1", Members: []string{"c1"}, Settings: state.LocalSettings{Name: "m1", Values: map[string]string{"a": "2"}, Problem: "p", RPCAddr: "m1:7448"}},
 		state.RevokeKey{ID: "k2", By: "k1", Stop: true},
 		state.Forget{Tasks: []task.ID{"t1"}, Early: true},
 		state.ConfirmGossipKey{Node: "n1", Version: 7},

@@ -51,10 +51,10 @@ func checkUnused(dataDir string) error {
 	return nil
 }
 
-// writeCopy changes the state in store into that of a copy, and writes it with new keys.
-func writeCopy(dataDir, raftAddr string, store *state.Store, term uint64, log *slog.Logger) ([]string, error) {
+// writeCopy changes the state in store into that of a copy without the settings in unset, and writes it with new keys.
+func writeCopy(dataDir, raftAddr string, store *state.Store, term uint64, log *slog.Logger, unset ...string) ([]string, error) {
 	cluster := ulid.Make().String()
-	sn := store.Copied(cluster, time.Now())
+	sn := store.Copied(cluster, time.Now(), unset...)
 	var record bytes.Buffer
 	if err := sn.Write(&record); err != nil {
 		return nil, err

@@ -69,7 +69,7 @@ func Probe(ctx context.Context, binary string, files []File) (_ *state.Snapshot,
 		return nil, err
 	}
 	saved := store.Snapshot()
-	if _, err := writeCopy(data, ports[0], store, term, slog.New(slog.DiscardHandler)); err != nil {
+	if _, err := writeCopy(data, ports[0], store, term, slog.New(slog.DiscardHandler), "object_store"); err != nil {
 		return nil, err
 	}
 	// A node reads the settings beside --cert. Those of the backup or of this machine may name an

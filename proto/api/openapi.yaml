@@ -1356,7 +1356,7 @@ paths:
         '400': {$ref: '#/components/responses/BadAction'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/NeedsAdmin'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The object store fails (`store_fails`), or an upgrade is not finalized (`upgrade_pending`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The object store fails (`store_fails`), no agent has joined since the restore (`stale`), or an upgrade is not finalized (`upgrade_pending`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
   /v2/store/check:

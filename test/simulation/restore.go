@@ -26,7 +26,13 @@ func (n *Control) Backup() Backup {
 func (c *Cluster) Restore(b Backup) *Control {
 	c.T.Helper()
 	c.addedControls++
-	n := &Control{c: c, host: c.Net.Host(fmt.Sprint("r", c.addedControls)), zone: c.opts.Zones[0], late: true, stores: replica.MemStores(), MayYield: true}
+	return c.RestoreAt(fmt.Sprint("r", c.addedControls), b)
+}
+
+// RestoreAt is Restore on the machine with that name.
+func (c *Cluster) RestoreAt(host string, b Backup) *Control {
+	c.T.Helper()
+	n := &Control{c: c, host: c.Net.Host(host), zone: c.opts.Zones[0], late: true, stores: replica.MemStores(), MayYield: true}
 	if _, err := n.stores.Restore(n.Name(), fmt.Sprint(n.Name(), ":", raftPort), c.encode(b.state), b.term); err != nil {
 		c.T.Fatal(err)
 	}

@@ -235,3 +235,55 @@ func TestOfTwoRestoredNodesTheSecondExits(t *testing.T) {
 		c.Until(time.Minute, "an agent follows the first", func() bool { return first.Snapshot().RegisteredSinceRecovery(c.Agents[0].ID()) })
 	})
 }
+
+// rotatedAfterBackup returns a backup that lacks the cluster's gossip key.
+func rotatedAfterBackup(c *simulation.Cluster) simulation.Backup {
+	c.Until(time.Minute, "the state has all addresses", func() bool { return len(c.Leader().Snapshot().Settings().Local) == len(c.Controls) })
+	backup := c.Leader().Backup()
+	if err := c.Leader().RotateGossipKey(); err != nil {
+		c.T.Fatal(err)
+	}
+	c.Until(time.Minute, "the rotation ends", func() bool { return c.Leader().Rotating() == "" })
+	return backup
+}
+
+func TestARestoredNodeFindsTheClusterWithoutGossip(t *testing.T) {
+	simulation.Bubble(t, simulation.Options{Agents: 1}, func(c *simulation.Cluster) {
+		n := c.Restore(rotatedAfterBackup(c))
+		n.Start()
+		wantRefusal(c, n)
+	})
+}
+
+func TestAgentsFollowARestoreThatLacksTheirGossipKey(t *testing.T) {
+	simulation.Bubble(t, simulation.Options{Controls: 1, Agents: 1}, func(c *simulation.Cluster) {
+		backup, lost := rotatedAfterBackup(c), c.Leader()
+		lost.Crash()
+		n := c.RestoreAt(lost.Name(), backup)
+		n.Restart()
+		c.Until(90*time.Second, "the agent follows", func() bool { return n.Snapshot().RegisteredSinceRecovery(c.Agents[0].ID()) })
+	})
+}
+
+// Each side reaches the store, but not the other side.
+func TestNeitherSideOfARestoreSweepsTheResultsOfTheOther(t *testing.T) {
+	withStore(t, simulation.Options{Controls: 1, Agents: 1}, func(c stored) {
+		old, n := c.Leader(), c.Restore(c.Leader().Backup())
+		live := c.run(leaving(100_000, 1))
+		hide(c.Cluster, n.Name())
+		n.Start()
+		c.Replace(n)
+		if _, err := c.Client.As(simulation.Admin).Sweep(c.T.Context()); !errors.Is(err, &api.Problem{Code: api.CodeStale}) || len(c.objectsOf(live.ID)) == 0 {
+			c.T.Errorf("got %v for a sweep beside the running cluster", err)
+		}
+		old.Crash()
+		c.Net.HealAll()
+		c.Until(2*time.Minute, "the agent follows", func() bool { return n.Snapshot().RegisteredSinceRecovery(c.Agents[0].ID()) })
+		done := c.run(leaving(100_000, 1))
+		time.Sleep(5 * time.Second)
+		hide(c.Cluster, old.Name())
+		old.Restart()
+		time.Sleep(30 * time.Second)
+		c.wantStdout(done, 100_000)
+	})
+}

@@ -40,7 +40,8 @@ after the snapshot are lost, and tasks that were running then may run again.
  - At-most-once tasks that are waiting in the snapshot may have run: they end as node_lost.
  - The stored results of tasks that are not in the snapshot stay in the object store until
    you run "ecsctl cluster sweep".
-The control node refuses to start while the old cluster has a majority. For a drill, use --copy.
+The control node refuses to start if it finds that the old cluster has a majority. Values of
+"ecsctl cluster set" in the snapshot override its file. For a drill, use --copy.
 `
 
 const copyWarning = `A copy is a separate cluster for drills, with its own authority and gossip key. It cannot

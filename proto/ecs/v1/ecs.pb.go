@@ -5135,7 +5135,8 @@ type LocalSettings struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // of the node
 	Values        map[string]string      `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Problem       string                 `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"` // why the node cannot apply a setting
+	Problem       string                 `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`                // why the node cannot apply a setting
+	RpcAddr       string                 `protobuf:"bytes,4,opt,name=rpc_addr,json=rpcAddr,proto3" json:"rpc_addr,omitempty"` // where a node that is restored from a backup asks whether the cluster still runs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5187,6 +5188,13 @@ func (x *LocalSettings) GetValues() map[string]string {
 func (x *LocalSettings) GetProblem() string {
 	if x != nil {
 		return x.Problem
+	}
+	return ""
+}
+
+func (x *LocalSettings) GetRpcAddr() string {
+	if x != nil {
+		return x.RpcAddr
 	}
 	return ""
 }
@@ -12628,11 +12636,12 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x11NoteLocalSettings\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x121\n" +
 	"\bsettings\x18\x02 \x01(\v2\x15.ecs.v1.LocalSettingsR\bsettings\x12\x18\n" +
-	"\amembers\x18\x03 \x03(\tR\amembers\"\xb3\x01\n" +
+	"\amembers\x18\x03 \x03(\tR\amembers\"\xce\x01\n" +
 	"\rLocalSettings\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\x06values\x18\x02 \x03(\v2!.ecs.v1.LocalSettings.ValuesEntryR\x06values\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem\x1a9\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\x12\x19\n" +
+	"\brpc_addr\x18\x04 \x01(\tR\arpcAddr\x1a9\n" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x93\x02\n" +
