@@ -21,7 +21,7 @@ type auditFile struct {
 }
 
 func (a *auditFile) use(path string, keep telemetry.Keep, faults *slog.Logger) error {
-	if path == a.path && keep == a.keep {
+	if path == a.path && (keep == a.keep || path == "") {
 		return nil
 	}
 	if path != a.local {
