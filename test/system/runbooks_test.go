@@ -45,6 +45,7 @@ func TestRunbooks(t *testing.T) {
 
 	r.Run("README.md", "Where to look first")
 	r.Run("keys-and-certificates.md", "API keys")
+	r.Run("keys-and-certificates.md", "A leaked key")
 	r.Run("keys-and-certificates.md", "Ceilings and weights")
 	r.Run("keys-and-certificates.md", "Let a new node in")
 	r.Run("keys-and-certificates.md", "Rotate the gossip key")
