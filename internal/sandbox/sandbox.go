@@ -58,6 +58,8 @@ type Command struct {
 	TTY       *Size  `json:"tty,omitempty"` // with a terminal, all output is standard output
 	// Timeout is how long the command may run before its process group is killed; 0 is no limit.
 	Timeout time.Duration `json:"timeout,omitempty"`
+	// SpareChildren makes the timeout kill only the command's own process.
+	SpareChildren bool `json:"spare_children,omitempty"`
 	// AwaitReader makes the command wait up to ReaderWait for a reader before output is overwritten.
 	// A command always waits for the readers that follow it.
 	AwaitReader bool `json:"await_reader,omitempty"`
@@ -90,6 +92,9 @@ type Exit struct {
 	Signal   int       `json:"signal,omitempty"` // 0: it ended by itself
 	TimedOut bool      `json:"timed_out,omitempty"`
 	At       time.Time `json:"at"`
+	// Shortage is set if a process of the task was killed for lack of a resource while the command ran. It is
+	// a sentence for people that names the limit. The process may have belonged to another command.
+	Shortage string `json:"shortage,omitempty"`
 }
 
 // Offsets are positions in standard output and standard error, in bytes from their beginning.
@@ -142,6 +147,9 @@ const (
 	OpWrite   Op = "write"
 	OpPack    Op = "pack"
 	OpUnpack  Op = "unpack"
+
+	OpProcesses     Op = "processes"
+	OpSignalProcess Op = "signal_process"
 )
 
 // Request is the first frame of a call. Each Op uses the fields that its method of Client takes.
@@ -155,6 +163,7 @@ type Request struct {
 	Offset  int64         `json:"offset,omitempty"`
 	Close   bool          `json:"close,omitempty"`
 	Signal  int           `json:"signal,omitempty"`
+	PID     int           `json:"pid,omitempty"`
 	Size    Size          `json:"size,omitzero"`
 	Port    uint16        `json:"port,omitempty"`
 	Place   Place         `json:"place,omitzero"`
@@ -168,11 +177,12 @@ type Request struct {
 
 // Reply is an answer of the helper. A list has one Reply for each element, and ends with an empty one.
 type Reply struct {
-	Error   *Error  `json:"error,omitempty"`
-	Status  *Status `json:"status,omitempty"`
-	Existed bool    `json:"existed,omitempty"` // an earlier call has started the command
-	Entry   *Entry  `json:"entry,omitempty"`
-	Taken   int64   `json:"taken,omitempty"`
+	Error   *Error   `json:"error,omitempty"`
+	Status  *Status  `json:"status,omitempty"`
+	Existed bool     `json:"existed,omitempty"` // an earlier call has started the command
+	Entry   *Entry   `json:"entry,omitempty"`
+	Process *Process `json:"process,omitempty"`
+	Taken   int64    `json:"taken,omitempty"`
 }
 
 // Kind is the reason for a refusal.
@@ -181,6 +191,7 @@ type Kind string
 // The reasons.
 const (
 	NoCommand     Kind = "no_command"     // no command has that name, or it has ended and the call needs a running one
+	NoProcess     Kind = "no_process"     // no process or group has that id
 	Conflict      Kind = "conflict"       // the name belongs to another command
 	Replaced      Kind = "replaced"       // by a later call of the same reader; a caller that is still there follows again
 	NoProgram     Kind = "no_program"     // the command's program does not exist

@@ -136,10 +136,18 @@ type TTYSize struct{ Rows, Cols uint16 }
 type Resources struct {
 	MilliCPU      int64 // reserved, and the weight under contention
 	MilliCPULimit int64 // limit
-	Memory        int64 // bytes; reservation and limit
+	Memory        int64 // bytes; the limit, and the reservation unless there is a MemoryReservation
 	Pids          int64
 	Shm           int64 // bytes, the size of /dev/shm; 0: as large as Memory, which includes it
 	Disk          int64 // bytes that the program may write into its container's files; 0: no limit of its own
+	// MemoryReservation and PidsReservation are what a node sets aside for the task if that is less than the
+	// limit, and otherwise 0. A task that uses more may lose processes when its node runs short.
+	MemoryReservation, PidsReservation int64
+}
+
+// Reserved returns what a node sets aside for the task.
+func (r Resources) Reserved() Capacity {
+	return Capacity{MilliCPU: r.MilliCPU, Memory: cmp.Or(r.MemoryReservation, r.Memory), Pids: cmp.Or(r.PidsReservation, r.Pids)}
 }
 
 // Timeouts are the time limits. Zero means no limit and is allowed only for Total.

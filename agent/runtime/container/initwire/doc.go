@@ -85,6 +85,12 @@ const (
 	// ReservedEnv tells such a stage the user id of PID 1 and the helper.
 	ReservedEnv = "ECS_INIT_RESERVED"
 
+	// Shortages is a file in Dir that everyone may read, and that exists only if it has content. Before the agent
+	// kills processes for lack of a resource, it appends a line of at most MaxShortage bytes: a sentence
+	// for the task's owner that says why. Commands that were running report the last line.
+	Shortages   = "shortages"
+	MaxShortage = 512
+
 	// Hold, as its only argument, makes PID 1 do nothing until it is killed.
 	Hold = "hold"
 
