@@ -78,7 +78,7 @@ func EnsureDemo(ctx context.Context, c *client.Client) error {
 
 // Remove removes the test images and the demo's image, if they exist.
 func Remove(ctx context.Context, c *client.Client) error {
-	for _, name := range []string{Prog, Entry, Busybox, Demo} {
+	for _, name := range []string{Prog, Entry, Busybox, Debian, Demo} {
 		_, err := c.ImageRemove(ctx, name, image.RemoveOptions{PruneChildren: true})
 		if err != nil && !errdefs.IsNotFound(err) {
 			return fmt.Errorf("remove image %s: %w", name, err)

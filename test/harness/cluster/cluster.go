@@ -95,6 +95,17 @@ func Prepare(t *testing.T) {
 	}
 }
 
+var debianBuilt = sync.OnceValue(func() error { return images.EnsureDebian(context.Background(), Engine) })
+
+// Debian returns the name of an image with bash, coreutils, procps and python3, and builds it if necessary.
+func Debian(t *testing.T) string {
+	t.Helper()
+	if err := debianBuilt(); err != nil {
+		t.Fatal(err)
+	}
+	return images.Debian
+}
+
 // endShared removes the shared cluster. If that fails its directory is kept, because
 // `ecsctl dev down` needs it.
 func endShared() error {
