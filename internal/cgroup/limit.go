@@ -33,3 +33,30 @@ func MemoryLimit(dir string) (limit int64) {
 	lower(string(text))
 	return limit
 }
+
+// SetPidsLimit sets how many processes and threads a cgroup may have. Those that exist beyond it stay.
+func SetPidsLimit(dir string, pids int64) error {
+	if dir == "" {
+		return ErrUnknown
+	}
+	return write(dir, "pids.max", strconv.FormatInt(pids, 10))
+}
+
+// SetMemoryLimit sets how many bytes a cgroup without swap may use. If it uses more and the kernel cannot
+// reclaim that, cgroup v1 returns an error, and cgroup v2 kills processes.
+func SetMemoryLimit(dir string, bytes int64) error {
+	limit := strconv.FormatInt(bytes, 10)
+	if unified(dir) {
+		return write(dir, "memory.max", limit)
+	}
+	if dir = sibling(dir, "memory"); dir == "" {
+		return ErrUnknown
+	}
+	// The limit that includes swap must never be the lower one, so it rises first and falls last. The kernel
+	// refuses the write that comes out of turn, and has no such file if it does not count swap.
+	const withSwap = "memory.memsw.limit_in_bytes"
+	_ = write(dir, withSwap, limit)
+	err := write(dir, "memory.limit_in_bytes", limit)
+	_ = write(dir, withSwap, limit)
+	return err
+}

@@ -37,6 +37,7 @@ var (
 type container struct {
 	backend     Backend
 	procs       *processes
+	limits      *allowance
 	lease       *lease
 	link        *link
 	helper      *helperLink
@@ -78,6 +79,7 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 		c.log = c.log.With("cid", o.CID)
 	}
 	c.link.assign(o, c.log)
+	c.limits.assign(o.Spec.Resources)
 	c.helper.wanted, c.helper.idle = o.Spec.Exec, o.Spec.Idle
 }
 

@@ -37,6 +37,7 @@ const (
 type helperLink struct {
 	life   *Lifetime
 	procs  *processes
+	limits *allowance
 	dirs   *Dirs
 	dir    string          // has the socket
 	ended  <-chan struct{} // closed when the task's program has ended
@@ -92,7 +93,7 @@ func (h *helperLink) serve(listener *initListener, log *slog.Logger) {
 			listener, err = listenAt(h.dir, initwire.HelperSocket)
 		}
 		if err == nil {
-			err = h.serveOne(listener)
+			err = h.serveOne(listener, log)
 		}
 		if h.life.Err() != nil || wait.IsClosed(h.ended) {
 			return
@@ -106,7 +107,7 @@ func (h *helperLink) serve(listener *initListener, log *slog.Logger) {
 	}
 }
 
-func (h *helperLink) serveOne(listener *initListener) error {
+func (h *helperLink) serveOne(listener *initListener, log *slog.Logger) error {
 	conn, err := h.accept(listener.l)
 	listener.close()
 	if err != nil {
@@ -120,10 +121,15 @@ func (h *helperLink) serveOne(listener *initListener) error {
 		conn.Close()
 		return err
 	}
+	var lending sync.WaitGroup
+	defer lending.Wait()
 	defer session.Close()
 	h.use(session)
 	defer h.use(nil)
-	_, _ = session.AcceptStreamWithContext(h.life) // the helper opens no stream, so this waits for the end
+	if loans, err := session.AcceptStreamWithContext(h.life); err == nil {
+		lending.Go(func() { serveLoans(h.life, loans, h.limits, log) })
+		_, _ = session.AcceptStreamWithContext(h.life) // the helper opens no other stream, so this waits for the end
+	}
 	return nil
 }
 

@@ -102,8 +102,9 @@ func (m *Manager) newContainer(p *processes, dir Dir) *container {
 	})
 	lease := &lease{procs: p, fence: m.cfg.Fence}
 	link := newLink(life, p, lease, dir.Path)
-	helper := &helperLink{life: life, procs: p, dirs: m.cfg.Dirs, dir: dir.Path, ended: link.done, changed: make(chan struct{})}
-	return &container{backend: p.backend, procs: p, lease: lease, link: link, helper: helper, dir: dir,
+	limits := &allowance{procs: p}
+	helper := &helperLink{life: life, procs: p, limits: limits, dirs: m.cfg.Dirs, dir: dir.Path, ended: link.done, changed: make(chan struct{})}
+	return &container{backend: p.backend, procs: p, limits: limits, lease: lease, link: link, helper: helper, dir: dir,
 		starts: m.cfg.Starts, startFailed: m.cfg.StartFailed, life: life, log: m.cfg.Log,
 		stopped: make(chan struct{}), startDone: make(chan struct{}), ended: make(chan struct{})}
 }

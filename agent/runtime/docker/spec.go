@@ -116,8 +116,6 @@ func readOnly(source, target string) mount.Mount {
 }
 
 const (
-	// initPids is how many of the allowed processes PID 1 itself needs.
-	initPids = 16
 	// initFiles is how many open files PID 1 must be allowed.
 	initFiles = 1024
 	// minShares is the smallest CPU weight that the kernel accepts.
@@ -134,7 +132,7 @@ func limits(s task.Shape, engine system.Info) engineapi.Resources {
 		ceiling = min(ceiling, machine) // the engine refuses more CPUs than the machine has
 	}
 	memory := memoryLimit(want)
-	pids := cmp.Or(want.Pids, task.DefaultPids) + initPids
+	pids := cmp.Or(want.Pids, task.DefaultPids) + container.InitPids
 	return engineapi.Resources{
 		CPUShares:  max(milliCPU*1024/1000, minShares),
 		NanoCPUs:   ceiling * 1_000_000,

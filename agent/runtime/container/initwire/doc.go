@@ -38,6 +38,15 @@
 // StdinTaken advances when the program reads, or, after the program has closed its input,
 // when init drops the bytes.
 //
+// # The helper
+//
+// If the task accepts commands, a part of init called the helper also connects to HelperSocket. It sends
+// its nonce, and then the connection carries yamux. The agent opens a stream for each call of package sandbox.
+//
+// The helper opens at most one stream, to borrow from the node when the task has used up its limits. Each
+// byte on it is the number of processes that the container shall be allowed beyond its limit from now on. The
+// agent changes the limit, lends some memory too if none is free, and then sends the byte back.
+//
 // # Times
 //
 // Deadlines are absolute times of CLOCK_BOOTTIME, which is the same for all processes of
