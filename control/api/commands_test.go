@@ -261,7 +261,7 @@ func TestAuditHasCommandsFilesAndPortsButNoKeystrokes(t *testing.T) {
 	}
 	port.Close()
 	want := []string{"DELETE /file /f", "GET /archive /f", "GET /file /f", "GET /ports/:port", "GET /ports/:port",
-		"POST /exec hashed", "POST /exec hashed", "POST /exec/:name/signal", "PUT /archive /", "PUT /file /f"}
+		"POST /exec hashed", "POST /exec hashed", "POST /exec/:name/signal", "POST /processes/:pid/signal", "PUT /archive /", "PUT /file /f"}
 	var got []string
 	for _, record := range kept.all(t, 1+len(want)) {
 		action, inside := strings.CutPrefix(record["action"].(string), "/v2/tasks/:id")

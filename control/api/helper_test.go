@@ -136,6 +136,9 @@ func (h *fakeHelper) call(c helperConn, serve func(helperConn, sandbox.Request) 
 	case sandbox.OpList:
 		c.SendReply(sandbox.Reply{Status: &runningCommand})
 		c.SendReply(sandbox.Reply{})
+	case sandbox.OpProcesses:
+		c.SendReply(sandbox.Reply{Process: &sandbox.Process{PID: 7, Parent: 1, Group: 7, State: "S", Threads: 1, Argv: []string{"echo"}}})
+		c.SendReply(sandbox.Reply{})
 	case sandbox.OpReadDir:
 		c.SendReply(sandbox.Reply{Entry: &someFile})
 		c.SendReply(sandbox.Reply{Entry: &someFile})
@@ -212,6 +215,8 @@ var sandboxRequests = []struct{ method, route, rest, body string }{
 	{"POST", "/exec/{name}/input", "/exec/c/input", "typed"},
 	{"POST", "/exec/{name}/signal", "/exec/c/signal", `{"signal":"TERM"}`},
 	{"POST", "/exec/{name}/resize", "/exec/c/resize", `{"rows":1,"cols":2}`},
+	{"GET", "/processes", "/processes", ""},
+	{"POST", "/processes/{pid}/signal", "/processes/-1/signal", `{"signal":"KILL"}`},
 	{"GET", "/file", "/file?path=/f", ""},
 	{"PUT", "/file", "/file?path=/f", "hello"},
 	{"DELETE", "/file", "/file?path=/f", ""},

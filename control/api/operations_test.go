@@ -213,7 +213,7 @@ func (w *world) runsV1() {
 func TestExamplesAreAccepted(t *testing.T) {
 	w := newSandboxWorld(t)
 	id, _ := w.sandbox()
-	names := strings.NewReplacer("{id}", string(id), "{name}", "c")
+	names := strings.NewReplacer("{id}", string(id), "{name}", "c", "{pid}", "7")
 	w.runsV1()
 	var doc struct {
 		Paths map[string]map[string]yaml.Node

@@ -81,6 +81,8 @@ func (h resources) routes() []route {
 		{post, "/v2/tasks/:id/exec/:name/input", inside(h.commands.input), false},
 		{post, "/v2/tasks/:id/exec/:name/signal", noQuery(inside(h.commands.signal)), false},
 		{post, "/v2/tasks/:id/exec/:name/resize", noQuery(inside(h.commands.resize)), false},
+		{get, "/v2/tasks/:id/processes", noQuery(inside(h.commands.processes)), false},
+		{post, "/v2/tasks/:id/processes/:pid/signal", noQuery(inside(h.commands.signalProcess)), false},
 		{get, "/v2/tasks/:id/file", inside(h.files.read), false},
 		{http.MethodPut, "/v2/tasks/:id/file", inside(h.files.write), false},
 		{del, "/v2/tasks/:id/file", noBody(inside(h.files.remove)), false},

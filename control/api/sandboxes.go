@@ -275,7 +275,7 @@ var refusalCodes = map[sandbox.Kind]api.Code{
 	sandbox.NoCommand: api.CodeNotFound, sandbox.Conflict: api.CodeKeyConflict, sandbox.TooMany: api.CodeTooMany,
 	sandbox.NoProgram: api.CodeNoProgram, sandbox.NotExecutable: api.CodeNotExecutable, sandbox.InputClosed: api.CodeInputClosed,
 	sandbox.NoPath: api.CodeNoPath, sandbox.Denied: api.CodePermissionDenied, sandbox.NoSpace: api.CodeNoSpace,
-	sandbox.PortClosed: api.CodePortClosed, sandbox.Replaced: api.CodeUnreachable,
+	sandbox.PortClosed: api.CodePortClosed, sandbox.Replaced: api.CodeUnreachable, sandbox.NoProcess: api.CodeNotFound,
 }
 
 // problemOfCall converts the error of a call into a container. Nothing that a helper sends is an

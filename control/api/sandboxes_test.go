@@ -225,6 +225,8 @@ func TestBadCallsNeverReachTheHelper(t *testing.T) {
 		{"POST", "/exec", `{}`}, {"POST", "/exec", `{"cmd":["ls"]}`}, {"POST", "/exec?wait=2h", echo}, {"POST", "/exec?x=1", echo},
 		{"GET", "/exec/c/output?stdout=-1"}, {"GET", "/exec/c/output?reader=a/b"}, {"POST", "/exec/c/input?offset=x"}, {"POST", "/exec/c/input?close=1"},
 		{"POST", "/exec/c/signal", `{"signal":"NOPE"}`}, {"POST", "/exec/c/resize", `{"rows":1}`},
+		{"POST", "/processes/7/signal", `{}`}, {"POST", "/processes/0/signal", kill}, {"POST", "/processes/1/signal", kill},
+		{"POST", "/processes/sh/signal", kill}, {"POST", "/processes/4294967295/signal", kill},
 		{"GET", "/file"}, {"GET", "/file?path=%00"}, {"GET", "/file?path=%ff"}, {"GET", "/stat?path=" + strings.Repeat("a", 4096)},
 		{"GET", "/stat?path=a&user=a%20b"}, {"PUT", "/file?path=a&mode=4755"}, {"PUT", "/file?path=a&mode=0"},
 		{"GET", "/directory?path=a&depth=0"}, {"GET", "/archive?path=a&follow=yes"}, {"GET", "/ports/0"}, {"GET", "/ports/65536"}, {"GET", "/ports/80"},

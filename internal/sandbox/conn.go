@@ -99,7 +99,7 @@ func (c *Conn) Request() (q Request, err error) {
 // SendReply sends an answer.
 func (c *Conn) SendReply(r Reply) error {
 	if r.Error != nil {
-		r.Error = r.Error.printable()
+		r.Error = &Error{r.Error.Kind, printable(r.Error.Message)}
 	}
 	return c.sendJSON(r)
 }
@@ -118,23 +118,44 @@ func parseReply(kind byte, payload []byte) (r Reply, err error) {
 		return Reply{}, errProtocol
 	}
 	if r.Error != nil {
-		return r, r.Error.printable()
+		return r, &Error{r.Error.Kind, printable(r.Error.Message)}
+	}
+	if r.Status != nil && r.Status.Exit != nil {
+		r.Status.Exit.Shortage = printable(r.Status.Exit.Shortage)
+	}
+	if p := r.Process; p != nil { // the caller keeps thousands of them
+		p.State, p.Argv = printable(prefix(p.State, 1)), ShortArgv(p.Argv, 1<<10)
 	}
 	return r, nil
 }
 
-// printable returns the error with a short message that has no control characters.
-func (e *Error) printable() *Error {
-	text := e.Message
-	if len(text) > maxMessage {
-		text = strings.ToValidUTF8(text[:maxMessage-3], "") + "..."
+// ShortArgv returns a copy of the beginning of a command line that takes about that many bytes.
+func ShortArgv(argv []string, most int) []string {
+	const overhead = 4 // so that empty arguments count too
+	short := []string{}
+	for i := 0; i < len(argv) && most > 0; i++ {
+		short = append(short, prefix(argv[i], most))
+		most -= len(argv[i]) + overhead
 	}
-	return &Error{e.Kind, strings.Map(func(r rune) rune {
+	return short
+}
+
+// prefix returns a copy of the whole characters among the first bytes of a text.
+func prefix(text string, most int) string {
+	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), most)], ""))
+}
+
+// printable returns a short form of a message that has no control characters.
+func printable(text string) string {
+	if len(text) > maxMessage {
+		text = prefix(text, maxMessage-3) + "..."
+	}
+	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return '?'
 		}
 		return r
-	}, text)}
+	}, text)
 }
 
 // SendOutput sends at most MaxPiece bytes of standard output (stream 0) or standard error (1).

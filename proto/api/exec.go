@@ -41,6 +41,9 @@ type Exec struct {
 	ExitCode *int   `json:"exit_code,omitempty"`
 	Signal   string `json:"signal,omitempty"`
 	TimedOut bool   `json:"timed_out,omitempty"`
+	// Shortage is set if a process of the task was killed for lack of a resource while the command ran. It is
+	// a sentence for people that names the limit. The process may have belonged to another command.
+	Shortage string `json:"shortage,omitempty"`
 
 	Stdout ExecOutput `json:"stdout"`
 	Stderr ExecOutput `json:"stderr"`
@@ -84,7 +87,7 @@ type ExecInput struct {
 	Taken int64 `json:"taken"` // the offset for the next call
 }
 
-// SignalRequest is the body of POST /v2/tasks/{id}/exec/{name}/signal.
+// SignalRequest is the body of POST /v2/tasks/{id}/exec/{name}/signal and /processes/{pid}/signal.
 type SignalRequest struct {
 	Signal string `json:"signal"` // INT, TERM, ... with or without SIG
 }

@@ -706,6 +706,64 @@ paths:
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/NotReached'}
 
+  /v2/tasks/{id}/processes:
+    parameters: [{$ref: '#/components/parameters/taskID'}]
+    get:
+      tags: [sandboxes]
+      operationId: listProcesses
+      summary: List processes
+      description: |
+        Lists all processes of the task, also those that commands have left in the background. It
+        works in a task that has used up its memory or its process ids. Process 1 belongs to ECS,
+        and is left out. A container that an earlier release has started refuses the call with 400.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      responses:
+        '200': {description: The processes, content: {application/json: {schema: {$ref: '#/components/schemas/ProcessList'}}}}
+        '400': {$ref: '#/components/responses/BadParameter'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoTask'}
+        '409': {$ref: '#/components/responses/NotRunning'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
+  /v2/tasks/{id}/processes/{pid}/signal:
+    parameters:
+      - $ref: '#/components/parameters/taskID'
+      - {name: pid, in: path, required: true, description: 'The id of a process, the negative id of a group, or -1 for all processes', schema: {type: integer}}
+    post:
+      tags: [sandboxes]
+      operationId: signalProcess
+      summary: Signal processes
+      description: |
+        Sends a signal to a process, a group or all processes, whichever user they belong to. It works
+        in a task that has used up its memory or its process ids. An `idle` task goes on with its
+        files. Any other task ends if the signal ends its program.
+      parameters:
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SignalRequest'}
+            examples:
+              term:
+                summary: Ask it to end
+                value: {signal: TERM}
+      responses:
+        '204': {description: The signal is sent}
+        '400': {$ref: '#/components/responses/BadBody'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/Problem', description: 'The caller has no such task, or the task has no such process or group (`not_found`).'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/NotRunning'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/NotReached'}
+
   /v2/tasks/{id}/file:
     parameters: [{$ref: '#/components/parameters/taskID'}]
     get:
@@ -2594,6 +2652,7 @@ components:
         exit_code: {type: integer, description: 'Set once it has ended. After a signal it is 128 plus the signal''s number.'}
         signal: {type: string, description: The signal that ended it, examples: [SIGKILL]}
         timed_out: {type: boolean, description: It was killed at its `timeout`}
+        shortage: {type: string, description: 'Set if a process of the task was killed for lack of a resource while the command ran. It is a sentence that names the limit. The process may have belonged to another command.'}
         stdout: {$ref: '#/components/schemas/ExecOutput', description: Its standard output}
         stderr: {$ref: '#/components/schemas/ExecOutput', description: Its standard error}
     ExecOutput:
@@ -2626,6 +2685,24 @@ components:
       required: [taken]
       properties:
         taken: {type: integer, description: 'How many bytes all calls have sent, which is the `offset` of the next one'}
+    Process:
+      type: object
+      description: A process of a running task. Its ids are those inside the container.
+      required: [pid, parent, group, uid, state, threads, memory_bytes, command]
+      properties:
+        pid: {type: integer, description: Its id}
+        parent: {type: integer, description: 'The id of its parent. It is 1 for a command, and if the parent has ended.'}
+        group: {type: integer, description: 'The `pid` of the command that started it, unless it has left that group'}
+        uid: {type: integer, description: The id of its user}
+        state: {type: string, description: 'One letter, as `ps` shows it', examples: [S]}
+        threads: {type: integer, description: How many of the task's process ids it uses}
+        memory_bytes: {type: integer, description: Its resident memory}
+        command: {type: array, items: {type: string}, description: 'Its command line, which is cut after 1 KiB, or earlier in a list of more than 512'}
+    ProcessList:
+      type: object
+      required: [processes]
+      properties:
+        processes: {type: array, items: {$ref: '#/components/schemas/Process'}, description: The processes in the order of their ids}
     SignalRequest:
       type: object
       additionalProperties: false

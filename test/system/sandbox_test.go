@@ -236,6 +236,8 @@ func TestSandboxServesOnlyItsKeyAndIsAudited(t *testing.T) {
 		{"POST", "exec/cat/signal", true, func(b box) error { return b.Signal(ctx, "cat", "KILL") }},
 		{"GET", "exec/cat", false, func(b box) error { _, err := b.Wait(ctx, "cat"); return err }},
 		{"GET", "exec/cat/output", false, func(b box) error { _, err := b.Follow(ctx, "cat", io.Discard, io.Discard); return err }},
+		{"GET", "processes", false, func(b box) error { _, err := b.Processes(ctx); return err }},
+		{"POST", "processes/-1/signal", true, func(b box) error { return b.SignalProcess(ctx, api.AllProcesses, "CONT") }},
 		{"PUT", "file", true, func(b box) error { return b.WriteFile(ctx, "/f", nil) }},
 		{"GET", "file", true, func(b box) error { return closed(b.ReadFile(ctx, "/f")) }},
 		{"GET", "stat", false, func(b box) error { _, err := b.Stat(ctx, "/f"); return err }},

@@ -113,6 +113,7 @@ func RenderCommand(s sandbox.Status) api.Exec {
 		State: api.StateRunning, StartedAt: saneTime(s.StartedAt), Stdout: noData(s.Written[0]), Stderr: noData(s.Written[1])}
 	if exit := s.Exit; exit != nil {
 		e.State, e.FinishedAt, e.ExitCode, e.TimedOut = api.StateFinished, saneTime(exit.At), &exit.Code, exit.TimedOut
+		e.Shortage = exit.Shortage
 		if exit.Signal > 0 {
 			e.Signal = signals.Name(syscall.Signal(exit.Signal))
 		}

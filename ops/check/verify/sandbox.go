@@ -137,6 +137,33 @@ func (s *sandboxChecks) wait(ctx context.Context) error {
 	return s.has(ctx, `"signal":"SIGKILL"`, http.MethodGet, "/exec/sleeper?wait=30s", "")
 }
 
+func (s *sandboxChecks) processes(ctx context.Context) error {
+	if err := s.gets(ctx, http.StatusOK, http.MethodPost, "/exec?wait=30s", `{"command":["sh","-c","sleep 60 >/dev/null 2>&1 &"]}`); err != nil {
+		return err
+	}
+	var got api.ProcessList
+	err := skipEarlierRelease(s.call(ctx, http.StatusOK, &got, http.MethodGet, "/processes", ""))
+	if err == nil && len(got.Processes) == 0 {
+		return errors.New("the list is empty")
+	}
+	return err
+}
+
+func (s *sandboxChecks) killAll(ctx context.Context) error {
+	return skipEarlierRelease(s.call(ctx, http.StatusNoContent, nil, http.MethodPost, "/processes/-1/signal", `{"signal":"KILL"}`))
+}
+
+// skipEarlierRelease skips a check if the control node or the container does not know its call.
+func skipEarlierRelease(a answer, err error) error {
+	switch {
+	case err != nil && strings.Contains(string(a.body), "no such path"):
+		return errEarlierRelease
+	case err != nil && strings.Contains(string(a.body), "earlier release"):
+		return fmt.Errorf("%w: the agent has an earlier release", ErrSkipped)
+	}
+	return err
+}
+
 func (s *sandboxChecks) write(ctx context.Context) error {
 	return s.has(ctx, `"size":5`, http.MethodPut, "/file?path="+checkedFile, "hello")
 }

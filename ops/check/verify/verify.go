@@ -110,6 +110,8 @@ func checksOf(t Target) []Check {
 		Check{"followCommand", "follow its output", box.step(box.follow)},
 		Check{"signalCommand", "kill another command", box.step(box.signal)},
 		Check{"getCommand", "wait for that command", box.step(box.wait)},
+		Check{"listProcesses", "list a process that a command has left behind", box.step(box.processes)},
+		Check{"signalProcess", "kill all processes", box.step(box.killAll)},
 		Check{"writeFile", "write a file in the running task", box.step(box.write)},
 		Check{"statFile", "describe that file", box.step(box.stat)},
 		Check{"listDirectory", "list its directory", box.step(box.directory)},

@@ -40,7 +40,7 @@ from ._errors import (
 from ._items import Input, Item
 from ._options import RegistryAuth, Retry, TaskOptions, Webhook
 from ._result import Result
-from ._sandbox import FileEntry, Sandbox
+from ._sandbox import FileEntry, Process, Sandbox
 from ._task import Chunk, Task
 
 __all__ = [
@@ -67,6 +67,7 @@ __all__ = [
     "OutputIncomplete",
     "OutputLost",
     "OutputTruncated",
+    "Process",
     "RateLimited",
     "RegistryAuth",
     "Result",

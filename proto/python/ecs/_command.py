@@ -59,6 +59,8 @@ class CommandResult:
         """The exit code. If a signal has ended the command, it is 128 plus the signal's number."""
         self.timed_out: bool = record.get("timed_out", False)
         """Whether the command was killed at its `timeout`."""
+        self.shortage: str = record.get("shortage", "")
+        """If a process was killed for lack of a resource while the command ran, a sentence that names the limit."""
         self.record = record
         """All that the HTTP API has said about the command, except for the data of its streams."""
         streams = {name: record.get(name) or {} for name in STREAMS}
@@ -93,6 +95,7 @@ class CommandResult:
         if self.ok:
             return ""
         verdict = "was killed at its timeout" if self.timed_out else f"exited with {self.exit_code}"
+        verdict += f": {self.shortage}" if self.shortage else ""
         return printable([verdict, *self._kept["stderr"][-2000:].decode(errors="replace").splitlines()[-5:]])
 
     def check(self) -> CommandResult:

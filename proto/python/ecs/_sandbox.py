@@ -52,6 +52,20 @@ class FileEntry:
         return posixpath.basename(self.path)
 
 
+@dataclasses.dataclass(frozen=True)
+class Process:
+    """A process in a sandbox. `group` is the id of the command that started it, and `state` a letter as in ps."""
+
+    pid: int
+    parent: int
+    group: int
+    uid: int
+    state: str
+    threads: int
+    memory_bytes: int
+    command: list[str]
+
+
 class Sandbox:
     """A task with the option `exec` or `idle`. `Client.sandbox` and `Client.find_sandbox` return one.
 
@@ -146,6 +160,20 @@ class Sandbox:
         """Return the commands that are running, oldest first."""
         records = self._transport.call(self._request("GET", "/exec")).get("commands") or ()
         return [self.command(record["name"]) for record in records]
+
+    def processes(self) -> list[Process]:
+        """Return all processes, also in a sandbox that has used up its memory or its process ids."""
+        records = self._transport.call(self._request("GET", "/processes")).get("processes") or ()
+        return [Process(*(record[field.name] for field in dataclasses.fields(Process))) for record in records]
+
+    def signal_process(self, pid: int | Literal["all"], signal: str = "TERM") -> None:
+        """Send a signal such as "KILL" to a process, or raise NotFound. A negative `pid` names a group.
+
+        "all" includes the task's own program, if it has one. Like `processes`, this needs no new process.
+        """
+        if pid != "all" and not isinstance(pid, int):
+            raise TypeError(f'pid must be a number or "all", not {pid!r}')
+        self._transport.send(self._json(f"/processes/{-1 if pid == 'all' else pid}/signal", {"signal": signal}))
 
     def read_file(self, path: str, *, user: str | None = None, max_bytes: int = 256 << 20) -> bytes:
         """Return the content of a file. Raises FilesIncomplete if it has more than `max_bytes`."""

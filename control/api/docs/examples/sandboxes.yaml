@@ -103,6 +103,32 @@ resizeCommand:
       CHECK
     status: 204
 
+listProcesses:
+  - path: /v2/tasks/$TASK_ID/processes
+    python: |
+      for process in client.find_sandbox(os.environ["TASK_ID"]).processes():
+          print(process.pid, process.command)
+    go: |
+      all, err := client.Sandbox(os.Getenv("TASK_ID")).Processes(ctx)
+      CHECK
+      for _, process := range all {
+          fmt.Println(process.PID, process.Command)
+      }
+    answer:
+      processes:
+        - {pid: 15, parent: 1, group: 15, uid: 0, state: S, threads: 1, memory_bytes: 1179648, command: [sh]}
+
+signalProcess:
+  - path: /v2/tasks/$TASK_ID/processes/-1/signal
+    body: term
+    python: |
+      client.find_sandbox(os.environ["TASK_ID"]).signal_process("all", "TERM")
+    go: |
+      box := client.Sandbox(os.Getenv("TASK_ID"))
+      err = box.SignalProcess(ctx, api.AllProcesses, "TERM")
+      CHECK
+    status: 204
+
 readFile:
   - path: /v2/tasks/$TASK_ID/file?path=/tmp/data/hello.txt
     python: |

@@ -1,0 +1,65 @@
+package api
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"ecs/internal/sandbox"
+	"ecs/proto/api"
+)
+
+const kill = `{"signal":"KILL"}`
+
+func TestLongCommandLinesDoNotPreventTheListOfProcesses(t *testing.T) {
+	w := newSandboxWorld(t)
+	id, _ := w.sandbox()
+	w.helper.answer(func(c helperConn, _ sandbox.Request) bool {
+		for n := range sandbox.MaxProcesses {
+			c.SendReply(sandbox.Reply{Process: &sandbox.Process{PID: n + 2, State: "\x1b[2J", Argv: []string{"sleep", strings.Repeat("\x01", 300)}}})
+		}
+		return c.SendReply(sandbox.Reply{}) == nil
+	})
+	all, err := w.goClient().Sandbox(string(id)).Processes(t.Context())
+	if err != nil || len(all) != sandbox.MaxProcesses {
+		t.Fatalf("got %d processes: %v", len(all), err)
+	}
+	if p := all[0]; p.State != "?" || p.Command[0] != "sleep" || len(p.Command[1]) > 64 {
+		t.Errorf("got %#v", p)
+	}
+}
+
+func TestRefusalsOfCallsAboutProcesses(t *testing.T) {
+	w := newSandboxWorld(t)
+	_, path := w.sandbox()
+	refuse := func(kind sandbox.Kind) {
+		w.helper.answer(func(c helperConn, q sandbox.Request) bool {
+			return c.SendReply(sandbox.Reply{Error: sandbox.Refuse(kind, "signal %d for %d", q.Signal, q.PID)}) == nil
+		})
+	}
+	refuse(sandbox.NoProcess)
+	w.problemSays(w.do(http.MethodPost, path+"/processes/-7/signal", kill), http.StatusNotFound, api.CodeNotFound, "signal 9 for -7")
+	refuse(sandbox.Invalid)
+	w.problemSays(w.do(http.MethodPost, path+"/processes/7/signal", kill), http.StatusBadRequest, api.CodeBadRequest, "earlier release")
+	w.problemSays(w.do(http.MethodGet, path+"/processes", ""), http.StatusBadRequest, api.CodeBadRequest, "earlier release")
+}
+
+func TestShortageIsShortAndPrintable(t *testing.T) {
+	w := newSandboxWorld(t)
+	id, _ := w.sandbox()
+	killed := runningCommand
+	killed.Exit = &sandbox.Exit{Code: 137, Signal: 9, Shortage: "memory\x1b[2J" + strings.Repeat("語", 3000)}
+	w.helper.answer(func(c helperConn, _ sandbox.Request) bool {
+		c.SendReply(sandbox.Reply{Status: &runningCommand})
+		return c.SendReply(sandbox.Reply{Status: &killed}) == nil
+	})
+	check := func(e *api.Exec, err error) {
+		t.Helper()
+		if err != nil || !strings.HasPrefix(e.Shortage, "memory?[2J語") || !strings.HasSuffix(e.Shortage, "語...") {
+			t.Errorf("got %+v, %v", e, err)
+		}
+	}
+	box := w.goClient().Sandbox(string(id))
+	check(box.Wait(t.Context(), "c"))
+	check(box.Follow(t.Context(), "c", nil, nil))
+}
