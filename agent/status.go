@@ -100,6 +100,7 @@ func (a *Agent) describe() *task.Node {
 	if engine.DirectEgressWhy != "" {
 		attributes[task.AttributeDirectEgressWhy] = engine.DirectEgressWhy
 	}
+	attributes[task.AttributeOverbook] = "true"
 	attributes[task.AttributeWarmSlots] = strconv.Itoa(warm.Slots(a.cfg.WarmCount, a.cfg.WarmMemory))
 	gossip := ""
 	if a.cfg.GossipAddr != nil {

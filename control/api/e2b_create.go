@@ -32,11 +32,15 @@ type E2B struct {
 	Isolation string
 	Memory    string
 	CPUs      string // the limit
+
+	CPUReservation    string
+	MemoryReservation string // empty: all of Memory
 }
 
 // DefaultE2B returns the default settings. The resources are those of E2B's own template base.
 func DefaultE2B() E2B {
-	return E2B{Image: "python:3.13-slim", Isolation: api.IsolationDefault, Memory: "512MiB", CPUs: "2"}
+	return E2B{Image: "python:3.13-slim", Isolation: api.IsolationDefault, Memory: "512MiB", CPUs: "2",
+		CPUReservation: api.CPU(task.DefaultIdleMilliCPU).String()}
 }
 
 // Check returns an error unless a sandbox with these settings is a valid task.
@@ -51,8 +55,11 @@ func (s E2B) request(spec e2b.Spec) (codec.Request, error) {
 	if image == e2b.BaseTemplate {
 		image = s.Image
 	}
-	fields := map[string]any{"image": image, "idle": true, "isolation": s.Isolation,
-		"resources": map[string]any{"memory": s.Memory, "cpu_limit": s.CPUs, "pids": e2bPids}}
+	resources := map[string]any{"memory": s.Memory, "cpu": s.CPUReservation, "cpu_limit": s.CPUs, "pids": e2bPids}
+	if s.MemoryReservation != "" {
+		resources["memory_reservation"] = s.MemoryReservation
+	}
+	fields := map[string]any{"image": image, "idle": true, "isolation": s.Isolation, "resources": resources}
 	if len(spec.Env) > 0 {
 		fields["secret_env"] = spec.Env // users pass their API keys in this way
 	}
@@ -88,6 +95,7 @@ func fitSandbox(s *task.Spec, spec e2b.Spec, c access.Ceilings) time.Duration {
 		s.CapAdd = slices.DeleteFunc(task.DockerCaps(), func(name string) bool { return !slices.Contains(c.Capabilities, name) })
 	}
 	s.Resources.Memory = min(s.Resources.Memory, cmp.Or(c.Memory, s.Resources.Memory))
+	s.Resources.MilliCPU = min(s.Resources.MilliCPU, cmp.Or(c.MilliCPU, s.Resources.MilliCPU))
 	longest := cmp.Or(c.Run, task.MaxTimeout)
 	timeout := cmp.Or(spec.Timeout, min(e2b.DefaultTimeout, longest))
 	s.Timeouts.Total = max(timeout, min(e2bStartWithin, longest)) // a short timeout must not end it before it has started

@@ -59,7 +59,7 @@ func (h *overviewHandler) addTasks(v *api.Overview, sn *state.Snapshot, owner st
 		if owner == allOwners || t.Owner == owner {
 			running = append(running, t)
 			oldest = keepFirst(oldest, t, overviewRows, func(a, b *task.Task) int { return cmp.Compare(a.Seq, b.Seq) })
-			addCapacity(&v.Reserved, task.Capacity{MilliCPU: t.Spec.Resources.MilliCPU, Memory: t.Spec.Resources.Memory})
+			addCapacity(&v.Reserved, t.Spec.Resources.Reserved())
 		}
 	}
 	report := h.history.Report(owner, slices.Values(running))

@@ -19,6 +19,8 @@ type Policy struct {
 	E2B          E2B
 	WebhookGuard target.Guard
 	AuditArgv    bool // audit records have command lines in clear text instead of hashed
+	// OverbookMemory lets tasks reserve less memory than their limit.
+	OverbookMemory bool
 }
 
 // Settings shows and changes the settings of the cluster; see settings.Source.

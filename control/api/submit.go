@@ -181,6 +181,10 @@ func (s *submitter) admit(r *http.Request, t *task.Task, ceilings *access.Ceilin
 	if err := fitResults(&t.Spec, s.objects, ceilings); err != nil {
 		return err
 	}
+	if res := t.Spec.Resources; res.MemoryReservation != 0 && !s.policy().OverbookMemory {
+		return refusalFor(task.CodeForbidden, []task.Fault{{Pointer: "/resources/memory_reservation", Detail: fmt.Sprintf(
+			"may not be less than the limit of %s in this cluster (an admin can allow this with `ecsctl cluster set overbook_memory=true`)", api.Size(res.Memory))}})
+	}
 	return permit(s.policy().Registries, ceilings, t)
 }
 
@@ -271,10 +275,10 @@ func fitDefaults(s *task.Spec, version task.API, c *access.Ceilings) {
 		}
 	}
 	if s.Resources.MilliCPU == 0 && c.MilliCPU > 0 {
-		s.Resources.MilliCPU = min(task.DefaultMilliCPU, c.MilliCPU)
+		s.Resources.MilliCPU = min(s.DefaultCPU(), c.MilliCPU)
 	}
 	if s.Resources.Memory == 0 && c.Memory > 0 {
-		s.Resources.Memory = min(task.DefaultMemory, c.Memory)
+		s.Resources.Memory = max(min(task.DefaultMemory, c.Memory), s.Resources.MemoryReservation)
 		if s.Exec { // a ceiling that is too low for the helper refuses the task
 			s.Resources.Memory = max(s.Resources.Memory, task.MinExecMemory)
 		}

@@ -11,23 +11,19 @@ import (
 // reached returns the name of the ceiling that a task would exceed together with the running
 // tasks and the unsettled decisions of its owner, or "".
 func (p *Planner) reached(c *access.Ceilings, held state.Waiting, t *task.Task) string {
-	more := p.deciding[t.Owner]
-	return state.Reached(c, held.Running+more.tasks,
-		task.Capacity{MilliCPU: held.Reserved.MilliCPU + more.MilliCPU, Memory: held.Reserved.Memory + more.Memory}, t.Spec.Resources)
+	return state.Reached(c, held.Plus(1, p.deciding[t.Owner]), t.Spec.Resources)
 }
 
 // plus returns what counts against an owner's ceilings when one more task runs.
 func plus(held state.Waiting, t *task.Task) state.Waiting {
-	held.Running++
-	held.Reserved.MilliCPU += t.Spec.Resources.MilliCPU
-	held.Reserved.Memory += t.Spec.Resources.Memory
+	held.Held = held.Plus(1, state.HeldBy(t.Spec.Resources))
 	return held
 }
 
 // tooLarge reports whether a task exceeds a ceiling by itself, because the ceiling was lowered
 // after the task was accepted. Such a task must not block its owner's other tasks.
 func tooLarge(c *access.Ceilings, t *task.Task) bool {
-	return state.Reached(c, 0, task.Capacity{}, t.Spec.Resources) != ""
+	return state.Reached(c, state.Held{}, t.Spec.Resources) != ""
 }
 
 // AtCeiling reports whether a task that is about to be accepted has to wait because of its owner's
@@ -49,13 +45,13 @@ func explainCeiling(sn *state.Snapshot, h Hints, t *task.Task) string {
 	if c == nil {
 		return ""
 	}
-	name, before := state.Reached(c, held.Running, held.Reserved, t.Spec.Resources), ""
+	name, before := state.Reached(c, held.Held, t.Spec.Resources), ""
 	if name == "" {
 		first := sn.First(t.Owner)
 		if first == nil || tooLarge(c, first) || tallyNodes(sn, h, first).able == 0 {
 			return ""
 		}
-		if name = state.Reached(c, held.Running, held.Reserved, first.Spec.Resources); name == "" {
+		if name = state.Reached(c, held.Held, first.Spec.Resources); name == "" {
 			return ""
 		}
 		t, before = first, "task "+string(first.ID)+" comes before it and waits: "
@@ -71,8 +67,8 @@ func explainCeiling(sn *state.Snapshot, h Hints, t *task.Task) string {
 		reason, flag = fmt.Sprintf("the tasks of %s may reserve %dm CPU together; the running ones have %dm, and it needs %dm",
 			who, c.MilliCPU, held.Reserved.MilliCPU, r.MilliCPU), "max-cpus"
 	case access.FieldMemory:
-		reason, flag = fmt.Sprintf("the tasks of %s may reserve %s of memory together; the running ones have %s, and it needs %s",
-			who, size(c.Memory), size(held.Reserved.Memory), size(r.Memory)), "max-memory"
+		reason, flag = fmt.Sprintf("the tasks of %s may have %s of memory together; the running ones have %s, and it needs %s",
+			who, size(c.Memory), size(held.MemoryLimits), size(r.Memory)), "max-memory"
 	}
 	return fmt.Sprintf("%s%s (an admin can change this with `ecsctl keys update %s --%s`)", before, reason, t.Owner, flag)
 }
@@ -89,7 +85,7 @@ func explainOverdue(sn *state.Snapshot, f Favours, t *task.Task) string {
 		if other == nil || other.Owner != t.Owner || other.State != task.Pending || byTurn(other, t) >= 0 {
 			continue
 		}
-		if held = plus(held, other); state.Reached(c, held.Running, held.Reserved, t.Spec.Resources) != "" {
+		if held = plus(held, other); state.Reached(c, held.Held, t.Spec.Resources) != "" {
 			return fmt.Sprintf("task %s comes before it and has waited long for room; the ceilings of %s do not allow both", id, access.OwnerText(t.Owner))
 		}
 	}
@@ -110,7 +106,7 @@ func (h headroom) take(sn *state.Snapshot, t *task.Task) bool {
 	if !known {
 		held = sn.WaitingOf(t.Owner)
 	}
-	if state.Reached(c, held.Running, held.Reserved, t.Spec.Resources) != "" {
+	if state.Reached(c, held.Held, t.Spec.Resources) != "" {
 		return false
 	}
 	h[t.Owner] = plus(held, t)

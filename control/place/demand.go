@@ -48,10 +48,12 @@ func capacities(sn *state.Snapshot) (usual task.Capacity, bins []bin) {
 		if n.Status == task.Left || n.Team() != "" {
 			continue
 		}
-		size := task.Capacity{MilliCPU: n.Capacity.MilliCPU, Memory: n.Capacity.Memory}
+		size := task.Capacity{MilliCPU: n.Capacity.MilliCPU, Memory: n.Capacity.Memory, Pids: cmp.Or(n.Capacity.Pids, mostPids)}
 		sizes[size]++
 		if n.AcceptsTasks() {
-			free[n.Free()]++
+			left := n.Free()
+			left.Pids = max(size.Pids-n.Reserved.Pids, 0)
+			free[left]++
 		}
 		if most := sizes[usual]; sizes[size] > most || sizes[size] == most && bigger(size, usual) > 0 {
 			usual = size
@@ -65,7 +67,7 @@ func capacities(sn *state.Snapshot) (usual task.Capacity, bins []bin) {
 }
 
 func bigger(a, b task.Capacity) int {
-	return cmp.Or(cmp.Compare(a.MilliCPU, b.MilliCPU), cmp.Compare(a.Memory, b.Memory))
+	return cmp.Or(cmp.Compare(a.MilliCPU, b.MilliCPU), cmp.Compare(a.Memory, b.Memory), cmp.Compare(a.Pids, b.Pids))
 }
 
 // wanted is a number of waiting tasks that need the same resources.
@@ -78,7 +80,7 @@ type wanted struct {
 // need the largest part of it first.
 func waiting(sn *state.Snapshot, usual task.Capacity) []wanted {
 	counts, seen, ceilings := make(map[task.Capacity]int), 0, make(headroom)
-	common := make(common)
+	common, agent := make(common), newAgent(sn, usual)
 	for t := range sn.Pending() {
 		if seen++; seen > demandTasks {
 			break
@@ -86,8 +88,8 @@ func waiting(sn *state.Snapshot, usual task.Capacity) []wanted {
 		if !common.has(sn, t) || !ceilings.take(sn, t) {
 			continue
 		}
-		each := task.Capacity{MilliCPU: t.Spec.Resources.MilliCPU, Memory: t.Spec.Resources.Memory}
-		if usual.Fits(t.Spec.Resources) && (counts[each] > 0 || len(counts) < demandSizes) {
+		each := agent.Reserves(t.Spec.Resources)
+		if agent.LargeEnough(t.Spec.Resources) && (counts[each] > 0 || len(counts) < demandSizes) {
 			counts[each]++
 		}
 	}
@@ -100,6 +102,16 @@ func waiting(sn *state.Snapshot, usual task.Capacity) []wanted {
 	}
 	slices.SortFunc(all, func(a, b wanted) int { return cmp.Or(cmp.Compare(part(b), part(a)), bigger(b.each, a.each)) })
 	return all
+}
+
+// newAgent returns an empty node of that size, which overbooks if all agents do that take tasks of any owner.
+func newAgent(sn *state.Snapshot, size task.Capacity) *task.Node {
+	for n := range sn.Nodes() {
+		if n.AcceptsTasks() && n.Team() == "" && !n.Overbooks() {
+			return &task.Node{Capacity: size}
+		}
+	}
+	return &task.Node{Capacity: size, Attributes: map[string]string{task.AttributeOverbook: "true"}}
 }
 
 // common remembers which constraints, isolations and features all agents offer that are not reserved.
@@ -146,6 +158,9 @@ func (w wanted) fitting(free task.Capacity) int {
 	if w.each.Memory > 0 {
 		n = min(n, free.Memory/w.each.Memory)
 	}
+	if w.each.Pids > 0 {
+		n = min(n, free.Pids/w.each.Pids)
+	}
 	return int(max(n, 0))
 }
 
@@ -157,9 +172,7 @@ func (w *wanted) fill(bins []bin, i int) []bin {
 	if each == 0 {
 		return bins
 	}
-	less := func(n int) task.Capacity {
-		return task.Capacity{MilliCPU: b.free.MilliCPU - int64(n)*w.each.MilliCPU, Memory: b.free.Memory - int64(n)*w.each.Memory}
-	}
+	less := func(n int) task.Capacity { return b.free.Plus(-int64(n), w.each) }
 	full := min(b.agents, w.tasks/each)
 	w.tasks -= full * each
 	bins[i] = bin{less(each), full}

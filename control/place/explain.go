@@ -81,20 +81,21 @@ type obstacle string
 // The obstacles, permanent ones last. If several apply to a node, currentObstacle returns
 // only one of them.
 const (
-	lost      obstacle = "lost"
-	draining  obstacle = "draining"
-	unfit     obstacle = "unfit"
-	suspected obstacle = "suspect"
-	keptFree  obstacle = "kept"
-	wrongZone obstacle = "zoned"
-	noEgress  obstacle = "closed"
-	reserved  obstacle = "reserved"
-	unmet     obstacle = "constraint"
-	noGVisor  obstacle = "gvisor"
-	noExec    obstacle = "exec"
-	tooSmall  obstacle = "small"
-	full      obstacle = "full"
-	crowded   obstacle = "crowded"
+	lost       obstacle = "lost"
+	draining   obstacle = "draining"
+	unfit      obstacle = "unfit"
+	suspected  obstacle = "suspect"
+	keptFree   obstacle = "kept"
+	wrongZone  obstacle = "zoned"
+	noEgress   obstacle = "closed"
+	reserved   obstacle = "reserved"
+	unmet      obstacle = "constraint"
+	noGVisor   obstacle = "gvisor"
+	noExec     obstacle = "exec"
+	tooSmall   obstacle = "small"
+	full       obstacle = "full"
+	crowded    obstacle = "crowded"
+	noOverbook obstacle = "overbook"
 )
 
 // permanentObstacle returns an obstacle that does not change with time.
@@ -113,7 +114,7 @@ func permanentObstacle(n *task.Node, t *task.Task) obstacle {
 		return wrongZone
 	case s.Network == task.NetworkEgress && !hasEgress(n):
 		return noEgress
-	case !n.Capacity.Fits(s.Resources), n.Capacity.Pids > 0 && s.Resources.Pids > n.Capacity.Pids:
+	case !n.LargeEnough(s.Resources):
 		return tooSmall
 	}
 	return ""
@@ -134,10 +135,12 @@ func currentObstacle(n *task.Node, h Hints, t *task.Task) obstacle {
 		return unfit
 	case h.Avoid[n.ID]:
 		return suspected
-	case !n.Free().Fits(s.Resources):
+	case !n.Free().Fits(s.Resources.Reserved()):
 		return full
-	case !n.HasCapacity(s.Resources):
+	case n.Capacity.Pids > 0 && n.Reserved.Pids+s.Resources.Reserved().Pids > n.Capacity.Pids:
 		return crowded
+	case !n.HasCapacity(s.Resources):
+		return noOverbook
 	case h.Favours.Kept[n.ID] != "" && h.Favours.Kept[n.ID] != t.ID:
 		return keptFree
 	}
@@ -213,11 +216,13 @@ func (f *tally) sentence(s *task.Spec) string {
 			parts = append(parts, fmt.Sprintf("%d %s%s", n, many, detail))
 		}
 	}
-	need := amount(task.Capacity{MilliCPU: s.Resources.MilliCPU, Memory: s.Resources.Memory})
-	say(full, "has no room", "have no room", fmt.Sprintf(" (it needs %s; the most free is %s)", need, amount(f.most[full])))
-	say(crowded, "has too few process ids left", "have too few process ids left", fmt.Sprintf(" (it may use %d)", s.Resources.Pids))
+	need := s.Resources.Reserved()
+	say(full, "has no room", "have no room", fmt.Sprintf(" (it needs %s; the most free is %s)", amount(need), amount(f.most[full])))
+	say(crowded, "has too few process ids left", "have too few process ids left", fmt.Sprintf(" (it needs %d)", need.Pids))
+	say(noOverbook, "has no room for its limits", "have no room for its limits",
+		fmt.Sprintf(" (%s and %d process ids; only an agent of the current version reserves less than those)", size(s.Resources.Memory), s.Resources.Pids))
 	say(keptFree, "is kept free for a task that has waited long", "are kept free for tasks that have waited long", "")
-	say(tooSmall, "is too small", "are too small", fmt.Sprintf(" (it needs %s; the largest has %s)", need, amount(f.most[tooSmall])))
+	say(tooSmall, "is too small", "are too small", fmt.Sprintf(" (it needs %s; the largest has %s)", amount(s.Resources.Whole()), amount(f.most[tooSmall])))
 	say(draining, "is draining", "are draining", "")
 	say(lost, "is lost", "are lost", "")
 	say(suspected, "is out of contact", "are out of contact", "")

@@ -77,7 +77,7 @@ func (p *Planner) turns() *turns {
 // running tasks reserve, divided by the owner's weight. It includes decisions that the snapshot
 // does not contain yet.
 func (p *Planner) share(q *queue) float64 {
-	held, more := q.held.Reserved, p.deciding[q.owner]
+	held, more := q.held.Reserved, p.deciding[q.owner].Reserved
 	part := max(share(held.MilliCPU+more.MilliCPU, p.c.total.MilliCPU), share(held.Memory+more.Memory, p.c.total.Memory),
 		share(held.Pids+more.Pids, p.c.total.Pids))
 	if q.ceilings != nil && q.ceilings.Weight > 1 {

@@ -74,14 +74,18 @@ func share(part, whole int64) float64 {
 }
 
 // fits reports whether the host has capacity for r now.
-func (s *host) fits(r task.Resources) bool { return s.free.Fits(r) && r.Pids <= s.free.Pids }
+func (s *host) fits(r task.Resources) bool {
+	need := s.node.Reserves(r)
+	return s.free.Fits(need) && need.Pids <= s.free.Pids && s.node.LargeEnough(r)
+}
 
 // query is a search for a node with capacity.
 type query struct {
 	need
-	pack  bool          // prefer the fullest node to the emptiest
-	shape uint64        // hash of the task's shape; 0: there are no warm containers
-	avoid []task.NodeID // nodes of earlier attempts; a short list
+	resources *task.Resources
+	pack      bool          // prefer the fullest node to the emptiest
+	shape     uint64        // hash of the task's shape; 0: there are no warm containers
+	avoid     []task.NodeID // nodes of earlier attempts; a short list
 	// meet are the constraints. They are checked host by host and have no trees of their own,
 	// because callers could ask for more combinations than fit into memory.
 	meet []task.Constraint
@@ -224,7 +228,7 @@ func (b *hostTree) search(i int, q *query, best *host) *host {
 		return best
 	}
 	if i >= b.first {
-		if s := b.hosts[i-b.first]; !slices.Contains(q.avoid, s.node.ID) && s.node.Unmet(q.meet) == nil {
+		if s := b.hosts[i-b.first]; !slices.Contains(q.avoid, s.node.ID) && s.node.Unmet(q.meet) == nil && s.fits(*q.resources) {
 			return s
 		}
 		return best
@@ -237,9 +241,9 @@ func (b *hostTree) search(i int, q *query, best *host) *host {
 }
 
 // canImprove reports whether there may be a better host than best below. For a leaf the
-// answer is exact, apart from constraints.
+// answer is exact, apart from constraints and from limits above the reservations.
 func (b *bound) canImprove(q *query, best *host) bool {
-	if b.cpu < q.cpu || b.memory < q.memory || b.pids < q.pids || q.features&^b.features != 0 || q.pool < b.firstPool || q.pool > b.lastPool {
+	if b.cpu < q.reserved.MilliCPU || b.memory < q.reserved.Memory || b.pids < q.reserved.Pids || q.features&^b.features != 0 || q.pool < b.firstPool || q.pool > b.lastPool {
 		return false
 	}
 	return best == nil || b.score(q).less(best.score(q))

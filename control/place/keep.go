@@ -41,7 +41,8 @@ func (p *Planner) nodeToKeep(t *task.Task) *host {
 	r := t.Spec.Resources
 	for _, z := range p.c.zones {
 		for _, s := range z.nodes.hosts {
-			lack := max(share(r.MilliCPU-s.free.MilliCPU, s.node.Capacity.MilliCPU), share(r.Memory-s.free.Memory, s.node.Capacity.Memory))
+			need := s.node.Reserves(r)
+			lack := max(share(need.MilliCPU-s.free.MilliCPU, s.node.Capacity.MilliCPU), share(need.Memory-s.free.Memory, s.node.Capacity.Memory))
 			better := best == nil || lack < least || lack == least && s.node.ID < best.node.ID
 			if better && s.keptFor == "" && permanentObstacle(s.node, t) == "" && p.fitsSoon(s, r) {
 				best, least = s, lack
@@ -54,12 +55,8 @@ func (p *Planner) nodeToKeep(t *task.Task) *host {
 // fitsSoon reports whether r fits on a node once only its tasks are left that may run for
 // longer than maxKept.
 func (p *Planner) fitsSoon(s *host, r task.Resources) bool {
-	later := task.Node{Capacity: s.node.Capacity}
-	stays := func(long task.Resources) {
-		later.Reserved.MilliCPU += long.MilliCPU
-		later.Reserved.Memory += long.Memory
-		later.Reserved.Pids += long.Pids
-	}
+	later := task.Node{Capacity: s.node.Capacity, Attributes: s.node.Attributes}
+	stays := func(long task.Resources) { later.Reserved = later.Reserved.Plus(1, later.Reserves(long)) }
 	for t := range p.sn.On(s.node.ID) {
 		if t.Spec.Timeouts.Run > maxKept {
 			stays(t.Spec.Resources)

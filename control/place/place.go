@@ -101,14 +101,14 @@ const maxFull = 1 << 14
 
 // need is what a task needs of a node.
 type need struct {
-	cpu, memory, pids int64
-	features          features
-	pool              int32 // see host.pool
-	constraints       string
+	reserved, whole task.Capacity // see task.Resources
+	features        features
+	pool            int32 // see host.pool
+	constraints     string
 }
 
 func needOf(s *task.Spec) need {
-	return need{cpu: s.Resources.MilliCPU, memory: s.Resources.Memory, pids: s.Resources.Pids,
+	return need{reserved: s.Resources.Reserved(), whole: s.Resources.Whole(),
 		features: featuresOf(s.Network == task.NetworkEgress, s.Isolation == task.IsolationGVisor, s.Exec), constraints: s.Placement.ConstraintsKey()}
 }
 
@@ -168,7 +168,7 @@ func hasEgress(n *task.Node) bool { return n.Attributes[task.AttributeEgress] ==
 
 // choose returns the best node for a task of a shape, or nil.
 func (c *cluster) choose(t *task.Task, shape uint64) *host {
-	q := query{need: needOf(&t.Spec), pack: t.Spec.Placement.Spread == task.BinPack, shape: shape, meet: t.Spec.Placement.Constraints}
+	q := query{need: needOf(&t.Spec), resources: &t.Spec.Resources, pack: t.Spec.Placement.Spread == task.BinPack, shape: shape, meet: t.Spec.Placement.Constraints}
 	zones, nodes := previousPlaces(t)
 	if len(nodes) == 0 {
 		return c.search(t, q, nil)
@@ -289,17 +289,13 @@ func (z *zone) hostsWithImage(image string) *hostTree {
 
 // reserve reserves the resources for a decision.
 func (c *cluster) reserve(s *host, r task.Resources) {
-	s.decided.MilliCPU += r.MilliCPU
-	s.decided.Memory += r.Memory
-	s.decided.Pids += r.Pids
+	s.decided = s.decided.Plus(1, s.node.Reserves(r))
 	c.reservationsChanged(s, 1)
 }
 
 // release is the inverse of reserve.
 func (c *cluster) release(s *host, r task.Resources) {
-	s.decided.MilliCPU -= r.MilliCPU
-	s.decided.Memory -= r.Memory
-	s.decided.Pids -= r.Pids
+	s.decided = s.decided.Plus(-1, s.node.Reserves(r))
 	clear(s.zone.full)
 	c.reservationsChanged(s, -1)
 }

@@ -20,7 +20,7 @@ type Planner struct {
 	hints     Hints
 	c         *cluster
 	unsettled map[task.ID]unsettledDecision
-	deciding  map[string]decided // what the unsettled decisions reserve, by owner
+	deciding  map[string]state.Held // what the unsettled decisions reserve, by owner
 	passes    passes
 	kept      []keptNode
 	// served is the index of the snapshot in which the last call of Place placed every waiting
@@ -46,19 +46,13 @@ type unsettledDecision struct {
 	long      bool // see Planner.fitsSoon
 }
 
-// decided is what decisions for one owner reserve together.
-type decided struct {
-	task.Capacity
-	tasks int
-}
-
 // maxTrees limits the images and shapes per zone that have a tree of their own. Clients
 // choose those, so there may be many.
 const maxTrees = 256
 
 // NewPlanner returns a Planner without decisions.
 func NewPlanner(sn *state.Snapshot, h Hints) *Planner {
-	p := &Planner{sn: sn, hints: h, unsettled: make(map[task.ID]unsettledDecision), deciding: make(map[string]decided)}
+	p := &Planner{sn: sn, hints: h, unsettled: make(map[task.ID]unsettledDecision), deciding: make(map[string]state.Held)}
 	p.passes.of = make(map[task.ID]*passed)
 	p.c = newCluster(sn, h, &p.steps)
 	return p
@@ -173,12 +167,8 @@ func (p *Planner) HoldBack(waits func(*task.Task) bool) { p.hold = waits }
 
 // countDeciding adds (sign 1) or subtracts (sign -1) what a decision reserves for its owner.
 func (p *Planner) countDeciding(h unsettledDecision, sign int64) {
-	sum := p.deciding[h.owner]
-	sum.MilliCPU += sign * h.resources.MilliCPU
-	sum.Memory += sign * h.resources.Memory
-	sum.Pids += sign * h.resources.Pids
-	sum.tasks += int(sign)
-	if sum == (decided{}) {
+	sum := p.deciding[h.owner].Plus(sign, state.HeldBy(h.resources))
+	if sum.Running == 0 {
 		delete(p.deciding, h.owner)
 		return
 	}

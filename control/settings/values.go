@@ -58,6 +58,9 @@ func (v *Values) Define(fs *flag.FlagSet) {
 	fs.StringVar(&v.E2B.Isolation, "e2b-isolation", e2b.Isolation, "`ISOLATION` of the sandboxes of E2B's clients: default, or gvisor for code that nobody trusts")
 	fs.StringVar(&v.E2B.Memory, "e2b-memory", e2b.Memory, "`SIZE` of the memory of each sandbox of E2B's clients; less if the ceiling of its key is lower")
 	fs.StringVar(&v.E2B.CPUs, "e2b-cpus", e2b.CPUs, "`N` processors that each sandbox of E2B's clients may use at most")
+	fs.StringVar(&v.E2B.CPUReservation, "e2b-cpu-reservation", e2b.CPUReservation, "`N` processors that each sandbox of E2B's clients reserves, such as 0.25 or 1m")
+	fs.StringVar(&v.E2B.MemoryReservation, "e2b-memory-reservation", "", "`SIZE` of the memory that each sandbox of E2B's clients reserves, which needs --overbook-memory; empty: all of --e2b-memory")
+	fs.BoolVar(&v.OverbookMemory, "overbook-memory", false, "let tasks reserve less memory than their limit; when a node runs short, the task that is furthest above its reservation loses a process")
 	fs.Var(&v.HtpasswdRole, "htpasswd-role", "`ROLE` of the keys in the htpasswd file: run (their own tasks), operate (all tasks) or admin")
 	fs.IntVar(&v.MaxFinished, "max-finished", scheduler.DefaultMaxFinished, "`N` finished tasks that the cluster keeps at most, until their retention ends, and as many items of batches; docs/performance.md says what they need")
 	fs.StringVar(&v.ObjectStore, "object-store", "", "`URL` of the store that keeps output and files when their agent is gone: gs://BUCKET/PREFIX, s3://BUCKET/PREFIX?endpoint=URL&region=REGION or file:///DIRECTORY, where the prefix and the options may be left out; empty: they stay on the agents")
@@ -116,7 +119,10 @@ func (v *Values) Check() error {
 	}
 	err := v.E2B.Check()
 	if err != nil {
-		faults = append(faults, fmt.Errorf("--e2b-image, --e2b-isolation, --e2b-memory and --e2b-cpus do not describe a valid task: %w", err))
+		faults = append(faults, fmt.Errorf("--e2b-image, --e2b-isolation, --e2b-memory, --e2b-cpus, --e2b-memory-reservation and --e2b-cpu-reservation do not describe a valid task: %w", err))
+	}
+	if v.E2B.MemoryReservation != "" && !v.OverbookMemory {
+		faults = append(faults, errors.New("--e2b-memory-reservation needs --overbook-memory=true: set both or neither"))
 	}
 	if v.Proxies, err = limit.ParseProxies(v.proxies); err != nil {
 		faults = append(faults, fmt.Errorf("--trusted-proxies: want addresses, or prefixes such as 10.0.0.0/8: %w", err))

@@ -18,6 +18,7 @@ func (cmd Register) apply(c *change) Outcome {
 	if old := c.node(n.ID); old != nil {
 		n.Drain = old.Drain
 		n.Reserved, n.Attempts = old.Reserved, old.Attempts
+		c.countAgain(old, &n)
 	}
 	n.Status = readyOrDraining(n.Drain)
 	c.putNode(&n)
@@ -92,6 +93,7 @@ func (cmd SetNode) apply(c *change) Outcome {
 	}
 	if d := cmd.Description; d != nil && c.logVersion >= LogVersionLabels {
 		n.Attributes, n.Version, n.Engine = d.Attributes, d.Version, d.Engine
+		c.countAgain(old, &n)
 	}
 	if d := cmd.Description; d != nil && c.logVersion >= LogVersionCapacity {
 		n.Capacity = d.Capacity // attempts that no longer fit continue

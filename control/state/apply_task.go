@@ -115,7 +115,7 @@ func (c *change) assign(t *task.Task, n *task.Node) {
 }
 
 func (c *change) decisionValid(d Decision, t *task.Task, n *task.Node) bool {
-	fits := n.Free().Fits(t.Spec.Resources)
+	fits := n.Free().Fits(t.Spec.Resources.Whole())
 	if c.logVersion >= logVersionPids {
 		fits = n.HasCapacity(t.Spec.Resources)
 	}

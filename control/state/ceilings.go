@@ -75,17 +75,17 @@ func (sn *Snapshot) CeilingsOf(owner string) *access.Ceilings {
 }
 
 // Reached returns the name of the ceiling that one more task with the resources r would exceed,
-// or "". running is the number of the owner's running tasks, and held is what they reserve.
-func Reached(c *access.Ceilings, running int, held task.Capacity, r task.Resources) string {
+// or "".
+func Reached(c *access.Ceilings, held Held, r task.Resources) string {
 	switch {
 	case c == nil:
 	case c.StoredReached:
 		return access.FieldStored
-	case c.Running > 0 && running >= c.Running:
+	case c.Running > 0 && held.Running >= c.Running:
 		return access.FieldRunning
-	case c.MilliCPU > 0 && held.MilliCPU+r.MilliCPU > c.MilliCPU:
+	case c.MilliCPU > 0 && held.Reserved.MilliCPU+r.MilliCPU > c.MilliCPU:
 		return access.FieldCPU
-	case c.Memory > 0 && held.Memory+r.Memory > c.Memory:
+	case c.Memory > 0 && held.MemoryLimits+r.Memory > c.Memory:
 		return access.FieldMemory
 	}
 	return ""
@@ -100,7 +100,7 @@ func (c *change) ceilingReached(t *task.Task) string {
 		return ""
 	}
 	w := c.waitingOf(t.Owner)
-	return Reached(withStoredReached(ceilings, c.stored.Current(), t.Owner), w.Running, w.Reserved, t.Spec.Resources)
+	return Reached(withStoredReached(ceilings, c.stored.Current(), t.Owner), w.Held, t.Spec.Resources)
 }
 
 func fromUpdateKey(c UpdateKey) *ecsv1.UpdateKey {

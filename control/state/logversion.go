@@ -61,6 +61,9 @@ const LogVersionCopies = 8
 // LogVersionCapacity is the first log version in which SetNode.Description changes a node's capacity.
 const LogVersionCapacity = 8
 
+// LogVersionReservations is the first log version in which a task can reserve less memory and fewer process ids than its limits.
+const LogVersionReservations = 8
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {

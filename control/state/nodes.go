@@ -38,11 +38,21 @@ func (c *change) node(id task.NodeID) *task.Node {
 // the changed node at the end of the log entry.
 func (c *change) reserve(id task.NodeID, r task.Resources, sign int64) {
 	n := *c.node(id)
-	n.Reserved.MilliCPU += sign * r.MilliCPU
-	n.Reserved.Memory += sign * r.Memory
-	n.Reserved.Pids += sign * r.Pids
+	n.Reserved = n.Reserved.Plus(sign, n.Reserves(r))
 	n.Attempts += int(sign)
 	c.reserved[id] = &n
+}
+
+// countAgain corrects the reservations of n, the new record of the node old, if it has begun or ceased to
+// overbook. That happens when its agent is upgraded or downgraded under running tasks.
+func (c *change) countAgain(old, n *task.Node) {
+	if old.Overbooks() == n.Overbooks() {
+		return
+	}
+	n.Reserved = task.Capacity{}
+	for _, t := range c.liveOn(n.ID) {
+		n.Reserved = n.Reserved.Plus(1, n.Reserves(t.Spec.Resources))
+	}
 }
 
 func (c *change) storeReserved() {

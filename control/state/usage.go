@@ -105,7 +105,7 @@ func (c *change) countAttempt(t *task.Task, used task.Usage) {
 	mebibytes := func(n int64) int64 { return (max(n, 0)-1)>>20 + 1 }
 	end := max(0, c.now.UnixMilli())
 	from := min(end, max(t.Live().PlacedAt.UnixMilli(), end-longestAttempt.Milliseconds(), 0)) // two leaders' clocks may differ
-	cpu, reserved := max(0, used.CPU.Microseconds()), t.Spec.Resources
+	cpu, reserved := max(0, used.CPU.Microseconds()), t.Spec.Resources.Reserved()
 	for day := Day(from / dayMillis); day <= DayOf(c.now); day++ {
 		span, part := min(end, int64(day+1)*dayMillis)-from, cpu
 		if span < end-from {

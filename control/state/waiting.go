@@ -18,8 +18,26 @@ type Waiting struct {
 	Failed      int
 	FailedBytes int64
 
+	Held
+}
+
+// Held is what the running tasks of one owner have together.
+type Held struct {
 	Running  int
-	Reserved task.Capacity // by the running ones
+	Reserved task.Capacity
+	// MemoryLimits is what the ceiling on memory counts, because small reservations would otherwise be a way round it.
+	MemoryLimits int64
+}
+
+// HeldBy returns what one task with the resources r has.
+func HeldBy(r task.Resources) Held {
+	return Held{Running: 1, Reserved: r.Reserved(), MemoryLimits: r.Memory}
+}
+
+// Plus returns h with more added a number of times, which may be negative.
+func (h Held) Plus(times int64, more Held) Held {
+	return Held{Running: h.Running + int(times)*more.Running, Reserved: h.Reserved.Plus(times, more.Reserved),
+		MemoryLimits: h.MemoryLimits + times*more.MemoryLimits}
 }
 
 // OwnerRecord has the counts of an owner's unfinished tasks, and the front of the owner's queue.
@@ -104,8 +122,5 @@ func (c *change) storeWaiting() {
 // longer does (sign -1).
 func (c *change) countRunning(t *task.Task, sign int64) {
 	w := c.changeWaiting(t.Owner)
-	w.Running += int(sign)
-	w.Reserved.MilliCPU += sign * t.Spec.Resources.MilliCPU
-	w.Reserved.Memory += sign * t.Spec.Resources.Memory
-	w.Reserved.Pids += sign * t.Spec.Resources.Pids
+	w.Held = w.Plus(sign, HeldBy(t.Spec.Resources))
 }

@@ -7,9 +7,14 @@ import (
 
 // CheckOptions refuses the options of a task that the log version in use does not have. A control
 // node of an earlier release would drop them, and its state would then differ from that of the others.
-// TTYSize and AwaitReader are cleared instead, because the task works without them.
+// TTYSize, AwaitReader and PidsReservation are cleared instead, because the task works without them.
 func CheckOptions(s *task.Spec, logVersion uint32) error {
+	if logVersion < state.LogVersionReservations {
+		s.Resources.PidsReservation = 0
+	}
 	switch {
+	case logVersion < state.LogVersionReservations && s.Resources.MemoryReservation != 0:
+		return state.ErrLogVersionPending("resources.memory_reservation")
 	case logVersion < state.LogVersionObjectStore && s.MaxOutputs != 0:
 		return state.ErrLogVersionPending("max_outputs")
 	case logVersion < state.LogVersionExec && s.Idle:

@@ -8,16 +8,16 @@ import (
 // Need holds the properties of a task that decide which nodes can run it. Two tasks of one owner with
 // equal needs fit on the same nodes.
 type Need struct {
-	MilliCPU, Memory, Pids int64
-	Egress, Exec           bool
-	Zones                  string // the allowed zones, sorted and separated by commas; empty: all
-	Isolation              Isolation
-	Constraints            string // see Placement.ConstraintsKey
+	Reserved, Whole Capacity
+	Egress, Exec    bool
+	Zones           string // the allowed zones, sorted and separated by commas; empty: all
+	Isolation       Isolation
+	Constraints     string // see Placement.ConstraintsKey
 }
 
 // Need returns the task's need.
 func (s *Spec) Need() Need {
-	n := Need{MilliCPU: s.Resources.MilliCPU, Memory: s.Resources.Memory, Pids: s.Resources.Pids, Egress: s.Network == NetworkEgress,
+	n := Need{Reserved: s.Resources.Reserved(), Whole: s.Resources.Whole(), Egress: s.Network == NetworkEgress,
 		Exec: s.Exec, Isolation: s.Isolation, Constraints: s.Placement.ConstraintsKey()}
 	if zones := s.Placement.Zones; len(zones) > 0 {
 		n.Zones = strings.Join(slices.Sorted(slices.Values(zones)), ",")

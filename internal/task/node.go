@@ -63,13 +63,32 @@ func (n *Node) Free() Capacity {
 	}
 }
 
+// Reserves returns what the node sets aside for a task with the resources r.
+func (n *Node) Reserves(r Resources) Capacity {
+	if less := r.Reserved(); less == r.Whole() || n.Overbooks() {
+		return less
+	}
+	return r.Whole()
+}
+
+// LargeEnough reports whether a task could reach its limits of memory and process ids if it had the node to itself.
+func (n *Node) LargeEnough(r Resources) bool {
+	return n.Capacity.Fits(r.Whole()) && (n.Capacity.Pids == 0 || r.Pids <= n.Capacity.Pids)
+}
+
 // HasCapacity reports whether r can be reserved on the node now.
 func (n *Node) HasCapacity(r Resources) bool {
-	return n.Free().Fits(r) && (n.Capacity.Pids == 0 || n.Reserved.Pids+r.Pids <= n.Capacity.Pids)
+	need := n.Reserves(r)
+	return n.LargeEnough(r) && n.Free().Fits(need) && (n.Capacity.Pids == 0 || n.Reserved.Pids+need.Pids <= n.Capacity.Pids)
 }
 
 // Fits reports whether r can be reserved out of c. Process ids are not compared.
-func (c Capacity) Fits(r Resources) bool { return r.MilliCPU <= c.MilliCPU && r.Memory <= c.Memory }
+func (c Capacity) Fits(r Capacity) bool { return r.MilliCPU <= c.MilliCPU && r.Memory <= c.Memory }
+
+// Plus returns c with more added a number of times, which may be negative.
+func (c Capacity) Plus(times int64, more Capacity) Capacity {
+	return Capacity{MilliCPU: c.MilliCPU + times*more.MilliCPU, Memory: c.Memory + times*more.Memory, Pids: c.Pids + times*more.Pids}
+}
 
 // AttributeWarmSlots is the registration attribute with the maximum number of warm
 // containers of a node. "0": it starts none.
@@ -106,6 +125,13 @@ const AttributeDirectEgressWhy = "direct_egress_why"
 
 // AttributeExec is the registration attribute that is "true" for a node that can run tasks with Spec.Exec.
 const AttributeExec = "exec"
+
+// AttributeOverbook is the registration attribute that is "true" for a node whose agent ends processes when
+// memory or process ids run short. Agents of earlier releases do not, so tasks reserve their limits there.
+const AttributeOverbook = "overbook"
+
+// Overbooks reports whether tasks may reserve less than their limits on the node.
+func (n *Node) Overbooks() bool { return n.Attributes[AttributeOverbook] == "true" }
 
 // Team returns the team for which the node is reserved, or "".
 func (n *Node) Team() string { return n.Attributes[AttributeTeam] }

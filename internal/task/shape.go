@@ -29,6 +29,7 @@ func (s *Spec) Shape() Shape {
 		caps = slices.Sorted(slices.Values(caps))
 	}
 	shape := Shape{Image: s.Image, Network: s.Network, Isolation: s.Isolation, Resources: s.Resources, CapAdd: strings.Join(caps, ","), DefaultCaps: s.DefaultCaps}
+	shape.Resources.MemoryReservation, shape.Resources.PidsReservation = 0, 0 // the engine does not get them
 	if shape.Resources.Shm == shape.Resources.Memory {
 		shape.Resources.Shm = 0 // means the same
 	}

@@ -150,6 +150,11 @@ func (r Resources) Reserved() Capacity {
 	return Capacity{MilliCPU: r.MilliCPU, Memory: cmp.Or(r.MemoryReservation, r.Memory), Pids: cmp.Or(r.PidsReservation, r.Pids)}
 }
 
+// Whole returns what a node sets aside for the task if it does not overbook. A node must be this large in any case.
+func (r Resources) Whole() Capacity {
+	return Capacity{MilliCPU: r.MilliCPU, Memory: r.Memory, Pids: r.Pids}
+}
+
 // Timeouts are the time limits. Zero means no limit and is allowed only for Total.
 type Timeouts struct {
 	Queue, Pull, Run, Total time.Duration
@@ -258,6 +263,11 @@ const (
 	DefaultBackoff       = time.Second
 	DefaultRetention     = 24 * time.Hour
 
+	// An idle task waits most of the time, so it reserves about what it uses then. gVisor has many threads of its own.
+	DefaultIdleMilliCPU = 10
+	idlePids            = 20
+	idleGVisorPids      = 100
+
 	DefaultQueue        = 24 * time.Hour
 	DefaultQueueWaiting = 60 * time.Second // v1, and v2 with ?wait
 	DefaultPull         = 5 * time.Minute
@@ -309,11 +319,20 @@ const (
 	MaxSentEntries = 1 << 20
 )
 
+// DefaultCPU returns the thousandths of a core that the task reserves unless it asks for an amount.
+func (s *Spec) DefaultCPU() int64 {
+	usual := int64(DefaultMilliCPU)
+	if s.Idle {
+		usual = DefaultIdleMilliCPU
+	}
+	return min(usual, cmp.Or(s.Resources.MilliCPULimit, usual))
+}
+
 // WithDefaults sets every field that the caller left out. waiting: the caller waits for
 // the result, which shortens the queue timeout.
 func (s Spec) WithDefaults(api API, waiting bool) Spec {
 	r := &s.Resources
-	setDefault(&r.MilliCPU, DefaultMilliCPU)
+	setDefault(&r.MilliCPU, s.DefaultCPU())
 	setDefault(&r.MilliCPULimit, max(DefaultMilliCPULimit, r.MilliCPU))
 	setDefault(&r.Pids, DefaultPids)
 	if s.OpenStdin || s.TTY {
@@ -329,6 +348,10 @@ func (s Spec) WithDefaults(api API, waiting bool) Spec {
 		setDefault(&s.Timeouts.Run, MaxTimeout)
 		setDefault(&s.Timeouts.Total, min(DefaultIdleTotal, s.Timeouts.Run))
 		setDefault(&s.Timeouts.Grace, NoGrace) // it has no program that needs time to end
+		if s.Isolation == IsolationGVisor {
+			setDefault(&r.PidsReservation, idleGVisorPids)
+		}
+		setDefault(&r.PidsReservation, idlePids)
 	}
 	setDefault(&s.MaxOutput, DefaultMaxOutput)
 	setDefault(&s.Timeouts.Pull, DefaultPull)
@@ -341,7 +364,13 @@ func (s Spec) WithDefaults(api API, waiting bool) Spec {
 		setDefault(&s.Network, NetworkEgress)
 		setDefault(&s.Timeouts.Queue, DefaultQueueWaiting)
 	}
-	setDefault(&r.Memory, DefaultMemory)
+	setDefault(&r.Memory, max(DefaultMemory, r.MemoryReservation))
+	if r.MemoryReservation >= r.Memory {
+		r.MemoryReservation = 0
+	}
+	if r.PidsReservation >= r.Pids {
+		r.PidsReservation = 0
+	}
 	setDefault(&s.Network, NetworkNone)
 	if waiting {
 		setDefault(&s.Timeouts.Queue, DefaultQueueWaiting)

@@ -111,12 +111,15 @@ type SpecFile struct {
 type Resources struct {
 	CPU      CPU   `json:"cpu,omitzero"`       // reserved
 	CPULimit CPU   `json:"cpu_limit,omitzero"` // limit
-	Memory   Size  `json:"memory,omitzero"`    // reservation and limit
+	Memory   Size  `json:"memory,omitzero"`    // limit
 	Pids     int64 `json:"pids,omitzero"`
 	Shm      Size  `json:"shm,omitzero"` // of /dev/shm, which counts as memory; default: Memory
 	// Disk is how much the program may write into its container's files. Zero: as much as its
 	// node has room for.
 	Disk Size `json:"disk,omitzero"`
+	// MemoryReservation is what the task's node sets aside for it. Zero: all of Memory. Less needs the cluster's
+	// setting overbook_memory, and a task that uses more than this may lose processes when its node runs short.
+	MemoryReservation Size `json:"memory_reservation,omitzero"`
 }
 
 // Timeouts are the time limits of a task. Zero is the default. Total has one only for an idle task.

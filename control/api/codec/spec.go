@@ -22,6 +22,7 @@ const (
 	minLimitCPU     = 10      // the engine accepts no limit below 0.01 cores
 	maxMilliCPU     = 1 << 20 // about a thousand cores; whether a node has that many is checked later
 	maxMemory       = math.MaxInt64 / 4
+	minReservation  = 1 << 20 // of memory; a smaller number has probably lost its unit
 	minShm          = 4 << 10 // a page
 	minDisk         = 1 << 20 // a program that writes nothing needs some files of the engine too
 	minGVisorMemory = 64 << 20
@@ -178,14 +179,14 @@ func parseResources(o *strictjson.Fields, s *task.Spec) {
 	r := &s.Resources
 	r.MilliCPU = n.CPU("cpu", minMilliCPU, maxMilliCPU)
 	r.MilliCPULimit = n.CPU("cpu_limit", minLimitCPU, maxMilliCPU)
-	switch {
-	case r.MilliCPULimit == 0:
-	case r.MilliCPU == 0:
-		r.MilliCPU = min(task.DefaultMilliCPU, r.MilliCPULimit)
-	case r.MilliCPULimit < r.MilliCPU:
+	if r.MilliCPULimit != 0 && r.MilliCPULimit < r.MilliCPU {
 		n.Faults.Add(n.At("cpu_limit"), "", "must not be less than cpu")
 	}
 	r.Memory = n.Size("memory", task.MinMemory, maxMemory)
+	r.MemoryReservation = n.Size("memory_reservation", minReservation, maxMemory)
+	if r.Memory != 0 && r.MemoryReservation > r.Memory {
+		n.Faults.Add(n.At("memory_reservation"), "", "must not be more than memory, which is the limit")
+	}
 	r.Pids, _ = n.Count("pids", 1, task.MaxPids)
 	r.Shm = n.Size("shm", minShm, maxMemory)
 	r.Disk = n.Size("disk", minDisk, maxMemory)
@@ -194,7 +195,7 @@ func parseResources(o *strictjson.Fields, s *task.Spec) {
 
 func renderResources(r task.Resources) api.Resources {
 	return api.Resources{CPU: api.CPU(r.MilliCPU), CPULimit: api.CPU(r.MilliCPULimit),
-		Memory: api.Size(r.Memory), Pids: r.Pids, Shm: api.Size(r.Shm), Disk: api.Size(r.Disk)}
+		Memory: api.Size(r.Memory), MemoryReservation: api.Size(r.MemoryReservation), Pids: r.Pids, Shm: api.Size(r.Shm), Disk: api.Size(r.Disk)}
 }
 
 func parseTimeouts(n *strictjson.Fields) task.Timeouts {

@@ -24,6 +24,8 @@ func FromSpec(s task.Spec) *ecsv1.Spec {
 		Pids:                  s.Resources.Pids,
 		Shm:                   s.Resources.Shm,
 		Disk:                  s.Resources.Disk,
+		MemoryReservation:     s.Resources.MemoryReservation,
+		PidsReservation:       s.Resources.PidsReservation,
 		Priority:              int32(s.Priority),
 		Ulimits:               each(s.Ulimits, fromUlimit),
 		CapAdd:                s.CapAdd,
@@ -85,6 +87,9 @@ func ToSpec(m *ecsv1.Spec) task.Spec {
 			Pids:          m.GetPids(),
 			Shm:           m.GetShm(),
 			Disk:          m.GetDisk(),
+
+			MemoryReservation: m.GetMemoryReservation(),
+			PidsReservation:   m.GetPidsReservation(),
 		},
 		Ulimits: each(m.GetUlimits(), toUlimit),
 		CapAdd:  m.GetCapAdd(),

@@ -308,18 +308,20 @@ type Spec struct {
 	Shm                   int64                  `protobuf:"varint,45,opt,name=shm,proto3" json:"shm,omitempty"`
 	Ulimits               []*Ulimit              `protobuf:"bytes,46,rep,name=ulimits,proto3" json:"ulimits,omitempty"`
 	Priority              int32                  `protobuf:"varint,60,opt,name=priority,proto3" json:"priority,omitempty"`
-	TtySize               *WindowSize            `protobuf:"bytes,61,opt,name=tty_size,json=ttySize,proto3" json:"tty_size,omitempty"`                    // absent: 24 rows and 80 columns
-	AwaitFiles            bool                   `protobuf:"varint,55,opt,name=await_files,json=awaitFiles,proto3" json:"await_files,omitempty"`          // since rules 5
-	Disk                  int64                  `protobuf:"varint,100,opt,name=disk,proto3" json:"disk,omitempty"`                                       // since rules 5; 0: no limit of its own
-	AwaitReader           bool                   `protobuf:"varint,75,opt,name=await_reader,json=awaitReader,proto3" json:"await_reader,omitempty"`       // since rules 5
-	Constraints           []*Constraint          `protobuf:"bytes,101,rep,name=constraints,proto3" json:"constraints,omitempty"`                          // since rules 6
-	Isolation             string                 `protobuf:"bytes,102,opt,name=isolation,proto3" json:"isolation,omitempty"`                              // since rules 6; empty: an ordinary container
-	Pull                  string                 `protobuf:"bytes,103,opt,name=pull,proto3" json:"pull,omitempty"`                                        // since rules 7; empty: only if the image is missing
-	FilesTar              []byte                 `protobuf:"bytes,104,opt,name=files_tar,json=filesTar,proto3" json:"files_tar,omitempty"`                // since rules 7; only on the way to the agent, see Secrets
-	FilesTarSize          int64                  `protobuf:"varint,105,opt,name=files_tar_size,json=filesTarSize,proto3" json:"files_tar_size,omitempty"` // since rules 7
-	Exec                  bool                   `protobuf:"varint,106,opt,name=exec,proto3" json:"exec,omitempty"`                                       // since log version 7
-	Idle                  bool                   `protobuf:"varint,107,opt,name=idle,proto3" json:"idle,omitempty"`                                       // since log version 7
-	MaxOutputs            int64                  `protobuf:"varint,108,opt,name=max_outputs,json=maxOutputs,proto3" json:"max_outputs,omitempty"`         // since log version 7; 0: 64 MiB
+	TtySize               *WindowSize            `protobuf:"bytes,61,opt,name=tty_size,json=ttySize,proto3" json:"tty_size,omitempty"`                                 // absent: 24 rows and 80 columns
+	AwaitFiles            bool                   `protobuf:"varint,55,opt,name=await_files,json=awaitFiles,proto3" json:"await_files,omitempty"`                       // since rules 5
+	Disk                  int64                  `protobuf:"varint,100,opt,name=disk,proto3" json:"disk,omitempty"`                                                    // since rules 5; 0: no limit of its own
+	AwaitReader           bool                   `protobuf:"varint,75,opt,name=await_reader,json=awaitReader,proto3" json:"await_reader,omitempty"`                    // since rules 5
+	Constraints           []*Constraint          `protobuf:"bytes,101,rep,name=constraints,proto3" json:"constraints,omitempty"`                                       // since rules 6
+	Isolation             string                 `protobuf:"bytes,102,opt,name=isolation,proto3" json:"isolation,omitempty"`                                           // since rules 6; empty: an ordinary container
+	Pull                  string                 `protobuf:"bytes,103,opt,name=pull,proto3" json:"pull,omitempty"`                                                     // since rules 7; empty: only if the image is missing
+	FilesTar              []byte                 `protobuf:"bytes,104,opt,name=files_tar,json=filesTar,proto3" json:"files_tar,omitempty"`                             // since rules 7; only on the way to the agent, see Secrets
+	FilesTarSize          int64                  `protobuf:"varint,105,opt,name=files_tar_size,json=filesTarSize,proto3" json:"files_tar_size,omitempty"`              // since rules 7
+	Exec                  bool                   `protobuf:"varint,106,opt,name=exec,proto3" json:"exec,omitempty"`                                                    // since log version 7
+	Idle                  bool                   `protobuf:"varint,107,opt,name=idle,proto3" json:"idle,omitempty"`                                                    // since log version 7
+	MaxOutputs            int64                  `protobuf:"varint,108,opt,name=max_outputs,json=maxOutputs,proto3" json:"max_outputs,omitempty"`                      // since log version 7; 0: 64 MiB
+	MemoryReservation     int64                  `protobuf:"varint,109,opt,name=memory_reservation,json=memoryReservation,proto3" json:"memory_reservation,omitempty"` // since log version 8; 0: all of memory
+	PidsReservation       int64                  `protobuf:"varint,110,opt,name=pids_reservation,json=pidsReservation,proto3" json:"pids_reservation,omitempty"`       // since log version 8; 0: all of pids
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -735,6 +737,20 @@ func (x *Spec) GetIdle() bool {
 func (x *Spec) GetMaxOutputs() int64 {
 	if x != nil {
 		return x.MaxOutputs
+	}
+	return 0
+}
+
+func (x *Spec) GetMemoryReservation() int64 {
+	if x != nil {
+		return x.MemoryReservation
+	}
+	return 0
+}
+
+func (x *Spec) GetPidsReservation() int64 {
+	if x != nil {
+		return x.PidsReservation
 	}
 	return 0
 }
@@ -12204,7 +12220,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05batch\x18n \x01(\tR\x05batch\x12\x18\n" +
 	"\awebhook\x18x \x01(\fR\awebhook\x12&\n" +
 	"\x0emoved_deadline\x18\x8c\x01 \x01(\x03R\rmovedDeadline\x127\n" +
-	"\fstored_files\x18\x96\x01 \x01(\v2\x13.ecs.v1.StoredFilesR\vstoredFiles\"\xd8\r\n" +
+	"\fstored_files\x18\x96\x01 \x01(\v2\x13.ecs.v1.StoredFilesR\vstoredFiles\"\xb2\x0e\n" +
 	"\x04Spec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x1e\n" +
@@ -12270,7 +12286,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04exec\x18j \x01(\bR\x04exec\x12\x12\n" +
 	"\x04idle\x18k \x01(\bR\x04idle\x12\x1f\n" +
 	"\vmax_outputs\x18l \x01(\x03R\n" +
-	"maxOutputs\x1a9\n" +
+	"maxOutputs\x12-\n" +
+	"\x12memory_reservation\x18m \x01(\x03R\x11memoryReservation\x12)\n" +
+	"\x10pids_reservation\x18n \x01(\x03R\x0fpidsReservation\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"7\n" +
