@@ -15,6 +15,7 @@ import (
 	"ecs/control/api/codec"
 	"ecs/internal/sandbox"
 	"ecs/internal/telemetry"
+	"ecs/internal/text"
 	"ecs/proto/api"
 )
 
@@ -45,11 +46,15 @@ func (h *commandHandler) follow(w http.ResponseWriter, r *http.Request, box sand
 	}
 	defer out.Close()
 	lines := beginLines(w)
-	var keepalive sync.WaitGroup
-	keepalive.Go(func() { lines.keepOpen(ctx) })
-	last := lines.copy(out)
+	streams := [2]*followedStream{newFollowedStream(lines, api.Stdout, stdout), newFollowedStream(lines, api.Stderr, stderr)}
+	var timers sync.WaitGroup
+	timers.Go(func() { lines.keepOpen(ctx) })
+	for _, s := range streams {
+		timers.Go(func() { s.flushWhenDue(ctx) })
+	}
+	last := copyOutput(out, streams)
 	cancel()
-	keepalive.Wait()
+	timers.Wait()
 	var p *api.Problem
 	switch {
 	case last == io.EOF:
@@ -102,21 +107,86 @@ func (l *outputLines) keepOpen(ctx context.Context) {
 	}
 }
 
-// copy sends all output. It returns io.EOF at its end, and context.Canceled if the client is gone.
-func (l *outputLines) copy(out *sandbox.Output) error {
+// copyOutput sends all output. It returns io.EOF at its end, and context.Canceled if the client is gone.
+func copyOutput(out *sandbox.Output, streams [2]*followedStream) error {
 	for {
 		piece, err := out.Next()
 		if err != nil {
 			return err
 		}
-		e := api.ExecEvent{Stream: [...]string{api.Stdout, api.Stderr}[piece.Stream], Offset: &piece.Offset}
-		if bytes.IndexByte(piece.Data, 0) >= 0 { // binary data, of which JSON would write each zero as six bytes
-			e.Encoding, e.Data = api.EncodingBase64, base64.StdEncoding.EncodeToString(piece.Data)
-		} else {
-			e.Encoding, e.Data = codec.EncodeData(piece.Data)
-		}
-		if l.send(e) != nil {
+		if streams[piece.Stream].add(piece.Offset, piece.Data) != nil {
 			return context.Canceled
 		}
 	}
+}
+
+// restWithin is how long half a character waits for its rest. It must not wait forever, because it may
+// be the end of a binary message to which the command awaits an answer.
+const restWithin = 2 * time.Second
+
+// followedStream sends one stream of a command in pieces that do not divide the characters of a text.
+type followedStream struct {
+	lines *outputLines
+	name  string
+	due   *time.Timer // runs while something is held
+
+	mu     sync.Mutex
+	offset int64  // of the first byte that has not been sent
+	held   []byte // the beginning of a character
+	gaveUp bool   // the last piece was sent without its rest
+	binary bool   // a wait was in vain, so the stream is not delayed again
+}
+
+func newFollowedStream(lines *outputLines, name string, offset int64) *followedStream {
+	s := &followedStream{lines: lines, name: name, offset: offset, due: time.NewTimer(restWithin)}
+	s.due.Stop()
+	return s
+}
+
+func (s *followedStream) add(offset int64, data []byte) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.due.Stop()
+	s.binary, s.gaveUp = s.binary || s.gaveUp && text.PartialStart(data) == 0, false
+	if offset != s.offset+int64(len(s.held)) { // a gap, which includes the characters that it has damaged
+		from, _ := text.Whole(data)
+		s.offset, data = offset+int64(from), data[from:]
+	} else if len(s.held) > 0 {
+		data = append(s.held, data...)
+	}
+	s.held = nil
+	if _, to := text.Whole(data); to < len(data) && !s.binary {
+		data, s.held = data[:to], bytes.Clone(data[to:])
+		defer s.due.Reset(restWithin) // a slow client must not use up the time
+	}
+	return s.send(data)
+}
+
+// flushWhenDue sends what is held whenever its rest is overdue, and for the last time when ctx ends.
+func (s *followedStream) flushWhenDue(ctx context.Context) {
+	for ended := false; !ended; {
+		select {
+		case <-s.due.C:
+		case <-ctx.Done():
+			ended = true
+		}
+		s.mu.Lock()
+		_ = s.send(s.held) // a client that has disconnected ends ctx
+		s.held, s.gaveUp = nil, len(s.held) > 0
+		s.mu.Unlock()
+	}
+}
+
+func (s *followedStream) send(data []byte) error {
+	if len(data) == 0 {
+		return nil
+	}
+	e := api.ExecEvent{Stream: s.name, Offset: new(s.offset)}
+	if bytes.IndexByte(data, 0) >= 0 { // binary data, of which JSON would write each zero as six bytes
+		e.Encoding, e.Data = api.EncodingBase64, base64.StdEncoding.EncodeToString(data)
+	} else {
+		e.Encoding, e.Data = codec.EncodeData(data)
+	}
+	s.offset += int64(len(data))
+	return s.lines.send(e)
 }

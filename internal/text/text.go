@@ -1,4 +1,4 @@
-// Package text reads text as editors save it, and finds the name that somebody probably meant.
+// Package text reads text as editors save it, cuts it between characters, and finds the name that somebody probably meant.
 package text
 
 import (

@@ -2661,7 +2661,7 @@ components:
       required: [encoding, data, bytes, offset, truncated]
       properties:
         encoding: {enum: [utf-8, base64], description: Bytes that are not valid UTF-8 are sent in base64}
-        data: {type: string, description: At most the last MiB}
+        data: {type: string, description: 'At most the last MiB. Text begins with a whole character, and while the command runs it also ends with one.'}
         bytes: {type: integer, description: How many bytes the command has written}
         offset: {type: integer, description: The position of the first byte of `data` in the stream}
         truncated: {type: boolean, description: '`data` is not all of the stream'}
@@ -2677,7 +2677,7 @@ components:
         stream: {enum: [stdout, stderr], description: The stream of a piece}
         offset: {type: integer, description: The position of the piece in its stream}
         encoding: {enum: [utf-8, base64], description: The encoding of `data`}
-        data: {type: string, description: At most 32 KiB of output}
+        data: {type: string, description: 'Up to about 32 KiB of output. Text is divided between characters, unless the rest of one takes more than 2 s to come.'}
         exit: {$ref: '#/components/schemas/Exec', description: 'The command, which has ended'}
         error: {$ref: '#/components/schemas/Problem', description: Why the output cannot be followed further}
     ExecInput:

@@ -153,6 +153,11 @@ func (s *Sandbox) await(ctx context.Context, q call) (e *Exec, err error) {
 	}
 }
 
+// Command returns a command with the end of its output so far. It does not wait for the command's end.
+func (s *Sandbox) Command(ctx context.Context, name string) (*Exec, error) {
+	return s.command(ctx, call{method: http.MethodGet, path: commandPath(name)})
+}
+
 // Commands returns the commands that run, oldest first and without their output.
 func (s *Sandbox) Commands(ctx context.Context) ([]Exec, error) {
 	list := new(ExecList)
@@ -178,7 +183,7 @@ func (s *Sandbox) Input(ctx context.Context, name string, offset int64, data []b
 
 // runs reports whether the service answers that a command runs.
 func (s *Sandbox) runs(ctx context.Context, name string) bool {
-	e, err := s.command(ctx, call{method: http.MethodGet, path: commandPath(name)})
+	e, err := s.Command(ctx, name)
 	return err == nil && !e.Finished()
 }
 

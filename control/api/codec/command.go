@@ -10,12 +10,12 @@ import (
 	"regexp"
 	"syscall"
 	"time"
-	"unicode/utf8"
 
 	"ecs/control/api/codec/strictjson"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"
 	"ecs/internal/task/signals"
+	"ecs/internal/text"
 	"ecs/proto/api"
 )
 
@@ -140,17 +140,17 @@ type Kept struct {
 	Data   []byte
 }
 
-// wholeRunes removes half a character from the beginning of text that was cut. It does not change other data.
-func (k Kept) wholeRunes() Kept {
-	for cut := 0; k.Offset > 0 && cut < min(utf8.UTFMax, len(k.Data)); cut++ {
-		if utf8.RuneStart(k.Data[cut]) {
-			if cut > 0 && utf8.Valid(k.Data[cut:]) {
-				return Kept{k.Offset + int64(cut), k.Data[cut:]}
-			}
-			break
-		}
+// wholeRunes removes half a character from the beginning of text that was cut, and from its end if the
+// rest may still come. It does not change other data.
+func (k Kept) wholeRunes(running bool) Kept {
+	from, to := text.Whole(k.Data)
+	if k.Offset == 0 {
+		from = 0
 	}
-	return k
+	if !running {
+		to = len(k.Data)
+	}
+	return Kept{k.Offset + int64(from), k.Data[from:to]}
 }
 
 // WriteCommand writes a command and its output. Like WriteTask, it encodes the output while writing.
@@ -165,12 +165,13 @@ func WriteCommand(to io.Writer, s sandbox.Status, output [2]Kept) error {
 		return err
 	}
 	for i, name := range []string{api.Stdout, api.Stderr} {
-		k := output[i].wholeRunes()
+		k := output[i]
 		written := max(s.Written[i], k.Offset+int64(len(k.Data)))
 		if len(k.Data) == 0 {
 			k.Offset = written
 		}
-		fmt.Fprintf(w, `,%q:{"bytes":%d,"offset":%d,"truncated":%t`, name, written, k.Offset, k.Offset > 0)
+		k = k.wholeRunes(s.Exit == nil)
+		fmt.Fprintf(w, `,%q:{"bytes":%d,"offset":%d,"truncated":%t`, name, written, k.Offset, int64(len(k.Data)) < written)
 		if err := writeData(w, k.Data); err != nil {
 			return err
 		}

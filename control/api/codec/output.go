@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"ecs/internal/task"
+	"ecs/internal/text"
 	"ecs/proto/api"
 )
 
@@ -49,12 +50,8 @@ func AddTails(v *api.Task, t *task.Task) {
 		if len(tail) == 0 || s.into == nil {
 			continue
 		}
-		for cut := range min(utf8.UTFMax, len(tail)) {
-			if utf8.Valid(tail[cut:]) {
-				tail = tail[cut:]
-				break
-			}
-		}
+		from, _ := text.Whole(tail)
+		tail = tail[from:]
 		s.into.TailOffset = s.from.Bytes - int64(len(tail))
 		s.into.TailEncoding, s.into.Tail = EncodeData(tail)
 	}
@@ -66,24 +63,10 @@ func WholeRunes(data []byte, cut bool) []byte {
 	if !cut || utf8.Valid(data) {
 		return data
 	}
-	if short := data[:len(data)-PartialRune(data)]; utf8.Valid(short) {
+	if short := data[:len(data)-text.PartialEnd(data)]; utf8.Valid(short) {
 		return short
 	}
 	return data
-}
-
-// PartialRune returns the length of the incomplete character at the end of data, or 0.
-func PartialRune(data []byte) int {
-	for n := 1; n < utf8.UTFMax && n <= len(data); n++ {
-		last := data[len(data)-n:]
-		if utf8.RuneStart(last[0]) {
-			if utf8.FullRune(last) {
-				return 0
-			}
-			return n
-		}
-	}
-	return 0
 }
 
 // WriteTask writes v and the content of its streams. It encodes the content while
@@ -141,7 +124,7 @@ func writeData(w *bufio.Writer, data []byte) error {
 	const step = 16 << 10
 	for len(data) > 0 {
 		n := min(len(data), step)
-		n -= PartialRune(data[:n])
+		n -= text.PartialEnd(data[:n])
 		if err := writeText(w, data[:n]); err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 
 	"ecs/control/api/codec"
 	"ecs/internal/task"
+	"ecs/internal/text"
 	"ecs/proto/api"
 )
 
@@ -149,7 +150,7 @@ func (s *eventStream) output(p piece) error {
 	p.at.offset -= int64(len(s.partial[p.stream]))
 	p.data = append(s.partial[p.stream], p.data...)
 	s.partial[p.stream] = nil
-	if rest := codec.PartialRune(p.data); rest > 0 && utf8.Valid(p.data[:len(p.data)-rest]) {
+	if rest := text.PartialEnd(p.data); rest > 0 && utf8.Valid(p.data[:len(p.data)-rest]) {
 		s.partial[p.stream] = bytes.Clone(p.data[len(p.data)-rest:])
 		p.data = p.data[:len(p.data)-rest]
 	}

@@ -15,7 +15,7 @@ from typing import Any, TypedDict
 from ._endpoint import BROKEN, Request
 from ._errors import CommandFailed, NotFound, OutputLost, OutputTruncated, Unreachable, from_answer
 from ._options import Duration, content, decode, duration, strings, variables
-from ._result import STREAMS, printable
+from ._result import STREAMS, last_lines, printable
 from ._task import Chunk
 from ._transport import Transport, backoff, deadline_in, pace, path
 
@@ -96,7 +96,7 @@ class CommandResult:
             return ""
         verdict = "was killed at its timeout" if self.timed_out else f"exited with {self.exit_code}"
         verdict += f": {self.shortage}" if self.shortage else ""
-        return printable([verdict, *self._kept["stderr"][-2000:].decode(errors="replace").splitlines()[-5:]])
+        return printable([verdict, *last_lines(self._kept["stderr"])])
 
     def check(self) -> CommandResult:
         """Return this result if it is `ok`, and raise CommandFailed otherwise."""

@@ -88,7 +88,7 @@ class Result:
         end = _tail(stderr)
         if not end and len(self._fetched["stderr"]) == stderr.get("bytes"):
             end = self._fetched["stderr"]
-        lines += end[-2000:].decode(errors="replace").splitlines()[-5:]
+        lines += last_lines(end)
         lines += [self.record["hint"]] if self.record.get("hint") else []
         return printable(lines)
 
@@ -254,6 +254,11 @@ class Result:
 
     def _name(self) -> str:
         return f"task {self.task}" if self.task else f"item {self.index} of batch {self.batch}"
+
+
+def last_lines(output: bytes) -> list[str]:
+    """Return the end of a program's output for a message. It begins with a whole character."""
+    return output[-2000:].lstrip(bytes(range(0x80, 0xC0))).decode(errors="replace").splitlines()[-5:]
 
 
 def printable(lines: list[str]) -> str:

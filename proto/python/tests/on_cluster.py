@@ -242,6 +242,27 @@ class Sandboxes(Case):
             result.stdout
         self.assertTrue(caught.exception.tail.endswith(b"\n500000\n"))
 
+    def test_whole_characters(self):
+        chunks = []
+        result = self.box.run("yes 語 | head -n 400000 | tr -d '\\n' >&2; exit 1", on_output=chunks.append)
+        self.assertEqual(sum(len(chunk.data.decode()) for chunk in chunks), 400000)
+        self.assertNotIn("\ufffd", result.failure)
+        with self.assertRaises(ecs.OutputTruncated) as caught:
+            result.stderr
+        self.assertEqual(set(caught.exception.tail.decode()), {"語"})
+
+    def test_processes_and_shortage(self):
+        first, second = self.box.start(["sleep", "300"], user="7"), self.box.start(["sleep", "301"])
+        process, _ = self.box.processes()
+        self.assertEqual((process.uid, process.command), (7, ["sleep", "300"]))
+        self.box.signal_process(process.pid)
+        self.assertEqual(first.wait().exit_code, 143)
+        self.assertRaises(ecs.NotFound, self.box.signal_process, process.pid)
+        self.box.signal_process("all", "KILL")
+        self.assertEqual(second.wait().exit_code, 137)
+        greedy = self.box.run("dd if=/dev/zero of=/dev/null bs=200M count=1")
+        self.assertRaisesRegex(ecs.CommandFailed, "exited with 137: .*memory", greedy.check)
+
     def test_background_commands(self):
         server = self.box.start("trap 'exit 5' TERM; echo ready; sleep 300 & wait")
         self.assertEqual(next(server.follow()).data, b"ready\n")
