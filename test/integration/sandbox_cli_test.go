@@ -74,3 +74,30 @@ wait $!; echo $?`)
 		t.Errorf("got %q, want the closed port and the end of the task", said)
 	}
 }
+
+func TestEcsctlTopEndsProcessesOfAnExhaustedTask(t *testing.T) {
+	t.Parallel()
+	sharedCluster(t).Script(t, `box=$(ecsctl run -d --idle --pids-limit 64 -l $GROUP $IMAGE)
+ecsctl exec -d -u 12 $box sleep 301
+ecsctl exec $box sh -c 'echo kept >/tmp/f; while :; do sleep 300 >/dev/null 2>&1 & done' 2>&1 | grep -c "ecsctl top $box --kill"
+read uid pid _ < <(ecsctl top $box | grep 'sleep 301$'); echo $uid
+ecsctl top $box --kill 99999,$pid -s TERM 2>err; echo $? $(grep -c 'lists them' err)
+while ecsctl top $box | grep -q 'sleep 301'; do sleep 0.01; done
+for args in "--kill 1" "--kill sleep" "--kill=" "-s TERM" "--kill all -s NONE" aux "--kill all"; do
+	ecsctl top $box $args 2>/dev/null; echo -n "$? "
+done
+while ecsctl top $box --json | grep -q pid; do sleep 0.01; done
+ecsctl exec $box cat /tmp/f; ecsctl kill $box >/dev/null`,
+	).Prints(t, "1\n12\n1 1\n1 2 2 2 2 2 0 kept\n")
+}
+
+func TestEcsctlExecSaysWhatACommandHasLacked(t *testing.T) {
+	t.Parallel()
+	sharedCluster(t).Script(t, `box=$(ecsctl run -d --idle -m 64m -l $GROUP $IMAGE)
+ecsctl exec $box chown 12 /tmp 2>&1 | grep -c 'start the task with --cap-add CHOWN'
+ecsctl exec -t $box chown 12 /tmp 2>&1 | grep -c 'start the task with --cap-add CHOWN'
+ecsctl exec -u 12 $box touch /etc/f 2>&1 | grep -c 'try .* -u root'
+ecsctl exec $box dd if=/dev/zero of=/dev/null bs=200M count=1 2>err; echo $? $(grep -c 'memory.*64 \?MiB' err)
+ecsctl kill $box >/dev/null`,
+	).Prints(t, "1\n1\n1\n137 1\n")
+}

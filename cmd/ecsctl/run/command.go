@@ -20,8 +20,10 @@ import (
 // this process.
 type command struct {
 	*cli.Console
+	client  *api.Client
 	box     *api.Sandbox
 	request api.ExecRequest
+	said    complaints
 
 	interrupted atomic.Bool // Ctrl-C was sent to the command
 	terminated  atomic.Bool // another signal was
@@ -68,7 +70,8 @@ func (c *command) follow(whole context.Context, interrupts *cli.Interrupts) erro
 		})
 	}
 
-	result, err := c.box.Follow(ctx, c.request.Name, c.Stdout, c.Stderr)
+	stdout, stderr := c.streams()
+	result, err := c.box.Follow(ctx, c.request.Name, stdout, stderr)
 	cause := context.Cause(ctx)
 	interrupts.Divert(nil)
 	stop(nil)
@@ -85,6 +88,7 @@ func (c *command) follow(whole context.Context, interrupts *cli.Interrupts) erro
 		if keyboard.failed != nil {
 			err = errors.Join(err, fmt.Errorf("the command did not get all of its input: %w", keyboard.failed))
 		}
+		c.explain(whole, result)
 		return c.exit(result, err)
 	case cause == errDetached:
 		c.Say("detached; the command continues in task %s", c.box.ID())

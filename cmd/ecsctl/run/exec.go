@@ -111,7 +111,7 @@ func (o *execOptions) run(ctx context.Context, e *cli.Env, args []string) error 
 	if err != nil {
 		return err
 	}
-	c := &command{Console: e.Console, box: client.Sandbox(id), request: o.request}
+	c := &command{Console: e.Console, client: client, box: client.Sandbox(id), request: o.request}
 	_, err = c.box.Start(ctx, o.request)
 	problem, refused := errors.AsType[*api.Problem](err)
 	switch {

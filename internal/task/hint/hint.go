@@ -3,8 +3,10 @@
 package hint
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"ecs/internal/task"
@@ -35,37 +37,71 @@ func For(t *api.Task, stderr []byte) []Hint {
 	if t.Outcome != api.OutcomeExited || t.ExitCode == nil {
 		return forImage(t)
 	}
-	used := api.Usage{}
-	if t.Usage != nil {
-		used = *t.Usage
-	}
-	if used.OOMKills > 0 { // programs often don't notice
+	if t.Usage != nil && t.Usage.OOMKills > 0 { // programs often don't notice
 		return []Hint{{fmt.Sprintf("one of its processes was killed at the memory limit of %s", t.Spec.Resources.Memory),
 			"a higher --memory", "a higher resources.memory"}}
 	}
-	if *t.ExitCode == 0 {
+	var hints []Hint
+	for _, l := range lacks(t, *t.ExitCode, stderr) {
+		hints = append(hints, l.Hint)
+	}
+	return hints
+}
+
+// Lack is a hint together with its subject, for callers whose remedies are not those of `ecsctl run`.
+type Lack struct {
+	Hint
+	Of Subject
+}
+
+// Subject is what a program has lacked.
+type Subject int
+
+// The subjects.
+const (
+	FirstProcess Subject = iota
+	Network
+	Processes
+	UsersRights
+	Capabilities
+)
+
+// ForCommand returns hints for a command that has ended in a running task.
+func ForCommand(t api.Task, r api.ExecRequest, exitCode int, stderr []byte) []Lack {
+	t.Spec.User, t.Spec.Env, t.Usage = cmp.Or(r.User, t.Spec.User), slices.Concat(t.Spec.Env, r.Env), nil
+	return lacks(&t, exitCode, stderr)
+}
+
+func lacks(t *api.Task, exitCode int, stderr []byte) (all []Lack) {
+	if exitCode == 0 {
 		return nil
+	}
+	add := func(of Subject, hints ...Hint) {
+		for _, h := range hints {
+			all = append(all, Lack{h, of})
+		}
 	}
 	text := strings.ToLower(string(stderr[max(0, len(stderr)-maxText):]))
 	if wantsPID1.MatchString(text) {
 		const instead = "to run the service itself, without an init"
-		return []Hint{{"the program must be the container's first process (PID 1), which always is an init of ECS", instead, instead}}
+		add(FirstProcess, Hint{"the program must be the container's first process (PID 1), which always is an init of ECS", instead, instead})
+		return all
 	}
-	var hints []Hint
 	if t.Spec.Network == "none" && noNetwork.MatchString(text) {
-		hints = append(hints, Hint{"the program may need a network, which tasks do not have by default", "--network egress", `"network":"egress"`})
+		add(Network, Hint{"the program may need a network, which tasks do not have by default", "--network egress", `"network":"egress"`})
 	}
-	if used.PidsRefused > 0 || noProcess.MatchString(text) {
-		hints = append(hints, Hint{fmt.Sprintf("the program may have reached its limit of %d processes and threads, which can be up to 4096", t.Spec.Resources.Pids),
+	if t.Usage != nil && t.Usage.PidsRefused > 0 || noProcess.MatchString(text) {
+		add(Processes, Hint{fmt.Sprintf("the program may have reached its limit of %d processes and threads, which can be up to 4096", t.Spec.Resources.Pids),
 			"a higher --pids-limit", "a higher resources.pids"})
 	}
-	if *t.ExitCode == notExecutable {
-		return hints
+	switch user := userOf(t); {
+	case exitCode == notExecutable:
+	case user != "":
+		add(UsersRights, forUser(t, user, text)...)
+	default:
+		add(Capabilities, forRoot(t, text)...)
 	}
-	if user := userOf(t); user != "" {
-		return append(hints, forUser(t, user, text)...)
-	}
-	return append(hints, forRoot(t, text)...)
+	return all
 }
 
 var (
