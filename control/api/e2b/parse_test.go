@@ -103,6 +103,33 @@ func FuzzStartRequest(f *testing.F) {
 	})
 }
 
+func TestFileNamesAreDecodedAsTheirEncoderWroteThem(t *testing.T) {
+	const undici, httpx = "----formdata-undici-012345678901", "0123456789abcdef0123456789abcdef"
+	for _, c := range []struct{ boundary, sent, want string }{
+		{undici, `a%22%0D%0A\\;\`, "a\"\r\n\\\\;\\"},
+		{undici, `%09%0a%20%2522`, `%09%0a%20%2522`},
+		{httpx, `a%22%0D%0A%09%1F\\;\\`, "a\"\r\n\t\x1f\\;\\"},
+		{httpx, `%00%1B%0a%20%2522`, `%00%1B%0a%20%2522`},
+		{"--old-curl", `a\"b`, `a"b`},
+		{"mime", `a\"%22\\`, `a"%22\`},
+	} {
+		if got, ok := fileName(`form-data; name="file"; filename="`+c.sent+`"`, c.boundary); !ok || got != c.want {
+			t.Errorf("%s from %s: got %q, %v, want %q", c.sent, c.boundary, got, ok, c.want)
+		}
+	}
+}
+
+func FuzzFileName(f *testing.F) {
+	f.Add("a\"\\\r\n;ü")
+	escape := strings.NewReplacer(`"`, "%22", "\r", "%0D", "\n", "%0A").Replace
+	f.Fuzz(func(t *testing.T, name string) {
+		got, ok := fileName(`form-data; name="file"; filename="`+escape(name)+`"`, "-b")
+		if !ok || got != name && !htmlEscape.MatchString(name) {
+			t.Errorf("got %q, %v", got, ok)
+		}
+	})
+}
+
 func FuzzUpload(f *testing.F) {
 	f.Add("--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"/a/b\"\r\n\r\ntext\r\n--b--\r\n")
 	f.Fuzz(func(t *testing.T, body string) {

@@ -116,13 +116,13 @@ func eachFile(contentType string, body io.Reader, at sandbox.Place, write func(s
 		if err != nil {
 			return unreadable(err)
 		}
-		_, disposition, _ := mime.ParseMediaType(part.Header.Get("Content-Disposition")) // FileName would drop the directories
+		name, isFile := fileName(part.Header.Get("Content-Disposition"), params["boundary"])
 		to := at
 		if at.Path == "" {
-			to.Path = disposition["filename"]
+			to.Path = name
 		}
 		switch {
-		case disposition["name"] != "file" || to.Path == "":
+		case !isFile || to.Path == "":
 			return invalid("each part of the form must have the name file, and a path as its file name")
 		case at.Path != "" && !first:
 			return invalid("a form with several files must not have the parameter path")
