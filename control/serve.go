@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"ecs/control/api"
+	"ecs/control/api/e2b"
 	"ecs/control/dashboard"
 	"ecs/control/peer"
 	"ecs/control/relay"
@@ -102,6 +103,7 @@ func serveHTTP(ctx context.Context, l net.Listener, secure *tls.Config, handler 
 	run := func() error { return h.Serve(l) }
 	if secure != nil {
 		h.TLSConfig = secure
+		e2b.OfferHTTP1(h)
 		run = func() error { return h.ServeTLS(l, "", "") } // adds HTTP/2
 	}
 	return serve(ctx, run, func() { end(h) })

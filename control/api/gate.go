@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"ecs/control/api/e2b"
 	"ecs/control/api/limit"
 	"ecs/control/auth"
 	"ecs/internal/access"
@@ -83,7 +84,7 @@ func (g *gate) admitVisitor(_ http.ResponseWriter, r *http.Request) (end func(),
 func (g *gate) admitKey(r *http.Request, who access.Principal) (end func(), err error) {
 	x := exchangeOf(r)
 	x.principal, x.owner = who, who.Owner
-	if end, err = g.callers.Key(who, time.Now()); err == nil {
+	if end, err = g.callers.Key(who, e2b.Frees(r), time.Now()); err == nil {
 		// Only now, because a request over the limits of its key must not keep a connection open.
 		limit.MarkAuthenticated(r, who.Owner)
 	}

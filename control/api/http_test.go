@@ -134,7 +134,7 @@ func newHandlerWorld(t *testing.T) *world {
 func TestServerBoundsSlowClients(t *testing.T) {
 	s := NewServer(http.NotFoundHandler())
 	if s.ReadHeaderTimeout != 5*time.Second || s.ReadTimeout != 30*time.Second || s.IdleTimeout != 620*time.Second ||
-		s.MaxHeaderBytes != 16<<10 || s.WriteTimeout != 0 || s.HTTP2.MaxConcurrentStreams != 100 {
+		s.MaxHeaderBytes != 16<<10 || s.WriteTimeout != 0 {
 		t.Errorf("got %+v", s)
 	}
 }

@@ -16,7 +16,16 @@ const (
 	readHeaderTimeout = 5 * time.Second
 	readTimeout       = 30 * time.Second // for a whole request; handlers that wait remove the deadline after they have read it
 	maxHeaderBytes    = 16 << 10
-	maxStreams        = 100 // of one HTTP/2 connection
+)
+
+// Limits of an HTTP/2 connection. Some clients open only one, and wait without a word when it is full. So these
+// are far above the default limits of a key, which refuse instead. limit.HTTP2 has lower ones for callers without a key.
+const (
+	maxStreams   = 4096
+	streamWindow = 1 << 20
+	// connWindow has room for the unread bodies of all requests of a key. Otherwise uploads that wait for their
+	// turn would hold up those that have it, and the calls that end commands.
+	connWindow = 2000 * streamWindow
 )
 
 // maxUnauthenticated limits the open connections that have no request in progress and
@@ -52,9 +61,10 @@ func NewServer(handler http.Handler) *http.Server {
 		ReadTimeout:       readTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
-		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
+		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams, MaxReceiveBufferPerStream: streamWindow, MaxReceiveBufferPerConnection: connWindow},
 	}
 	limit.Connections(s, connlimit.NewWithGrace(maxUnauthenticated, maxArriving, authenticateWithin), shares.NewPool(maxAuthenticated))
+	limit.HTTP2(s)
 	return s
 }
 

@@ -120,6 +120,12 @@ func Enters(r *http.Request) bool {
 	return r.Header.Get(HeaderSandbox) != "" || isRPC(r) || slices.Contains([]string{"/files", "/health"}, r.URL.Path)
 }
 
+// Frees reports whether a request is one of those with which a client finds and ends its commands or a sandbox.
+func Frees(r *http.Request) bool {
+	return r.URL.Path == processService+"SendSignal" || r.URL.Path == processService+"List" ||
+		r.Method == http.MethodDelete && root(r.URL.Path) == "sandboxes"
+}
+
 func isRPC(r *http.Request) bool {
 	return strings.HasPrefix(r.URL.Path, processService) || strings.HasPrefix(r.URL.Path, filesService)
 }

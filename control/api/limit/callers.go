@@ -73,9 +73,15 @@ func (c *Callers) Address(r *http.Request, now time.Time) (end func(valid bool),
 	}, err
 }
 
-// Key counts a request with a valid key.
-func (c *Callers) Key(p access.Principal, now time.Time) (func(), error) {
+// spareRequests is by how many the requests that end others may exceed a key's requests in progress.
+const spareRequests = 64
+
+// Key counts a request with a valid key. frees says that it serves to end others.
+func (c *Callers) Key(p access.Principal, frees bool, now time.Time) (func(), error) {
 	l := c.limitsOf(p)
+	if frees && l.Concurrency > 0 {
+		l.Concurrency += spareRequests
+	}
 	return c.keys.Take(p.Key, perSecond(max(l.Rate, 0), max(l.Concurrency, 0)), [2]string{"key_rate", "key_concurrency"}, now)
 }
 

@@ -23,9 +23,10 @@ type connTracker struct {
 
 // connInfo is the state of an open connection.
 type connInfo struct {
-	requests      int    // requests in progress
-	authenticated bool   // a valid key was sent over this connection, and it has a place in kept
-	owner         string // of that key
+	requests      int        // requests in progress
+	authenticated bool       // a valid key was sent over this connection, and it has a place in kept
+	owner         string     // of that key
+	probation     *probation // nil with HTTP/1
 }
 
 // Connections makes a server close unauthenticated connections without a request in progress
@@ -108,12 +109,25 @@ func (d *connTracker) authenticated(c net.Conn, owner string) {
 	defer d.mu.Unlock()
 	if v := d.conns[c]; v != nil && !v.authenticated {
 		v.authenticated, v.owner = d.kept.Take(owner, 1), owner
+		if v.probation != nil {
+			v.probation.pass()
+		}
 	}
+}
+
+// putOn has a probation told when its connection is authenticated or evicted.
+func (d *connTracker) putOn(p *probation, c net.Conn) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.conns[c].probation = p
 }
 
 // addIdle adds an idle connection. If there are too many, it closes others.
 func (d *connTracker) addIdle(c net.Conn) {
 	for _, oldest := range d.idle.Add(c) {
+		if v := d.conns[oldest]; v != nil && v.probation != nil {
+			v.probation.close()
+		}
 		if secure, ok := oldest.(*tls.Conn); ok {
 			oldest = secure.NetConn() // closing the TLS connection could block while it sends an alert
 		}

@@ -1,0 +1,120 @@
+package api
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"ecs/control/api/e2b"
+	"ecs/control/api/limit"
+	"ecs/internal/access"
+	"ecs/internal/sandbox"
+	"ecs/internal/task"
+)
+
+// overOneConnection serves HTTPS, and returns a client's connection. Its calls wait when it is full.
+func overOneConnection(t *testing.T, handler http.Handler) *http.ClientConn {
+	s := httptest.NewUnstartedServer(nil)
+	s.Config, s.EnableHTTP2 = NewServer(handler), true
+	s.StartTLS()
+	t.Cleanup(s.Close)
+	conn, err := s.Client().Transport.(*http.Transport).NewClientConn(t.Context(), "https", s.Listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	return conn
+}
+
+// unanswering is a container that reports each call and never answers it.
+type unanswering chan struct{}
+
+func (s unanswering) Sandbox(*task.Task) sandbox.Client {
+	return sandbox.Client{Open: func(ctx context.Context) (io.ReadWriteCloser, error) {
+		s <- struct{}{}
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}}
+}
+
+func TestOneConnectionCarriesAllCallsOfAKeyAndThoseThatEndThem(t *testing.T) {
+	most := limit.DefaultLimits().KeyConcurrency
+	arrived := make(unanswering, most+1)
+	w := newE2BWorldWith(t, func(c *Config) { c.Tunnels = arrived }, access.Key{ID: "ann", Limits: access.Limits{Rate: access.NoLimit, Concurrency: most}})
+	box, enter := w.create("ann", `{}`)
+	conn := overOneConnection(t, w.handler)
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	status := func(method, path, kind, body string, header []string) int {
+		r, _ := http.NewRequestWithContext(ctx, method, "https://127.0.0.1"+path, strings.NewReader(body))
+		for r.Header.Set("Content-Type", kind); len(header) > 0; header = header[2:] {
+			r.Header.Set(header[0], header[1])
+		}
+		a, err := conn.RoundTrip(r)
+		if err != nil {
+			return 0
+		}
+		a.Body.Close()
+		return a.StatusCode
+	}
+	begin := func(n int, path, kind, body string) {
+		calls.Go(func() { status("POST", path, kind, body, enter) })
+		select {
+		case <-arrived:
+		case <-ctx.Done():
+			t.Fatalf("call %d has not reached the sandbox", n)
+		}
+	}
+	unread := strings.Repeat("x", 16<<10) // together they have many times the window of a stream
+	for n := range most {
+		begin(n, "/files?path=a", "application/octet-stream", unread)
+	}
+	if got := status("GET", "/health", "", "", enter); got != http.StatusTooManyRequests {
+		t.Errorf("a call beyond the key's limit got %d", got)
+	}
+	begin(most, "/process.Process/SendSignal", "application/json", `{"process":{"pid":7},"signal":9}`)
+	if got := status("DELETE", "/sandboxes/"+string(box.ID), "", "", e2bKey("ann")); got != http.StatusNoContent {
+		t.Errorf("killing the sandbox got %d", got)
+	}
+}
+
+func TestOnlyAnSDKThatLimitsItsStreamsGetsHTTP1(t *testing.T) {
+	s := httptest.NewUnstartedServer(http.NotFoundHandler())
+	other := httptest.NewTLSServer(nil) // for its certificate
+	other.Close()
+	s.Config.TLSConfig = &tls.Config{Certificates: other.TLS.Certificates, NextProtos: []string{"h2", "http/1.1"}}
+	e2b.OfferHTTP1(s.Config)
+	s.TLS, s.EnableHTTP2 = s.Config.TLSConfig, true
+	s.StartTLS()
+	defer s.Close()
+	for _, c := range []struct{ after, offers, want string }{
+		{"e2b-js-sdk/2.34.0", "http/1.1 h2", "h2"},
+		{"e2b-python-sdk/2.45.1", "http/1.1 h2", "h2"},
+		{"e2b-python-sdk/2.34.0", "http/1.1 h2", "http/1.1"},
+		{"e2b-python-sdk/2.34.0", "h2 http/1.1", "h2"},
+	} {
+		r, _ := http.NewRequest(http.MethodGet, s.URL, nil)
+		r.Header.Set("User-Agent", c.after)
+		a, err := s.Client().Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.Body.Close()
+		conn, err := tls.Dial("tcp", s.Listener.Addr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: strings.Fields(c.offers)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := conn.ConnectionState().NegotiatedProtocol; got != c.want {
+			t.Errorf("%+v: got %s", c, got)
+		}
+		conn.Close()
+	}
+}
