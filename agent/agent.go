@@ -227,9 +227,9 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	if err := a.died(ctx); err != nil {
 		return err
 	}
-	p := pace{grace: a.cfg.Grace}
+	p := pace{why: task.LeavingStopped, grace: a.cfg.Grace}
 	if errors.Is(context.Cause(ctx), ErrForGood) {
-		p.handOver = a.cfg.HandOver
+		p.why, p.handOver = task.LeavingForGood, a.cfg.HandOver
 	}
 	if preemption := new(Preempt); errors.As(context.Cause(ctx), &preemption) {
 		p = p.preempted(preemption.Within, time.Now())

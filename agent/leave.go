@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ecs/agent/runner"
+	"ecs/internal/task"
 )
 
 const (
@@ -39,6 +40,7 @@ func (h *Preempt) Is(target error) bool { return target == ErrForGood }
 
 // pace says how an agent divides its time between the steps of leaving.
 type pace struct {
+	why      string        // for the owners of its tasks, see task.Leaving
 	grace    time.Duration // for running attempts
 	handOver time.Duration // for its output; 0: other agents don't fetch it
 	until    time.Time     // when the hand-over must have ended; zero: handOver alone counts
@@ -50,6 +52,7 @@ type pace struct {
 // leaves 5 s for the goodbye, after which the unfinished tasks run elsewhere at once. Without it
 // the leader would wait until their leases have ended.
 func (p pace) preempted(within time.Duration, now time.Time) pace {
+	p.why = task.LeavingPreempted
 	p.grace = min(p.grace, within/3)
 	p.until = now.Add(within - within/6)
 	return p
@@ -67,7 +70,7 @@ func (p pace) left(now time.Time) time.Duration {
 func (a *Agent) leave(life context.Context, p pace, hangUp func(), offline <-chan struct{}) error {
 	a.cfg.Log.Info("leaving", "grace", p.grace)
 	began := time.Now()
-	a.health.Leave()
+	a.health.Leave(p.why)
 	a.warm.Shut()
 	a.receiver.Leave()
 	_ = a.supervisor.leave() // the supervisor stops only after life has ended
@@ -82,6 +85,7 @@ func (a *Agent) leave(life context.Context, p pace, hangUp func(), offline <-cha
 		if notice := a.cfg.Preempted(); notice != nil {
 			p.handOver = a.cfg.HandOver
 			p = p.preempted(notice.Within, began)
+			a.health.Leave(p.why)
 		}
 	}
 	a.sender.Run(life, p.left(time.Now()))

@@ -59,7 +59,7 @@ type Monitor struct {
 		journal string // why the journal can't be written
 		disk    string // which disk is nearly full
 		outer   string // the first reason from Config.Unfit, until it returns none
-		leaving bool
+		leaving string
 		images  []string
 		version int // counts the changes of images
 	}
@@ -191,10 +191,10 @@ func (h *Monitor) checkJournal() {
 	}
 }
 
-// Leave marks the node as leaving, so that it gets no more tasks.
-func (h *Monitor) Leave() {
+// Leave marks the node as leaving, so that it gets no more tasks. why is task.LeavingStopped or one of its kind.
+func (h *Monitor) Leave(why string) {
 	h.mu.Lock()
-	h.mu.leaving = true
+	h.mu.leaving = why
 	h.mu.Unlock()
 	wait.Notify(h.changed)
 }
@@ -266,11 +266,7 @@ func (h *Monitor) State() State {
 	if outer == "" || h.mu.outer == "" {
 		h.mu.outer = outer // else keep the first reason
 	}
-	p := State{Unfit: cmp.Or(h.mu.unfit, h.mu.engine.Unfit, h.mu.outer, h.mu.journal, h.mu.disk), Images: h.mu.images, Version: h.mu.version}
-	if h.mu.leaving {
-		p.Unfit = "the node is leaving"
-	}
-	return p
+	return State{Unfit: cmp.Or(h.mu.leaving, h.mu.unfit, h.mu.engine.Unfit, h.mu.outer, h.mu.journal, h.mu.disk), Images: h.mu.images, Version: h.mu.version}
 }
 
 // Engine returns what the last successful probe found.

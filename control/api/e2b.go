@@ -37,8 +37,8 @@ type e2bCluster struct {
 func ended(t *task.Task) bool { return t.State == task.Finished || t.StopAs != "" }
 
 // howEnded explains a task for which ended is true.
-func howEnded(t *task.Task) string {
-	p, _ := errors.AsType[*api.Problem](notRunning(t.ID, t))
+func (c *e2bCluster) howEnded(t *task.Task) string {
+	p, _ := errors.AsType[*api.Problem](c.sandboxes.notRunning(t.ID, t))
 	return p.Detail
 }
 
@@ -64,7 +64,7 @@ func (c *e2bCluster) find(r *http.Request, id string) (*task.Task, error) {
 	}
 	exchangeOf(r).task = t.ID
 	if ended(t) {
-		return nil, e2b.Gone(howEnded(t))
+		return nil, e2b.Gone(c.howEnded(t))
 	}
 	return t, nil
 }
@@ -138,6 +138,15 @@ func (c *e2bCluster) Token(r *http.Request, id string) (string, error) {
 		return "", errWrongCredentials()
 	}
 	return token, nil
+}
+
+// Limits implements e2b.Cluster.
+func (c *e2bCluster) Limits(r *http.Request, id string) (pids, memory int64, err error) {
+	t, err := c.find(r, id)
+	if err != nil {
+		return 0, 0, err
+	}
+	return t.Spec.Resources.Pids, t.Spec.Resources.Memory, nil
 }
 
 // Enter implements e2b.Cluster.

@@ -148,7 +148,7 @@ func (c *e2bCluster) awaitStart(r *http.Request, t *task.Task) (*task.Task, erro
 		t = cmp.Or(known, t)
 		switch {
 		case ended(t):
-			return nil, &e2b.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("the sandbox of the image %s could not be started: %s", t.Spec.Image, howEnded(t))}
+			return nil, &e2b.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("the sandbox of the image %s could not be started: %s", t.Spec.Image, c.howEnded(t))}
 		case t.State == task.Running:
 			return t, nil
 		}

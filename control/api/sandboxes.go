@@ -89,7 +89,7 @@ func (s *sandboxes) placed(ctx context.Context, id task.ID, due time.Time) (*tas
 		t, changed := s.state.Snapshot().WatchTask(id)
 		switch {
 		case t == nil || t.State == task.Finished || t.StopAs != "":
-			return nil, notRunning(id, t)
+			return nil, s.notRunning(id, t)
 		case t.Live() != nil:
 			return t, s.machineLost(t)
 		}
@@ -123,29 +123,6 @@ func shuttingDown() error {
 	return errors.Join(errShuttingDown, &api.Problem{Code: api.CodeBusy, Detail: errShuttingDown.Error()})
 }
 
-// notRunning says why a task's container is gone. t is nil if the task has been deleted.
-func notRunning(id task.ID, t *task.Task) error {
-	var detail, reason string
-	switch {
-	case t == nil:
-		detail = "the task has finished"
-	case t.State == task.Finished && t.Result.Outcome == task.NodeLost:
-		detail = "the task's machine was lost (node_lost), and its files and processes with it; submit a new task"
-	case t.State == task.Finished && t.Result.Outcome == task.Exited && t.Result.HasExit:
-		detail, reason = fmt.Sprintf("the task has finished, because its program has exited with the code %d", t.Result.ExitCode), t.Result.Reason
-	case t.State == task.Finished:
-		detail, reason = fmt.Sprintf("the task has finished with the outcome %s", t.Result.Outcome), t.Result.Reason
-	case t.StopAs != "":
-		detail, reason = fmt.Sprintf("the task is being stopped with the outcome %s", t.StopAs), t.StopReason
-	default:
-		detail = "the task's container has ended, and its files and processes with it; the task is run again in a new one"
-	}
-	if reason != "" {
-		detail += ": " + reason
-	}
-	return &api.Problem{Code: api.CodeNotRunning, Task: string(id), Detail: detail}
-}
-
 // helperCall is the stream of one call. It keeps the request until the first Read, so that it can send
 // that again for as long as it cannot have reached the helper.
 type helperCall struct {
@@ -165,7 +142,7 @@ func (c *helperCall) watch() {
 	for {
 		now, changed := c.state.Snapshot().WatchTask(c.task.ID)
 		if now == nil || now.Live() == nil || now.Live().Number != c.task.Live().Number {
-			c.end(notRunning(c.task.ID, now))
+			c.end(c.notRunning(c.task.ID, now))
 			return
 		}
 		select {
@@ -214,7 +191,7 @@ func (c *helperCall) connect(p []byte) (int, error) {
 			if n, err = tunnel.Read(p); err == nil {
 				c.tunnel = tunnel
 			}
-			if !errors.Is(err, ErrNotReady) {
+			if !errors.Is(err, ErrNotReady) || c.task.State == task.Running && c.agentLeaves(c.task) {
 				return n, err
 			}
 			release()
@@ -239,8 +216,8 @@ func (c *helperCall) explain(err error) error {
 		}
 		return c.ctx.Err()
 	}
-	if now := c.state.Snapshot().Task(c.task.ID); now == nil || now.StopAs != "" {
-		return notRunning(c.task.ID, now)
+	if now := c.state.Snapshot().Task(c.task.ID); now == nil || now.StopAs != "" || c.agentLeaves(now) {
+		return c.notRunning(c.task.ID, now)
 	}
 	if errors.Is(err, ErrNoHelper) {
 		return &api.Problem{Code: api.CodeNoExec, Task: string(c.task.ID),

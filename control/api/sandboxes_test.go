@@ -174,6 +174,22 @@ func TestACallSaysThatTheMachineIsLostBeforeTheTasksLeaseIsOver(t *testing.T) {
 	w.problemSays(w.do(http.MethodGet, path+"/stat?path=/", ""), http.StatusServiceUnavailable, api.CodeUnreachable, "machine is lost")
 }
 
+func TestCallsSayWhyTheAgentHasEndedTheirTask(t *testing.T) {
+	for announced, want := range map[string]string{task.LeavingStopped: "was stopped,", task.LeavingForGood: "taken out of the cluster",
+		task.LeavingPreempted: "preempted", task.Leaving: "was stopped or has left"} {
+		w := newSandboxWorld(t)
+		id, path := w.sandbox()
+		live := w.Snapshot().Task(id).Live()
+		w.apply(state.SetNode{Node: live.Node, Epoch: live.Epoch, Unfit: &announced})
+		for _, whileItHandsOver := range []error{ErrNotReady, ErrNoHelper} {
+			w.helper.fail(nil, []error{whileItHandsOver})
+			w.problemSays(w.do(http.MethodPost, path+"/exec", echo), http.StatusConflict, api.CodeNotRunning, want)
+		}
+		w.apply(state.LoseNode{Node: live.Node, Epoch: live.Epoch, Left: true})
+		w.problemSays(w.do(http.MethodPost, path+"/exec", echo), http.StatusConflict, api.CodeNotRunning, want)
+	}
+}
+
 func TestCallsEndWhenTheNodeShutsDown(t *testing.T) {
 	w := newSandboxWorld(t)
 	_, path := w.sandbox()

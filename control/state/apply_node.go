@@ -34,7 +34,7 @@ func (cmd Register) apply(c *change) Outcome {
 	}
 	for _, t := range c.liveOn(n.ID) {
 		if id := t.Live().AttemptID(t.ID); !claimed[id] {
-			c.loseAttempt(t, "the node came back without it")
+			c.loseAttempt(t, task.CameBackReason)
 			out.Lost = append(out.Lost, id)
 		}
 	}

@@ -2,6 +2,7 @@ package task
 
 import (
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -50,6 +51,17 @@ type Capacity struct {
 	Memory   int64 // bytes
 	Pids     int64 // zero in a node's capacity: unlimited
 }
+
+// The values of Unfit with which an agent says why it ends its tasks. Those of earlier releases say only Leaving.
+const (
+	Leaving          = "the node is leaving"
+	LeavingStopped   = Leaving + ", because its agent was stopped"
+	LeavingForGood   = Leaving + ", because it was told to leave the cluster"
+	LeavingPreempted = Leaving + ", because its machine is being switched off"
+)
+
+// IsLeaving reports whether the node's agent has begun to end its tasks.
+func (n *Node) IsLeaving() bool { return strings.HasPrefix(n.Unfit, Leaving) }
 
 // AcceptsTasks reports whether the node accepts new attempts.
 func (n *Node) AcceptsTasks() bool { return n.Status == Ready && !n.Drain && n.Unfit == "" }

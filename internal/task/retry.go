@@ -101,6 +101,9 @@ const leftCluster = " left the cluster"
 // cluster in order.
 func LeftReason(node NodeID) string { return "node " + string(node) + leftCluster }
 
+// CameBackReason is the reason of the attempts that an agent no longer had when it registered again.
+const CameBackReason = "the node came back without it"
+
 // Moved returns how many of the attempts lost to infrastructure ended because their agent
 // left the cluster in order, as before an upgrade or a preemption. These cost no retries.
 func (t *Task) Moved() int {
