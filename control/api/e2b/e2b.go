@@ -48,6 +48,8 @@ type Cluster interface {
 	Kill(r *http.Request, id string) error
 	// Token returns the access token of a sandbox.
 	Token(r *http.Request, id string) (string, error)
+	// Limits returns how many processes and threads a sandbox may have, and how many bytes of memory.
+	Limits(r *http.Request, id string) (pids, memory int64, err error)
 	// Enter returns the client for calls into a sandbox.
 	Enter(r *http.Request, id string) (sandbox.Client, error)
 

@@ -97,6 +97,10 @@ func (c call) follow(ctx context.Context, name string, out *sandbox.Output, at s
 		return err
 	case exit.TimedOut:
 		return errTimeout()
+	case exit.Shortage != "" && exit.Code != 0 && !out.Status.TTY: // the exception of the SDK for Python shows only stderr
+		if err := to.send(event{Data: map[string][]byte{"stderr": []byte("ecs: " + exit.Shortage + "\n")}}); err != nil {
+			return err
+		}
 	}
 	return to.send(event{End: endOf(exit)})
 }
@@ -138,7 +142,9 @@ func endOf(exit *sandbox.Exit) *endEvent {
 	if exit.Signal != 0 {
 		end = &endEvent{ExitCode: -1, Status: "signal: " + syscall.Signal(exit.Signal).String()}
 	}
-	if end.ExitCode != 0 {
+	if exit.Shortage != "" { // also after a success, because a pipeline hides the end of all but its last process
+		end.Error = end.Status + ": " + exit.Shortage
+	} else if end.ExitCode != 0 {
 		end.Error = end.Status
 	}
 	return end

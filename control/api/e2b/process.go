@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"errors"
 	"math"
 	"net/http"
 	"slices"
@@ -85,7 +84,7 @@ func (q *startRequest) command(user string) (cmd sandbox.Command, err error) {
 		return cmd, invalid("the process needs a program in cmd")
 	}
 	cmd = sandbox.Command{Name: "e2b-" + rand.Text(), Tag: q.Tag, Argv: append([]string{q.Process.Cmd}, q.Process.Args...),
-		Workdir: q.Process.Cwd, User: user, OpenStdin: q.Stdin == nil || *q.Stdin || q.PTY != nil}
+		Workdir: q.Process.Cwd, User: user, SpareChildren: true, OpenStdin: q.Stdin == nil || *q.Stdin || q.PTY != nil}
 	if cmd.Env, err = variables(q.Process.Envs); err != nil {
 		return cmd, err
 	}
@@ -94,7 +93,8 @@ func (q *startRequest) command(user string) (cmd sandbox.Command, err error) {
 }
 
 // start runs a command. The time limit of the call is that of the command, but a client that
-// disconnects leaves it running.
+// disconnects leaves it running. As in E2B, the limit kills only the first process: clients set one
+// by default, also for a command that starts a server.
 func (c call) start(ctx context.Context, q *startRequest, to *events) error {
 	cmd, err := q.command(c.user)
 	if err != nil {
@@ -104,10 +104,10 @@ func (c call) start(ctx context.Context, q *startRequest, to *events) error {
 		cmd.Timeout = max(time.Until(deadline), time.Millisecond)
 	}
 	c.cluster.AuditCommand(c.request, cmd)
-	out, err := c.RunAndFollow(ctx, cmd)
-	if refused, ok := errors.AsType[*sandbox.Error](err); ok && refused.Kind == sandbox.NoProgram && cmd.Argv[0] == "/bin/bash" {
-		cmd.Name, cmd.Argv = cmd.Name+"-sh", slices.Concat([]string{"/bin/sh"}, cmd.Argv[1:]) // clients always ask for bash
-		out, err = c.RunAndFollow(ctx, cmd)
+	out, err := c.RunAndFollow(ctx, keepingPath(cmd))
+	if refusedAs(err, sandbox.NoProgram) && cmd.Argv[0] == bash {
+		cmd.Name, cmd.Argv = cmd.Name+"-sh", slices.Concat([]string{plainShell}, cmd.Argv[1:]) // clients always ask for bash
+		out, err = c.RunAndFollow(ctx, keepingPath(cmd))
 	}
 	if err != nil {
 		return err
@@ -139,20 +139,31 @@ func (c call) find(ctx context.Context, q selection) (sandbox.Status, error) {
 			return s, nil
 		}
 	}
-	return sandbox.Status{}, &Error{Status: http.StatusNotFound, Message: "no command with this pid or tag is running"}
+	return sandbox.Status{}, errNoCommand()
+}
+
+func errNoCommand() error {
+	return sandbox.Refuse(sandbox.NoCommand, "no command with this pid or tag is running")
+}
+
+func configOf(argv []string, cwd string) processConfig {
+	if len(argv) == 0 {
+		return processConfig{Cwd: cwd}
+	}
+	return processConfig{Cmd: argv[0], Args: argv[1:], Cwd: cwd}
 }
 
 func (c call) list(ctx context.Context, _ *empty) (*processList, error) {
 	running, err := c.List(ctx)
-	var list processList
-	for _, s := range running {
-		config := processConfig{Cwd: s.Workdir}
-		if len(s.Argv) > 0 {
-			config.Cmd, config.Args = s.Argv[0], s.Argv[1:]
-		}
-		list.Processes = append(list.Processes, processInfo{Config: config, PID: s.PID, Tag: s.Tag})
+	if err != nil {
+		return nil, err
 	}
-	return &list, err
+	var commands []processInfo
+	for _, s := range running {
+		commands = append(commands, processInfo{Config: configOf(asRequested(s.Argv), s.Workdir), PID: s.PID, Tag: s.Tag})
+	}
+	left, err := c.leftovers(ctx, running)
+	return &processList{append(commands, left...)}, err
 }
 
 func (c call) sendInput(ctx context.Context, q *inputRequest) (*empty, error) {
@@ -188,6 +199,9 @@ func (c call) sendSignal(ctx context.Context, q *signalRequest) (*empty, error) 
 	found, err := c.find(ctx, q.selection)
 	if err == nil {
 		err = c.Signal(ctx, found.Name, signal)
+	}
+	if refusedAs(err, sandbox.NoCommand) {
+		err = c.signalLeftover(ctx, q.Process.PID, signal)
 	}
 	return &empty{}, err
 }
