@@ -11,9 +11,6 @@ import (
 	"ecs/agent/runtime/container/initwire"
 )
 
-// stageFD is the second stage's end of the stage socket.
-const stageFD = 3
-
 // stage is PID 1's end of the socket to the second stage. PID 1 sends the StartRequest frame.
 // The second stage sends the terminal, if there is one, with Started right before it
 // executes the program, and Failed if that was not possible.
@@ -55,7 +52,7 @@ func launch(caps uint64) (pid int, s *stage, ends pipes, err error) {
 	if err != nil {
 		return 0, nil, pipes{}, fmt.Errorf("make a socket for the second stage: %w", err)
 	}
-	ours[3], theirs[stageFD] = pair[0], pair[1]
+	ours[3], theirs[initwire.StageFD] = pair[0], pair[1]
 	attr := &syscall.ProcAttr{
 		Dir: "/",
 		// One thread is enough, and garbage collection is not worth it.

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime/container/initwire"
+	"ecs/cmd/ecs-init/helper"
 )
 
 // handle processes one frame of the agent.
@@ -54,6 +55,9 @@ func (p *pid1) acknowledge(at initwire.Position, resume bool) {
 	}
 	if resume {
 		p.link.resumed, p.in.progressed, p.warm = true, true, false
+		if h := p.reaper.helper.Load(); h != nil {
+			h.AgentIsBack()
+		}
 	}
 }
 
@@ -84,16 +88,34 @@ func (p *pid1) handleMessage(m initwire.Message) error {
 	return nil
 }
 
-// begin passes the start request to the second stage before it parses it, so that the program
-// starts as soon as possible.
+// prepareFor makes PID 1 ready for the task's program, and starts the helper if the task accepts commands.
+func (p *pid1) prepareFor(o initwire.StartRequest) error {
+	if err := keepOnlyKill(o.Helper != nil); err != nil || o.Helper == nil {
+		return err
+	}
+	h, err := helper.Start(o)
+	if err != nil {
+		return fmt.Errorf("start the helper for commands: %w", err)
+	}
+	p.reaper.helper.Store(h)
+	p.reaper.idle.Store(o.Helper.Idle)
+	return nil
+}
+
+// begin passes the start request to the second stage.
 func (p *pid1) begin(f initwire.Frame) {
 	if p.request != nil || p.cause != "" || p.ended {
 		return
 	}
-	_ = p.stage.sendRequest(f) // if the second stage has ended, the reaper reports it
 	o, err := initwire.ParseStartRequest(f.Payload)
 	if err != nil {
 		o = initwire.StartRequest{Lease: p.lease.end} // the second stage reports the error
+	}
+	if err := p.prepareFor(o); err != nil {
+		p.stage.failed = new((&failure{initwire.BadOther, "prepare the container", err}).frame())
+		p.kill(initwire.CauseKilled)
+	} else {
+		_ = p.stage.sendRequest(f) // if the second stage has ended, the reaper reports it
 	}
 	p.lease.extend(o.Lease)
 	for i := range p.out {

@@ -9,8 +9,8 @@
 // thread once the program runs, because the program may have used up the container's
 // limit of processes.
 //
-// For a task that accepts commands, the second stage also starts ecs-helper, which starts
-// another second stage for each command.
+// For a task that accepts commands, PID 1 also runs package helper, which starts
+// another second stage for each command. An idle task has no program, and so no other process.
 package main
 
 import (
@@ -33,9 +33,9 @@ const (
 
 func main() {
 	switch {
-	case len(os.Args) == 2 && os.Args[1] == secondStage && os.Getppid() == 1 && isSocket(stageFD):
+	case len(os.Args) == 2 && os.Args[1] == secondStage && os.Getppid() == 1 && isSocket(initwire.StageFD):
 		runProgramStage()
-	case len(os.Args) == 2 && os.Args[1] == initwire.Command && isSocket(stageFD):
+	case len(os.Args) == 2 && os.Args[1] == initwire.Command && isSocket(initwire.StageFD):
 		runCommandStage()
 	case len(os.Args) == 1 && os.Getpid() == 1:
 		os.Exit(supervise())

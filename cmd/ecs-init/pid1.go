@@ -69,9 +69,6 @@ func newPID1(nonce string) (*pid1, error) {
 	p.stage, p.in = stage, input{fd: ends.stdin, open: true}
 	p.out[0] = stream{kind: initwire.KindStdout, fd: ends.stdout}
 	p.out[1] = stream{kind: initwire.KindStderr, fd: ends.stderr}
-	if err := keepOnlyKill(); err != nil {
-		return nil, err
-	}
 	// Not earlier, because each change of privileges has to interrupt every thread. The second stage starts meanwhile.
 	privilege.MakeThreads(spareThreads)
 	if p.reaper, err = newReaper(pid); err != nil {
@@ -134,7 +131,7 @@ func (p *pid1) runLimit() (time.Duration, bool) {
 func (p *pid1) kill(cause initwire.Cause) {
 	if p.cause == "" {
 		p.cause = cause
-		killAll()
+		p.reaper.endAll(unix.SIGKILL)
 	}
 }
 

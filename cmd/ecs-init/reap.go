@@ -3,11 +3,14 @@ package main
 import (
 	"encoding/binary"
 	"fmt"
+	"runtime"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"ecs/cmd/ecs-init/helper"
 )
 
 // reaper waits for every process of the container, and kills all when the program has
@@ -19,6 +22,11 @@ type reaper struct {
 	passed atomic.Bool
 	wake   int // an eventfd that tells the loop that no process is left
 
+	helper atomic.Pointer[helper.Helper] // nil unless the task accepts commands
+	// An idle task has no program. It ends when endedBy gets a signal, which then counts as the program's end.
+	idle    atomic.Bool
+	endedBy chan syscall.Signal
+
 	// Written before wake.
 	status unix.WaitStatus
 	ended  time.Duration
@@ -29,12 +37,18 @@ func newReaper(pid int) (*reaper, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make an event: %w", err)
 	}
-	return &reaper{pid: pid, wake: wake}, nil
+	return &reaper{pid: pid, wake: wake, endedBy: make(chan syscall.Signal, 1)}, nil
 }
 
 // run returns when no other process is left.
 func (r *reaper) run() {
-	r.awaitProgram()
+	r.status = r.awaitProgram()
+	if r.idle.Load() && r.status == 0 { // the second stage has prepared the container
+		r.status = unix.WaitStatus(r.awaitEndOfIdleTask())
+	}
+	r.ended = boottime()
+	r.gone.Store(true)
+	r.stopHelper()
 	for {
 		killAll()
 		// The kernel makes orphans PID 1's children before their parents can be waited
@@ -48,17 +62,39 @@ func (r *reaper) run() {
 	_, _ = unix.Write(r.wake, one)
 }
 
-func (r *reaper) awaitProgram() {
+func (r *reaper) awaitProgram() unix.WaitStatus {
 	for {
-		pid, err := unix.Wait4(-1, &r.status, unix.WALL, nil)
-		// A program that asked to be traced stops for PID 1, which is not its end.
-		ended := r.status.Exited() || r.status.Signaled()
-		if pid == r.pid && ended || err == unix.ECHILD {
-			r.ended = boottime()
-			r.gone.Store(true)
-			return
+		if pid, status, err := r.reapNext(); pid == r.pid || err == unix.ECHILD {
+			return status
 		}
 	}
+}
+
+func (r *reaper) awaitEndOfIdleTask() syscall.Signal {
+	for len(r.endedBy) == 0 {
+		if _, _, err := r.reapNext(); err == unix.ECHILD {
+			select {
+			case <-r.helper.Load().Children.Forked:
+			case s := <-r.endedBy:
+				return s
+			}
+		}
+	}
+	return <-r.endedBy
+}
+
+// reapNext waits for the end of a process, and tells the helper. pid is 0 if it has returned for another reason.
+func (r *reaper) reapNext() (pid int, status unix.WaitStatus, err error) {
+	pid, err = unix.Wait4(-1, &status, unix.WALL, nil)
+	// A process that asked to be traced stops for PID 1, which is not its end.
+	if err != nil || !status.Exited() && !status.Signaled() {
+		return 0, status, err
+	}
+	if h := r.helper.Load(); h != nil {
+		h.Children.Reaped(pid, status)
+		runtime.Gosched() // the next wait would keep the only processor from the helper for a while
+	}
+	return pid, status, nil
 }
 
 func reapReady() {
@@ -73,15 +109,38 @@ func reapReady() {
 // which no fork can escape.
 func killAll() { _ = unix.Kill(-1, unix.SIGKILL) }
 
-// signal sends a signal to the program only.
-func (r *reaper) signal(s syscall.Signal) {
-	if !r.gone.Load() {
-		_ = unix.Kill(r.pid, s)
+func (r *reaper) stopHelper() {
+	if h := r.helper.Load(); h != nil {
+		h.Stop()
 	}
 }
 
-// forward forwards a signal from outside to the program.
+// endAll kills all processes, and lets no command start afterwards. An idle task counts as ended by the signal.
+func (r *reaper) endAll(s syscall.Signal) {
+	r.stopHelper()
+	select {
+	case r.endedBy <- s:
+	default:
+	}
+	killAll()
+}
+
+// signal sends a signal to the program only. Those that ask a program to end make an idle task end.
+func (r *reaper) signal(s syscall.Signal) {
+	switch {
+	case r.gone.Load():
+	case !r.idle.Load():
+		_ = unix.Kill(r.pid, s)
+	case s == unix.SIGTERM, s == unix.SIGINT, s == unix.SIGHUP, s == unix.SIGQUIT, s == unix.SIGKILL:
+		r.endAll(s)
+	}
+}
+
+// forward forwards a signal that PID 1 has received to the program. An idle task ignores it, because one of its
+// commands may have sent it.
 func (r *reaper) forward(s syscall.Signal) {
-	r.passed.Store(true)
-	r.signal(s)
+	if !r.idle.Load() {
+		r.passed.Store(true)
+		r.signal(s)
+	}
 }

@@ -25,10 +25,18 @@ func becomeReserved() (uint64, error) {
 	return caps, nil
 }
 
-// keepOnlyKill drops all capabilities that only the second stage needed.
-func keepOnlyKill() error {
+// keepOnlyKill drops all capabilities that only the second stage needed. With forCommands they stay permitted,
+// so that further second stages can get them. Only a process that has them all may then trace PID 1.
+func keepOnlyKill(forCommands bool) error {
 	const kill = 1 << unix.CAP_KILL
-	if err := (privilege.Caps{Effective: kill, Permitted: kill}).SetEverywhere(); err != nil {
+	caps, err := privilege.Get()
+	if err != nil {
+		return err
+	}
+	if !forCommands {
+		caps.Permitted = kill
+	}
+	if err := (privilege.Caps{Effective: kill, Permitted: caps.Permitted}).SetEverywhere(); err != nil {
 		return fmt.Errorf("drop capabilities: %w", err)
 	}
 	return nil

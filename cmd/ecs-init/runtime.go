@@ -27,10 +27,11 @@ func tuneRuntime() {
 //
 // A program that runs as root can send PID 1 any signal through F_SETOWN and F_SETSIG,
 // even without capabilities. Go's runtime would take signals such as SIGSEGV for real
-// faults and end. If there is no handler, the kernel does not deliver them to the first
-// process of a namespace unless they are real. So their handlers are removed, and also
-// that of SIGCHLD, which would only wake a thread at the program's end: the reaper waits
-// anyway.
+// faults and end. So they are ignored, which the kernel disregards for real faults. The
+// default action would not do: the kernel spares the first process of a namespace only while
+// the thread that is addressed has not blocked the signal, as it has in every handler.
+//
+// SIGCHLD needs no handler, which would only wake a thread: the reaper waits anyway.
 //
 // Further signals that are to be forwarded can be added to the returned channel.
 func forwardSignals(send func(syscall.Signal)) chan<- os.Signal {
@@ -38,9 +39,10 @@ func forwardSignals(send func(syscall.Signal)) chan<- os.Signal {
 	signal.Notify(incoming, syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM,
 		syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGABRT, syscall.SIGALRM)
 	for _, s := range []syscall.Signal{syscall.SIGILL, syscall.SIGTRAP, syscall.SIGBUS, syscall.SIGFPE, syscall.SIGSEGV,
-		syscall.SIGSTKFLT, syscall.SIGSYS, syscall.SIGIO, syscall.SIGURG, syscall.SIGCHLD} {
-		dropHandler(s)
+		syscall.SIGSTKFLT, syscall.SIGSYS, syscall.SIGIO, syscall.SIGURG, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU, sigCancel, sigSyncCall} {
+		setAction(s, ignore)
 	}
+	setAction(syscall.SIGCHLD, byDefault)
 	// This goroutine ends with the process, like the reaper.
 	go func() {
 		for s := range incoming {
@@ -52,8 +54,11 @@ func forwardSignals(send func(syscall.Signal)) chan<- os.Signal {
 	return incoming
 }
 
-// dropHandler removes the Go runtime's handler of a signal.
-func dropHandler(s syscall.Signal) {
-	var none [4]uint64 // SIG_DFL, no flags, nothing masked
-	_, _, _ = syscall.RawSyscall6(syscall.SYS_RT_SIGACTION, uintptr(s), uintptr(unsafe.Pointer(&none)), 0, 8, 0, 0)
+// Go has no handlers for these signals, which it leaves to glibc and musl.
+const sigCancel, sigSyncCall = 32, 34
+
+// setAction replaces the Go runtime's handler of a signal.
+func setAction(s syscall.Signal, handler uint64) {
+	action := [4]uint64{handler} // no flags, nothing masked
+	_, _, _ = syscall.RawSyscall6(syscall.SYS_RT_SIGACTION, uintptr(s), uintptr(unsafe.Pointer(&action)), 0, 8, 0, 0)
 }

@@ -46,7 +46,7 @@ func (f *failure) frame() initwire.Failed {
 // descriptors in pass: a terminal, or the pipes of a command.
 type stageConn struct{ pass []int }
 
-func (u *stageConn) Read(p []byte) (int, error) { return syscall.Read(stageFD, p) }
+func (u *stageConn) Read(p []byte) (int, error) { return syscall.Read(initwire.StageFD, p) }
 
 func (u *stageConn) Write(p []byte) (int, error) {
 	var rights []byte
@@ -54,7 +54,7 @@ func (u *stageConn) Write(p []byte) (int, error) {
 		rights = unix.UnixRights(u.pass...)
 		u.pass = nil
 	}
-	return len(p), unix.Sendmsg(stageFD, p, rights, nil, 0)
+	return len(p), unix.Sendmsg(initwire.StageFD, p, rights, nil, 0)
 }
 
 // runStage is the second stage. It waits for the start request, and then has prepare execute the
@@ -62,7 +62,7 @@ func (u *stageConn) Write(p []byte) (int, error) {
 // others.
 func runStage(openNull func() (int, error), prepare func(*initwire.StartRequest, preparation, *stageConn) error) {
 	runtime.LockOSThread()
-	unix.CloseOnExec(stageFD)
+	unix.CloseOnExec(initwire.StageFD)
 	up := &stageConn{}
 	known := prepareEarly(openNull)
 	f, err := initwire.NewReader(up).Next()
@@ -95,16 +95,8 @@ func prepare(o *initwire.StartRequest, known preparation, up *stageConn) error {
 	if known.err != nil {
 		return known.err
 	}
-	idle := o.Helper != nil && o.Helper.Idle
-	if o.Helper != nil && !idle {
-		if err := startHelper(o); err != nil {
-			return err
-		}
-	}
-	if !idle { // the kernel must kill the helper last, like PID 1
-		if err := known.setOOMScore(o.OOMScoreAdj); err != nil {
-			return err
-		}
+	if err := known.setOOMScore(o.OOMScoreAdj); err != nil {
+		return err
 	}
 	who, err := known.joinUser(o)
 	if err != nil {
@@ -124,8 +116,11 @@ func prepare(o *initwire.StartRequest, known preparation, up *stageConn) error {
 	if err != nil {
 		return err
 	}
-	if idle {
-		return becomeHelper(o, known, up)
+	if o.Helper != nil && o.Helper.Idle { // there is no program to execute
+		if err := sendStarted(up); err != nil {
+			return err
+		}
+		os.Exit(exitDone)
 	}
 	if err := who.become(o.Caps); err != nil {
 		return err
@@ -231,6 +226,10 @@ func openSlave(master int) (int, error) {
 	return syscall.Open("/dev/pts/"+strconv.Itoa(number), syscall.O_RDWR|syscall.O_NOCTTY|syscall.O_CLOEXEC, 0)
 }
 
+func sendStarted(up *stageConn) error {
+	return initwire.NewWriter(up).Send(initwire.Started{Boottime: boottime(), Unix: clock(unix.CLOCK_REALTIME), PID: os.Getpid()})
+}
+
 // execute sends Started and executes the program. It returns only if that fails.
 func execute(argv, env []string, ignored []uintptr, up *stageConn) error {
 	path, err := lookPath(argv[0], env)
@@ -238,8 +237,7 @@ func execute(argv, env []string, ignored []uintptr, up *stageConn) error {
 		return err
 	}
 	resetProcess(ignored)
-	now := initwire.Started{Boottime: boottime(), Unix: clock(unix.CLOCK_REALTIME), PID: os.Getpid()}
-	if err := initwire.NewWriter(up).Send(now); err != nil {
+	if err := sendStarted(up); err != nil {
 		return err
 	}
 	err = syscall.Exec(path, argv, env)
@@ -258,6 +256,7 @@ func execute(argv, env []string, ignored []uintptr, up *stageConn) error {
 // Constants that package unix does not have.
 const (
 	lastSignal = 64
+	byDefault  = 0 // SIG_DFL
 	ignore     = 1 // SIG_IGN
 )
 

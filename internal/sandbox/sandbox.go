@@ -1,4 +1,4 @@
-// Package sandbox is the protocol with ecs-helper, the process that runs commands, reads and writes
+// Package sandbox is the protocol with the helper, the part of ecs-init that runs commands, reads and writes
 // files and connects to ports inside a running task's container. Client is its calling side.
 //
 // The helper holds all state about commands. Control nodes and agents only pass streams on, so a

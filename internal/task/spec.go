@@ -310,7 +310,7 @@ const (
 	MaxFileMode  = 0o777
 	FileMode     = 0o644 // default mode
 
-	// A task with Exec needs at least this much, because ecs-helper runs in its container.
+	// A task with Exec needs at least this much, because its calls are served in its container.
 	MinExecMemory = 32 << 20
 	MinExecPids   = 32
 

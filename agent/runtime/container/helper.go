@@ -32,7 +32,7 @@ const (
 	refusalPause = 10 * time.Millisecond
 )
 
-// helperLink is the connection to a container's ecs-helper, on which each call has a stream.
+// helperLink is the connection to the helper in a container's init, on which each call has a stream.
 // Like init, the helper connects outwards, because gVisor lets no connection in.
 type helperLink struct {
 	life   *Lifetime
@@ -42,7 +42,7 @@ type helperLink struct {
 	dir    string          // has the socket
 	ended  <-chan struct{} // closed when the task's program has ended
 	wanted bool            // the task accepts commands; set before the container starts
-	idle   bool            // the helper is the task's program; set with wanted
+	idle   bool            // the task has no program; set with wanted
 
 	mu      sync.Mutex
 	session *yamux.Session // nil: not connected

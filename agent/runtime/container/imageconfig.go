@@ -45,7 +45,7 @@ func (i ImageConfig) merge(s task.Spec, secretEnv []string) (invocation, *runtim
 		entrypoint = nil
 	}
 	if s.Idle {
-		entrypoint, cmd = nil, []string{initwire.HelperPath}
+		entrypoint, cmd = nil, []string{initwire.Path} // it is not executed
 	}
 	in := invocation{argv: slices.Concat(entrypoint, cmd), workdir: cmp.Or(s.Workdir, i.Workdir), user: cmp.Or(s.User, i.User)}
 	if len(in.argv) == 0 {
@@ -69,7 +69,7 @@ func (i ImageConfig) merge(s task.Spec, secretEnv []string) (invocation, *runtim
 // stopSignal returns the signal that asks a task's program to end. Like the engine, it uses
 // SIGTERM if the image's is invalid.
 func stopSignal(s task.Spec, images string) syscall.Signal {
-	if s.Idle { // the helper knows nothing of the image's program
+	if s.Idle { // the image's program does not run
 		return syscall.SIGTERM
 	}
 	for _, name := range []string{s.StopSignal, images} {

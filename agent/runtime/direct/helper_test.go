@@ -112,7 +112,7 @@ func checkHelper(t *testing.T, r *direct.Runtime, busybox runtime.Image, isolati
 		b.expect(shell("rm /dev/null; ln -s /tmp/new/dir/file /dev/null"), "")
 		b.expect(shell("wc -c"), "0\n") // and not the file of another user
 	}
-	b.expect(shell("cut -d ' ' -f 4 /proc/$PPID/stat"), "1\n") // the helper is no child of the program
+	b.expect(shell("echo $PPID"), "1\n") // a command is no child of the program
 	if err := idle.container.Stop(t.Context()); err != nil {
 		t.Error(err)
 	}

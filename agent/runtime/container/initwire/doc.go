@@ -84,14 +84,17 @@ const (
 	HelperSocket = "h"
 	// HelperPath is the path of ecs-helper in the container.
 	HelperPath = Dir + "/" + HelperBinary
-	// The second stage starts the helper with the argument Serve to be the program of an idle task, and
-	// with Detach to run beside a program.
-	Serve, Detach = "serve", "detach"
+	// Files is the first argument of ecs-helper, and the task's working directory is the second. It writes
+	// FilesReady to its standard error when it has all its threads.
+	Files      = "files"
+	FilesReady = 0
+	// StageFD is the descriptor on which a second stage has its socket to PID 1.
+	StageFD = 3
 	// Command is the argument with which the helper starts a second stage for a command. That stage
-	// gets a StartRequest on descriptor 3, and answers with Started or Failed. Started carries the
+	// gets a StartRequest on StageFD, and answers with Started or Failed. Started carries the
 	// terminal, or the pipes of standard input, output and error.
 	Command = "command"
-	// ReservedEnv tells such a stage the user id of PID 1 and the helper.
+	// ReservedEnv tells such a stage the user id of PID 1.
 	ReservedEnv = "ECS_INIT_RESERVED"
 
 	// Shortages is a file in Dir that everyone may read, and that exists only if it has content. Before the agent

@@ -160,13 +160,13 @@ type StartRequest struct {
 	Umask uint32
 	// Unpack means that the tar at Dir/Tar has files for the program. They are created before Files.
 	Unpack bool
-	// Helper, unless it is nil, has ecs-helper started beside the program.
+	// Helper, unless it is nil, makes init serve calls of package sandbox.
 	Helper *Helper
 }
 
-// Helper has the settings of ecs-helper. The rest of the start request has the defaults of its commands.
+// Helper has the settings of the helper. The rest of the start request has the defaults of its commands.
 type Helper struct {
-	Idle   bool   // the helper takes the place of the program
+	Idle   bool   // there is no program, and the task runs until it is ended
 	Nonce  string // its first bytes on each connection to HelperSocket
 	Output int64  // how many bytes of output it may keep for all commands together
 }

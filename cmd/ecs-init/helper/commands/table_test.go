@@ -7,10 +7,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"strconv"
+	"syscall"
 	"testing"
 	"time"
 
-	"ecs/cmd/ecs-helper/process"
+	"ecs/cmd/ecs-init/helper/process"
+	"ecs/cmd/ecs-init/helper/serial"
 	"ecs/internal/sandbox"
 )
 
@@ -45,6 +47,21 @@ func TestRingKeepsTheLastBytesAndWhatIsStillNeeded(t *testing.T) {
 	}
 }
 
+// noSuchPID is beyond the ids of Linux, so that a signal to a fake process reaches nothing.
+const noSuchPID = 1 << 30
+
+func noShortage() string { return "" }
+
+// serialOf replaces a file by one of the helper.
+func serialOf(f *os.File) *serial.File {
+	defer f.Close()
+	fd, err := syscall.Dup(int(f.Fd()))
+	if err != nil {
+		panic(err)
+	}
+	return serial.NewFile(fd)
+}
+
 // printer starts processes that have ended already, after writing as many bytes as their argument says.
 type printer struct{ starts int }
 
@@ -56,7 +73,8 @@ func (s *printer) Start(c *sandbox.Command) (*process.Process, error) {
 		return nil, err
 	}
 	defer to.Close()
-	p := &process.Process{PID: s.starts, Input: from, Output: [2]*os.File{from}, Ended: make(chan struct{})}
+	terminal := serialOf(from)
+	p := &process.Process{PID: noSuchPID, Input: terminal, Output: [2]*serial.File{terminal}, Ended: make(chan struct{}), Shortage: noShortage}
 	close(p.Ended)
 	_, err = to.Write(make([]byte, n))
 	return p, err

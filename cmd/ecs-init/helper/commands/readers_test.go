@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/cmd/ecs-helper/process"
+	"ecs/cmd/ecs-init/helper/process"
 	"ecs/internal/sandbox"
 )
 
@@ -23,10 +23,12 @@ type piped struct {
 }
 
 func (s *piped) Start(*sandbox.Command) (*process.Process, error) {
-	p := &process.Process{PID: 1, Ended: make(chan struct{})}
+	p := &process.Process{PID: noSuchPID, Ended: make(chan struct{}), Shortage: noShortage}
 	var errIn, errOut error
-	s.stdin, p.Input, errIn = os.Pipe()
-	p.Output[0], s.stdout, errOut = os.Pipe()
+	var input, output *os.File
+	s.stdin, input, errIn = os.Pipe()
+	output, s.stdout, errOut = os.Pipe()
+	p.Input, p.Output[0] = serialOf(input), serialOf(output)
 	s.exit = sync.OnceFunc(func() { s.stdout.Close(); s.stdin.Close(); close(p.Ended) })
 	return p, errors.Join(errIn, errOut)
 }

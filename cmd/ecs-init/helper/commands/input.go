@@ -2,13 +2,13 @@ package commands
 
 import (
 	"io"
-	"os"
 	"slices"
 	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
+	"ecs/cmd/ecs-init/helper/serial"
 	"ecs/internal/sandbox"
 )
 
@@ -21,7 +21,7 @@ var errInputClosed = sandbox.Refuse(sandbox.InputClosed, "the command's standard
 
 // input is the standard input of a command.
 type input struct {
-	file      *os.File
+	file      *serial.File
 	tty, open bool // open: calls may add to the input that the command began with
 
 	mu      sync.Mutex
@@ -35,7 +35,7 @@ type input struct {
 	closed bool
 }
 
-func newInput(file *os.File, spec *sandbox.Command) *input {
+func newInput(file *serial.File, spec *sandbox.Command) *input {
 	in := &input{file: file, tty: spec.TTY != nil, open: spec.OpenStdin, last: '\n', turn: make(chan struct{}, 1)}
 	in.turn <- struct{}{}
 	return in
@@ -148,9 +148,9 @@ func (in *input) receive(conn *sandbox.Conn, offset int64, end bool) error {
 
 // resize sets the size of the terminal, if there is one. The kernel informs the command.
 func (in *input) resize(size sandbox.Size) {
-	if raw, err := in.file.SyscallConn(); err == nil && in.tty {
-		_ = raw.Control(func(fd uintptr) { // fails only if the command has ended
-			_ = unix.IoctlSetWinsize(int(fd), unix.TIOCSWINSZ, &unix.Winsize{Row: size.Rows, Col: size.Cols})
+	if in.tty {
+		_ = in.file.Control(func(fd int) error { // fails only if the command has ended
+			return unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Row: size.Rows, Col: size.Cols})
 		})
 	}
 }

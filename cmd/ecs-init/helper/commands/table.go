@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"ecs/cmd/ecs-helper/process"
+	"ecs/cmd/ecs-init/helper/process"
 	"ecs/internal/sandbox"
 )
 
@@ -94,7 +94,7 @@ func (t *Table) launch(c *command, spec *sandbox.Command) {
 	c.process, c.input = p, newInput(p.Input, spec)
 	c.status.PID, c.status.StartedAt = p.PID, time.Now()
 	c.unfollowedSince = c.status.StartedAt
-	go c.supervise(p, c.input, spec.Stdin, spec.Timeout)
+	go c.supervise(p, c.input, spec)
 }
 
 // find returns a command that has started. The caller must release it.

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"crypto/sha256"
+	"errors"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -10,7 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ecs/cmd/ecs-helper/process"
+	"ecs/cmd/ecs-init/helper/process"
+	"ecs/cmd/ecs-init/helper/serial"
 	"ecs/internal/sandbox"
 )
 
@@ -18,8 +20,11 @@ const (
 	// A stream's buffer begins with firstBuffer bytes and grows fourfold up to sandbox.MaxKept. It
 	// reaches leastBuffer even if the budget is used up.
 	firstBuffer, leastBuffer = 1 << 10, 16 << 10
-	// maxPipe is the most that a pipe can hold. After that many bytes, what still comes is not from the
-	// command that has ended, but from its children.
+	// closeWait is how long the children of a command may keep its output open after its end, as in `docker exec`.
+	// They may still be passing on what the command wrote, as after `exec > >(tee log)`.
+	closeWait = 2 * time.Second
+	// maxPipe is the most that a pipe can hold. For that many bytes after a command's end, closeWait does not
+	// count the time that a slow reader takes. That many are also read when closeWait is over.
 	maxPipe = 1 << 20
 	// commandBytes is about how much memory a command needs without its output and description.
 	commandBytes = 1 << 10
@@ -68,11 +73,15 @@ func (c *command) described() int64 {
 	return int64(n)
 }
 
-// supervise carries the streams of a command until its process has ended, and then records how.
-func (c *command) supervise(p *process.Process, in *input, stdin []byte, timeout time.Duration) {
+// supervise carries the streams of a command until it has ended, and then records how.
+func (c *command) supervise(p *process.Process, in *input, spec *sandbox.Command) {
 	var timedOut atomic.Bool
-	if timeout > 0 {
-		defer time.AfterFunc(timeout, func() { timedOut.Store(true); p.Signal(syscall.SIGKILL) }).Stop()
+	stdin, kill, disarm := spec.Stdin, p.Signal, func() bool { return false }
+	if spec.SpareChildren {
+		kill = p.SignalAlone
+	}
+	if spec.Timeout > 0 {
+		disarm = time.AfterFunc(spec.Timeout, func() { timedOut.Store(true); kill(syscall.SIGKILL) }).Stop
 	}
 	var streams sync.WaitGroup
 	streams.Go(func() { in.begin(stdin) })
@@ -82,13 +91,18 @@ func (c *command) supervise(p *process.Process, in *input, stdin []byte, timeout
 		}
 	}
 	<-p.Ended
-	exit := &sandbox.Exit{Code: p.Status.ExitStatus(), At: time.Now()}
+	disarm() // a command that has ended in time keeps its children
+	exit := &sandbox.Exit{Code: p.Status.ExitStatus(), At: time.Now(), Shortage: p.Shortage()}
 	if p.Status.Signaled() {
 		exit.Signal = int(p.Status.Signal())
 		exit.Code, exit.TimedOut = 128+exit.Signal, timedOut.Load() && p.Status.Signal() == syscall.SIGKILL
 	}
-	for _, f := range []*os.File{p.Input, p.Output[0], p.Output[1]} {
-		_ = f.SetDeadline(time.Unix(1, 0)) // children may keep the other ends open; f may be nil or closed
+	past := time.Unix(1, 0)
+	p.Input.SetWriteDeadline(past)
+	for _, f := range p.Output {
+		if f != nil {
+			f.SetReadDeadline(past) // this tells collect of the end
+		}
 	}
 	streams.Wait()
 	p.Input.Close() // the end of a terminal hangs up on the children that still use it
@@ -114,28 +128,38 @@ func (c *command) finish(exit *sandbox.Exit) {
 	t.retireLocked(c)
 }
 
-// collect reads one stream until it ends, or until the process has ended and the pipe is empty.
-func (c *command) collect(stream int, f *os.File) {
-	raw, err := f.SyscallConn()
-	if err != nil {
+// collect reads one stream until it is closed, but not for much longer than closeWait after the process has ended.
+func (c *command) collect(stream int, f *serial.File) {
+	var total int
+	var err error
+	read := func(fd int) error {
+		n, err := c.read(stream, fd)
+		total += n
+		return err
+	}
+	for err == nil {
+		c.awaitSpace(stream)
+		err = f.WhenReadable(read)
+	}
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		return
 	}
-	for left, ended := maxPipe, false; left > 0; {
+	deadline := time.Now().Add(closeWait)
+	for total, err = 0, nil; err == nil; {
+		before := time.Now()
+		if c.awaitSpace(stream); total < maxPipe {
+			deadline = deadline.Add(time.Since(before))
+		}
+		f.SetReadDeadline(deadline)
+		err = f.WhenReadable(read)
+	}
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		return
+	}
+	// This process may have had no CPU time meanwhile, so the pipe can still hold output of the command itself.
+	for total, err = 0, nil; err == nil && total < maxPipe; {
 		c.awaitSpace(stream)
-		var n int
-		read := func(fd uintptr) { n, err = c.read(stream, int(fd)) }
-		if !ended {
-			if ended = raw.Read(func(fd uintptr) bool { read(fd); return err != unix.EAGAIN }) != nil; ended {
-				continue
-			}
-		} else if raw.Control(read) != nil {
-			return
-		} else {
-			left -= n
-		}
-		if err != nil {
-			return
-		}
+		err = f.Control(read)
 	}
 }
 
@@ -149,8 +173,6 @@ func (c *command) read(stream, fd int) (int, error) {
 	}
 	n, err := unix.Read(fd, space)
 	switch {
-	case err == unix.EINTR:
-		return 0, nil
 	case err != nil:
 		return 0, err
 	case n == 0:
@@ -209,11 +231,9 @@ func (c *command) awaitSpace(stream int) {
 
 // discardRest reads what the children of an ended command write. If the pipe were closed, a server
 // that was started with "&" would die of SIGPIPE at its next line of output.
-func discardRest(f *os.File) {
+func discardRest(f *serial.File) {
 	defer f.Close()
-	if f.SetDeadline(time.Time{}) != nil {
-		return
-	}
+	f.SetReadDeadline(time.Time{})
 	for buf := make([]byte, 4<<10); ; {
 		if _, err := f.Read(buf); err != nil {
 			return

@@ -1,0 +1,101 @@
+package process
+
+import (
+	"errors"
+	"os"
+	"strconv"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime/container/initwire"
+)
+
+// forker starts second stages. syscall.ForkExec would suspend all of PID 1 until the child has executed
+// its program, and root in the container can stop the child before that. PID 1 would then neither answer
+// calls nor enforce the lease. So this is a plain fork, which waits for nothing.
+//
+// The child of a fork cannot use Go's runtime. All that it needs is therefore prepared in these fields.
+type forker struct {
+	argv, env        []*byte
+	null             int // opened before a program could replace it
+	scoreFile, score []byte
+	openFiles        syscall.Rlimit
+	capHeader        unix.CapUserHeader
+	caps             [2]unix.CapUserData
+	blocked, mask    uint64 // sets of signals
+}
+
+func newForker(oomScore int) (*forker, error) {
+	f := &forker{scoreFile: []byte("/proc/self/oom_score_adj\x00"), score: []byte(strconv.Itoa(oomScore)),
+		capHeader: unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, blocked: ^uint64(0)}
+	var errs [5]error
+	f.argv, errs[0] = syscall.SlicePtrFromStrings([]string{initwire.Path, initwire.Command})
+	f.env, errs[1] = syscall.SlicePtrFromStrings([]string{"GOMAXPROCS=1", "GOGC=off",
+		initwire.GVisorEnv + "=" + os.Getenv(initwire.GVisorEnv), initwire.ReservedEnv + "=" + strconv.Itoa(os.Getuid())})
+	f.null, errs[2] = unix.Open(os.DevNull, unix.O_RDWR|unix.O_CLOEXEC, 0)
+	f.openFiles, errs[3] = inheritedOpenFiles()
+	errs[4] = unix.Capget(&f.capHeader, &f.caps[0])
+	f.caps[0].Effective |= 1<<unix.CAP_SETUID | 1<<unix.CAP_SETGID
+	return f, errors.Join(errs[:]...)
+}
+
+// inheritedOpenFiles returns the limit of open files with which this process was started. Go has raised it,
+// and reveals the old one only by restoring it before it executes a program, even one that does not exist.
+func inheritedOpenFiles() (inherited syscall.Rlimit, err error) {
+	var raised syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &raised); err != nil {
+		return inherited, err
+	}
+	_ = syscall.Exec("", []string{""}, nil)
+	err = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &inherited)
+	return inherited, errors.Join(err, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &raised))
+}
+
+// fork must not be called concurrently. If the child cannot execute the second stage, it ends without a word.
+func (f *forker) fork(socket int) (pid int, err error) {
+	child, errno := f.forkRaw(uintptr(socket))
+	if errno != 0 {
+		return 0, errno
+	}
+	return int(child), nil
+}
+
+// forkRaw and becomeStage must not grow the stack, allocate, or let the goroutine move to another thread.
+//
+//go:nosplit
+//go:norace
+func (f *forker) forkRaw(socket uintptr) (uintptr, syscall.Errno) {
+	const setSize = 8
+	_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&f.blocked)), uintptr(unsafe.Pointer(&f.mask)), setSize, 0, 0)
+	pid, _, errno := syscall.RawSyscall6(unix.SYS_CLONE, uintptr(unix.SIGCHLD), 0, 0, 0, 0, 0)
+	if errno == 0 && pid == 0 {
+		f.becomeStage(socket)
+		_, _, _ = syscall.RawSyscall(unix.SYS_EXIT_GROUP, 1, 0, 0)
+	}
+	_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&f.mask)), 0, setSize, 0, 0)
+	return pid, errno
+}
+
+// becomeStage runs in the child, and returns only if it fails. It checks no result, because the second stage
+// fails by itself if it lacks its socket or the rights of root.
+//
+//go:nosplit
+//go:norace
+func (f *forker) becomeStage(socket uintptr) {
+	// This comes first. Otherwise, if the stage does not fit into memory, the kernel kills the larger PID 1.
+	score, _, _ := syscall.RawSyscall(unix.SYS_OPENAT, 0, uintptr(unsafe.Pointer(&f.scoreFile[0])), unix.O_WRONLY|unix.O_CLOEXEC)
+	_, _, _ = syscall.RawSyscall(unix.SYS_WRITE, score, uintptr(unsafe.Pointer(&f.score[0])), uintptr(len(f.score)))
+	for fd := range uintptr(initwire.StageFD) {
+		_, _, _ = syscall.RawSyscall(unix.SYS_DUP3, uintptr(f.null), fd, 0)
+	}
+	_, _, _ = syscall.RawSyscall(unix.SYS_DUP3, socket, initwire.StageFD, 0)
+	_, _, _ = syscall.RawSyscall(unix.SYS_FCNTL, initwire.StageFD, unix.F_SETFD, 0) // in case the socket had that number
+	_, _, _ = syscall.RawSyscall6(unix.SYS_PRLIMIT64, 0, unix.RLIMIT_NOFILE, uintptr(unsafe.Pointer(&f.openFiles)), 0, 0, 0)
+	// Changing to root is the only way to pass capabilities on in gVisor.
+	_, _, _ = syscall.RawSyscall(unix.SYS_CAPSET, uintptr(unsafe.Pointer(&f.capHeader)), uintptr(unsafe.Pointer(&f.caps[0])), 0)
+	_, _, _ = syscall.RawSyscall(unix.SYS_SETRESGID, 0, 0, 0)
+	_, _, _ = syscall.RawSyscall(unix.SYS_SETRESUID, 0, 0, 0)
+	_, _, _ = syscall.RawSyscall(unix.SYS_EXECVE, uintptr(unsafe.Pointer(f.argv[0])), uintptr(unsafe.Pointer(&f.argv[0])), uintptr(unsafe.Pointer(&f.env[0])))
+}

@@ -1,0 +1,102 @@
+package process
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime/container/initwire"
+	"ecs/cmd/ecs-init/helper/serial"
+)
+
+const noticeFile = initwire.Dir + "/" + initwire.Shortages
+
+// memoryFiles are the container's view of its own cgroup, in v2 and in v1.
+var memoryFiles = []struct{ events, limit string }{
+	{"/sys/fs/cgroup/memory.events", "/sys/fs/cgroup/memory.max"},
+	{"/sys/fs/cgroup/memory/memory.oom_control", "/sys/fs/cgroup/memory/memory.limit_in_bytes"},
+}
+
+// shortages finds out whether the kernel or the agent has killed processes for lack of a resource.
+type shortages struct {
+	lender Lender
+	events int   // the open file that counts the kernel's kills, or -1
+	limit  int64 // of the memory, in bytes
+	seen   atomic.Int64
+}
+
+// kills changes whenever a process is killed.
+type kills struct {
+	byKernel int64
+	// The agent may shorten its file of notices, so the size alone could repeat.
+	noticeBytes int64
+	noticeTime  unix.Timespec
+}
+
+func watchShortages(lender Lender) *shortages {
+	s := &shortages{lender: lender, events: -1}
+	for _, files := range memoryFiles {
+		if fd, err := unix.Open(files.events, unix.O_RDONLY|unix.O_CLOEXEC, 0); err == nil {
+			limit, _ := os.ReadFile(files.limit) // the two files come together
+			s.events, s.limit = fd, numberAfter(string(limit), "")
+			break
+		}
+	}
+	return s
+}
+
+// count returns the kills so far. After a new one it borrows memory, because files in memory may have filled
+// the container, and PID 1 would be the only process left to kill.
+func (s *shortages) count() (k kills) {
+	serial.Do(func() {
+		var text [256]byte
+		if n, err := unix.Pread(s.events, text[:], 0); err == nil {
+			k.byKernel = numberAfter(string(text[:n]), "\noom_kill ")
+		}
+		var notices unix.Stat_t
+		if unix.Stat(noticeFile, &notices) == nil {
+			k.noticeBytes, k.noticeTime = notices.Size, notices.Mtim
+		}
+	})
+	if s.seen.Swap(k.byKernel) != k.byKernel {
+		repay := s.lender.Borrow(0)
+		repay()
+	}
+	return k
+}
+
+// since says why processes were killed after an earlier count, or returns "" if none were.
+func (s *shortages) since(before kills) (why string) {
+	now := s.count()
+	if now.noticeBytes != before.noticeBytes || now.noticeTime != before.noticeTime {
+		serial.Do(func() { why = lastNotice(now.noticeBytes) })
+	}
+	if why == "" && now.byKernel != before.byKernel {
+		why = fmt.Sprintf("a process was killed because the task ran out of memory; its memory limit is %d MiB, which includes the files in /dev/shm", s.limit>>20)
+	}
+	return why
+}
+
+func lastNotice(size int64) string {
+	file, err := os.Open(noticeFile)
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+	end := make([]byte, min(size, initwire.MaxShortage+1))
+	n, _ := file.ReadAt(end, size-int64(len(end)))
+	text := strings.TrimSuffix(string(end[:n]), "\n")
+	return text[strings.LastIndexByte(text, '\n')+1:]
+}
+
+// numberAfter returns the number between a prefix and the end of its line, or 0.
+func numberAfter(text, prefix string) int64 {
+	_, text, _ = strings.Cut(text, prefix)
+	text, _, _ = strings.Cut(text, "\n")
+	n, _ := strconv.ParseInt(text, 10, 64)
+	return n
+}

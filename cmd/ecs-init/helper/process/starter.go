@@ -1,0 +1,126 @@
+package process
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/runtime/container/initwire"
+	"ecs/cmd/ecs-init/helper/serial"
+	"ecs/internal/sandbox"
+)
+
+// Starter starts processes in the helper's container. Its methods may be called concurrently, and their errors
+// are *sandbox.Error.
+type Starter struct {
+	task      initwire.StartRequest
+	children  *Children
+	room      room
+	shortages *shortages
+}
+
+// NewStarter returns a Starter whose processes take their defaults from the task's start request. It must be
+// called before the task's program runs.
+func NewStarter(task initwire.StartRequest, children *Children, lender Lender) *Starter {
+	return &Starter{task: task, children: children, shortages: watchShortages(lender),
+		room: room{lender: lender, starting: make(chan struct{}, maxStarting)}}
+}
+
+func (s *Starter) workdir() string { return cmp.Or(s.task.Workdir, "/") }
+
+// Start starts a command.
+func (s *Starter) Start(c *sandbox.Command) (*Process, error) {
+	r := s.request(c.Argv, c.User)
+	r.Env, r.Rlimits, r.Workdir = mergeEnv(s.task.Env, c.Env), s.task.Rlimits, c.Workdir
+	if !path.IsAbs(c.Workdir) && !sandbox.InHome(c.Workdir) {
+		r.Workdir = path.Join(s.workdir(), c.Workdir)
+	}
+	if c.TTY != nil {
+		r.TTY = &initwire.Size{Rows: c.TTY.Rows, Cols: c.TTY.Cols}
+	} else if !c.OpenStdin && len(c.Stdin) == 0 {
+		r.Stdin = initwire.StdinNone
+	}
+	return s.room.find(commandLoan, func() (*Process, error) { return s.start(r) })
+}
+
+// StartFileCall starts ecs-helper as a user, to serve one call on Input and Output[0]. Of the task's variables it
+// gets only HOME.
+func (s *Starter) StartFileCall(user string) (*Process, error) {
+	r := s.request([]string{initwire.HelperPath, initwire.Files, s.workdir()}, user)
+	r.Workdir, r.Env = "/", []string{"GOMAXPROCS=1"}
+	for _, e := range s.task.Env {
+		if strings.HasPrefix(e, "HOME=") {
+			r.Env = append(r.Env, e)
+		}
+	}
+	return s.room.find(fileLoan, func() (*Process, error) {
+		p, err := s.start(r)
+		if err != nil {
+			return nil, err
+		}
+		return p, awaitReady(p)
+	})
+}
+
+// awaitReady waits until ecs-helper has all its threads. Otherwise it ends the process and closes its files.
+func awaitReady(p *Process) error {
+	defer p.Output[1].Close()
+	p.Output[1].SetReadDeadline(time.Now().Add(stageTimeout))
+	var first [1]byte
+	if _, err := p.Output[1].Read(first[:]); err == nil && first[0] == initwire.FilesReady {
+		return nil
+	}
+	p.SignalAlone(syscall.SIGKILL)
+	p.Input.Close()
+	p.Output[0].Close()
+	return ErrStarved
+}
+
+func (s *Starter) request(argv []string, user string) initwire.StartRequest {
+	return initwire.StartRequest{Argv: argv, User: cmp.Or(user, s.task.User), Stdin: initwire.StdinStream,
+		OOMScoreAdj: s.task.OOMScoreAdj, Caps: s.task.Caps, Umask: s.task.Umask}
+}
+
+// mergeEnv returns the variables of both lists. Of those with the same name it keeps the last.
+func mergeEnv(base, over []string) (env []string) {
+	at := map[string]int{}
+	for _, e := range slices.Concat(base, over) {
+		name, _, _ := strings.Cut(e, "=")
+		if i, known := at[name]; known {
+			env[i] = e
+			continue
+		}
+		at[name] = len(env)
+		env = append(env, e)
+	}
+	return env
+}
+
+// start tries once. After ErrStarved the program has not run.
+func (s *Starter) start(r initwire.StartRequest) (*Process, error) {
+	before := s.shortages.count()
+	stage, theirs, err := newStage()
+	if err != nil {
+		return nil, sandbox.Refuse(sandbox.Failed, "prepare a process: %v", err)
+	}
+	defer stage.close()
+	p, err := s.children.fork(theirs)
+	serial.Do(func() { unix.Close(theirs) })
+	switch {
+	case err == syscall.EAGAIN || err == syscall.ENOMEM:
+		return nil, ErrStarved
+	case err != nil:
+		return nil, sandbox.Refuse(sandbox.Failed, "start a process: %v", err)
+	}
+	if err := stage.run(r, p); err != nil {
+		p.Signal(syscall.SIGKILL)
+		return nil, err
+	}
+	p.Shortage = func() string { return s.shortages.since(before) }
+	return p, nil
+}
