@@ -161,12 +161,13 @@ func TestGarbageOnlyEndsTheConnection(t *testing.T) {
 	c.done(s)
 }
 
-// TestSize measures PID 1's memory while it waits, and after much output.
+// TestSize measures PID 1's memory while it waits, and after much output. The pages of its program do
+// not count, because all containers of a node share them.
 func TestSize(t *testing.T) {
-	const limit, amount = 4 << 10, 100 << 20
+	const limit, amount = 2 << 10, 100 << 20
 	c := start(t)
 	s := c.accept(initwire.Position{})
-	idle := statusOf(t, c.cmd.Process.Pid, "VmRSS")
+	idle := statusOf(t, c.cmd.Process.Pid, "RssAnon")
 	s.send(shell("prog bytes " + strconv.Itoa(amount) + "; read x"))
 	begun := boottime()
 	for s.have.Stdout < amount {
@@ -174,7 +175,7 @@ func TestSize(t *testing.T) {
 		s.stdout.Reset()
 	}
 	took := boottime() - begun
-	busy := statusOf(t, c.cmd.Process.Pid, "VmHWM")
+	busy := statusOf(t, c.cmd.Process.Pid, "VmHWM") - statusOf(t, c.cmd.Process.Pid, "RssFile") - statusOf(t, c.cmd.Process.Pid, "RssShmem")
 	threads := statusOf(t, c.cmd.Process.Pid, "Threads")
 	t.Logf("resident %d KiB idle, at most %d KiB after %d MiB, which took %s; %d threads", idle, busy, amount>>20, took, threads)
 	if idle > limit || busy > limit {

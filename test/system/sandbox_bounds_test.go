@@ -38,7 +38,7 @@ func descriptorsOf(t *testing.T, pid int) int {
 // holdersOf measures the processes that a call into the container passes, in a cluster with one node of each kind.
 func (c *cluster) holdersOf(t *testing.T, k harness.Container) holders {
 	t.Helper()
-	all := holders{{name: "helper", pid: helperOf(t, k)}, {name: "init", pid: k.Init}, {name: "agent", pid: c.Agents()[0].PID}, {name: "control node", pid: c.Nodes[0].PID}}
+	all := holders{{name: "init", pid: k.Init}, {name: "agent", pid: c.Agents()[0].PID}, {name: "control node", pid: c.Nodes[0].PID}}
 	for i, h := range all {
 		all[i].descriptors, all[i].resident = descriptorsOf(t, h.pid), harness.Memory(t, h.pid, "RssAnon")
 	}
@@ -110,7 +110,6 @@ func TestSandboxCommandsAreBounded(t *testing.T) {
 	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--agent-cpus", "2")
 	t.Run("1,000 in a row and 100 at once", c.commandsLeakNothing)
 	t.Run("output without end", c.endlessOutputIsBounded)
-	t.Run("all processes in use", c.helperSurvivesTheProcessLimit)
 }
 
 func (c *cluster) commandsLeakNothing(t *testing.T) {
@@ -191,36 +190,5 @@ func (c *cluster) endlessOutputIsBounded(t *testing.T) {
 
 	if out := b.kill(t, "yes").Stdout; !out.Truncated || len(out.Data) == 0 || len(out.Data) > 1<<20 {
 		t.Errorf("got %d of %d bytes, truncated: %t; want at most the last MiB", len(out.Data), out.Bytes, out.Truncated)
-	}
-}
-
-func (c *cluster) helperSurvivesTheProcessLimit(t *testing.T) {
-	b := c.openBox(t, api.TaskRequest{Resources: api.Resources{Pids: 32}})
-	k := c.ContainerOf(t, b.ID())
-	helper := helperOf(t, k)
-	// A shell exits when it cannot fork, so one more process takes the place of the inner one.
-	b.start(t, api.ExecRequest{Name: "hog", Command: harness.Sh(`(while :; do sleep 1000 & done); sleep 1000 & echo full; exec sleep 1000`)})
-	harness.Within(t, 30*time.Second, "all processes are in use", func() bool { return b.written(t) > 0 })
-	impatient := c.goClient(t, api.WithPatience(0)).Sandbox(b.ID())
-	harness.ForEach(60, 30, func(i int) {
-		var err error
-		if i%2 == 0 {
-			_, err = impatient.Run(t.Context(), api.ExecRequest{Command: []string{"true"}})
-		} else {
-			err = impatient.WriteFile(t.Context(), fmt.Sprint("/tmp/", i), make([]byte, 100_000))
-		}
-		if err != nil && !refusedAs(err, api.CodeTooMany) {
-			t.Errorf("call %d: got %v, want success or %s", i, err, api.CodeTooMany)
-		}
-	})
-	b.kill(t, "hog")
-	// The killed processes count against the limit until init has reaped them.
-	harness.Within(t, 30*time.Second, "there is room for a command", func() bool {
-		_, err := impatient.Run(t.Context(), api.ExecRequest{Command: []string{"true"}})
-		return !refusedAs(err, api.CodeTooMany)
-	})
-	b.sh(t, "true")
-	if now := helperOf(t, k); now != helper {
-		t.Errorf("the helper was process %d, and is %d", helper, now)
 	}
 }

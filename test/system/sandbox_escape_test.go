@@ -73,22 +73,13 @@ var meddling = []string{
 
 func (c *cluster) helperAndInitAreOutOfReach(t *testing.T) {
 	b := c.openBox(t, api.TaskRequest{})
-	k := c.ContainerOf(t, b.ID())
-	helper := helperOf(t, k)
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", helper))
-	if err != nil {
-		t.Fatal(err)
-	}
-	inside := string(regexp.MustCompile(`NSpid:.*\t(\d+)\n`).FindSubmatch(status)[1])
 	attempts := []string{"chmod 777 " + initwire.HelperPath, "rm " + initwire.HelperPath, "touch /.ecs/h", "mv /.ecs /moved"}
-	for _, pid := range []string{"1", inside} {
-		for _, attempt := range meddling {
-			attempts = append(attempts, "p="+pid+"; "+attempt)
-		}
-		for _, name := range []string{"environ", "mem", "maps"} {
-			if text, err := b.read(t.Context(), "/proc/"+pid+"/"+name); !refusedAs(err, api.CodePermissionDenied) {
-				t.Errorf("read %s of process %s: got %d bytes, %v", name, pid, len(text), err)
-			}
+	for _, attempt := range meddling {
+		attempts = append(attempts, "p=1; "+attempt)
+	}
+	for _, name := range []string{"environ", "mem", "maps"} {
+		if text, err := b.read(t.Context(), "/proc/1/"+name); !refusedAs(err, api.CodePermissionDenied) {
+			t.Errorf("read %s of init: got %d bytes, %v", name, len(text), err)
 		}
 	}
 	for _, attempt := range attempts {
@@ -101,7 +92,7 @@ func (c *cluster) helperAndInitAreOutOfReach(t *testing.T) {
 			t.Errorf("a file call has changed %s", path)
 		}
 	}
-	reserved := strings.TrimSpace(b.sh(t, `awk '/^Uid/ {print $2}' /proc/`+inside+`/status`))
+	reserved := strings.TrimSpace(b.sh(t, `awk '/^Uid/ {print $2}' /proc/1/status`))
 	if got, err := b.Run(t.Context(), api.ExecRequest{Command: []string{"id"}, User: reserved}); err == nil {
 		t.Errorf("a command has run as the helper's user: %+v", got)
 	}
@@ -110,35 +101,39 @@ func (c *cluster) helperAndInitAreOutOfReach(t *testing.T) {
 	}
 	b.sh(t, "kill -KILL -1; true") // everything that it may signal
 	b.sh(t, "true")
-	if now := helperOf(t, k); now != helper {
-		t.Errorf("the helper was process %d, and is %d", helper, now)
-	}
 }
 
-// The agent listens for the helper only while it has no connection, as after its own restart.
-func (c *cluster) programCannotPoseAsTheHelper(t *testing.T) {
+// install builds a program of test/images, and puts it into the root directory of the sandbox.
+func (b box) install(t *testing.T, name string) {
+	t.Helper()
 	dir := t.TempDir()
-	if err := programs.Install(t.Context(), dir, "ecs/test/images/impostor"); err != nil {
+	if err := programs.Install(t.Context(), dir, "ecs/test/images/"+name); err != nil {
 		t.Fatal(err)
 	}
-	b := c.openBox(t, api.TaskRequest{})
-	program, err := os.ReadFile(filepath.Join(dir, "impostor"))
+	program, err := os.ReadFile(filepath.Join(dir, name))
 	if err == nil {
-		err = b.WriteFile(t.Context(), "/impostor", program)
+		err = b.WriteFile(t.Context(), "/"+name, program)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.sh(t, "chmod +x /impostor")
+	b.sh(t, "chmod +x /"+name)
+}
+
+// The agent listens for the helper only while it has no connection, as after its own restart.
+func (c *cluster) programCannotPoseAsTheHelper(t *testing.T) {
+	b := c.openBox(t, api.TaskRequest{})
+	b.install(t, "impostor")
 	k := c.ContainerOf(t, b.ID())
-	helper := helperOf(t, k)
 	b.start(t, api.ExecRequest{Name: "impostor", Command: []string{"/impostor"}})
-	harness.Signal(t, helper, syscall.SIGSTOP) // so that the impostor is first
-	harness.Signal(t, c.Agents()[0].PID, syscall.SIGKILL)
-	c.Restart(t, c.Agents()[0])
-	c.Back(t, c.Agents()[0])
-	harness.Within(t, 10*time.Second, "the agent has sent the impostor away", func() bool { return len(k.Processes()) == 1 })
-	harness.Signal(t, helper, syscall.SIGCONT)
+	// The impostor tries far more often than the helper, but the helper may still be first.
+	harness.Within(t, 2*time.Minute, "the agent has sent the impostor away", func() bool {
+		harness.Signal(t, c.Agents()[0].PID, syscall.SIGKILL)
+		c.Restart(t, c.Agents()[0])
+		c.Back(t, c.Agents()[0])
+		b.sh(t, "true")
+		return len(k.Processes()) == 0
+	})
 	if got, err := b.Wait(t.Context(), "impostor"); err != nil || got.Stdout.Data != "0\n" {
 		t.Errorf("got %+v, %v, want the helper to say that the impostor has received nothing", got, err)
 	}

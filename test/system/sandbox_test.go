@@ -12,14 +12,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
-	"ecs/agent/runtime/container/initwire"
 	"ecs/proto/api"
 	"ecs/proto/api/attach"
 	harness "ecs/test/harness/cluster"
@@ -265,17 +263,4 @@ func TestSandboxServesOnlyItsKeyAndIsAudited(t *testing.T) {
 			}
 		}
 	}
-}
-
-// helperOf returns the process id of a sandbox's helper on the host.
-func helperOf(t *testing.T, k harness.Container) int {
-	t.Helper()
-	for _, pid := range k.Processes() {
-		if line, _ := os.ReadFile("/proc/" + pid + "/cmdline"); bytes.HasPrefix(line, []byte(initwire.HelperPath+"\x00")) {
-			n, _ := strconv.Atoi(pid) // the kernel has written it
-			return n
-		}
-	}
-	t.Fatal("the container has no helper")
-	return 0
 }

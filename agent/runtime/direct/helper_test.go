@@ -108,6 +108,7 @@ func checkHelper(t *testing.T, r *direct.Runtime, busybox runtime.Image, isolati
 	idle := openBox(t, r, busybox, task.Spec{Isolation: isolation, Idle: true, User: "1000", Files: []task.File{{Path: "/sent", Content: []byte("file")}}})
 	idle.expect(shell("id -u; cat /sent"), "1000\nfile")
 	checkRights(idle)
+	checkSignals(openBox(t, r, busybox, task.Spec{Isolation: isolation, Idle: true, DefaultCaps: true}))
 	if isolation == "" { // gVisor does not let programs change /dev
 		b.expect(shell("rm /dev/null; ln -s /tmp/new/dir/file /dev/null"), "")
 		b.expect(shell("wc -c"), "0\n") // and not the file of another user
@@ -168,6 +169,22 @@ func checkRights(b box) {
 		{ kill -STOP $h || kill -KILL 1 || (exec 3</proc/$h/mem) || touch /.ecs/x || echo refused; } 2>/dev/null`)
 	c.User = "0"
 	b.expect(c, "0000000000000000\n0000000000000000\nrefused\n")
+}
+
+// checkSignals shows that root with CAP_KILL can end every process except the one that an idle task needs.
+func checkSignals(b box) {
+	other := shell("exec sleep 600")
+	other.User = "1000"
+	_, started := b.rest(b.Run(b.t.Context(), other, 0))
+	if all, err := b.Processes(b.t.Context()); err != nil || len(all) != 1 || all[0].PID != started.PID || all[0].UID != 1000 {
+		b.t.Errorf("got the processes %+v, %v, want only %d", all, err, started.PID)
+	}
+	b.expect(shell(`for s in $(seq 64); do kill -$s $(ls /proc/1/task) -1; done 2>/dev/null; echo alive`), "alive\n")
+	if _, s := b.run(other); s.Exit == nil || s.Exit.Signal == 0 {
+		b.t.Errorf("the process of another user: got %+v, want it ended by a signal", s.Exit)
+	}
+	b.refused(b.SignalProcess(b.t.Context(), 1, syscall.SIGKILL), sandbox.Invalid)
+	b.refused(b.SignalProcess(b.t.Context(), started.PID, syscall.SIGKILL), sandbox.NoProcess)
 }
 
 func checkControl(b box) {

@@ -1,4 +1,4 @@
-// Command impostor runs in a test's container, and tries to take the place of ecs-helper at the agent's
+// Command impostor runs in a test's container, and tries to take the place of the helper at the agent's
 // socket. It waits until that socket exists, sends a wrong nonce, and ends when the agent closes the
 // connection. It prints how many bytes it has received.
 package main
@@ -7,13 +7,12 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"time"
 
 	"ecs/agent/runtime/container/initwire"
 )
 
 func main() {
-	for range time.Tick(10 * time.Millisecond) {
+	for {
 		conn, err := net.Dial("unix", initwire.Dir+"/"+initwire.HelperSocket)
 		if err != nil {
 			continue

@@ -1,0 +1,97 @@
+//go:build full
+
+package system
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"ecs/proto/api"
+	harness "ecs/test/harness/cluster"
+)
+
+// mishap is something that a command does to its sandbox.
+type mishap struct {
+	script string
+	pids   int64
+	// lasts means that the script never ends, and prints something once it has done its harm.
+	lasts bool
+	// blocksForks means that a shell cannot fork until the processes are ended.
+	blocksForks bool
+	shortage    string // what the script's result must mention
+}
+
+// fillPids leaves no process free. A shell exits when it cannot fork, which makes room for one more.
+const fillPids = `(while :; do sleep 1000 & done) >/dev/null 2>&1; sleep 1000 >/dev/null 2>&1 &`
+
+var mishaps = map[string]mishap{
+	"kill by name":         {script: `for p in /proc/[0-9]*; do grep -qE 'ser[v]e|e[c]s' $p/cmdline && kill ${p#/proc/}; done`},
+	"kill all ids":         {script: `for p in $(seq 1 300); do [ $p = $$ ] || kill -KILL $p; done; kill -KILL -1`},
+	"stop all":             {script: `kill -STOP -1 1 $PPID`},
+	"signal storm":         {script: `all=$(ls /proc/1/task); for n in $(seq 20); do for s in $(seq 64); do kill -$s $all; done; done`},
+	"no pids":              {script: fillPids, pids: 32},
+	"endless forks":        {script: `exec /refill`, pids: 32, lasts: true, blocksForks: true},
+	"busy loops":           {script: `for n in $(seq 20); do (while :; do :; done) & done; echo busy; wait`, lasts: true},
+	"one large process":    {script: `dd if=/dev/zero of=/dev/null bs=100M count=1; true`, shortage: "32 MiB"},
+	"many small processes": {script: `exec >/dev/null 2>&1; while :; do sleep 1000 & done`, pids: 1024, shortage: "32 MiB"},
+	"full shared memory":   {script: `exec yes >/dev/shm/full`},
+	"full /dev":            {script: `exec yes >/dev/full-of-data`, shortage: "32 MiB"},
+}
+
+func TestSandboxSurvivesItsCommands(t *testing.T) {
+	t.Parallel()
+	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a", "--agent-cpus", "2")
+	for name, m := range mishaps {
+		t.Run(name, func(t *testing.T) { c.survives(t, m) })
+	}
+	t.Run("output through a child", func(t *testing.T) {
+		b := c.openBox(t, api.TaskRequest{})
+		// The child writes only after its parent has ended.
+		if got := b.sh(t, `(while kill -0 $$ 2>/dev/null; do :; done; usleep 50000; echo result) &`); got != "result\n" {
+			t.Errorf("got %q", got)
+		}
+	})
+}
+
+func (c *cluster) survives(t *testing.T, m mishap) {
+	ctx := t.Context()
+	b := c.openBox(t, api.TaskRequest{Capabilities: "docker", Resources: api.Resources{Memory: 32 << 20, Pids: m.pids}})
+	b.Sandbox = c.goClient(t, api.WithPatience(0)).Sandbox(b.ID()) // each call has to work at its first try
+	limits := `cd /sys/fs/cgroup; cat pids.max pids/pids.max 2>/dev/null; true`
+	before := b.sh(t, limits)
+	b.sh(t, "echo kept >/work")
+	if strings.Contains(m.script, "/refill") {
+		b.install(t, "refill")
+	}
+	if req := (api.ExecRequest{Command: harness.Sh(m.script)}); m.lasts {
+		b.start(t, req)
+		harness.Within(t, time.Minute, "the script has done its harm", func() bool { return b.written(t) > 0 })
+	} else if got, err := b.Run(ctx, req); err != nil || !strings.Contains(got.Shortage, m.shortage) {
+		t.Fatalf("got %+v, %v, want a result that mentions %q", got, err, m.shortage)
+	}
+
+	harness.ForEach(12, 6, func(int) {
+		if got, err := b.read(ctx, "/work"); got != "kept\n" {
+			t.Errorf("read a file: got %q, %v", got, err)
+		}
+	})
+	if got := b.must(t, api.ExecRequest{Command: []string{"cat", "/work"}}); got != "kept\n" {
+		t.Errorf("a single process has read %q", got)
+	}
+	if !m.blocksForks {
+		b.sh(t, "cat /work | grep kept")
+	}
+	if all, err := b.Processes(ctx); err != nil || m.pids > 0 && len(all) < 10 {
+		t.Errorf("got %d processes, %v", len(all), err)
+	}
+	if err := b.SignalProcess(ctx, api.AllProcesses, "KILL"); err != nil {
+		t.Fatal(err)
+	}
+	harness.Within(t, time.Minute, "no process is left", func() bool {
+		all, err := b.Processes(ctx)
+		return err == nil && len(all) == 0
+	})
+	harness.Within(t, time.Minute, fmt.Sprint("the limit of processes is again ", before), func() bool { return b.sh(t, limits) == before })
+}
