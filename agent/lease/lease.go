@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -69,6 +70,19 @@ type hold struct {
 	// extend tells the attempt's container, if any, when its lease now ends. It must
 	// not block, and is not called under the lock.
 	extend func(end time.Duration)
+	told   time.Duration // the last end that extend got
+	phase  time.Duration // random, so that not all containers are woken at the same moment
+}
+
+// steps is in how many steps a container learns of the part of its lease that exceeds the default.
+const steps = 30
+
+// isDue reports whether the container has to be told a new end. That wakes its init and makes the fence write a
+// file, which is most of what an idle task costs. So a long lease moves in steps, and the container's end is at
+// most one step early, and never late. Once half of the lease has passed without contact, it gets the exact end.
+func (h hold) isDue(end, now time.Duration) bool {
+	step := max((h.length-task.DefaultLease)/steps, 1)
+	return h.extend != nil && end > h.told && ((end+h.phase)/step > (h.told+h.phase)/step || end-now < h.length/2)
 }
 
 // Pool is the pool of warm containers, which live as long as the registration. Its methods must
@@ -213,6 +227,7 @@ func (l *Lease) Watch(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
+		l.extendContainers()
 		if left, found := l.next(); found {
 			timer.Reset(min(left, watchEvery))
 		} else {
@@ -287,37 +302,49 @@ func (l *Lease) End(id task.AttemptID) time.Duration {
 	return l.mu.contact + h.length
 }
 
-// Bind calls extend with the end of the attempt's lease, now and at every change.
+// Bind calls extend with the end of the attempt's lease, now and whenever a later one is due.
 func (l *Lease) Bind(id task.AttemptID, extend func(end time.Duration)) {
 	l.mu.Lock()
 	h, held := l.mu.held[id]
+	end := l.mu.contact + h.length
 	if held {
-		h.extend = extend
+		h.extend, h.told, h.phase = extend, end, rand.N(h.length)
 		l.mu.held[id] = h
 	}
-	end := l.mu.contact + h.length
 	l.mu.Unlock()
 	if held {
 		extend(end)
 	}
 }
 
-// extendAll sends the current ends of their leases to the containers. It does so without
-// the lock, because a container may call the lease at the same time.
+// extendAll passes a renewal on to the containers of attempts and to the warm ones.
 func (l *Lease) extendAll() {
+	l.extendContainers()
+	l.mu.Lock()
+	registered, end := l.mu.epoch != 0 && !wait.IsClosed(l.mu.void) && !l.mu.surrendered, l.mu.contact+l.mu.length
+	l.mu.Unlock()
+	if registered {
+		l.pool.Extend(end)
+	}
+}
+
+// extendContainers sends the containers the ends that are due. It does so without
+// the lock, because a container may call the lease at the same time.
+func (l *Lease) extendContainers() {
 	type move struct {
 		extend func(time.Duration)
 		end    time.Duration
 	}
 	l.mu.Lock()
-	moves := make([]move, 0, len(l.mu.held))
-	for _, h := range l.mu.held {
-		if h.extend != nil {
-			moves = append(moves, move{h.extend, l.mu.contact + h.length})
+	var moves []move
+	l.expireLocked()
+	now := l.now()
+	for id, h := range l.mu.held {
+		if end := l.mu.contact + h.length; h.isDue(end, now) {
+			h.told = end
+			l.mu.held[id] = h
+			moves = append(moves, move{h.extend, end})
 		}
-	}
-	if l.mu.epoch != 0 && !wait.IsClosed(l.mu.void) && !l.mu.surrendered {
-		moves = append(moves, move{l.pool.Extend, l.mu.contact + l.mu.length})
 	}
 	l.mu.Unlock()
 	for _, m := range moves {

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -166,5 +167,41 @@ func TestAnswerThatComesAfterTheDeadlineSavesNothing(t *testing.T) {
 	now = fenced + time.Millisecond
 	if l.Renew(7, fenced-time.Second) || !errors.Is(lapsed, ErrLapsed) || !wait.IsClosed(void) || l.Holds(tok) || l.Release(tok) {
 		t.Errorf("got a lease that continues, want it lapsed: %v", lapsed)
+	}
+}
+
+func TestALongLeaseReachesItsContainerInSteps(t *testing.T) {
+	const heartbeats = 600
+	for _, tc := range []struct {
+		length, early time.Duration
+		most          int
+	}{
+		{task.DefaultLease, 0, heartbeats + 1},
+		{30 * time.Second, 0, heartbeats + 1},
+		{5 * time.Minute, 10 * time.Second, heartbeats / 9},
+	} {
+		var now, told time.Duration
+		l, id, calls := newLease(func() time.Duration { return now }), task.AttemptID{Task: "t", Attempt: 1, Epoch: 7}, 0
+		_, void := l.Begin()
+		l.Welcome(void, 7, 0, task.DefaultLease)
+		l.Hold(id, tc.length, func(err error) { t.Error(err) })
+		l.Bind(id, func(end time.Duration) { told, calls = end, calls+1 })
+		for range heartbeats {
+			now += task.Heartbeat
+			l.Renew(7, now)
+			if end := now + tc.length; told > end || told < end-tc.early {
+				t.Fatalf("%s: the container's lease ends at %s, want %s or up to %s earlier", tc.length, told, end, tc.early)
+			}
+		}
+		if calls > tc.most {
+			t.Errorf("%s: the container was woken %d times, want at most %d", tc.length, calls, tc.most)
+		}
+		end := now + tc.length
+		now += tc.length/2 + time.Second
+		once, cancel := context.WithCancel(t.Context())
+		cancel()
+		if l.Watch(once); told != end {
+			t.Errorf("%s: without a leader the container's lease ends at %s, want %s", tc.length, told, end)
+		}
 	}
 }
