@@ -1,8 +1,10 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"os"
+	"slices"
 
 	"ecs/agent/journal"
 )
@@ -34,6 +36,8 @@ func (a *Agent) recover() error {
 		a.unwanted = left.Records
 		return nil
 	}
+	// A task with a short lease must not wait behind a thousand sandboxes.
+	slices.SortStableFunc(left.Records, func(a, b journal.Record) int { return cmp.Compare(a.Spec.Lease, b.Spec.Lease) })
 	for _, record := range left.Records {
 		taken, err := a.supervisor.adopt(record, a.cfg.OutputAddr)
 		if err != nil {

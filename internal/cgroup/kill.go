@@ -26,7 +26,7 @@ const (
 
 // Kill kills every process of a cgroup and of those below it until none is left, and then
 // returns nil. Processes can't escape by forking, or by being stopped, frozen or short of
-// CPU time. Kill removes the cgroup's CPU limit, so it can't be used again.
+// CPU time. Kill removes the cgroup's CPU limit and raises its weight, so it can't be used again.
 //
 // If processes are left when ctx ends, the error is ctx's.
 func Kill(ctx context.Context, dir string) error {
@@ -48,6 +48,7 @@ func Kill(ctx context.Context, dir string) error {
 		}
 		if first {
 			removeCPULimit(dir)
+			Hurry(dir)
 		}
 		if err := kill(ctx, dir); err != nil {
 			return fmt.Errorf("kill cgroup %s: %w", dir, err)

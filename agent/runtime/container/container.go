@@ -54,6 +54,8 @@ type container struct {
 	checkStart  func() error           // see runtime.StartRequest
 	argv0, user string                 // of the program; empty after an adoption
 	stopSignal  syscall.Signal
+	weight      weight
+	idle        bool // see task.Spec
 
 	stopped   chan struct{} // closed by the first Kill or Remove
 	startDone chan struct{} // closed when Start has returned
@@ -78,6 +80,7 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 	if o.CID != "" {
 		c.log = c.log.With("cid", o.CID)
 	}
+	c.weight, c.idle = weightFor(o.Spec.Resources), o.Spec.Idle
 	c.link.assign(o, c.log)
 	c.limits.assign(o.Spec.Resources)
 	c.helper.wanted, c.helper.idle = o.Spec.Exec, o.Spec.Idle

@@ -36,6 +36,11 @@ type Dirs struct {
 	root         string
 	init, helper *program
 	mu           sync.Mutex // guards the offline files
+
+	listed struct {
+		sync.Mutex
+		dirs map[task.AttemptID]Dir // the last result of list, which may be outdated
+	}
 }
 
 // NewDirs returns the state directory at root, without any I/O. binary is the path of ecs-init,

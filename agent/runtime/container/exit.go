@@ -25,6 +25,8 @@ const (
 	// freezes the container too.
 	pauseCheckInterval = time.Second
 	pauseChecks        = 4
+	// A node may have a thousand idle tasks, so those are checked less often until a result is positive.
+	idlePauseCheckInterval = 20 * time.Second
 	// finalStateTimeout is how long the backend may take to notice that a container has ended.
 	finalStateTimeout = 2 * time.Second
 	finalStatePause   = 20 * time.Millisecond
@@ -61,7 +63,11 @@ func (c *container) Wait(ctx context.Context) (runtime.Exit, error) {
 // await waits until no process of the program is left. lost is the reason if the
 // container had to be ended because it was paused.
 func (c *container) await(ctx context.Context) (lost string, err error) {
-	look := time.NewTicker(pauseCheckInterval)
+	usual := pauseCheckInterval
+	if c.idle {
+		usual = idlePauseCheckInterval
+	}
+	look := time.NewTimer(usual)
 	defer look.Stop()
 	for times := 0; ; {
 		select {
@@ -71,8 +77,11 @@ func (c *container) await(ctx context.Context) (lost string, err error) {
 			}
 			return lost, nil
 		case <-look.C:
-			if times++; !c.procs.isPaused() {
+			if times++; c.procs.isPaused() {
+				look.Reset(pauseCheckInterval)
+			} else {
 				times = 0
+				look.Reset(usual)
 			}
 			if times >= pauseChecks {
 				lost = paused

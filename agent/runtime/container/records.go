@@ -2,7 +2,6 @@ package container
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -118,18 +117,33 @@ func readRecord(path string) (r Record, err error) {
 
 // find returns the record of an attempt that may have started.
 func (h *Dirs) find(t task.AttemptID) (Dir, Record, error) {
-	names, err := h.records(t)
-	if err != nil || len(names) == 0 {
-		return Dir{}, Record{}, cmp.Or(err, fs.ErrNotExist)
-	}
-	found := Dir{record: names[0]}
-	for _, path := range RelatedPaths(names[0]) {
-		if !strings.HasSuffix(path, recordEnd) {
-			found.Path = path
+	// One listing serves all adoptions, which would otherwise take quadratic time.
+	h.listed.Lock()
+	defer h.listed.Unlock()
+	r, err := readRecord(h.listed.dirs[t].record)
+	if errors.Is(err, fs.ErrNotExist) {
+		if h.listed.dirs, err = h.list(); err == nil {
+			r, err = readRecord(h.listed.dirs[t].record)
 		}
 	}
-	r, err := readRecord(names[0])
-	return found, r, err
+	return h.listed.dirs[t], r, err
+}
+
+// list returns the directories of all attempts that have a record.
+func (h *Dirs) list() (map[task.AttemptID]Dir, error) {
+	entries, err := os.ReadDir(h.root)
+	found, paths := map[task.AttemptID]Dir{}, map[string]string{}
+	for _, e := range entries {
+		if t, ok := AttemptIDOfDir(e.Name()); ok && strings.HasSuffix(e.Name(), recordEnd) {
+			found[t] = Dir{record: filepath.Join(h.root, e.Name())}
+		} else if ok {
+			paths[suffixOf(e.Name())] = filepath.Join(h.root, e.Name())
+		}
+	}
+	for t, dir := range found {
+		found[t] = Dir{paths[suffixOf(dir.record)], dir.record}
+	}
+	return found, err
 }
 
 // forget removes the records of earlier containers of the same attempt.

@@ -123,3 +123,23 @@ func TestNoChangedBitAltersARecord(t *testing.T) {
 		}
 	}
 }
+
+func TestFindSeesChangesSinceItsListing(t *testing.T) {
+	dirs, id := NewDirs(t.TempDir(), ""), task.AttemptID{Task: "t", Attempt: 1, Epoch: 2}
+	for _, number := range []string{"1", "2", "3"} {
+		// The directory of a warm container keeps its first name.
+		want := Dir{filepath.Join(dirs.root, "parked-x.0.0."+number), filepath.Join(dirs.root, DirPrefix(id)+number+recordEnd)}
+		if err := errors.Join(os.Mkdir(want.Path, 0o700), want.write(Record{Container: number})); err != nil {
+			t.Fatal(err)
+		}
+		if got, r, err := dirs.find(id); err != nil || got != want || r.Container != number {
+			t.Errorf("got %v, %+v and %v, want %v", got, r, err, want)
+		}
+		if err := want.Remove(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, _, err := dirs.find(id); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("after the removal: got %v, want no record", err)
+	}
+}

@@ -139,7 +139,8 @@ func (c *container) recordAndFence(ctx context.Context) error {
 }
 
 // checkAllowed asks whether the program may still start, as the wait for the engine may
-// have been long. Then it gives the container the files that were sent for the program, and its helper.
+// have been long. Then it gives the container the files that were sent for the program, its helper
+// and its own CPU weight.
 func (c *container) checkAllowed(ctx context.Context) error {
 	if c.checkStart != nil {
 		if err := c.checkStart(); err != nil {
@@ -152,6 +153,9 @@ func (c *container) checkAllowed(ctx context.Context) error {
 		}
 	}
 	if err := c.helper.provide(c.request.Helper, c.log); err != nil {
+		return err
+	}
+	if err := c.weight.lower(c.procs.cgroup); err != nil {
 		return err
 	}
 	return context.Cause(ctx)

@@ -134,7 +134,7 @@ func limits(s task.Shape, engine system.Info) engineapi.Resources {
 	memory := memoryLimit(want)
 	pids := cmp.Or(want.Pids, task.DefaultPids) + container.InitPids
 	return engineapi.Resources{
-		CPUShares:  max(milliCPU*1024/1000, minShares),
+		CPUShares:  max(container.StartMilliCPU(want)*1024/1000, minShares),
 		NanoCPUs:   ceiling * 1_000_000,
 		Memory:     memory,
 		MemorySwap: memory, // memory and swap together: no swap

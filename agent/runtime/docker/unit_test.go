@@ -21,8 +21,8 @@ func TestLimitsAreNeverLeftOpen(t *testing.T) {
 	if l.NanoCPUs != 2e9 {
 		t.Errorf("ceiling above the machine: got %d, want what it has", l.NanoCPUs)
 	}
-	if l.CPUShares != 2 {
-		t.Errorf("least weight: got %d, want 2", l.CPUShares)
+	if want := map[bool]int64{true: 256, false: 2}[os.Geteuid() == 0]; l.CPUShares != want {
+		t.Errorf("least weight at the start: got %d, want %d", l.CPUShares, want)
 	}
 	if l := limits(task.Shape{Resources: task.Resources{MilliCPU: 3000}}, system.Info{NCPU: 4}); l.NanoCPUs != 3e9 || *l.PidsLimit != task.DefaultPids+16 {
 		t.Errorf("reservation above the default ceiling: got %+v, want 3 CPUs and %d pids", l, task.DefaultPids+16)

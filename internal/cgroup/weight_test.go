@@ -1,0 +1,31 @@
+package cgroup_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"ecs/internal/cgroup"
+)
+
+func TestWeightsOfV2(t *testing.T) {
+	scale := func(part int64) func(string) error {
+		return func(dir string) error { return cgroup.ScaleWeight(dir, part, 250) }
+	}
+	hurry := func(dir string) error { cgroup.Hurry(dir); return nil }
+	for _, tc := range []struct {
+		before string
+		change func(string) error
+		want   string
+	}{{"35", scale(100), "14"}, {"9", scale(1), "1"}, {"1", hurry, "100"}, {"300", hurry, "300"}} {
+		dir := t.TempDir()
+		file := filepath.Join(dir, "cpu.weight")
+		err := errors.Join(os.WriteFile(filepath.Join(dir, "cgroup.controllers"), nil, 0o600),
+			tc.change(dir), // without the controller
+			os.WriteFile(file, []byte(tc.before), 0o600), tc.change(dir))
+		if got, _ := os.ReadFile(file); err != nil || string(got) != tc.want {
+			t.Errorf("from %s: got %s and %v, want %s", tc.before, got, err, tc.want)
+		}
+	}
+}
