@@ -101,7 +101,11 @@ func (a *Agent) describe() *task.Node {
 		attributes[task.AttributeDirectEgressWhy] = engine.DirectEgressWhy
 	}
 	attributes[task.AttributeOverbook] = "true"
-	attributes[task.AttributeWarmSlots] = strconv.Itoa(warm.Slots(a.cfg.WarmCount, a.cfg.WarmMemory))
+	warmSlots := warm.Slots(a.cfg.WarmCount, a.cfg.WarmMemory)
+	attributes[task.AttributeWarmSlots] = strconv.Itoa(warmSlots)
+	if most := engine.MaxContainers; most > 0 {
+		attributes[task.AttributeMaxTasks] = strconv.Itoa(max(most-warmSlots, most/2)) // a huge pool must leave room for tasks
+	}
 	gossip := ""
 	if a.cfg.GossipAddr != nil {
 		gossip = a.cfg.GossipAddr()

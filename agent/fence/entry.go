@@ -42,11 +42,11 @@ func (s *Server) add(e Entry, peer int) error {
 	if err := s.mayKill(e.Cgroup, peer); err != nil {
 		return err
 	}
-	if s.count() >= maxEntries {
+	if s.count() >= MaxEntries {
 		s.sweepFiles()
 	}
-	if s.count() >= maxEntries {
-		return fmt.Errorf("the fence has %d entries, which is its limit", maxEntries)
+	if s.count() >= MaxEntries {
+		return fmt.Errorf("the fence has %d entries, which is its limit", MaxEntries)
 	}
 	if err := s.noteStoreResult(s.store.save(e)); err != nil {
 		return err

@@ -39,7 +39,7 @@ var ErrNone = errors.New("no fence is configured")
 
 // Limits of a client's requests.
 const (
-	maxEntries         = 4096
+	MaxEntries         = 4096
 	maxID              = 128
 	maxPath            = 1024
 	maxLine            = 64 << 10

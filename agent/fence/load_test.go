@@ -53,7 +53,7 @@ func TestEntriesAreBounded(t *testing.T) {
 	c, _ := connect(t, dir)
 	g, short := cgrouptest.Make(t), cgrouptest.Make(t)
 	mustAdd(t, c, "short", short, time.Hour)
-	for i := range maxEntries - 1 {
+	for i := range MaxEntries - 1 {
 		mustAdd(t, c, fmt.Sprint(i), g, time.Hour)
 	}
 	one := Entry{ID: "one too many", Cgroup: g.Dir, Deadline: Boottime() + time.Hour}
@@ -64,7 +64,7 @@ func TestEntriesAreBounded(t *testing.T) {
 	if err := c.Add(soon(t), one); err != nil {
 		t.Errorf("got %v, want it to replace the entry whose cgroup was removed", err)
 	}
-	if held, err := c.List(soon(t)); err != nil || len(held) != maxEntries {
-		t.Errorf("got %d entries, %v, want %d", len(held), err, maxEntries)
+	if held, err := c.List(soon(t)); err != nil || len(held) != MaxEntries {
+		t.Errorf("got %d entries, %v, want %d", len(held), err, MaxEntries)
 	}
 }

@@ -68,6 +68,8 @@ type Engine struct {
 	DirectWhy   string // why none does although that was asked for
 	// DirectEgressWhy is why the engine starts the tasks with NetworkEgress although Direct is set.
 	DirectEgressWhy string
+	// MaxContainers is how many containers of tasks and warm ones the machine can have together; 0: any number.
+	MaxContainers int
 }
 
 // StartRequest is the input of Create.

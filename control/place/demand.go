@@ -50,7 +50,7 @@ func capacities(sn *state.Snapshot) (usual task.Capacity, bins []bin) {
 		}
 		size := task.Capacity{MilliCPU: n.Capacity.MilliCPU, Memory: n.Capacity.Memory, Pids: cmp.Or(n.Capacity.Pids, mostPids)}
 		sizes[size]++
-		if n.AcceptsTasks() {
+		if n.AcceptsTasks() && n.Attempts < n.MaxTasks() {
 			left := n.Free()
 			left.Pids = max(size.Pids-n.Reserved.Pids, 0)
 			free[left]++

@@ -95,6 +95,7 @@ const (
 	tooSmall   obstacle = "small"
 	full       obstacle = "full"
 	crowded    obstacle = "crowded"
+	noSlot     obstacle = "slots"
 	noOverbook obstacle = "overbook"
 )
 
@@ -139,6 +140,8 @@ func currentObstacle(n *task.Node, h Hints, t *task.Task) obstacle {
 		return full
 	case n.Capacity.Pids > 0 && n.Reserved.Pids+s.Resources.Reserved().Pids > n.Capacity.Pids:
 		return crowded
+	case n.Attempts >= n.MaxTasks():
+		return noSlot
 	case !n.HasCapacity(s.Resources):
 		return noOverbook
 	case h.Favours.Kept[n.ID] != "" && h.Favours.Kept[n.ID] != t.ID:
@@ -219,6 +222,7 @@ func (f *tally) sentence(s *task.Spec) string {
 	need := s.Resources.Reserved()
 	say(full, "has no room", "have no room", fmt.Sprintf(" (it needs %s; the most free is %s)", amount(need), amount(f.most[full])))
 	say(crowded, "has too few process ids left", "have too few process ids left", fmt.Sprintf(" (it needs %d)", need.Pids))
+	say(noSlot, "runs as many tasks as one node can", "run as many tasks as one node can", "")
 	say(noOverbook, "has no room for its limits", "have no room for its limits",
 		fmt.Sprintf(" (%s and %d process ids; only an agent of the current version reserves less than those)", size(s.Resources.Memory), s.Resources.Pids))
 	say(keptFree, "is kept free for a task that has waited long", "are kept free for tasks that have waited long", "")

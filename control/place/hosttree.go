@@ -18,7 +18,8 @@ type host struct {
 	images   map[string]bool // on its engine
 	warm     map[uint64]int  // see Hints
 	decided  task.Capacity   // reserved by decisions that the node's record does not contain yet
-	free     task.Capacity   // Pids: math.MaxInt64 if the node reports none
+	slots    int             // how many more tasks it can run, after those decisions
+	free     task.Capacity   // zero without slots; Pids: math.MaxInt64 if the node reports none
 	share    float64         // reserved part of the capacity, of the scarcer resource
 	entries  []treeEntry     // in every tree that contains it
 	keptFor  task.ID         // the only task that may use it; see keptNode
@@ -57,6 +58,9 @@ func (s *host) update() {
 	s.free = task.Capacity{MilliCPU: whole.MilliCPU - reserved.MilliCPU, Memory: whole.Memory - reserved.Memory, Pids: math.MaxInt64}
 	if whole.Pids > 0 {
 		s.free.Pids = whole.Pids - s.node.Reserved.Pids - s.decided.Pids
+	}
+	if s.slots <= 0 {
+		s.free = task.Capacity{}
 	}
 	s.share = max(share(reserved.MilliCPU, whole.MilliCPU), share(reserved.Memory, whole.Memory))
 }

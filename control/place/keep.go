@@ -56,7 +56,10 @@ func (p *Planner) nodeToKeep(t *task.Task) *host {
 // longer than maxKept.
 func (p *Planner) fitsSoon(s *host, r task.Resources) bool {
 	later := task.Node{Capacity: s.node.Capacity, Attributes: s.node.Attributes}
-	stays := func(long task.Resources) { later.Reserved = later.Reserved.Plus(1, later.Reserves(long)) }
+	stays := func(long task.Resources) {
+		later.Reserved = later.Reserved.Plus(1, later.Reserves(long))
+		later.Attempts++
+	}
 	for t := range p.sn.On(s.node.ID) {
 		if t.Spec.Timeouts.Run > maxKept {
 			stays(t.Spec.Resources)
@@ -67,7 +70,7 @@ func (p *Planner) fitsSoon(s *host, r task.Resources) bool {
 			stays(d.resources)
 		}
 	}
-	return later.HasCapacity(r)
+	return later.HasCapacity(r) && later.Attempts < later.MaxTasks()
 }
 
 func (p *Planner) startKeeping(s *host, t *task.Task) {

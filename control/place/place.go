@@ -136,7 +136,7 @@ func newCluster(sn *state.Snapshot, h Hints, steps *int) *cluster {
 			c.zones = append(c.zones, z)
 		}
 		z.live += n.Attempts
-		s := &host{node: n, zone: z, rank: len(hosts[z]), pool: c.poolOf(n),
+		s := &host{node: n, zone: z, rank: len(hosts[z]), pool: c.poolOf(n), slots: n.MaxTasks() - n.Attempts,
 			features: featuresOf(hasEgress(n), n.Offers(task.IsolationGVisor), n.OffersExec()), images: h.Images[n.ID]}
 		s.update()
 		c.hosts[n.ID] = s
@@ -316,6 +316,7 @@ func (c *cluster) reservationsChanged(s *host, more int) {
 		s.changed, s.offered = true, s.free
 		c.changed = append(c.changed, s)
 	}
+	s.slots -= more
 	s.update()
 	for _, at := range s.entries {
 		at.tree.update(at.leaf)

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -111,6 +112,21 @@ const AttributeWarmSlots = "warm_slots"
 func (n *Node) WarmSlots() (slots int, known bool) {
 	slots, err := strconv.Atoi(n.Attributes[AttributeWarmSlots])
 	return max(slots, 0), err == nil
+}
+
+// AttributeMaxTasks is the registration attribute with the number of tasks that a node can run at once, however
+// little they reserve. Older agents do not report it.
+const AttributeMaxTasks = "max_tasks"
+
+// MaxTasks returns how many tasks the node can run at once. Only the leader's placement uses it, because
+// replicas of earlier releases have to accept the same decisions.
+func (n *Node) MaxTasks() int {
+	if text := n.Attributes[AttributeMaxTasks]; text != "" {
+		if most, err := strconv.Atoi(text); err == nil && most > 0 {
+			return most
+		}
+	}
+	return math.MaxInt
 }
 
 // AttributeEgress is the registration attribute that is "true" for a node that can give

@@ -23,6 +23,7 @@ import (
 	"ecs/agent/runtime/egress"
 	"ecs/internal/cgroup"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 )
 
 // launchTimeout is how long the OCI runtime may take to start a container.
@@ -190,6 +191,11 @@ func (b *backend) Launch(ctx context.Context) (mayRun bool, err error) {
 		return true, err
 	}
 	port, err := connect(b.Container, b.template.bridge)
+	// Placement leaves a port for each task, but unused templates and the containers of ended tasks may still have it.
+	for end := time.Now().Add(portWithin); errors.Is(err, egress.ErrFull) && time.Now().Before(end) && wait.Sleep(ctx, portPause) == nil; {
+		b.driver.templates.drop(ctx, func(t *template) bool { return t.attached.network != "" })
+		port, err = connect(b.Container, b.template.bridge)
+	}
 	b.port.Store(&port)
 	return true, err
 }

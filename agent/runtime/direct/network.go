@@ -2,6 +2,7 @@ package direct
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -68,9 +69,12 @@ func nameServerLines(servers []netip.Addr) (lines string) {
 }
 
 // openBridge returns the bridge for the copies of a template. It also changes the template's files, because the
-// copies lack the engine's name server and have other addresses. The error is an oci.Unsupported.
+// copies lack the engine's name server and have other addresses. An error that will last is an oci.Unsupported.
 func openBridge(t *oci.Template, to attachment) (*egress.Bridge, error) {
 	bridge, err := egress.OpenBridge(to.network)
+	if errors.Is(err, egress.ErrFull) {
+		return nil, err
+	}
 	if err != nil {
 		return nil, oci.Unsupported(err.Error())
 	}

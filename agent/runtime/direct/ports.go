@@ -14,6 +14,9 @@ import (
 // last packets leave meanwhile, and the kernel removes most links by itself, many at once.
 const portLinger = 2 * time.Second
 
+// A start waits for a port of a full bridge for portWithin, and tries after each portPause.
+const portWithin, portPause = 15 * time.Second, 200 * time.Millisecond
+
 // portRemover removes the ports of removed containers in batches, and the rest when the agent ends. It is safe
 // for concurrent use.
 type portRemover struct {

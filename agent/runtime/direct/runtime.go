@@ -141,6 +141,11 @@ func (r *Runtime) Probe(ctx context.Context) (runtime.Engine, error) {
 	if e.Direct != "" && e.Egress {
 		e.DirectEgressWhy = attachmentOf(r.templates.network.LastOffer()).obstacle()
 	}
+	network := ""
+	if e.Egress {
+		network = r.templates.network.LastOffer().Name
+	}
+	e.MaxContainers = maxContainers(network)
 	e.Exec = r.dirs.HasHelper()
 	return e, nil
 }

@@ -57,6 +57,19 @@ func CheckSubnet(name string) error {
 	return nil
 }
 
+// ErrFull means that a bridge has no port left.
+var ErrFull = fmt.Errorf("this node's network has %d containers, which is the kernel's limit; try again when some have ended", maxPorts-1)
+
+// Room returns how many containers the network with that name can have.
+func Room(name string) int {
+	const taken = 3 // the first and the last address, and the bridge's own
+	if b, err := findBridge(name); errors.Is(err, errSmallSubnet) {
+		return 1<<(32-b.gateway.Bits()) - taken
+	}
+	return maxPorts - 1 // no port has the number 0
+}
+
+// findBridge also returns the bridge if the error is errSmallSubnet.
 func findBridge(name string) (*Bridge, error) {
 	link, err := netlink.LinkByName(name)
 	if err != nil {
@@ -71,7 +84,7 @@ func findBridge(name string) (*Bridge, error) {
 		return nil, err
 	}
 	if b.gateway.Bits() > maxPrefix {
-		return nil, fmt.Errorf(`the subnet %s is %w; give "default-address-pools" in /etc/docker/daemon.json a size of %d or less`,
+		return b, fmt.Errorf(`the subnet %s is %w; give "default-address-pools" in /etc/docker/daemon.json a size of %d or less`,
 			b.gateway.Masked(), errSmallSubnet, maxPrefix)
 	}
 	return b, nil
@@ -111,6 +124,9 @@ func (b *Bridge) connect(inside netns.NsHandle) (Port, error) {
 	}
 	defer host.Close()
 	pair, address, err := b.addPair(host, inside)
+	if errors.Is(err, unix.EXFULL) {
+		return Port{}, errors.Join(ErrFull, host.LinkDel(pair)) // the pair was made, and only not added to the bridge
+	}
 	if err != nil {
 		return Port{}, fmt.Errorf("add a port to the bridge: %w", err)
 	}

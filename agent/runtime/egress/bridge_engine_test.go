@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"strconv"
 	"testing"
 
 	"github.com/vishvananda/netlink"
@@ -15,8 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A port that the kernel has not enabled yet would lose a program's first packet.
-func TestPortsForwardAtOnce(t *testing.T) {
+// ownBridge moves the test into a new network namespace, and makes a bridge there with a prefix of that length.
+func ownBridge(t *testing.T, bits int) *netlink.Bridge {
+	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to make network namespaces")
 	}
@@ -25,13 +27,52 @@ func TestPortsForwardAtOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer own.Close()
+	t.Cleanup(func() { own.Close() })
 	link := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "ecs-test"}}
 	if err := errors.Join(netlink.LinkAdd(link), netlink.LinkSetUp(link),
-		netlink.AddrAdd(link, &netlink.Addr{IPNet: &net.IPNet{IP: net.IPv4(10, 9, 0, 1), Mask: net.CIDRMask(16, 32)}})); err != nil {
+		netlink.AddrAdd(link, &netlink.Addr{IPNet: &net.IPNet{IP: net.IPv4(10, 9, 0, 1), Mask: net.CIDRMask(bits, 32)}})); err != nil {
 		t.Fatal(err)
 	}
-	b, err := OpenBridge(link.Name)
+	return link
+}
+
+func TestASmallSubnetHasLessRoom(t *testing.T) {
+	if got := Room(ownBridge(t, 24).Name); got != 253 {
+		t.Errorf("got room for %d containers, want 253", got)
+	}
+}
+
+func TestABridgeIsFullWhenItsRoomIsUsed(t *testing.T) {
+	bridge := ownBridge(t, 16)
+	for i := range Room(bridge.Name) {
+		attrs := netlink.NewLinkAttrs()
+		attrs.Name, attrs.MasterIndex = "port"+strconv.Itoa(i), bridge.Index
+		pair := netlink.NewVeth(attrs)
+		pair.PeerName = "peer" + strconv.Itoa(i)
+		if err := netlink.LinkAdd(pair); err != nil {
+			t.Fatalf("port %d: %v", i+1, err)
+		}
+	}
+	b, err := findBridge(bridge.Name)
+	var inside netns.NsHandle
+	if err = errors.Join(err, elsewhere(func() (err error) { inside, err = netns.New(); return err })); err != nil {
+		t.Fatal(err)
+	}
+	defer inside.Close()
+	if _, err := b.connect(inside); !errors.Is(err, ErrFull) {
+		t.Fatalf("got %v, want %v", err, ErrFull)
+	}
+	if err := netlink.LinkDel(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "port0"}}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := b.connect(inside); err != nil {
+		t.Errorf("with a free port: %v", err)
+	}
+}
+
+// A port that the kernel has not enabled yet would lose a program's first packet.
+func TestPortsForwardAtOnce(t *testing.T) {
+	b, err := OpenBridge(ownBridge(t, 16).Name)
 	if err != nil {
 		t.Fatal(err)
 	}

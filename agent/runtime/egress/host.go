@@ -40,6 +40,9 @@ func connectedSubnets() ([]netip.Prefix, error) {
 	}
 	var found []netip.Prefix
 	for _, link := range links {
+		if toContainers(link.Name) {
+			continue // Addrs reads the addresses of all links, and each task has a link
+		}
 		addrs, err := link.Addrs()
 		if err != nil {
 			continue // the interface was removed meanwhile

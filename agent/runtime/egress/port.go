@@ -26,7 +26,7 @@ type Port struct {
 // RemovePorts removes what the kernel still has of the ports of containers that have ended:
 //
 //   - A connection that was not closed in order keeps the namespace and its link for minutes.
-//   - The ARP cache has room for only 1,024 addresses.
+//   - The ARP cache has room for only 1,024 addresses by default.
 //   - Tracked connections would lead their peers to the next container with the address.
 //
 // Removing a link takes tens of milliseconds, so it is best called when the kernel has had time to do that. Each

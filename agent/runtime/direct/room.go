@@ -1,0 +1,30 @@
+package direct
+
+import (
+	"golang.org/x/sys/unix"
+
+	"ecs/agent/fence"
+	"ecs/agent/runtime/egress"
+)
+
+const (
+	// filesEach is how many descriptors the agent needs for a container that has output and accepts commands.
+	filesEach = 8
+	// spareEntries of the fence are for containers that wait for their removal, and sparePorts of the bridge for templates.
+	spareEntries, sparePorts = 256, 7
+	// leastContainers keeps a tiny subnet from limiting a node whose tasks hardly use it.
+	leastContainers = 100
+)
+
+// maxContainers returns runtime.Engine.MaxContainers. network is empty if tasks can't have one.
+func maxContainers(network string) int {
+	most := fence.MaxEntries - spareEntries
+	var files unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &files) == nil {
+		most = int(min(uint64(most), files.Cur/filesEach))
+	}
+	if network != "" {
+		most = min(most, egress.Room(network)-sparePorts)
+	}
+	return max(most, leastContainers)
+}
