@@ -51,6 +51,8 @@ type options struct {
 
 	burstImage, burstCommand string
 
+	sandboxes, detached int // idle containers of ECS and of Docker in the part density
+
 	batchItems []int // of each batch in the part batches
 
 	objectStore  string     // for the part store; empty: a server of its own
@@ -62,7 +64,7 @@ type options struct {
 }
 
 // parts are the parts in the order in which they run.
-var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "store", "burst", "controlplane", "batches", "hashing", "overload", "needs", "unauthenticated"}
+var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "density", "store", "burst", "controlplane", "batches", "hashing", "overload", "needs", "unauthenticated"}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -103,6 +105,8 @@ func parse(args []string) (options, error) {
 	f.StringVar(&o.bound, "bound", "", "measure overload only where this `PART` is the bound: agents or control; both by default")
 	f.StringVar(&o.burstImage, "burst-image", images.Busybox, "`IMAGE` of the tasks of a burst")
 	f.StringVar(&o.burstCommand, "burst-command", "true", "shell `COMMAND` of those tasks")
+	f.IntVar(&o.sandboxes, "sandboxes", 0, "`NUMBER` of idle sandboxes in the part density; 1000 by default, and 100 with -quick")
+	f.IntVar(&o.detached, "detached", 0, "`NUMBER` of Docker's containers beside them; a fifth as many by default, because they start slowly")
 	sizes := f.String("batch-items", "", "`NUMBERS` of items in the part batches, of which the first is compared with single requests; 100000,1000000 by default, and 10000,100000 with -quick")
 	f.StringVar(&o.objectStore, "object-store", "", "`URL` of the S3 server for the part store, such as s3://BUCKET?endpoint=http://127.0.0.1:8333; gofakes3 on disk by default")
 	results := f.String("result-sizes", "", "`SIZES` of the result file in the part store; 500MiB,5GiB by default, and 100MiB,500MiB with -quick")
@@ -113,6 +117,11 @@ func parse(args []string) (options, error) {
 		o.rounds, o.warmups, o.idleFor, o.repeats, o.warmup, o.span, o.batch = 15, 2, 5*time.Second, 2, 3*time.Second, 3*time.Second, 40
 		o.attackRounds, *sizes = 3, cmp.Or(*sizes, "10000,100000")
 		*results = cmp.Or(*results, "100MiB,500MiB")
+		o.sandboxes = cmp.Or(o.sandboxes, 100)
+	}
+	o.sandboxes = cmp.Or(o.sandboxes, 1000)
+	if o.detached = cmp.Or(o.detached, max(1, o.sandboxes/5)); o.sandboxes < 1 || o.detached < 1 {
+		return o, errors.New("-sandboxes and -detached must be at least 1")
 	}
 	bin, err := filepath.Abs(o.bin) // processes have their own working directories
 	if err != nil {

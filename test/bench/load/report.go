@@ -43,6 +43,7 @@ type report struct {
 	DirectThroughput []throughput  `json:"direct_throughput,omitempty"`
 	DirectRatios     []ratios      `json:"direct_ratios,omitempty"`
 	Sandboxes        *sandboxes    `json:"sandboxes,omitempty"`
+	Density          []density     `json:"density,omitempty"`
 	Store            *storeResults `json:"store,omitempty"`
 	Bursts           []burst       `json:"bursts,omitempty"`
 	// Parts has the origin of parts that were measured in a separate run, by name.
@@ -130,6 +131,8 @@ func (r *report) replace(part string, by *report) {
 		r.Direct, r.DirectThroughput, r.DirectRatios = by.Direct, by.DirectThroughput, by.DirectRatios
 	case "sandbox":
 		r.Sandboxes = by.Sandboxes
+	case "density":
+		r.Density = by.Density
 	case "store":
 		r.Store = by.Store
 	case "burst":
@@ -171,6 +174,9 @@ func (r *report) text() string {
 	}
 	if r.Sandboxes != nil {
 		r.Sandboxes.print(w)
+	}
+	if len(r.Density) > 0 {
+		printDensity(w, r.Density)
 	}
 	if r.Store != nil {
 		r.Store.print(w)

@@ -66,7 +66,7 @@ func run(ctx context.Context, o options) error {
 		}
 		rep.Unauthenticated = found
 	}
-	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "store", "burst"}, o.wants) {
+	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "density", "store", "burst"}, o.wants) {
 		if err := withEngine(ctx, o, rep); err != nil {
 			return err
 		}
@@ -120,6 +120,11 @@ func withEngine(ctx context.Context, o options, rep *report) error {
 	if o.wants("sandbox") {
 		if rep.Sandboxes, err = measureSandboxes(ctx, o, engine); err != nil {
 			return fmt.Errorf("sandboxes: %w", err)
+		}
+	}
+	if o.wants("density") {
+		if rep.Density, err = measureDensity(ctx, o, engine); err != nil {
+			return fmt.Errorf("idle sandboxes: %w", err)
 		}
 	}
 	if o.wants("store") {

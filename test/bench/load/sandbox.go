@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/client"
 	"github.com/docker/docker/pkg/stdcopy"
@@ -191,12 +192,27 @@ func (d *detached) first(ctx context.Context) error {
 
 // firstByCommand is like first, with the docker command.
 func (d *detached) firstByCommand(ctx context.Context) error {
-	id, err := exec.CommandContext(ctx, "docker", append([]string{"run", "-d", "--network", "none", images.Busybox}, stayUp...)...).Output()
+	id, err := dockerDetach(ctx, network.NetworkNone)
 	if err != nil {
-		return fmt.Errorf("docker run: %w", err)
+		return err
 	}
-	d.made = append(d.made, strings.TrimSpace(string(id)))
-	return dockerExec(ctx, d.last())
+	d.made = append(d.made, id)
+	return dockerExec(ctx, id)
+}
+
+const detachedLabel = "ecs.bench=detached"
+
+// ourDetached selects the containers of dockerDetach.
+var ourDetached = filters.NewArgs(filters.Arg("label", detachedLabel))
+
+// dockerDetach starts a container with the docker command, and returns its id.
+func dockerDetach(ctx context.Context, network string) (string, error) {
+	args := append([]string{"run", "-d", "--pull", "never", "--label", detachedLabel, "--network", network, images.Busybox}, stayUp...)
+	id, err := exec.CommandContext(ctx, "docker", args...).Output()
+	if err != nil {
+		err = fmt.Errorf("docker run: %w", err)
+	}
+	return strings.TrimSpace(string(id)), err
 }
 
 func dockerExec(ctx context.Context, id string) error {
@@ -206,6 +222,10 @@ func dockerExec(ctx context.Context, id string) error {
 func (d *detached) removeLast(ctx context.Context) error {
 	id := d.last()
 	d.made = d.made[:len(d.made)-1]
+	return d.remove(ctx, id)
+}
+
+func (d *detached) remove(ctx context.Context, id string) error {
 	return d.engine.ContainerRemove(context.WithoutCancel(ctx), id, container.RemoveOptions{Force: true})
 }
 
