@@ -23,9 +23,10 @@ import (
 // assistant is the official client of the Model Context Protocol, with an `ecsctl mcp` of its own.
 type assistant struct {
 	*mcp.ClientSession
-	t      *testing.T
-	server *exec.Cmd
-	called []string
+	t        *testing.T
+	server   *exec.Cmd
+	called   []string
+	progress chan *mcp.ProgressNotificationParams // the first few
 }
 
 type toolArgs = map[string]any
@@ -38,6 +39,13 @@ type toolAnswer struct {
 	StdoutOmitted                              int64 `json:"stdout_omitted_bytes"`
 	OmittedEntries                             int   `json:"omitted_entries"`
 	Entries                                    []struct{ Name, Type string }
+	Running                                    bool
+	CommandID                                  string `json:"command_id"`
+	Note, Shortage                             string
+	Processes                                  []struct {
+		PID     int
+		Command string
+	}
 }
 
 func (c *cluster) assistant(t *testing.T, flags ...string) *assistant {
@@ -46,7 +54,14 @@ func (c *cluster) assistant(t *testing.T, flags ...string) *assistant {
 	var stderr bytes.Buffer
 	server.Env, server.Stderr = c.Env(), &stderr
 	transport := &mcp.CommandTransport{Command: server, TerminateDuration: time.Minute}
-	session, err := mcp.NewClient(&mcp.Implementation{Name: "test"}, nil).Connect(t.Context(), transport, nil)
+	progress := make(chan *mcp.ProgressNotificationParams, 2)
+	options := &mcp.ClientOptions{ProgressNotificationHandler: func(_ context.Context, r *mcp.ProgressNotificationClientRequest) {
+		select {
+		case progress <- r.Params:
+		default:
+		}
+	}}
+	session, err := mcp.NewClient(&mcp.Implementation{Name: "test"}, options).Connect(t.Context(), transport, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +70,7 @@ func (c *cluster) assistant(t *testing.T, flags ...string) *assistant {
 			t.Errorf("ecsctl mcp has ended with %v: %s", err, &stderr)
 		}
 	})
-	return &assistant{ClientSession: session, t: t, server: server}
+	return &assistant{ClientSession: session, t: t, server: server, progress: progress}
 }
 
 func (a *assistant) try(tool string, args toolArgs) (text string, refused bool) {
@@ -125,9 +140,16 @@ func TestMCPCallsEveryTool(t *testing.T) {
 	if got := a.call("run_command", toolArgs{"image": harness.Busybox, "command": "test -e /tmp/w || echo fresh"}); got.Stdout != "fresh\n" {
 		t.Errorf("a fresh container: %+v", got)
 	}
-	a.run(box, "sleep 300 >/tmp/log 2>&1 & echo $! >/tmp/pid")
-	if got := a.run(box, "kill $(cat /tmp/pid)"); got.ExitCode != 0 {
-		t.Errorf("the background process has not outlived its command: %+v", got)
+	a.run(box, "sleep 300 >/tmp/log 2>&1 &")
+	if got = a.call("list_processes", toolArgs{"sandbox": box}); len(got.Processes) != 1 || !strings.Contains(got.Processes[0].Command, "sleep 300") {
+		t.Fatalf("the background process has not outlived its command: %+v", got)
+	}
+	a.call("kill_process", toolArgs{"sandbox": box, "pid": got.Processes[0].PID})
+	long := toolArgs{"command_id": a.call("run_command", toolArgs{"sandbox": box, "command": "sleep 300", "wait_seconds": 1}).CommandID}
+	for _, tool := range []string{"stop_command", "wait_command", "stop_command"} {
+		if got := a.call(tool, long); got.Running || got.ExitCode != 137 {
+			t.Errorf("%s: %+v", tool, got)
+		}
 	}
 
 	got = a.run(box, "mkdir /tmp/many; cd /tmp/many; touch $(seq 600); head -c 3000000 /dev/zero; echo end")
@@ -151,8 +173,8 @@ func TestMCPCallsEveryTool(t *testing.T) {
 			t.Fatalf("this test has not called %v: %v", tool, err)
 		}
 	}
-	if listed != 6 {
-		t.Errorf("%d tools are listed, want 6", listed)
+	if listed != 10 {
+		t.Errorf("%d tools are listed, want 10", listed)
 	}
 }
 
@@ -178,6 +200,9 @@ func TestMCPRefusesWhatItsUserHasNotAllowed(t *testing.T) {
 	other.refused("read_file", toolArgs{"sandbox": box, "path": "/etc/hosts"}, "no open sandbox")
 	other.refused("write_file", toolArgs{"sandbox": box, "path": "/tmp/a", "content": ""}, "no open sandbox")
 	other.refused("list_directory", toolArgs{"sandbox": box, "path": "/"}, "no open sandbox")
+	other.refused("list_processes", toolArgs{"sandbox": box}, "no open sandbox")
+	other.refused("kill_process", toolArgs{"sandbox": box, "pid": -1}, "no open sandbox")
+	other.refused("stop_command", toolArgs{"command_id": "c"}, "no command")
 	other.refused("close_sandbox", toolArgs{"sandbox": box}, "no open sandbox")
 
 	c.Cancel(t, 0, box)
@@ -220,5 +245,65 @@ func TestMCPEndsWhatItHasStarted(t *testing.T) {
 				t.Errorf("the sandbox has ended as %s", got.Outcome)
 			}
 		})
+	}
+}
+
+func TestMCPCutsBetweenCharacters(t *testing.T) {
+	t.Parallel()
+	a := sharedCluster(t).assistant(t)
+	box := a.open()
+	got := a.run(box, `yes 語 | head -n 30000 | tr -d '\n' | tee /tmp/f; cat /tmp/f >&2`)
+	file := a.call("read_file", toolArgs{"sandbox": box, "path": "/tmp/f", "offset": 1})
+	for name, text := range map[string]string{"stdout": got.Stdout, "stderr": got.Stderr, "the file": file.Content} {
+		if text == "" || strings.Trim(text, "語") != "" {
+			t.Errorf("%s is %.9q", name, text)
+		}
+	}
+	if sum := got.StdoutOmitted + int64(len(got.Stdout)); sum != 90000 {
+		t.Errorf("%d bytes are shown or omitted", sum)
+	}
+}
+
+func TestMCPInAnExhaustedSandbox(t *testing.T) {
+	t.Parallel()
+	a := sharedCluster(t).assistant(t, "--memory", "256MiB")
+	box := a.open()
+	if got := a.run(box, "dd if=/dev/zero of=/dev/null bs=900M count=1"); got.ExitCode != 137 || !strings.Contains(got.Shortage, "256") {
+		t.Errorf("a kill for memory: %+v", got)
+	}
+	if got := a.run(box, "echo kept >/tmp/f; while :; do sleep 300 >/dev/null 2>&1 & done"); !strings.Contains(got.Note, "kill_process") {
+		t.Errorf("no process id is left: %+v", got)
+	}
+	listed := func() int { return len(a.call("list_processes", toolArgs{"sandbox": box}).Processes) }
+	if n := listed(); n != 100 {
+		t.Errorf("%d processes are listed", n)
+	}
+	a.call("kill_process", toolArgs{"sandbox": box, "pid": -1})
+	harness.Within(t, time.Minute, "all processes have ended", func() bool { return listed() == 0 })
+	if got := a.run(box, "cat /tmp/f"); got.Stdout != "kept\n" {
+		t.Errorf("afterwards: %+v", got)
+	}
+}
+
+func TestMCPAllowsRootsUsualStepsAsFarAsTheKeyDoes(t *testing.T) {
+	t.Parallel()
+	c := sharedCluster(t)
+	const untar = "cd /tmp; touch f; tar cf a.tar --owner 1000 --group 1000 f; rm f; tar xf a.tar && stat -c %u f"
+	const become = ` && chmod 600 f && echo x >f && python3 -c "import os; os.setgroups([]); os.setuid(1000); os.system('cat f')"`
+	for _, want := range []struct {
+		ceiling               []string
+		command, stdout, note string
+	}{
+		{nil, untar + become, "1000\nx\n", ""},
+		{[]string{"CHOWN", "FOWNER"}, untar + become, "1000\n", "DAC_OVERRIDE"},
+		{[]string{}, untar, "", "--no-same-owner"},
+	} {
+		_, _, body := c.Call(0, "POST", "/v2/keys", api.KeyRequest{Role: "run", Name: "assistant", Ceilings: &api.Ceilings{Capabilities: want.ceiling}})
+		key := harness.DecodeJSON[struct{ ID, Secret string }](t, body)
+		a := (&cluster{c.WithKey(key.ID, key.Secret)}).assistant(t)
+		got := a.call("run_command", toolArgs{"image": harness.Debian(t), "command": want.command})
+		if got.Stdout != want.stdout || !strings.Contains(got.Note, want.note) {
+			t.Errorf("with the ceiling %v: %+v", want.ceiling, got)
+		}
 	}
 }

@@ -26,6 +26,8 @@ type policy struct {
 	most    int           // containers at once
 	idle    time.Duration // after which an unused sandbox ends
 	task    api.TaskRequest
+
+	answerWithin time.Duration // many hosts give up on a call after 60 s
 }
 
 // Command is `ecsctl mcp`.
@@ -36,7 +38,7 @@ func Command(e *cli.Env) *cobra.Command {
 			"commands and use files in containers that it opens itself. It reaches no other task and no file\n" +
 			"of this machine. The containers have no network without --network egress, and end with this command.",
 		Example: "  ecsctl mcp\n  ecsctl mcp --image python:3.13 --memory 2GiB --network egress"}
-	p := policy{idle: 30 * time.Minute, task: api.TaskRequest{Labels: map[string]string{"opened-by": "mcp"}}}
+	p := policy{idle: 30 * time.Minute, answerWithin: 50 * time.Second, task: api.TaskRequest{Labels: map[string]string{"opened-by": "mcp"}}}
 	flags := c.Flags()
 	flags.StringArrayVar(&p.images, "image", nil, "allow only this `IMAGE`; repeat it for several, of which the first is the default (default: any image)")
 	network := flags.String("network", "none", "`NETWORK` that the assistant may ask for: none or egress")
@@ -45,12 +47,17 @@ func Command(e *cli.Env) *cobra.Command {
 	cpus := flags.String("cpus", "", "`N` CPUs for each container, reservation and limit (default: reservation 0.25, limit 1)")
 	flags.IntVar(&p.most, "max-sandboxes", 8, "at most `N` containers at once")
 	flags.Var(cli.Duration(&p.idle), "idle-timeout", "end a sandbox that is not used for this `DURATION`")
+	flags.Var(cli.Duration(&p.answerWithin), "answer-within", "answer each call within this `DURATION`, before the assistant gives up; a longer command goes on")
 	c.PreRunE = func(*cobra.Command, []string) error { return p.complete(*network, *memory, *cpus) }
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, _ []string) error {
 		cli.HoldSIGPIPE() // the sandboxes must be closed also if the assistant has gone
 		boxes := newSandboxes(client, p)
-		server := newServer(ctx, tools{boxes, func(err error) string { return err.Error() + e.Target.Remedy(err) }})
+		serving, stop := context.WithCancel(ctx)
+		commands := &commands{boxes: boxes, serving: serving}
+		server := newServer(ctx, tools{boxes, commands, e.Target.Remedy})
 		err := server.Run(ctx, &sdk.IOTransport{Reader: io.NopCloser(e.Stdin), Writer: neverClosed{e.Stdout}})
+		stop()
+		commands.running.Wait()
 		if ctx.Err() != nil || errors.Is(err, io.EOF) {
 			err = nil
 		}
@@ -69,6 +76,8 @@ func (p *policy) complete(network, memory, cpus string) error {
 		return cli.Usagef("--max-sandboxes must be at least 1")
 	case p.idle < time.Second:
 		return cli.Usagef("--idle-timeout must be at least 1s")
+	case p.answerWithin < time.Second:
+		return cli.Usagef("--answer-within must be at least 1s")
 	}
 	p.network = network == "egress"
 	bytes, err := api.ParseSize(memory)

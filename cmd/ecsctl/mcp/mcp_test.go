@@ -3,16 +3,18 @@ package mcp
 import (
 	"bytes"
 	"encoding/base64"
+	"slices"
 	"strings"
 	"testing"
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/cli/clitest"
+	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
 func TestWrongFlags(t *testing.T) {
-	for _, flag := range []string{"--network=host", "--isolation=vm", "--memory=much", "--cpus=many", "--max-sandboxes=0", "--idle-timeout=0"} {
+	for _, flag := range []string{"--network=host", "--isolation=vm", "--memory=much", "--cpus=many", "--max-sandboxes=0", "--idle-timeout=0", "--answer-within=0"} {
 		name, _, _ := strings.Cut(flag, "=")
 		stdout, stderr, status := clitest.Commands(Command).Run(nil, "mcp", flag)
 		if status != cli.ExitUsage || stdout != "" || !strings.Contains(stderr, name) {
@@ -73,4 +75,41 @@ func TestPagesAddUpToTheFile(t *testing.T) {
 			t.Errorf("%s: the pages have %d bytes that differ from the file's %d", encoding, len(all), len(file))
 		}
 	}
+}
+
+func TestAPageBeginsWithTheCharacterAtItsOffset(t *testing.T) {
+	for offset, want := range []string{"a😀語", "😀語", "😀語", "😀語", "😀語", "語", "語", "語", "", "", "", "", ""} {
+		if out, err := page(strings.NewReader("a😀語"), int64(offset)); err != nil || out.Content != want {
+			t.Errorf("at %d: got %+v, %v", offset, out, err)
+		}
+	}
+}
+
+func TestAnswersAddUpToWholeCharacters(t *testing.T) {
+	all := []byte(strings.Repeat("a語😀ä", mostOutput))
+	var shown, counted int64
+	for _, written := range []int{2, 3, 6, 5, 9, mostOutput + 12, 3*mostOutput + 4, 5*mostOutput + 1, len(all)} {
+		content := api.NewContent(all[:written])
+		now, _ := snapshotOf(&api.Exec{Stdout: api.ExecOutput{Encoding: content.Encoding, Data: content.Data}}, nil)
+		news, omitted := now.streams[0].after(&shown)
+		if counted += omitted; !bytes.HasPrefix(all[counted:], []byte(news)) || len(news) > mostOutput {
+			t.Fatalf("after %d bytes: got %.20q at %d", written, news, counted)
+		}
+		counted += int64(len(news))
+	}
+	if counted != int64(len(all)) {
+		t.Errorf("%d of %d bytes were shown or omitted", counted, len(all))
+	}
+}
+
+func FuzzPermittedCapabilities(f *testing.F) {
+	f.Add("the key may not give a program the capability AUDIT_WRITE, only CHOWN, SYS_ADMIN (an admin can change this)")
+	f.Fuzz(func(t *testing.T, detail string) {
+		permitted, _ := permittedCapabilities(&api.Problem{Errors: []api.Fault{{Pointer: "/capabilities", Detail: detail}}})
+		for _, name := range permitted {
+			if !slices.Contains(task.DockerCaps(), name) || !strings.Contains(detail, name) {
+				t.Errorf("got %s", name)
+			}
+		}
+	})
 }

@@ -16,6 +16,13 @@ import (
 // cleanUpWithin is how long the cluster may take to end a sandbox or a command.
 const cleanUpWithin = 5 * time.Second
 
+const withoutNetwork = "work without one, or ask the user to start this server as: ecsctl mcp --network egress"
+
+// longestWait is how long a call waits for something. It leaves time to fetch output or to clean up.
+func (p policy) longestWait() time.Duration {
+	return p.answerWithin - min(cleanUpWithin, p.answerWithin/2)
+}
+
 // instructions tells the assistant what it may do.
 func (p policy) instructions() string {
 	images := "Name any Docker image, such as python:3.13."
@@ -36,7 +43,7 @@ func (p policy) request(image string, network bool) (api.TaskRequest, error) {
 	r.Image, r.Network = image, "none"
 	switch {
 	case network && !p.network:
-		return r, errors.New("the user has not allowed a network; work without one, or ask the user to start this server as: ecsctl mcp --network egress")
+		return r, errors.New("the user has not allowed a network; " + withoutNetwork)
 	case image == "" && len(p.images) == 0:
 		return r, errors.New("a new container needs an image, such as python:3.13")
 	case image == "":
@@ -64,25 +71,16 @@ func newSandboxes(client *api.Client, p policy) *sandboxes {
 	return &sandboxes{client: client, policy: p, byID: map[string]*sandbox{}}
 }
 
-// sandbox is an open container. Its times are by this machine's clock.
-type sandbox struct {
-	*api.Sandbox
-	latest time.Time // beyond which the cluster does not move the deadline
-
-	mu       sync.Mutex
-	deadline time.Time // zero until it has been moved
-}
-
-// open opens a container, which lives for at least need and then for the idle time.
-func (s *sandboxes) open(ctx context.Context, image string, network bool, need time.Duration) (*sandbox, error) {
-	r, err := s.policy.request(image, network)
+// open returns a container that a node has taken. It may still wait for its image.
+func (s *sandboxes) open(ctx context.Context, wanted container) (*sandbox, error) {
+	r, err := s.policy.request(wanted.Image, wanted.Network)
 	if err != nil {
 		return nil, err
 	}
 	if err := s.reserve(); err != nil {
 		return nil, err
 	}
-	box, err := s.start(ctx, r, need)
+	box, err := s.place(ctx, r)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.opening--
@@ -103,19 +101,16 @@ func (s *sandboxes) reserve() error {
 	return nil
 }
 
-func (s *sandboxes) start(ctx context.Context, r api.TaskRequest, need time.Duration) (*sandbox, error) {
-	submitted := time.Now()
-	opened, err := s.client.OpenSandbox(ctx, r)
+func (s *sandboxes) place(ctx context.Context, r api.TaskRequest) (*sandbox, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.policy.longestWait())
+	defer cancel()
+	box, err := submit(ctx, s.client, r, s.policy.idle)
 	if err != nil {
 		return nil, err
 	}
-	box := &sandbox{Sandbox: opened}
-	t, err := s.client.Get(ctx, box.ID())
-	if err != nil {
+	if err := box.awaitNode(ctx); err != nil {
 		return nil, errors.Join(err, box.end(ctx))
 	}
-	box.latest = submitted.Add(time.Duration(t.Spec.Timeouts.Run) - cleanUpWithin)
-	box.extend(ctx, need, s.policy.idle)
 	return box, nil
 }
 
@@ -125,8 +120,10 @@ func (s *sandboxes) use(ctx context.Context, id string, need time.Duration, do f
 	if err != nil {
 		return err
 	}
-	box.extend(ctx, need, s.policy.idle)
-	if err = do(box.Sandbox); hasEnded(err) {
+	if err = box.prepare(ctx, need); err == nil {
+		err = do(box.Sandbox)
+	}
+	if hasEnded(err) {
 		s.forget(id)
 		return fmt.Errorf("%w; its files are gone, so open a new sandbox", err)
 	}
@@ -135,13 +132,15 @@ func (s *sandboxes) use(ctx context.Context, id string, need time.Duration, do f
 
 func hasEnded(err error) bool { return errors.Is(err, &api.Problem{Code: api.CodeNotRunning}) }
 
+var errNoSandbox = errors.New("this server has no open sandbox with that id")
+
 func (s *sandboxes) find(id string) (*sandbox, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if box, ok := s.byID[id]; ok {
 		return box, nil
 	}
-	return nil, fmt.Errorf("this server has no open sandbox with that id; call open_sandbox, or use one of these: %s", s.ids())
+	return nil, fmt.Errorf("%w; call open_sandbox, or use one of these: %s", errNoSandbox, s.ids())
 }
 
 // ids names the open sandboxes. The caller holds the lock.
@@ -180,31 +179,4 @@ func (s *sandboxes) closeAll(ctx context.Context) error {
 	}
 	closing.Wait()
 	return errors.Join(failures...)
-}
-
-func (b *sandbox) end(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpWithin)
-	defer cancel()
-	if err := b.Close(ctx); err != nil && !errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
-		return fmt.Errorf("the sandbox %s goes on until its deadline, because it could not be closed: %w", b.ID(), err)
-	}
-	return nil
-}
-
-// extend moves the deadline to at least need plus idle from now, as far as the key's ceiling allows.
-// Each move is an entry in the cluster's log, so it adds a tenth of idle, which saves the next ones.
-// A failure is left to the call that follows: that either works anyway, or says what is wrong.
-func (b *sandbox) extend(ctx context.Context, need, idle time.Duration) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	now := time.Now()
-	in := min(need+idle+idle/10, b.latest.Sub(now))
-	if in <= 0 || b.deadline.Sub(now) >= min(need+idle, in) {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, cleanUpWithin)
-	defer cancel()
-	if _, err := b.SetDeadline(ctx, in); err == nil {
-		b.deadline = now.Add(in)
-	}
 }

@@ -1,0 +1,168 @@
+package mcp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"ecs/internal/wait"
+	"ecs/proto/api"
+)
+
+// mostEnded is how many ended commands stay known to wait_command.
+const mostEnded = 256
+
+// commands runs commands, which outlive the calls that start them.
+type commands struct {
+	boxes   *sandboxes
+	serving context.Context
+	running sync.WaitGroup
+
+	mu   sync.Mutex
+	kept []*command // those whose ids the assistant has got, oldest first
+}
+
+// command is a command from its request to its result.
+type command struct {
+	box     *sandbox
+	request api.ExecRequest
+	abandon context.CancelFunc // kills it without waiting for its result
+
+	done   chan struct{} // closed when result or err is set
+	result *snapshot
+	err    error
+
+	mu    sync.Mutex
+	shown [2]int64 // up to where the assistant has got stdout and stderr
+}
+
+// start runs a command once its sandbox has started. A sandbox that is fresh ends with the command.
+func (s *commands) start(box *sandbox, r api.ExecRequest, fresh bool) *command {
+	ctx, cancel := context.WithCancel(s.serving)
+	c := &command{box: box, request: r, abandon: cancel, done: make(chan struct{})}
+	s.running.Go(func() {
+		defer close(c.done)
+		defer cancel()
+		for { // the command's name makes it safe to ask again after an outage
+			c.err = s.boxes.use(ctx, box.ID(), max(time.Duration(r.Timeout), s.boxes.policy.answerWithin), func(box *api.Sandbox) (err error) {
+				c.result, err = snapshotOf(box.Run(ctx, r))
+				return err
+			})
+			if !isOutage(c.err) || wait.Sleep(ctx, time.Second) != nil {
+				break
+			}
+		}
+		switch {
+		case s.serving.Err() != nil: // all sandboxes are about to be closed
+		case fresh:
+			_ = s.boxes.close(ctx, box.ID()) // if that fails, the end of the server or its deadline ends it
+		case ctx.Err() != nil && box.started():
+			ctx, cancel := context.WithTimeout(s.serving, cleanUpWithin)
+			defer cancel()
+			_ = box.Signal(ctx, r.Name, "KILL") // it may have ended, and at worst it ends with its sandbox
+		}
+	})
+	return c
+}
+
+// isOutage reports whether a call has failed for a reason that may pass.
+func isOutage(err error) bool {
+	if p, ok := errors.AsType[*api.Problem](err); ok {
+		return p.Status == http.StatusTooManyRequests || p.Status >= http.StatusBadGateway && p.Status <= http.StatusGatewayTimeout
+	}
+	return err != nil && !errors.Is(err, errNoSandbox)
+}
+
+// keep makes a command known to find.
+func (s *commands) keep(c *command) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ended := 0
+	for i := len(s.kept) - 1; i >= 0; i-- {
+		if s.kept[i].ended() {
+			if ended++; ended > mostEnded {
+				s.kept = slices.Delete(s.kept, i, i+1)
+			}
+		}
+	}
+	s.kept = append(s.kept, c)
+}
+
+func (s *commands) find(id string) (*command, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var running []string
+	for _, c := range s.kept {
+		if c.request.Name == id {
+			return c, nil
+		}
+		if !c.ended() {
+			running = append(running, c.request.Name)
+		}
+	}
+	return nil, fmt.Errorf("this server knows no command with that command_id; these are running: %v", running)
+}
+
+func (c *command) ended() bool {
+	select {
+	case <-c.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// await reports whether the command ends before a time and before ctx.
+func (c *command) await(ctx context.Context, until time.Time) bool {
+	select {
+	case <-c.done:
+	case <-ctx.Done():
+	case <-time.After(time.Until(until)):
+	}
+	return c.ended()
+}
+
+// kill kills the command, so that its result arrives soon.
+func (c *command) kill(ctx context.Context) error {
+	if !c.box.started() {
+		c.abandon()
+		return nil
+	}
+	for !c.ended() {
+		err := c.box.Signal(ctx, c.request.Name, "KILL")
+		if !isAbsent(err) {
+			return err
+		}
+		c.await(ctx, time.Now().Add(100*time.Millisecond))
+	}
+	return nil
+}
+
+// isAbsent reports whether a call has failed because its command's start or result is still on its way.
+func isAbsent(err error) bool {
+	return hasEnded(err) || errors.Is(err, &api.Problem{Code: api.CodeNotFound})
+}
+
+// look returns the command's result, or its output so far if it has not ended by a time.
+func (c *command) look(ctx context.Context, until time.Time) (*snapshot, error) {
+	if c.await(ctx, until) {
+		return c.result, c.err
+	}
+	if c.box.refresh(ctx) == nil && !c.box.started() {
+		return &snapshot{}, nil
+	}
+	now, err := snapshotOf(c.box.Command(ctx, c.request.Name))
+	switch {
+	case c.ended():
+		return c.result, c.err
+	case isAbsent(err):
+		return &snapshot{}, nil
+	case err != nil:
+		return nil, fmt.Errorf("%w; the command may be running or may still start, so call wait_command or stop_command with the command_id %s", err, c.request.Name)
+	}
+	return now, nil
+}

@@ -1,0 +1,154 @@
+package mcp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ecs/internal/task"
+	"ecs/internal/task/hint"
+	"ecs/internal/wait"
+	"ecs/proto/api"
+)
+
+// placeWithin is how long a container waits for room. One that was just closed frees its own in that time.
+const placeWithin = 3 * time.Second
+
+var errStarting = errors.New("the container is still starting, probably because its image is being pulled")
+
+// sandbox is an open container. Its times are by this machine's clock.
+type sandbox struct {
+	*api.Sandbox
+	client *api.Client
+	idle   time.Duration
+	latest time.Time                // beyond which the cluster does not move the deadline
+	task   atomic.Pointer[api.Task] // it is not updated once it runs
+
+	mu       sync.Mutex
+	deadline time.Time // zero until it has been moved
+}
+
+// submit asks for a container with Docker's capabilities, as far as the key's ceilings permit them.
+func submit(ctx context.Context, client *api.Client, r api.TaskRequest, idle time.Duration) (*sandbox, error) {
+	submitted := time.Now()
+	r.Idle, r.Capabilities = true, api.CapabilitiesDocker
+	r.Timeouts.Queue = api.Duration(time.Minute) // for a task that can't be cancelled, or whose id never arrives
+	t, err := client.Submit(ctx, r, api.SubmitOptions{})
+	if permitted, limited := permittedCapabilities(err); limited {
+		r.Capabilities, r.CapAdd = "", permitted
+		t, err = client.Submit(ctx, r, api.SubmitOptions{})
+	}
+	if err != nil {
+		return nil, err
+	}
+	b := &sandbox{Sandbox: client.Sandbox(t.ID), client: client, idle: idle, latest: submitted.Add(time.Duration(t.Spec.Timeouts.Run) - cleanUpWithin)}
+	b.task.Store(t)
+	return b, nil
+}
+
+// permittedCapabilities returns those of Docker's capabilities that a refusal lists as permitted. A key
+// has no other way to learn its ceiling.
+func permittedCapabilities(err error) (permitted []string, limited bool) {
+	refusal, ok := errors.AsType[*api.Problem](err)
+	if !ok {
+		return nil, false
+	}
+	for _, fault := range refusal.Errors {
+		if fault.Pointer == "/capabilities" {
+			_, list, _ := strings.Cut(fault.Detail, ", only ")
+			words := strings.Fields(strings.ReplaceAll(list, ",", " "))
+			return slices.DeleteFunc(task.DockerCaps(), func(name string) bool { return !slices.Contains(words, name) }), true
+		}
+	}
+	return nil, false
+}
+
+func (b *sandbox) started() bool { return b.task.Load().State == api.StateRunning }
+
+// refresh updates the task of a sandbox that has not started.
+func (b *sandbox) refresh(ctx context.Context) error {
+	known := b.task.Load()
+	if known.State == api.StateRunning {
+		return nil
+	}
+	t, err := b.client.Get(ctx, b.ID())
+	if err != nil {
+		return err
+	}
+	if t.Finished() {
+		return &api.Problem{Code: api.CodeNotRunning, Title: "the container has ended as " + t.Outcome, Detail: hint.WithoutFields(t.Reason)}
+	}
+	b.task.CompareAndSwap(known, t)
+	return nil
+}
+
+// poll refreshes the task until done accepts it.
+func (b *sandbox) poll(ctx context.Context, done func(*api.Task) bool) error {
+	for backoff := (wait.Backoff{First: 10 * time.Millisecond, Longest: 250 * time.Millisecond}); !done(b.task.Load()); {
+		if err := backoff.Wait(ctx); err != nil {
+			return err
+		}
+		if err := b.refresh(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitNode waits a short time for a node to take the container, or says why none does.
+func (b *sandbox) awaitNode(ctx context.Context) error {
+	due := time.Now().Add(placeWithin)
+	err := b.poll(ctx, func(t *api.Task) bool {
+		return t.State != api.StatePending || t.WaitingBecause != "" && time.Now().After(due)
+	})
+	if t := b.task.Load(); t.State == api.StatePending && t.WaitingBecause != "" && (err == nil || ctx.Err() != nil) {
+		return fmt.Errorf("the cluster has no room for another container now: %s; close a sandbox, or try again later", t.WaitingBecause)
+	}
+	return err
+}
+
+// prepare waits for the container's start, and makes it live for at least need and then for the idle time.
+func (b *sandbox) prepare(ctx context.Context, need time.Duration) error {
+	before := b.task.Load()
+	err := b.poll(ctx, func(t *api.Task) bool { return t.State == api.StateRunning })
+	if answered := b.task.Load() != before; answered && errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("%w; call again", errStarting)
+	}
+	b.extend(ctx, need)
+	return err
+}
+
+func (b *sandbox) end(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpWithin)
+	defer cancel()
+	if err := b.Close(ctx); err != nil && !errors.Is(err, &api.Problem{Code: api.CodeNotFound}) {
+		return fmt.Errorf("the sandbox %s goes on until its deadline, because it could not be closed: %w", b.ID(), err)
+	}
+	return nil
+}
+
+// extend moves the deadline to at least need plus idle from now, as far as the key's ceiling allows.
+// Each move is an entry in the cluster's log, so it adds a tenth of idle, which saves the next ones.
+// A failure is left to the call that follows: that either works anyway, or says what is wrong.
+func (b *sandbox) extend(ctx context.Context, need time.Duration) {
+	if !b.started() { // its first deadline leaves time for its image
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now, idle := time.Now(), b.idle
+	in := min(need+idle+idle/10, b.latest.Sub(now))
+	if in <= 0 || b.deadline.Sub(now) >= min(need+idle, in) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, cleanUpWithin)
+	defer cancel()
+	if _, err := b.SetDeadline(ctx, in); err == nil {
+		b.deadline = now.Add(in)
+	}
+}
