@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"encoding/binary"
 	"hash/fnv"
 	"slices"
@@ -22,6 +23,12 @@ type Shape struct {
 	DefaultCaps bool
 }
 
+// callMemory is how many bytes PID 1 of a sandbox and one call into it need.
+const callMemory = 8 << 20
+
+// KeptOutput returns how many bytes of its commands' output a sandbox keeps. They count as the task's memory.
+func (r Resources) KeptOutput() int64 { return min(r.Memory/8, 32<<20) }
+
 // Shape returns the shape of the spec.
 func (s *Spec) Shape() Shape {
 	caps := s.CapAdd
@@ -30,6 +37,10 @@ func (s *Spec) Shape() Shape {
 	}
 	shape := Shape{Image: s.Image, Network: s.Network, Isolation: s.Isolation, Resources: s.Resources, CapAdd: strings.Join(caps, ","), DefaultCaps: s.DefaultCaps}
 	shape.Resources.MemoryReservation, shape.Resources.PidsReservation = 0, 0 // the engine does not get them
+	if r := s.Resources; s.Idle && r.Memory >= MinExecMemory {
+		// No kill frees the memory of files. If they could take all of it, the kernel would kill PID 1.
+		shape.Resources.Shm = min(cmp.Or(r.Shm, r.Memory), r.Memory-r.KeptOutput()-callMemory)
+	}
 	if shape.Resources.Shm == shape.Resources.Memory {
 		shape.Resources.Shm = 0 // means the same
 	}

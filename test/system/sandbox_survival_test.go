@@ -36,7 +36,7 @@ var mishaps = map[string]mishap{
 	"busy loops":           {script: `for n in $(seq 20); do (while :; do :; done) & done; echo busy; wait`, lasts: true},
 	"one large process":    {script: `dd if=/dev/zero of=/dev/null bs=100M count=1; true`, shortage: "32 MiB"},
 	"many small processes": {script: `exec >/dev/null 2>&1; while :; do sleep 1000 & done`, pids: 1024, shortage: "32 MiB"},
-	"full shared memory":   {script: `exec yes >/dev/shm/full`},
+	"full shared memory":   {script: `for n in 1 2 3 4 5; do yes >/dev/shm/$n; done`},
 	"full /dev":            {script: `exec yes >/dev/full-of-data`, shortage: "32 MiB"},
 }
 

@@ -24,8 +24,6 @@ const (
 	maxPath = 4096
 	// umask is the programs' initial umask.
 	umask = 0o022
-	// The output that the helper keeps counts as the task's memory. It may take this part of it, up to a maximum.
-	helperOutputPart, maxHelperOutput = 8, 32 << 20
 	// The size of a terminal until the caller sets another one.
 	defaultRows, defaultCols = 24, 80
 )
@@ -82,7 +80,7 @@ func (m *Manager) initRequest(ctx context.Context, o runtime.StartRequest) (*ini
 		OOMScoreAdj: oomScore, Caps: caps, Umask: umask, Input: o.Spec.Stdin, Rlimits: rlimits(o.Spec.Ulimits),
 		Unpack: o.Tar != ""}
 	if o.Spec.Exec {
-		request.Helper = &initwire.Helper{Idle: o.Spec.Idle, Output: min(maxHelperOutput, o.Spec.Resources.Memory/helperOutputPart)}
+		request.Helper = &initwire.Helper{Idle: o.Spec.Idle, Output: o.Spec.Resources.KeptOutput()}
 	}
 	switch {
 	case o.Spec.OpenStdin:
