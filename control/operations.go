@@ -22,8 +22,8 @@ func (s *Server) Info(context.Context) api.ClusterInfo { return s.health.Info() 
 // Health implements api.Cluster.
 func (s *Server) Health(context.Context) api.Health { return s.health.Health() }
 
-// SetScalerError sets the text that Info reports for the scaler; "" means that it works.
-func (s *Server) SetScalerError(text string) { s.health.SetScalerError(text) }
+// ReportScaler implements admin.Control.
+func (s *Server) ReportScaler(failure string, canGrow bool) { s.health.ReportScaler(failure, canGrow) }
 
 // Drain implements api.Cluster.
 func (s *Server) Drain(ctx context.Context, id task.NodeID, drain bool) (*task.Node, error) {

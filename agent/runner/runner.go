@@ -184,7 +184,7 @@ func (r *Runner) Run(over func(result *task.Result, spooled bool)) (leftover boo
 func (r *Runner) execute() (runtime.Exit, error) {
 	release := func() {}
 	defer func() { release() }()
-	reserve := sync.OnceFunc(func() { release = r.cfg.Warm.Reserve(r.assigned.Spec.Resources.Memory) })
+	reserve := sync.OnceFunc(func() { release = r.cfg.Warm.Reserve(r.assigned.Spec.Resources.Reserved().Memory) })
 	begin := func() error { return r.launch(reserve) }
 	if r.left == nil {
 		r.entry = r.cfg.Spool.Create(r.assigned.ID, r.maxSpooled())

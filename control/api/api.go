@@ -70,6 +70,8 @@ type Config struct {
 	Settings Settings
 	// CaughtUp reports whether the state has been up to date since the node started. Nil: it has.
 	CaughtUp func() bool
+	// CanGrow reports whether a scaler can add a machine now. Nil: there is none.
+	CanGrow func() bool
 	// Discard deletes the output of a finished task from the agent that has it. It may be nil.
 	Discard func(context.Context, *task.Task) error
 	// BackedUp is called when a snapshot was sent as a whole. It may be nil.
@@ -123,7 +125,7 @@ func New(cfg Config) *Handler {
 	submit := &submitter{tasks: cfg.Tasks, queue: cfg.Queue, state: view, sealer: cfg.Sealer, policy: cfg.Policy, objects: cfg.Objects,
 		caughtUp: cfg.CaughtUp, callers: callers, pressure: pressure, audit: audit, newID: cfg.NewID, now: cfg.Now}
 	answers := &taskWriter{state: view, output: output, budget: budget, stats: stats{cfg.Stats}, stopping: attachments.Closing(), now: cfg.Now, log: log}
-	boxes := &sandboxes{state: view, tunnels: cfg.Tunnels, stopping: attachments.Closing(), limits: cmp.Or(cfg.callLimits, defaultCallLimits), log: log}
+	boxes := &sandboxes{state: view, tunnels: cfg.Tunnels, canGrow: cfg.CanGrow, stopping: attachments.Closing(), limits: cmp.Or(cfg.callLimits, defaultCallLimits), log: log}
 	all := resources{
 		status:      &statusHandler{version: cfg.Version, dashboard: cfg.Pages != nil, cluster: cfg.Cluster, state: view, exporter: cfg.Metrics},
 		tasks:       &taskHandler{tasks: cfg.Tasks, state: view, submitter: submit, answers: answers, allowedCaps: cfg.CapAdd},
@@ -158,7 +160,7 @@ func New(cfg Config) *Handler {
 	root := &middleware{next: router, gate: gate, active: active, discarder: newDiscarder(), problems: problems,
 		observer: &observer{log: log, refusals: newRefusalSampler(), audit: audit, stats: stats{cfg.Stats}, traces: cfg.Traces},
 		policy:   cfg.Policy, pressure: pressure, stopping: attachments.Closing(), now: cfg.Now, log: log}
-	root.e2b = e2b.New(&e2bCluster{tasks: cfg.Tasks, state: view, submitter: submit, sandboxes: boxes,
+	root.e2b = e2b.New(&e2bCluster{tasks: cfg.Tasks, change: cfg.Change, state: view, submitter: submit, sandboxes: boxes,
 		sessions: gate.sessions, budget: budget, audit: audit, problems: problems, now: cfg.Now})
 	if cfg.Pages != nil {
 		root.pages = &pageHandler{render: cfg.Pages, router: router, gate: gate, sessions: gate.sessions, links: all.links, problems: problems}
@@ -174,6 +176,9 @@ func (cfg *Config) setDefaults() {
 	if cfg.Policy == nil {
 		policy := &Policy{E2B: DefaultE2B()}
 		cfg.Policy = func() *Policy { return policy }
+	}
+	if cfg.CanGrow == nil {
+		cfg.CanGrow = func() bool { return false }
 	}
 	if cfg.History == nil {
 		cfg.History = history.New(cfg.Now)

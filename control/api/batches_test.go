@@ -211,6 +211,18 @@ func TestABatchNeedsItsLogVersion(t *testing.T) {
 	w.problem(w.do(http.MethodPost, "/v2/batches", batchOf(1)), http.StatusConflict, api.CodeUpgrade)
 }
 
+func TestABatchWithASmallerReservationNeedsTheSettingAndItsLogVersion(t *testing.T) {
+	body := strings.Replace(batchOf(1), `"image"`, `"resources":{"memory_reservation":"8MiB"},"image"`, 1)
+	w := batchWorld(t)
+	w.problemSays(w.do(http.MethodPost, "/v2/batches", body), http.StatusForbidden, api.CodeForbidden, "overbook_memory")
+
+	w = newWorld(t, func(c *Config) { c.Policy = func() *Policy { return &Policy{OverbookMemory: true} } })
+	w.apply(state.UseLogVersion{LogVersion: state.LogVersionBatches})
+	w.problemSays(w.do(http.MethodPost, "/v2/batches", body), http.StatusConflict, api.CodeUpgrade, "memory_reservation")
+	w.apply(state.UseLogVersion{LogVersion: state.LogVersionReservations})
+	w.batch(w.do(http.MethodPost, "/v2/batches", body))
+}
+
 // `ecsctl batch cancel --last` would otherwise cancel an earlier batch.
 func TestANodeThatIsBehindListsTheNewestBatch(t *testing.T) {
 	w := batchWorld(t)

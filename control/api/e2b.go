@@ -23,6 +23,7 @@ const e2bUploadWithin = time.Hour
 // e2bCluster implements e2b.Cluster. A sandbox is an idle task, and its metadata are the task's labels.
 type e2bCluster struct {
 	tasks     Tasks
+	change    Change
 	state     *stateView
 	submitter *submitter
 	sandboxes *sandboxes

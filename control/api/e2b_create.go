@@ -117,6 +117,9 @@ func (c *e2bCluster) Create(w http.ResponseWriter, r *http.Request, spec e2b.Spe
 	if err != nil {
 		return e2b.Sandbox{}, err
 	}
+	if c.state.Snapshot().LogVersion() < state.LogVersionReservations {
+		req.Spec.Resources.MemoryReservation = 0 // the setting may be in a node's file before the upgrade is finished
+	}
 	ceilings := cmp.Or(c.state.Snapshot().CeilingsOf(exchangeOf(r).owner), &access.Ceilings{})
 	timeout := fitSandbox(&req.Spec, spec, *ceilings)
 	t, own, err := c.submitter.accept(r, req, true)
@@ -126,7 +129,14 @@ func (c *e2bCluster) Create(w http.ResponseWriter, r *http.Request, spec e2b.Spe
 	if err != nil {
 		return e2b.Sandbox{}, err
 	}
-	started, err := c.awaitStart(r, t)
+	due := time.Now().Add(e2bStartWithin)
+	if full := c.awaitRoom(r.Context(), t); full != nil {
+		if (own != nil || t.State == task.Finished) && !c.withdraw(r, t) { // otherwise an earlier request waits for it
+			return e2b.Sandbox{}, c.final(r, full)
+		}
+		return e2b.Sandbox{}, full
+	}
+	started, err := c.awaitStart(r, t, due)
 	if err == nil && own != nil {
 		started, err = c.restartTimeout(r, started, timeout, c.now().Sub(own.Start))
 	}
@@ -140,8 +150,8 @@ func (c *e2bCluster) Create(w http.ResponseWriter, r *http.Request, spec e2b.Spe
 }
 
 // awaitStart waits until a task runs.
-func (c *e2bCluster) awaitStart(r *http.Request, t *task.Task) (*task.Task, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), e2bStartWithin)
+func (c *e2bCluster) awaitStart(r *http.Request, t *task.Task, due time.Time) (*task.Task, error) {
+	ctx, cancel := context.WithDeadline(r.Context(), due)
 	defer cancel()
 	for {
 		known, changed := c.state.Snapshot().WatchTask(t.ID)
@@ -160,9 +170,8 @@ func (c *e2bCluster) awaitStart(r *http.Request, t *task.Task) (*task.Task, erro
 			if err := r.Context().Err(); err != nil {
 				return nil, err
 			}
-			because, _ := c.state.WhyPending(r.Context(), t)
-			return nil, &e2b.Error{Status: http.StatusInternalServerError, Message: fmt.Sprintf("the sandbox has not started within %s: %s", e2bStartWithin,
-				cmp.Or(because, "its image may be large; `ecsctl images warm` pulls it in advance"))}
+			return nil, &e2b.Error{Status: http.StatusInternalServerError, Message: fmt.Sprintf(
+				"the sandbox has not started within %s: its image may be large; `ecsctl images warm` pulls it in advance", e2bStartWithin)}
 		}
 	}
 }

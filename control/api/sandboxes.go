@@ -45,6 +45,7 @@ var defaultCallLimits = callLimits{reply: 20 * time.Second, agent: 10 * time.Sec
 type sandboxes struct {
 	state    *stateView
 	tunnels  Tunnels
+	canGrow  func() bool     // see Config.CanGrow
 	stopping <-chan struct{} // closed when the node shuts down
 	limits   callLimits
 	log      *slog.Logger
@@ -84,6 +85,9 @@ func (s *sandboxes) open(ctx context.Context, id task.ID) (io.ReadWriteCloser, e
 	return c, nil
 }
 
+// hopelessAfter is how long a call waits for a task that has no hope of a node. The task stays in the queue.
+const hopelessAfter = 2 * time.Second
+
 func (s *sandboxes) placed(ctx context.Context, id task.ID, due time.Time) (*task.Task, error) {
 	for {
 		t, changed := s.state.Snapshot().WatchTask(id)
@@ -95,7 +99,10 @@ func (s *sandboxes) placed(ctx context.Context, id task.ID, due time.Time) (*tas
 		}
 		select {
 		case <-changed:
-		case <-time.After(time.Until(due)):
+		case <-time.After(min(time.Until(due), hopelessAfter)):
+			if time.Now().Before(due) && outlookOf(s.state.Snapshot(), t, s.canGrow()) != noHope {
+				continue
+			}
 			why, _ := s.state.WhyPending(ctx, t)
 			return nil, notReady("it waits for a node: " + cmp.Or(why, "the reason is not known"))
 		case <-s.stopping:

@@ -56,7 +56,11 @@ func (h *taskHandler) submit(w http.ResponseWriter, r *http.Request) error {
 	}
 	w.Header().Set("Location", "/v2/tasks/"+string(t.ID))
 	if wait == 0 {
-		return writeJSON(w, http.StatusAccepted, codec.RenderWithOutput(t, h.state.Snapshot()))
+		v := codec.RenderWithOutput(t, h.state.Snapshot())
+		if t.Spec.Idle { // somebody waits for it; for other tasks, asking the leader would slow down a long queue
+			v.WaitingBecause, v.QueuePosition = h.state.WhyPending(r.Context(), t)
+		}
+		return writeJSON(w, http.StatusAccepted, v)
 	}
 	return h.answers.write(w, r, t, answerOptions{wait: wait, inline: inline, unfinished: http.StatusAccepted}, own)
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"ecs/control/state"
+	"ecs/control/upgrade"
 	"ecs/internal/pki/seal"
 	"ecs/internal/shares"
 	"ecs/internal/task"
@@ -60,6 +61,9 @@ func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.B
 	t := b.Template
 	if s.log.Snapshot().LogVersion() < state.LogVersionBatches {
 		return nil, state.ErrLogVersionPending("a batch")
+	}
+	if err := upgrade.CheckOptions(&t.Spec, s.log.Snapshot().LogVersion()); err != nil {
+		return nil, err
 	}
 	if ok, because := s.possible(s.log.Snapshot(), t); !ok {
 		return nil, &task.Error{Code: task.CodeUnschedulable, Message: because}

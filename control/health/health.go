@@ -51,6 +51,7 @@ type Reporter struct {
 	started     time.Time
 	backedUp    atomic.Int64 // Unix time of the last backup from this node
 	scalerError atomic.Value // a string
+	canGrow     atomic.Bool
 }
 
 // New returns a Reporter.
@@ -59,8 +60,14 @@ func New(cfg Config) *Reporter { return &Reporter{cfg: cfg, started: time.Now()}
 // BackedUp records that a backup of this node has just been completed.
 func (r *Reporter) BackedUp() { r.backedUp.Store(time.Now().Unix()) }
 
-// SetScalerError records what the scaler on this machine has reported; "" means that it works.
-func (r *Reporter) SetScalerError(text string) { r.scalerError.Store(text) }
+// ReportScaler records what the scaler on this machine has reported; see admin.Control.
+func (r *Reporter) ReportScaler(failure string, canGrow bool) {
+	r.scalerError.Store(failure)
+	r.canGrow.Store(canGrow)
+}
+
+// CanGrow reports whether a scaler can add a machine now.
+func (r *Reporter) CanGrow() bool { return r.canGrow.Load() }
 
 // Info describes the cluster as this node sees it.
 func (r *Reporter) Info() api.ClusterInfo {

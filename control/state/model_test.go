@@ -332,6 +332,7 @@ func (m *model) overQuota(before *state.Snapshot, c state.Submit) bool {
 			want.Running++
 			want.Reserved.MilliCPU += t.Spec.Resources.MilliCPU
 			want.Reserved.Memory += t.Spec.Resources.Memory
+			want.MemoryLimits += t.Spec.Resources.Memory
 			want.Reserved.Pids += t.Spec.Resources.Pids
 		}
 	}

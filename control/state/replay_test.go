@@ -79,6 +79,7 @@ func writeReplay(t *testing.T, name string) string {
 	}
 	addDeliveries(m.w)
 	addMovedDeadlines(m.w)
+	addReservations(m.w)
 	addStoredResults(m.w)
 	addStoppedKey(m.w)
 	addStoredCeiling(m.w)
@@ -108,6 +109,20 @@ func addMovedDeadlines(w *world) {
 	w.submit("idle", limited(time.Hour, time.Second), func(t *task.Task) { t.Spec.Exec, t.Spec.Idle = true, true })
 	w.all(move("idle", time.Hour), move("idle", time.Minute), move("idle", 2*time.Hour),
 		state.MoveDeadline{Task: "idle", Owner: "ann", In: time.Second, OnlyLater: true}, state.Stop{Task: "idle", Outcome: task.DeadlineExceeded})
+}
+
+// addReservations places two tasks on a node that has room only for their reservations.
+func addReservations(w *world) {
+	w.must(state.Register{Node: task.Node{ID: "dense", Capacity: task.Capacity{MilliCPU: 1000, Memory: 1 << 30, Pids: 300},
+		Attributes: map[string]string{task.AttributeOverbook: "true"}}})
+	for _, id := range []task.ID{"small1", "small2"} {
+		w.submit(id, func(t *task.Task) {
+			t.Owner, t.Spec.Resources = "dense", task.Resources{MilliCPU: 1, Memory: 1 << 30, MemoryReservation: 8 << 20, Pids: 256, PidsReservation: 20}
+		})
+		if out := w.do(state.Place{Decisions: []state.Decision{{Task: id, Attempt: 1, Node: "dense", Epoch: w.sn().Node("dense").Epoch}}}); len(out.Placed) != 1 {
+			w.t.Fatalf("task %s was not placed", id)
+		}
+	}
 }
 
 // addTasksAtCeilings submits a task that is just within its ceilings, and one beyond each of them.

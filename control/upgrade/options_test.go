@@ -40,3 +40,16 @@ func TestOptionsWaitForTheirLogVersion(t *testing.T) {
 		t.Errorf("old options: got %v", err)
 	}
 }
+
+func TestSmallerReservationsNeedTheirLogVersion(t *testing.T) {
+	for logVersion, pids := range map[uint32]int64{7: 256, 8: 20} {
+		s := task.Spec{Idle: true}.WithDefaults(task.V2, false)
+		if err := CheckOptions(&s, logVersion); err != nil || s.Resources.Reserved().Pids != pids {
+			t.Errorf("log version %d: got %+v and %v", logVersion, s.Resources, err)
+		}
+		s.Resources.MemoryReservation = 8 << 20
+		if err := CheckOptions(&s, logVersion); (err == nil) != (logVersion == 8) {
+			t.Errorf("log version %d, with less memory: got %v", logVersion, err)
+		}
+	}
+}

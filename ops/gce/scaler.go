@@ -31,6 +31,7 @@ type Scaler struct {
 	machines *machines
 	fleet    Fleet
 	leads    bool                 // in the last step
+	canGrow  bool                 // in the last step in which it led
 	term     uint64               // of Raft, in the last step in which it led
 	worked   map[string]time.Time // see agent.worked, by name of the instance
 	recent   []sample             // of the last calmFor, since this control node leads
@@ -55,8 +56,8 @@ const (
 )
 
 // Run acts until ctx ends. After each step it calls report with the error of the leading Scaler,
-// or with "" if that has none.
-func (s *Scaler) Run(ctx context.Context, report func(ctx context.Context, text string) error) error {
+// or with "" if that has none, and with whether that can add an agent.
+func (s *Scaler) Run(ctx context.Context, report func(ctx context.Context, failure string, canGrow bool) error) error {
 	for {
 		pause := stepEvery
 		err := s.Step(ctx)
@@ -75,15 +76,20 @@ func (s *Scaler) Run(ctx context.Context, report func(ctx context.Context, text 
 
 // share passes the result of the leader's step on through the bucket, so that every control node
 // can show it. own is this Scaler's result.
-func (s *Scaler) share(ctx context.Context, own *ScalerError, report func(context.Context, string) error) error {
+func (s *Scaler) share(ctx context.Context, own *ScalerError, report func(context.Context, string, bool) error) error {
 	if s.leads {
-		return errors.Join(report(ctx, own.String()), s.store.setScalerError(ctx, own))
+		can := s.canGrow && own == nil
+		return errors.Join(report(ctx, own.String(), can), s.store.setScalerError(ctx, own), s.store.setCanGrow(ctx, can))
 	}
 	leaders, err := s.store.scalerError(ctx)
 	if err != nil {
 		return err
 	}
-	return report(ctx, leaders.String())
+	can, err := s.store.canGrow(ctx)
+	if err != nil {
+		return err
+	}
+	return report(ctx, leaders.String(), can)
 }
 
 // Step compares the agents with the Scale once and takes the next step with each. It does
@@ -97,6 +103,7 @@ func (s *Scaler) Step(ctx context.Context) error {
 		return err
 	}
 	s.machines.d.Zones = scale.Zones
+	s.canGrow = canGrow(agents, scale.Max)
 	now := time.Now()
 	want := s.wanted(staying(agents, now), *scale, demand, now)
 	return s.carryOut(ctx, decide(agents, want, scale.Max, now), scale, agents)

@@ -60,6 +60,7 @@ type simulated struct {
 	control struct {
 		member, votes bool
 		scalerError   string
+		canGrow       bool
 		leaves        time.Time // zero: it stays
 	}
 }
@@ -269,8 +270,8 @@ func (s *simulation) scale(n *simulated) {
 		p := s.process(int(s.between(5, 2000).Seconds()), token(n.ServiceAccounts[0].Email))
 		stop := context.AfterFunc(n.ctx, p.kill)
 		m := New(p.clients(s.t), &Deployment{Name: n.Labels[labelCluster], Project: "demo-project", Region: regionOf(last(n.Zone))}, func(line string) { s.t.Logf("scaler on %s: %s", n.Name, line) })
-		err := NewScaler(m, &view{s, p, n.Name}).Run(p.ctx, func(_ context.Context, text string) error {
-			s.change(func() { n.control.scalerError = text })
+		err := NewScaler(m, &view{s, p, n.Name}).Run(p.ctx, func(_ context.Context, text string, canGrow bool) error {
+			s.change(func() { n.control.scalerError, n.control.canGrow = text, canGrow })
 			return nil
 		})
 		if p.ctx.Err() == nil {

@@ -39,7 +39,8 @@ type Client struct {
 	http        *http.Client
 	upgrades    *http.Client // HTTP/1.1 only, which WebSockets need
 	timeout     time.Duration
-	last        atomic.Uint32 // the endpoint that answered last
+	waitNotice  func(task, because string) // may be nil
+	last        atomic.Uint32              // the endpoint that answered last
 }
 
 // Option changes a Client.

@@ -2479,9 +2479,10 @@ components:
           type: object
           additionalProperties: false
           properties:
-            cpu: {$ref: '#/components/schemas/CPU', description: Reserved; default 0.25}
+            cpu: {$ref: '#/components/schemas/CPU', description: 'Reserved; default 0.25, or 0.01 with `idle`'}
             cpu_limit: {$ref: '#/components/schemas/CPU', description: 'Limit; default 1, or cpu if that is more'}
-            memory: {$ref: '#/components/schemas/Size', description: 'Reservation and limit; default 256MiB, at least 6MiB'}
+            memory: {$ref: '#/components/schemas/Size', description: 'Limit; default 256MiB, or memory_reservation if that is more; at least 6MiB'}
+            memory_reservation: {$ref: '#/components/schemas/Size', description: 'Reserved; default: all of memory; at least 1MiB. Less than memory is refused with 403 unless the cluster has the setting `overbook_memory`. A task that uses more than it has reserved may lose a process when its node runs short.'}
             pids: {type: integer, minimum: 1, maximum: 4096, description: How many processes and threads it may have; default 256}
             shm: {$ref: '#/components/schemas/Size', description: 'Size of /dev/shm. What is stored there counts as memory, so the default is the memory limit.'}
             disk: {$ref: '#/components/schemas/Size', description: 'How much the program may write into its container''s files; at least 1MiB. At that limit it is killed (`exceeded`), or writing fails. Default: as much as the node has room for.'}
@@ -2914,7 +2915,8 @@ components:
           properties:
             cpu: {$ref: '#/components/schemas/CPU', description: 'Reserved cores'}
             cpu_limit: {$ref: '#/components/schemas/CPU', description: 'The most cores that it may use'}
-            memory: {$ref: '#/components/schemas/Size', description: 'Reservation and limit'}
+            memory: {$ref: '#/components/schemas/Size', description: 'The most memory that it may use'}
+            memory_reservation: {$ref: '#/components/schemas/Size', description: 'Absent: all of memory is reserved'}
             pids: {type: integer, description: 'How many processes and threads it may have'}
             shm: {$ref: '#/components/schemas/Size', description: 'Absent: as large as memory'}
             disk: {$ref: '#/components/schemas/Size', description: 'Absent: as much as the node has room for'}

@@ -29,7 +29,8 @@ func (c *Client) Sandbox(id string) *Sandbox { return &Sandbox{client: c, id: id
 const closeWithin = 5 * time.Second
 
 // OpenSandbox submits a task without a program of its own (TaskRequest.Idle), and waits until it
-// runs. The task ends with Close, or at its deadline.
+// runs. The task ends with Close, or at its deadline. In a full cluster it waits for room until ctx or
+// r.Timeouts.Queue ends, and the error then says what was short. See also WithWaitNotice.
 func (c *Client) OpenSandbox(ctx context.Context, r TaskRequest) (*Sandbox, error) {
 	r.Idle = true
 	t, err := c.Submit(ctx, r, SubmitOptions{})
@@ -40,7 +41,10 @@ func (c *Client) OpenSandbox(ctx context.Context, r TaskRequest) (*Sandbox, erro
 	if _, err := s.Commands(ctx); err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeWithin)
 		defer cancel()
-		_ = s.Close(ctx) // otherwise its deadline ends it
+		stopped, failed := c.Stop(ctx, t.ID, 0) // if this fails, its deadline ends it
+		if failed == nil && len(stopped.Attempts) == 0 && t.WaitingBecause != "" {
+			err = fmt.Errorf("the sandbox has found no node (%s): %w", t.WaitingBecause, err)
+		}
 		return nil, err
 	}
 	return s, nil
@@ -63,7 +67,7 @@ func (s *Sandbox) SetDeadline(ctx context.Context, in time.Duration) (*Task, err
 // do makes a call whose path is below the task's.
 func (s *Sandbox) do(ctx context.Context, q call) (resp *http.Response, err error) {
 	q.path = taskPath(s.id) + q.path
-	err = onceStarted(ctx, func() error {
+	err = s.onceStarted(ctx, func() error {
 		resp, err = s.client.do(ctx, q)
 		return err
 	})
@@ -78,19 +82,6 @@ func (s *Sandbox) send(ctx context.Context, q call) error {
 	}
 	_, _ = io.Copy(io.Discard, resp.Body) // so that the connection is used again
 	return resp.Body.Close()
-}
-
-// onceStarted repeats a call for as long as its task waits for a node or for its image.
-func onceStarted(ctx context.Context, try func() error) error {
-	for {
-		err := try()
-		if !errors.Is(err, &Problem{Code: CodeNotReady}) {
-			return err
-		}
-		if ended := sleep(ctx, idleEvery); ended != nil {
-			return errors.Join(ended, err)
-		}
-	}
 }
 
 func commandPath(name string) string { return "/exec/" + url.PathEscape(name) }

@@ -84,7 +84,7 @@ func (s *Sandbox) ReadDir(ctx context.Context, path string) ([]FileEntry, error)
 func (s *Sandbox) Unpack(ctx context.Context, dir string, write func(io.Writer) error) error {
 	target := taskPath(s.id) + "/archive?" + s.place(dir).Encode()
 	var own *writeError
-	err := onceStarted(ctx, func() error {
+	err := s.onceStarted(ctx, func() error {
 		return s.client.repeat(ctx, s.client.timeout, func(endpoint string) error {
 			_, err := s.client.sendFiles(ctx, endpoint+target, write)
 			if errors.As(err, &own) {

@@ -88,3 +88,6 @@ func (e *writeError) Unwrap() error { return e.err }
 
 // IsWriteError reports whether err comes from a write to stdout or stderr, and not from the cluster.
 func IsWriteError(err error) bool { return errors.As(err, new(*writeError)) }
+
+// SayWaiting says why a task has no node.
+func (c *Console) SayWaiting(id, because string) { c.Say("task %s waits: %s", id, Printable(because)) }

@@ -60,12 +60,11 @@ func (t *Target) Access() (urls []string, key, secret string, roots *x509.CertPo
 }
 
 // Client returns a client for the cluster. The caller closes it.
-func (t *Target) Client() (*api.Client, error) {
+func (t *Target) Client(options ...api.Option) (*api.Client, error) {
 	urls, key, secret, roots, err := t.Access()
 	if err != nil {
 		return nil, err
 	}
-	var options []api.Option
 	if roots != nil {
 		options = append(options, api.WithRoots(roots))
 	}

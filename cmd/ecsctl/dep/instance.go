@@ -48,6 +48,6 @@ func depScaler(e *cli.Env) *cobra.Command {
 			return err
 		}
 		defer fleet.Close()
-		return gce.NewScaler(gce.New(clients, d, e.Progress), originalFleet{fleet, enroll.ControlDir}).Run(ctx, control.SetScalerError)
+		return gce.NewScaler(gce.New(clients, d, e.Progress), originalFleet{fleet, enroll.ControlDir}).Run(ctx, control.ReportScaler)
 	})
 }

@@ -102,7 +102,7 @@ func (o *execOptions) run(ctx context.Context, e *cli.Env, args []string) error 
 	if err := o.complete(e, args); err != nil {
 		return err
 	}
-	client, err := e.Target.Client()
+	client, err := e.Target.Client(api.WithWaitNotice(e.Console.SayWaiting))
 	if err != nil {
 		return err
 	}

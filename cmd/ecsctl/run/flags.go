@@ -30,6 +30,7 @@ type options struct {
 	execOptional                      bool // the user has not decided whether the task accepts commands
 	name, key, entrypoint, webhook    string
 	memory, cpus, shm, disk           string
+	memoryReservation, cpuReservation string
 	maxOutput, maxOutputs             string
 	envFiles, labels, capAdd, outputs []string
 	retry                             int
@@ -80,7 +81,9 @@ func (o *options) table() []flag {
 		{"with-registry-auth", &o.image.withLogin, "", "send the credentials that docker login has stored for the image's registry"},
 
 		{"memory m", &o.memory, "/resources/memory", "memory `SIZE`, reservation and limit (default 256MiB)"},
-		{"cpus", &o.cpus, "/resources/cpu /resources/cpu_limit", "`N` CPUs, reservation and limit (default: reservation 0.25, limit 1)"},
+		{"memory-reservation", &o.memoryReservation, "/resources/memory_reservation", "reserve only `SIZE` of the memory, if the cluster allows that; above it, the task may lose a process when its node runs short"},
+		{"cpus", &o.cpus, "/resources/cpu /resources/cpu_limit", "`N` CPUs, reservation and limit (default: reservation 0.25, or 0.01 with --idle, and limit 1)"},
+		{"cpu-reservation", &o.cpuReservation, "", "reserve `N` CPUs, so that --cpus is only the limit"},
 		{"shm-size", &o.shm, "/resources/shm", "`SIZE` of /dev/shm, which counts as memory (default: as large as the memory limit)"},
 		{"disk", &o.disk, "/resources/disk", "at most `SIZE` written into the container's files (default: as much as the node has space for)"},
 		{"pids-limit", &r.Resources.Pids, "/resources/pids", "at most `N` processes and threads (default 256, at most 4096)"},
@@ -245,6 +248,7 @@ func (o *options) unsupported() error {
 func (o *options) addResources(given func(name string) bool) error {
 	r := &o.request.Resources
 	err := errors.Join(parseSize("memory", o.memory, &r.Memory), parseSize("max-output", o.maxOutput, &o.request.MaxOutput),
+		parseSize("memory-reservation", o.memoryReservation, &r.MemoryReservation),
 		parseSize("max-outputs", o.maxOutputs, &o.request.MaxOutputs), parseSize("shm-size", o.shm, &r.Shm), parseSize("disk", o.disk, &r.Disk))
 	if o.request.MaxOutput == 0 && !o.detach {
 		o.request.MaxOutput = 64 << 20 // the most that every cluster accepts, because this command is to show all of the output
@@ -253,6 +257,12 @@ func (o *options) addResources(given func(name string) bool) error {
 		n, failed := api.ParseCPU(o.cpus)
 		if r.CPU, r.CPULimit = api.CPU(n), api.CPU(n); failed != nil {
 			err = errors.Join(err, fmt.Errorf("--cpus: %w", failed))
+		}
+	}
+	if o.cpuReservation != "" {
+		n, failed := api.ParseCPU(o.cpuReservation)
+		if r.CPU = api.CPU(n); failed != nil || n < 1 || r.CPULimit != 0 && r.CPU > r.CPULimit {
+			err = errors.Join(err, errors.New("--cpu-reservation: want a number of CPUs from 0.001 up to that of --cpus"))
 		}
 	}
 	if given("pids-limit") && r.Pids < 1 {
@@ -269,8 +279,8 @@ func parseSize(flag, text string, into *api.Size) error {
 	if err != nil {
 		return fmt.Errorf("--%s: %w", flag, err)
 	}
-	if _, err := strconv.Atoi(text); flag == "memory" && err == nil && n < 1<<20 {
-		return fmt.Errorf("--memory: %s means %[1]s bytes; did you mean %[1]sMiB?", text)
+	if _, err := strconv.Atoi(text); (flag == "memory" || flag == "memory-reservation" && n != 0) && err == nil && n < 1<<20 {
+		return fmt.Errorf("--%s: %s means %[2]s bytes; did you mean %[2]sMiB?", flag, text)
 	}
 	*into = api.Size(n)
 	return nil

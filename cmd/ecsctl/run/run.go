@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"ecs/cmd/ecsctl/terminal"
 
@@ -131,6 +132,9 @@ func run(ctx context.Context, e *cli.Env, client *api.Client, o *options) error 
 	canceller.accepted <- task.ID
 	switch {
 	case o.detach:
+		if o.request.Idle && !strings.HasSuffix(task.WaitingBecause, "about to be placed") {
+			s.sayWhyItWaits(task.ID, task.WaitingBecause)
+		}
 		if o.files.later != nil {
 			if err := s.sendAndLeave(ctx, task.ID, &o.files); err != nil {
 				return err

@@ -101,7 +101,7 @@ func (s *session) explain(ctx context.Context, id string) {
 func (s *session) sayWhyItWaits(id, because string) {
 	if because != "" && because != s.waits {
 		s.waits = because
-		s.Say("task %s waits: %s", id, cli.Printable(because))
+		s.SayWaiting(id, because)
 	}
 }
 

@@ -122,6 +122,9 @@ func showTask(w io.Writer, t *api.Task, now time.Time) error {
 func ShowSpec(s cli.Sheet, spec api.Spec) {
 	r := spec.Resources
 	s.Line("Resources", fmt.Sprintf("%s CPU (at most %s), %s memory, %d pids", r.CPU, r.CPULimit, r.Memory, r.Pids))
+	if r.MemoryReservation != 0 {
+		s.Line("Reserved memory", r.MemoryReservation.String())
+	}
 	if r.Shm != 0 {
 		s.Line("Shared memory", r.Shm.String())
 	}

@@ -42,9 +42,9 @@ type Control interface {
 	FoundCluster(ctx context.Context, say func(string)) error
 	// Invite creates a join token.
 	Invite(ctx context.Context, r api.TokenRequest) (token string, err error)
-	// SetScalerError sets the error that the node shows for the program that adds and removes
-	// the cluster's machines. "" means that there is none.
-	SetScalerError(text string)
+	// ReportScaler tells the node about the program that adds and removes the cluster's machines:
+	// its error, or "", and whether it can add a machine now.
+	ReportScaler(failure string, canGrow bool)
 	// Operator returns a handler of the HTTP API under /v2/ that needs no key.
 	Operator() (http.Handler, error)
 }

@@ -75,9 +75,9 @@ func (c *Client) Invite(ctx context.Context, r api.TokenRequest) (token string, 
 	return got.Token, json.NewDecoder(resp.Body).Decode(&got)
 }
 
-// SetScalerError tells a control node the scaler's error; see Control.
-func (c *Client) SetScalerError(ctx context.Context, text string) error {
-	resp, err := c.do(ctx, http.MethodPost, "/scaler", scalerReport{text})
+// ReportScaler tells a control node the scaler's state; see Control.
+func (c *Client) ReportScaler(ctx context.Context, failure string, canGrow bool) error {
+	resp, err := c.do(ctx, http.MethodPost, "/scaler", scalerReport{failure, canGrow})
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func handleControl(mux *http.ServeMux, c Control) {
 	})
 	mux.HandleFunc("POST /scaler", func(w http.ResponseWriter, r *http.Request) {
 		if req := new(scalerReport); read(w, r, req) {
-			c.SetScalerError(req.Error)
+			c.ReportScaler(req.Error, req.CanGrow)
 		}
 	})
 	mux.HandleFunc("POST /invite", func(w http.ResponseWriter, r *http.Request) {
@@ -69,7 +69,8 @@ func handleControl(mux *http.ServeMux, c Control) {
 }
 
 type scalerReport struct {
-	Error string `json:"error"`
+	Error   string `json:"error"`
+	CanGrow bool   `json:"can_grow,omitempty"`
 }
 
 type invitation struct {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import os
 import tempfile
 import warnings
@@ -123,6 +124,7 @@ class Client:
         """Open a container without a program of its own, and return when commands can run in it.
 
         It ends with its `with` block, or after `deadline`, which is an hour by default and can be moved.
+        In a full cluster it logs a warning that says what is short, and waits for at most `queue_timeout`.
         If it can't start, TaskFailed is raised. If the call is interrupted, the task is cancelled, unless
         it has an `idempotency_key` with which it can be found again.
         """
@@ -133,6 +135,10 @@ class Client:
             options["total_timeout"] = deadline
         task, record = self._submit(image, (), options, idempotency_key, attach=False)
         with self._owning(task, keep=idempotency_key is not None):
+            because = record.get("waiting_because")
+            if because and not because.endswith("about to be placed"):
+                # Unlike warnings.warn, this can't become an exception in a program that means to wait.
+                logging.getLogger("ecs").warning("the sandbox %s waits: %s", task.id, because)
             task._supply(record)
             task._await_start()
         return Sandbox(self._transport, task)

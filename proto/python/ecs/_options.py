@@ -64,6 +64,7 @@ class TaskOptions(TypedDict, total=False):
     cpu: float
     cpu_limit: float
     memory: Size
+    memory_reservation: Size
     shm: Size
     disk: Size
     pids: int
@@ -156,7 +157,7 @@ def _retry(value: Retry) -> dict[str, object]:
 _CONVERSIONS: dict[str, Callable[[Any], object]] = {
     **dict.fromkeys(("env", "secret_env"), variables),
     **dict.fromkeys(("command", "outputs", "entrypoint", "ulimits", "cap_add", "zones", "constraints"), strings),
-    **dict.fromkeys(("memory", "shm", "disk", "max_output", "max_outputs"), _size),
+    **dict.fromkeys(("memory", "memory_reservation", "shm", "disk", "max_output", "max_outputs"), _size),
     **dict.fromkeys(("timeout", "queue_timeout", "pull_timeout", "total_timeout"), duration),
     **dict.fromkeys(("grace", "lease", "retention"), duration),
     **dict.fromkeys(("labels", "registry_auth", "webhook"), dict),
@@ -166,7 +167,8 @@ _CONVERSIONS: dict[str, Callable[[Any], object]] = {
 
 # The options that are members of an object in the request.
 _PLACES = {
-    **{name: ("resources", name) for name in ("cpu", "cpu_limit", "memory", "shm", "disk", "pids")},
+    **{name: ("resources", name) for name in ("cpu", "cpu_limit", "memory", "memory_reservation")},
+    **{name: ("resources", name) for name in ("shm", "disk", "pids")},
     **{name: ("placement", name) for name in ("zones", "constraints", "spread")},
     **{f"{name}_timeout": ("timeouts", name) for name in ("queue", "pull", "total")},
     "timeout": ("timeouts", "run"),
