@@ -10,15 +10,15 @@ import (
 )
 
 func TestWeightsOfV2(t *testing.T) {
-	scale := func(part int64) func(string) error {
-		return func(dir string) error { return cgroup.ScaleWeight(dir, part, 250) }
+	set := func(weight int64) func(string) error {
+		return func(dir string) error { return cgroup.SetWeight(dir, weight) }
 	}
 	hurry := func(dir string) error { cgroup.Hurry(dir); return nil }
 	for _, tc := range []struct {
 		before string
 		change func(string) error
 		want   string
-	}{{"35", scale(100), "14"}, {"9", scale(1), "1"}, {"1", hurry, "100"}, {"300", hurry, "300"}} {
+	}{{"35", set(14), "14"}, {"9", set(0), "1"}, {"1", hurry, "100"}, {"300", hurry, "300"}} {
 		dir := t.TempDir()
 		file := filepath.Join(dir, "cpu.weight")
 		err := errors.Join(os.WriteFile(filepath.Join(dir, "cgroup.controllers"), nil, 0o600),

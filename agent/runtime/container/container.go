@@ -40,6 +40,7 @@ type container struct {
 	limits      *allowance
 	lease       *lease
 	link        *link
+	weight      *weight
 	helper      *helperLink
 	dir         Dir
 	warm        *warmState // nil unless it was started as a warm container
@@ -54,7 +55,6 @@ type container struct {
 	checkStart  func() error           // see runtime.StartRequest
 	argv0, user string                 // of the program; empty after an adoption
 	stopSignal  syscall.Signal
-	weight      weight
 	idle        bool // see task.Spec
 
 	stopped   chan struct{} // closed by the first Kill or Remove
@@ -80,7 +80,7 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 	if o.CID != "" {
 		c.log = c.log.With("cid", o.CID)
 	}
-	c.weight, c.idle = weightFor(o.Spec.Resources), o.Spec.Idle
+	c.weight.own, c.weight.start, c.idle = ownMilliCPU(o.Spec.Resources), StartMilliCPU(o.Spec.Resources), o.Spec.Idle
 	c.link.assign(o, c.log)
 	c.limits.assign(o.Spec.Resources)
 	c.helper.wanted, c.helper.idle = o.Spec.Exec, o.Spec.Idle
@@ -154,6 +154,7 @@ func (c *container) Written(ctx context.Context) (int64, error) {
 
 // Tunnel implements runtime.Tunneler.
 func (c *container) Tunnel(ctx context.Context) (io.ReadWriteCloser, error) {
+	c.weight.boost()
 	return c.helper.open(ctx)
 }
 

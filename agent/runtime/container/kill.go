@@ -61,7 +61,7 @@ func (c *container) markKilled() phase {
 // killProgram has init kill every other process of a started container, and returns when
 // they have ended. If init does not answer, it kills the whole container.
 func (c *container) killProgram(ctx context.Context) error {
-	c.weight.raise(c.procs.cgroup)
+	c.weight.raise()
 	if l := c.link.conn.Load(); l != nil && l.send(initwire.Kill{}) == nil {
 		awaitClosed(ctx, c.link.done, killTimeout)
 	}
@@ -107,7 +107,7 @@ func (c *container) Remove(ctx context.Context) error {
 	if l := c.link.conn.Load(); l != nil && wait.IsClosed(c.link.done) && l.send(initwire.Done{}) == nil {
 		// Init now exits by itself. If the engine still believed that the container runs, the
 		// removal would cost one more call of the OCI runtime.
-		c.weight.raise(c.procs.cgroup)
+		c.weight.raise()
 		awaitClosed(ctx, c.ended, exitNoticeTimeout)
 	}
 	err := c.backend.Remove(ctx)

@@ -49,6 +49,7 @@ type Config struct {
 type Manager struct {
 	cfg    Config
 	owners warmOwners
+	boosts boosts
 }
 
 // NewManager makes a Manager without any I/O.
@@ -105,7 +106,7 @@ func (m *Manager) newContainer(p *processes, dir Dir) *container {
 	limits := &allowance{procs: p}
 	helper := &helperLink{life: life, procs: p, limits: limits, dirs: m.cfg.Dirs, dir: dir.Path, ended: link.done, changed: make(chan struct{})}
 	return &container{backend: p.backend, procs: p, limits: limits, lease: lease, link: link, helper: helper, dir: dir,
-		starts: m.cfg.Starts, startFailed: m.cfg.StartFailed, life: life, log: m.cfg.Log,
+		weight: &weight{procs: p, node: &m.boosts}, starts: m.cfg.Starts, startFailed: m.cfg.StartFailed, life: life, log: m.cfg.Log,
 		stopped: make(chan struct{}), startDone: make(chan struct{}), ended: make(chan struct{})}
 }
 
@@ -151,7 +152,7 @@ func (m *Manager) find(ctx context.Context, a runtime.Adoption) (*container, err
 	if err != nil {
 		return nil, err
 	}
-	c := m.newContainer(&processes{backend: backend, nonce: rec.Nonce, cgroup: rec.Cgroup, cpuBefore: rec.CPU}, dir)
+	c := m.newContainer(&processes{backend: backend, nonce: rec.Nonce, cgroup: rec.Cgroup, cpuBefore: rec.CPU, startWeight: rec.StartWeight}, dir)
 	c.assign(runtime.StartRequest{AttemptID: a.AttemptID, Spec: a.Spec, Output: a.Output, Deadline: a.Deadline}, nil)
 	c.stopSignal = stopSignal(a.Spec, backend.Record().StopSignal)
 	if isWarmAttemptID(builtAs) { // only the record says which attempt the warm container was bound to

@@ -18,10 +18,11 @@ import (
 
 // processes looks at one container from the host, through its cgroup and /proc.
 type processes struct {
-	backend   Backend
-	nonce     string        // with which its init proves who it is
-	cgroup    string        // empty if it is not known
-	cpuBefore time.Duration // see countCPU
+	backend     Backend
+	nonce       string        // with which its init proves who it is
+	cgroup      string        // empty if it is not known
+	cpuBefore   time.Duration // see countCPU
+	startWeight int64         // the CPU weight for StartMilliCPU; 0 if it is not known
 }
 
 func (p *processes) id() string     { return p.backend.Record().Container }
@@ -33,7 +34,7 @@ func (p *processes) String() string { return ShortID(p.id()) }
 // record returns what the agent's next process needs to adopt the container.
 func (p *processes) record() Record {
 	r := p.backend.Record()
-	r.Nonce, r.Cgroup, r.CPU = p.nonce, p.cgroup, p.cpuBefore
+	r.Nonce, r.Cgroup, r.CPU, r.StartWeight = p.nonce, p.cgroup, p.cpuBefore, p.startWeight
 	return r
 }
 

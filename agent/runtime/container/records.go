@@ -31,6 +31,8 @@ type Record struct {
 	Template   string `json:"template,omitempty"`
 	StopSignal string `json:"stop_signal,omitempty"`
 	Port       Port   `json:"port,omitzero"` // only if it has a network
+	// StartWeight is the CPU weight for StartMilliCPU.
+	StartWeight int64 `json:"start_weight,omitempty"`
 }
 
 // Port is the record of an egress.Port.

@@ -131,6 +131,7 @@ func (c *container) awaitInit(ctx context.Context, listener *initListener) (*ini
 // recordAndFence writes the record for the agent's next process, and adds the container to the fence.
 func (c *container) recordAndFence(ctx context.Context) error {
 	c.procs.countCPU()
+	c.procs.startWeight = cgroup.Weight(c.procs.cgroup)
 	c.lease.begin()
 	if err := c.dir.write(c.procs.record()); err != nil {
 		return err
@@ -155,8 +156,11 @@ func (c *container) checkAllowed(ctx context.Context) error {
 	if err := c.helper.provide(c.request.Helper, c.log); err != nil {
 		return err
 	}
-	if err := c.weight.lower(c.procs.cgroup); err != nil {
+	if err := c.weight.lower(); err != nil {
 		return err
+	}
+	if c.idle {
+		c.weight.boost()
 	}
 	return context.Cause(ctx)
 }
@@ -204,6 +208,7 @@ func (c *container) resumeAdopted(ctx context.Context, from initwire.Position) e
 	if err != nil && !errors.Is(err, fence.ErrEnded) && (c.procs.cgroup == "" || !cgroup.Empty(c.procs.cgroup)) {
 		return err
 	}
+	_ = c.weight.lower() // the earlier process may have left a boost, which is no reason to lose the task
 	c.life.Go(c.watch)
 	l, err := c.link.awaitAdoptedInit(ctx)
 	if l == nil {
