@@ -15,36 +15,11 @@ var errAgain = errors.New("nothing to read")
 // link is the connection to the agent.
 type link struct {
 	fd      int // -1 if there is no connection
-	watch   int // inotify on the agent's directory, or -1
 	reader  *initwire.Reader
 	writer  *initwire.Writer
 	pending []byte // data that did not fit into the socket
 	buf     []byte // pending's memory
 	resumed bool   // the agent has answered this connection's Hello
-}
-
-// watchDir watches for the agent's socket. It needs root, and fails if the machine has no
-// inotify instance left for the user. Init then tries to connect more often.
-func watchDir() int {
-	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
-	if err != nil {
-		return -1
-	}
-	if _, err := unix.InotifyAddWatch(fd, initwire.Dir, unix.IN_CREATE|unix.IN_MOVED_TO|unix.IN_ATTRIB); err != nil {
-		unix.Close(fd)
-		return -1
-	}
-	return fd
-}
-
-// drainWatch discards the pending events.
-func (l *link) drainWatch() {
-	var events [4096]byte
-	for {
-		if n, err := unix.Read(l.watch, events[:]); n <= 0 && err != unix.EINTR {
-			return
-		}
-	}
 }
 
 // dial connects and sends Hello.

@@ -14,10 +14,11 @@ import (
 )
 
 const (
-	// redialInterval is the longest pause between attempts to connect; redialUnwatched is
-	// the pause if init can't watch for the socket.
-	redialInterval  = time.Second
-	redialUnwatched = 100 * time.Millisecond
+	// The pause between attempts to connect is 1/redialPart of the rest of the lease, within these bounds, so that
+	// a thousand sandboxes leave a restarting agent the CPU. Init does not watch for the socket, because
+	// root has only 128 inotify instances on most machines, and systemd needs some of them.
+	redialPart                    = 200
+	shortestRedial, longestRedial = 50 * time.Millisecond, time.Second
 	// resultTimeout is how long after the end of the lease init waits for the agent to
 	// take the result. The program has ended by then.
 	resultTimeout = 5 * time.Second
@@ -56,9 +57,8 @@ type pid1 struct {
 }
 
 func newPID1(nonce string) (*pid1, error) {
-	watch := watchDir()
 	var err error
-	p := &pid1{nonce: nonce, link: link{fd: -1, watch: watch}, lease: firstLease()}
+	p := &pid1{nonce: nonce, link: link{fd: -1}, lease: firstLease()}
 	if p.alarm, err = newAlarm(); err != nil {
 		return nil, err
 	}
@@ -251,10 +251,7 @@ func (p *pid1) connect(now time.Duration) {
 	if p.link.fd >= 0 || now < p.redialAt {
 		return
 	}
-	p.redialAt = now + redialInterval
-	if p.link.watch < 0 {
-		p.redialAt = now + redialUnwatched
-	}
+	p.redialAt = now + min(max((p.lease.end-now)/redialPart, shortestRedial), longestRedial)
 	p.startedSent, p.resultSent = false, false
 	p.link.dial(initwire.Hello{Version: initwire.Version, Nonce: p.nonce,
 		Requested: p.request != nil, Started: p.started != nil, Ended: p.ended,

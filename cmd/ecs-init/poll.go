@@ -10,7 +10,6 @@ import (
 // Indexes of what the loop waits for.
 const (
 	onLink = iota
-	onWatch
 	onAlarm
 	onReaper
 	onStage
@@ -35,10 +34,6 @@ func (p *pid1) wait(now time.Duration) error {
 	ready := func(place int) bool { return fds[place].Fd >= 0 && fds[place].Revents != 0 }
 	if ready(onAlarm) {
 		p.alarm.clear()
-	}
-	if ready(onWatch) {
-		p.link.drainWatch()
-		p.redialAt = 0
 	}
 	if ready(onStage) {
 		p.stage.readMessages()
@@ -75,7 +70,6 @@ func (p *pid1) pollFDs() (fds [pollCount]unix.PollFd) {
 		events |= unix.POLLOUT
 	}
 	want(onLink, p.link.fd, events, p.link.fd >= 0)
-	want(onWatch, p.link.watch, unix.POLLIN, p.link.fd < 0 && p.link.watch >= 0)
 	want(onAlarm, p.alarm.fd, unix.POLLIN, true)
 	want(onReaper, p.reaper.wake, unix.POLLIN, !p.ended)
 	events = 0 // only its end matters here; readMessages reads the rest

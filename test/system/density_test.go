@@ -3,6 +3,9 @@
 package system
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"strconv"
 	"syscall"
 	"testing"
@@ -38,6 +41,12 @@ func TestManySandboxesSurviveRestartsOfTheirAgent(t *testing.T) {
 	}
 	harness.Within(t, 2*time.Minute, "the last sandbox runs", func() bool { return c.Task(0, boxes[len(boxes)-1].ID()).State == api.StateRunning })
 	inAll(`sleep 3600 >/dev/null 2>&1 & echo $0 | tee /tmp/id`)
+	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", c.ContainerOf(t, boxes[0].ID()).Init))
+	for _, file := range files {
+		if kind, _ := os.Readlink(file); kind == "anon_inode:inotify" {
+			t.Error("a sandbox takes one of the machine's few inotify instances")
+		}
+	}
 	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGKILL} {
 		agent := c.Agents()[0]
 		harness.Signal(t, agent.PID, s)

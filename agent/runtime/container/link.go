@@ -23,7 +23,7 @@ const (
 	firstRedial   = 5 * time.Millisecond
 	longestRedial = 100 * time.Millisecond
 	// adoptTimeout is how long the init of an adopted container may take to reconnect. It
-	// connects as soon as it sees the socket, and retries every second.
+	// tries at least every second.
 	adoptTimeout = 10 * time.Second
 	// stateTimeout is how long the backend may take to say whether the container runs.
 	stateTimeout = 10 * time.Second
