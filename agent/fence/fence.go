@@ -37,9 +37,11 @@ var ErrEnded = errors.New("the fence has ended it")
 // ErrNone means that no fence is configured.
 var ErrNone = errors.New("no fence is configured")
 
+// MaxEntries is how many containers a fence can hold.
+const MaxEntries = 4096
+
 // Limits of a client's requests.
 const (
-	MaxEntries         = 4096
 	maxID              = 128
 	maxPath            = 1024
 	maxLine            = 64 << 10

@@ -70,7 +70,7 @@ func (p *Planner) fitsSoon(s *host, r task.Resources) bool {
 			stays(d.resources)
 		}
 	}
-	return later.HasCapacity(r) && later.Attempts < later.MaxTasks()
+	return hasRoom(&later, r)
 }
 
 func (p *Planner) startKeeping(s *host, t *task.Task) {

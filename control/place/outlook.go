@@ -16,9 +16,10 @@ func FitsWithout(sn *state.Snapshot, t *task.Task, ends func(*task.Task) bool) b
 		for other := range sn.On(n.ID) {
 			if ends(other) {
 				later.Reserved = later.Reserved.Plus(-1, n.Reserves(other.Spec.Resources))
+				later.Attempts--
 			}
 		}
-		if later.HasCapacity(t.Spec.Resources) {
+		if hasRoom(&later, t.Spec.Resources) {
 			return true
 		}
 	}

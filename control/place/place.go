@@ -164,6 +164,10 @@ func compareZones(a, b *zone) int {
 	return strings.Compare(a.name, b.name)
 }
 
+func hasRoom(n *task.Node, r task.Resources) bool {
+	return n.HasCapacity(r) && n.Attempts < n.MaxTasks()
+}
+
 func hasEgress(n *task.Node) bool { return n.Attributes[task.AttributeEgress] == "true" }
 
 // choose returns the best node for a task of a shape, or nil.

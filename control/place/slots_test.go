@@ -27,6 +27,11 @@ func TestANodeGetsNoMoreTasksThanItCanRun(t *testing.T) {
 	if got, _ := place.Explain(w.sn(), place.Hints{}, "3"); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
+	for _, end := range []bool{false, true} {
+		if got := place.FitsWithout(w.sn(), w.sn().Task("3"), func(*task.Task) bool { return end }); got != end {
+			t.Errorf("if the others end (%t): got room %t", end, got)
+		}
+	}
 	w.fail("1", task.Exited)
 	p.Update(w.sn())
 	if got := p.Place(0); len(got) != 1 || got[0].Task != "3" {
