@@ -68,6 +68,9 @@ func prepareCommand(o *initwire.StartRequest, known preparation, up *stageConn) 
 	if err := setLimits(o.Rlimits); err != nil {
 		return err
 	}
+	if o.Argv[0] != initwire.HelperPath { // only file calls keep the priority that the agent has given PID 1
+		_ = unix.Setpriority(unix.PRIO_PROCESS, 0, 0) // fails if the priority is lower already
+	}
 	return execute(o.Argv, env, known.ignored, up)
 }
 

@@ -36,6 +36,7 @@ func TestSandboxGivesNoWayOut(t *testing.T) {
 // rights prints everything that confines a process, and the descriptors that it has inherited.
 const rights = `grep -E '^(Uid|Gid|Groups|Cap|NoNewPrivs|Seccomp|SigBlk|Umask)' /proc/self/status
 	cat /proc/self/cgroup /proc/self/limits /proc/self/oom_score_adj
+	cut -d ' ' -f 19 /proc/self/stat # the nice value
 	for kind in /proc/self/ns/*; do readlink $kind; done
 	ls /proc/self/fd`
 

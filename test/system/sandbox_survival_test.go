@@ -3,6 +3,7 @@
 package system
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -16,15 +17,19 @@ import (
 type mishap struct {
 	script string
 	pids   int64
+	memory api.Size // 0: the least that a sandbox may have
 	// lasts means that the script never ends, and prints something once it has done its harm.
 	lasts bool
-	// blocksForks means that a shell cannot fork until the processes are ended.
+	// blocksForks means that a shell may get no further until the processes are ended.
 	blocksForks bool
 	shortage    string // what the script's result must mention
 }
 
 // fillPids leaves no process free. A shell exits when it cannot fork, which makes room for one more.
 const fillPids = `(while :; do sleep 1000 & done) >/dev/null 2>&1; sleep 1000 >/dev/null 2>&1 &`
+
+// busyLoops starts all its processes before they begin to compute.
+const busyLoops = `mkfifo /go; exec 3<>/go 4</go; for n in $(seq 200); do (exec 3<&-; read x <&4; while :; do :; done) & done; echo busy; exec sleep 1000 3<&-`
 
 var mishaps = map[string]mishap{
 	"kill by name":         {script: `for p in /proc/[0-9]*; do grep -qE 'ser[v]e|e[c]s' $p/cmdline && kill ${p#/proc/}; done`},
@@ -33,7 +38,7 @@ var mishaps = map[string]mishap{
 	"signal storm":         {script: `all=$(ls /proc/1/task); for n in $(seq 20); do for s in $(seq 64); do kill -$s $all; done; done`},
 	"no pids":              {script: fillPids, pids: 32},
 	"endless forks":        {script: `exec /refill`, pids: 32, lasts: true, blocksForks: true},
-	"busy loops":           {script: `for n in $(seq 20); do (while :; do :; done) & done; echo busy; wait`, lasts: true},
+	"busy loops":           {script: busyLoops, pids: 512, memory: 256 << 20, lasts: true, blocksForks: true},
 	"one large process":    {script: `dd if=/dev/zero of=/dev/null bs=100M count=1; true`, shortage: "32 MiB"},
 	"many small processes": {script: `exec >/dev/null 2>&1; while :; do sleep 1000 & done`, pids: 1024, shortage: "32 MiB"},
 	"full shared memory":   {script: `for n in 1 2 3 4 5; do yes >/dev/shm/$n; done`},
@@ -57,7 +62,7 @@ func TestSandboxSurvivesItsCommands(t *testing.T) {
 
 func (c *cluster) survives(t *testing.T, m mishap) {
 	ctx := t.Context()
-	b := c.openBox(t, api.TaskRequest{Capabilities: "docker", Resources: api.Resources{Memory: 32 << 20, Pids: m.pids}})
+	b := c.openBox(t, api.TaskRequest{Capabilities: "docker", Resources: api.Resources{Memory: cmp.Or(m.memory, 32<<20), CPULimit: api.CPU(500), Pids: m.pids}})
 	b.Sandbox = c.goClient(t, api.WithPatience(0)).Sandbox(b.ID()) // each call has to work at its first try
 	limits := `cd /sys/fs/cgroup; cat pids.max pids/pids.max 2>/dev/null; true`
 	before := b.sh(t, limits)

@@ -43,6 +43,7 @@ type helperLink struct {
 	ended  <-chan struct{} // closed when the task's program has ended
 	wanted bool            // the task accepts commands; set before the container starts
 	idle   bool            // the task has no program; set with wanted
+	fresh  bool            // this process has started the container, so its init is not that of an earlier release
 
 	mu      sync.Mutex
 	session *yamux.Session // nil: not connected
@@ -62,7 +63,7 @@ func (h *helperLink) provide(settings *initwire.Helper, log *slog.Logger) error 
 	if !h.wanted {
 		return nil
 	}
-	settings.Nonce = h.nonce()
+	settings.Nonce, h.fresh = h.nonce(), true
 	binary, err := h.dirs.helper.install()
 	if err == nil {
 		err = os.Link(binary, filepath.Join(h.dir, initwire.HelperBinary))
@@ -112,6 +113,11 @@ func (h *helperLink) serveOne(listener *initListener, log *slog.Logger) error {
 	listener.close()
 	if err != nil {
 		return err
+	}
+	if h.fresh && !h.procs.inGVisor() {
+		if err := favourHelper(conn); err != nil {
+			log.Debug("could not raise the priority of the container's helper", "container", h.procs.String(), "err", err)
+		}
 	}
 	config := yamux.DefaultConfig()
 	config.EnableKeepAlive, config.LogOutput = false, io.Discard
