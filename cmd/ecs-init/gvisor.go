@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"strconv"
 	"time"
 	"unsafe"
 
@@ -52,4 +53,35 @@ func namedPipe() (ends [2]int, err error) {
 	}
 	ends[1], err = unix.Open(name, unix.O_WRONLY|unix.O_CLOEXEC, 0)
 	return ends, errors.Join(err, unix.SetNonblock(ends[0], false), unix.Unlink(name))
+}
+
+// sparePID1 makes the signals that this thread and its descendants send to PID 1 succeed without effect. Unlike
+// Linux, gVisor lets them kill the first process of their own namespace. It runs programs of only one
+// architecture, so the filter does not check that.
+func sparePID1() error {
+	threads, err := os.ReadDir("/proc/1/task")
+	if err != nil {
+		return err
+	}
+	const (
+		load, ifEqual, result = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
+		number, firstArgument = 0, 16 // offsets in struct seccomp_data
+	)
+	allow := unix.SockFilter{Code: result, K: unix.SECCOMP_RET_ALLOW}
+	filter := []unix.SockFilter{{Code: load, K: number}}
+	calls := []uint32{unix.SYS_KILL, unix.SYS_TKILL, unix.SYS_TGKILL, unix.SYS_RT_SIGQUEUEINFO, unix.SYS_RT_TGSIGQUEUEINFO}
+	for i, call := range calls {
+		filter = append(filter, unix.SockFilter{Code: ifEqual, K: call, Jt: uint8(len(calls) - i)})
+	}
+	filter = append(filter, allow, unix.SockFilter{Code: load, K: firstArgument})
+	for _, thread := range threads {
+		id, _ := strconv.Atoi(thread.Name()) // the kernel has written it
+		filter = append(filter, unix.SockFilter{Code: ifEqual, K: uint32(id), Jf: 1}, unix.SockFilter{Code: result, K: unix.SECCOMP_RET_ERRNO})
+	}
+	filter = append(filter, allow)
+	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	if _, _, errno := unix.RawSyscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&program))); errno != 0 {
+		return errno
+	}
+	return nil
 }

@@ -46,6 +46,9 @@ func prepareCommand(o *initwire.StartRequest, known preparation, up *stageConn) 
 	if err == nil { // a change of ids resets this to the machine's fs.suid_dumpable
 		err = unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
 	}
+	if err == nil && inGVisor && who.uid == 0 && o.Caps&(1<<unix.CAP_KILL) != 0 {
+		err = sparePID1()
+	}
 	if err != nil {
 		return err
 	}
