@@ -18,6 +18,7 @@ import (
 	"ecs/control/api/e2b"
 	"ecs/control/dashboard"
 	"ecs/control/peer"
+	"ecs/control/place"
 	"ecs/control/relay"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
@@ -66,7 +67,8 @@ func (s *Server) handlerFor(callers api.Authenticator) (*api.Handler, error) {
 		Logs:    relay.NewLogs(s.cfg.ID, s.cfg.Recent, s.store.Snapshot, s.directory, s.controls, s.agents),
 		Cluster: s, Keys: s.keys, Authority: s.authority, Sealer: s.cfg.Seal, Auth: callers,
 		Metrics: s.cfg.MetricsHandler, Log: s.cfg.Log, Version: s.cfg.Version, Stats: s.cfg.Metrics, Audit: s.cfg.Audit,
-		Policy: func() *api.Policy { return &s.settings.Current().Policy }, Settings: s.settings, CaughtUp: s.peers.CaughtUp, CanGrow: s.health.CanGrow, History: s.history, Change: s.peers.Change,
+		Room:   &api.Room{FitsWithout: place.FitsWithout, AllowedWithout: place.AllowedWithout, CanGrow: s.health.CanGrow},
+		Policy: func() *api.Policy { return &s.settings.Current().Policy }, Settings: s.settings, CaughtUp: s.peers.CaughtUp, History: s.history, Change: s.peers.Change,
 		Pages:    func(w http.ResponseWriter, r *http.Request, v *api.Visit) { pages.Serve(w, r, v) },
 		Discard:  s.relay.Discard,
 		BackedUp: s.health.BackedUp,

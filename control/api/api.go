@@ -41,6 +41,7 @@ type Config struct {
 	Files     *inputs.Keeper // nil: one without an object store
 	Reader    Reader
 	Explainer Explainer
+	Room      *Room // nil: every task is expected to get a node soon
 	Outputs   Outputs
 	Inputs    Inputs
 	Tunnels   Tunnels
@@ -70,8 +71,6 @@ type Config struct {
 	Settings Settings
 	// CaughtUp reports whether the state has been up to date since the node started. Nil: it has.
 	CaughtUp func() bool
-	// CanGrow reports whether a scaler can add a machine now. Nil: there is none.
-	CanGrow func() bool
 	// Discard deletes the output of a finished task from the agent that has it. It may be nil.
 	Discard func(context.Context, *task.Task) error
 	// BackedUp is called when a snapshot was sent as a whole. It may be nil.
@@ -125,7 +124,7 @@ func New(cfg Config) *Handler {
 	submit := &submitter{tasks: cfg.Tasks, queue: cfg.Queue, state: view, sealer: cfg.Sealer, policy: cfg.Policy, objects: cfg.Objects,
 		caughtUp: cfg.CaughtUp, callers: callers, pressure: pressure, audit: audit, newID: cfg.NewID, now: cfg.Now}
 	answers := &taskWriter{state: view, output: output, budget: budget, stats: stats{cfg.Stats}, stopping: attachments.Closing(), now: cfg.Now, log: log}
-	boxes := &sandboxes{state: view, tunnels: cfg.Tunnels, canGrow: cfg.CanGrow, stopping: attachments.Closing(), limits: cmp.Or(cfg.callLimits, defaultCallLimits), log: log}
+	boxes := &sandboxes{state: view, tunnels: cfg.Tunnels, room: cmp.Or(cfg.Room, ampleRoom()), stopping: attachments.Closing(), limits: cmp.Or(cfg.callLimits, defaultCallLimits), log: log}
 	all := resources{
 		status:      &statusHandler{version: cfg.Version, dashboard: cfg.Pages != nil, cluster: cfg.Cluster, state: view, exporter: cfg.Metrics},
 		tasks:       &taskHandler{tasks: cfg.Tasks, state: view, submitter: submit, answers: answers, allowedCaps: cfg.CapAdd},
@@ -176,9 +175,6 @@ func (cfg *Config) setDefaults() {
 	if cfg.Policy == nil {
 		policy := &Policy{E2B: DefaultE2B()}
 		cfg.Policy = func() *Policy { return policy }
-	}
-	if cfg.CanGrow == nil {
-		cfg.CanGrow = func() bool { return false }
 	}
 	if cfg.History == nil {
 		cfg.History = history.New(cfg.Now)

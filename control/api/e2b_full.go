@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"ecs/control/api/e2b"
-	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/task"
 )
@@ -40,7 +39,7 @@ func (c *e2bCluster) awaitRoom(ctx context.Context, t *task.Task) *e2b.Error {
 		case t.State != task.Pending:
 			return nil
 		case known == nil && waited < e2bJudgeEvery: // this node is behind, and may not know of a kill either
-		case waited >= e2bPatience[outlookOf(sn, t, c.sandboxes.canGrow())]:
+		case waited >= e2bPatience[c.sandboxes.room.outlook(sn, t)]:
 			return c.noRoom(ctx, t, waited)
 		}
 		select {
@@ -62,9 +61,9 @@ func endedForLackOfRoom(t *task.Task) bool {
 func (c *e2bCluster) noRoom(ctx context.Context, t *task.Task, waited time.Duration) *e2b.Error {
 	e := &e2b.Error{Status: http.StatusServiceUnavailable, RetryAfter: time.Second}
 	switch {
-	case !place.AllowedWithout(c.state.Snapshot(), t, ended):
+	case !c.sandboxes.room.AllowedWithout(c.state.Snapshot(), t, ended):
 		e.Status, e.Message = http.StatusTooManyRequests, "your key has reached a ceiling, so kill a sandbox or try again later"
-	case c.sandboxes.canGrow():
+	case c.sandboxes.room.CanGrow():
 		e.Message = "the cluster is full, and no new machine is ready yet, so try again later"
 	default:
 		e.Message = "the cluster is full, so kill a sandbox, try again later, or ask its operator for more machines or smaller reservations"

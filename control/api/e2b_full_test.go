@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
@@ -23,6 +24,10 @@ func fullWorld(t *testing.T, idle bool, change func(*Config)) *e2bWorld {
 	w.apply(state.Submit{Task: &task.Task{ID: "large", Owner: "ann", Spec: spec.WithDefaults(task.V2, false)}})
 	w.start("large")
 	return w
+}
+
+func roomWith(canGrow func() bool) *Room {
+	return &Room{FitsWithout: place.FitsWithout, AllowedWithout: place.AllowedWithout, CanGrow: canGrow}
 }
 
 func TestTheOutlookOfAWaitingSandbox(t *testing.T) {
@@ -44,7 +49,7 @@ func TestTheOutlookOfAWaitingSandbox(t *testing.T) {
 			w.apply(state.Stop{Task: "large", Outcome: task.Cancelled})
 		}
 		waiting := &task.Task{Owner: c.owner, Spec: task.Spec{Idle: true}.WithDefaults(task.V2, false)}
-		if got := outlookOf(w.Snapshot(), waiting, c.canGrow); got != c.want {
+		if got := roomWith(func() bool { return c.canGrow }).outlook(w.Snapshot(), waiting); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}
 	}
@@ -54,7 +59,7 @@ func TestASandboxWaitsForANewMachineAndIsThenRefused(t *testing.T) {
 	var ahead atomic.Int64 // a minute passes whenever the scaler is asked
 	w := fullWorld(t, true, func(c *Config) {
 		c.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
-		c.CanGrow = func() bool { return ahead.Add(int64(time.Minute)) > 0 }
+		c.Room = roomWith(func() bool { return ahead.Add(int64(time.Minute)) > 0 })
 	})
 	r, _ := http.NewRequest("POST", w.url+"/v2/sandboxes", strings.NewReader("{}"))
 	r.Header.Set(e2bKey("ben")[0], e2bKey("ben")[1])

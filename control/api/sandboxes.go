@@ -45,7 +45,7 @@ var defaultCallLimits = callLimits{reply: 20 * time.Second, agent: 10 * time.Sec
 type sandboxes struct {
 	state    *stateView
 	tunnels  Tunnels
-	canGrow  func() bool     // see Config.CanGrow
+	room     *Room
 	stopping <-chan struct{} // closed when the node shuts down
 	limits   callLimits
 	log      *slog.Logger
@@ -100,7 +100,7 @@ func (s *sandboxes) placed(ctx context.Context, id task.ID, due time.Time) (*tas
 		select {
 		case <-changed:
 		case <-time.After(min(time.Until(due), hopelessAfter)):
-			if time.Now().Before(due) && outlookOf(s.state.Snapshot(), t, s.canGrow()) != noHope {
+			if time.Now().Before(due) && s.room.outlook(s.state.Snapshot(), t) != noHope {
 				continue
 			}
 			why, _ := s.state.WhyPending(ctx, t)
