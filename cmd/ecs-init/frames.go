@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime/container/initwire"
-	"ecs/cmd/ecs-init/helper"
+	"ecs/cmd/ecs-init/calls"
 )
 
 // handle processes one frame of the agent.
@@ -93,7 +93,7 @@ func (p *pid1) prepareFor(o initwire.StartRequest) error {
 	if err := keepOnlyKill(o.Helper != nil); err != nil || o.Helper == nil {
 		return err
 	}
-	h, err := helper.Start(o)
+	h, err := calls.Start(o)
 	if err != nil {
 		return fmt.Errorf("start the helper for commands: %w", err)
 	}

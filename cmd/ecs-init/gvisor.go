@@ -69,9 +69,9 @@ func sparePID1() error {
 	)
 	allow := unix.SockFilter{Code: result, K: unix.SECCOMP_RET_ALLOW}
 	filter := []unix.SockFilter{{Code: load, K: number}}
-	calls := []uint32{unix.SYS_KILL, unix.SYS_TKILL, unix.SYS_TGKILL, unix.SYS_RT_SIGQUEUEINFO, unix.SYS_RT_TGSIGQUEUEINFO}
-	for i, call := range calls {
-		filter = append(filter, unix.SockFilter{Code: ifEqual, K: call, Jt: uint8(len(calls) - i)})
+	senders := []uint32{unix.SYS_KILL, unix.SYS_TKILL, unix.SYS_TGKILL, unix.SYS_RT_SIGQUEUEINFO, unix.SYS_RT_TGSIGQUEUEINFO}
+	for i, call := range senders {
+		filter = append(filter, unix.SockFilter{Code: ifEqual, K: call, Jt: uint8(len(senders) - i)})
 	}
 	filter = append(filter, allow, unix.SockFilter{Code: load, K: firstArgument})
 	for _, thread := range threads {

@@ -9,7 +9,7 @@
 // thread once the program runs, because the program may have used up the container's
 // limit of processes.
 //
-// For a task that accepts commands, PID 1 also runs package helper, which starts
+// For a task that accepts commands, PID 1 also runs the helper of package calls, which starts
 // another second stage for each command. An idle task has no program, and so no other process.
 package main
 

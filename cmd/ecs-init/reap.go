@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ecs/cmd/ecs-init/helper"
+	"ecs/cmd/ecs-init/calls"
 )
 
 // reaper waits for every process of the container, and kills all when the program has
@@ -22,7 +22,7 @@ type reaper struct {
 	passed atomic.Bool
 	wake   int // an eventfd that tells the loop that no process is left
 
-	helper atomic.Pointer[helper.Helper] // nil unless the task accepts commands
+	helper atomic.Pointer[calls.Helper] // nil unless the task accepts commands
 	// An idle task has no program. It ends when endedBy gets a signal, which then counts as the program's end.
 	idle    atomic.Bool
 	endedBy chan syscall.Signal

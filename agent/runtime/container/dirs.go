@@ -50,7 +50,7 @@ func NewDirs(root, binary string) *Dirs {
 		// Every user may execute init, but not read it. The helper must be readable, because with
 		// userns-remap the kernel would otherwise hide its own files in /proc from it.
 		init:   &program{root: root, source: binary, prefix: "init-", mode: 0o711, role: "the program that is PID 1 of containers"},
-		helper: &program{root: root, source: filepath.Join(filepath.Dir(binary), "ecs-helper"), prefix: "helper-", mode: 0o755, role: "the program that runs commands in containers"}}
+		helper: &program{root: root, source: filepath.Join(filepath.Dir(binary), "ecs-helper"), prefix: "helper-", mode: 0o755, role: "the program that reads and writes files in containers"}}
 }
 
 // Install copies the program that is PID 1 to where directories can link to it, and

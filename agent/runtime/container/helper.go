@@ -205,7 +205,7 @@ func (h *helperLink) awaitSession(ctx context.Context) (*yamux.Session, error) {
 		return nil, runtime.ErrNoHelper
 	}
 	var dead <-chan time.Time
-	if !h.idle { // an idle task ends with its helper, so until then that helper is only slow
+	if !h.idle && !h.fresh { // only an earlier release has a helper that can end before its task
 		dead = time.After(helperWait)
 	}
 	for {

@@ -20,7 +20,7 @@
 
 # crun and runc are in a container's cgroup while they set it up. They can't be told from a task's
 # programs by name, because a task chooses its names. But only its programs descend from ecs-init,
-# which is /.ecs/init in every container. So do /.ecs/helper and the commands that it starts.
+# which is /.ecs/init in every container. So do /.ecs/helper and the commands of a sandbox.
 - macro: ecs_task_program
   condition: (ecs_task and proc.aexepath = "/.ecs/init")
 

@@ -1,4 +1,4 @@
-package helper
+package calls
 
 import (
 	"errors"
@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ecs/cmd/ecs-init/helper/serial"
+	"ecs/cmd/ecs-init/calls/serial"
 	"ecs/internal/sandbox"
 )
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"ecs/cmd/ecs-init/helper/process"
-	"ecs/cmd/ecs-init/helper/serial"
+	"ecs/cmd/ecs-init/calls/process"
+	"ecs/cmd/ecs-init/calls/serial"
 	"ecs/internal/sandbox"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"ecs/cmd/ecs-init/helper/process"
+	"ecs/cmd/ecs-init/calls/process"
 	"ecs/internal/sandbox"
 )
 

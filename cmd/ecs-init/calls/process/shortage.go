@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime/container/initwire"
-	"ecs/cmd/ecs-init/helper/serial"
+	"ecs/cmd/ecs-init/calls/serial"
 )
 
 const noticeFile = initwire.Dir + "/" + initwire.Shortages

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ecs/cmd/ecs-init/helper/serial"
+	"ecs/cmd/ecs-init/calls/serial"
 	"ecs/internal/sandbox"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"ecs/cmd/ecs-init/helper/process"
+	"ecs/cmd/ecs-init/calls/process"
 	"ecs/internal/sandbox"
 )
 

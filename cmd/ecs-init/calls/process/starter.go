@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime/container/initwire"
-	"ecs/cmd/ecs-init/helper/serial"
+	"ecs/cmd/ecs-init/calls/serial"
 	"ecs/internal/sandbox"
 )
 

@@ -1,4 +1,4 @@
-// Package helper is the part of ecs-init that serves the calls of package sandbox in a task that accepts them.
+// Package calls has the helper: the part of ecs-init that serves the calls of package sandbox in a task that accepts them.
 // It starts commands, keeps their output, lists and signals processes, and connects to ports.
 //
 // It runs in PID 1, because that is the only process which even root in the container cannot kill or stop.
@@ -7,7 +7,7 @@
 // never opens a file that the task controls: ecs-helper does that, with the rights of the call's user.
 //
 // Its goroutines end with the process.
-package helper
+package calls
 
 import (
 	"context"
@@ -20,9 +20,9 @@ import (
 
 	"ecs/agent/runtime/container/initwire"
 	"ecs/agent/runtime/container/privilege"
-	"ecs/cmd/ecs-init/helper/commands"
-	"ecs/cmd/ecs-init/helper/process"
-	"ecs/cmd/ecs-init/helper/serial"
+	"ecs/cmd/ecs-init/calls/commands"
+	"ecs/cmd/ecs-init/calls/process"
+	"ecs/cmd/ecs-init/calls/serial"
 	"ecs/internal/sandbox"
 )
 

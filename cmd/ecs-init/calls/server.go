@@ -1,4 +1,4 @@
-package helper
+package calls
 
 import (
 	"context"
@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"ecs/cmd/ecs-init/helper/commands"
-	"ecs/cmd/ecs-init/helper/process"
+	"ecs/cmd/ecs-init/calls/commands"
+	"ecs/cmd/ecs-init/calls/process"
 	"ecs/internal/sandbox"
 )
 
