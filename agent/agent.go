@@ -26,6 +26,7 @@ import (
 	"ecs/agent/images"
 	"ecs/agent/journal"
 	"ecs/agent/lease"
+	"ecs/agent/pressure"
 	"ecs/agent/runner"
 	"ecs/agent/runtime"
 	"ecs/agent/session"
@@ -136,6 +137,7 @@ type Agent struct {
 	journal    *journal.Journal
 	lease      *lease.Lease
 	health     *health.Monitor
+	pressure   *pressure.Guard
 	warm       *warm.Pool
 	prewarmer  *warm.Prewarmer
 	reporter   *session.Reporter
@@ -168,7 +170,8 @@ func New(cfg Config) *Agent {
 	a.health = health.New(health.Config{Runtime: cfg.Runtime, Images: cfg.Images, Journal: a.journal, Dir: cfg.JournalDir,
 		Disks: cfg.disks, Unfit: cfg.Unfit, Removed: a.warm.Removed, Log: cfg.Log})
 	a.uploads = upload.New(cfg.OpenStore, cfg.Metrics)
-	a.runners = runner.NewFactory(runner.Config{Node: cfg.ID, OutputAddr: cfg.OutputAddr, FilesDir: cfg.FilesDir,
+	a.pressure = pressure.New(cfg.Capacity, cfg.Metrics)
+	a.runners = runner.NewFactory(runner.Config{Node: cfg.ID, OutputAddr: cfg.OutputAddr, FilesDir: cfg.FilesDir, Pressure: a.pressure,
 		Memory: cfg.Capacity.Memory, Removals: cfg.Removals, Runtime: cfg.Runtime, Images: cfg.Images, Warm: a.warm, Spool: cfg.Spool,
 		Uploads: a.uploads, Journal: a.journal, Lease: a.lease, Reporter: a.reporter, Health: a.health, Log: cfg.Log, Metrics: cfg.Metrics})
 	a.supervisor = newSupervisor(a.runners, a.lease, a.reporter, a.journal, cfg.Spool, cfg.Metrics)
@@ -205,6 +208,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	loops.Go(func() { a.supervisor.run(life) })
 	loops.Go(func() { a.lease.Watch(life) })
 	loops.Go(func() { a.lease.SaveChanges(life) })
+	loops.Go(func() { a.pressure.Run(life) }) // adopted tasks need it before the node is ready
 	if !a.prepare(ctx) {
 		return a.died(ctx)
 	}

@@ -276,6 +276,9 @@ func (s *supervisor) Programs() (map[task.AttemptID]*health.Program, error) {
 				_ = s.do(func() { m.Stop(&runner.Stopped{Outcome: task.Exited, Reason: reason}, 0) })
 			}
 			all[id] = &health.Program{Owner: m.Owner(), Container: m.Container(), DiskLimit: m.spec.Resources.Disk, Ended: m.ended, Kill: kill, Log: m.Log()}
+			if t := m.Guarded(); t != nil && m.spec.Idle {
+				all[id].Sandbox = t
+			}
 		}
 	})
 }

@@ -18,16 +18,22 @@ import (
 // This is the whole machine's capacity and not that of this process's cgroup, because
 // containers belong to the engine's cgroup.
 func MeasureCapacity(reserve task.Capacity) (task.Capacity, error) {
-	f, err := os.Open("/proc/meminfo")
-	if err != nil {
-		return task.Capacity{}, fmt.Errorf("measure the memory: %w", err)
-	}
-	defer f.Close()
-	memory, err := memTotal(f)
+	memory, _, err := MachineMemory()
 	if err != nil {
 		return task.Capacity{}, fmt.Errorf("measure the memory: %w", err)
 	}
 	return less(task.Capacity{MilliCPU: int64(runtime.NumCPU()) * 1000, Memory: memory}, reserve)
+}
+
+// MachineMemory returns how many bytes the machine has, and how many of them are free or can be reclaimed.
+func MachineMemory() (total, available int64, err error) {
+	text, err := os.ReadFile("/proc/meminfo")
+	if err != nil {
+		return 0, 0, err
+	}
+	total, err = memInfo(bytes.NewReader(text), "MemTotal")
+	available, _ = memInfo(bytes.NewReader(text), "MemAvailable") // 0 counts as an error there
+	return total, available, err
 }
 
 // kernelLimits limit the processes and threads of the whole machine.
@@ -39,7 +45,12 @@ const systemPart = 10
 // MeasurePids returns how many processes and threads all tasks together may have, or 0 if
 // that is unknown.
 func MeasurePids() int64 {
-	least := int64(0)
+	all := MachinePids()
+	return all - all/systemPart
+}
+
+// MachinePids returns how many processes and threads the kernel allows, or 0 if that is unknown.
+func MachinePids() (least int64) {
 	for _, path := range kernelLimits {
 		text, err := os.ReadFile(path)
 		if err != nil {
@@ -49,7 +60,7 @@ func MeasurePids() int64 {
 			least = n
 		}
 	}
-	return least - least/systemPart
+	return least
 }
 
 func less(has, reserve task.Capacity) (task.Capacity, error) {
@@ -63,23 +74,23 @@ func less(has, reserve task.Capacity) (task.Capacity, error) {
 	return left, nil
 }
 
-// memTotal reads the machine's memory in bytes from the text of /proc/meminfo.
-func memTotal(r io.Reader) (int64, error) {
+// memInfo reads a size in bytes from the text of /proc/meminfo.
+func memInfo(r io.Reader, name string) (int64, error) {
 	lines := bufio.NewScanner(r)
 	for lines.Scan() {
 		// MemTotal:       24736140 kB
 		fields := bytes.Fields(lines.Bytes())
-		if len(fields) != 3 || string(fields[0]) != "MemTotal:" || string(fields[2]) != "kB" {
+		if len(fields) != 3 || string(fields[0]) != name+":" || string(fields[2]) != "kB" {
 			continue
 		}
 		kib, err := strconv.ParseInt(string(fields[1]), 10, 64)
 		if err != nil || kib <= 0 || kib > 1<<50 {
-			return 0, fmt.Errorf("invalid MemTotal %q", fields[1])
+			return 0, fmt.Errorf("invalid %s %q", name, fields[1])
 		}
 		return kib << 10, nil
 	}
 	if err := lines.Err(); err != nil {
 		return 0, err
 	}
-	return 0, fmt.Errorf("no MemTotal in kB")
+	return 0, fmt.Errorf("no %s in kB", name)
 }

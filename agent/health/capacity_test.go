@@ -21,7 +21,7 @@ func TestMemTotal(t *testing.T) {
 		{"MemTotal: 99999999999999999999 kB", 0},
 		{"MemTotal: 5 MB", 0},
 	} {
-		got, err := memTotal(strings.NewReader(tc.text))
+		got, err := memInfo(strings.NewReader(tc.text), "MemTotal")
 		if got != tc.want || (err == nil) != (tc.want > 0) {
 			t.Errorf("%q: got %d, %v, want %d", tc.text, got, err, tc.want)
 		}
@@ -31,7 +31,7 @@ func TestMemTotal(t *testing.T) {
 func FuzzMemTotal(f *testing.F) {
 	f.Add("MemTotal:       24736140 kB\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		if got, err := memTotal(strings.NewReader(text)); (err == nil) != (got > 0) {
+		if got, err := memInfo(strings.NewReader(text), "MemTotal"); (err == nil) != (got > 0) {
 			t.Errorf("got %d, %v, want either", got, err)
 		}
 	})

@@ -61,6 +61,7 @@ type Attempts interface {
 type Program struct {
 	Owner     string
 	Container runtime.Container // nil until the program runs
+	Sandbox   Sandbox           // nil unless the task is idle and runs
 	DiskLimit int64             // in bytes; 0 means no limit
 	Ended     bool
 	Kill      func(reason string) // kills the program because of what it has written
@@ -85,24 +86,26 @@ type diskWatch struct {
 // writer is an attempt whose program runs, or has run and still has its files.
 type writer struct {
 	*Program
-	bytes    int64 // the size of its files at the last count
-	counting bool
-	counted  time.Time     // when the last count ended; zero: there was none
-	at       int64         // the value of diskWatch.shrunk when the last count began
-	next     time.Time     // the earliest time of the next count
-	timeout  time.Duration // for the next count
-	over     time.Time     // since when it has ended, or is being ended; zero: it runs
+	bytes     int64 // the size of its files at the last count
+	growing   bool  // that count was higher than the one before
+	restraint restraint
+	counting  bool
+	counted   time.Time     // when the last count ended; zero: there was none
+	at        int64         // the value of diskWatch.shrunk when the last count began
+	next      time.Time     // the earliest time of the next count
+	timeout   time.Duration // for the next count
+	over      time.Time     // since when it has ended, or is being ended; zero: it runs
 }
 
 // counted is the result of a count. It may be too low if err is not nil.
 type counted struct {
-	attemptID task.AttemptID
-	bytes     int64
-	took      time.Duration
-	err       error
+	writer *writer
+	bytes  int64
+	took   time.Duration
+	err    error
 }
 
-// WatchDisk ends programs that write more than they may, and those that fill the node's disk,
+// WatchDisk stops programs that write more than they may, and those that fill the node's disk,
 // until ctx ends.
 func (h *Monitor) WatchDisk(ctx context.Context, attempts Attempts) {
 	w := &diskWatch{attempts: attempts, disk: h.containerDisk, writers: map[task.AttemptID]*writer{},
@@ -156,23 +159,26 @@ func (w *diskWatch) judge(ctx context.Context, d Disk) int64 {
 	if w.update() != nil {
 		return space // the supervisor has stopped
 	}
-	for attemptID, t := range w.writers {
+	for _, t := range w.writers {
 		if !t.over.IsZero() || t.Container == nil {
 			continue
 		}
+		if t.Sandbox != nil {
+			w.judgeSandbox(ctx, t)
+		}
 		if limit := t.DiskLimit; limit > 0 {
-			if t.bytes > limit {
+			if t.bytes > limit && t.Sandbox == nil {
 				w.end(t, fmt.Sprintf("it had written %s into its container's files, and resources.disk allows %s", rounded(t.bytes), api.Size(limit)))
 				continue
 			}
 			space = min(space, limit-t.bytes)
 		}
 		if w.isDue(t) {
-			w.count(ctx, attemptID, t)
+			w.count(ctx, t, func() {})
 		}
 	}
 	if !w.short.IsZero() {
-		w.endLargest(d)
+		w.endLargest(ctx, d)
 	}
 	return space
 }
@@ -205,17 +211,20 @@ func (w *diskWatch) isDue(t *writer) bool {
 		return false
 	case t.counted.IsZero() && short, short && w.shrunk > t.at:
 		return true
+	case t.restraint.strikes > 0: // its owner may have deleted files
+		return w.shrunk-t.at > diskSlack || time.Since(t.counted) > diskEvery
 	case limit == 0:
 		return false
 	}
 	return w.shrunk-t.at > (limit-t.bytes)/2 || time.Since(t.next) > countEvery
 }
 
-// count counts the files of a program in the background.
-func (w *diskWatch) count(ctx context.Context, attemptID task.AttemptID, t *writer) {
+// count counts the files of a program in the background, after calling before there.
+func (w *diskWatch) count(ctx context.Context, t *writer, before func()) {
 	t.counting, t.at = true, w.shrunk
 	container, timeout := t.Container, t.timeout
 	w.running.Go(func() {
+		before()
 		select {
 		case w.slots <- struct{}{}:
 			defer func() { <-w.slots }()
@@ -227,17 +236,19 @@ func (w *diskWatch) count(ctx context.Context, attemptID task.AttemptID, t *writ
 		began := time.Now()
 		n, err := container.Written(limited)
 		select {
-		case w.counts <- counted{attemptID, n, time.Since(began), err}:
+		case w.counts <- counted{t, n, time.Since(began), err}:
 		case <-ctx.Done():
 		}
 	})
 }
 
 func (w *diskWatch) note(c counted) {
-	t := w.writers[c.attemptID]
-	if t == nil {
-		return
+	t := c.writer
+	if c.err != nil && t.restraint.strikes > 0 {
+		c.bytes = max(c.bytes, t.bytes) // an incomplete count must not free it
 	}
+	t.growing = !t.counted.IsZero() && c.bytes > t.bytes+diskSlack
+	t.restraint.counted(c.bytes)
 	t.counting, t.counted, t.bytes = false, time.Now(), c.bytes
 	t.next = time.Now().Add(countShare * c.took)
 	if c.err != nil {
@@ -247,7 +258,7 @@ func (w *diskWatch) note(c counted) {
 }
 
 // endLargest ends a program of the owner whose programs have written most, if that helps.
-func (w *diskWatch) endLargest(d Disk) {
+func (w *diskWatch) endLargest(ctx context.Context, d Disk) {
 	var running []*writer
 	written := make(map[string]int64) // by owner
 	freed := int64(0)                 // what the programs that have ended will free soon
@@ -271,7 +282,7 @@ func (w *diskWatch) endLargest(d Disk) {
 	largest := slices.MaxFunc(running, func(a, b *writer) int {
 		return cmp.Or(cmp.Compare(written[a.Owner], written[b.Owner]), cmp.Compare(a.unbounded(least), b.unbounded(least)), cmp.Compare(a.bytes, b.bytes))
 	})
-	if all := written[largest.Owner]; all >= least {
+	if all := written[largest.Owner]; all >= least && !w.spare(ctx, largest, running, d) {
 		w.end(largest, fmt.Sprintf("the disk of its node was nearly full, and it had written most: %s of the %s of its key or team", rounded(largest.bytes), rounded(all)))
 	}
 }

@@ -3,6 +3,7 @@ package runner
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"ecs/agent/runtime"
 	"ecs/internal/task"
@@ -59,14 +60,16 @@ func resultOfExit(exit runtime.Exit) *task.Result {
 	switch {
 	case exit.RunLimit:
 		return &task.Result{Outcome: task.TimedOut, Reason: errRunTime.Error(), StopExitCode: stopExitCode(exit)}
+	case exit.Code == sigkilled && strings.HasPrefix(exit.Shortage, task.ShortOfMemory):
+		return &task.Result{Outcome: task.OOMKilled, HasExit: true, ExitCode: sigkilled, Signal: "SIGKILL", Reason: exit.Shortage}
 	case exit.OOMKilled && (exit.Code == sigkilled || exit.Signal == "SIGKILL"):
 		return &task.Result{Outcome: task.OOMKilled, HasExit: true, ExitCode: sigkilled, Signal: "SIGKILL",
 			Reason: "the program needed more memory than its limit"}
 	case exit.Interrupted != "":
 		return &task.Result{Outcome: task.Interrupted, Reason: runtime.Reason(exit.Interrupted)}
 	}
-	result := &task.Result{Outcome: task.Exited, HasExit: true, ExitCode: exit.Code, Signal: exit.Signal}
-	if exit.Usage.OOMKills > 0 {
+	result := &task.Result{Outcome: task.Exited, HasExit: true, ExitCode: exit.Code, Signal: exit.Signal, Reason: exit.Shortage}
+	if exit.Usage.OOMKills > 0 && exit.Shortage == "" {
 		// The program continued and ended with its own exit code.
 		result.Reason = "one of its processes was killed because the container was out of memory"
 	}

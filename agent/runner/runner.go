@@ -21,6 +21,7 @@ import (
 	"ecs/agent/images"
 	"ecs/agent/journal"
 	"ecs/agent/lease"
+	"ecs/agent/pressure"
 	"ecs/agent/runtime"
 	"ecs/agent/spool"
 	"ecs/agent/upload"
@@ -67,6 +68,7 @@ type Config struct {
 	Runtime              runtime.Runtime
 	Images               images.Provider
 	Warm                 *warm.Pool
+	Pressure             *pressure.Guard
 	Spool                *spool.Spool
 	Uploads              *upload.Service
 	Journal              *journal.Journal
@@ -109,6 +111,7 @@ type Runner struct {
 	left      *journal.Record // the record of an earlier process; nil if the attempt is new
 
 	live          atomic.Pointer[runtime.Container]       // set once the program runs
+	guarded       atomic.Pointer[pressure.Task]           // set before live, if at all
 	settled       chan struct{}                           // closed when the program runs, or when it is clear that it never will
 	cancelCollect atomic.Pointer[context.CancelCauseFunc] // set once files are being collected
 
@@ -200,6 +203,9 @@ func (r *Runner) execute() (runtime.Exit, error) {
 	defer r.awaitReader()()
 	err := begin()
 	close(r.settled)
+	if t := r.Guarded(); t != nil {
+		defer r.cfg.Pressure.Remove(t)
+	}
 	if err != nil {
 		return runtime.Exit{}, err
 	}
@@ -237,6 +243,7 @@ func (r *Runner) sink() runtime.Sink {
 // programRuns records that the program runs in the runner's container.
 func (r *Runner) programRuns() {
 	r.cfg.Lease.Bind(r.assigned.ID, r.container.handle.Renew)
+	r.guarded.Store(r.cfg.Pressure.Add(r.container.handle, &r.assigned.Spec, r.log))
 	r.live.Store(new(r.container.handle))
 }
 
@@ -265,6 +272,9 @@ func (r *Runner) Container() runtime.Container {
 	}
 	return nil
 }
+
+// Guarded returns the task as package pressure knows it, or nil if it does not.
+func (r *Runner) Guarded() *pressure.Task { return r.guarded.Load() }
 
 // Settled returns a channel that is closed when the result of Container no longer changes.
 func (r *Runner) Settled() <-chan struct{} { return r.settled }

@@ -202,6 +202,23 @@ var (
 	ErrTooManyCalls = errors.New("too many calls into the task's container are in progress")
 )
 
+// Tenant is implemented by containers whose processes run on this machine. Package pressure calls its methods,
+// after Start has returned nil or after Adopt.
+type Tenant interface {
+	Tunneler
+	// Cgroup returns the container's directory for package cgroup, or "" if that is unknown.
+	Cgroup() string
+	// Tell leaves a sentence that says why processes are about to be killed. Commands that are running
+	// report it, and so does Exit.Shortage.
+	Tell(why string) error
+	// WasTold reports whether Tell was called, also by an earlier process.
+	WasTold() bool
+	// HoldPids lowers the container's limit of processes and threads, those of PID 1 included. 0 restores it.
+	HoldPids(most int64) error
+	// Evict begins to kill all processes and PID 1, which frees all of the container's memory.
+	Evict()
+}
+
 // Stats describes a running container. Only its ID is left once it was removed.
 type Stats struct {
 	ID     string        // the last part of its cgroup's name contains it
@@ -215,6 +232,9 @@ type Exit struct {
 	Code      int
 	Signal    string // such as "SIGKILL", if a signal ended it and that is known
 	OOMKilled bool   // the kernel killed it because it was out of memory
+	// Shortage is set if processes were killed because the node ran short, and says so. With the
+	// code of SIGKILL, the program was one of them.
+	Shortage string
 	// Interrupted is not empty when the container was killed or removed by something
 	// other than the agent, or when the engine went away. It says which.
 	Interrupted string

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ecs/control/dashboard/terminal"
+	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -125,6 +126,8 @@ func (r taskRow) Why() string {
 func (r taskRow) ending() string {
 	var what string
 	switch {
+	case r.Outcome == api.OutcomeOOMKilled && task.IsShortage(r.Reason):
+		return r.Reason
 	case r.Outcome == api.OutcomeOOMKilled:
 		return "the program was killed because it needed more than its " + size(int64(r.Spec.Resources.Memory)) + " of memory"
 	case r.Outcome == api.OutcomeTimedOut:

@@ -160,8 +160,8 @@ func sibling(dir, controller string) string {
 	if !ok {
 		return ""
 	}
-	_, path, ok := strings.Cut(rest, "/")
-	if other := filepath.Join(Root, controller, path); ok && Exists(other) {
+	_, path, _ := strings.Cut(rest, "/") // empty at the top, which has limits inside a container
+	if other := filepath.Join(Root, controller, path); Exists(other) {
 		return other
 	}
 	return ""

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -59,15 +60,15 @@ func number(dir, file string) int64 {
 	return n
 }
 
-// named returns the number after a name in a file of names and numbers, or 0.
-func named(dir, file, name string) int64 {
+// named returns the sum of the numbers after the names in a file of names and numbers.
+func named(dir, file string, names ...string) (sum int64) {
 	for line := range strings.Lines(string(read(dir, file))) {
-		if rest, ok := strings.CutPrefix(line, name+" "); ok {
+		if name, rest, _ := strings.Cut(line, " "); slices.Contains(names, name) {
 			n, _ := strconv.ParseInt(strings.TrimSpace(rest), 10, 64)
-			return n
+			sum += n
 		}
 	}
-	return 0
+	return sum
 }
 
 // read returns nothing if the cgroup is unknown or gone.

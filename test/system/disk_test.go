@@ -10,8 +10,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
+	"ecs/proto/api"
 	harness "ecs/test/harness/cluster"
 )
 
@@ -111,6 +114,7 @@ func TestWhoFillsTheDiskIsKilled(t *testing.T) {
 			t.Errorf("%v: got %q, want it killed because %s", tt.args, said, tt.want)
 		}
 	}
+	m.sandboxIsSpared(t)
 	if _, err := io.WriteString(typed, "after\n"); err != nil {
 		t.Fatal(err)
 	}
@@ -121,4 +125,51 @@ func TestWhoFillsTheDiskIsKilled(t *testing.T) {
 	if said, err := m.run("--disk", "100MiB", harness.Busybox, "sh", "-c", "dd if=/dev/zero of=/some bs=1M count=50 2>/dev/null; sleep 2; echo fits").Output(); err != nil || string(said) != "fits\n" {
 		t.Errorf("within the limit: got %q, %v", said, err)
 	}
+}
+
+// sandboxIsSpared fills the disk from an idle task.
+func (m *smallDisk) sandboxIsSpared(t *testing.T) {
+	id, err := m.run("--detach", "--idle", harness.Busybox).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	sh := func(script string) (string, error) {
+		cmd := exec.Command(m.dir+"/e/enter", harness.Binaries+"/ecsctl", "exec", strings.TrimSpace(string(id)), "sh", "-c", script)
+		cmd.Env = m.env
+		said, err := cmd.CombinedOutput()
+		return string(said), err
+	}
+	const fill = `echo work >/work; fallocate -l $(($(stat -f -c '%a * %S' /) - 70000000)) /most
+		while :; do dd if=/dev/zero bs=1M count=1 2>/dev/null; usleep 50000; done >/fill`
+	if said, _ := sh(fill); !strings.Contains(said, "the disk of the node is nearly full") {
+		t.Errorf("got %q, want the writer killed because of the node's disk", said)
+	}
+	if said, err := sh("rm /most /fill; cat /work"); err != nil || !strings.HasPrefix(said, "work\n") {
+		t.Fatalf("got %q, %v, want the sandbox with its file", said, err)
+	}
+	harness.Within(t, time.Minute, "the sandbox may write again", func() bool { _, err := sh("head -c 100000 /dev/zero >/more"); return err == nil })
+}
+
+func TestASandboxSurvivesItsDiskLimit(t *testing.T) {
+	t.Parallel()
+	c := ownCluster(t, "--controls", "1", "--agents", "1", "--zones", "a")
+	b := c.openBox(t, api.TaskRequest{Resources: api.Resources{Disk: 8 << 20}})
+	b.sh(t, "echo work >/work")
+	b.start(t, api.ExecRequest{Command: []string{"tail", "-f", "/dev/null"}})
+	const fill = "for i in $(seq 500); do dd if=/dev/zero bs=1M count=1 2>/dev/null; usleep 50000; done >>/fill"
+	b.loses(t, fill, "resources.disk allows 8MiB", "delete files")
+	b.loses(t, fill, "resources.disk allows 8MiB")
+	writable := func() bool { return b.sh(t, "head -c 10000 /dev/zero >/more && echo yes; true") != "" }
+	harness.Within(t, time.Minute, "files cannot grow", func() bool { return !writable() })
+	if got, err := b.read(t.Context(), "/fill"); err != nil || len(got) < 8<<20 {
+		t.Errorf("got %d bytes, %v, want the file that is too large", len(got), err)
+	}
+	b.must(t, api.ExecRequest{Command: []string{"pidof", "tail", strings.Repeat("long", 5000)}})
+
+	agent := c.Agents()[0]
+	harness.Signal(t, agent.PID, syscall.SIGKILL)
+	c.Restart(t, agent)
+	c.Back(t, agent)
+	b.sh(t, "rm /fill; grep work /work")
+	harness.Within(t, time.Minute, "the sandbox may write again", writable)
 }

@@ -18,13 +18,16 @@ const (
 )
 
 // allowance changes the limits of a running container. It lends a little to a task that has used them up, so
-// that its owner can still run a command or read a file. Its methods may be called concurrently.
+// that its owner can still run a command or read a file, and withholds process ids while the node is short of
+// them. Its methods may be called concurrently.
 type allowance struct {
 	procs *processes
 
 	mu           sync.Mutex
 	pids, memory int64 // the limits with which the container was created
 	lentMemory   int64
+	lentPids     int64
+	heldPids     int64 // takes the place of pids unless it is 0
 }
 
 // assign takes the limits from the container's task.
@@ -42,7 +45,23 @@ func (a *allowance) lend(pids int64) error {
 	if a.procs.inGVisor() { // its limits apply to gVisor itself, which does not survive reaching them
 		return nil
 	}
-	return errors.Join(cgroup.SetPidsLimit(a.procs.cgroup, a.pids+pids), a.lendMemoryLocked(maxLentMemory))
+	a.lentPids = pids
+	return errors.Join(a.setPidsLocked(), a.lendMemoryLocked(maxLentMemory))
+}
+
+// holdPids does what runtime.Tenant.HoldPids describes. Loans are added to the lower limit.
+func (a *allowance) holdPids(most int64) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.procs.inGVisor() {
+		return nil
+	}
+	a.heldPids = min(most, a.pids)
+	return a.setPidsLocked()
+}
+
+func (a *allowance) setPidsLocked() error {
+	return cgroup.SetPidsLimit(a.procs.cgroup, cmp.Or(a.heldPids, a.pids)+a.lentPids)
 }
 
 // takeMemoryBack lowers the memory limit as far as the container no longer needs the loan. It reports whether

@@ -55,6 +55,7 @@ type container struct {
 	checkStart  func() error           // see runtime.StartRequest
 	argv0, user string                 // of the program; empty after an adoption
 	stopSignal  syscall.Signal
+	resources   task.Resources
 	idle        bool // see task.Spec
 
 	stopped   chan struct{} // closed by the first Kill or Remove
@@ -82,6 +83,7 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 	}
 	c.weight.own, c.weight.start, c.idle = ownMilliCPU(o.Spec.Resources), StartMilliCPU(o.Spec.Resources), o.Spec.Idle
 	c.link.assign(o, c.log)
+	c.resources = o.Spec.Resources
 	c.limits.assign(o.Spec.Resources)
 	c.helper.wanted, c.helper.idle = o.Spec.Exec, o.Spec.Idle
 }

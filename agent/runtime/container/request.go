@@ -18,8 +18,6 @@ import (
 const (
 	// Hostname is the host name of every container.
 	Hostname = "task"
-	// oomScore makes the kernel kill tasks before the host's own processes.
-	oomScore = 500
 	// maxPath is the limit of a path's length (PATH_MAX, including the final zero byte).
 	maxPath = 4096
 	// umask is the programs' initial umask.
@@ -77,7 +75,7 @@ func (m *Manager) initRequest(ctx context.Context, o runtime.StartRequest) (*ini
 	}
 	request := &initwire.StartRequest{Argv: in.argv, Env: in.env, Workdir: in.workdir, User: in.user, RunLimit: o.Spec.Timeouts.Run,
 		StopSignal: int(stopSignal(o.Spec, image.StopSignal)), Grace: o.Spec.Timeouts.AfterStop(0),
-		OOMScoreAdj: oomScore, Caps: caps, Umask: umask, Input: o.Spec.Stdin, Rlimits: rlimits(o.Spec.Ulimits),
+		Caps: caps, Umask: umask, Input: o.Spec.Stdin, Rlimits: rlimits(o.Spec.Ulimits),
 		Unpack: o.Tar != ""}
 	if o.Spec.Exec {
 		request.Helper = &initwire.Helper{Idle: o.Spec.Idle, Output: o.Spec.Resources.KeptOutput()}

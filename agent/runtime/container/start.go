@@ -165,10 +165,11 @@ func (c *container) checkAllowed(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// finalRequest returns the start request with the current lease.
+// finalRequest returns the start request with the current lease, and with what depends on the container's cgroup.
 func (c *container) finalRequest(l *initConn) initwire.StartRequest {
 	c.request.Lease = c.lease.end() - task.FenceAhead
 	request := *c.request
+	request.OOMScoreAdj = oomScore(c.resources, c.procs.sharedMemory())
 	request.Lease -= l.behind
 	return request
 }

@@ -37,6 +37,13 @@ func For(t *api.Task, stderr []byte) []Hint {
 	if t.Outcome != api.OutcomeExited || t.ExitCode == nil {
 		return forImage(t)
 	}
+	if strings.HasPrefix(t.Reason, task.ShortOfMemory) {
+		return []Hint{{"one of its processes was killed because " + task.ShortOfMemory, "a higher --memory-reservation", "a higher resources.memory_reservation"}}
+	}
+	if strings.HasPrefix(t.Reason, task.ShortOfPids) {
+		const fewer = "fewer processes at a time"
+		return []Hint{{"processes were killed because " + task.ShortOfPids, fewer, fewer}}
+	}
 	if t.Usage != nil && t.Usage.OOMKills > 0 { // programs often don't notice
 		return []Hint{{fmt.Sprintf("one of its processes was killed at the memory limit of %s", t.Spec.Resources.Memory),
 			"a higher --memory", "a higher resources.memory"}}

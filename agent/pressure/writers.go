@@ -1,0 +1,107 @@
+package pressure
+
+import (
+	"context"
+	"errors"
+	"os"
+	"runtime"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"ecs/internal/sandbox"
+)
+
+const (
+	// A process counts as a writer if it has written leastWritten, and 1/writerPart of what the busiest one has.
+	leastWritten, writerPart = 1 << 20, 4
+	// blockedSize is the size beyond which files cannot grow while writes are blocked. It lets shells keep
+	// their here-documents in files. The value is odd so that it can be told from a program's own limit.
+	blockedSize = 4095
+	// signalTimeout is how long PID 1 may take to kill the processes inside gVisor.
+	signalTimeout = 5 * time.Second
+)
+
+// KillWriters implements health.Sandbox.
+func (t *Task) KillWriters(ctx context.Context, why string, all bool) {
+	t.announce("disk", why)
+	if t.inGVisor() {
+		ctx, cancel := context.WithTimeout(ctx, signalTimeout)
+		defer cancel()
+		if err := (sandbox.Client{Open: t.container.Tunnel}).SignalProcess(ctx, sandbox.AllProcesses, unix.SIGKILL); err != nil {
+			t.log.Warn("could not kill the processes of a task", "err", err)
+		}
+		return
+	}
+	_, victims := t.processes()
+	if !all {
+		// The kernel adds what a child has written to its parent, so this also finds a loop of short commands.
+		written, least := map[int]int64{}, int64(leastWritten)
+		for _, p := range victims {
+			text, _ := os.ReadFile(p.path("io")) // the process may have ended
+			written[p.pid] = numbers(string(text))["write_bytes"]
+			least = max(least, written[p.pid]/writerPart)
+		}
+		victims = slices.DeleteFunc(victims, func(p process) bool { return written[p.pid] < least })
+	}
+	t.kill(victims)
+}
+
+// WasTold implements health.Sandbox.
+func (t *Task) WasTold() bool { return t.container.WasTold() }
+
+// BlockWrites implements health.Sandbox. It changes the soft limit for the size of files, which new commands
+// inherit from PID 1.
+func (t *Task) BlockWrites(block bool) {
+	if t.inGVisor() {
+		return
+	}
+	first, others := t.processes()
+	for _, p := range append([]process{first}, others...) {
+		if !t.has(p) {
+			continue
+		}
+		err := limitFiles(p, block)
+		if errors.Is(err, unix.EPERM) {
+			err = asOwnerOf(p, func() error { return limitFiles(p, block) })
+		}
+		if err != nil && !errors.Is(err, unix.ESRCH) {
+			t.log.Warn("could not change how much a process may write", "pid", p.pid, "err", err)
+		}
+	}
+}
+
+func limitFiles(p process, block bool) error {
+	var limit unix.Rlimit
+	switch err := unix.Prlimit(p.pid, unix.RLIMIT_FSIZE, nil, &limit); {
+	case err != nil:
+		return err
+	case block && limit.Cur > blockedSize:
+		limit.Cur = blockedSize
+	case !block && limit.Cur == blockedSize:
+		limit.Cur = limit.Max
+	default:
+		return nil
+	}
+	return unix.Prlimit(p.pid, unix.RLIMIT_FSIZE, &limit, nil)
+}
+
+// asOwnerOf runs f on a thread with the real user and group of a process. An agent without the capability
+// SYS_RESOURCE needs these to change the limits of that process.
+func asOwnerOf(p process, f func() error) error {
+	const unchanged = ^uintptr(0)
+	become := func(uid, gid int64) bool { // the functions of package unix would change all threads
+		_, _, group := unix.RawSyscall(unix.SYS_SETRESGID, uintptr(gid), unchanged, unchanged)
+		_, _, user := unix.RawSyscall(unix.SYS_SETRESUID, uintptr(uid), unchanged, unchanged)
+		return group == 0 && user == 0
+	}
+	runtime.LockOSThread()
+	uid, gid := os.Getuid(), os.Getgid()
+	become(p.uid, p.gid) // if this fails, so does f
+	err := f()
+	if become(int64(uid), int64(gid)) { // else the thread ends with its goroutine
+		runtime.UnlockOSThread()
+	}
+	return err
+}

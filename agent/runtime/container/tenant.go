@@ -1,0 +1,92 @@
+package container
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"ecs/agent/runtime"
+	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/cgroup"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+const (
+	// maxShortages is the size at which the file initwire.Shortages begins anew.
+	maxShortages = 32 << 10
+	// shortageExplains is how long after a shortage the kill of the program is put down to it.
+	shortageExplains = 10 * time.Second
+)
+
+var _ runtime.Tenant = (*container)(nil)
+
+// Cgroup implements runtime.Tenant.
+func (c *container) Cgroup() string { return c.procs.cgroup }
+
+// HoldPids implements runtime.Tenant.
+func (c *container) HoldPids(most int64) error { return c.limits.holdPids(most) }
+
+// Tell implements runtime.Tenant.
+func (c *container) Tell(why string) error { return c.dir.addShortage(why) }
+
+// WasTold implements runtime.Tenant.
+func (c *container) WasTold() bool {
+	_, at := c.dir.lastShortage()
+	return !at.IsZero()
+}
+
+// Evict implements runtime.Tenant.
+func (c *container) Evict() {
+	c.markKilled()
+	c.life.Go(func() {
+		if err := c.killContainer(c.life); err != nil && c.life.Err() == nil {
+			c.log.Warn("could not end a container for which the node has no room", "err", err)
+		}
+	})
+}
+
+// shortageOf returns the value of exit.Shortage.
+func (c *container) shortageOf(exit runtime.Exit) string {
+	if c.resources.MemoryReservation == 0 && c.resources.PidsReservation == 0 {
+		return ""
+	}
+	why, at := c.dir.lastShortage()
+	if task.IsShortage(why) && (exit.Code != KilledCode || exit.StartedAt.Add(exit.Run).Sub(at) < shortageExplains) {
+		return why
+	}
+	if reserved := c.resources.MemoryReservation; reserved != 0 && c.procs.hadOOMKill() && cgroup.StayedBelowMemoryLimit(c.procs.cgroup) {
+		return fmt.Sprintf("%s, and the kernel killed a process of this task, which had reserved %s: use less, or raise resources.memory_reservation",
+			task.ShortOfMemory, api.Size(reserved))
+	}
+	return ""
+}
+
+// addShortage appends a line to the file initwire.Shortages.
+func (h Dir) addShortage(why string) error {
+	path, flags := filepath.Join(h.Path, initwire.Shortages), os.O_WRONLY|os.O_CREATE|os.O_APPEND
+	if info, err := os.Stat(path); err == nil && info.Size()+initwire.MaxShortage > maxShortages {
+		flags |= os.O_TRUNC
+	}
+	f, err := os.OpenFile(path, flags, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(why[:min(len(why), initwire.MaxShortage-1)] + "\n")
+	return errors.Join(err, f.Chmod(0o644), f.Close()) // the agent's umask would hide the file from the container
+}
+
+// lastShortage returns the line that was added last, if there is one, and its time.
+func (h Dir) lastShortage() (why string, at time.Time) {
+	path := filepath.Join(h.Path, initwire.Shortages)
+	info, err := os.Stat(path)
+	if err != nil {
+		return "", at
+	}
+	text, _ := os.ReadFile(path) // without it the task only lacks an explanation
+	lines := strings.TrimSuffix(string(text), "\n")
+	return lines[strings.LastIndexByte(lines, '\n')+1:], info.ModTime()
+}
