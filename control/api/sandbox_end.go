@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -53,10 +54,11 @@ var departures = map[string]string{
 	task.LeavingPreempted: "the task's machine was preempted, or switched off by its provider",
 }
 
-// departure says why the agent of an attempt has ended it. The cluster knows that until the agent registers again.
+// departure says why the agent of an attempt has ended it. The cluster knows that until the agent is started again.
+// An agent whose goodbye crosses a heartbeat registers once more at that moment, only to repeat it.
 func (s *sandboxes) departure(a *task.Attempt) string {
 	var known string
-	if n := s.state.Snapshot().Node(a.Node); n != nil && n.Epoch == a.Epoch {
+	if n := s.state.Snapshot().Node(a.Node); n != nil && (n.Epoch == a.Epoch || n.RegisteredAt.Sub(a.EndedAt) < time.Second) {
 		known = departures[n.Unfit]
 	}
 	return cmp.Or(known, "the agent on the task's machine was stopped or has left the cluster")
