@@ -2,23 +2,42 @@
 import assert from 'node:assert/strict';
 import { createInterface } from 'node:readline';
 
-assert.match(process.env.E2B_API_URL ?? '', /^http:\/\/127\.0\.0\.1:/);
-const { Sandbox } = await import(process.env.ECS_TEST_SDK);
+import { Sandbox } from './sdk.mjs';
+
 const answers = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 
-// ask has the test do something, and waits until it is done.
+// ask has the test do something, or else run ecsctl with these arguments. It returns the errors that ecsctl has printed.
 async function ask(what) {
   console.log(what);
-  await answers.next();
+  return (await answers.next()).value;
 }
 
 const box = await Sandbox.create();
 await box.files.write('/tmp/kept', 'kept\n');
 const command = await box.commands.run('echo before; read line; cat /tmp/kept', { background: true, stdin: true, timeoutMs: 0 });
-await ask('restart the agent');
+await ask('kill the agent');
+await ask('start the agent');
 await box.commands.sendStdin(command.pid, '\n');
 assert.equal((await command.wait()).stdout, 'before\nkept\n');
 
-await ask('lose the machine');
-await assert.rejects(box.commands.run('true'), /machine|node/);
+await ask('drain the node');
+assert.equal(await box.files.read('/tmp/kept'), 'kept\n');
+await ask('undrain the node');
+
+for (const [event, message] of [['stop the agent', /agent .* was stopped,/], ['have the agent leave', /taken out of the cluster/]]) {
+  const ending = await Sandbox.create();
+  const running = await ending.commands.run('sleep 600', { background: true });
+  const interrupted = assert.rejects(running.wait(), message);
+  await ask(event);
+  await interrupted;
+  await assert.rejects(ending.commands.run('true'), message);
+  await assert.rejects(ending.files.read('/etc/passwd'), message);
+  assert.equal(await ending.isRunning(), false);
+  assert.match(await ask(`exec ${ending.sandboxId} true`), message);
+  await ask('start the agent');
+}
+
+const lost = await Sandbox.create();
+await ask('kill the agent');
+await assert.rejects(lost.commands.run('true'), /machine|node/);
 process.exit(0);

@@ -2,25 +2,8 @@
 import assert from 'node:assert/strict';
 import { randomBytes, randomUUID } from 'node:crypto';
 import { after, before, describe, test } from 'node:test';
-import { setTimeout as pause } from 'node:timers/promises';
 
-for (const name of ['E2B_API_URL', 'E2B_SANDBOX_URL', 'E2B_DOMAIN']) {
-  assert.match(process.env[name] ?? '', /^(http:\/\/)?127\.0\.0\.1:\d+$/, `${name} must name this machine, or the SDK would call E2B`);
-}
-const { Sandbox, Template, CommandExitError, InvalidArgumentError, NotFoundError, TimeoutError } =
-  await import(process.env.ECS_TEST_SDK);
-
-async function until(what, holds) {
-  for (const end = Date.now() + 30_000; !(await holds()); await pause(50)) {
-    assert.ok(Date.now() < end, `it has not happened within 30 s: ${what}`);
-  }
-}
-
-async function create(t, ...args) {
-  const box = await Sandbox.create(...args);
-  t.after(() => box.kill());
-  return box;
-}
+import { CommandExitError, InvalidArgumentError, NotFoundError, Sandbox, Template, TimeoutError, create, until } from './sdk.mjs';
 
 const secondsLeft = async (box) => ((await box.getInfo()).endAt - Date.now()) / 1000;
 
@@ -28,7 +11,7 @@ describe('the life of a sandbox', () => {
   test('create, connect and kill', async (t) => {
     const box = await create(t, { envs: { GREETING: 'hello' }, metadata: { user: 'ann' } });
     const info = await box.getInfo();
-    assert.deepEqual([info.templateId, info.state, info.metadata, info.memoryMB], ['base', 'running', { user: 'ann' }, 128]);
+    assert.deepEqual([info.templateId, info.state, info.metadata, info.memoryMB], ['base', 'running', { user: 'ann' }, 500]);
     assert.ok(Math.abs(await secondsLeft(box) - 300) < 20);
     const again = await Sandbox.connect(box.sandboxId);
     assert.equal((await again.commands.run('echo $GREETING')).stdout, 'hello\n');
@@ -155,6 +138,13 @@ describe('inside a sandbox', () => {
     assert.equal(await box.files.read('/tmp/empty'), '');
     await assert.rejects(box.files.read('/missing'), NotFoundError);
     await assert.rejects(box.files.write('/etc/passwd', '', { user: '1234' }), /denied/);
+  });
+
+  test('files keep their names in a form', async () => {
+    const names = ['c"d', 'a\rb\nc\r\n', 'back\\slash', 'two\\\\', 'end\\', '\\";x=', 'a%20b%0a%09', '100%', 'tab\tü 語 '];
+    await box.files.write(names.map((name) => ({ path: `/tmp/names/${name}`, data: name })));
+    await box.files.write('/tmp/names/e%22f', 'e%22f');
+    for (const name of [...names, 'e%22f']) assert.equal(await box.files.read(`/tmp/names/${name}`), name);
   });
 
   test('directories', async () => {

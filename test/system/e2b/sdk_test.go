@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -28,11 +29,11 @@ func TestTheSDKWorksUnchanged(t *testing.T) {
 	}
 	c := harness.Own(t, "--runtime", harness.Runtime("auto"), "--agents", "1", "--agent-cpus", "4")
 	isolation := cmp.Or(os.Getenv("ECS_TEST_ISOLATION"), "default") // make test-runtimes asks for gvisor
-	configure(t, c, "e2b_image: "+harness.Busybox+"\ne2b_memory: 128MiB\ne2b_isolation: "+isolation+"\n")
+	configure(t, c, "e2b_image: "+harness.Busybox+"\ne2b_memory: 500MiB\ne2b_isolation: "+isolation+"\n")
 
-	for _, sdk := range []string{"e2b-old", "e2b-new"} {
-		t.Run(sdk, func(t *testing.T) {
-			out, err := node(t, c, sdk, "--test-reporter=tap", "sdk.test.mjs").CombinedOutput()
+	for _, run := range [][2]string{{"e2b-old", "sdk"}, {"e2b-new", "sdk"}, {"e2b-new", "debian"}} {
+		t.Run(run[0]+"-"+run[1], func(t *testing.T) {
+			out, err := node(t, c, run[0], "--test-reporter=tap", run[1]+".test.mjs").CombinedOutput()
 			if err != nil || !bytes.Contains(out, []byte("\n# fail 0\n")) {
 				t.Errorf("%v\n%s", err, out)
 			}
@@ -75,7 +76,8 @@ func node(t *testing.T, c *harness.Cluster, sdk string, args ...string) *exec.Cm
 	t.Cleanup(cancel)
 	script := exports + "export E2B_SANDBOX_URL=" + c.Endpoints[1] + "\nexec node \"$@\""
 	cmd := exec.CommandContext(ctx, "sh", append([]string{"-ec", script, "sh"}, args...)...)
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "ECS_TEST_SDK=" + module, "ECS_TEST_IMAGE=" + harness.Busybox}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "ECS_TEST_SDK=" + module, "ECS_TEST_IMAGE=" + harness.Busybox, "ECS_TEST_DEBIAN=" + harness.Debian(t),
+		"ECS_TEST_ISOLATION=" + os.Getenv("ECS_TEST_ISOLATION")}
 	return cmd
 }
 
@@ -95,19 +97,50 @@ func withFaults(t *testing.T, c *harness.Cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	restart := func() {
-		c.Restart(t, c.Agents()[0])
-		c.Back(t, c.Agents()[0])
-	}
-	for lines := bufio.NewScanner(requests); lines.Scan(); fmt.Fprintln(answers) {
-		harness.Signal(t, c.Agents()[0].PID, syscall.SIGKILL)
-		if lines.Text() == "restart the agent" {
-			restart()
-		} else {
-			defer restart() // so that it removes its containers
-		}
+	lengthenGrace(t, filepath.Join(c.Dir, c.Agents()[0].Name, "config.yaml"))
+	for lines := bufio.NewScanner(requests); lines.Scan(); {
+		fmt.Fprintf(answers, "%q\n", cause(t, c, lines.Text()))
 	}
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("%v\n%s", err, &stderr)
 	}
+	if !harness.Alive(c.Agents()[0].PID) {
+		cause(t, c, "start the agent") // so that it removes its containers
+	}
+}
+
+// lengthenGrace gives a stopped agent enough time to tell the leader why it leaves, also on a busy machine.
+func lengthenGrace(t *testing.T, config string) {
+	text, err := os.ReadFile(config)
+	if err == nil {
+		err = os.WriteFile(config, regexp.MustCompile(`(?m)^grace:.*`).ReplaceAll(text, []byte("grace: 3s")), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// cause does one thing to the only agent. Any other text is a command of ecsctl, whose errors it returns.
+func cause(t *testing.T, c *harness.Cluster, what string) (stderr string) {
+	must := func(args ...string) {
+		if _, stderr, code := c.Ecsctl(args...); code != 0 {
+			t.Errorf("ecsctl %s: %d %s", args, code, stderr)
+		}
+	}
+	switch agent := c.Agents()[0]; what {
+	case "kill the agent":
+		harness.Signal(t, agent.PID, syscall.SIGKILL)
+	case "stop the agent":
+		harness.Signal(t, agent.PID, syscall.SIGTERM)
+	case "have the agent leave":
+		must("leave", "--role", "agent", "--node", agent.Name)
+	case "drain the node", "undrain the node":
+		must("nodes", strings.Fields(what)[0], agent.Name)
+	case "start the agent":
+		c.Restart(t, agent)
+		c.Back(t, agent)
+	default:
+		_, stderr, _ = c.Ecsctl(strings.Fields(what)...)
+	}
+	return stderr
 }

@@ -1,0 +1,21 @@
+// This module loads the version of E2B's SDK that sdk_test.go names.
+import assert from 'node:assert/strict';
+import { setTimeout as pause } from 'node:timers/promises';
+
+for (const name of ['E2B_API_URL', 'E2B_SANDBOX_URL', 'E2B_DOMAIN']) {
+  assert.match(process.env[name] ?? '', /^(http:\/\/)?127\.0\.0\.1:\d+$/, `${name} must name this machine, or the SDK would call E2B`);
+}
+export const { Sandbox, Template, CommandExitError, InvalidArgumentError, NotFoundError, TimeoutError } =
+  await import(process.env.ECS_TEST_SDK);
+
+export async function until(what, holds) {
+  for (const end = Date.now() + 30_000; !(await holds()); await pause(50)) {
+    assert.ok(Date.now() < end, `it has not happened within 30 s: ${what}`);
+  }
+}
+
+export async function create(t, ...args) {
+  const box = await Sandbox.create(...args);
+  t.after(() => box.kill());
+  return box;
+}
