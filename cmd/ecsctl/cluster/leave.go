@@ -29,9 +29,9 @@ func Leave(e *cli.Env) *cobra.Command {
 			"choose one with --role.\n\n" +
 			"An agent accepts no new tasks, lets its tasks finish within its grace period, moves its\n" +
 			"stored output to other agents (for at most --hand-over, 2m; the rest is lost), and gives\n" +
-			"up its lease, so that unfinished tasks run elsewhere at once. A control node fails its\n" +
-			"health check, accepts requests for the duration of --drain, and gives up leadership and\n" +
-			"its vote.\n\n" +
+			"up its lease, so that unfinished at-least-once tasks run elsewhere at once. Idle sandboxes\n" +
+			"and other at-most-once tasks end for good. A control node fails its health check, accepts\n" +
+			"requests for the duration of --drain, and gives up leadership and its vote.\n\n" +
 			"The command is refused if the control nodes would lose their majority.",
 		Example: "  ecsctl leave"}
 	c.Flags().StringVar(&dataDir, "data-dir", "", "data `DIRECTORY` of the daemon (default: the existing one of "+enroll.ControlDir+", "+enroll.AgentDir+")")
