@@ -12,6 +12,9 @@ import (
 // leftoverTag marks the entries of a list that are not commands.
 const leftoverTag = "leftover"
 
+// leftoverBytes is what their command lines share, so that a task cannot make the answer large.
+const leftoverBytes = 256 << 10
+
 // refusedAs reports whether err is a refusal of that kind from the container.
 func refusedAs(err error, kind sandbox.Kind) bool {
 	refused, ok := errors.AsType[*sandbox.Error](err)
@@ -43,7 +46,7 @@ func (c call) leftovers(ctx context.Context, running []sandbox.Status) ([]proces
 		threads, resident = threads+int64(p.Threads), resident+p.Memory
 		if p.Group > 1 && !listed[p.Group] {
 			listed[p.Group] = true
-			groups = append(groups, processInfo{Config: configOf(p.Argv, ""), PID: p.Group, Tag: leftoverTag})
+			groups = append(groups, processInfo{Config: configOf(sandbox.ShortArgv(p.Argv, leftoverBytes/len(all)), ""), PID: p.Group, Tag: leftoverTag})
 		}
 	}
 	if threads < pids/2 && resident < memory/2 {
