@@ -118,8 +118,11 @@ func (h *Monitor) WatchDisk(ctx context.Context, attempts Attempts) {
 		case <-look.C:
 			look.Reset(w.look(ctx))
 		case c := <-w.counts:
-			w.note(c)
-			look.Reset(w.look(ctx))
+			// look reads all programs, which is too much for each count of a thousand idle ones.
+			same := c.writer.bytes == c.bytes && c.writer.restraint.strikes == 0
+			if w.note(c); !same || !w.short.IsZero() {
+				look.Reset(w.look(ctx))
+			}
 		case <-ctx.Done():
 			return
 		}

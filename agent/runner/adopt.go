@@ -4,12 +4,37 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"ecs/agent/journal"
 	"ecs/agent/runtime"
 	"ecs/agent/upload"
+	"ecs/internal/wait"
 )
+
+// Of the attempts whose lease lasts for at least ampleLease, promptAdoptions are adopted at once, and the others
+// adoptionPause apart. A thousand at once would delay the first heartbeat until the short leases have ended.
+const (
+	ampleLease      = time.Minute
+	promptAdoptions = 16
+	adoptionPause   = 4 * time.Millisecond
+)
+
+// adoptions spaces out the adoptions that can wait. The busier the agent is, the longer each pause takes.
+type adoptions struct {
+	count atomic.Int64
+	turn  chan struct{} // one slot
+}
+
+func (a *adoptions) await(ctx context.Context, leaseLeft time.Duration) {
+	if leaseLeft < ampleLease || a.count.Add(1) <= promptAdoptions {
+		return
+	}
+	a.turn <- struct{}{}
+	_ = wait.Sleep(ctx, adoptionPause) // the adoption checks ctx
+	<-a.turn
+}
 
 // Adopt returns the runner of an attempt that an earlier process started. ctx is as for New.
 func (f *Factory) Adopt(ctx context.Context, left journal.Record) *Runner {
@@ -29,6 +54,8 @@ func (f *Factory) Adopt(ctx context.Context, left journal.Record) *Runner {
 // abandoned meanwhile: otherwise a program that may still run could not be ended.
 func (r *Runner) adopt(stdout, stderr int64) error {
 	r.container.state = unadopted
+	_, age := r.cfg.Lease.State()
+	r.adoptions.await(r.life.agent, r.assigned.Spec.Lease-age)
 	pauses := retryPauses()
 	for {
 		handle, err := r.adoptOnce(stdout, stderr)

@@ -83,13 +83,14 @@ type Config struct {
 type Factory struct {
 	cfg       Config
 	starts    pendingStarts
+	adoptions adoptions
 	collector collector
 	remover   *remover
 }
 
 // NewFactory returns a Factory.
 func NewFactory(cfg Config) *Factory {
-	return &Factory{cfg: cfg, collector: newCollector(),
+	return &Factory{cfg: cfg, collector: newCollector(), adoptions: adoptions{turn: make(chan struct{}, 1)},
 		remover: &remover{slots: make(chan struct{}, cfg.Removals), burst: burst{memory: cfg.Memory / postponedPart}}}
 }
 
@@ -103,6 +104,7 @@ type Runner struct {
 	assigned  Assignment
 	cfg       *Config
 	starts    *pendingStarts
+	adoptions *adoptions
 	collector collector
 	remover   *remover
 	log       *slog.Logger
@@ -133,7 +135,7 @@ func (f *Factory) New(ctx context.Context, a Assignment) *Runner {
 	if id := telemetry.TraceID(a.Trace); id != "" {
 		log = log.With("trace", id)
 	}
-	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, collector: f.collector, remover: f.remover, log: log,
+	r := &Runner{assigned: a, cfg: &f.cfg, starts: &f.starts, adoptions: &f.adoptions, collector: f.collector, remover: f.remover, log: log,
 		life: newLifetime(ctx, a.ID, f.cfg.Lease), settled: make(chan struct{})}
 	r.container = container{log: log, metrics: f.cfg.Metrics, beforeEnd: func() {
 		if !r.life.abandoned() { // the output of an abandoned attempt is not needed

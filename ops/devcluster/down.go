@@ -17,7 +17,7 @@ import (
 const (
 	termTimeout    = 12 * time.Second // first for agents, then for control nodes
 	killTimeout    = 5 * time.Second
-	cleanupTimeout = 30 * time.Second
+	cleanupTimeout = 2 * time.Minute // an agent may have left a thousand containers
 	downTimeout    = 2*termTimeout + 3*killTimeout + cleanupTimeout
 )
 

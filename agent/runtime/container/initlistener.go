@@ -101,10 +101,10 @@ func (d *initListener) accept(ctx context.Context, procs *processes) (*initConn,
 	}
 }
 
-// acceptUnless is accept for an init that may never come. Whenever it has waited for a while
+// acceptUnless is accept for an init that may never come. Whenever it has waited for one of the timeouts
 // in vain, it passes the error to giveUp, and returns the result unless that is nil.
-func (d *initListener) acceptUnless(ctx context.Context, procs *processes, giveUp func(error) error) (*initConn, error) {
-	for timeouts := (wait.Backoff{First: firstRedial, Longest: longestRedial}); ; {
+func (d *initListener) acceptUnless(ctx context.Context, procs *processes, timeouts wait.Backoff, giveUp func(error) error) (*initConn, error) {
+	for {
 		soon, cancel := context.WithTimeout(ctx, timeouts.Next())
 		l, _, err := d.accept(soon, procs)
 		cancel()

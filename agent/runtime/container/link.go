@@ -25,6 +25,8 @@ const (
 	// adoptTimeout is how long the init of an adopted container may take to reconnect. It
 	// tries at least every second.
 	adoptTimeout = 10 * time.Second
+	// adoptCheck is the first pause between those checks in an adoption, of which there may be a thousand.
+	adoptCheck = 250 * time.Millisecond
 	// stateTimeout is how long the backend may take to say whether the container runs.
 	stateTimeout = 10 * time.Second
 )
@@ -234,7 +236,7 @@ func (k *link) reconnect(have, acked initwire.Position, until time.Duration) (*i
 		return nil, errors.Join(err, k.lostCause(until))
 	}
 	defer listener.close()
-	l, err := listener.acceptUnless(k.life, k.procs, func(failed error) error {
+	l, err := listener.acceptUnless(k.life, k.procs, wait.Backoff{First: firstRedial, Longest: longestRedial}, func(failed error) error {
 		if err := k.lostCause(until); err != nil || errors.Is(failed, context.DeadlineExceeded) {
 			return err
 		}
@@ -257,7 +259,7 @@ func (k *link) awaitAdoptedInit(ctx context.Context) (*initConn, error) {
 		return nil, err
 	}
 	defer listener.close()
-	l, err := listener.acceptUnless(ctx, k.procs, func(error) error {
+	l, err := listener.acceptUnless(ctx, k.procs, wait.Backoff{First: adoptCheck, Longest: time.Second}, func(error) error {
 		if ctx.Err() == nil && errors.Is(k.lostCause(noLease), errEnded) {
 			return errEnded
 		}

@@ -27,7 +27,8 @@ import (
 )
 
 const (
-	// The pause between attempts to reach the agent doubles from firstPause to longestPause.
+	// The pause between attempts to reach the agent grows from firstPause to longestPause. It grows fast,
+	// because all sandboxes of a node lose their agent together.
 	firstPause, longestPause = 10 * time.Millisecond, 4 * time.Second
 	// threads are for package serial, for running goroutines, for Go's poller, for each direction of the
 	// connection to the agent, and for listing processes.
@@ -87,7 +88,7 @@ func (h *Helper) run(ctx context.Context) {
 		}
 		select {
 		case <-time.After(pause):
-			pause = min(2*pause, longestPause)
+			pause = min(4*pause, longestPause)
 		case <-h.redial:
 			pause = firstPause
 		}

@@ -19,6 +19,7 @@ import (
 	"strings"
 	"sync"
 
+	"ecs/agent/runtime/container"
 	"ecs/internal/cgroup"
 
 	"golang.org/x/sys/unix"
@@ -79,12 +80,19 @@ func RemoveAll(ctx context.Context, dir string) (int, error) {
 	if err != nil {
 		return 0, fmt.Errorf("list containers: %w", err)
 	}
-	for i, id := range ids {
-		if err := At(filepath.Join(dir, id)).Remove(ctx); err != nil {
-			return i, err
+	removed, err := container.RemoveAll(ctx, ids, func(ctx context.Context, id string) error {
+		if ctx.Err() != nil {
+			return nil // reported once, below
 		}
+		return At(filepath.Join(dir, id)).Remove(ctx)
+	})
+	if ctx.Err() != nil {
+		return 0, fmt.Errorf("remove containers: %w", ctx.Err())
 	}
-	return len(ids), os.RemoveAll(dir)
+	if err != nil {
+		return removed, err
+	}
+	return removed, os.RemoveAll(dir)
 }
 
 // hybridRoot is where a machine with cgroup v1 has v2.
