@@ -95,7 +95,7 @@ func (s *stage) variables(t *testing.T, e example) []string {
 }
 
 // insideTask matches the calls on the commands, files and ports of a running task.
-var insideTask = regexp.MustCompile(`/tasks/\{id\}/(exec|file$|stat|directory|archive|ports)`)
+var insideTask = regexp.MustCompile(`/tasks/\{id\}/(exec|processes|file$|stat|directory|archive|ports)`)
 
 // sandbox returns the id of a running task that has the file and the commands which the examples of a call name.
 func (s *stage) sandbox(t *testing.T, call string) (id string) {
