@@ -25,6 +25,7 @@ type taskWriter struct {
 	output   *stream.Reader
 	budget   *limit.Budget
 	stats    stats
+	room     *Room
 	stopping <-chan struct{} // closed when the node shuts down
 	now      func() time.Time
 	log      *slog.Logger
@@ -106,6 +107,10 @@ func (h *taskWriter) write(w http.ResponseWriter, r *http.Request, t *task.Task,
 	}
 	v := codec.RenderTask(t, h.state.Snapshot())
 	v.WaitingBecause, v.QueuePosition = h.state.WhyPending(r.Context(), t)
+	if t.State == task.Pending && t.Spec.Idle { // for the many other tasks it would cost too much
+		hope := h.room.outlook(h.state.Snapshot(), t)
+		v.RoomExpected = hope == roomIsComing || hope == machineMayCome
+	}
 	return writeJSON(w, opts.unfinished, v)
 }
 

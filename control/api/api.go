@@ -123,8 +123,9 @@ func New(cfg Config) *Handler {
 	problems := &problemWriter{queue: cfg.Queue, log: log}
 	submit := &submitter{tasks: cfg.Tasks, queue: cfg.Queue, state: view, sealer: cfg.Sealer, policy: cfg.Policy, objects: cfg.Objects,
 		caughtUp: cfg.CaughtUp, callers: callers, pressure: pressure, audit: audit, newID: cfg.NewID, now: cfg.Now}
-	answers := &taskWriter{state: view, output: output, budget: budget, stats: stats{cfg.Stats}, stopping: attachments.Closing(), now: cfg.Now, log: log}
-	boxes := &sandboxes{state: view, tunnels: cfg.Tunnels, room: cmp.Or(cfg.Room, ampleRoom()), stopping: attachments.Closing(), limits: cmp.Or(cfg.callLimits, defaultCallLimits), log: log}
+	room := cmp.Or(cfg.Room, ampleRoom())
+	answers := &taskWriter{state: view, room: room, output: output, budget: budget, stats: stats{cfg.Stats}, stopping: attachments.Closing(), now: cfg.Now, log: log}
+	boxes := &sandboxes{state: view, tunnels: cfg.Tunnels, room: room, stopping: attachments.Closing(), limits: cmp.Or(cfg.callLimits, defaultCallLimits), log: log}
 	all := resources{
 		status:      &statusHandler{version: cfg.Version, dashboard: cfg.Pages != nil, cluster: cfg.Cluster, state: view, exporter: cfg.Metrics},
 		tasks:       &taskHandler{tasks: cfg.Tasks, state: view, submitter: submit, answers: answers, allowedCaps: cfg.CapAdd},

@@ -256,3 +256,18 @@ func TestBadCallsNeverReachTheHelper(t *testing.T) {
 		t.Errorf("the helper got %+v", requests)
 	}
 }
+
+func TestAWaitingSandboxSaysThatAMachineMayCome(t *testing.T) {
+	w := newSandboxWorld(t, func(c *Config) {
+		c.Room = ampleRoom()
+		c.Room.CanGrow = func() bool { return true }
+	})
+	id := w.submitted(idleTask)
+	expected := func() bool { return w.task(w.do(http.MethodGet, "/v2/tasks/"+string(id), "")).RoomExpected }
+	if !expected() {
+		t.Error("no room is expected")
+	}
+	if w.start(id); expected() {
+		t.Error("room is expected for a task that runs")
+	}
+}

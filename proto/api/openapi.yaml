@@ -2808,6 +2808,7 @@ components:
         not_before: {type: string, format: date-time, description: 'The earliest time at which a `pending` task whose program failed may be placed again.'}
         waiting_because: {type: string, description: 'Why the task has not started, for people'}
         queue_position: {type: integer, minimum: 1, description: 'Position among the waiting tasks of its key; absent while the task waits for `not_before`.'}
+        room_expected: {type: boolean, description: 'Set for a waiting `idle` task if its room is being freed, or the cluster can add a machine. Lists do not have it.'}
         spec: {$ref: '#/components/schemas/Spec'}
 
     Stream:

@@ -282,6 +282,8 @@ type Task struct {
 	NotBefore      time.Time `json:"not_before,omitzero"`
 	WaitingBecause string    `json:"waiting_because,omitempty"`
 	QueuePosition  int       `json:"queue_position,omitempty"` // among the waiting tasks of its key; 1 is the next
+	// RoomExpected is set for a waiting idle task if its room is being freed, or the cluster can add a machine.
+	RoomExpected bool `json:"room_expected,omitempty"`
 
 	Spec Spec `json:"spec"`
 }

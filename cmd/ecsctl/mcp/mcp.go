@@ -44,7 +44,7 @@ func Command(e *cli.Env) *cobra.Command {
 	network := flags.String("network", "none", "`NETWORK` that the assistant may ask for: none or egress")
 	flags.StringVar(&p.task.Isolation, "isolation", "", "`KIND` of container: default, or gvisor for one with a kernel of its own")
 	memory := flags.String("memory", "512MiB", "memory `SIZE` of each container")
-	cpus := flags.String("cpus", "", "`N` CPUs for each container, reservation and limit (default: reservation 0.25, limit 1)")
+	cpus := flags.String("cpus", "", "`N` CPUs for each container, reservation and limit (default: reservation 0.01, limit 1)")
 	flags.IntVar(&p.most, "max-sandboxes", 8, "at most `N` containers at once")
 	flags.Var(cli.Duration(&p.idle), "idle-timeout", "end a sandbox that is not used for this `DURATION`")
 	flags.Var(cli.Duration(&p.answerWithin), "answer-within", "answer each call within this `DURATION`, before the assistant gives up; a longer command goes on")

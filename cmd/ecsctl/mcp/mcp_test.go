@@ -2,6 +2,7 @@ package mcp
 
 import (
 	"bytes"
+	"context"
 	"encoding/base64"
 	"slices"
 	"strings"
@@ -112,4 +113,16 @@ func FuzzPermittedCapabilities(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestAContainerStaysInTheQueueOnlyIfRoomIsExpected(t *testing.T) {
+	over, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	for _, expected := range []bool{true, false} {
+		var box sandbox
+		box.task.Store(&api.Task{State: api.StatePending, WaitingBecause: "1 has no room", RoomExpected: expected})
+		if err := box.awaitNode(over); (err == nil) != expected {
+			t.Errorf("room is expected: %t; got %v", expected, err)
+		}
+	}
 }

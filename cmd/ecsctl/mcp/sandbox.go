@@ -19,7 +19,7 @@ import (
 // placeWithin is how long a container waits for room. One that was just closed frees its own in that time.
 const placeWithin = 3 * time.Second
 
-var errStarting = errors.New("the container is still starting, probably because its image is being pulled")
+var errStarting = errors.New("the container is still starting, because its image is being pulled or the cluster is making room for it")
 
 // sandbox is an open container. Its times are by this machine's clock.
 type sandbox struct {
@@ -37,7 +37,7 @@ type sandbox struct {
 func submit(ctx context.Context, client *api.Client, r api.TaskRequest, idle time.Duration) (*sandbox, error) {
 	submitted := time.Now()
 	r.Idle, r.Capabilities = true, api.CapabilitiesDocker
-	r.Timeouts.Queue = api.Duration(time.Minute) // for a task that can't be cancelled, or whose id never arrives
+	r.Timeouts.Queue = api.Duration(10 * time.Minute) // enough for a new machine
 	t, err := client.Submit(ctx, r, api.SubmitOptions{})
 	if permitted, limited := permittedCapabilities(err); limited {
 		r.Capabilities, r.CapAdd = "", permitted
@@ -100,16 +100,20 @@ func (b *sandbox) poll(ctx context.Context, done func(*api.Task) bool) error {
 	return nil
 }
 
-// awaitNode waits a short time for a node to take the container, or says why none does.
+// awaitNode waits a short time for a node to take the container, or says why none does. A container for
+// which room is expected stays in the queue, because a cluster adds machines only for tasks that wait.
 func (b *sandbox) awaitNode(ctx context.Context) error {
 	due := time.Now().Add(placeWithin)
 	err := b.poll(ctx, func(t *api.Task) bool {
 		return t.State != api.StatePending || t.WaitingBecause != "" && time.Now().After(due)
 	})
-	if t := b.task.Load(); t.State == api.StatePending && t.WaitingBecause != "" && (err == nil || ctx.Err() != nil) {
+	switch t := b.task.Load(); {
+	case t.WaitingBecause == "", err != nil && !errors.Is(err, context.DeadlineExceeded):
+		return err
+	case !t.RoomExpected:
 		return fmt.Errorf("the cluster has no room for another container now: %s; close a sandbox, or try again later", t.WaitingBecause)
 	}
-	return err
+	return nil
 }
 
 // prepare waits for the container's start, and makes it live for at least need and then for the idle time.

@@ -71,7 +71,7 @@ func newSandboxes(client *api.Client, p policy) *sandboxes {
 	return &sandboxes{client: client, policy: p, byID: map[string]*sandbox{}}
 }
 
-// open returns a container that a node has taken. It may still wait for its image.
+// open returns a container for which the cluster has or expects room. It may not have started yet.
 func (s *sandboxes) open(ctx context.Context, wanted container) (*sandbox, error) {
 	r, err := s.policy.request(wanted.Image, wanted.Network)
 	if err != nil {

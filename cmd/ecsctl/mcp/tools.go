@@ -119,7 +119,7 @@ func (t tools) open(ctx context.Context, in container) (out openOutput, err erro
 	}
 	out.Sandbox = box.ID()
 	switch err := box.prepare(ctx, 0); {
-	case errors.Is(err, errStarting):
+	case errors.Is(err, errStarting), errors.Is(err, context.DeadlineExceeded):
 		out.Note = errStarting.Error() + "; use it anyway, because calls wait for it"
 	case err != nil:
 		return out, errors.Join(err, t.boxes.close(ctx, box.ID()))
