@@ -42,10 +42,11 @@ func (g *Guard) Run(ctx context.Context) {
 // Add counts a running container until Remove, whether its task is overbooked or not. It returns nil if the
 // container's processes are out of reach.
 func (g *Guard) Add(c runtime.Container, spec *task.Spec, log *slog.Logger) *Task {
-	tenant, ok := c.(runtime.Tenant)
-	if !ok || tenant.Cgroup() == "" {
+	local, ok := c.(runtime.Local)
+	if !ok || local.Tenant().Cgroup() == "" {
 		return nil
 	}
+	tenant := local.Tenant()
 	t := &Task{container: tenant, cgroup: tenant.Cgroup(), spec: spec, log: log, metrics: g.metrics}
 	for _, w := range g.watches {
 		w.add(t)

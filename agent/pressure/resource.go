@@ -99,7 +99,7 @@ func (r *resource) bounds(cgroups []string) (all []bound) {
 		all = append(all, r.boundOf("", used, limit))
 	}
 	for _, parent := range cgroups {
-		for _, dir := range cgroup.Lineage(parent) {
+		for _, dir := range cgroup.Upwards(parent) {
 			if limit := r.limit(dir); limit > 0 {
 				all = append(all, r.boundOf(dir, r.used(dir), limit))
 			}

@@ -202,8 +202,10 @@ var (
 	ErrTooManyCalls = errors.New("too many calls into the task's container are in progress")
 )
 
-// Tenant is implemented by containers whose processes run on this machine. Package pressure calls its methods,
-// after Start has returned nil or after Adopt.
+// Local is implemented by containers whose processes run on this machine.
+type Local interface{ Tenant() Tenant }
+
+// Tenant is what package pressure needs of a container, after Start has returned nil or after Adopt.
 type Tenant interface {
 	Tunneler
 	// Cgroup returns the container's directory for package cgroup, or "" if that is unknown.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"ecs/control/dashboard/terminal"
-	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -126,7 +125,7 @@ func (r taskRow) Why() string {
 func (r taskRow) ending() string {
 	var what string
 	switch {
-	case r.Outcome == api.OutcomeOOMKilled && task.IsShortage(r.Reason):
+	case r.Outcome == api.OutcomeOOMKilled && r.Spec.Resources.MemoryReservation != 0: // its node may have run short
 		return r.Reason
 	case r.Outcome == api.OutcomeOOMKilled:
 		return "the program was killed because it needed more than its " + size(int64(r.Spec.Resources.Memory)) + " of memory"

@@ -43,8 +43,8 @@ func Threads(dir string) int64 { return number(dir, "pids.current") }
 // PidsLimit returns a cgroup's own limit for Threads, or 0 if it has none.
 func PidsLimit(dir string) int64 { return number(dir, "pids.max") }
 
-// Lineage returns a cgroup and those above it, up to the top of its hierarchy.
-func Lineage(dir string) (all []string) {
+// Upwards returns a cgroup and those above it, up to the top of its hierarchy.
+func Upwards(dir string) (all []string) {
 	for ; Exists(dir) && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		all = append(all, dir)
 	}

@@ -17,7 +17,7 @@ func TestGaugesOfCgroupV2(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got := [...]any{HeldMemory(dir), OwnMemoryLimit(dir), PidsLimit(dir), StayedBelowMemoryLimit(dir), len(Lineage(dir))}
+	got := [...]any{HeldMemory(dir), OwnMemoryLimit(dir), PidsLimit(dir), StayedBelowMemoryLimit(dir), len(Upwards(dir))}
 	if want := [...]any{int64(4300), int64(0), int64(70), true, 1}; got != want {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -53,7 +53,7 @@ func (c *container) Wait(ctx context.Context) (runtime.Exit, error) {
 	if lost != "" {
 		exit.Interrupted = lost
 	}
-	exit.Shortage = c.shortageOf(exit)
+	exit.Shortage = tenant{c}.shortageOf(exit)
 	exit.User, exit.Usage = c.user, c.procs.usage()
 	if exit.Usage == (task.Usage{}) { // init has ended too, and its cgroup is gone
 		exit.Usage = c.link.report.used

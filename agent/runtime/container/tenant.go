@@ -22,25 +22,29 @@ const (
 	shortageExplains = 10 * time.Second
 )
 
-var _ runtime.Tenant = (*container)(nil)
+// tenant is a container as one of several that share a node.
+type tenant struct{ *container }
+
+// Tenant implements runtime.Local.
+func (c *container) Tenant() runtime.Tenant { return tenant{c} }
 
 // Cgroup implements runtime.Tenant.
-func (c *container) Cgroup() string { return c.procs.cgroup }
+func (c tenant) Cgroup() string { return c.procs.cgroup }
 
 // HoldPids implements runtime.Tenant.
-func (c *container) HoldPids(most int64) error { return c.limits.holdPids(most) }
+func (c tenant) HoldPids(most int64) error { return c.limits.holdPids(most) }
 
 // Tell implements runtime.Tenant.
-func (c *container) Tell(why string) error { return c.dir.addShortage(why) }
+func (c tenant) Tell(why string) error { return c.dir.addShortage(why) }
 
 // WasTold implements runtime.Tenant.
-func (c *container) WasTold() bool {
+func (c tenant) WasTold() bool {
 	_, at := c.dir.lastShortage()
 	return !at.IsZero()
 }
 
 // Evict implements runtime.Tenant.
-func (c *container) Evict() {
+func (c tenant) Evict() {
 	c.markKilled()
 	c.life.Go(func() {
 		if err := c.killContainer(c.life); err != nil && c.life.Err() == nil {
@@ -50,7 +54,7 @@ func (c *container) Evict() {
 }
 
 // shortageOf returns the value of exit.Shortage.
-func (c *container) shortageOf(exit runtime.Exit) string {
+func (c tenant) shortageOf(exit runtime.Exit) string {
 	if c.resources.MemoryReservation == 0 && c.resources.PidsReservation == 0 {
 		return ""
 	}
