@@ -158,7 +158,7 @@ func TestOverbookedSandboxesHarmNobodyElse(t *testing.T) {
 	}
 	atOnce := func(script string) func(*testing.T, []box) {
 		return func(t *testing.T, all []box) {
-			harness.ForEach(len(all), len(all), func(i int) { all[i].loses(t, script, "of memory") })
+			harness.ForEach(len(all), len(all), func(i int) { all[i].loses(t, script, "node ran short of memory") })
 		}
 	}
 	for _, part := range []struct {
@@ -206,7 +206,7 @@ func (n *tightNode) kernelChooses(t *testing.T, all []box) {
 	})
 	harness.Signal(t, agent, syscall.SIGCONT)
 	for _, b := range all {
-		if got, err := b.Wait(t.Context(), "alone"); err != nil || !strings.Contains(got.Shortage, "of memory") {
+		if got, err := b.Wait(t.Context(), "alone"); err != nil || !strings.Contains(got.Shortage, "node ran short of memory") {
 			t.Errorf("got %+v, %v, want a shortage of memory", got, err)
 		}
 	}

@@ -16,22 +16,24 @@ import (
 const noticeFile = initwire.Dir + "/" + initwire.Shortages
 
 // memoryFiles are the container's view of its own cgroup, in v2 and in v1.
-var memoryFiles = []struct{ events, limit string }{
-	{"/sys/fs/cgroup/memory.events", "/sys/fs/cgroup/memory.max"},
-	{"/sys/fs/cgroup/memory/memory.oom_control", "/sys/fs/cgroup/memory/memory.limit_in_bytes"},
+var memoryFiles = []struct{ events, limit, peak string }{
+	{"/sys/fs/cgroup/memory.events", "/sys/fs/cgroup/memory.max", ""},
+	{"/sys/fs/cgroup/memory/memory.oom_control", "/sys/fs/cgroup/memory/memory.limit_in_bytes", "/sys/fs/cgroup/memory/memory.max_usage_in_bytes"},
 }
 
 // shortages finds out whether the kernel or the agent has killed processes for lack of a resource.
 type shortages struct {
 	lender Lender
-	events int   // the open file that counts the kernel's kills, or -1
-	limit  int64 // of the memory, in bytes
+	events int    // the open file that counts the kernel's kills, or -1
+	limit  int64  // of the memory, in bytes
+	peak   string // the file with the most memory that was used, if events lacks atLimit
 	seen   atomic.Int64
 }
 
 // kills changes whenever a process is killed.
 type kills struct {
 	byKernel int64
+	atLimit  int64 // how often the container's own limit was the cause
 	// The agent may shorten its file of notices, so the size alone could repeat.
 	noticeBytes int64
 	noticeTime  unix.Timespec
@@ -42,7 +44,7 @@ func watchShortages(lender Lender) *shortages {
 	for _, files := range memoryFiles {
 		if fd, err := unix.Open(files.events, unix.O_RDONLY|unix.O_CLOEXEC, 0); err == nil {
 			limit, _ := os.ReadFile(files.limit) // the two files come together
-			s.events, s.limit = fd, numberAfter(string(limit), "")
+			s.events, s.limit, s.peak = fd, numberAfter(string(limit), ""), files.peak
 			break
 		}
 	}
@@ -55,7 +57,7 @@ func (s *shortages) count() (k kills) {
 	serial.Do(func() {
 		var text [256]byte
 		if n, err := unix.Pread(s.events, text[:], 0); err == nil {
-			k.byKernel = numberAfter(string(text[:n]), "\noom_kill ")
+			k.byKernel, k.atLimit = numberAfter(string(text[:n]), "\noom_kill "), numberAfter(string(text[:n]), "\noom ")
 		}
 		var notices unix.Stat_t
 		if unix.Stat(noticeFile, &notices) == nil {
@@ -75,10 +77,21 @@ func (s *shortages) since(before kills) (why string) {
 	if now.noticeBytes != before.noticeBytes || now.noticeTime != before.noticeTime {
 		serial.Do(func() { why = lastNotice(now.noticeBytes) })
 	}
-	if why == "" && now.byKernel != before.byKernel {
-		why = fmt.Sprintf("a process was killed because the task ran out of memory; its memory limit is %d MiB, which includes the files in /dev/shm", s.limit>>20)
+	switch {
+	case why != "" || now.byKernel == before.byKernel:
+		return why
+	case now.atLimit == before.atLimit && !s.peakedAtLimit():
+		return "the node ran short of memory, and the kernel killed a process of this task: use less, or raise resources.memory_reservation"
 	}
-	return why
+	return fmt.Sprintf("a process was killed because the task ran out of memory; its memory limit is %d MiB, which includes the files in /dev/shm", s.limit>>20)
+}
+
+// peakedAtLimit is the best sign of the cause that cgroup v1 gives.
+func (s *shortages) peakedAtLimit() bool {
+	const inexact = 1 << 20
+	var peak []byte
+	serial.Do(func() { peak, _ = os.ReadFile(s.peak) }) // empty with cgroup v2
+	return numberAfter(string(peak), "") > s.limit-inexact
 }
 
 func lastNotice(size int64) string {
