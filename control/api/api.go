@@ -155,7 +155,8 @@ func New(cfg Config) *Handler {
 		webhooks:    &webhookHandler{webhooks: cfg.Webhooks, change: cfg.Change, state: view},
 	}
 	router, open := newRouter(all.routes(), problems)
-	gate := &gate{keys: cfg.Auth, callers: callers, sessions: &sessions{keys: cfg.Auth, mac: cfg.Sealer.MAC, now: cfg.Now}, open: open}
+	gate := &gate{keys: cfg.Auth, callers: callers, unread: limit.NewBudget(maxUnread),
+		sessions: &sessions{keys: cfg.Auth, mac: cfg.Sealer.MAC, now: cfg.Now}, open: open}
 	active := &activeRequests{keys: cfg.Auth, log: log, all: make(map[*activeRequest]struct{})}
 	root := &middleware{next: router, gate: gate, active: active, discarder: newDiscarder(), problems: problems,
 		observer: &observer{log: log, refusals: newRefusalSampler(), audit: audit, stats: stats{cfg.Stats}, traces: cfg.Traces},

@@ -43,6 +43,7 @@ type gate struct {
 	keys     Authenticator
 	sessions *sessions
 	callers  *limit.Callers
+	unread   *limit.Budget
 	open     map[string]bool // the paths that need no key
 }
 
@@ -84,11 +85,18 @@ func (g *gate) admitVisitor(_ http.ResponseWriter, r *http.Request) (end func(),
 func (g *gate) admitKey(r *http.Request, who access.Principal) (end func(), err error) {
 	x := exchangeOf(r)
 	x.principal, x.owner = who, who.Owner
-	if end, err = g.callers.Key(who, e2b.Frees(r), time.Now()); err == nil {
-		// Only now, because a request over the limits of its key must not keep a connection open.
-		limit.MarkAuthenticated(r, who.Owner)
+	done, err := g.callers.Key(who, e2b.Frees(r), time.Now())
+	if err != nil {
+		return nil, err
 	}
-	return end, err
+	release, err := reserveUnread(g.unread, r, who.Owner)
+	if err != nil {
+		done()
+		return nil, err
+	}
+	// Only now, because a request over the limits of its key must not keep a connection open.
+	limit.MarkAuthenticated(r, who.Owner)
+	return func() { release(); done() }, nil
 }
 
 // identify authenticates a caller whose secret this node has not checked before.

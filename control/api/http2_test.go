@@ -118,3 +118,44 @@ func TestOnlyAnSDKThatLimitsItsStreamsGetsHTTP1(t *testing.T) {
 		conn.Close()
 	}
 }
+
+func TestUploadsThatWaitTakeOnlyTheirOwnersShareOfMemory(t *testing.T) {
+	arrived := make(unanswering, 1)
+	w := newE2BWorldWith(t, func(c *Config) { c.Tunnels = arrived },
+		access.Key{ID: "ann", Limits: access.Limits{Rate: access.NoLimit}}, access.Key{ID: "bob"})
+	_, ann := w.create("ann", `{}`)
+	_, bob := w.create("bob", `{}`)
+	conn := overOneConnection(t, w.handler)
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	const reached, file = "the sandbox is reached", "application/octet-stream"
+	send := func(want, path, kind string, enter []string) {
+		t.Helper()
+		withoutLength := io.MultiReader(strings.NewReader(`{"process":{"pid":7},"signal":9}`))
+		r, _ := http.NewRequestWithContext(ctx, http.MethodPost, "https://127.0.0.1"+path, withoutLength)
+		r.Header = http.Header{"Content-Type": {kind}, enter[0]: {enter[1]}, enter[2]: {enter[3]}}
+		got, status := reached, make(chan string, 1)
+		calls.Go(func() {
+			defer close(status)
+			if a, err := conn.RoundTrip(r); err == nil {
+				a.Body.Close()
+				status <- a.Status
+			}
+		})
+		select {
+		case <-arrived:
+		case got = <-status:
+		}
+		if got != want {
+			t.Fatalf("%s: got %q, want %q", path, got, want)
+		}
+	}
+	for range maxUnread / streamWindow {
+		send(reached, "/files?path=a", file, ann)
+	}
+	send("503 Service Unavailable", "/files?path=a", file, ann)
+	send(reached, "/process.Process/SendSignal", "application/json", ann)
+	send(reached, "/files?path=a", file, bob)
+}

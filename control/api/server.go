@@ -24,7 +24,7 @@ const (
 	maxStreams   = 4096
 	streamWindow = 1 << 20
 	// connWindow has room for the unread bodies of all requests of a key. Otherwise uploads that wait for their
-	// turn would hold up those that have it, and the calls that end commands.
+	// turn would hold up those that have it, and the calls that end commands. reserveUnread bounds the memory.
 	connWindow = 2000 * streamWindow
 )
 
