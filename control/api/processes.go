@@ -20,7 +20,9 @@ const commandLineBytes = 512 << 10
 func (h *commandHandler) processes(w http.ResponseWriter, r *http.Request, box sandbox.Client) error {
 	ctx, cancel := context.WithTimeout(r.Context(), completeWithin)
 	defer cancel()
-	all, err := box.Processes(ctx)
+	received := answerMemory{budget: h.budget, owner: exchangeOf(r).owner, instead: "try again"}
+	defer received.release()
+	all, err := box.Processes(ctx, received.grow)
 	if err != nil {
 		return explainEarlierRelease(err)
 	}

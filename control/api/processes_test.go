@@ -63,3 +63,15 @@ func TestShortageIsShortAndPrintable(t *testing.T) {
 	check(box.Wait(t.Context(), "c"))
 	check(box.Follow(t.Context(), "c", nil, nil))
 }
+
+func TestProcessesCountAsMemoryWhileTheyArrive(t *testing.T) {
+	w := newSandboxWorld(t, func(c *Config) { c.OutputBudget = 1 << 20 })
+	_, path := w.sandbox()
+	w.helper.answer(func(c helperConn, _ sandbox.Request) bool {
+		for n := range 400 { // their JSON would fit
+			c.SendReply(sandbox.Reply{Process: &sandbox.Process{PID: n + 2, Argv: make([]string, 256)}})
+		}
+		return c.SendReply(sandbox.Reply{}) == nil
+	})
+	w.problemSays(w.do(http.MethodGet, path+"/processes", ""), http.StatusServiceUnavailable, api.CodeBusy, "share")
+}

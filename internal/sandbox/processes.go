@@ -27,10 +27,16 @@ type Process struct {
 
 // Processes returns all processes of the container except PID 1, sorted by id. It starts no process, so it
 // works in a task that has used up its limits. A container of an earlier release refuses it as Invalid.
-func (c Client) Processes(ctx context.Context) (all []Process, err error) {
+// A list can take tens of MiB, so reserve is told how much memory each process needs, and its error ends the call.
+func (c Client) Processes(ctx context.Context, reserve func(bytes int) error) (all []Process, err error) {
+	const perProcess, perArgument = 128, 16
 	err = list(ctx, c, Request{Op: OpProcesses}, MaxProcesses, func(r Reply) *Process { return r.Process }, func(p Process) error {
 		all = append(all, p)
-		return nil
+		size := perProcess + perArgument*cap(p.Argv)
+		for _, argument := range p.Argv {
+			size += len(argument)
+		}
+		return reserve(size)
 	})
 	return all, err
 }

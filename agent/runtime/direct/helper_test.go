@@ -176,7 +176,7 @@ func checkSignals(b box) {
 	other := shell("exec sleep 600")
 	other.User = "1000"
 	_, started := b.rest(b.Run(b.t.Context(), other, 0))
-	if all, err := b.Processes(b.t.Context()); err != nil || len(all) != 1 || all[0].PID != started.PID || all[0].UID != 1000 {
+	if all, err := b.Processes(b.t.Context(), func(int) error { return nil }); err != nil || len(all) != 1 || all[0].PID != started.PID || all[0].UID != 1000 {
 		b.t.Errorf("got the processes %+v, %v, want only %d", all, err, started.PID)
 	}
 	b.expect(shell(`for s in $(seq 64); do kill -$s $(ls /proc/1/task) -1; done 2>/dev/null; echo alive`), "alive\n")

@@ -15,6 +15,9 @@ const leftoverTag = "leftover"
 // leftoverBytes is what their command lines share, so that a task cannot make the answer large.
 const leftoverBytes = 256 << 10
 
+// freeProcessBytes is how much memory a list of processes may take without a reservation.
+const freeProcessBytes = 16 << 10
+
 // refusedAs reports whether err is a refusal of that kind from the container.
 func refusedAs(err error, kind sandbox.Kind) bool {
 	refused, ok := errors.AsType[*sandbox.Error](err)
@@ -29,7 +32,14 @@ func (c call) leftovers(ctx context.Context, running []sandbox.Status) ([]proces
 	if err != nil {
 		return nil, err
 	}
-	all, err := c.Processes(ctx)
+	room := freeProcessBytes
+	all, err := c.Processes(ctx, func(bytes int) error {
+		if room -= bytes; room >= 0 {
+			return nil
+		}
+		room += listingStep
+		return c.cluster.Reserve(c.request, listingStep)
+	})
 	if refusedAs(err, sandbox.Invalid) { // by a container of an earlier release
 		return nil, nil
 	}
