@@ -2484,7 +2484,7 @@ components:
             memory: {$ref: '#/components/schemas/Size', description: 'Limit; default 256MiB, or memory_reservation if that is more; at least 6MiB'}
             memory_reservation: {$ref: '#/components/schemas/Size', description: 'Reserved; default: all of memory; at least 1MiB. Less than memory is refused with 403 unless the cluster has the setting `overbook_memory`. A task that uses more than it has reserved may lose a process when its node runs short.'}
             pids: {type: integer, minimum: 1, maximum: 4096, description: How many processes and threads it may have; default 256}
-            shm: {$ref: '#/components/schemas/Size', description: 'Size of /dev/shm. What is stored there counts as memory, so the default is the memory limit.'}
+            shm: {$ref: '#/components/schemas/Size', description: 'Size of /dev/shm. What is stored there counts as memory, so the default is the memory limit. With `idle` it always stays below that limit.'}
             disk: {$ref: '#/components/schemas/Size', description: 'How much the program may write into its container''s files; at least 1MiB. At that limit it is killed (`exceeded`), or writing fails. Default: as much as the node has room for.'}
         ulimits:
           type: array

@@ -66,7 +66,7 @@ func imagesWarm(e *cli.Env) *cobra.Command {
 		Args: cli.ExactlyOne("an image"),
 		Long: "Pull an image on all nodes and keep warm containers of it: --count in the whole cluster,\n" +
 			"for tasks with the default resources, no network and no capabilities. The request remains\n" +
-			"until it is removed with --count 0. An idle task can use them with --cpu-reservation 0.25.\n\n" +
+			"until it is removed with --count 0. Idle tasks gain only the pull, because their resources differ.\n\n" +
 			"Each agent keeps at most as many as its setting --warm-count (also a flag of dev up) allows,\n" +
 			"which is 0 by default. The command reports what prevents the request, if anything.",
 		Example: "  ecsctl images warm alpine:3 --count 4"}

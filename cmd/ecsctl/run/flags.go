@@ -84,7 +84,7 @@ func (o *options) table() []flag {
 		{"memory-reservation", &o.memoryReservation, "/resources/memory_reservation", "reserve only `SIZE` of the memory, if the cluster allows that; above it, the task may lose a process when its node runs short"},
 		{"cpus", &o.cpus, "/resources/cpu /resources/cpu_limit", "`N` CPUs, reservation and limit (default: reservation 0.25, or 0.01 with --idle, and limit 1)"},
 		{"cpu-reservation", &o.cpuReservation, "", "reserve `N` CPUs, so that --cpus is only the limit"},
-		{"shm-size", &o.shm, "/resources/shm", "`SIZE` of /dev/shm, which counts as memory (default: as large as the memory limit)"},
+		{"shm-size", &o.shm, "/resources/shm", "`SIZE` of /dev/shm, which counts as memory (default: the memory limit; always less in an idle task)"},
 		{"disk", &o.disk, "/resources/disk", "at most `SIZE` written into the container's files (default: as much as the node has space for)"},
 		{"pids-limit", &r.Resources.Pids, "/resources/pids", "at most `N` processes and threads (default 256, at most 4096)"},
 		{"ulimit", &r.Ulimits, "/ulimits", "limit of each process, `NAME=soft[:hard]`, such as nofile=1024:2048; -1 is no limit"},
