@@ -2,6 +2,10 @@ package agent
 
 import (
 	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +14,7 @@ import (
 
 	"ecs/agent/runner"
 	"ecs/internal/task"
+	"ecs/internal/wait"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -240,5 +245,43 @@ func TestExpiredEpochEndsAttemptsAndRegistersAnew(t *testing.T) {
 		if alive := c.engine.alive(); has(alive, short) {
 			t.Error("got an attempt alive whose epoch the leader ended, want it ended")
 		}
+	})
+}
+
+// slowRemovals is a log that takes a minute for the journal's complaint about a file that it can't remove.
+type slowRemovals struct {
+	slog.Handler
+	seen chan struct{}
+}
+
+func (slowRemovals) Enabled(context.Context, slog.Level) bool { return true }
+func (h slowRemovals) WithAttrs([]slog.Attr) slog.Handler     { return h }
+
+func (h slowRemovals) Handle(_ context.Context, r slog.Record) error {
+	if strings.Contains(r.Message, "remove an attempt from the journal") {
+		time.Sleep(time.Minute)
+		wait.Notify(h.seen)
+	}
+	return nil
+}
+
+func TestSlowRemovalsFromTheJournalEndNoLease(t *testing.T) {
+	var slow slowRemovals
+	inBubble(t, func(c *cluster) {
+		c.assign("ends", command("sleep 2s"))
+		time.Sleep(time.Second)
+		files, _ := filepath.Glob(filepath.Join(c.cfg.JournalDir, "*-*"))
+		marker := slices.Max(files)
+		if err := errors.Join(os.Remove(marker), os.MkdirAll(filepath.Join(marker, "full"), 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		stays := c.assign("stays", command("sleep 2m"))
+		<-slow.seen
+		if !has(c.engine.alive(), stays) {
+			t.Error("another task has lost its lease")
+		}
+	}, func(cfg *Config) {
+		slow.seen = make(chan struct{}, 1)
+		cfg.Log = slog.New(slow)
 	})
 }

@@ -36,6 +36,7 @@ type supervisor struct {
 	calls     chan func()
 	stopped   chan struct{}
 	leftovers chan struct{} // one slot: a runner or an earlier process has left a container to the sweeper
+	erasing   chan struct{} // one slot for each erase in progress
 	claimed   sync.Map      // the IDs of the attempts that have a container, or may get one
 
 	base     context.Context
@@ -59,6 +60,7 @@ type attempt struct {
 	reported bool // it has ended with a result, which the reporter has
 	acked    bool // the leader has acknowledged the result
 	done     bool // the container is removed, or left to the sweeper
+	erased   bool // erase was started
 	spooled  bool // it has output that only the spool has
 }
 
@@ -70,7 +72,7 @@ type waiter struct {
 
 func newSupervisor(f *runner.Factory, l *lease.Lease, r *session.Reporter, j *journal.Journal, sp *spool.Spool, m *metrics.Metrics) *supervisor {
 	return &supervisor{factory: f, lease: l, reporter: r, journal: j, spool: sp, metrics: m,
-		calls: make(chan func()), stopped: make(chan struct{}), leftovers: make(chan struct{}, 1),
+		calls: make(chan func()), stopped: make(chan struct{}), leftovers: make(chan struct{}, 1), erasing: make(chan struct{}, DefaultRemovals),
 		attempts: map[task.AttemptID]*attempt{}, recent: newRecent()}
 }
 
@@ -207,15 +209,24 @@ func (s *supervisor) done(m *attempt, leftover bool) {
 
 // forgetIfDone removes an attempt for which nothing is left to do.
 func (s *supervisor) forgetIfDone(m *attempt) {
-	if m.reported && m.acked {
-		s.journal.Remove(m.id)
-		if !m.spooled {
-			s.spool.Release(m.id)
-		}
+	if m.reported && m.acked && !m.erased {
+		m.erased = true
+		s.runners.Go(func() { s.erase(m.id, m.spooled) })
 	}
 	if m.done && (m.acked || !m.reported) {
 		delete(s.attempts, m.id)
 		s.recent.add(m.id)
+	}
+}
+
+// erase removes the files of an acknowledged attempt. It must not run on the supervisor's goroutine: when a
+// thousand tasks end together, the answers to heartbeats would wait behind the disk until the lease has lapsed.
+func (s *supervisor) erase(id task.AttemptID, spooled bool) {
+	s.erasing <- struct{}{}
+	defer func() { <-s.erasing }()
+	s.journal.Remove(id)
+	if !spooled {
+		s.spool.Release(id)
 	}
 }
 

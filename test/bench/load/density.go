@@ -60,6 +60,9 @@ func measureDensity(ctx context.Context, o options, engine *client.Client) ([]de
 	if err != nil {
 		return nil, err
 	}
+	if err := pause(ctx, o.idleFor); err != nil { // the kernel frees the sandboxes' memory in the background
+		return nil, err
+	}
 	containers := dockerIdlers(engine)
 	err = theirs.measure(ctx, o, containers)
 	var failed error
@@ -83,17 +86,36 @@ func (d *density) measureSandboxes(ctx context.Context, o options, c *cluster) e
 	if d.Name = "E2B sandboxes, " + runtime; err != nil {
 		return err
 	}
-	if d.Restart, err = c.restartUnder(ctx, o, boxes, syscall.SIGHUP); err != nil {
+	restart := func(s syscall.Signal) error {
+		err := devcluster.RestartAgents(ctx, c.Dir, o.bin, s)
+		if err == nil {
+			_, err = boxes.each(ctx, boxes.command)
+		}
+		return err
+	}
+	if d.Restart, err = c.timeWithoutHarm(ctx, func() error { return restart(syscall.SIGHUP) }); err != nil {
 		return fmt.Errorf("after a restart of the agent: %w", err)
 	}
-	if d.Crash, err = c.restartUnder(ctx, o, boxes, syscall.SIGKILL); err != nil {
+	if d.Crash, err = c.timeWithoutHarm(ctx, func() error { return restart(syscall.SIGKILL) }); err != nil {
 		return fmt.Errorf("after a crash of the agent: %w", err)
 	}
-	began := time.Now()
-	if _, err = boxes.each(ctx, boxes.remove); err == nil {
+	d.Remove, err = c.timeWithoutHarm(ctx, func() error { return c.removeIdlers(ctx, boxes) })
+	if err == nil {
 		_, err = c.tidy(ctx, 0)
 	}
-	d.Remove = time.Since(began).Seconds()
+	return err
+}
+
+// removeIdlers returns when only the container of timeWithoutHarm is left.
+func (c *cluster) removeIdlers(ctx context.Context, boxes *idlers) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*removedWithin)
+	defer cancel()
+	_, err := boxes.each(ctx, boxes.remove)
+	for left := len(boxes.ids) + 1; err == nil && left > 1; {
+		if err = pause(ctx, restBefore); err == nil {
+			_, left, err = c.look(ctx)
+		}
+	}
 	return err
 }
 
@@ -194,9 +216,9 @@ func (c *cluster) createE2B(ctx context.Context) (string, error) {
 	return made.SandboxID, err
 }
 
-// restartUnder restarts the agent, and returns the seconds until all sandboxes have answered. A task with the short
-// default lease has to survive too, however long the adoption of the sandboxes takes.
-func (c *cluster) restartUnder(ctx context.Context, o options, boxes *idlers, s syscall.Signal) (float64, error) {
+// timeWithoutHarm returns how many seconds do takes. A task with the short default lease has to survive it,
+// however busy the sandboxes keep their agent.
+func (c *cluster) timeWithoutHarm(ctx context.Context, do func() error) (float64, error) {
 	short, err := c.api.OpenSandbox(ctx, api.TaskRequest{Image: images.Busybox, Lease: api.Duration(10 * time.Second)})
 	if err == nil {
 		err = runHi(ctx, short)
@@ -205,10 +227,7 @@ func (c *cluster) restartUnder(ctx context.Context, o options, boxes *idlers, s 
 		return 0, err
 	}
 	began := time.Now()
-	if err := devcluster.RestartAgents(ctx, c.Dir, o.bin, s); err != nil {
-		return 0, err
-	}
-	if _, err := boxes.each(ctx, boxes.command); err != nil {
+	if err := do(); err != nil {
 		return 0, err
 	}
 	took := time.Since(began).Seconds()
