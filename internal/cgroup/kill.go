@@ -48,7 +48,7 @@ func Kill(ctx context.Context, dir string) error {
 		}
 		if first {
 			removeCPULimit(dir)
-			Hurry(dir)
+			RaiseWeight(dir)
 		}
 		if err := kill(ctx, dir); err != nil {
 			return fmt.Errorf("kill cgroup %s: %w", dir, err)

@@ -36,9 +36,9 @@ func SetWeight(dir string, weight int64) error {
 	return nil
 }
 
-// Hurry gives a cgroup at least the kernel's default CPU weight. With a tiny one, its processes need many seconds
+// RaiseWeight gives a cgroup at least the kernel's default CPU weight. With a tiny one, its processes need many seconds
 // to end on a busy machine.
-func Hurry(dir string) {
+func RaiseWeight(dir string) {
 	if usual := weightOf(dir).usual; Weight(dir) < usual {
 		_ = SetWeight(dir, usual) // a failure costs only time
 	}

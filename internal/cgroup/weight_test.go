@@ -13,12 +13,12 @@ func TestWeightsOfV2(t *testing.T) {
 	set := func(weight int64) func(string) error {
 		return func(dir string) error { return cgroup.SetWeight(dir, weight) }
 	}
-	hurry := func(dir string) error { cgroup.Hurry(dir); return nil }
+	raise := func(dir string) error { cgroup.RaiseWeight(dir); return nil }
 	for _, tc := range []struct {
 		before string
 		change func(string) error
 		want   string
-	}{{"35", set(14), "14"}, {"9", set(0), "1"}, {"1", hurry, "100"}, {"300", hurry, "300"}} {
+	}{{"35", set(14), "14"}, {"9", set(0), "1"}, {"1", raise, "100"}, {"300", raise, "300"}} {
 		dir := t.TempDir()
 		file := filepath.Join(dir, "cpu.weight")
 		err := errors.Join(os.WriteFile(filepath.Join(dir, "cgroup.controllers"), nil, 0o600),

@@ -112,5 +112,5 @@ func (w *weight) raise() {
 	defer w.node.Unlock()
 	w.ending = true
 	w.leaveLocked()
-	cgroup.Hurry(w.procs.cgroup)
+	cgroup.RaiseWeight(w.procs.cgroup)
 }
