@@ -90,7 +90,7 @@ func (p *pid1) handleMessage(m initwire.Message) error {
 
 // prepareFor makes PID 1 ready for the task's program, and starts the helper if the task accepts commands.
 func (p *pid1) prepareFor(o initwire.StartRequest) error {
-	if err := keepOnlyKill(o.Helper != nil); err != nil || o.Helper == nil {
+	if err := dropStageCaps(o.Helper != nil); err != nil || o.Helper == nil {
 		return err
 	}
 	h, err := calls.Start(o)

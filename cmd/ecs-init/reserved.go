@@ -25,9 +25,9 @@ func becomeReserved() (uint64, error) {
 	return caps, nil
 }
 
-// keepOnlyKill drops all capabilities that only the second stage needed. With forCommands they stay permitted,
+// dropStageCaps drops all capabilities that only the second stage needed. With forCommands they stay permitted,
 // so that further second stages can get them. Only a process that has them all may then trace PID 1.
-func keepOnlyKill(forCommands bool) error {
+func dropStageCaps(forCommands bool) error {
 	const kill = 1 << unix.CAP_KILL
 	caps, err := privilege.Get()
 	if err != nil {
@@ -36,7 +36,10 @@ func keepOnlyKill(forCommands bool) error {
 	if !forCommands {
 		caps.Permitted = kill
 	}
-	if err := (privilege.Caps{Effective: kill, Permitted: caps.Permitted}).SetEverywhere(); err != nil {
+	// A command may close / to other users, as `cp -a "$(mktemp -d)/." /` does. PID 1 still has to reach /proc and
+	// the agent's sockets.
+	effective := kill | caps.Permitted&(1<<unix.CAP_DAC_OVERRIDE)
+	if err := (privilege.Caps{Effective: effective, Permitted: caps.Permitted}).SetEverywhere(); err != nil {
 		return fmt.Errorf("drop capabilities: %w", err)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -42,6 +43,7 @@ var mishaps = map[string]mishap{
 	"one large process":    {script: `dd if=/dev/zero of=/dev/null bs=100M count=1; true`, shortage: "32 MiB"},
 	"many small processes": {script: `exec >/dev/null 2>&1; while :; do sleep 1000 & done`, pids: 1024, shortage: "32 MiB"},
 	"full shared memory":   {script: `for n in 1 2 3 4 5; do yes >/dev/shm/$n; done`},
+	"closed root":          {script: `chmod 700 /`},
 	"full /dev":            {script: `exec yes >/dev/full-of-data`, shortage: "32 MiB"},
 }
 
@@ -51,6 +53,22 @@ func TestSandboxSurvivesItsCommands(t *testing.T) {
 	for name, m := range mishaps {
 		t.Run(name, func(t *testing.T) { c.survives(t, m) })
 	}
+	t.Run("removed working directory", func(t *testing.T) {
+		b := c.openBox(t, api.TaskRequest{Workdir: "/work"})
+		b.sh(t, "rmdir /work")
+		if _, err := b.Run(t.Context(), api.ExecRequest{Command: []string{"true"}}); err == nil || !strings.Contains(err.Error(), `working directory "/"`) {
+			t.Errorf("got %v, want a refusal with the remedy", err)
+		}
+		b.must(t, api.ExecRequest{Command: []string{"mkdir", "/work"}, Workdir: "/"})
+		b.sh(t, "true")
+	})
+	t.Run("closed root and a restart of the agent", func(t *testing.T) {
+		b := c.openBox(t, api.TaskRequest{})
+		b.sh(t, "chmod 700 /")
+		harness.Signal(t, c.Agents()[0].PID, syscall.SIGKILL)
+		c.Restart(t, c.Agents()[0])
+		b.sh(t, "true")
+	})
 	t.Run("output through a child", func(t *testing.T) {
 		b := c.openBox(t, api.TaskRequest{})
 		// The child writes only after its parent has ended.

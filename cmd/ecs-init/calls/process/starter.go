@@ -2,6 +2,7 @@ package process
 
 import (
 	"cmp"
+	"errors"
 	"path"
 	"slices"
 	"strings"
@@ -45,7 +46,12 @@ func (s *Starter) Start(c *sandbox.Command) (*Process, error) {
 	} else if !c.OpenStdin && len(c.Stdin) == 0 {
 		r.Stdin = initwire.StdinNone
 	}
-	return s.room.find(commandLoan, func() (*Process, error) { return s.start(r) })
+	p, err := s.room.find(commandLoan, func() (*Process, error) { return s.start(r) })
+	// The command does not fall back to another directory, where it might delete the wrong files.
+	if refusal, ok := errors.AsType[*sandbox.Error](err); ok && refusal.Kind == sandbox.BadWorkdir {
+		refusal.Message += `; to create or repair it, run a command with the working directory "/"`
+	}
+	return p, err
 }
 
 // StartFileCall starts ecs-helper as a user, to serve one call on Input and Output[0]. Of the task's variables it
