@@ -17,6 +17,15 @@ func HeldMemory(dir string) int64 {
 	return kernel + named(memory, "memory.stat", "total_active_anon", "total_inactive_anon", "total_unevictable")
 }
 
+// UncachedMemory is like HeldMemory, but with cgroup v1 it rather counts too much of the kernel's memory than too little.
+func UncachedMemory(dir string) int64 {
+	if unified(dir) {
+		return HeldMemory(dir)
+	}
+	memory := sibling(dir, "memory")
+	return max(0, number(memory, "memory.usage_in_bytes")-named(memory, "memory.stat", "total_active_file", "total_inactive_file"))
+}
+
 // OwnMemoryLimit is like MemoryLimit, but ignores the cgroups above dir.
 func OwnMemoryLimit(dir string) int64 {
 	if unified(dir) {
@@ -33,7 +42,7 @@ func StayedBelowMemoryLimit(dir string) bool {
 	if unified(dir) {
 		return named(dir, "memory.events", "oom") == 0
 	}
-	const inexact = 16 << 20 // the limit may have been raised a little since
+	const inexact = 24 << 20 // the limit may have been raised a little since
 	return number(sibling(dir, "memory"), "memory.max_usage_in_bytes") < OwnMemoryLimit(dir)-inexact
 }
 

@@ -92,7 +92,7 @@ func Codes() []CodeInfo {
 			"Unfinished batches, or calls of webhooks that wait, have reached a limit; nothing was accepted, and the detail says what to do."},
 		{CodeLastAdmin, http.StatusConflict, "It is the last admin key", false,
 			"Without it no one could create keys. Create another admin key first."},
-		{CodeTooMany, http.StatusConflict, "The maximum number exists already", false,
+		{CodeTooMany, http.StatusConflict, "A limit is reached", false,
 			"The cluster stores a limited number of these, and a task has a limited number of commands and calls. Remove or end some first."},
 		{CodeToken, http.StatusForbidden, "The join token is refused", false,
 			"It is unknown, used, expired, or for a node with another role. Create a new one with ecsctl ca token."},

@@ -69,6 +69,7 @@ func TestSandboxSurvivesItsCommands(t *testing.T) {
 		c.Restart(t, c.Agents()[0])
 		b.sh(t, "true")
 	})
+	t.Run("memory that no kill frees", c.survivesFilesInMemory)
 	t.Run("output through a child", func(t *testing.T) {
 		b := c.openBox(t, api.TaskRequest{})
 		// The child writes only after its parent has ended.
@@ -117,4 +118,32 @@ func (c *cluster) survives(t *testing.T, m mishap) {
 		return err == nil && len(all) == 0
 	})
 	harness.Within(t, time.Minute, fmt.Sprint("the limit of processes is again ", before), func() bool { return b.sh(t, limits) == before })
+}
+
+// Each fill takes what the sandbox has borrowed after the one before.
+func (c *cluster) survivesFilesInMemory(t *testing.T) {
+	for dir, fill := range map[string]string{
+		"/dev/large":     `exec yes >$$`,
+		"/dev/shm/empty": `while :; do n=$((n+1)); : >$$.$n; done`,
+	} {
+		b := c.openBox(t, api.TaskRequest{Resources: api.Resources{Memory: 32 << 20}})
+		b.sh(t, "echo kept >/work; mkdir "+dir)
+		var err error
+		for range 12 {
+			_, err = b.Run(t.Context(), api.ExecRequest{Command: harness.Sh(fill), Workdir: dir})
+		}
+		if err == nil || !strings.Contains(err.Error(), "remove files from /dev/shm") {
+			t.Errorf("%s: got %v, want a refusal with the remedy", dir, err)
+		}
+		if got, err := b.read(t.Context(), "/work"); got != "kept\n" {
+			t.Fatalf("%s: read a file: got %q, %v", dir, got, err)
+		}
+		if err := b.Remove(t.Context(), dir); err != nil {
+			t.Fatal(err)
+		}
+		harness.Within(t, time.Minute, "the kernel has freed the memory, and commands start again", func() bool {
+			_, err := b.Run(t.Context(), api.ExecRequest{Command: []string{"true"}})
+			return err == nil
+		})
+	}
 }

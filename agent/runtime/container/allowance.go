@@ -5,17 +5,13 @@ import (
 	"errors"
 	"sync"
 
+	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/cgroup"
 	"ecs/internal/task"
 )
 
-const (
-	// InitPids is how many processes and threads a container may have beyond its task's limit, for PID 1.
-	InitPids = 16
-	// callMemory is how much free memory a call into a container needs, and maxLentMemory is how far the
-	// container's limit is raised at most to provide it.
-	callMemory, maxLentMemory = 6 << 20, 16 << 20
-)
+// InitPids is how many processes and threads a container may have beyond its task's limit, for PID 1.
+const InitPids = 16
 
 // allowance changes the limits of a running container. It lends a little to a task that has used them up, so
 // that its owner can still run a command or read a file, and withholds process ids while the node is short of
@@ -46,7 +42,7 @@ func (a *allowance) lend(pids int64) error {
 		return nil
 	}
 	a.lentPids = pids
-	return errors.Join(a.setPidsLocked(), a.lendMemoryLocked(maxLentMemory))
+	return errors.Join(a.setPidsLocked(), a.lendMemoryLocked(initwire.MaxLentMemory))
 }
 
 // holdPids does what runtime.Tenant.HoldPids describes. Loans are added to the lower limit.
@@ -73,7 +69,7 @@ func (a *allowance) takeMemoryBack() bool {
 }
 
 func (a *allowance) lendMemoryLocked(most int64) error {
-	lent := min(max(0, cgroup.Memory(a.procs.cgroup)+callMemory-a.memory), most)
+	lent := min(max(0, cgroup.UncachedMemory(a.procs.cgroup)+initwire.CallMemory-a.memory), most)
 	err := cgroup.SetMemoryLimit(a.procs.cgroup, a.memory+lent)
 	if err == nil {
 		a.lentMemory = lent

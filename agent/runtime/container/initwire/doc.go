@@ -103,6 +103,10 @@ const (
 	Shortages   = "shortages"
 	MaxShortage = 512
 
+	// CallMemory is how many free bytes a call into a container needs, and MaxLentMemory is how far the agent
+	// raises the container's limit at most to provide them.
+	CallMemory, MaxLentMemory = 6 << 20, 24 << 20
+
 	// Hold, as its only argument, makes PID 1 do nothing until it is killed.
 	Hold = "hold"
 

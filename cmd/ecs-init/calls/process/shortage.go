@@ -11,6 +11,7 @@ import (
 
 	"ecs/agent/runtime/container/initwire"
 	"ecs/cmd/ecs-init/calls/serial"
+	"ecs/internal/sandbox"
 )
 
 const noticeFile = initwire.Dir + "/" + initwire.Shortages
@@ -23,11 +24,12 @@ var memoryFiles = []struct{ events, limit, peak string }{
 
 // shortages finds out whether the kernel or the agent has killed processes for lack of a resource.
 type shortages struct {
-	lender Lender
-	events int    // the open file that counts the kernel's kills, or -1
-	limit  int64  // of the memory, in bytes
-	peak   string // the file with the most memory that was used, if events lacks atLimit
-	seen   atomic.Int64
+	lender    Lender
+	events    int    // the open file that counts the kernel's kills, or -1
+	limit     int64  // of the memory, in bytes
+	peak      string // the file with the most memory that was used, if events lacks atLimit
+	limitFile string
+	seen      atomic.Int64
 }
 
 // kills changes whenever a process is killed.
@@ -44,7 +46,7 @@ func watchShortages(lender Lender) *shortages {
 	for _, files := range memoryFiles {
 		if fd, err := unix.Open(files.events, unix.O_RDONLY|unix.O_CLOEXEC, 0); err == nil {
 			limit, _ := os.ReadFile(files.limit) // the two files come together
-			s.events, s.limit, s.peak = fd, numberAfter(string(limit), ""), files.peak
+			s.events, s.limit, s.limitFile, s.peak = fd, numberAfter(string(limit), ""), files.limit, files.peak
 			break
 		}
 	}
@@ -69,6 +71,27 @@ func (s *shortages) count() (k kills) {
 		repay()
 	}
 	return k
+}
+
+// checkReserve refuses a command that could use up the last of the memory that the node lends. PID 1 and
+// file calls need that, and no kill brings it back from files in memory.
+func (s *shortages) checkReserve() error {
+	if s.count().byKernel == 0 || !s.isInReserve() {
+		return nil
+	}
+	repay := s.lender.Borrow(0) // the agent lowers the limit if memory was freed meanwhile
+	if repay(); !s.isInReserve() {
+		return nil
+	}
+	return sandbox.Refuse(sandbox.TooMany, "the task has used up its memory limit of %d MiB and what it could borrow, so no command can start: "+
+		"end processes with `ecsctl top TASK --kill all`, or remove files from /dev/shm and /dev with a file call; files can still be copied out", s.limit>>20)
+}
+
+func (s *shortages) isInReserve() bool {
+	var limit []byte
+	serial.Do(func() { limit, _ = os.ReadFile(s.limitFile) }) // after an error commands may start
+	lent := numberAfter(string(limit), "") - s.limit
+	return lent > initwire.MaxLentMemory-initwire.CallMemory && lent <= initwire.MaxLentMemory // an operator may have given it more
 }
 
 // since says why processes were killed after an earlier count, or returns "" if none were.

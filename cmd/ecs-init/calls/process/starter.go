@@ -46,7 +46,12 @@ func (s *Starter) Start(c *sandbox.Command) (*Process, error) {
 	} else if !c.OpenStdin && len(c.Stdin) == 0 {
 		r.Stdin = initwire.StdinNone
 	}
-	p, err := s.room.find(commandLoan, func() (*Process, error) { return s.start(r) })
+	p, err := s.room.find(commandLoan, func() (*Process, error) {
+		if err := s.shortages.checkReserve(); err != nil {
+			return nil, err
+		}
+		return s.start(r)
+	})
 	// The command does not fall back to another directory, where it might delete the wrong files.
 	if refusal, ok := errors.AsType[*sandbox.Error](err); ok && refusal.Kind == sandbox.BadWorkdir {
 		refusal.Message += `; to create or repair it, run a command with the working directory "/"`
