@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/container/privilege"
 )
 
 // stage is PID 1's end of the socket to the second stage. PID 1 sends the StartRequest frame.
@@ -57,16 +58,11 @@ func launch(caps uint64) (pid int, s *stage, ends pipes, err error) {
 		Dir: "/",
 		// One thread is enough, and garbage collection is not worth it.
 		Env: []string{"GOMAXPROCS=1", "GOGC=off", initwire.GVisorEnv + "=" + os.Getenv(initwire.GVisorEnv)},
-		Sys: &syscall.SysProcAttr{},
+		Sys: &syscall.SysProcAttr{AmbientCaps: privilege.Numbers(caps)},
 	}
 	for _, fd := range theirs {
 		attr.Files = append(attr.Files, uintptr(fd))
 		defer unix.Close(fd)
-	}
-	for number := range 64 {
-		if caps&(1<<number) != 0 {
-			attr.Sys.AmbientCaps = append(attr.Sys.AmbientCaps, uintptr(number))
-		}
 	}
 	if pid, err = syscall.ForkExec(initwire.Path, []string{initwire.Path, secondStage}, attr); err != nil {
 		return 0, nil, pipes{}, fmt.Errorf("start the second stage: %w", err)

@@ -11,7 +11,7 @@ import (
 	"ecs/agent/runtime/container/initwire"
 )
 
-// runCommandStage is the second stage of a command, which the helper starts as root while the task's
+// runCommandStage is the second stage of a command, which the helper starts while the task's
 // programs run. They can't trace it as long as it has more capabilities than they have. But it drops
 // those on one thread only, so from then on it depends on not being dumpable.
 func runCommandStage() {

@@ -31,12 +31,19 @@ const (
 	exitFault  = 70 // the container lacks something that init needs
 )
 
-func main() {
+// The second stages run during initialisation, when Go keeps the goroutine on its first thread. Later that would
+// need runtime.LockOSThread, which starts another thread and so delays every command.
+func init() {
 	switch {
 	case len(os.Args) == 2 && os.Args[1] == secondStage && os.Getppid() == 1 && isSocket(initwire.StageFD):
 		runProgramStage()
 	case len(os.Args) == 2 && os.Args[1] == initwire.Command && isSocket(initwire.StageFD):
 		runCommandStage()
+	}
+}
+
+func main() {
+	switch {
 	case len(os.Args) == 1 && os.Getpid() == 1:
 		os.Exit(supervise())
 	case len(os.Args) == 2 && os.Args[1] == initwire.Hold && os.Getpid() == 1:

@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"os"
-	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -61,7 +60,6 @@ func (u *stageConn) Write(p []byte) (int, error) {
 // program, or sends Failed. It changes only this thread; executing the program ends the
 // others.
 func runStage(openNull func() (int, error), prepare func(*initwire.StartRequest, preparation, *stageConn) error) {
-	runtime.LockOSThread()
 	unix.CloseOnExec(initwire.StageFD)
 	up := &stageConn{}
 	known := prepareEarly(openNull)

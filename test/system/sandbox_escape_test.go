@@ -56,6 +56,11 @@ func (c *cluster) commandsHaveTheProgramsRights(t *testing.T) {
 		if command := b.sh(t, rights); command != program || !strings.Contains(command, "NoNewPrivs:\t1") {
 			t.Errorf("task %d: a command has\n%s\nand the program has\n%s", i, command, program)
 		}
+		req.Command = nil // a command that has its container to itself is started in another way
+		ownIDs := regexp.MustCompile(`(?m)^(\d+:.*|\w+:\[\d+\])$`)
+		if alone := c.openBox(t, req).sh(t, rights); ownIDs.ReplaceAllString(alone, "") != ownIDs.ReplaceAllString(program, "") {
+			t.Errorf("task %d: a command in an idle task has\n%s\nand a program has\n%s", i, alone, program)
+		}
 		// A command may choose root, but gets no more than a program of root would.
 		asRoot := fmt.Sprint(capabilities.FindAllString(b.must(t, api.ExecRequest{Command: harness.Sh(rights), User: "root"}), -1))
 		if i == 0 {

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -70,6 +71,22 @@ func TestSandboxSurvivesItsCommands(t *testing.T) {
 		b.sh(t, "true")
 	})
 	t.Run("memory that no kill frees", c.survivesFilesInMemory)
+	t.Run("a loop that stops each new process", func(t *testing.T) {
+		b := c.openBox(t, api.TaskRequest{Capabilities: "docker"})
+		b.start(t, api.ExecRequest{Command: harness.Sh(`echo on; while :; do kill -STOP -1; done 2>/dev/null`)})
+		harness.Within(t, time.Minute, "the loop runs", func() bool { return b.written(t) > 0 })
+		var starting sync.WaitGroup
+		defer starting.Wait()
+		starting.Go(func() { _, _ = b.Start(t.Context(), api.ExecRequest{Command: []string{"sleep", "1000"}}) }) // it may be killed
+		harness.Within(t, time.Minute, "the stopped process is listed", func() bool {
+			all, _ := b.Processes(t.Context())
+			return len(all) == 2 && all[1].State == "T"
+		})
+		if err := b.SignalProcess(t.Context(), api.AllProcesses, "KILL"); err != nil {
+			t.Fatal(err)
+		}
+		b.sh(t, "true")
+	})
 	t.Run("output through a child", func(t *testing.T) {
 		b := c.openBox(t, api.TaskRequest{})
 		// The child writes only after its parent has ended.

@@ -18,6 +18,16 @@ import (
 // Caps are a thread's capabilities, one bit each.
 type Caps struct{ Effective, Permitted, Inheritable uint64 }
 
+// Numbers returns the number of each capability in a set.
+func Numbers(set uint64) (all []uintptr) {
+	for number := range uintptr(64) {
+		if set&(1<<number) != 0 {
+			all = append(all, number)
+		}
+	}
+	return all
+}
+
 // Get returns the capabilities of this thread.
 func Get() (Caps, error) {
 	head := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}

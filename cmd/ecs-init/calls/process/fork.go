@@ -10,56 +10,70 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ecs/agent/runtime/container/initwire"
+	"ecs/agent/runtime/container/privilege"
 )
 
-// forker starts second stages. syscall.ForkExec would suspend all of PID 1 until the child has executed
-// its program, and root in the container can stop the child before that. PID 1 would then neither answer
-// calls nor enforce the lease. So this is a plain fork, which waits for nothing.
+// forker starts second stages. syscall.ForkExec suspends all of PID 1 until the child has executed its
+// program, and root in the container can stop the child before that. PID 1 would then neither answer calls
+// nor enforce the lease. So beside other processes it uses a plain fork, which waits for nothing but takes a
+// millisecond longer.
 //
 // The child of a fork cannot use Go's runtime. All that it needs is therefore prepared in these fields.
 type forker struct {
 	argv, env        []*byte
 	null             int // opened before a program could replace it
 	scoreFile, score []byte
-	openFiles        syscall.Rlimit
 	capHeader        unix.CapUserHeader
 	caps             [2]unix.CapUserData
 	blocked, mask    uint64 // sets of signals
+
+	alone syscall.ProcAttr // for syscall.ForkExec
 }
+
+var stageArgv = []string{initwire.Path, initwire.Command}
 
 func newForker(oomScore int) (*forker, error) {
 	f := &forker{scoreFile: []byte("/proc/self/oom_score_adj\x00"), score: []byte(strconv.Itoa(oomScore)),
 		capHeader: unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, blocked: ^uint64(0)}
-	var errs [5]error
-	f.argv, errs[0] = syscall.SlicePtrFromStrings([]string{initwire.Path, initwire.Command})
-	f.env, errs[1] = syscall.SlicePtrFromStrings([]string{"GOMAXPROCS=1", "GOGC=off",
-		initwire.GVisorEnv + "=" + os.Getenv(initwire.GVisorEnv), initwire.ReservedEnv + "=" + strconv.Itoa(os.Getuid())})
+	f.alone.Env = []string{"GOMAXPROCS=1", "GOGC=off",
+		initwire.GVisorEnv + "=" + os.Getenv(initwire.GVisorEnv), initwire.ReservedEnv + "=" + strconv.Itoa(os.Getuid())}
+	var errs [4]error
+	f.argv, errs[0] = syscall.SlicePtrFromStrings(stageArgv)
+	f.env, errs[1] = syscall.SlicePtrFromStrings(f.alone.Env)
 	f.null, errs[2] = unix.Open(os.DevNull, unix.O_RDWR|unix.O_CLOEXEC, 0)
-	f.openFiles, errs[3] = inheritedOpenFiles()
-	errs[4] = unix.Capget(&f.capHeader, &f.caps[0])
+	errs[3] = unix.Capget(&f.capHeader, &f.caps[0])
 	f.caps[0].Effective |= 1<<unix.CAP_SETUID | 1<<unix.CAP_SETGID
-	return f, errors.Join(errs[:]...)
-}
-
-// inheritedOpenFiles returns the limit of open files with which this process was started. Go has raised it,
-// and reveals the old one only by restoring it before it executes a program, even one that does not exist.
-func inheritedOpenFiles() (inherited syscall.Rlimit, err error) {
-	var raised syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &raised); err != nil {
-		return inherited, err
+	if os.Getenv(initwire.GVisorEnv) == "" { // gVisor has no ambient capabilities
+		f.alone.Sys = &syscall.SysProcAttr{AmbientCaps: privilege.Numbers(uint64(f.caps[1].Permitted)<<32 | uint64(f.caps[0].Permitted))}
 	}
-	_ = syscall.Exec("", []string{""}, nil)
-	err = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &inherited)
-	return inherited, errors.Join(err, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &raised))
+	return f, errors.Join(errs[:]...)
 }
 
 // fork must not be called concurrently. If the child cannot execute the second stage, it ends without a word.
 func (f *forker) fork(socket int) (pid int, err error) {
+	if f.alone.Sys != nil && isAlone() {
+		return f.forkAlone(socket)
+	}
 	child, errno := f.forkRaw(uintptr(socket))
 	if errno != 0 {
 		return 0, errno
 	}
 	return int(child), nil
+}
+
+// isAlone reports whether PID 1 has no child, and so the task no process.
+func isAlone() bool {
+	var info unix.Siginfo
+	return unix.Waitid(unix.P_ALL, 0, &info, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT|unix.WALL, nil) == unix.ECHILD
+}
+
+func (f *forker) forkAlone(socket int) (pid int, err error) {
+	null := uintptr(f.null)
+	f.alone.Files = []uintptr{null, null, null, uintptr(socket)}
+	if pid, err = syscall.ForkExec(initwire.Path, stageArgv, &f.alone); err == nil {
+		_ = os.WriteFile("/proc/"+strconv.Itoa(pid)+"/oom_score_adj", f.score, 0) // early, as in becomeStage; the stage repeats it
+	}
+	return pid, err
 }
 
 // forkRaw and becomeStage must not grow the stack, allocate, or let the goroutine move to another thread.
@@ -92,7 +106,6 @@ func (f *forker) becomeStage(socket uintptr) {
 	}
 	_, _, _ = syscall.RawSyscall(unix.SYS_DUP3, socket, initwire.StageFD, 0)
 	_, _, _ = syscall.RawSyscall(unix.SYS_FCNTL, initwire.StageFD, unix.F_SETFD, 0) // in case the socket had that number
-	_, _, _ = syscall.RawSyscall6(unix.SYS_PRLIMIT64, 0, unix.RLIMIT_NOFILE, uintptr(unsafe.Pointer(&f.openFiles)), 0, 0, 0)
 	// Changing to root is the only way to pass capabilities on in gVisor.
 	_, _, _ = syscall.RawSyscall(unix.SYS_CAPSET, uintptr(unsafe.Pointer(&f.capHeader)), uintptr(unsafe.Pointer(&f.caps[0])), 0)
 	_, _, _ = syscall.RawSyscall(unix.SYS_SETRESGID, 0, 0, 0)

@@ -80,7 +80,9 @@ func (c *Children) Close() { c.closed.Store(true) }
 func (c *Children) fork(socket int) (*Process, error) {
 	c.mu.Lock() // so that Reaped knows the process when it ends
 	defer c.mu.Unlock()
-	pid, err := c.forker.fork(socket)
+	var pid int
+	var err error
+	serial.Do(func() { pid, err = c.forker.fork(socket) })
 	if err != nil {
 		return nil, err
 	}

@@ -28,8 +28,23 @@ type Starter struct {
 // NewStarter returns a Starter whose processes take their defaults from the task's start request. It must be
 // called before the task's program runs.
 func NewStarter(task initwire.StartRequest, children *Children, lender Lender) *Starter {
+	if !slices.ContainsFunc(task.Rlimits, func(l initwire.Rlimit) bool { return l.Resource == syscall.RLIMIT_NOFILE }) {
+		task.Rlimits = append(slices.Clip(task.Rlimits), inheritedOpenFiles())
+	}
 	return &Starter{task: task, children: children, shortages: watchShortages(lender),
 		room: room{lender: lender, starting: make(chan struct{}, maxStarting)}}
+}
+
+// inheritedOpenFiles returns the limit of open files with which PID 1 was started. Go has raised it, and reveals
+// the old one only by restoring it before it executes a program, even one that does not exist. The other calls
+// fail only for invalid arguments.
+func inheritedOpenFiles() initwire.Rlimit {
+	var raised, inherited syscall.Rlimit
+	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &raised)
+	_ = syscall.Exec("", []string{""}, nil)
+	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &inherited)
+	_ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &raised)
+	return initwire.Rlimit{Resource: syscall.RLIMIT_NOFILE, Soft: inherited.Cur, Hard: inherited.Max}
 }
 
 func (s *Starter) workdir() string { return cmp.Or(s.task.Workdir, "/") }
