@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/cli"
-	"ecs/internal/task/signals"
 	"ecs/proto/api"
 )
 
@@ -31,11 +30,9 @@ An idle task keeps its files and goes on after --kill all. Any other task ends w
 	signal := c.Flags().StringP("signal", "s", "KILL", "`SIGNAL` that --kill sends")
 	var pids []int
 	c.Args = func(c *cobra.Command, args []string) (err error) {
-		switch _, known := signals.Parse(*signal); {
+		switch {
 		case len(args) != 1:
 			return cli.Usagef("one task's id is required, and options of ps are not supported (see: ecsctl top --help)")
-		case !known:
-			return cli.Usagef("--signal must be the name or number of a signal, such as TERM")
 		case len(*kill) == 0 && (c.Flags().Changed("signal") || c.Flags().Changed("kill")):
 			return cli.Usagef("name the processes with --kill PID or --kill all")
 		}
