@@ -60,3 +60,15 @@ func SetMemoryLimit(dir string, bytes int64) error {
 	_ = write(dir, withSwap, limit)
 	return err
 }
+
+// RenewCPUQuota gives a cgroup the CPU time of a whole period now, which the kernel does whenever the limit is
+// written. The limit itself stays.
+func RenewCPUQuota(dir string) {
+	file := "cpu.max"
+	if !unified(dir) {
+		dir, file = sibling(dir, "cpu"), "cpu.cfs_quota_us"
+	}
+	if limit := read(dir, file); len(limit) > 0 {
+		_ = write(dir, file, string(limit)) // a failure costs only time
+	}
+}

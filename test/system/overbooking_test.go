@@ -236,7 +236,7 @@ func (n *tightNode) forkLoopsAreHeld(t *testing.T, all []box) {
 		b.must(t, api.ExecRequest{Command: []string{"pidof", "tail"}})
 	}
 	for i, b := range all {
-		b.must(t, api.ExecRequest{Command: []string{"killall", "sleep"}})
+		b.sh(t, "killall sleep; true") // the agent may be killing some too
 		harness.Within(t, time.Minute, "the limit is restored", func() bool { return cgroup.PidsLimit(groups[i]) >= 4096 })
 	}
 }

@@ -45,6 +45,8 @@ type helperLink struct {
 	idle   bool            // the task has no program; set with wanted
 	fresh  bool            // this process has started the container, so its init is not that of an earlier release
 
+	unthrottled chan struct{} // the turn of unthrottle, which all containers of the node share
+
 	mu      sync.Mutex
 	session *yamux.Session // nil: not connected
 	changed chan struct{}  // closed when session changes
@@ -190,7 +192,10 @@ func (h *helperLink) open(ctx context.Context) (io.ReadWriteCloser, error) {
 		return nil, fmt.Errorf("call the helper of container %s: %w", h.procs, err)
 	}
 	h.count(1)
-	return &helperCall{stream, sync.OnceFunc(func() { h.count(-1) })}, nil
+	unanswered, answered := context.WithCancel(h.life)
+	var helping sync.WaitGroup
+	helping.Go(func() { unthrottle(unanswered, h.procs.cgroup, h.unthrottled) })
+	return &helperCall{stream, answered, sync.OnceFunc(func() { answered(); helping.Wait(); h.count(-1) })}, nil
 }
 
 func (h *helperLink) count(calls int) int {
@@ -230,7 +235,13 @@ func (h *helperLink) awaitSession(ctx context.Context) (*yamux.Session, error) {
 // helperCall is the stream of one call.
 type helperCall struct {
 	*yamux.Stream
-	done func()
+	answered, done func()
+}
+
+// Read notes that the helper has answered.
+func (c *helperCall) Read(p []byte) (int, error) {
+	defer c.answered()
+	return c.Stream.Read(p)
 }
 
 // Close also ends reads, which yamux would continue until the helper closes its side.

@@ -50,10 +50,12 @@ type Manager struct {
 	cfg    Config
 	owners warmOwners
 	boosts boosts
+
+	unthrottled chan struct{} // see helperLink
 }
 
 // NewManager makes a Manager without any I/O.
-func NewManager(cfg Config) *Manager { return &Manager{cfg: cfg} }
+func NewManager(cfg Config) *Manager { return &Manager{cfg: cfg, unthrottled: make(chan struct{}, 1)} }
 
 // fullID matches a complete image id. The engine also accepts any unique prefix, even a
 // single digit, which could select another task's image.
@@ -104,7 +106,8 @@ func (m *Manager) newContainer(p *processes, dir Dir) *container {
 	lease := &lease{procs: p, fence: m.cfg.Fence}
 	link := newLink(life, p, lease, dir.Path)
 	limits := &allowance{procs: p}
-	helper := &helperLink{life: life, procs: p, limits: limits, dirs: m.cfg.Dirs, dir: dir.Path, ended: link.done, changed: make(chan struct{})}
+	helper := &helperLink{life: life, procs: p, limits: limits, dirs: m.cfg.Dirs, dir: dir.Path, ended: link.done,
+		unthrottled: m.unthrottled, changed: make(chan struct{})}
 	return &container{backend: p.backend, procs: p, limits: limits, lease: lease, link: link, helper: helper, dir: dir,
 		weight: &weight{procs: p, node: &m.boosts}, starts: m.cfg.Starts, startFailed: m.cfg.StartFailed, life: life, log: m.cfg.Log,
 		stopped: make(chan struct{}), startDone: make(chan struct{}), ended: make(chan struct{})}
