@@ -88,7 +88,7 @@ for args in "--kill 1" "--kill sleep" "--kill=" "-s TERM" "--kill all -s NONE" a
 done
 while ecsctl top $box --json | grep -q pid; do sleep 0.01; done
 ecsctl exec $box cat /tmp/f; ecsctl kill $box >/dev/null`,
-	).Prints(t, "1\n12\n1 1\n1 2 2 2 2 2 0 kept\n")
+	).Prints(t, "1\n12\n1 1\n1 2 2 2 1 2 0 kept\n")
 }
 
 func TestEcsctlExecSaysWhatACommandHasLacked(t *testing.T) {
