@@ -80,7 +80,7 @@ var sameIdioms = []idiom{
 	{"", `trap 'echo group' TERM; kill 0`},
 	{"", `timeout 0.05 sleep 600`},
 	{"", `(until grep -q stopped /proc/$$/status; do sleep 0.01; done; kill -CONT $$) & kill -STOP $$; echo continued`},
-	{"", `grep -E '^Sig(Blk|Ign)' /proc/self/status`},
+	{"", `grep SigBlk /proc/self/status`},
 	{"", `read -a s </proc/$$/stat; echo group $((s[4] == $$)) session $((s[5] == $$))`},
 	// Terminals.
 	{"-t", `echo out; echo err >&2; exit 9`},
@@ -111,6 +111,8 @@ var differentIdioms = map[idiom][2]string{
 	{"", `grep NoNewPrivs /proc/self/status`}:      {"NoNewPrivs:\t0\n", "NoNewPrivs:\t1\n"},
 	{"", `p=$(sleep 600 >/dev/null & echo $!); kill -9 $p
 		while s=$(ps -o s= $p) && [ "$s$(</proc/1/comm)" != Zsleep ]; do :; done; echo "state $s"`}: {"state Z\n", "state \n"},
+	// Docker's answer depends on who started the engine. GNU make, for example, leaves signal 32 ignored.
+	{"", `grep SigIgn /proc/self/status`}: {"SigIgn:\t[0-9a-f]{16}\n", "SigIgn:\t0{16}\n"},
 }
 
 // execTarget is a container, and the program whose command exec enters it.
