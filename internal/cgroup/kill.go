@@ -46,8 +46,8 @@ func Kill(ctx context.Context, dir string) error {
 		if len(pids) == 0 {
 			return nil
 		}
+		removeCPULimit(dir) // in each round, because RenewCPUQuota may just have written the old one
 		if first {
-			removeCPULimit(dir)
 			RaiseWeight(dir)
 		}
 		if err := kill(ctx, dir); err != nil {

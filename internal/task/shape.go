@@ -29,6 +29,20 @@ const callMemory = 8 << 20
 // KeptOutput returns how many bytes of its commands' output a sandbox keeps. They count as the task's memory.
 func (r Resources) KeptOutput() int64 { return min(r.Memory/8, 32<<20) }
 
+// IdleShm returns how many bytes and how many files /dev/shm of an idle task can hold, whose memory must be at
+// least MinExecMemory. No kill frees the memory of files. If they could take all of it, the kernel would kill PID 1.
+func (r Resources) IdleShm() (bytes, files int64) {
+	const perFile = 2 << 10 // what the kernel needs for the inode, the name and the index of the pages
+	bytes = min(cmp.Or(r.Shm, r.Memory), r.IdleSharedMemory())
+	return bytes, (r.Memory - r.KeptOutput() - callMemory - bytes) / perFile
+}
+
+// IdleSharedMemory returns the most bytes of shared memory that an idle task can have. A sixteenth of its
+// memory is left for the kernel's records of them.
+func (r Resources) IdleSharedMemory() int64 {
+	return r.Memory - r.KeptOutput() - callMemory - r.Memory/16
+}
+
 // Shape returns the shape of the spec.
 func (s *Spec) Shape() Shape {
 	caps := s.CapAdd
@@ -38,8 +52,7 @@ func (s *Spec) Shape() Shape {
 	shape := Shape{Image: s.Image, Network: s.Network, Isolation: s.Isolation, Resources: s.Resources, CapAdd: strings.Join(caps, ","), DefaultCaps: s.DefaultCaps}
 	shape.Resources.MemoryReservation, shape.Resources.PidsReservation = 0, 0 // the engine does not get them
 	if r := s.Resources; s.Idle && r.Memory >= MinExecMemory {
-		// No kill frees the memory of files. If they could take all of it, the kernel would kill PID 1.
-		shape.Resources.Shm = min(cmp.Or(r.Shm, r.Memory), r.Memory-r.KeptOutput()-callMemory)
+		shape.Resources.Shm, _ = r.IdleShm()
 	}
 	if shape.Resources.Shm == shape.Resources.Memory {
 		shape.Resources.Shm = 0 // means the same

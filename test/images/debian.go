@@ -17,8 +17,9 @@ import (
 	"ecs/ops/package/rootfs"
 )
 
-// Debian has bash, dash, coreutils, procps, grep, sed, tar, setsid, flock and python3, and Debian's /etc/profile.
-// Beside root it has the user "user" (1000). Its PATH begins with /opt/bin, which has the program mytool.
+// Debian has bash, dash, coreutils, procps, grep, sed, tar, setsid, flock, ipcrm, perl without modules, python3, and
+// Debian's /etc/profile. Beside root it has the user "user" (1000). Its PATH begins with /opt/bin, which
+// has the program mytool.
 const Debian = "ecs-test/debian:1"
 
 // EnsureDebian builds the image Debian if it is missing or outdated. It copies the files of this machine's
@@ -30,7 +31,7 @@ func EnsureDebian(ctx context.Context, c *client.Client) error {
 // listFiles prints the paths of the packages' files.
 const listFiles = `python=$(readlink /usr/bin/python3)
 dpkg-query --listfiles bash dash coreutils procps grep sed tar "$python-minimal" "lib$python-minimal" "lib$python-stdlib"
-printf '/usr/bin/%s\n' python3 setsid flock`
+printf '/usr/bin/%s\n' python3 setsid flock perl ipcrm`
 
 var (
 	programFile = regexp.MustCompile(`(?m)^(/usr)?/(bin|lib)/\S+$`)

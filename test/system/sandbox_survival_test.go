@@ -44,9 +44,7 @@ var mishaps = map[string]mishap{
 	"busy loops":           {script: busyLoops, pids: 512, memory: 256 << 20, lasts: true, blocksForks: true},
 	"one large process":    {script: `dd if=/dev/zero of=/dev/null bs=100M count=1; true`, shortage: "32 MiB"},
 	"many small processes": {script: `exec >/dev/null 2>&1; while :; do sleep 1000 & done`, pids: 1024, shortage: "32 MiB"},
-	"full shared memory":   {script: `for n in 1 2 3 4 5; do yes >/dev/shm/$n; done`},
 	"closed root":          {script: `chmod 700 /`},
-	"full /dev":            {script: `exec yes >/dev/full-of-data`, shortage: "32 MiB"},
 }
 
 func TestSandboxSurvivesItsCommands(t *testing.T) {
@@ -72,6 +70,7 @@ func TestSandboxSurvivesItsCommands(t *testing.T) {
 		b.sh(t, "true")
 	})
 	t.Run("memory that no kill frees", c.survivesFilesInMemory)
+	t.Run("processes that fill what is borrowed", c.survivesAFullLoan)
 	t.Run("a loop that stops each new process", func(t *testing.T) {
 		b := c.openBox(t, api.TaskRequest{Capabilities: "docker"})
 		b.start(t, api.ExecRequest{Command: harness.Sh(`echo on; while :; do kill -STOP -1; done 2>/dev/null`)})
@@ -137,32 +136,4 @@ func (c *cluster) survives(t *testing.T, m mishap) {
 		return err == nil && len(all) == 0
 	})
 	harness.Within(t, time.Minute, fmt.Sprint("the limit of processes is again ", before), func() bool { return b.sh(t, limits) == before })
-}
-
-// Each fill takes what the sandbox has borrowed after the one before.
-func (c *cluster) survivesFilesInMemory(t *testing.T) {
-	for dir, fill := range map[string]string{
-		"/dev/large":     `exec yes >$$`,
-		"/dev/shm/empty": `while :; do n=$((n+1)); : >$$.$n; done`,
-	} {
-		b := c.openBox(t, api.TaskRequest{Resources: api.Resources{Memory: 32 << 20}})
-		b.sh(t, "echo kept >/work; mkdir "+dir)
-		var err error
-		for range 12 {
-			_, err = b.Run(t.Context(), api.ExecRequest{Command: harness.Sh(fill), Workdir: dir})
-		}
-		if err == nil || !strings.Contains(err.Error(), "remove files from /dev/shm") {
-			t.Errorf("%s: got %v, want a refusal with the remedy", dir, err)
-		}
-		if got, err := b.read(t.Context(), "/work"); got != "kept\n" {
-			t.Fatalf("%s: read a file: got %q, %v", dir, got, err)
-		}
-		if err := b.Remove(t.Context(), dir); err != nil {
-			t.Fatal(err)
-		}
-		harness.Within(t, time.Minute, "the kernel has freed the memory, and commands start again", func() bool {
-			_, err := b.Run(t.Context(), api.ExecRequest{Command: []string{"true"}})
-			return err == nil
-		})
-	}
 }

@@ -4,6 +4,7 @@ package system
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,7 +43,7 @@ func (c *cluster) goClient(t *testing.T, options ...api.Option) *api.Client {
 // openBox starts a task in busybox, which is idle unless it has a command. It ends with the test.
 func (c *cluster) openBox(t *testing.T, req api.TaskRequest, options ...api.Option) box {
 	t.Helper()
-	req.Image, req.Exec, req.Idle = harness.Busybox, true, req.Command == nil
+	req.Image, req.Exec, req.Idle = cmp.Or(req.Image, harness.Busybox), true, req.Command == nil
 	req.Resources.CPU = api.CPU(100)
 	client := c.goClient(t, options...)
 	b := box{client.Sandbox(c.Start(t, 0, req).ID), client}

@@ -85,7 +85,7 @@ func (c *container) assign(o runtime.StartRequest, request *initwire.StartReques
 	c.link.assign(o, c.log)
 	c.resources = o.Spec.Resources
 	c.limits.assign(o.Spec.Resources)
-	c.helper.wanted, c.helper.idle = o.Spec.Exec, o.Spec.Idle
+	c.helper.wanted, c.helper.idle, c.helper.resources = o.Spec.Exec, o.Spec.Idle, o.Spec.Resources
 }
 
 // watch waits until the backend reports the container's end. As long as init reports, nothing

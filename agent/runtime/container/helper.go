@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -19,6 +20,7 @@ import (
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
 	"ecs/internal/sandbox"
+	"ecs/internal/task"
 	"ecs/internal/wait"
 )
 
@@ -45,7 +47,9 @@ type helperLink struct {
 	idle   bool            // the task has no program; set with wanted
 	fresh  bool            // this process has started the container, so its init is not that of an earlier release
 
-	unthrottled chan struct{} // the turn of unthrottle, which all containers of the node share
+	resources   task.Resources // set with wanted
+	limitOnce   sync.Once
+	unthrottler *unthrottler
 
 	mu      sync.Mutex
 	session *yamux.Session // nil: not connected
@@ -117,9 +121,7 @@ func (h *helperLink) serveOne(listener *initListener, log *slog.Logger) error {
 		return err
 	}
 	if h.fresh && !h.procs.inGVisor() {
-		if err := favourHelper(conn); err != nil {
-			log.Debug("could not raise the priority of the container's helper", "container", h.procs.String(), "err", err)
-		}
+		h.protect(conn, log)
 	}
 	config := yamux.DefaultConfig()
 	config.EnableKeepAlive, config.LogOutput = false, io.Discard
@@ -139,6 +141,26 @@ func (h *helperLink) serveOne(listener *initListener, log *slog.Logger) error {
 		_, _ = session.AcceptStreamWithContext(h.life) // the helper opens no other stream, so this waits for the end
 	}
 	return nil
+}
+
+// protect keeps the task's commands from taking the CPU time and the memory that the helper needs. It runs before
+// the connection's first call. An agent that is not root cannot do it, and its tasks run all the same.
+func (h *helperLink) protect(conn *net.UnixConn, log *slog.Logger) {
+	pid, err := PeerPID(conn)
+	if err == nil {
+		err = favourHelper(pid)
+	}
+	if err != nil {
+		log.Debug("could not raise the priority of the container's helper", "container", h.procs.String(), "err", err)
+	}
+	if !h.idle {
+		return
+	}
+	h.limitOnce.Do(func() {
+		if err := limitSharedMemory(h.procs, pid, h.resources); err != nil && !errors.Is(err, os.ErrPermission) {
+			log.Warn("could not limit the shared memory of an idle task", "container", h.procs.String(), "err", err)
+		}
+	})
 }
 
 // accept returns the first connection that comes from the container and has the nonce.
@@ -194,7 +216,7 @@ func (h *helperLink) open(ctx context.Context) (io.ReadWriteCloser, error) {
 	h.count(1)
 	unanswered, answered := context.WithCancel(h.life)
 	var helping sync.WaitGroup
-	helping.Go(func() { unthrottle(unanswered, h.procs.cgroup, h.unthrottled) })
+	helping.Go(func() { h.unthrottler.assist(unanswered) })
 	return &helperCall{stream, answered, sync.OnceFunc(func() { answered(); helping.Wait(); h.count(-1) })}, nil
 }
 

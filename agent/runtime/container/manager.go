@@ -13,6 +13,7 @@ import (
 
 	"ecs/agent/runtime"
 	"ecs/agent/runtime/container/initwire"
+	"ecs/internal/cgroup"
 	"ecs/internal/task"
 )
 
@@ -50,12 +51,10 @@ type Manager struct {
 	cfg    Config
 	owners warmOwners
 	boosts boosts
-
-	unthrottled chan struct{} // see helperLink
 }
 
 // NewManager makes a Manager without any I/O.
-func NewManager(cfg Config) *Manager { return &Manager{cfg: cfg, unthrottled: make(chan struct{}, 1)} }
+func NewManager(cfg Config) *Manager { return &Manager{cfg: cfg} }
 
 // fullID matches a complete image id. The engine also accepts any unique prefix, even a
 // single digit, which could select another task's image.
@@ -107,7 +106,7 @@ func (m *Manager) newContainer(p *processes, dir Dir) *container {
 	link := newLink(life, p, lease, dir.Path)
 	limits := &allowance{procs: p}
 	helper := &helperLink{life: life, procs: p, limits: limits, dirs: m.cfg.Dirs, dir: dir.Path, ended: link.done,
-		unthrottled: m.unthrottled, changed: make(chan struct{})}
+		unthrottler: newUnthrottler(func() { cgroup.RenewCPUQuota(p.cgroup) }), changed: make(chan struct{})}
 	return &container{backend: p.backend, procs: p, limits: limits, lease: lease, link: link, helper: helper, dir: dir,
 		weight: &weight{procs: p, node: &m.boosts}, starts: m.cfg.Starts, startFailed: m.cfg.StartFailed, life: life, log: m.cfg.Log,
 		stopped: make(chan struct{}), startDone: make(chan struct{}), ended: make(chan struct{})}

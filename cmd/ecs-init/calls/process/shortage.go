@@ -53,8 +53,8 @@ func watchShortages(lender Lender) *shortages {
 	return s
 }
 
-// count returns the kills so far. After a new one it borrows memory, because files in memory may have filled
-// the container, and PID 1 would be the only process left to kill.
+// count returns the kills so far. After a new one it borrows memory, because the kill of a small process
+// frees too little for the next call.
 func (s *shortages) count() (k kills) {
 	serial.Do(func() {
 		var text [256]byte
@@ -74,7 +74,7 @@ func (s *shortages) count() (k kills) {
 }
 
 // checkReserve refuses a command that could use up the last of the memory that the node lends. PID 1 and
-// file calls need that, and no kill brings it back from files in memory.
+// file calls need that.
 func (s *shortages) checkReserve() error {
 	if s.count().byKernel == 0 || !s.isInReserve() {
 		return nil
@@ -84,7 +84,7 @@ func (s *shortages) checkReserve() error {
 		return nil
 	}
 	return sandbox.Refuse(sandbox.TooMany, "the task has used up its memory limit of %d MiB and what it could borrow, so no command can start: "+
-		"end processes with `ecsctl top TASK --kill all`, or remove files from /dev/shm and /dev with a file call; files can still be copied out", s.limit>>20)
+		"end processes with `ecsctl top TASK --kill all`, or remove files from /dev/shm with a file call; files can still be copied out", s.limit>>20)
 }
 
 func (s *shortages) isInReserve() bool {
