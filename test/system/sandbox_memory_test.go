@@ -4,6 +4,7 @@ package system
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -54,6 +55,25 @@ func (c *cluster) survivesFilesInMemory(t *testing.T) {
 			b.sh(t, "rm -r /dev/data /dev/shm/data && ipcrm --all && head -c 10M /dev/zero >/dev/shm/again")
 		})
 	}
+	t.Run("parallel downloads", func(t *testing.T) {
+		const size = 30 << 20 // more than the buffers on the way hold, so that all calls run at once
+		b := c.smallBox(t, harness.Busybox)
+		b.sh(t, fmt.Sprintf("yes >/dev/shm/full; truncate -s %d /large", size))
+		var files []io.Reader
+		for range 16 {
+			file, err := b.ReadFile(t.Context(), "/large")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer file.Close()
+			files = append(files, file)
+		}
+		harness.ForEach(len(files), len(files), func(i int) {
+			if n, err := io.Copy(io.Discard, files[i]); n != size || err != nil {
+				t.Errorf("got %d bytes, %v", n, err)
+			}
+		})
+	})
 	t.Run("uploads", func(t *testing.T) {
 		b := c.smallBox(t, harness.Busybox)
 		for _, path := range []string{"/dev/data/large", "/dev/shm/data/large"} {

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -157,7 +156,7 @@ func (h *helperLink) protect(conn *net.UnixConn, log *slog.Logger) {
 		return
 	}
 	h.limitOnce.Do(func() {
-		if err := limitSharedMemory(h.procs, pid, h.resources); err != nil && !errors.Is(err, os.ErrPermission) {
+		if err := limitSharedMemory(h.procs, pid, h.resources); err != nil && os.Geteuid() == 0 {
 			log.Warn("could not limit the shared memory of an idle task", "container", h.procs.String(), "err", err)
 		}
 	})

@@ -17,9 +17,10 @@ import (
 const noticeFile = initwire.Dir + "/" + initwire.Shortages
 
 // memoryFiles are the container's view of its own cgroup, in v2 and in v1.
-var memoryFiles = []struct{ events, limit, peak string }{
-	{"/sys/fs/cgroup/memory.events", "/sys/fs/cgroup/memory.max", ""},
-	{"/sys/fs/cgroup/memory/memory.oom_control", "/sys/fs/cgroup/memory/memory.limit_in_bytes", "/sys/fs/cgroup/memory/memory.max_usage_in_bytes"},
+var memoryFiles = []struct{ events, limit, usage, peak string }{
+	{"/sys/fs/cgroup/memory.events", "/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory.current", ""},
+	{"/sys/fs/cgroup/memory/memory.oom_control", "/sys/fs/cgroup/memory/memory.limit_in_bytes",
+		"/sys/fs/cgroup/memory/memory.usage_in_bytes", "/sys/fs/cgroup/memory/memory.max_usage_in_bytes"},
 }
 
 // shortages finds out whether the kernel or the agent has killed processes for lack of a resource.
@@ -29,6 +30,7 @@ type shortages struct {
 	limit     int64  // of the memory, in bytes
 	peak      string // the file with the most memory that was used, if events lacks atLimit
 	limitFile string
+	usageFile string
 	seen      atomic.Int64
 }
 
@@ -46,7 +48,7 @@ func watchShortages(lender Lender) *shortages {
 	for _, files := range memoryFiles {
 		if fd, err := unix.Open(files.events, unix.O_RDONLY|unix.O_CLOEXEC, 0); err == nil {
 			limit, _ := os.ReadFile(files.limit) // the two files come together
-			s.events, s.limit, s.limitFile, s.peak = fd, numberAfter(string(limit), ""), files.limit, files.peak
+			s.events, s.limit, s.limitFile, s.usageFile, s.peak = fd, numberAfter(string(limit), ""), files.limit, files.usage, files.peak
 			break
 		}
 	}
@@ -71,6 +73,16 @@ func (s *shortages) count() (k kills) {
 		repay()
 	}
 	return k
+}
+
+// borrowIfTight borrows memory before the kernel has to kill, if less may be free than a call needs.
+func (s *shortages) borrowIfTight() {
+	var usage []byte
+	serial.Do(func() { usage, _ = os.ReadFile(s.usageFile) }) // after an error nothing is borrowed
+	if len(usage) > 0 && s.limit-numberAfter(string(usage), "") < initwire.CallMemory {
+		repay := s.lender.Borrow(0)
+		repay()
+	}
 }
 
 // checkReserve refuses a command that could use up the last of the memory that the node lends. PID 1 and

@@ -75,8 +75,8 @@ func (s *Starter) Start(c *sandbox.Command) (*Process, error) {
 }
 
 // StartFileCall starts ecs-helper as a user, to serve one call on Input and Output[0]. Of the task's variables it
-// gets only HOME.
-func (s *Starter) StartFileCall(user string) (*Process, error) {
+// gets only HOME. crowded means that other file calls run, which a lack of memory would break off.
+func (s *Starter) StartFileCall(user string, crowded bool) (*Process, error) {
 	r := s.request([]string{initwire.HelperPath, initwire.Files, s.workdir()}, user)
 	r.Workdir, r.Env = "/", []string{"GOMAXPROCS=1"}
 	for _, e := range s.task.Env {
@@ -85,6 +85,9 @@ func (s *Starter) StartFileCall(user string) (*Process, error) {
 		}
 	}
 	return s.room.find(fileLoan, func() (*Process, error) {
+		if crowded {
+			s.shortages.borrowIfTight()
+		}
 		p, err := s.start(r)
 		if err != nil {
 			return nil, err
