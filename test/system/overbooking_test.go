@@ -268,8 +268,14 @@ func TestOverbookedTasksStayWithinTheAgentsCapacity(t *testing.T) {
 		t.Errorf("a killed child: got %s (%s) and the hint %q", got.Outcome, got.Reason, got.Hint)
 	}
 
-	// /dev is a tmpfs too, which the agent does not empty.
-	further.sh(t, "dd if=/dev/zero of=/dev/big bs=1M count=63")
+	// System V shared memory outlives its process, and the agent does not remove it.
+	if err := further.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	withPerl := reserving(16, 256)
+	withPerl.Image = harness.Debian(t)
+	further = c.openBox(t, withPerl)
+	further.sh(t, `perl -e 'shmwrite(shmget(0, 63<<20, 0600), "x", 0, 63<<20) or die $!'`)
 	c.openBox(t, reserving(0, 80)).keep(t, 50)
 	if got := c.Await(t, further.ID(), time.Minute); got.Outcome != api.OutcomeOOMKilled || !strings.Contains(got.Reason, "it was ended") {
 		t.Errorf("memory without a process: got %s (%s)", got.Outcome, got.Reason)
