@@ -46,7 +46,7 @@ func Kill(ctx context.Context, dir string) error {
 		if len(pids) == 0 {
 			return nil
 		}
-		removeCPULimit(dir) // in each round, because RenewCPUQuota may just have written the old one
+		removeCPULimit(dir) // This is repeated, because a concurrent RenewCPUQuota can restore the limit.
 		if first {
 			RaiseWeight(dir)
 		}

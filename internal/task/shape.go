@@ -29,16 +29,16 @@ const callMemory = 8 << 20
 // KeptOutput returns how many bytes of its commands' output a sandbox keeps. They count as the task's memory.
 func (r Resources) KeptOutput() int64 { return min(r.Memory/8, 32<<20) }
 
-// IdleShm returns how many bytes and how many files /dev/shm of an idle task can hold, whose memory must be at
-// least MinExecMemory. No kill frees the memory of files. If they could take all of it, the kernel would kill PID 1.
+// IdleShm returns how many bytes and files fit into /dev/shm of an idle task. r.Memory must be at least
+// MinExecMemory. The limits leave room for PID 1, because killing other processes does not free these files.
 func (r Resources) IdleShm() (bytes, files int64) {
 	const perFile = 2 << 10 // what the kernel needs for the inode, the name and the index of the pages
 	bytes = min(cmp.Or(r.Shm, r.Memory), r.IdleSharedMemory())
 	return bytes, (r.Memory - r.KeptOutput() - callMemory - bytes) / perFile
 }
 
-// IdleSharedMemory returns the most bytes of shared memory that an idle task can have. A sixteenth of its
-// memory is left for the kernel's records of them.
+// IdleSharedMemory returns an idle task's limit, in bytes, for each of /dev/shm and System V shared memory. It
+// leaves a sixteenth of the task's memory for inodes and other data of the kernel.
 func (r Resources) IdleSharedMemory() int64 {
 	return r.Memory - r.KeptOutput() - callMemory - r.Memory/16
 }

@@ -15,14 +15,14 @@ import (
 // /dev is a file system in memory too, but needs to hold only devices.
 const devBytes, devFiles = 1 << 20, 256
 
-// limitSharedMemory bounds the memory of an idle task that no kill frees, where the engine has no option for that.
-// Lending memory afterwards is not enough: in a full container PID 1 can be killed before it has asked for a loan.
-// pid is that of PID 1, and no command may have run yet.
+// limitSharedMemory limits /dev, /dev/shm and System V shared memory in an idle task. Killing processes does not
+// free that memory, so if it filled the container, the kernel could kill PID 1 before PID 1 had borrowed more.
+// pid is the host's id of PID 1. The function must be called before the task's first command.
 func limitSharedMemory(p *processes, pid int, r task.Resources) error {
 	if r.Memory < task.MinExecMemory {
 		return nil
 	}
-	// The open directory keeps meaning the same process, even if that ends and one of the host gets its id.
+	// The open directory still refers to PID 1 if that ends and a process of the host reuses its id.
 	held, err := os.Open(fmt.Sprint("/proc/", pid))
 	if err != nil {
 		return err
@@ -61,7 +61,8 @@ func resizeTmpfs(dev int, name string, bytes, files int64) error {
 	return nil
 }
 
-// limitSegments sets the total size of System V shared memory in the IPC namespace of the process with that directory.
+// limitSegments limits the total size of System V shared memory in a process's IPC namespace. proc is the
+// directory of that process in /proc.
 func limitSegments(proc string, bytes int64) error {
 	theirs, err := os.Open(proc + "/ns/ipc")
 	if err != nil {

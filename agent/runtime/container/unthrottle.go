@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// A call without an answer after stalledAfter gets its container's CPU quota renewed after each renewalPause.
+	// Renewals begin when a call has waited for stalledAfter, and are at least renewalPause apart.
 	stalledAfter = time.Second
 	renewalPause = 15 * time.Millisecond
-	// A container earns one renewal in each renewalEarnedAfter, and can save up savedRenewals. A renewal is worth
-	// the quota of 100 ms, so in the long run the container exceeds its limit by about a tenth at most.
+	// These are the refill interval and the size of each container's token bucket. A renewal grants the quota of
+	// one 100 ms period, so one renewal per second lets the container exceed its CPU limit by about a tenth.
 	renewalEarnedAfter = time.Second
 	savedRenewals      = 300
 )
 
-// unthrottler helps the calls into one container along. Priority is not enough among hundreds of busy processes,
-// because the CPU limit can stop the container before the helper's turn in every period. It has a budget, because
-// calls also wait for other reasons, such as slow uploads ahead of them.
+// unthrottler renews a container's CPU quota while a call waits for its first answer. Hundreds of busy processes
+// can otherwise use up the quota of every period before the helper runs, despite its priority. The rate of
+// renewals is limited, because calls also wait for other reasons, such as slow uploads ahead of them.
 type unthrottler struct {
 	renew  func()
 	budget *rate.Limiter
@@ -32,7 +32,7 @@ func newUnthrottler(renew func()) *unthrottler {
 	return &unthrottler{renew, rate.NewLimiter(rate.Every(renewalEarnedAfter), savedRenewals), make(chan struct{}, 1)}
 }
 
-// assist helps one call until ctx ends. It may be called concurrently.
+// assist renews the quota for one waiting call until ctx ends. It may be called concurrently.
 func (u *unthrottler) assist(ctx context.Context) {
 	if wait.Sleep(ctx, stalledAfter) != nil {
 		return

@@ -75,7 +75,7 @@ func (s *shortages) count() (k kills) {
 	return k
 }
 
-// borrowIfTight borrows memory before the kernel has to kill, if less may be free than a call needs.
+// borrowIfTight borrows memory if the container is so close to its limit that another call might not fit.
 func (s *shortages) borrowIfTight() {
 	var usage []byte
 	serial.Do(func() { usage, _ = os.ReadFile(s.usageFile) }) // after an error nothing is borrowed

@@ -75,7 +75,8 @@ func (s *Starter) Start(c *sandbox.Command) (*Process, error) {
 }
 
 // StartFileCall starts ecs-helper as a user, to serve one call on Input and Output[0]. Of the task's variables it
-// gets only HOME. crowded means that other file calls run, which a lack of memory would break off.
+// gets only HOME. crowded means that other file calls are running. In that case it first borrows memory if little
+// is free, so that the kernel does not kill one of them.
 func (s *Starter) StartFileCall(user string, crowded bool) (*Process, error) {
 	r := s.request([]string{initwire.HelperPath, initwire.Files, s.workdir()}, user)
 	r.Workdir, r.Env = "/", []string{"GOMAXPROCS=1"}
