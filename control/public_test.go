@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"ecs/control/api"
-	"ecs/control/api/publictls"
+	"ecs/control/publictls"
 	"ecs/internal/pki"
 	"ecs/internal/pki/clusterfiles"
 )

@@ -5,7 +5,7 @@ import (
 	"flag"
 	"fmt"
 
-	"ecs/control/api/publictls"
+	"ecs/control/publictls"
 	"ecs/internal/daemon"
 	"ecs/internal/pki"
 )

@@ -8,9 +8,9 @@ import (
 	"net/url"
 	"time"
 
-	"ecs/control/api/codec"
 	"ecs/control/api/limit"
 	"ecs/control/api/stream"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"

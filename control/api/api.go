@@ -19,12 +19,12 @@ import (
 
 	"github.com/armon/go-metrics"
 
-	"ecs/control/api/codec"
 	"ecs/control/api/e2b"
 	"ecs/control/api/limit"
 	"ecs/control/api/stream"
 	"ecs/control/auth"
 	"ecs/control/batch"
+	"ecs/control/codec"
 	"ecs/control/history"
 	"ecs/control/inputs"
 	"ecs/control/objects"

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"ecs/control/api/codec"
+	"ecs/control/codec"
 	"ecs/control/inputs"
 	"ecs/control/state"
 	"ecs/internal/task"

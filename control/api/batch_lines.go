@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"io"
 
-	"ecs/control/api/codec"
 	"ecs/control/batch"
+	"ecs/control/codec"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"ecs/control/api/codec"
 	"ecs/control/api/stream"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"

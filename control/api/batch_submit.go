@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"ecs/control/api/codec"
 	"ecs/control/batch"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"ecs/control/api/codec"
 	"ecs/control/batch"
+	"ecs/control/codec"
 	"ecs/control/inputs"
 	"ecs/control/state"
 	"ecs/internal/task"

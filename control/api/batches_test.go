@@ -11,8 +11,8 @@ import (
 	"sync"
 	"testing"
 
-	"ecs/control/api/codec"
 	"ecs/control/batch"
+	"ecs/control/codec"
 	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/access"

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"ecs/control/api/codec"
+	"ecs/control/codec"
 	"ecs/internal/sandbox"
 	"ecs/internal/telemetry"
 	"ecs/internal/text"

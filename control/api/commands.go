@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"time"
 
-	"ecs/control/api/codec"
 	"ecs/control/api/limit"
+	"ecs/control/codec"
 	"ecs/internal/sandbox"
 	"ecs/internal/task/signals"
 	"ecs/proto/api"

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"net/http"
 
-	"ecs/control/api/codec"
+	"ecs/control/codec"
 	"ecs/control/state"
 )
 

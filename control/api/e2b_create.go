@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"ecs/control/api/codec"
 	"ecs/control/api/e2b"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"

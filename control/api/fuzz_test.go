@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/codec"
 	"ecs/control/api/limit"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"

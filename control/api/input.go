@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ecs/control/api/codec"
 	"ecs/control/api/stream"
+	"ecs/control/codec"
 	"ecs/control/inputs"
 	"ecs/control/state"
 	"ecs/internal/task"

@@ -10,10 +10,10 @@ import (
 	"net/netip"
 	"time"
 
-	"ecs/control/api/codec/strictjson"
 	"ecs/control/api/limit"
 	"ecs/control/auth"
 	"ecs/control/ca"
+	"ecs/control/codec/strictjson"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )

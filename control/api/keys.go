@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 
-	"ecs/control/api/codec"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"

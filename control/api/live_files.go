@@ -14,8 +14,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"ecs/control/api/codec"
 	"ecs/control/api/limit"
+	"ecs/control/codec"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"
 	"ecs/proto/api"

@@ -14,8 +14,8 @@ import (
 
 	"github.com/armon/go-metrics"
 
-	"ecs/control/api/codec"
 	"ecs/control/api/limit"
+	"ecs/control/codec"
 	"ecs/internal/access"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"

@@ -15,7 +15,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"go.yaml.in/yaml/v3"
 
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/codec/strictjson"
 	"ecs/proto/api"
 )
 

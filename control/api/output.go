@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"strings"
 
-	"ecs/control/api/codec"
 	"ecs/control/api/stream"
+	"ecs/control/codec"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/codec"
 	"ecs/control/api/stream"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"

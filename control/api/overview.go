@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"ecs/control/api/codec"
+	"ecs/control/codec"
 	"ecs/control/history"
 	"ecs/control/state"
 	"ecs/internal/task"

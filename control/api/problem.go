@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"ecs/control/api/codec"
 	"ecs/control/api/limit"
 	"ecs/control/auth"
+	"ecs/control/codec"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"ecs/control/api/codec"
+	"ecs/control/codec"
 	"ecs/internal/sandbox"
 	"ecs/internal/task/signals"
 	"ecs/proto/api"

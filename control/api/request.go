@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"ecs/control/api/codec/strictjson"
 	"ecs/control/api/limit"
+	"ecs/control/codec/strictjson"
 	"ecs/proto/api"
 )
 

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strings"
 
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/codec/strictjson"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"

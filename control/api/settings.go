@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"net/netip"
 
-	"ecs/control/api/codec"
+	"ecs/control/codec"
 	"ecs/control/webhook/target"
 	"ecs/proto/api"
 )

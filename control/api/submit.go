@@ -13,8 +13,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"ecs/control/api/codec"
 	"ecs/control/api/limit"
+	"ecs/control/codec"
 	"ecs/control/objects"
 	"ecs/control/state"
 	"ecs/internal/access"

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/codec"
 	"ecs/control/auth"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"

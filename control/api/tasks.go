@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"ecs/control/api/codec"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"

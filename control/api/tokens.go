@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/codec/strictjson"
 	"ecs/internal/access"
 	"ecs/proto/api"
 )

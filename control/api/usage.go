@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"ecs/control/api/codec"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/proto/api"

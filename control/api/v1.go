@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"ecs/control/api/codec"
 	"ecs/control/api/stream"
+	"ecs/control/codec"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 	"ecs/proto/api"

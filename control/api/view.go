@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"ecs/control/api/codec"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"

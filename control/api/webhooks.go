@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ecs/control/api/codec"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/control/webhook/target"
 	"ecs/internal/access"

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/publictls"
 	"ecs/control/peer"
+	"ecs/control/publictls"
 	"ecs/control/state"
 	"ecs/internal/gossip"
 	"ecs/internal/pki"

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"ecs/control/api"
-	"ecs/control/api/codec"
 	"ecs/control/api/limit"
+	"ecs/control/codec"
 	"ecs/control/compare"
 	"ecs/control/scheduler"
 	"ecs/control/upgrade"

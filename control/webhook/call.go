@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"ecs/control/api/codec"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/control/webhook/target"
 )

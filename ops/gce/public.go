@@ -13,8 +13,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"ecs/control/api/publictls"
 	"ecs/control/auth"
+	"ecs/control/publictls"
 )
 
 // The files of control nodes in their bucket, which `ecsctl dep join` copies to

@@ -12,8 +12,8 @@ import (
 
 	"github.com/coder/websocket"
 
-	"ecs/control/api/codec"
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/codec"
+	"ecs/control/codec/strictjson"
 	"ecs/internal/task"
 	"ecs/internal/task/signals"
 	"ecs/internal/telemetry"

@@ -14,7 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"ecs/control/api/codec"
+	"ecs/control/codec"
 	"ecs/internal/task"
 	"ecs/internal/text"
 	"ecs/proto/api"

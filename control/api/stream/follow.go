@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"ecs/control/api/codec"
+	"ecs/control/codec"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 	"ecs/proto/api"

@@ -13,7 +13,7 @@ import (
 	"fmt"
 	"time"
 
-	"ecs/control/api/codec"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/codec/strictjson"
 	"ecs/control/webhook/target"
 	"ecs/internal/task"
 	"ecs/internal/task/signals"

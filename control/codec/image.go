@@ -7,7 +7,7 @@ import (
 
 	"github.com/distribution/reference"
 
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/codec/strictjson"
 	"ecs/control/state"
 	"ecs/internal/task"
 )

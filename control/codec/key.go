@@ -6,7 +6,7 @@ import (
 	"time"
 	"unicode"
 
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/codec/strictjson"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"

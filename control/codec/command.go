@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/codec/strictjson"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"
 	"ecs/internal/task/signals"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/codec/strictjson"
 	"ecs/internal/task"
 )
 

@@ -3,7 +3,7 @@ package codec
 import (
 	"time"
 
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/codec/strictjson"
 	"ecs/internal/task"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/codec/strictjson"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/codec/strictjson"
 	"ecs/internal/task"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode"
 
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/codec/strictjson"
 )
 
 // maxSetting limits the value of a setting, in bytes.

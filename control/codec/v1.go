@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/codec/strictjson"
 	"ecs/internal/task"
 )
 

@@ -1,7 +1,7 @@
 package codec
 
 import (
-	"ecs/control/api/codec/strictjson"
+	"ecs/control/codec/strictjson"
 	"ecs/control/state"
 	"ecs/control/webhook/target"
 	"ecs/proto/api"

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"ecs/control/api/codec/strictjson"
 	"ecs/control/batch"
+	"ecs/control/codec/strictjson"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
