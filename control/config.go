@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
-	"ecs/control/api"
 	"ecs/control/auth"
 	"ecs/control/ca"
 	"ecs/control/objects"
@@ -75,7 +74,7 @@ type Config struct {
 	// its operator knows.
 	GivenKey *access.Key
 	// Auth, if set, replaces both kinds of keys.
-	Auth           api.Authenticator
+	Auth           auth.Authenticator
 	Log            *slog.Logger
 	Recent         *telemetry.Ring  // the latest lines of Log; nil: they can't be searched
 	Audit          *telemetry.Audit // the audit log; nil: none

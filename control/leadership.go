@@ -66,7 +66,7 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 		return fmt.Errorf("apply the entries before term %d: %w", term, err)
 	}
 	s.settings.Current() // the parts below must not begin with the settings of an older state
-	if err := s.roster.NameCluster(ctx); err != nil {
+	if err := s.Roster.NameCluster(ctx); err != nil {
 		return err
 	}
 	s.cfg.Log.Info("leading", "term", term)
@@ -77,19 +77,19 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	g.Go(func() error { return s.scheduler.Schedule(ctx) })
 	g.Go(func() error { return s.batches.Feed(ctx) })
 	g.Go(func() error { return inputs.NewSender(s.files, s.batches, s.relay).Run(ctx) })
-	g.Go(func() error { return s.roster.KeepVoters(ctx) })
-	g.Go(func() error { return s.roster.ForgetGone(ctx) })
-	g.Go(func() error { return s.rotator.Lead(ctx) })
-	g.Go(func() error { return s.keys.CreateFirst(ctx) })
+	g.Go(func() error { return s.Roster.KeepVoters(ctx) })
+	g.Go(func() error { return s.Roster.ForgetGone(ctx) })
+	g.Go(func() error { return s.Rotator.Lead(ctx) })
+	g.Go(func() error { return s.Keys.CreateFirst(ctx) })
 	g.Go(func() error { return s.upgrader.Lead(ctx) })
-	g.Go(func() error { return s.membership.Undisputed(ctx, s.cleaner.Lead) })
+	g.Go(func() error { return s.Membership.Undisputed(ctx, s.cleaner.Lead) })
 	following := func(run func(context.Context, *settings.Values) error, names ...string) {
 		g.Go(func() error { return s.settings.Follow(ctx, names, run) })
 	}
 	following(func(ctx context.Context, v *settings.Values) error { return s.scheduler.Reap(ctx, v.MaxFinished) }, "max_finished")
 	following(func(ctx context.Context, v *settings.Values) error { return s.comparer.Lead(ctx, v.CompareInterval) }, "compare_interval")
 	following(func(ctx context.Context, v *settings.Values) error {
-		return s.membership.Undisputed(ctx, func(ctx context.Context) error { return s.webhooks.Lead(ctx, v.WebhookGuard, v.WebhookPause) })
+		return s.Membership.Undisputed(ctx, func(ctx context.Context) error { return s.webhooks.Lead(ctx, v.WebhookGuard, v.WebhookPause) })
 	}, "webhook_allow", "webhook_pause")
 	return g.Wait()
 }

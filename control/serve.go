@@ -16,10 +16,10 @@ import (
 
 	"ecs/control/api"
 	"ecs/control/api/e2b"
-	"ecs/control/dashboard"
+	"ecs/control/auth"
 	"ecs/control/peer"
-	"ecs/control/place"
 	"ecs/control/relay"
+	"ecs/control/settings"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	"ecs/proto/ecs/v1/rpc"
@@ -32,58 +32,49 @@ func (s *Server) serveRPC(ctx context.Context) error {
 		grpc.ChainStreamInterceptor(telemetry.StreamServerCID()))...)
 	rpc.RegisterSessionsServer(server, s.sessions)
 	peers := peer.NewService(s.peers, s.cfg.Peer, peer.Handlers{Explain: s.scheduler.ExplainAsLeader, Images: s.scheduler.ImagesAsLeader,
-		Join: s.roster.Admit, Leave: s.roster.Leave, Go: s.departure.Go, Upgrade: s.upgrader.FinalizeSoon,
+		Join: s.Roster.Admit, Leave: s.Roster.Leave, Go: s.Departure.Go, Upgrade: s.upgrader.FinalizeSoon,
 		Hash: s.comparer.Hash, Compared: s.comparer.Compared, Tries: s.webhooks.Tries})
 	rpc.RegisterPeersServer(server, peers)
 	rpc.RegisterLogsServer(server, telemetry.NewLogServer(s.cfg.Recent, peers.Authorize))
 	rpc.RegisterCertificatesServer(server, s.authority)
-	rpc.RegisterGossipKeysServer(server, s.rotator)
+	rpc.RegisterGossipKeysServer(server, s.Rotator)
 	return serve(ctx, func() error { return server.Serve(s.cfg.RPC) }, server.Stop)
 }
 
 func (s *Server) servePublic(ctx context.Context) error {
-	handler, err := s.handlerFor(s.cfg.Auth)
-	if err != nil {
-		return err
-	}
+	handler := s.handlerFor(s.cfg.Auth)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	watching.Go(func() { _ = handler.EndLapsed(ctx) }) // returns only when ctx ends
-	err = serveHTTP(ctx, handler.Paced(s.cfg.HTTP), s.cfg.TLS, handler, func(h *http.Server) { s.endPublic(h, handler) })
+	err := serveHTTP(ctx, handler.Paced(s.cfg.HTTP), s.cfg.TLS, handler, func(h *http.Server) { s.endPublic(h, handler) })
 	handler.Close() // needed if the server failed by itself
 	return err
 }
 
 // handlerFor returns a handler of the HTTP API and the dashboard.
-func (s *Server) handlerFor(callers api.Authenticator) (*api.Handler, error) {
-	pages, err := dashboard.New(api.PagesPath, s.cfg.Log)
-	if err != nil {
-		return nil, err
-	}
+func (s *Server) handlerFor(callers auth.Authenticator) *api.Handler {
 	cfg := api.Config{
 		Tasks: s.intake, Queue: s.intake, Batches: s.batches, Files: s.files, Reader: s.peers, Explainer: s.scheduler, Images: s.scheduler, Outputs: s.relay, Inputs: s.relay, Tunnels: s.relay, Agents: s.relay,
 		Logs:    relay.NewLogs(s.cfg.ID, s.cfg.Recent, s.store.Snapshot, s.directory, s.controls, s.agents),
-		Cluster: s, Keys: s.keys, Authority: s.authority, Sealer: s.cfg.Seal, Auth: callers,
+		Cluster: s.Health, CanGrow: s.Health.CanGrow, Roster: s.Roster, Upgrader: s.upgrader, Rotate: s.Rotator.Rotate,
+		Keys: s.Keys, Authority: s.authority, Sealer: s.cfg.Seal, Auth: callers,
 		Metrics: s.cfg.MetricsHandler, Log: s.cfg.Log, Version: s.cfg.Version, Stats: s.cfg.Metrics, Audit: s.cfg.Audit,
-		Room:   &api.Room{FitsWithout: place.FitsWithout, AllowedWithout: place.AllowedWithout, CanGrow: s.health.CanGrow},
-		Policy: func() *api.Policy { return &s.settings.Current().Policy }, Settings: s.settings, CaughtUp: s.peers.CaughtUp, History: s.history, Change: s.peers.Change,
-		Pages:    func(w http.ResponseWriter, r *http.Request, v *api.Visit) { pages.Serve(w, r, v) },
-		Discard:  s.relay.Discard,
-		BackedUp: s.health.BackedUp,
-		Objects:  s.objects, Monitor: s.monitor, Copier: s.copier, Cleaner: s.cleaner,
+		Policy: func() *settings.Policy { return &s.settings.Current().Policy }, Settings: s.settings, CaughtUp: s.peers.CaughtUp, History: s.history, Change: s.peers.Change,
+		Discard: s.relay.Discard,
+		Objects: s.objects, Monitor: s.monitor, Copier: s.copier, Cleaner: s.cleaner,
 		Webhooks: api.Webhooks{Tries: s.webhooks.LeadersTries(s.peers)},
 		NewID:    func() task.ID { return task.ID(strings.ToLower(ulid.Make().String())) },
 	}
 	if s.cfg.Traces != nil { // a nil pointer in an interface is not nil
 		cfg.Traces = s.cfg.Traces
 	}
-	return api.New(cfg), nil
+	return api.New(cfg)
 }
 
 func (s *Server) serveHealth(ctx context.Context) error {
-	return serveHTTP(ctx, s.cfg.Health, nil, api.NewHealth(s), func(h *http.Server) { shutdown(h, s.cfg.grace()) })
+	return serveHTTP(ctx, s.cfg.Health, nil, api.NewHealth(s.Health.Health), func(h *http.Server) { shutdown(h, s.cfg.grace()) })
 }
 
 // serveRedirect redirects clients without TLS to the HTTPS port.

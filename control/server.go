@@ -42,23 +42,27 @@ import (
 
 // Server is one control node.
 type Server struct {
+	// The program that runs the node calls these parts directly.
+	Members    *gossip.Members
+	Membership *membership.Node
+	Departure  *membership.Departure
+	Roster     *membership.Roster
+	Health     *health.Reporter
+	Keys       *auth.Keys
+	Rotator    *gossipkey.Rotator
+
 	cfg Config
 
 	store            *state.Store
 	replica          *replica.Node
-	members          *gossip.Members
 	directory        *peer.Directory
 	controls, agents *peer.Pool // connections to other control nodes, and to agents' output ports
 	peers            *peer.Client
 
-	settings   *settings.Source
-	membership *membership.Node
-	departure  *membership.Departure
-	takeover   *membership.Takeover
-	roster     *membership.Roster
-	upgrader   *upgrade.Upgrader
-	comparer   *compare.Comparer
-	health     *health.Reporter
+	settings *settings.Source
+	takeover *membership.Takeover
+	upgrader *upgrade.Upgrader
+	comparer *compare.Comparer
 
 	sessions  *dispatch.Server
 	intake    *intake.Intake
@@ -76,9 +80,7 @@ type Server struct {
 	cleaner *objects.Cleaner
 
 	keyring   *auth.Keyring // nil if Config.Auth is set
-	keys      *auth.Keys
 	authority *ca.Authority
-	rotator   *gossipkey.Rotator
 }
 
 // New returns a control node. It does no I/O.
@@ -89,8 +91,8 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, store: state.NewStore(state.Limits{}), controls: peer.NewPool(cfg.DialPeer), agents: peer.NewPool(cfg.DialAgent)}
 	s.history = history.New(time.Now)
 	s.replica = replica.New(s.replicaConfig())
-	s.members = gossip.New(s.gossipConfig())
-	s.directory = peer.NewDirectory(cfg.ID, s.replica, s.members)
+	s.Members = gossip.New(s.gossipConfig())
+	s.directory = peer.NewDirectory(cfg.ID, s.replica, s.Members)
 	s.peers = peer.NewClient(s.replica, s.store, s.directory, s.controls, cfg.Log)
 	s.objects = objects.NewStore(cfg.Objects, s.store.Snapshot)
 	var err error
@@ -115,25 +117,25 @@ func New(cfg Config) (*Server, error) {
 		s.cfg.Auth = s.keyring
 	}
 	s.upgrader = upgrade.New(upgrade.Config{Version: cfg.Version, FinalizeAfter: func() time.Duration { return s.settings.Current().FinalizeAfter },
-		Raft: s.replica, Gossip: s.members, Peers: s.peers, Log: cfg.Log, Audit: cfg.Audit})
-	s.keys = auth.NewKeys(auth.KeysConfig{State: s.peers, OneVersion: s.upgrader.OneVersion,
+		Raft: s.replica, Gossip: s.Members, Peers: s.peers, Log: cfg.Log, Audit: cfg.Audit})
+	s.Keys = auth.NewKeys(auth.KeysConfig{State: s.peers, OneVersion: s.upgrader.OneVersion,
 		Given: cfg.GivenKey, First: cfg.FirstKey, Log: cfg.Log, Audit: cfg.Audit})
-	s.authority = ca.New(ca.Config{Signer: cfg.Authority, State: s.peers, Gossip: s.members, GossipKeys: cfg.Gossip.Keys,
+	s.authority = ca.New(ca.Config{Signer: cfg.Authority, State: s.peers, Gossip: s.Members, GossipKeys: cfg.Gossip.Keys,
 		Keyring: s.keyring, Peer: cfg.Peer, Log: cfg.Log, Audit: cfg.Audit})
-	s.rotator = gossipkey.New(gossipkey.Config{Raft: s.replica, Peers: s.peers, Directory: s.directory, Gossip: s.members,
+	s.Rotator = gossipkey.New(gossipkey.Config{Raft: s.replica, Peers: s.peers, Directory: s.directory, Gossip: s.Members,
 		Keys: cfg.Gossip.Keys, Seal: cfg.Seal, Peer: cfg.Peer, Log: cfg.Log, Audit: cfg.Audit})
 
-	member := membership.Config{Self: s.members.Self(), Raft: s.replica, Gossip: s.members, Peers: s.peers,
+	member := membership.Config{Self: s.Members.Self(), Raft: s.replica, Gossip: s.Members, Peers: s.peers,
 		Directory: s.directory, DrainFor: cfg.DrainFor, Log: cfg.Log, Audit: cfg.Audit}
-	s.departure = membership.NewDeparture(member)
-	s.membership = membership.NewNode(member, s.departure, s.keys.CreatesFirst())
+	s.Departure = membership.NewDeparture(member)
+	s.Membership = membership.NewNode(member, s.Departure, s.Keys.CreatesFirst())
 	s.takeover = membership.NewTakeover(member)
-	s.roster = membership.NewRoster(member, s.departure, s.upgrader, s.sessions)
+	s.Roster = membership.NewRoster(member, s.Departure, s.upgrader, s.sessions)
 	s.comparer = compare.New(compare.Config{ID: cfg.ID, Version: cfg.Version,
 		Raft: s.replica, Peers: s.peers, Directory: s.directory, Log: cfg.Log})
-	s.health = health.New(health.Config{ID: cfg.ID, Name: cfg.Name, Cluster: cfg.Cluster, Version: cfg.Version, DataDir: cfg.DataDir,
-		Raft: s.replica, Gossip: s.members, Peers: s.peers, Directory: s.directory, Draining: s.departure.Draining,
-		Rotation: s.rotator.Status, Comparison: s.comparer.Last, NotAfter: cfg.NotAfter, PublicNotAfter: cfg.PublicNotAfter,
+	s.Health = health.New(health.Config{ID: cfg.ID, Name: cfg.Name, Cluster: cfg.Cluster, Version: cfg.Version, DataDir: cfg.DataDir,
+		Raft: s.replica, Gossip: s.Members, Peers: s.peers, Directory: s.directory, Draining: s.Departure.Draining,
+		Rotation: s.Rotator.Status, Comparison: s.comparer.Last, NotAfter: cfg.NotAfter, PublicNotAfter: cfg.PublicNotAfter,
 		Objects: s.objects, Monitor: s.monitor, Copier: s.copier, Settings: s.settings.Report})
 	return s, nil
 }
@@ -230,13 +232,13 @@ func (s *Server) Run(ctx context.Context) error {
 	g, life := errgroup.WithContext(life)
 	g.Go(func() error { return s.gossip(life) })
 	g.Go(func() error { return s.directory.Run(life) })
-	g.Go(func() error { return s.health.Publish(life) })
+	g.Go(func() error { return s.Health.Publish(life) })
 	g.Go(func() error { return s.upgrader.Watch(life) })
 	g.Go(func() error { return s.replica.Run(life) })
 	g.Go(func() error { return s.serveRPC(life) })
 	g.Go(func() error { return s.serveHealth(life) })
 	g.Go(func() error { return s.serveRedirect(life) })
-	g.Go(func() error { return s.membership.Run(life) })
+	g.Go(func() error { return s.Membership.Run(life) })
 	g.Go(func() error { return s.takeover.Run(life) })
 	g.Go(func() error { return s.catchUp(life) })
 	g.Go(func() error { return s.terms(life) })
@@ -258,10 +260,10 @@ func (s *Server) Run(ctx context.Context) error {
 		return err
 	})
 	g.Go(func() error {
-		if s.departure.Await(ctx, life) {
+		if s.Departure.Await(ctx, life) {
 			closePublic()
 			<-answered
-			s.departure.HandOver(life)
+			s.Departure.HandOver(life)
 		}
 		stop()
 		return nil
@@ -269,7 +271,7 @@ func (s *Server) Run(ctx context.Context) error {
 	err := g.Wait()
 	s.controls.Close()
 	s.agents.Close()
-	return s.departure.End(err, ctx.Err() != nil)
+	return s.Departure.End(err, ctx.Err() != nil)
 }
 
 // gossip starts once the data on disk shows whether this node belongs to a cluster. A
@@ -277,9 +279,9 @@ func (s *Server) Run(ctx context.Context) error {
 func (s *Server) gossip(ctx context.Context) error {
 	_ = wait.Signal(ctx, s.replica.Ready()) // even if ctx has ended, members.Run must close its listeners
 	if s.replica.HasState() || s.replica.Damage() != nil {
-		s.members.Update(func(m *gossip.Member) { m.Bootstrapped = true })
+		s.Members.Update(func(m *gossip.Member) { m.Bootstrapped = true })
 	}
-	return s.members.Run(ctx)
+	return s.Members.Run(ctx)
 }
 
 // catchUp brings the state up to date for the first time, and then does what had to wait for that.
@@ -287,7 +289,7 @@ func (s *Server) catchUp(ctx context.Context) error {
 	if err := s.peers.FirstSync(ctx); err != nil {
 		return err
 	}
-	if err := s.keys.SettleFirst(); err != nil {
+	if err := s.Keys.SettleFirst(); err != nil {
 		s.cfg.Log.Error("can't handle the stored first admin key", "err", err)
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"ecs/control"
+	"ecs/control/health"
 	"ecs/control/membership"
 	"ecs/internal/daemon"
 	"ecs/internal/daemon/admin"
@@ -58,6 +59,8 @@ var _ admin.Control = operated{}
 type operated struct {
 	*control.Server
 	*membership.Node
+	*membership.Departure
+	*health.Reporter
 	o      *options
 	about  admin.About
 	rings  *node.RingWatch
@@ -68,9 +71,9 @@ type operated struct {
 func (n operated) About() admin.About {
 	id, a := n.o.node.Identity(), n.about
 	a.ID, a.Cluster, a.State, a.Member = id.ID, id.Cluster, n.Standing(), n.Joined()
-	a.Gossip, a.Controls = n.Members().Addr(), n.Controls()
+	a.Gossip, a.Controls = n.Members.Addr(), n.Controls()
 	scheme, _, _ := strings.Cut(a.API, "://")
-	for _, m := range n.Members().Snapshot() {
+	for _, m := range n.Members.Snapshot() {
 		if m.Role == a.Role && m.ID != a.ID && n.o.apiDomain == "" { // all control nodes have the domain
 			a.Others = append(a.Others, scheme+"://"+m.HTTPAddr)
 		}

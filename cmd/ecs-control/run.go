@@ -114,7 +114,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	if err != nil {
 		return err
 	}
-	measured.Observe(server.Measure)
+	measured.Observe(server.Health.Measure)
 	measured.Observe(telemetry.Node(version.String(), o.DataDir))
 	// These goroutines return only when their context ends, so their errors say nothing.
 	var upkeep sync.WaitGroup
@@ -143,12 +143,12 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 	rings := &node.RingWatch{Keys: keys, Controls: lookup.Controls(server.ControlAddrs), Dial: node.Dialer(o.node, pki.RoleControl), Log: log,
 		Known: append(data.Controls(log), node.GuessControls(slices.Concat(o.Addresses(), peers))...)}
 	beside.Go(func() error {
-		return admin.Serve(life, socket, operated{server, server.Membership(), o, about, rings, lookup})
+		return admin.Serve(life, socket, operated{server, server.Membership, server.Departure, server.Health, o, about, rings, lookup})
 	})
-	beside.Go(func() error { data.KeepPeers(life, server.Members(), log); return nil })
+	beside.Go(func() error { data.KeepPeers(life, server.Members, log); return nil })
 	beside.Go(func() error {
-		node.Notices{Ends: func(time.Duration) { server.Endangered(life, true) }, Pauses: func() { server.StepAside(life) },
-			Over: func() { server.Endangered(life, false) }}.Watch(life, log)
+		node.Notices{Ends: func(time.Duration) { server.Departure.Endangered(life, true) }, Pauses: func() { server.Departure.HandOver(life) },
+			Over: func() { server.Departure.Endangered(life, false) }}.Watch(life, log)
 		return nil
 	})
 	beside.Go(func() error {
@@ -163,7 +163,7 @@ func (o *options) run(ctx context.Context, log *slog.Logger, ring *telemetry.Rin
 		err = daemon.Final(err)
 	}
 	err = errors.Join(err, beside.Wait())
-	if server.Left() {
+	if server.Departure.Left() {
 		err = errors.Join(err, data.Forget("raft"))
 	}
 	return err

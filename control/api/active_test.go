@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"bufio"
@@ -13,16 +13,18 @@ import (
 	"github.com/coder/websocket"
 	"golang.org/x/crypto/bcrypt"
 
+	httpapi "ecs/control/api"
+	"ecs/control/api/apitest"
 	"ecs/control/auth"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/proto/api"
 )
 
-func (w *world) putKey(id, secret string, role access.Role, limits access.Limits) {
-	w.t.Helper()
-	if out := w.apply(state.PutKey{Key: access.Key{ID: id, Role: role, Hash: auth.HashSecret(secret), Limits: limits}}); out.Err != nil {
-		w.t.Fatal(out.Err)
+func putKey(w *apitest.World, id, secret string, role access.Role, limits access.Limits) {
+	w.T.Helper()
+	if out := w.Apply(state.PutKey{Key: access.Key{ID: id, Role: role, Hash: auth.HashSecret(secret), Limits: limits}}); out.Err != nil {
+		w.T.Fatal(out.Err)
 	}
 }
 
@@ -37,7 +39,7 @@ func hashed(t *testing.T, secret string) string {
 
 // newRevocationWorld returns a world with keys in the replicated state and in an htpasswd
 // file, whose requests end when their keys are revoked. path is that of the file.
-func newRevocationWorld(t *testing.T, lines ...string) (w *world, ring *auth.Keyring, path string) {
+func newRevocationWorld(t *testing.T, lines ...string) (w *apitest.World, ring *auth.Keyring, path string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "htpasswd")
 	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
@@ -47,13 +49,13 @@ func newRevocationWorld(t *testing.T, lines ...string) (w *world, ring *auth.Key
 	if err != nil {
 		t.Fatal(err)
 	}
-	w = newWorld(t, func(c *Config) {
-		ring = auth.NewKeyring(file, access.Operate, c.Reader.(*world))
+	w = apitest.NewWorld(t, func(c *apitest.Config) {
+		ring = auth.NewKeyring(file, access.Operate, c.Reader.(*apitest.World))
 		c.Auth = ring
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan struct{})
-	go func() { defer close(over); _ = w.handler.EndLapsed(ctx) }()
+	go func() { defer close(over); _ = w.Handler.EndLapsed(ctx) }()
 	t.Cleanup(func() { cancel(); <-over })
 	return w, ring, path
 }
@@ -62,16 +64,16 @@ func newRevocationWorld(t *testing.T, lines ...string) (w *world, ring *auth.Key
 // polls.
 func TestRevokedKeyEndsItsRequests(t *testing.T) {
 	w, _, _ := newRevocationWorld(t, "z:"+hashed(t, "z"))
-	w.putKey("boss", "boss", access.Admin, access.Limits{})
-	w.putKey("gone", "gone", access.Run, access.Limits{})
-	w.putKey("stays", "stays", access.Run, access.Limits{})
+	putKey(w, "boss", "boss", access.Admin, access.Limits{})
+	putKey(w, "gone", "gone", access.Run, access.Limits{})
+	putKey(w, "stays", "stays", access.Run, access.Limits{})
 	open := func(key string) (id string, ended []<-chan error) {
 		t.Helper()
-		auth := []string{"Authorization", basic(key, key)}
-		a := w.do(http.MethodPost, "/v2/tasks", `{"image":"busybox:1","open_stdin":true}`, auth...)
-		id = w.task(a).ID
+		auth := []string{"Authorization", apitest.Basic(key, key)}
+		a := w.Do(http.MethodPost, "/v2/tasks", `{"image":"busybox:1","open_stdin":true}`, auth...)
+		id = w.Task(a).ID
 		for _, path := range []string{"/events", "/output?stream=stdout&follow=true"} {
-			req, err := http.NewRequest(http.MethodGet, w.url+"/v2/tasks/"+id+path, nil)
+			req, err := http.NewRequest(http.MethodGet, w.URL+"/v2/tasks/"+id+path, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -87,7 +89,7 @@ func TestRevokedKeyEndsItsRequests(t *testing.T) {
 				done <- err
 			}()
 		}
-		conn, resp, err := websocket.Dial(t.Context(), w.url+"/v2/tasks/"+id+"/attach", &websocket.DialOptions{
+		conn, resp, err := websocket.Dial(t.Context(), w.URL+"/v2/tasks/"+id+"/attach", &websocket.DialOptions{
 			Subprotocols: []string{api.AttachProtocol}, HTTPHeader: http.Header{auth[0]: {auth[1]}}})
 		if err != nil {
 			t.Fatal(resp, err)
@@ -106,9 +108,9 @@ func TestRevokedKeyEndsItsRequests(t *testing.T) {
 		waiting := make(chan error, 1)
 		ended = append(ended, waiting)
 		go func() {
-			a, err := w.try(http.MethodGet, "/v2/tasks/"+id+"?wait=1m", "", auth...)
-			if err == nil && a.status != http.StatusUnauthorized && key == "gone" {
-				t.Errorf("a long poll of the revoked key got %d %s", a.status, a.body)
+			a, err := w.Try(http.MethodGet, "/v2/tasks/"+id+"?wait=1m", "", auth...)
+			if err == nil && a.Status != http.StatusUnauthorized && key == "gone" {
+				t.Errorf("a long poll of the revoked key got %d %s", a.Status, a.Body)
 			}
 			waiting <- err
 		}()
@@ -116,12 +118,10 @@ func TestRevokedKeyEndsItsRequests(t *testing.T) {
 	}
 	_, gone := open("gone")
 	id, stays := open("stays")
-	eventually(t, "all requests to be in progress", func() bool {
-		w.handler.active.mu.Lock()
-		defer w.handler.active.mu.Unlock()
-		return len(w.handler.active.all) == len(gone)+len(stays)
+	apitest.Eventually(t, "all requests to be in progress", func() bool {
+		return httpapi.InProgress(w.Handler) == len(gone)+len(stays)
 	})
-	w.apply(state.RevokeKey{ID: "gone", By: "boss"})
+	w.Apply(state.RevokeKey{ID: "gone", By: "boss"})
 	late := time.After(10 * time.Second)
 	for i, ended := range gone {
 		select {
@@ -138,7 +138,7 @@ func TestRevokedKeyEndsItsRequests(t *testing.T) {
 		}
 	}
 	// Cancel the task, so that the other requests end.
-	w.do(http.MethodPost, "/v2/tasks/"+id+"/cancel", "", "Authorization", basic("stays", "stays"))
+	w.Do(http.MethodPost, "/v2/tasks/"+id+"/cancel", "", "Authorization", apitest.Basic("stays", "stays"))
 	for _, ended := range stays {
 		<-ended
 	}
@@ -159,9 +159,9 @@ func TestKeyDeletedFromTheFileEndsItsRequests(t *testing.T) {
 		}
 		return p
 	}
-	left, release := w.handler.active.add(t.Context(), who("gone"))
+	left, release := httpapi.AddActive(t.Context(), w.Handler, who("gone"))
 	defer release()
-	stays, release := w.handler.active.add(t.Context(), who("keep"))
+	stays, release := httpapi.AddActive(t.Context(), w.Handler, who("keep"))
 	defer release()
 	text := strings.Join([]string{keep, "gone:" + hashed(t, "another"), ""}, "\n")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -177,9 +177,20 @@ func TestKeyDeletedFromTheFileEndsItsRequests(t *testing.T) {
 	}
 	// This covers a key that became invalid after authentication and before the request
 	// was added.
-	if late, release := w.handler.active.add(t.Context(), access.Principal{Key: "gone", Owner: "gone"}); late.Err() == nil {
+	if late, release := httpapi.AddActive(t.Context(), w.Handler, access.Principal{Key: "gone", Owner: "gone"}); late.Err() == nil {
 		t.Error("a request starts although its key is not valid")
 	} else {
 		release()
 	}
+}
+
+func TestAttachmentEndsWhenItsClientDisconnects(t *testing.T) {
+	w := apitest.NewWorld(t)
+	id := w.Submitted(apitest.Interactive)
+	w.Start(id)
+	c := w.Attach(id, "")
+	c.TypeIn("x")
+	c.ReadUntil("the input to be read", func() bool { return c.Stdin().Taken == 1 })
+	_ = c.Conn.CloseNow()
+	apitest.Eventually(t, "the attachment to end after its client disconnected", func() bool { return httpapi.InProgress(w.Handler) == 0 })
 }

@@ -1,12 +1,8 @@
-// Package api is the HTTP API of a control node. New puts it together from three layers:
-// the middleware, which authenticates, limits and records every request; the routes; and a
-// small handler type for each resource, in a file named after the resource.
+// Package api is the HTTP API of a control node. It has the server, the middleware, which authenticates, limits and
+// records every request, and the list of the resources. Only package control imports it.
 //
-// Package codec parses and renders the JSON, package stream carries output and input, and
-// package limit counts what callers use. Package e2b translates the calls of E2B's clients.
-//
-// The package does not schedule tasks. It declares what it needs of the control node as
-// small interfaces. It starts no goroutine that outlives its request.
+// Each resource is a package below this one, with its routes, its handlers and the interface that it needs. No
+// resource imports another. What they share is in the packages route, stream, tunnel and connection.
 package api
 
 import (
@@ -19,15 +15,36 @@ import (
 
 	"github.com/armon/go-metrics"
 
+	"ecs/control/api/batches"
+	"ecs/control/api/cluster"
+	"ecs/control/api/connection"
+	"ecs/control/api/dashboard"
+	"ecs/control/api/dashboard/session"
+	"ecs/control/api/docs"
 	"ecs/control/api/e2b"
-	"ecs/control/api/limit"
+	"ecs/control/api/images"
+	"ecs/control/api/join"
+	"ecs/control/api/keys"
+	"ecs/control/api/logs"
+	"ecs/control/api/nodes"
+	"ecs/control/api/overview"
+	"ecs/control/api/route"
+	"ecs/control/api/sandboxes"
+	"ecs/control/api/store"
 	"ecs/control/api/stream"
+	"ecs/control/api/tasks"
+	"ecs/control/api/tunnel"
+	"ecs/control/api/usage"
+	v1 "ecs/control/api/v1"
+	"ecs/control/api/webhooks"
 	"ecs/control/auth"
 	"ecs/control/batch"
-	"ecs/control/codec"
 	"ecs/control/history"
 	"ecs/control/inputs"
+	"ecs/control/intake"
+	"ecs/control/limit"
 	"ecs/control/objects"
+	"ecs/control/settings"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
@@ -35,139 +52,109 @@ import (
 
 // Config is what New needs.
 type Config struct {
-	Tasks     Tasks
-	Queue     Queue // nil: Tasks decides alone, and refusals have the default Retry-After
-	Batches   *batch.Service
-	Files     *inputs.Keeper // nil: one without an object store
-	Reader    Reader
-	Explainer Explainer
-	Room      *Room // nil: every task is expected to get a node soon
-	Outputs   Outputs
-	Inputs    Inputs
-	Tunnels   Tunnels
-	Cluster   Cluster
-	Images    ImageStore
-	Logs      Logs
-	Webhooks  Webhooks
-	Agents    Containers
-	Keys      Keys
-	Authority Authority
-	Sealer    Sealer
-	Auth      Authenticator
-	Metrics   http.Handler // serves /metrics
-	Log       *slog.Logger
-	Now       func() time.Time // nil: time.Now
+	Reader    route.Reader
+	Explainer route.Explainer
+	Change    func(ctx context.Context, c state.Command, what string) error
+	Auth      auth.Authenticator
+	Sealer    intake.Sealer
+	Policy    func() *settings.Policy // the settings that are in effect now; nil: no limits
+	CaughtUp  func() bool             // whether the state has been up to date since the node started; nil: it has
+	CanGrow   func() bool             // whether a scaler can add a machine now; nil: there is none
+	Now       func() time.Time        // nil: time.Now
 	NewID     func() task.ID
 	Version   string
-	History   *history.History // nil: an empty one
-	Change    Change
+
+	Tasks interface {
+		intake.Committer
+		tasks.Backend
+	}
+	Queue     route.Queue // nil: Tasks decides alone, and refusals have the default Retry-After
+	Batches   *batch.Service
+	Files     *inputs.Keeper
+	Outputs   stream.Outputs
+	Inputs    tasks.Inputs
+	Discard   func(context.Context, *task.Task) error
+	Tunnels   tunnel.Agents
+	Agents    nodes.Agents
+	Roster    nodes.Roster
+	History   *history.History
+	Images    images.Backend
+	Logs      logs.Backend
+	Webhooks  Webhooks
+	Keys      keys.Backend
+	Authority join.Authority
+	Cluster   cluster.Reporter
+	Upgrader  cluster.Upgrader
+	Settings  cluster.Settings
+	Rotate    func(ctx context.Context, by string) error
 	Objects   *objects.Store // nil: the cluster has no object store
 	Monitor   *objects.Monitor
 	Copier    *objects.Copier
 	Cleaner   *objects.Cleaner
 
-	// Policy returns the settings that are in effect now. Nil: no limits, and DefaultE2B.
-	Policy   func() *Policy
-	Settings Settings
-	// CaughtUp reports whether the state has been up to date since the node started. Nil: it has.
-	CaughtUp func() bool
-	// Discard deletes the output of a finished task from the agent that has it. It may be nil.
-	Discard func(context.Context, *task.Task) error
-	// BackedUp is called when a snapshot was sent as a whole. It may be nil.
-	BackedUp func()
-	// OutputBudget limits the memory for output in the answers that are being sent to one owner, in
-	// bytes; see limit.NewBudget. Default 64 MiB. Requests beyond it get status 503.
-	OutputBudget int64
-	// CapAdd are the capabilities that a task may request, in upper case and without
-	// CAP_. Default: those that Docker gives every container.
-	CapAdd []string
-	// V1Memory is the memory of an API v1 task, in bytes. Default 1 GiB.
-	V1Memory int64
-	// Traces exports spans. If nil, a caller's trace context is passed on unchanged.
-	Traces Traces
-	// Audit receives a record of every change and every refused request. It may be nil.
-	Audit *telemetry.Audit
-	// Pages serves the dashboard. If it is nil, there is none.
-	Pages Pages
-	// Stats receives the metrics of the HTTP API. It may be nil.
-	Stats *metrics.Metrics
+	Log     *slog.Logger
+	Audit   *telemetry.Audit // nil: there is no audit log
+	Traces  Traces           // nil: a caller's trace context is passed on unchanged
+	Stats   *metrics.Metrics // receives the metrics of the HTTP API; may be nil
+	Metrics http.Handler     // serves /metrics
 
-	callLimits callLimits // tests shorten them
+	// OutputBudget limits the memory for output in the answers that are being sent to one owner, in
+	// bytes; see limit.NewBudget. The default is 64 MiB. Requests beyond it get status 503.
+	OutputBudget int64
+	CallLimits   tunnel.Limits // the zero value means tunnel.DefaultLimits
 }
 
-// Change commits a command, and waits until this node has applied it. Its errors begin with what.
-type Change func(ctx context.Context, c state.Command, what string) error
+// Webhooks is what the API needs of the sender of webhooks.
+type Webhooks = webhooks.Backend
 
 // Handler serves the HTTP API of one control node.
 type Handler struct {
-	root        *middleware
-	active      *activeRequests
-	audit       *auditor
-	pressure    *limit.Backpressure
+	middleware
 	attachments *stream.Attachments
-	v1Waiting   *v1Waiting
+	v1Waiting   v1.Waiting
 }
 
-// New returns the handler for the HTTP port of a control node.
+// New returns the handler for the HTTP port of a control node. It panics if the declaration of a route is not valid.
 func New(cfg Config) *Handler {
 	cfg.setDefaults()
-	log := cfg.Log
 	if keyring, ok := cfg.Auth.(*auth.Keyring); ok {
-		keyring.LogTo(log)
+		keyring.LogTo(cfg.Log)
 	}
-	view := &stateView{Reader: cfg.Reader, explainer: cfg.Explainer, log: log}
-	output := stream.NewReader(view, cfg.Outputs)
-	attachments := stream.NewAttachments(view, output, cfg.Inputs, log)
-	callers, budget, pressure := limit.NewCallers(func() Limits { return cfg.Policy().Limits }), limit.NewBudget(cfg.OutputBudget), limit.NewBackpressure()
-	audit := &auditor{stream: cfg.Audit, policy: cfg.Policy, mac: cfg.Sealer.MAC, refused: newRefusalSampler()}
-	problems := &problemWriter{queue: cfg.Queue, log: log}
-	submit := &submitter{tasks: cfg.Tasks, queue: cfg.Queue, state: view, sealer: cfg.Sealer, policy: cfg.Policy, objects: cfg.Objects,
-		caughtUp: cfg.CaughtUp, callers: callers, pressure: pressure, audit: audit, newID: cfg.NewID, now: cfg.Now}
-	room := cmp.Or(cfg.Room, ampleRoom())
-	answers := &taskWriter{state: view, room: room, output: output, budget: budget, stats: stats{cfg.Stats}, stopping: attachments.Closing(), now: cfg.Now, log: log}
-	boxes := &sandboxes{state: view, tunnels: cfg.Tunnels, room: room, stopping: attachments.Closing(), limits: cmp.Or(cfg.callLimits, defaultCallLimits), log: log}
-	all := resources{
-		status:      &statusHandler{version: cfg.Version, dashboard: cfg.Pages != nil, cluster: cfg.Cluster, state: view, exporter: cfg.Metrics},
-		tasks:       &taskHandler{tasks: cfg.Tasks, state: view, submitter: submit, answers: answers, allowedCaps: cfg.CapAdd},
-		batches:     &batchHandler{batches: cfg.Batches, keeper: cfg.Files, state: view, submitter: submit, answers: answers, problems: problems, allowedCaps: cfg.CapAdd, log: log},
-		v1:          &v1Handler{submitter: submit, answers: answers, queue: cfg.Queue, output: output, memory: cfg.V1Memory, now: cfg.Now, log: log},
-		output:      &outputHandler{state: view, output: output, agents: cfg.Outputs, log: log},
-		input:       &inputHandler{state: view, files: cfg.Inputs, keeper: cfg.Files, attachments: attachments, audit: audit, log: log},
-		sandboxes:   boxes,
-		commands:    &commandHandler{budget: budget, audit: audit},
-		files:       &fileHandler{budget: budget},
-		ports:       &portHandler{attachments: attachments, audit: audit},
-		nodes:       &nodeHandler{cluster: cfg.Cluster, state: view, history: cfg.History},
-		overview:    &overviewHandler{cluster: cfg.Cluster, state: view, history: cfg.History, now: cfg.Now},
-		links:       &linkHandler{change: cfg.Change, keys: cfg.Auth, state: view, now: cfg.Now},
-		containers:  &containerHandler{agents: cfg.Agents, state: view},
-		images:      &imageHandler{images: cfg.Images, state: view, policy: cfg.Policy, log: log},
-		cluster:     &clusterHandler{cluster: cfg.Cluster, state: view, backedUp: cfg.BackedUp, log: log},
-		settings:    &settingsHandler{settings: cfg.Settings, state: view},
-		usage:       &usageHandler{state: view, now: cfg.Now},
-		removal:     &removalHandler{state: view, change: cfg.Change, discard: cfg.Discard, log: log},
-		keys:        &keyHandler{change: cfg.Change, keys: cfg.Keys, state: view, allowedCaps: cfg.CapAdd, log: log},
-		tokens:      &tokenHandler{authority: cfg.Authority, state: view, log: log},
-		join:        &joinHandler{authority: cfg.Authority, state: view, guesses: limit.New(limit.MaxCallers), log: log},
-		revocations: &revocationHandler{authority: cfg.Authority, cluster: cfg.Cluster, state: view, log: log},
-		logs:        &logHandler{logs: cfg.Logs, callers: callers},
-		store:       &storeHandler{store: cfg.Objects, monitor: cfg.Monitor, copier: cfg.Copier, cleaner: cfg.Cleaner, state: view},
-		webhooks:    &webhookHandler{webhooks: cfg.Webhooks, change: cfg.Change, state: view},
-	}
-	router, open := newRouter(all.routes(), problems)
-	gate := &gate{keys: cfg.Auth, callers: callers, unread: limit.NewBudget(maxUnread),
-		sessions: &sessions{keys: cfg.Auth, mac: cfg.Sealer.MAC, now: cfg.Now}, open: open}
-	active := &activeRequests{keys: cfg.Auth, log: log, all: make(map[*activeRequest]struct{})}
-	root := &middleware{next: router, gate: gate, active: active, discarder: newDiscarder(), problems: problems,
-		observer: &observer{log: log, refusals: newRefusalSampler(), audit: audit, stats: stats{cfg.Stats}, traces: cfg.Traces},
-		policy:   cfg.Policy, pressure: pressure, stopping: attachments.Closing(), now: cfg.Now, log: log}
-	root.e2b = e2b.New(&e2bCluster{tasks: cfg.Tasks, change: cfg.Change, state: view, submitter: submit, sandboxes: boxes,
-		sessions: gate.sessions, budget: budget, audit: audit, problems: problems, now: cfg.Now})
-	if cfg.Pages != nil {
-		root.pages = &pageHandler{render: cfg.Pages, router: router, gate: gate, sessions: gate.sessions, links: all.links, problems: problems}
-		root.pages.addRoutes(router)
-	}
-	return &Handler{root: root, active: active, audit: audit, pressure: pressure, attachments: attachments, v1Waiting: &all.v1.waiting}
+	env := cfg.env()
+	output := stream.NewReader(env.State, cfg.Outputs, cfg.Log)
+	h := &Handler{attachments: stream.NewAttachments(env.State, output, cfg.Inputs, cfg.Log)}
+	env.State.Stopping = h.attachments.Closing()
+	gate := &route.Gate{Keys: cfg.Auth, Callers: limit.NewCallers(func() limit.Limits { return cfg.Policy().Limits })}
+	dialer := &tunnel.Dialer{State: env.State, Agents: cfg.Tunnels, Limits: cmp.Or(cfg.CallLimits, tunnel.DefaultLimits), Log: cfg.Log}
+	sessions := &session.Sessions{Env: env, Keys: cfg.Auth, MAC: cfg.Sealer.MAC}
+
+	// These are the resources of the API itself, which proto/api/openapi.yaml describes.
+	own := newRouter(ownProtocol(gate, env.Problems,
+		&docs.Resource{Version: cfg.Version, Dashboard: session.Path},
+		&tasks.Resource{Env: env, Tasks: cfg.Tasks, Inputs: cfg.Inputs, Agents: cfg.Outputs, Output: output, Attachments: h.attachments, Keeper: cfg.Files, Discard: cfg.Discard},
+		&sandboxes.Resource{Env: env, Dialer: dialer, Attachments: h.attachments},
+		&batches.Resource{Env: env, Batches: cfg.Batches, Keeper: cfg.Files, Output: output},
+		&webhooks.Resource{Env: env, Backend: cfg.Webhooks},
+		&overview.Resource{Env: env, Cluster: cfg.Cluster, History: cfg.History},
+		&usage.Resource{Env: env},
+		&logs.Resource{Logs: cfg.Logs, Callers: gate.Callers},
+		&nodes.Resource{Env: env, Roster: cfg.Roster, Agents: cfg.Agents, Cluster: cfg.Cluster, History: cfg.History},
+		&images.Resource{Env: env, Images: cfg.Images},
+		&store.Resource{Env: env, Store: cfg.Objects, Monitor: cfg.Monitor, Copier: cfg.Copier, Cleaner: cfg.Cleaner},
+		&cluster.Resource{Env: env, Cluster: cfg.Cluster, Upgrader: cfg.Upgrader, Settings: cfg.Settings, Metrics: cfg.Metrics, Rotate: cfg.Rotate},
+		&keys.Resource{Env: env, Keys: cfg.Keys},
+		&join.Resource{Env: env, Authority: cfg.Authority, Cluster: cfg.Cluster, Guesses: limit.New(limit.MaxCallers)},
+		&v1.Resource{Env: env, Output: output, Cluster: cfg.Cluster, Version: cfg.Version, Waiting: &h.v1Waiting},
+		sessions,
+	))
+	pages := &dashboard.Dashboard{API: own.findAndServe, Gate: gate, Sessions: sessions, Problems: env.Problems, Log: cfg.Log}
+	foreign := &e2b.Resource{Env: env, Tasks: cfg.Tasks, Dialer: dialer, Gate: gate, MAC: cfg.Sealer.MAC}
+
+	h.middleware = middleware{env: env, admitter: newAdmitter(gate.Callers),
+		routers:  []*router{newRouter(pages.Protocol()), newRouter(foreign.Inside()), newRouter(foreign.Lifecycle()), own},
+		active:   &activeRequests{keys: cfg.Auth, log: cfg.Log, all: make(map[*activeRequest]struct{})},
+		observer: &observer{log: cfg.Log, refusals: route.NewSampler(), audit: env.Audit, stats: cfg.Stats, traces: cfg.Traces}}
+	return h
 }
 
 func (cfg *Config) setDefaults() {
@@ -175,31 +162,28 @@ func (cfg *Config) setDefaults() {
 		cfg.Now = time.Now
 	}
 	if cfg.Policy == nil {
-		policy := &Policy{E2B: DefaultE2B()}
-		cfg.Policy = func() *Policy { return policy }
+		cfg.Policy = func() *settings.Policy { return &settings.Policy{E2B: settings.DefaultE2B()} }
 	}
-	if cfg.History == nil {
-		cfg.History = history.New(cfg.Now)
+	if cfg.CanGrow == nil {
+		cfg.CanGrow = func() bool { return false }
 	}
-	if cfg.Files == nil {
-		cfg.Files = inputs.NewKeeper(nil, nil, cfg.Log)
-	}
-	if cfg.OutputBudget <= 0 {
-		cfg.OutputBudget = 64 << 20
-	}
-	if cfg.CapAdd == nil {
-		cfg.CapAdd = task.DockerCaps()
-	}
-	if cfg.V1Memory <= 0 {
-		cfg.V1Memory = task.DefaultV1Memory
-	}
+	cfg.Stats = cmp.Or(cfg.Stats, telemetry.Discard())
 }
 
-// ServeHTTP answers one request.
-func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) { h.root.ServeHTTP(w, r) }
+// env creates the parts that all resources share.
+func (cfg *Config) env() *route.Env {
+	view := &route.View{Reader: cfg.Reader, Explainer: cfg.Explainer, CanGrow: cfg.CanGrow, Log: cfg.Log}
+	audit := &route.Auditor{Stream: cfg.Audit, Policy: cfg.Policy, MAC: cfg.Sealer.MAC, Refused: route.NewSampler()}
+	admission := &intake.Admission{State: view, Tasks: cfg.Tasks, Batches: cfg.Batches, Sealer: cfg.Sealer, Objects: cfg.Objects,
+		Policy: cfg.Policy, CaughtUp: cfg.CaughtUp, NewID: cfg.NewID, Now: cfg.Now}
+	return &route.Env{State: view, Change: cfg.Change, Policy: cfg.Policy, Audit: audit, Now: cfg.Now, Log: cfg.Log,
+		Submitter: &route.Submitter{Admission: admission, Queue: cfg.Queue, Pressure: connection.NewBackpressure(), Audit: audit, Stats: cfg.Stats},
+		Problems:  &route.Problems{Queue: cfg.Queue, Log: cfg.Log},
+		Memory:    limit.NewBudget(cmp.Or(cfg.OutputBudget, 64<<20))}
+}
 
 // Paced returns a listener that accepts connections slowly while the node is overloaded.
-func (h *Handler) Paced(l net.Listener) net.Listener { return h.pressure.Paced(l) }
+func (h *Handler) Paced(l net.Listener) net.Listener { return h.env.Submitter.Pressure.Paced(l) }
 
 // EndLapsed ends requests in progress, including attachments, as soon as their keys are
 // no longer valid. It returns when ctx ends.
@@ -211,19 +195,10 @@ func (h *Handler) Detach() { h.attachments.Close() }
 
 // AwaitHeld waits until no API v1 request waits for a task, or until ctx ends. It reports
 // whether there were any.
-func (h *Handler) AwaitHeld(ctx context.Context) (waited bool) { return h.v1Waiting.await(ctx) }
+func (h *Handler) AwaitHeld(ctx context.Context) (waited bool) { return h.v1Waiting.Await(ctx) }
 
 // Close calls Detach and writes how many audit records were left out. Call it last.
 func (h *Handler) Close() {
 	h.Detach()
-	h.audit.flush(context.Background())
+	h.env.Audit.Flush(context.Background())
 }
-
-// These types of the subpackages are part of Config and of its interfaces.
-type (
-	Limits      = limit.Limits
-	Registries  = codec.Registries
-	Outputs     = stream.Outputs
-	OutputChunk = stream.Chunk
-	Input       = stream.Input
-)

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"bufio"
@@ -9,14 +9,22 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	httpapi "ecs/control/api"
+	"ecs/control/api/apitest"
+	"ecs/control/api/route"
 	"ecs/proto/api"
 	"ecs/test/simulation/memnet"
+)
+
+// A body may take bodyGrace, and one more second for each bodyRate bytes. The manual promises these values.
+const (
+	bodyGrace = 10 * time.Second
+	bodyRate  = 1 << 10
 )
 
 // rawClient is a client connection that sends bytes when the test says so.
@@ -34,7 +42,7 @@ func withRawClients(t *testing.T, test func(t *testing.T, connect func() *rawCli
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := NewServer(New(Config{Auth: pairs{alice: "a-secret"}, Sealer: seals{}, Log: slog.New(slog.DiscardHandler)}))
+		s := httpapi.NewServer(httpapi.New(apitest.Config{Auth: apitest.Pairs{apitest.Alice: "a-secret"}, Sealer: apitest.Seals{}, Log: slog.New(slog.DiscardHandler)}))
 		ended := make(chan error)
 		go func() { ended <- s.Serve(l) }()
 		test(t, func() *rawClient {
@@ -88,7 +96,7 @@ func TestABodyThatComesTooSlowlyEndsItsRequest(t *testing.T) {
 	withRawClients(t, func(t *testing.T, connect func() *rawClient) {
 		began := time.Now()
 		c := connect()
-		c.begin("/v1.1/tasks", basic(alice, "a-secret"), 5000)
+		c.begin("/v1.1/tasks", apitest.Basic(apitest.Alice, "a-secret"), 5000)
 		stop := make(chan struct{})
 		sending := make(chan struct{})
 		go func() {
@@ -120,7 +128,7 @@ func TestABodyThatComesSteadilyIsTaken(t *testing.T) {
 		began := time.Now()
 		const pieces = 25
 		c := connect()
-		c.begin("/v2/tasks", basic(alice, "a-secret"), pieces*bodyRate)
+		c.begin("/v2/tasks", apitest.Basic(apitest.Alice, "a-secret"), pieces*bodyRate)
 		for range pieces {
 			time.Sleep(time.Second)
 			c.say("%s", strings.Repeat("x", bodyRate))
@@ -141,12 +149,14 @@ func TestHandlersHaveNoReadDeadlineAfterTheBody(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			body, err := readBody(w, r, 1<<20)
+		s := httpapi.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			req := route.NewRequest(w, r, time.Now())
+			req.Route = &route.Route{Body: route.UpTo(1 << 20)}
+			body, err := req.ReadBody()
 			select {
 			case <-r.Context().Done():
 				err = r.Context().Err()
-			case <-time.After(readTimeout):
+			case <-time.After(route.ReadTimeout):
 			}
 			fmt.Fprintf(w, "%d %v", len(body), err)
 		}))
@@ -180,15 +190,15 @@ func TestBodiesOfRefusedRequestsAreReadBriefly(t *testing.T) {
 		began := time.Now()
 		// The server waits a moment for the first bodies, so that clients that send the
 		// whole body before they read get the answer.
-		waiting := make([]*rawClient, maxDiscardsPerAddress)
+		waiting := make([]*rawClient, httpapi.MaxDiscardsPerAddress)
 		for i := range waiting {
 			waiting[i] = connect()
-			waiting[i].begin("/v2/tasks", basic(alice, "wrong"), 5000)
+			waiting[i].begin("/v2/tasks", apitest.Basic(apitest.Alice, "wrong"), 5000)
 		}
 		synctest.Wait()
 		for range 10 {
 			c := connect()
-			c.begin("/v2/tasks", basic(alice, "wrong"), 5000)
+			c.begin("/v2/tasks", apitest.Basic(apitest.Alice, "wrong"), 5000)
 			if status, _, last := c.answer(); status != http.StatusUnauthorized || !last || time.Since(began) > 0 {
 				t.Errorf("got %d after %s, connection closed: %v; want it closed without a wait", status, time.Since(began), last)
 			}
@@ -217,8 +227,8 @@ func TestBodiesOfRefusedRequestsAreReadBriefly(t *testing.T) {
 			}
 			c.ended()
 		}
-		if took := time.Since(began); took < discardTimeout || took > discardTimeout+time.Second {
-			t.Errorf("the server waited %s for the bodies, want %s", took, discardTimeout)
+		if took := time.Since(began); took < route.DrainTimeout || took > route.DrainTimeout+time.Second {
+			t.Errorf("the server waited %s for the bodies, want %s", took, route.DrainTimeout)
 		}
 	})
 }
@@ -241,31 +251,12 @@ func TestARefusedRequestIsNotToldToContinue(t *testing.T) {
 
 // Files that programs of Windows have saved are read, or the answer names the cause.
 func TestBodiesWithAByteOrderMark(t *testing.T) {
-	w := newWorld(t)
-	if a := w.do(http.MethodPost, "/v2/tasks", "\ufeff"+hello); a.status != http.StatusAccepted {
-		t.Errorf("UTF-8 with a mark: got %d, want 202", a.status)
+	w := apitest.NewWorld(t)
+	if a := w.Do(http.MethodPost, "/v2/tasks", "\ufeff"+apitest.Hello); a.Status != http.StatusAccepted {
+		t.Errorf("UTF-8 with a mark: got %d, want 202", a.Status)
 	}
 	utf16 := "\xff\xfe{\x00}\x00"
-	if p := w.problem(w.do(http.MethodPost, "/v2/tasks", utf16), http.StatusBadRequest, api.CodeBadRequest); !strings.Contains(p.Detail, "UTF-16") {
+	if p := w.Problem(w.Do(http.MethodPost, "/v2/tasks", utf16), http.StatusBadRequest, api.CodeBadRequest); !strings.Contains(p.Detail, "UTF-16") {
 		t.Errorf("UTF-16: got %q, want the encoding named", p.Detail)
-	}
-}
-
-func TestGuessedNamesAreAnsweredWithTheRightOnes(t *testing.T) {
-	w := newWorld(t)
-	for body, want := range map[string]string{
-		`{"image":"a:1","cmd":["x"]}`:              `did you mean "command"?`,
-		`{"docker_image":"a:1"}`:                   `did you mean "image"?`,
-		`{"dockerImage":"a:1"}`:                    `did you mean "image"?`,
-		`{"image":"a:1","comand":["x"]}`:           `did you mean "command"?`,
-		`{"image":"a:1","timeout":"5s"}`:           `did you mean "timeouts":{"run":...}?`,
-		`{"image":"a:1","env":{"HOME":"/","B":1}}`: `did you mean ["HOME=..."]?`,
-		`{"image":"a:1","env":{}}`:                 `did you mean ["KEY=..."]?`,
-		`{"image":"a:1","colour":1}`:               `is not a known member of this request`,
-	} {
-		p := w.problem(w.do(http.MethodPost, "/v2/tasks", body), http.StatusBadRequest, api.CodeInvalidTask)
-		if !slices.ContainsFunc(p.Errors, func(f api.Fault) bool { return strings.HasSuffix(f.Detail, want) }) {
-			t.Errorf("%s: got %+v, want %q", body, p.Errors, want)
-		}
 	}
 }

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"context"
@@ -16,7 +16,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	httpapi "ecs/control/api"
+	"ecs/control/api/apitest"
 	"ecs/control/auth"
+	"ecs/control/codec"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
@@ -59,7 +62,7 @@ type laggingNode struct {
 	t          *testing.T
 	rng        *rand.Rand
 	logVersion uint32
-	handler    *Handler
+	handler    *httpapi.Handler
 
 	leader, own *state.Store
 	log         [][]byte
@@ -92,10 +95,10 @@ func newLaggingNode(t *testing.T, seed uint64, logVersion uint32) *laggingNode {
 		f.commit(state.PutKey{Key: k})
 	}
 	f.applyUpTo(len(f.log))
-	f.handler = newWorld(t, func(cfg *Config) {
+	f.handler = apitest.NewWorld(t, func(cfg *apitest.Config) {
 		cfg.Tasks, cfg.Reader, cfg.Auth, cfg.Log = f, f, auth.NewKeyring(nil, access.Run, keysOf{f}), slog.New(slog.DiscardHandler)
-		cfg.Policy().Registries = Registries{Allowed: clusterRegistries, Default: clusterRegistries[0]}
-	}).handler
+		cfg.Policy().Registries = codec.Registries{Allowed: clusterRegistries, Default: clusterRegistries[0]}
+	}).Handler
 	return f
 }
 
@@ -104,8 +107,10 @@ func newLaggingNode(t *testing.T, seed uint64, logVersion uint32) *laggingNode {
 type keysOf struct{ f *laggingNode }
 
 func (k keysOf) Snapshot() *state.Snapshot { return k.f.own.Snapshot() }
-func (keysOf) Sync(context.Context) error  { return nil }
-func (keysOf) CaughtUp() bool              { return true }
+
+func (keysOf) Sync(context.Context) error { return nil }
+
+func (keysOf) CaughtUp() bool { return true }
 
 func (f *laggingNode) commit(c state.Command) state.Outcome {
 	m := state.ToWire(c, time.Unix(1_700_000_000, 0))

@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"bufio"
@@ -13,7 +13,10 @@ import (
 	"testing"
 	"time"
 
+	httpapi "ecs/control/api"
+	"ecs/control/api/apitest"
 	"ecs/control/auth"
+	"ecs/control/limit"
 	"ecs/internal/access"
 )
 
@@ -49,9 +52,11 @@ func goodCaller(t *testing.T, url string, count int) []time.Duration {
 }
 
 // goodWorld returns a world with one key in the replicated state.
-func goodWorld(t *testing.T) *world {
+func goodWorld(t *testing.T) *apitest.World {
 	ring := auth.NewKeyring(nil, access.Run, (&keysOnly{access.Key{ID: "good", Role: access.Run, Hash: auth.HashSecret("right")}}).record(t))
-	return newWorld(t, func(c *Config) { c.Auth, c.Policy().Limits = ring, Limits{KeyRate: 1_000_000, AddressRate: 1_000_000} })
+	return apitest.NewWorld(t, func(c *apitest.Config) {
+		c.Auth, c.Policy().Limits = ring, limit.Limits{KeyRate: 1_000_000, AddressRate: 1_000_000}
+	})
 }
 
 // halfOpen opens connections that start a request without ending it. It then sends one
@@ -94,8 +99,8 @@ func TestHalfOpenConnectionsDoNotBlockOthers(t *testing.T) {
 	w := goodWorld(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	var holding sync.WaitGroup
-	holding.Go(func() { halfOpen(ctx, t, w.url[len("http://"):], maxUnauthenticated+100, slowHeader) })
-	goodCaller(t, w.url, 50)
+	holding.Go(func() { halfOpen(ctx, t, w.URL[len("http://"):], httpapi.MaxUnauthenticated+100, slowHeader) })
+	goodCaller(t, w.URL, 50)
 	cancel()
 	holding.Wait()
 }
@@ -104,9 +109,9 @@ func TestHalfOpenConnectionsDoNotBlockOthers(t *testing.T) {
 // clients could use up the file descriptors with one request for each connection. The
 // same applies to requests that exceed the limits of their key.
 func TestOnlyAcceptedRequestsAuthenticateAConnection(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.Policy().Limits = Limits{KeyConcurrency: 1} })
-	id := w.submitted(hello)
-	addr := w.url[len("http://"):]
+	w := apitest.NewWorld(t, func(c *apitest.Config) { c.Policy().Limits = limit.Limits{KeyConcurrency: 1} })
+	id := w.Submitted(apitest.Hello)
+	addr := w.URL[len("http://"):]
 	dial := func(path, authorization string, want int) net.Conn {
 		t.Helper()
 		c, err := net.Dial("tcp", addr)
@@ -130,15 +135,15 @@ func TestOnlyAcceptedRequestsAuthenticateAConnection(t *testing.T) {
 		return c
 	}
 	const noop = "/v1.1/_noop"
-	good := dial(noop, basic(bob, "b-secret"), http.StatusOK)
-	guess := dial(noop, basic(bob, "wrong"), http.StatusUnauthorized)
-	waits := dial("/v2/tasks/"+string(id)+"?wait=30s", basic(alice, "a-secret"), 0)
-	eventually(t, "alice's request to be in progress", func() bool {
-		return inProgress(w.handler) == 1
+	good := dial(noop, apitest.Basic(apitest.Bob, "b-secret"), http.StatusOK)
+	guess := dial(noop, apitest.Basic(apitest.Bob, "wrong"), http.StatusUnauthorized)
+	waits := dial("/v2/tasks/"+string(id)+"?wait=30s", apitest.Basic(apitest.Alice, "a-secret"), 0)
+	apitest.Eventually(t, "alice's request to be in progress", func() bool {
+		return httpapi.InProgress(w.Handler) == 1
 	})
-	beyond := dial(noop, basic(alice, "a-secret"), http.StatusTooManyRequests)
-	time.Sleep(authenticateWithin) // the server does not close a connection that is younger than this
-	for range maxUnauthenticated {
+	beyond := dial(noop, apitest.Basic(apitest.Alice, "a-secret"), http.StatusTooManyRequests)
+	time.Sleep(httpapi.AuthenticateWithin) // the server does not close a connection that is younger than this
+	for range httpapi.MaxUnauthenticated {
 		c, err := net.Dial("tcp", addr)
 		if err != nil {
 			t.Fatal(err)
@@ -193,7 +198,7 @@ func TestSmuggledRequestsAreNotAnswered(t *testing.T) {
 		"an unread body":          "GET /nope HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n" + smuggled,
 	} {
 		t.Run(name, func(t *testing.T) {
-			conn, err := net.Dial("tcp", w.url[len("http://"):])
+			conn, err := net.Dial("tcp", w.URL[len("http://"):])
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,8 +1,7 @@
-package api
+package api_test
 
 import (
 	"context"
-	"crypto/tls"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -11,17 +10,17 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/e2b"
-	"ecs/control/api/limit"
+	httpapi "ecs/control/api"
+	"ecs/control/api/apitest"
+	"ecs/control/limit"
 	"ecs/internal/access"
-	"ecs/internal/sandbox"
 	"ecs/internal/task"
 )
 
 // overOneConnection serves HTTPS, and returns a client's connection. Its calls wait when it is full.
 func overOneConnection(t *testing.T, handler http.Handler) *http.ClientConn {
 	s := httptest.NewUnstartedServer(nil)
-	s.Config, s.EnableHTTP2 = NewServer(handler), true
+	s.Config, s.EnableHTTP2 = httpapi.NewServer(handler), true
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	conn, err := s.Client().Transport.(*http.Transport).NewClientConn(t.Context(), "https", s.Listener.Addr().String())
@@ -35,20 +34,18 @@ func overOneConnection(t *testing.T, handler http.Handler) *http.ClientConn {
 // unanswering is a container that reports each call and never answers it.
 type unanswering chan struct{}
 
-func (s unanswering) Sandbox(*task.Task) sandbox.Client {
-	return sandbox.Client{Open: func(ctx context.Context) (io.ReadWriteCloser, error) {
-		s <- struct{}{}
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}}
+func (s unanswering) Tunnel(ctx context.Context, _ *task.Task) (io.ReadWriteCloser, error) {
+	s <- struct{}{}
+	<-ctx.Done()
+	return nil, ctx.Err()
 }
 
 func TestOneConnectionCarriesAllCallsOfAKeyAndThoseThatEndThem(t *testing.T) {
 	most := limit.DefaultLimits().KeyConcurrency
 	arrived := make(unanswering, most+1)
-	w := newE2BWorldWith(t, func(c *Config) { c.Tunnels = arrived }, access.Key{ID: "ann", Limits: access.Limits{Rate: access.NoLimit, Concurrency: most}})
-	box, enter := w.create("ann", `{}`)
-	conn := overOneConnection(t, w.handler)
+	w := apitest.NewE2BWorldWith(t, func(c *apitest.Config) { c.Tunnels = arrived }, access.Key{ID: "ann", Limits: access.Limits{Rate: access.NoLimit, Concurrency: most}})
+	box, enter := w.Create("ann", `{}`)
+	conn := overOneConnection(t, w.Handler)
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -81,51 +78,18 @@ func TestOneConnectionCarriesAllCallsOfAKeyAndThoseThatEndThem(t *testing.T) {
 		t.Errorf("a call beyond the key's limit got %d", got)
 	}
 	begin(most, "/process.Process/SendSignal", "application/json", `{"process":{"pid":7},"signal":9}`)
-	if got := status("DELETE", "/sandboxes/"+string(box.ID), "", "", e2bKey("ann")); got != http.StatusNoContent {
+	if got := status("DELETE", "/sandboxes/"+string(box.ID), "", "", apitest.E2BKey("ann")); got != http.StatusNoContent {
 		t.Errorf("killing the sandbox got %d", got)
-	}
-}
-
-func TestOnlyAnSDKThatLimitsItsStreamsGetsHTTP1(t *testing.T) {
-	s := httptest.NewUnstartedServer(http.NotFoundHandler())
-	other := httptest.NewTLSServer(nil) // for its certificate
-	other.Close()
-	s.Config.TLSConfig = &tls.Config{Certificates: other.TLS.Certificates, NextProtos: []string{"h2", "http/1.1"}}
-	e2b.OfferHTTP1(s.Config)
-	s.TLS, s.EnableHTTP2 = s.Config.TLSConfig, true
-	s.StartTLS()
-	defer s.Close()
-	for _, c := range []struct{ after, offers, want string }{
-		{"e2b-js-sdk/2.34.0", "http/1.1 h2", "h2"},
-		{"e2b-python-sdk/2.45.1", "http/1.1 h2", "h2"},
-		{"e2b-python-sdk/2.34.0", "http/1.1 h2", "http/1.1"},
-		{"e2b-python-sdk/2.34.0", "h2 http/1.1", "h2"},
-	} {
-		r, _ := http.NewRequest(http.MethodGet, s.URL, nil)
-		r.Header.Set("User-Agent", c.after)
-		a, err := s.Client().Do(r)
-		if err != nil {
-			t.Fatal(err)
-		}
-		a.Body.Close()
-		conn, err := tls.Dial("tcp", s.Listener.Addr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: strings.Fields(c.offers)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := conn.ConnectionState().NegotiatedProtocol; got != c.want {
-			t.Errorf("%+v: got %s", c, got)
-		}
-		conn.Close()
 	}
 }
 
 func TestUploadsThatWaitTakeOnlyTheirOwnersShareOfMemory(t *testing.T) {
 	arrived := make(unanswering, 1)
-	w := newE2BWorldWith(t, func(c *Config) { c.Tunnels = arrived },
+	w := apitest.NewE2BWorldWith(t, func(c *apitest.Config) { c.Tunnels = arrived },
 		access.Key{ID: "ann", Limits: access.Limits{Rate: access.NoLimit}}, access.Key{ID: "bob"})
-	_, ann := w.create("ann", `{}`)
-	_, bob := w.create("bob", `{}`)
-	conn := overOneConnection(t, w.handler)
+	_, ann := w.Create("ann", `{}`)
+	_, bob := w.Create("bob", `{}`)
+	conn := overOneConnection(t, w.Handler)
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -152,7 +116,7 @@ func TestUploadsThatWaitTakeOnlyTheirOwnersShareOfMemory(t *testing.T) {
 			t.Fatalf("%s: got %q, want %q", path, got, want)
 		}
 	}
-	for range maxUnread / streamWindow {
+	for range httpapi.MaxUnread / httpapi.StreamWindow {
 		send(reached, "/files?path=a", file, ann)
 	}
 	send("503 Service Unavailable", "/files?path=a", file, ann)

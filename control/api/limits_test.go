@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"context"
@@ -6,15 +6,16 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
-	"ecs/control/api/limit"
+	httpapi "ecs/control/api"
+	"ecs/control/api/apitest"
 	"ecs/control/auth"
+	"ecs/control/limit"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/telemetry"
@@ -29,7 +30,8 @@ type keysOnly struct{ key access.Key }
 type fixedState struct{ *state.Store }
 
 func (fixedState) Sync(context.Context) error { return nil }
-func (fixedState) CaughtUp() bool             { return true }
+
+func (fixedState) CaughtUp() bool { return true }
 
 func (k *keysOnly) record(tb testing.TB) auth.Record {
 	store := state.NewStore(state.Limits{})
@@ -43,173 +45,151 @@ func (k *keysOnly) record(tb testing.TB) auth.Record {
 	return fixedState{store}
 }
 
-// policyWith returns a Config.Policy whose result a test may change.
-func policyWith(l Limits) func() *Policy {
-	p := &Policy{Limits: l, E2B: DefaultE2B()}
-	return func() *Policy { return p }
-}
-
-func limited(l Limits) func(*Config) { return func(c *Config) { c.Policy().Limits = l } }
-
-// excess checks that an answer names a limit, and returns the seconds in Retry-After.
-func (w *world) excess(a answer, code api.Code, limit string) int {
-	w.t.Helper()
-	p := w.problem(a, http.StatusTooManyRequests, code)
-	seconds, err := strconv.Atoi(a.header.Get("Retry-After"))
-	if p.Limit != limit || err != nil || seconds < 1 || p.Detail == "" {
-		w.t.Errorf("got limit %q, Retry-After %q, detail %q, want %s", p.Limit, a.header.Get("Retry-After"), p.Detail, limit)
-	}
-	return seconds
+func limited(l limit.Limits) func(*apitest.Config) {
+	return func(c *apitest.Config) { c.Policy().Limits = l }
 }
 
 // excessOf sends requests until a rate limit is exceeded. On a slow machine that takes
 // more of them, but never fewer than the limit allows.
-func (w *world) excessOf(path string, code api.Code, limit string, least int) {
-	w.t.Helper()
+func excessOf(w *apitest.World, path string, code api.Code, limit string, least int) {
+	w.T.Helper()
 	for i := range 100 * (least + 1) {
-		a := w.do(http.MethodGet, path, "")
-		if a.status == http.StatusOK {
+		a := w.Do(http.MethodGet, path, "")
+		if a.Status == http.StatusOK {
 			continue
 		}
-		if w.excess(a, code, limit); i < least {
-			w.t.Errorf("%s: refused after %d requests, want at least %d accepted", path, i, least)
+		if w.Excess(a, code, limit); i < least {
+			w.T.Errorf("%s: refused after %d requests, want at least %d accepted", path, i, least)
 		}
 		return
 	}
-	w.t.Errorf("%s: limit %s not reached after %d requests", path, limit, 100*(least+1))
+	w.T.Errorf("%s: limit %s not reached after %d requests", path, limit, 100*(least+1))
 }
 
 func TestAKeyHasItsRate(t *testing.T) {
-	w := newWorld(t, limited(Limits{KeyRate: 5}))
-	w.excessOf("/v2/tasks", api.CodeRateLimited, "key_rate", 5)
-	w.excessOf("/v1.1/_noop", api.CodeRateLimited, "key_rate", 0)
-	if a := w.do(http.MethodGet, "/v2/tasks", "", "Authorization", basic(bob, "b-secret")); a.status != http.StatusOK {
-		t.Errorf("got %d for another key", a.status)
+	w := apitest.NewWorld(t, limited(limit.Limits{KeyRate: 5}))
+	excessOf(w, "/v2/tasks", api.CodeRateLimited, "key_rate", 5)
+	excessOf(w, "/v1.1/_noop", api.CodeRateLimited, "key_rate", 0)
+	if a := w.Do(http.MethodGet, "/v2/tasks", "", "Authorization", apitest.Basic(apitest.Bob, "b-secret")); a.Status != http.StatusOK {
+		t.Errorf("got %d for another key", a.Status)
 	}
 }
 
 // One address has many callers behind a NAT or in a build cluster, and a flood without a valid
 // key must not lock them out.
 func TestAnAddressIsLimitedOnlyWithoutAValidKey(t *testing.T) {
-	w := newWorld(t, limited(Limits{AddressRate: 1, AddressConcurrency: 1, DocsRate: 2}))
-	w.problem(w.do(http.MethodGet, "/v2/tasks", "", "Authorization", ""), http.StatusUnauthorized, api.CodeUnauthorized)
-	for _, header := range []string{"", basic("x", "y"), basic(alice, "wrong")} {
-		eventually(t, "the address to be refused", func() bool {
-			return w.do(http.MethodGet, "/v2/tasks", "", "Authorization", header).status == http.StatusTooManyRequests
+	w := apitest.NewWorld(t, limited(limit.Limits{AddressRate: 1, AddressConcurrency: 1, DocsRate: 2}))
+	w.Problem(w.Do(http.MethodGet, "/v2/tasks", "", "Authorization", ""), http.StatusUnauthorized, api.CodeUnauthorized)
+	for _, header := range []string{"", apitest.Basic("x", "y"), apitest.Basic(apitest.Alice, "wrong")} {
+		apitest.Eventually(t, "the address to be refused", func() bool {
+			return w.Do(http.MethodGet, "/v2/tasks", "", "Authorization", header).Status == http.StatusTooManyRequests
 		})
 	}
-	id := w.submitted(hello)
+	id := w.Submitted(apitest.Hello)
 	waits := make(chan int, 5)
 	for range cap(waits) {
 		go func() {
-			a, _ := w.try(http.MethodGet, "/v2/tasks/"+string(id)+"?wait=30s", "")
-			waits <- a.status
+			a, _ := w.Try(http.MethodGet, "/v2/tasks/"+string(id)+"?wait=30s", "")
+			waits <- a.Status
 		}()
 	}
-	eventually(t, "alice's requests to wait", func() bool { return len(waits) > 0 || inProgress(w.handler) == cap(waits) })
+	apitest.Eventually(t, "alice's requests to wait", func() bool { return len(waits) > 0 || httpapi.InProgress(w.Handler) == cap(waits) })
 	for range 5 {
-		if a := w.do(http.MethodGet, "/v2/tasks", "", "Authorization", basic(bob, "b-secret")); a.status != http.StatusOK {
-			t.Errorf("got %d %s for bob while alice waits at the same address", a.status, a.body)
+		if a := w.Do(http.MethodGet, "/v2/tasks", "", "Authorization", apitest.Basic(apitest.Bob, "b-secret")); a.Status != http.StatusOK {
+			t.Errorf("got %d %s for bob while alice waits at the same address", a.Status, a.Body)
 		}
 	}
-	w.finish(w.start(id), exited(0))
+	w.Finish(w.Start(id), apitest.Exited(0))
 	for range cap(waits) {
 		if status := <-waits; status != http.StatusOK {
 			t.Errorf("got %d from a wait", status)
 		}
 	}
-	w.excessOf("/docs", api.CodeRateLimited, "docs_rate", 2)
-	w.excessOf("/openapi.yaml", api.CodeRateLimited, "docs_rate", 0)
+	excessOf(w, "/docs", api.CodeRateLimited, "docs_rate", 2)
+	excessOf(w, "/openapi.yaml", api.CodeRateLimited, "docs_rate", 0)
 }
 
 // A program that waits for many tasks at the same time is normal use.
 func TestDefaultLimitsAllowHundredsOfWaits(t *testing.T) {
-	w := newWorld(t, limited(limit.DefaultLimits()))
-	id := w.submitted(hello)
+	w := apitest.NewWorld(t, limited(limit.DefaultLimits()))
+	id := w.Submitted(apitest.Hello)
 	const callers = 150
-	waits := make(chan answer, callers)
+	waits := make(chan apitest.Answer, callers)
 	for range callers {
 		go func() {
-			a, err := w.try(http.MethodGet, "/v2/tasks/"+string(id)+"?wait=30s", "")
+			a, err := w.Try(http.MethodGet, "/v2/tasks/"+string(id)+"?wait=30s", "")
 			if err != nil {
 				t.Error(err)
 			}
 			waits <- a
 		}()
 	}
-	eventually(t, "all requests to wait", func() bool {
-		return len(waits) > 0 || inProgress(w.handler) == callers
+	apitest.Eventually(t, "all requests to wait", func() bool {
+		return len(waits) > 0 || httpapi.InProgress(w.Handler) == callers
 	})
-	w.finish(w.start(id), exited(0))
+	w.Finish(w.Start(id), apitest.Exited(0))
 	for range callers {
-		if a := <-waits; a.status != http.StatusOK {
-			t.Fatalf("got %d %s, want every wait answered", a.status, a.body)
+		if a := <-waits; a.Status != http.StatusOK {
+			t.Fatalf("got %d %s, want every wait answered", a.Status, a.Body)
 		}
 	}
 }
 
 func TestRequestsInProgressAreBounded(t *testing.T) {
-	w := newWorld(t, limited(Limits{KeyConcurrency: 2}))
-	id := w.submitted(hello)
+	w := apitest.NewWorld(t, limited(limit.Limits{KeyConcurrency: 2}))
+	id := w.Submitted(apitest.Hello)
 	waits := make(chan int, 2)
 	wait := func() {
 		go func() {
-			a, _ := w.try(http.MethodGet, "/v2/tasks/"+string(id)+"?wait=30s", "")
-			waits <- a.status
+			a, _ := w.Try(http.MethodGet, "/v2/tasks/"+string(id)+"?wait=30s", "")
+			waits <- a.Status
 		}()
 	}
 	wait()
 	wait()
-	eventually(t, "both requests to wait", func() bool {
-		return inProgress(w.handler) == 2
+	apitest.Eventually(t, "both requests to wait", func() bool {
+		return httpapi.InProgress(w.Handler) == 2
 	})
-	w.excess(w.do(http.MethodGet, "/v2/tasks", ""), api.CodeRateLimited, "key_concurrency")
-	w.finish(w.start(id), exited(0))
+	w.Excess(w.Do(http.MethodGet, "/v2/tasks", ""), api.CodeRateLimited, "key_concurrency")
+	w.Finish(w.Start(id), apitest.Exited(0))
 	for range 2 {
 		if status := <-waits; status != http.StatusOK {
 			t.Errorf("got %d from a wait", status)
 		}
 	}
-	if a := w.do(http.MethodGet, "/v2/tasks", ""); a.status != http.StatusOK {
-		t.Errorf("got %d afterwards", a.status)
+	if a := w.Do(http.MethodGet, "/v2/tasks", ""); a.Status != http.StatusOK {
+		t.Errorf("got %d afterwards", a.Status)
 	}
-}
-
-// inProgress returns how many authenticated requests a node serves.
-func inProgress(h *Handler) int {
-	h.active.mu.Lock()
-	defer h.active.mu.Unlock()
-	return len(h.active.all)
 }
 
 func TestAKeysOwnLimitsComeFirst(t *testing.T) {
-	w := newWorld(t, limited(Limits{KeyRate: 1, AddressRate: 2, KeyQuota: 1}), withKeyring(access.Run))
-	w.putKey("fast", "f", access.Run, access.Limits{Rate: access.NoLimit, Quota: 3})
-	w.putKey("slow", "s", access.Run, access.Limits{})
-	as := func(key, secret string) []string { return []string{"Authorization", basic(key, secret)} }
+	w := apitest.NewWorld(t, limited(limit.Limits{KeyRate: 1, AddressRate: 2, KeyQuota: 1}), apitest.WithKeyring(access.Run))
+	putKey(w, "fast", "f", access.Run, access.Limits{Rate: access.NoLimit, Quota: 3})
+	putKey(w, "slow", "s", access.Run, access.Limits{})
+	as := func(key, secret string) []string { return []string{"Authorization", apitest.Basic(key, secret)} }
 	for range 20 {
-		if a := w.do(http.MethodGet, "/v2/tasks", "", as("fast", "f")...); a.status != http.StatusOK {
-			t.Fatalf("got %d %s", a.status, a.body)
+		if a := w.Do(http.MethodGet, "/v2/tasks", "", as("fast", "f")...); a.Status != http.StatusOK {
+			t.Fatalf("got %d %s", a.Status, a.Body)
 		}
 	}
-	w.do(http.MethodGet, "/v2/tasks", "", as("slow", "s")...)
-	a := w.do(http.MethodGet, "/v2/tasks", "", as("slow", "s")...)
-	if a.status != http.StatusTooManyRequests {
-		t.Errorf("got %d, want 429: a key without limits of its own has the default ones", a.status)
+	w.Do(http.MethodGet, "/v2/tasks", "", as("slow", "s")...)
+	a := w.Do(http.MethodGet, "/v2/tasks", "", as("slow", "s")...)
+	if a.Status != http.StatusTooManyRequests {
+		t.Errorf("got %d, want 429: a key without limits of its own has the default ones", a.Status)
 	}
 	for range 3 {
-		if a := w.do(http.MethodPost, "/v2/tasks", hello, as("fast", "f")...); a.status != http.StatusAccepted {
-			t.Fatalf("got %d %s", a.status, a.body)
+		if a := w.Do(http.MethodPost, "/v2/tasks", apitest.Hello, as("fast", "f")...); a.Status != http.StatusAccepted {
+			t.Fatalf("got %d %s", a.Status, a.Body)
 		}
 	}
-	w.excess(w.do(http.MethodPost, "/v2/tasks", hello, as("fast", "f")...), api.CodeQuota, "key_quota")
+	w.Excess(w.Do(http.MethodPost, "/v2/tasks", apitest.Hello, as("fast", "f")...), api.CodeQuota, "key_quota")
 }
 
 // BenchmarkRefusedGuess measures what it costs to refuse a client that has sent too many
 // wrong secrets.
 func BenchmarkRefusedGuess(b *testing.B) {
-	h := New(Config{Auth: auth.NewKeyring(nil, access.Run, (&keysOnly{access.Key{ID: "good", Role: access.Run, Hash: auth.HashSecret("right")}}).record(b)),
-		Sealer: benchSealer{}, Log: telemetry.NewLogger(io.Discard, slog.LevelInfo), Policy: policyWith(limit.DefaultLimits())})
+	h := httpapi.New(apitest.Config{Auth: auth.NewKeyring(nil, access.Run, (&keysOnly{access.Key{ID: "good", Role: access.Run, Hash: auth.HashSecret("right")}}).record(b)),
+		Sealer: benchSealer{}, Log: telemetry.NewLogger(io.Discard, slog.LevelInfo), Policy: apitest.PolicyWith(limit.DefaultLimits())})
 	b.ReportAllocs()
 	for b.Loop() {
 		r := httptest.NewRequest(http.MethodPost, "/v2/tasks", strings.NewReader("{}"))
@@ -221,4 +201,5 @@ func BenchmarkRefusedGuess(b *testing.B) {
 type benchSealer struct{}
 
 func (benchSealer) Seal(plain, _ []byte) ([]byte, error) { return plain, nil }
-func (benchSealer) MAC(data []byte) []byte               { return data }
+
+func (benchSealer) MAC(data []byte) []byte { return data }

@@ -1,6 +1,6 @@
 //go:build measure
 
-package api
+package api_test
 
 import (
 	"context"
@@ -38,7 +38,7 @@ func compare(t *testing.T, url string, load func(ctx context.Context)) {
 
 func TestGuessingDoesNotSlowValidKeysDown(t *testing.T) {
 	w := goodWorld(t)
-	compare(t, w.url, func(ctx context.Context) {
+	compare(t, w.URL, func(ctx context.Context) {
 		client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 20, MaxConnsPerHost: 20}}
 		defer client.CloseIdleConnections()
 		var guesses sync.WaitGroup
@@ -54,7 +54,7 @@ func TestGuessingDoesNotSlowValidKeysDown(t *testing.T) {
 				return
 			}
 			guesses.Go(func() {
-				req, _ := http.NewRequest(http.MethodGet, w.url+"/v1.1/_noop", nil) // the URL is valid
+				req, _ := http.NewRequest(http.MethodGet, w.URL+"/v1.1/_noop", nil) // the URL is valid
 				req.SetBasicAuth("good", fmt.Sprint("wrong", sent.Load()))
 				if resp, err := client.Do(req); err == nil {
 					_, _ = io.Copy(io.Discard, resp.Body)
@@ -70,7 +70,7 @@ func TestHalfOpenConnectionsDoNotSlowValidKeysDown(t *testing.T) {
 	w := goodWorld(t)
 	for name, start := range map[string]string{"headers": slowHeader, "bodies": slowBody} {
 		t.Run(name, func(t *testing.T) {
-			compare(t, w.url, func(ctx context.Context) { halfOpen(ctx, t, w.url[len("http://"):], 2000, start) })
+			compare(t, w.URL, func(ctx context.Context) { halfOpen(ctx, t, w.URL[len("http://"):], 2000, start) })
 		})
 	}
 }

@@ -1,8 +1,10 @@
-package api
+package api_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -10,66 +12,71 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coder/websocket"
 	"go.yaml.in/yaml/v3"
 
+	httpapi "ecs/control/api"
+	"ecs/control/api/apitest"
+	"ecs/control/api/route"
 	"ecs/control/state"
 	"ecs/internal/objectstore/storetest"
 	"ecs/internal/task"
 	"ecs/internal/version"
 	"ecs/proto/api"
+	"ecs/proto/api/attach"
 )
 
 // callsOf returns a function for each operation that calls it successfully. Like all
 // answers in these tests, these are checked against openapi.yaml.
-func callsOf(w *world) map[string]func() int {
-	finished := w.ran("hello")
-	waiting := func() string { return string(w.submitted(`{"image":"busybox:1"}`)) }
+func callsOf(w *apitest.World) map[string]func() int {
+	finished := w.Ran("hello")
+	waiting := func() string { return string(w.Submitted(`{"image":"busybox:1"}`)) }
 	call := func(method, path, body string) func() int {
-		return func() int { return w.do(method, path, body).status }
+		return func() int { return w.Do(method, path, body).Status }
 	}
 	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
-	w.apply(state.UseLogVersion{LogVersion: version.Log})
+	w.Apply(state.UseLogVersion{LogVersion: version.Log})
 	onBatch := func(method, rest string) func() int {
 		return func() int {
-			path := "/v2/batches/" + w.batch(w.do(post, "/v2/batches", batchOf(2))).ID
-			w.do(post, path+"/cancel", "")
-			return w.do(method, path+rest, "").status
+			path := "/v2/batches/" + w.Batch(w.Do(post, "/v2/batches", apitest.BatchOf(2))).ID
+			w.Do(post, path+"/cancel", "")
+			return w.Do(method, path+rest, "").Status
 		}
 	}
 	calls := map[string]func() int{
-		"POST /v2/batches":             call(post, "/v2/batches", batchOf(2)),
+		"POST /v2/batches":             call(post, "/v2/batches", apitest.BatchOf(2)),
 		"GET /v2/batches":              call(get, "/v2/batches", ""),
 		"GET /v2/batches/{id}":         onBatch(get, ""),
 		"GET /v2/batches/{id}/results": onBatch(get, "/results"),
 		"POST /v2/batches/{id}/cancel": onBatch(post, "/cancel"),
 		"POST /v2/batches/{id}/retry":  onBatch(post, "/retry"),
 		"PUT /v2/batches/{id}/files": func() int {
-			w.apply(state.Found{Cluster: "c"})
-			return w.do(http.MethodPut, "/v2/batches/"+w.batch(w.do(post, "/v2/batches", batchAwaitingFiles)).ID+"/files", "tar").status
+			w.Apply(state.Found{Cluster: "c"})
+			return w.Do(http.MethodPut, "/v2/batches/"+w.Batch(w.Do(post, "/v2/batches", apitest.BatchAwaitingFiles)).ID+"/files", "tar").Status
 		},
 
 		"POST /v2/tasks":             call(post, "/v2/tasks", `{"image":"busybox:1"}`),
 		"GET /v2/tasks":              call(get, "/v2/tasks", ""),
 		"GET /v2/tasks/{id}":         call(get, "/v2/tasks/"+finished, ""),
-		"POST /v2/tasks/{id}/cancel": func() int { return w.do(post, "/v2/tasks/"+waiting()+"/cancel", "").status },
+		"POST /v2/tasks/{id}/cancel": func() int { return w.Do(post, "/v2/tasks/"+waiting()+"/cancel", "").Status },
 		"GET /v2/tasks/{id}/output":  call(get, "/v2/tasks/"+finished+"/output?stream=stdout", ""),
-		"GET /v2/tasks/{id}/outputs": func() int { return w.do(get, "/v2/tasks/"+w.left("a tar", exited(0))+"/outputs", "").status },
+		"GET /v2/tasks/{id}/outputs": func() int { return w.Do(get, "/v2/tasks/"+w.Left("a tar", apitest.Exited(0))+"/outputs", "").Status },
 		"GET /v2/tasks/{id}/events":  call(get, "/v2/tasks/"+finished+"/events", ""),
 		"GET /v2/tasks/{id}/attach": func() int {
-			c := w.attach(task.ID(finished), "")
-			_ = c.conn.Close(websocket.StatusNormalClosure, "")
+			c := w.Attach(task.ID(finished), "")
+			_ = c.Conn.Close(websocket.StatusNormalClosure, "")
 			return http.StatusSwitchingProtocols
 		},
 		"POST /v2/tasks/{id}/deadline": func() int {
-			return w.do(post, "/v2/tasks/"+waiting()+"/deadline", `{"in":"1m"}`).status
+			return w.Do(post, "/v2/tasks/"+waiting()+"/deadline", `{"in":"1m"}`).Status
 		},
 		"GET /v2/nodes":      call(get, "/v2/nodes", ""),
 		"GET /v2/nodes/{id}": call(get, "/v2/nodes/a1", ""),
 		"POST /v2/nodes/{id}/drain": func() int {
-			status := w.do(post, "/v2/nodes/a1/drain", "").status
-			w.do(post, "/v2/nodes/a1/undrain", "") // other calls run tasks there
+			status := w.Do(post, "/v2/nodes/a1/drain", "").Status
+			w.Do(post, "/v2/nodes/a1/undrain", "") // other calls run tasks there
 			return status
 		},
 		"POST /v2/nodes/{id}/undrain": call(post, "/v2/nodes/a1/undrain", ""),
@@ -85,7 +92,7 @@ func callsOf(w *world) map[string]func() int {
 		"GET /v2/usage":               call(get, "/v2/usage", ""),
 		"GET /v2/cluster/settings":    call(get, "/v2/cluster/settings", ""),
 		"PATCH /v2/cluster/settings":  call(http.MethodPatch, "/v2/cluster/settings", `{"key_rate":5}`),
-		"DELETE /v2/tasks/{id}":       func() int { return w.do(del, "/v2/tasks/"+w.ran("gone"), "").status },
+		"DELETE /v2/tasks/{id}":       func() int { return w.Do(del, "/v2/tasks/"+w.Ran("gone"), "").Status },
 		"GET /v2/store":               call(get, "/v2/store", ""),
 		"POST /v2/store/check":        call(post, "/v2/store/check", ""),
 		"GET /v2/cluster/sweep":       call(get, "/v2/cluster/sweep", ""),
@@ -93,30 +100,30 @@ func callsOf(w *world) map[string]func() int {
 		"GET /v2/cluster/upgrade":     call(get, "/v2/cluster/upgrade", ""),
 		"POST /v2/cluster/upgrade":    call(post, "/v2/cluster/upgrade", ""),
 		"PUT /v2/tasks/{id}/files": func() int {
-			w.keys.files = func(string, io.Reader) error { return nil }
-			id := w.submitted(awaitsFiles)
-			w.start(id)
-			return w.do(http.MethodPut, "/v2/tasks/"+string(id)+"/files", "tar").status
+			w.Inputs.Files = func(string, io.Reader) error { return nil }
+			id := w.Submitted(apitest.AwaitsFiles)
+			w.Start(id)
+			return w.Do(http.MethodPut, "/v2/tasks/"+string(id)+"/files", "tar").Status
 		},
 		"GET /v2/keys":  call(get, "/v2/keys", ""),
 		"POST /v2/keys": call(post, "/v2/keys", `{"role":"run"}`),
 		"PATCH /v2/keys/{id}": func() int {
-			made := decodeAs[api.Key](w.t, w.do(post, "/v2/keys", `{"role":"run"}`))
-			return w.do(http.MethodPatch, "/v2/keys/"+made.ID, `{"max_running":2,"rate":null}`).status
+			made := apitest.DecodeAs[api.Key](w.T, w.Do(post, "/v2/keys", `{"role":"run"}`))
+			return w.Do(http.MethodPatch, "/v2/keys/"+made.ID, `{"max_running":2,"rate":null}`).Status
 		},
 		"DELETE /v2/keys/{id}": func() int {
-			made := decodeAs[api.Key](w.t, w.do(post, "/v2/keys", `{"role":"run"}`))
-			return w.do(del, "/v2/keys/"+made.ID, "").status
+			made := apitest.DecodeAs[api.Key](w.T, w.Do(post, "/v2/keys", `{"role":"run"}`))
+			return w.Do(del, "/v2/keys/"+made.ID, "").Status
 		},
 		"GET /v2/join/tokens": call(get, "/v2/join/tokens", ""),
 		"DELETE /v2/join/tokens/{id}": func() int {
-			made := decodeAs[api.IssuedToken](w.t, w.do(post, "/v2/join/tokens", `{"role":"agent"}`))
-			return w.do(del, "/v2/join/tokens/"+tokenID(w.t, made.Token), "").status
+			made := apitest.DecodeAs[api.IssuedToken](w.T, w.Do(post, "/v2/join/tokens", `{"role":"agent"}`))
+			return w.Do(del, "/v2/join/tokens/"+apitest.TokenID(w.T, made.Token), "").Status
 		},
 		"POST /v2/join/tokens": call(post, "/v2/join/tokens", `{"role":"agent"}`),
 		"POST /v2/join": func() int {
-			made := decodeAs[api.IssuedToken](w.t, w.do(post, "/v2/join/tokens", `{"role":"agent"}`))
-			return w.do(post, "/v2/join", fmt.Sprintf(`{"token":%q,"role":"agent","request":"r"}`, made.Token), "Authorization", "").status
+			made := apitest.DecodeAs[api.IssuedToken](w.T, w.Do(post, "/v2/join/tokens", `{"role":"agent"}`))
+			return w.Do(post, "/v2/join", fmt.Sprintf(`{"token":%q,"role":"agent","request":"r"}`, made.Token), "Authorization", "").Status
 		},
 		"GET /v2/revocations":      call(get, "/v2/revocations", ""),
 		"POST /v2/revocations":     call(post, "/v2/revocations", `{"node":"a1"}`),
@@ -143,78 +150,51 @@ func callsOf(w *world) map[string]func() int {
 }
 
 func TestEveryOperationAnswersAsDescribed(t *testing.T) {
-	d, err := described()
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := newWorld(t, keepingFiles(new(storetest.Memory)))
+	d := openAPI(t)
+	w := apitest.NewWorld(t, apitest.KeepingFiles(new(storetest.Memory)))
 	calls := callsOf(w)
-	w.runsV1()
-	for _, name := range slices.Sorted(maps.Keys(d.operations)) {
-		op, call := d.operations[name], calls[name]
+	w.RunsV1()
+	for _, name := range slices.Sorted(maps.Keys(d.Operations)) {
+		op, call := d.Operations[name], calls[name]
 		if call == nil {
-			t.Errorf("%s is not tested here", name)
+			t.Errorf("%s is not tested: add a call that succeeds to callsOf in control/api/operations_test.go", name)
 			continue
 		}
 		status := call()
 		best := http.StatusNotImplemented
-		for text := range op.responses {
+		for text := range op.Responses {
 			if text[0] <= '2' {
 				best = 0
 			}
 		}
 		if best == 0 && status >= 300 || best != 0 && status != best {
-			t.Errorf("%s: got %d, want success", name, status)
+			t.Errorf("%s: got %d, want success from its call in callsOf in control/api/operations_test.go", name, status)
 		}
 		if status == http.StatusSwitchingProtocols {
 			continue
 		}
-		d.mu.Lock()
 		for _, code := range []string{"200", "201", "202", "204", "501"} {
-			if d.seen[name+" "+code] {
+			if d.Checked(name, code) {
 				status = 0
 			}
 		}
-		d.mu.Unlock()
 		if status != 0 {
 			t.Errorf("%s: its answer was not checked against openapi.yaml", name)
 		}
 	}
 	for name := range calls {
-		if _, ok := d.operations[name]; !ok {
-			t.Errorf("%s is tested but not documented", name)
+		if _, ok := d.Operations[name]; !ok {
+			t.Errorf("%s is tested but not documented: describe it in proto/api/openapi.yaml, or remove it from callsOf in control/api/operations_test.go", name)
 		}
 	}
 }
 
-// runsV1 plays the agent for API v1 tasks, whose requests wait for the end.
-func (w *world) runsV1() {
-	ctx, cancel := context.WithCancel(context.Background())
-	over := make(chan struct{})
-	go func() {
-		defer close(over)
-		for ctx.Err() == nil {
-			changed := w.Snapshot().WatchPending()
-			for _, t := range slices.Collect(w.Snapshot().Pending()) {
-				if t.API == task.V1 {
-					w.finish(w.start(t.ID), exited(0))
-				}
-			}
-			select {
-			case <-changed:
-			case <-ctx.Done():
-			}
-		}
-	}()
-	w.t.Cleanup(func() { cancel(); <-over })
-}
-
 // The service accepts every example request in openapi.yaml.
 func TestExamplesAreAccepted(t *testing.T) {
-	w := newSandboxWorld(t)
-	id, _ := w.sandbox()
+	w := apitest.NewSandboxWorld(t)
+	id, _ := w.Sandbox()
 	names := strings.NewReplacer("{id}", string(id), "{name}", "c", "{pid}", "7")
-	w.runsV1()
+	w.RunsV1()
 	var doc struct {
 		Paths map[string]map[string]yaml.Node
 	}
@@ -240,8 +220,8 @@ func TestExamplesAreAccepted(t *testing.T) {
 				t.Fatal(err)
 			}
 			tried++
-			if a := w.do(http.MethodPost, names.Replace(path), string(body)); a.status >= 300 {
-				t.Errorf("example %s of %s: got %d %s", name, path, a.status, a.body)
+			if a := w.Do(http.MethodPost, names.Replace(path), string(body)); a.Status >= 300 {
+				t.Errorf("example %s of %s: got %d %s", name, path, a.Status, a.Body)
 			}
 		}
 	}
@@ -251,15 +231,110 @@ func TestExamplesAreAccepted(t *testing.T) {
 }
 
 func TestDocsShowEveryOperationWithItsRole(t *testing.T) {
-	page := string(newWorld(t).do(http.MethodGet, "/docs", "", "Authorization", "").body)
-	for _, rt := range new(resources).routes() {
-		want := "Role: " + string(roleFor(rt))
-		if rt.open {
+	page := string(apitest.NewWorld(t).Do(http.MethodGet, "/docs", "", "Authorization", "").Body)
+	for _, rt := range httpapi.OwnRoutes(apitest.NewWorld(t).Handler) {
+		want := "Role: " + string(rt.Role)
+		if rt.Role == route.Anybody {
 			want = "Needs no key"
 		}
 		_, article, _ := strings.Cut(page, `data-call="`+documentedName(rt)+`"`)
 		if article, _, _ = strings.Cut(article, "</article>"); !strings.Contains(article, want) {
-			t.Errorf("the page of %s is missing, or does not say %q", documentedName(rt), want)
+			t.Errorf("the page of %s is missing, or does not say %q: in proto/api/openapi.yaml, its answer 403 must have the x-role of the route", documentedName(rt), want)
 		}
 	}
+}
+
+func TestMetricsAndDocsAreServed(t *testing.T) {
+	w := apitest.NewWorld(t)
+	if a := w.Do(http.MethodGet, "/metrics", ""); string(a.Body) != "ecs_up 1\n" {
+		t.Errorf("got %q", a.Body)
+	}
+	page := string(w.Do(http.MethodGet, "/docs", "").Body)
+	if !strings.Contains(page, "/openapi.yaml") {
+		t.Error("/docs does not link to /openapi.yaml")
+	}
+	for _, c := range api.Codes() {
+		if !strings.Contains(page, `<dt id="`+string(c.Code)+`">`) {
+			t.Errorf("/docs does not explain %s", c.Code)
+		}
+	}
+}
+
+func TestClientSeesTheServiceAsItIs(t *testing.T) {
+	w := apitest.NewWorld(t)
+	w.Runs(func(id task.ID) task.Result { w.Print(id, api.Stdout, "hi", true); return apitest.Exited(0) })
+	c, ctx := w.Client(), context.Background()
+	tk, err := c.Submit(ctx, api.TaskRequest{Image: "busybox:1", Command: []string{"x"}, Entrypoint: []string{}, Resources: api.Resources{CPU: 500, Memory: 64 << 20},
+		Timeouts: api.Timeouts{Run: api.Duration(time.Minute)}, MaxOutput: 1 << 20, Labels: map[string]string{"a": "b"}}, api.SubmitOptions{Wait: time.Minute})
+	if err != nil || !tk.Finished() || tk.Stdout.Data != "hi" || tk.Spec.Resources.Memory != 64<<20 || tk.Spec.Entrypoint == nil {
+		t.Fatalf("got %+v, %v", tk, err)
+	}
+	if tk.IdempotencyKey == "" {
+		t.Error("got no idempotency key, want a generated one")
+	}
+	if tk, err = c.Wait(ctx, tk.ID); err != nil || tk.Stdout.Data != "hi" {
+		t.Errorf("got %+v, %v", tk, err)
+	}
+	if list, err := c.List(ctx, api.ListOptions{States: []string{"finished"}, Labels: []string{"a=b"}, Limit: 1}); err != nil || len(list.Tasks) != 1 {
+		t.Errorf("got %+v, %v, want one task", list, err)
+	}
+	if tk, err := c.Cancel(ctx, tk.ID); err != nil || tk.Outcome != api.OutcomeExited {
+		t.Errorf("got %+v, %v, want the finished task unchanged", tk, err)
+	}
+	c, err = api.New([]string{w.URL}, apitest.Root, "r-secret", api.WithPatience(0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	n, err := c.Drain(ctx, "agent-1", true)
+	if err != nil || !n.Drain || n.ID != "a1" {
+		t.Errorf("got %+v, %v, want a1 drained", n, err)
+	}
+	if _, err := c.Leave(ctx, "agent-1", false); !errors.Is(err, &api.Problem{Code: api.CodeMembership}) {
+		t.Errorf("got %v, want an error with code membership", err)
+	}
+	if l, err := c.Leave(ctx, "c1", true); err != nil || l.Node != "c1" || l.Role != "control" || l.Detail == "" {
+		t.Errorf("got %+v, %v, want c1 to leave", l, err)
+	}
+	if l, err := c.Leave(ctx, "dead-2", true); err != nil || l.Node != "c2" || l.Role != "control" {
+		t.Errorf("got %+v, %v, want c2 found by its name, although gossip does not know it", l, err)
+	}
+	var saved bytes.Buffer
+	if err := c.Save(ctx, &saved); err != nil {
+		t.Errorf("save: %v", err)
+	}
+	record, _, err := state.OpenArchive(&saved)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s := state.NewStore(state.Limits{}); s.Restore(record) != nil || s.Snapshot().Hash() != w.Snapshot().Hash() {
+		t.Error("the saved snapshot can't be restored or differs from the replicated state")
+	}
+	if n, err = c.Node(ctx, "a1"); err != nil || !n.Drain || n.Capacity.CPU != 64000 {
+		t.Errorf("got %+v, %v", n, err)
+	}
+	if nodes, err := c.Nodes(ctx); err != nil || len(nodes) != 1 {
+		t.Errorf("got %+v, %v", nodes, err)
+	}
+	if cl, err := c.Cluster(ctx); err != nil || cl.Leader != "c1" || len(cl.Voters) != 2 || !cl.Voters[0].Leader || cl.Tasks.Finished != 1 || !cl.Health.Ready {
+		t.Errorf("got %+v, %v", cl, err)
+	}
+}
+
+// sandboxCallsOf is the part of callsOf for the operations in a running task.
+func sandboxCallsOf(w *apitest.World) map[string]func() int {
+	w.TakesCommands()
+	id, path := w.Sandbox()
+	calls := map[string]func() int{"GET /v2/tasks/{id}/ports/{port}": func() int {
+		port, err := attach.Dial(w.T.Context(), w.GoClient(), string(id), 80)
+		if err != nil {
+			w.T.Fatal(err)
+		}
+		port.Close()
+		return http.StatusSwitchingProtocols
+	}}
+	for _, q := range apitest.SandboxRequests {
+		calls[q.Method+" /v2/tasks/{id}"+q.Route] = func() int { return w.Do(q.Method, path+q.Rest, q.Body).Status }
+	}
+	return calls
 }

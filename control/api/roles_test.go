@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"context"
@@ -12,12 +12,14 @@ import (
 	"strings"
 	"testing"
 
+	httpapi "ecs/control/api"
+	"ecs/control/api/apitest"
 	"ecs/control/auth"
 	"ecs/internal/access"
 )
 
 // The callers that may use a route. They are written out, so that the test depends on neither
-// roleFor nor Role.May.
+// the declarations of the routes nor Role.May.
 const (
 	noKey      = "nobody"
 	everyRole  = "admin backup operate run"
@@ -72,7 +74,7 @@ func allowedCallers() map[string]string {
 }
 
 // keyPerRole accepts every key, and gives it the role that is its name.
-type keyPerRole struct{ pairs }
+type keyPerRole struct{ apitest.Pairs }
 
 func (keyPerRole) Remembered(key, _ string) (access.Principal, bool) {
 	return access.Principal{Key: key, Owner: key, Role: access.Role(key)}, true
@@ -91,24 +93,24 @@ func (keyPerRole) StillValid(access.Principal) bool { return true }
 
 // TestRoutesNeedTheirRoles sends a request to every route with every role, and without a key.
 func TestRoutesNeedTheirRoles(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.Auth = keyPerRole{} })
+	w := apitest.NewWorld(t, func(c *apitest.Config) { c.Auth = keyPerRole{} })
 	allowed := allowedCallers()
-	for _, rt := range new(resources).routes() {
-		name := rt.method + " " + rt.path
+	for _, rt := range httpapi.OwnRoutes(apitest.NewWorld(t).Handler) {
+		name := rt.Method + " " + rt.Path
 		callers, listed := allowed[name]
 		if !listed {
-			t.Errorf("%s is missing in allowedCallers", name)
+			t.Errorf("%s is not listed: add who may call it to allowedCallers in control/api/roles_test.go", name)
 			continue
 		}
 		delete(allowed, name)
 		for caller := range strings.FieldsSeq(anybody) {
-			r, refusal := httptest.NewRequest(rt.method, "https://localhost"+strings.Replace(rt.path, ":id", "unknown", 1), nil), http.StatusUnauthorized
+			r, refusal := httptest.NewRequest(rt.Method, "https://localhost"+strings.Replace(rt.Path, ":id", "unknown", 1), nil), http.StatusUnauthorized
 			if caller != noKey {
 				r.SetBasicAuth(caller, "secret")
 				refusal = http.StatusForbidden
 			}
 			a := httptest.NewRecorder()
-			w.handler.ServeHTTP(a, r)
+			w.Handler.ServeHTTP(a, r)
 			switch may := slices.Contains(strings.Fields(callers), caller); {
 			case may && (a.Code == http.StatusForbidden || a.Code == http.StatusUnauthorized):
 				t.Errorf("%s as %s: got %d, want it to be allowed", name, caller, a.Code)
@@ -120,10 +122,7 @@ func TestRoutesNeedTheirRoles(t *testing.T) {
 		}
 	}
 	if len(allowed) > 0 {
-		t.Errorf("these routes do not exist: %q", slices.Sorted(maps.Keys(allowed)))
-	}
-	if got := roleFor(route{method: "GET", path: "/v2/later"}); got != access.Admin {
-		t.Errorf("a new route needs the role %s, want admin", got)
+		t.Errorf("these routes do not exist, so remove them from allowedCallers in control/api/roles_test.go: %q", slices.Sorted(maps.Keys(allowed)))
 	}
 }
 

@@ -6,25 +6,28 @@ import (
 	"strings"
 	"time"
 
-	"ecs/control/api/limit"
+	"github.com/julienschmidt/httprouter"
+
+	"ecs/control/api/connection"
+	"ecs/control/api/route"
 	"ecs/control/connlimit"
 	"ecs/internal/shares"
+	"ecs/proto/api"
 )
 
 // Limits of a connection. They also limit how long a slow client can occupy one.
 const (
 	readHeaderTimeout = 5 * time.Second
-	readTimeout       = 30 * time.Second // for a whole request; handlers that wait remove the deadline after they have read it
 	maxHeaderBytes    = 16 << 10
 )
 
-// Limits of an HTTP/2 connection. Some clients open only one, and wait without a word when it is full. So these
-// are far above the default limits of a key, which refuse instead. limit.HTTP2 has lower ones for callers without a key.
+// Limits of an HTTP/2 connection. Some clients open only one, and wait silently when it is full. So these
+// are far above the default limits of a key, which refuse instead. connection.LimitHTTP2 has lower ones for callers without a key.
 const (
 	maxStreams   = 4096
 	streamWindow = 1 << 20
-	// connWindow has room for the unread bodies of all requests of a key. Otherwise uploads that wait for their
-	// turn would hold up those that have it, and the calls that end commands. reserveUnread bounds the memory.
+	// connWindow has room for the unread bodies of all requests of a key. Otherwise uploads that wait
+	// would block the uploads in progress, and the calls that end commands. reserveUnread bounds the memory.
 	connWindow = 2000 * streamWindow
 )
 
@@ -58,13 +61,13 @@ func NewServer(handler http.Handler) *http.Server {
 	s := &http.Server{
 		Handler:           refuseTwoLengths(handler),
 		ReadHeaderTimeout: readHeaderTimeout,
-		ReadTimeout:       readTimeout,
+		ReadTimeout:       route.ReadTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams, MaxReceiveBufferPerStream: streamWindow, MaxReceiveBufferPerConnection: connWindow},
 	}
-	limit.Connections(s, connlimit.NewWithGrace(maxUnauthenticated, maxArriving, authenticateWithin), shares.NewPool(maxAuthenticated))
-	limit.HTTP2(s)
+	connection.Track(s, connlimit.NewWithGrace(maxUnauthenticated, maxArriving, authenticateWithin), shares.NewPool(maxAuthenticated))
+	connection.LimitHTTP2(s)
 	return s
 }
 
@@ -105,4 +108,36 @@ func NewRedirect(port string) http.Handler {
 		w.Header().Set("Connection", "close")
 		http.Redirect(w, r, "https://"+host+r.URL.RequestURI(), status)
 	})
+}
+
+// NewHealth returns the handler for the port of load balancers. It needs no
+// authentication and exposes no details.
+//
+// /_only_for_lb_health_check and /readyz return 200 if the node can accept tasks and
+// answer requests, else 503 with the reasons. Warnings do not change the status. /livez
+// returns 200 if the process answers.
+func NewHealth(check func() api.Health) http.Handler {
+	ready := func(w http.ResponseWriter, r *http.Request, _ httprouter.Params) {
+		health := check()
+		if !health.Ready {
+			writeHealth(w, http.StatusServiceUnavailable, api.Health{Reasons: health.Reasons, Warnings: health.Warnings})
+			return
+		}
+		writeHealth(w, http.StatusOK, api.Health{Ready: true, Warnings: health.Warnings})
+	}
+	router := httprouter.New()
+	router.RedirectTrailingSlash, router.RedirectFixedPath = false, false
+	for _, method := range []string{http.MethodGet, http.MethodHead} {
+		router.Handle(method, "/_only_for_lb_health_check", ready)
+		router.Handle(method, "/readyz", ready)
+		router.Handle(method, "/livez", func(w http.ResponseWriter, _ *http.Request, _ httprouter.Params) {
+			writeHealth(w, http.StatusOK, map[string]bool{"alive": true})
+		})
+	}
+	return router
+}
+
+func writeHealth(w http.ResponseWriter, status int, body any) {
+	w.Header().Set("Cache-Control", "no-store")
+	_ = route.WriteJSON(w, status, body) // strings and booleans can always be encoded
 }

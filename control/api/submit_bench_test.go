@@ -1,4 +1,4 @@
-package api
+package api_test
 
 import (
 	"bytes"
@@ -12,8 +12,12 @@ import (
 	"testing"
 	"time"
 
+	httpapi "ecs/control/api"
+	"ecs/control/api/apitest"
+	"ecs/control/api/route"
 	"ecs/control/auth"
 	"ecs/control/codec"
+	"ecs/control/limit"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
@@ -23,8 +27,10 @@ import (
 // instant finishes every task immediately.
 type instant struct{ store *state.Store }
 
-func (i instant) Snapshot() *state.Snapshot           { return i.store.Snapshot() }
-func (instant) Sync(context.Context) error            { return nil }
+func (i instant) Snapshot() *state.Snapshot { return i.store.Snapshot() }
+
+func (instant) Sync(context.Context) error { return nil }
+
 func (instant) CatchUp(context.Context, uint64) error { return nil }
 
 func (instant) Submit(_ context.Context, t *task.Task, _ int) (*task.Task, bool, error) {
@@ -66,13 +72,13 @@ func (q fullQueue) Refuse(string, string, int) error {
 func (fullQueue) RetryAfter(string, task.Code) time.Duration { return time.Second }
 
 // benchmarkSubmit uses a connection, a log and metrics as in production.
-func benchmarkSubmit(b *testing.B, queue Queue, want string) {
+func benchmarkSubmit(b *testing.B, queue route.Queue, want string) {
 	stats := telemetry.NewMetrics(telemetry.Control, true).Sink
 	log, _ := telemetry.NewLoggerWithRing(io.Discard, slog.LevelInfo, slog.String("node", "c1"))
 	backend := instant{state.NewStore(state.Limits{})}
-	s := NewServer(New(Config{Tasks: backend, Reader: backend, Queue: queue, Sealer: seals{}, Log: log, Stats: stats, NewID: func() task.ID { return "01kcsqymwz3x9a7v0e2r5t8b4c" },
+	s := httpapi.NewServer(httpapi.New(apitest.Config{Tasks: backend, Reader: backend, Queue: queue, Sealer: apitest.Seals{}, Log: log, Stats: stats, NewID: func() task.ID { return "01kcsqymwz3x9a7v0e2r5t8b4c" },
 		Auth:   auth.NewKeyring(nil, access.Run, (&keysOnly{access.Key{ID: "good", Role: access.Run, Hash: auth.HashSecret("right")}}).record(b)),
-		Policy: policyWith(Limits{KeyRate: 1_000_000, AddressRate: 1_000_000, KeyConcurrency: 1000, AddressConcurrency: 1000})}))
+		Policy: apitest.PolicyWith(limit.Limits{KeyRate: 1_000_000, AddressRate: 1_000_000, KeyConcurrency: 1000, AddressConcurrency: 1000})}))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)
@@ -87,7 +93,7 @@ func benchmarkSubmit(b *testing.B, queue Queue, want string) {
 	defer conn.Close()
 	const body = `{"image":"fake:1","command":["echo","hi"],"resources":{"memory":"64MiB"}}`
 	request := fmt.Appendf(nil, "POST /v2/tasks?wait=60s HTTP/1.1\r\nHost: 127.0.0.1:8448\r\nUser-Agent: Go-http-client/1.1\r\nContent-Length: %d\r\nAuthorization: %s\r\nContent-Type: application/json\r\nAccept-Encoding: gzip\r\n\r\n%s",
-		len(body), basic("good", "right"), body)
+		len(body), apitest.Basic("good", "right"), body)
 	answer := make([]byte, 16<<10)
 	ask := func() { // as little work as possible, because the client is not measured
 		if _, err := conn.Write(request); err != nil {

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"ecs/control/api/limit"
+	"ecs/control/limit"
 	"ecs/control/state"
 	"ecs/internal/access"
 )
@@ -29,6 +29,20 @@ const (
 	// maxAddresses limits for how many addresses wrong secrets are counted.
 	maxAddresses = 10_000
 )
+
+// Authenticator checks API keys. Its methods may be called concurrently. Keyring and Operator implement it.
+type Authenticator interface {
+	Remembered(key, secret string) (access.Principal, bool)
+	Authenticate(ctx context.Context, a Attempt) (access.Principal, error)
+	// Holder returns the principal of a key without checking a secret. stamp changes when
+	// the key's secret does. ok is false if the key is not valid.
+	Holder(key string) (who access.Principal, stamp string, ok bool)
+	// StillValid reports whether an authenticated caller's key is valid and unchanged.
+	StillValid(who access.Principal) bool
+	// Changed returns a channel that is closed when the result of StillValid may have
+	// changed. Some changes do not close it, so also call StillValid after the returned time, unless that is 0.
+	Changed() (changed <-chan struct{}, again time.Duration)
+}
 
 // LimitGuesses is the name of the limit on wrong secrets in a *limit.Excess.
 const LimitGuesses = "guesses"

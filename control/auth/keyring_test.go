@@ -12,7 +12,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 	"google.golang.org/protobuf/proto"
 
-	"ecs/control/api/limit"
+	"ecs/control/limit"
 	"ecs/control/state"
 	"ecs/internal/access"
 	ecsv1 "ecs/proto/ecs/v1"

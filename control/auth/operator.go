@@ -7,7 +7,7 @@ import (
 	"ecs/internal/access"
 )
 
-// Operator treats every caller as an admin. It implements api.Authenticator for the admin
+// Operator treats every caller as an admin. It implements Authenticator for the admin
 // socket, and must never be used for a network port.
 type Operator struct{}
 
@@ -18,19 +18,19 @@ func (Operator) who() access.Principal {
 	return access.Principal{Key: operatorName, Owner: operatorName, Role: access.Admin}
 }
 
-// Remembered implements api.Authenticator.
+// Remembered implements Authenticator.
 func (o Operator) Remembered(string, string) (access.Principal, bool) { return o.who(), true }
 
-// Authenticate implements api.Authenticator.
+// Authenticate implements Authenticator.
 func (o Operator) Authenticate(context.Context, Attempt) (access.Principal, error) {
 	return o.who(), nil
 }
 
-// Holder implements api.Authenticator. Nobody can sign in to the dashboard here.
+// Holder implements Authenticator. Nobody can sign in to the dashboard here.
 func (Operator) Holder(string) (who access.Principal, stamp string, ok bool) { return who, "", false }
 
-// StillValid implements api.Authenticator.
+// StillValid implements Authenticator.
 func (Operator) StillValid(access.Principal) bool { return true }
 
-// Changed implements api.Authenticator.
+// Changed implements Authenticator.
 func (Operator) Changed() (changed <-chan struct{}, again time.Duration) { return nil, 0 }

@@ -52,7 +52,7 @@ type Config struct {
 	Audit *telemetry.Audit // may be nil
 }
 
-// Authority issues, renews and revokes the certificates of nodes. It implements api.Authority
+// Authority issues, renews and revokes the certificates of nodes. It implements join.Authority
 // and the gRPC service Certificates.
 type Authority struct {
 	rpc.UnimplementedCertificatesServer

@@ -22,8 +22,8 @@ type BatchHead struct {
 	secret   map[string]bool // the names in secret_env
 }
 
-// ParseBatchHead parses the first line of the body of POST /v2/batches. allowedCaps are as for ParseTask.
-func ParseBatchHead(line []byte, allowedCaps []string) (*BatchHead, error) {
+// ParseBatchHead parses the first line of the body of POST /v2/batches.
+func ParseBatchHead(line []byte) (*BatchHead, error) {
 	h := &BatchHead{Request: Request{API: task.V2}, Parallel: api.MaxBatchParallel, secret: make(map[string]bool)}
 	err := strictjson.Parse(line, func(o *strictjson.Fields) {
 		o.Guesses = guesses
@@ -38,7 +38,7 @@ func ParseBatchHead(line []byte, allowedCaps []string) (*BatchHead, error) {
 		if t == nil {
 			return
 		}
-		parseSpec(t, &h.Request, allowedCaps)
+		parseSpec(t, &h.Request)
 		if v := t.Take("webhook"); v != nil {
 			t.Faults.Add(v.Pointer, "", `belongs beside the task, as in {"task":{...},"webhook":{...}}; it is then called once, when the batch has finished`)
 		}

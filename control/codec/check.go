@@ -177,11 +177,11 @@ func ulimits(f *strictjson.Faults, pointer string, asked []string) []task.Ulimit
 }
 
 // capabilities returns the requested capabilities without CAP_, sorted and unique. ALL
-// stands for all that are allowed.
-func capabilities(f *strictjson.Faults, pointer string, asked, allowed []string) []string {
+// stands for all that are allowed, which are those that Docker gives every container.
+func capabilities(f *strictjson.Faults, pointer string, asked []string) []string {
 	var plain []string
 	for i, name := range asked {
-		c := strings.TrimPrefix(strings.ToUpper(name), "CAP_")
+		c, allowed := strings.TrimPrefix(strings.ToUpper(name), "CAP_"), task.DockerCaps()
 		if c == "ALL" {
 			plain = append(plain, allowed...)
 			continue

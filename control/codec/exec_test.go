@@ -29,13 +29,13 @@ func TestExecAndIdleRefuseWhatConflictsWithThem(t *testing.T) {
 		`"idle":true,"retry":{"program":1}`:          "/retry",
 		`"idle":true,"retry":{"infrastructure":1}`:   "/retry",
 	} {
-		_, err := ParseTask([]byte(`{"image":"busybox:1",`+members+`}`), nil)
+		_, err := ParseTask([]byte(`{"image":"busybox:1",` + members + `}`))
 		refusal, refused := errors.AsType[*task.Error](err)
 		if refused != (pointer != "") || refused && (len(refusal.Faults) != 1 || refusal.Faults[0].Pointer != pointer) {
 			t.Errorf("%s: got %v, want a fault at %q", members, err, pointer)
 		}
 	}
-	if _, err := ParseBatchHead([]byte(`{"task":{"image":"busybox:1","idle":true}}`), nil); err == nil || !strings.Contains(err.Error(), "/task/idle is not possible in a batch") {
+	if _, err := ParseBatchHead([]byte(`{"task":{"image":"busybox:1","idle":true}}`)); err == nil || !strings.Contains(err.Error(), "/task/idle is not possible in a batch") {
 		t.Errorf("idle in a batch: got %v", err)
 	}
 }

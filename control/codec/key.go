@@ -21,11 +21,10 @@ const (
 	maxStored = 1 << 60
 )
 
-// ParseKey parses the body of POST /v2/keys. allowedCaps are the capabilities that the
-// ceilings of a key may name.
-func ParseKey(body []byte, allowedCaps []string) (k access.Key, err error) {
+// ParseKey parses the body of POST /v2/keys.
+func ParseKey(body []byte) (k access.Key, err error) {
 	err = strictjson.Parse(body, func(o *strictjson.Fields) {
-		k = keyFields(o, allowedCaps)
+		k = keyFields(o)
 		k.Name = o.Text("name")
 		if len(k.Name) > maxKeyName || strings.ContainsFunc(k.Name, unicode.IsControl) {
 			o.Faults.Add(o.At("name"), "", "must be at most %d bytes without control characters", maxKeyName)
@@ -53,14 +52,14 @@ func RenderKey(k *access.Key) api.Key {
 // ParseKeyChange parses the body of PATCH /v2/keys/{id}, and also returns the names of the
 // fields to change. The body is a JSON merge patch (RFC 7396): a field that is absent stays
 // as it is, and null restores its default.
-func ParseKeyChange(body []byte, allowedCaps []string) (k access.Key, fields []string, err error) {
+func ParseKeyChange(body []byte) (k access.Key, fields []string, err error) {
 	err = strictjson.Parse(body, func(o *strictjson.Fields) {
 		for _, name := range []string{"id", "name", "role", "team"} {
 			if v := o.Take(name); v != nil {
 				o.Faults.Add(v.Pointer, "", "can't be changed; create another key and revoke this one")
 			}
 		}
-		k = keyFields(o, allowedCaps)
+		k = keyFields(o)
 		for _, m := range o.Members {
 			fields = append(fields, m.Name)
 		}
@@ -72,7 +71,7 @@ func ParseKeyChange(body []byte, allowedCaps []string) (k access.Key, fields []s
 }
 
 // keyFields reads the members of a key that can be changed later.
-func keyFields(o *strictjson.Fields, allowedCaps []string) access.Key {
+func keyFields(o *strictjson.Fields) access.Key {
 	var k access.Key
 	k.Limits = access.Limits{Rate: keyLimit(o, access.FieldRate), Concurrency: keyLimit(o, access.FieldConcurrency), Quota: keyLimit(o, access.FieldQuota)}
 	running, _ := o.Count(access.FieldRunning, 0, access.MaxLimit)
@@ -99,7 +98,7 @@ func keyFields(o *strictjson.Fields, allowedCaps []string) access.Key {
 		o.Faults.Add(o.At(access.FieldStored), "", "must be at least %s, or 0 for no limit", api.Size(minStored))
 	}
 	if asked := names(o, access.FieldCapabilities); asked != nil {
-		c.Capabilities = append([]string{}, capabilities(o.Faults, o.At(access.FieldCapabilities), asked, allowedCaps)...)
+		c.Capabilities = append([]string{}, capabilities(o.Faults, o.At(access.FieldCapabilities), asked)...)
 	}
 	for i, name := range c.Networks {
 		if name != string(task.NetworkNone) && name != string(task.NetworkEgress) {

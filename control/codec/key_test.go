@@ -12,7 +12,7 @@ func FuzzParseKey(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		k, err := ParseKey(body, task.DockerCaps())
+		k, err := ParseKey(body)
 		if err != nil {
 			return
 		}
@@ -33,7 +33,7 @@ func FuzzKeyChange(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		k, fields, err := ParseKeyChange(body, task.DockerCaps())
+		k, fields, err := ParseKeyChange(body)
 		if err != nil {
 			return
 		}

@@ -42,22 +42,21 @@ type Request struct {
 	Canonical func() []byte
 }
 
-// ParseTask parses the body of POST /v2/tasks. allowedCaps are the capabilities that a task
-// may request.
-func ParseTask(body []byte, allowedCaps []string) (Request, error) {
+// ParseTask parses the body of POST /v2/tasks.
+func ParseTask(body []byte) (Request, error) {
 	r := Request{API: task.V2, MaxInline: api.DefaultInline}
 	err := strictjson.Parse(body, func(o *strictjson.Fields) {
-		parseSpec(o, &r, allowedCaps)
+		parseSpec(o, &r)
 		r.Webhook = parseWebhook(o)
 	})
 	return r, err
 }
 
 // parseSpec reads the fields of a task. Their faults are listed in the order of reading.
-func parseSpec(o *strictjson.Fields, r *Request, allowedCaps []string) {
+func parseSpec(o *strictjson.Fields, r *Request) {
 	s := &r.Spec
 	o.Guesses = guesses
-	parseProgram(o, r, allowedCaps)
+	parseProgram(o, r)
 	parseInput(o, s)
 	root, digested := o.Value, filesDigest(o) != ""
 	r.Canonical = func() []byte {
@@ -119,7 +118,7 @@ func parseResultLimits(o *strictjson.Fields, s *task.Spec) {
 }
 
 // parseProgram reads the members that describe the program and its environment.
-func parseProgram(o *strictjson.Fields, r *Request, allowedCaps []string) {
+func parseProgram(o *strictjson.Fields, r *Request) {
 	s := &r.Spec
 	s.Image = image(o, "image", parseImage)
 	if pull := strictjson.Choice(o, "pull", api.PullAlways, api.PullMissing, api.PullNever); pull != api.PullMissing {
@@ -149,7 +148,7 @@ func parseProgram(o *strictjson.Fields, r *Request, allowedCaps []string) {
 	checkUser(o.Faults, o.At("user"), s.User)
 	s.Ulimits = ulimits(o.Faults, o.At("ulimits"), o.Texts("ulimits"))
 	s.DefaultCaps = strictjson.Choice(o, "capabilities", api.CapabilitiesNone, api.CapabilitiesDocker) == api.CapabilitiesDocker
-	s.CapAdd = capabilities(o.Faults, o.At("cap_add"), o.Texts("cap_add"), allowedCaps)
+	s.CapAdd = capabilities(o.Faults, o.At("cap_add"), o.Texts("cap_add"))
 	s.Network = strictjson.Choice(o, "network", task.NetworkNone, task.NetworkEgress)
 	if strictjson.Choice(o, "isolation", api.IsolationDefault, api.IsolationGVisor) == api.IsolationGVisor {
 		s.Isolation = task.IsolationGVisor

@@ -16,7 +16,7 @@ func FuzzRequest(f *testing.F) {
 	f.Add([]byte(`{"image":"busybox:1","command":["a"],"env":["A=b"],"resources":{"cpu":0.5,"memory":"1GiB","pids":5},"timeouts":{"run":"5s"}}`))
 	f.Add([]byte(`{"docker_image":"busybox","tag":"1","cmd":["a"],"creds":{"username":"u","password":"p"}}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if r, err := ParseTask(body, task.DockerCaps()); err == nil {
+		if r, err := ParseTask(body); err == nil {
 			s := r.Spec.WithDefaults(task.V2, false)
 			if s.Resources.MilliCPU <= 0 || s.Resources.Memory < task.MinMemory || s.Resources.Pids < 1 || s.Timeouts.Run <= 0 || s.MaxOutput <= 0 || s.MaxOutputs < 0 {
 				t.Errorf("%q: accepted %+v", body, s)
@@ -35,7 +35,7 @@ func TestFaultsAreBounded(t *testing.T) {
 	for i := range 1000 {
 		body += fmt.Sprintf(`,"x%d":1`, i)
 	}
-	_, err := ParseTask([]byte(body+"}"), nil)
+	_, err := ParseTask([]byte(body + "}"))
 	var e *task.Error
 	if !errors.As(err, &e) || len(e.Faults) != strictjson.MaxFaults || !strings.Contains(e.Message, "first 100") {
 		t.Errorf("got %d faults, %q, want %d and a message that there are more", len(e.Faults), e.Message, strictjson.MaxFaults)
@@ -56,7 +56,7 @@ func TestArgumentsAreBoundedTogether(t *testing.T) {
 
 // The hashes of these forms are stored with tasks of released versions.
 func TestTheCanonicalFormWithoutADigestStays(t *testing.T) {
-	r, err := ParseTask([]byte(`{"image":"a:1", "await_files":true}`), nil)
+	r, err := ParseTask([]byte(`{"image":"a:1", "await_files":true}`))
 	if want := "v2\n" + `{"await_files":true,"image":"a:1",}`; err != nil || string(r.Canonical()) != want {
 		t.Errorf("got %q, %v, want %q", r.Canonical(), err, want)
 	}

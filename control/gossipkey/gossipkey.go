@@ -13,7 +13,6 @@ import (
 	"maps"
 	"time"
 
-	"ecs/control/api"
 	"ecs/control/peer"
 	"ecs/control/replica"
 	"ecs/control/state"
@@ -24,6 +23,7 @@ import (
 	"ecs/internal/task/wire"
 	"ecs/internal/telemetry"
 	"ecs/internal/wait"
+	"ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -131,21 +131,21 @@ func (r *Rotator) advance(ctx context.Context, g *state.GossipKeys, skipped []st
 // unconfirmed returns the nodes that have not confirmed the newest ring: control nodes in
 // Raft's configuration and registered agents. Nodes that are only in gossip are ignored,
 // because the rotation may be meant to exclude exactly them.
-func (r *Rotator) unconfirmed(sn *state.Snapshot, g *state.GossipKeys) []api.Holder {
+func (r *Rotator) unconfirmed(sn *state.Snapshot, g *state.GossipKeys) []api.KeyHolder {
 	shown := r.shown()
-	var all []api.Holder
+	var all []api.KeyHolder
 	for _, v := range r.cfg.Raft.Voters() {
 		if sn.GossipVersion(v.ID) < g.Version {
 			m, present := shown[v.ID] // gossip always shows this node itself
 			if r.cfg.Peers.Leads() {
 				present = r.cfg.Directory.Alive(v.ID) // Raft's contact is more reliable than gossip
 			}
-			all = append(all, api.Holder{ID: v.ID, Name: m.Name, Role: string(pki.RoleControl), Gone: !present})
+			all = append(all, api.KeyHolder{ID: v.ID, Name: m.Name, Role: string(pki.RoleControl), Gone: !present})
 		}
 	}
 	for n := range sn.Nodes() {
 		if n.Status != task.Left && sn.GossipVersion(string(n.ID)) < g.Version {
-			all = append(all, api.Holder{ID: string(n.ID), Name: n.Name, Role: string(pki.RoleAgent), Gone: n.Status == task.Lost})
+			all = append(all, api.KeyHolder{ID: string(n.ID), Name: n.Name, Role: string(pki.RoleAgent), Gone: n.Status == task.Lost})
 		}
 	}
 	return all
@@ -153,19 +153,19 @@ func (r *Rotator) unconfirmed(sn *state.Snapshot, g *state.GossipKeys) []api.Hol
 
 // Status describes the state of the gossip keys and of a rotation, as this node knows
 // it.
-func (r *Rotator) Status() api.Rotation {
+func (r *Rotator) Status() api.GossipKey {
 	sn := r.cfg.Peers.Snapshot()
 	g := sn.GossipKeys()
 	if g == nil {
-		return api.Rotation{KeyID: gossip.KeyID(r.cfg.Keys.Ring().Keys[0])}
+		return api.GossipKey{ID: gossip.KeyID(r.cfg.Keys.Ring().Keys[0])}
 	}
-	return api.Rotation{Version: g.Version, KeyID: g.Ring[0].ID, NextID: g.Next().ID, Step: g.Step, StartedAt: g.StartedAt,
+	return api.GossipKey{Version: g.Version, ID: g.Ring[0].ID, Next: g.Next().ID, Step: g.Step, StartedAt: g.StartedAt,
 		EndedAt: g.EndedAt, StartedBy: g.StartedBy, Waiting: r.unconfirmed(sn, g), Skipped: g.Skipped}
 }
 
 // overdue returns the nodes to skip, once every node that is behind has been absent for long
 // enough. Until then ok is false. missing records since when each node has been absent.
-func (r *Rotator) overdue(behind []api.Holder, missing map[string]time.Time, now time.Time) (skipped []string, ok bool) {
+func (r *Rotator) overdue(behind []api.KeyHolder, missing map[string]time.Time, now time.Time) (skipped []string, ok bool) {
 	shown, gone := r.shown(), make(map[string]bool)
 	for _, h := range behind {
 		if !h.Gone {

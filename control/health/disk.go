@@ -7,10 +7,10 @@ import (
 	"os"
 	"time"
 
-	"ecs/control/api"
 	"ecs/control/replica/storage"
 	"ecs/internal/gossip"
 	"ecs/internal/wait"
+	"ecs/proto/api"
 )
 
 // lowSpace is the free space in bytes below which health warns. It is far above storage.MinFree,

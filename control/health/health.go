@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"ecs/control/api"
 	"ecs/control/objects"
 	"ecs/control/peer"
 	"ecs/control/place"
@@ -17,7 +16,7 @@ import (
 	"ecs/internal/gossip"
 	"ecs/internal/pki"
 	"ecs/internal/task"
-	protoapi "ecs/proto/api"
+	"ecs/proto/api"
 )
 
 // leaderlessLimit is how long a node may have no leader before its health check fails. It
@@ -34,9 +33,9 @@ type Config struct {
 	Peers      *peer.Client
 	Directory  *peer.Directory
 	Draining   func() bool
-	Rotation   func() api.Rotation
-	Comparison func() *protoapi.Comparison
-	Settings   func() protoapi.ClusterSettings
+	Rotation   func() api.GossipKey
+	Comparison func() *api.Comparison
+	Settings   func() api.ClusterSettings
 	Objects    *objects.Store // nil: there is no object store
 	Monitor    *objects.Monitor
 	Copier     *objects.Copier
@@ -69,27 +68,29 @@ func (r *Reporter) ReportScaler(failure string, canGrow bool) {
 // CanGrow reports whether a scaler can add a machine now.
 func (r *Reporter) CanGrow() bool { return r.canGrow.Load() }
 
-// Info describes the cluster as this node sees it.
-func (r *Reporter) Info() api.ClusterInfo {
+// Info describes the cluster as this node sees it, without its tasks. The field Health has only the warnings
+// about the rest of the cluster, because the checks of this node write to its disk.
+func (r *Reporter) Info() api.Cluster {
 	leader, _ := r.cfg.Raft.Leader()
-	info := api.ClusterInfo{Name: r.cfg.Cluster, Node: r.cfg.ID, Version: r.cfg.Version, Leader: leader, Term: r.cfg.Raft.Term(), MoreAgents: place.Demand(r.cfg.Peers.Snapshot())}
+	info := api.Cluster{Name: r.cfg.Cluster, Node: r.cfg.ID, Version: r.cfg.Version, Leader: leader, Term: r.cfg.Raft.Term(),
+		Voters: []api.Voter{}, Members: []api.Member{}, Demand: api.Demand{Agents: place.Demand(r.cfg.Peers.Snapshot())}}
 	members := r.cfg.Gossip.Snapshot()
 	known := r.cfg.Directory.Controls()
 	for _, v := range r.cfg.Raft.Voters() {
-		info.Voters = append(info.Voters, api.Voter{ID: v.ID, Addr: v.Addr, Name: known[v.ID].Name, Voter: v.Voter})
+		info.Voters = append(info.Voters, api.Voter{ID: v.ID, Addr: v.Addr, Name: known[v.ID].Name, Voter: v.Voter, Leader: v.ID == leader})
 	}
 	for _, m := range members {
 		info.Members = append(info.Members, api.Member{ID: m.ID, Name: m.Name, Role: m.Role, Zone: m.Zone, Version: m.Version,
-			HTTPAddr: m.HTTPAddr, Draining: m.Draining, Problem: m.Problem})
+			HTTP: m.HTTPAddr, Draining: m.Draining, Problem: m.Problem})
 	}
-	info.Gossip, info.Comparison = r.cfg.Rotation(), r.cfg.Comparison()
-	info.ScalerError, _ = r.scalerError.Load().(string)
-	info.Warnings = slices.Concat(r.othersEnding(members, time.Now()), r.othersDisks(members), recordsGoEarly(r.cfg.Peers.Snapshot(), time.Now()))
+	info.GossipKey, info.Comparison = r.cfg.Rotation(), r.cfg.Comparison()
+	info.Demand.ScalerError, _ = r.scalerError.Load().(string)
+	info.Health.Warnings = slices.Concat(r.othersEnding(members, time.Now()), r.othersDisks(members), recordsGoEarly(r.cfg.Peers.Snapshot(), time.Now()))
 	for _, problem := range r.cfg.Settings().Problems {
-		info.Warnings = append(info.Warnings, problem+" (runbook: Control nodes differ in a setting)")
+		info.Health.Warnings = append(info.Health.Warnings, problem+" (runbook: Control nodes differ in a setting)")
 	}
 	if r.cfg.Raft.Provisional() && r.cfg.Peers.Snapshot().CopyOf() == "" {
-		info.Warnings = append(info.Warnings, "no node has joined this cluster since it was restored or recovered, so it calls no webhook and deletes no object; "+
+		info.Health.Warnings = append(info.Health.Warnings, "no node has joined this cluster since it was restored or recovered, so it calls no webhook and deletes no object; "+
 			"if its agents do not come within a minute, name one in the setting join (runbook: Back up and restore)")
 	}
 	return info

@@ -3,7 +3,7 @@ package health
 import (
 	"fmt"
 
-	"ecs/control/api"
+	"ecs/proto/api"
 )
 
 const checkStore = "object store"

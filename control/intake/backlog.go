@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"ecs/control/api/limit"
+	"ecs/control/limit"
 	"ecs/internal/shares"
 	"ecs/internal/task"
 )

@@ -1,5 +1,6 @@
-// Package intake is where tasks enter the cluster, on every control node. It commits them. If a task
-// can't run or the queue is full, it refuses the task early and tells the caller when to try again.
+// Package intake is where work enters the cluster, on every control node. Admission turns what a caller asks for
+// into a task or a batch. Intake commits tasks. If a task can't run or the queue is full, it refuses the task early
+// and tells the caller when to try again.
 package intake
 
 import (
@@ -10,7 +11,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"ecs/control/api/limit"
+	"ecs/control/limit"
 	"ecs/control/peer"
 	"ecs/control/place"
 	"ecs/control/replica"

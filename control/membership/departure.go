@@ -132,7 +132,8 @@ func (d *Departure) drain(ctx context.Context) {
 	_ = wait.Sleep(ctx, rest) // if ctx ends, the node stops anyway
 }
 
-// HandOver transfers leadership to another voter, if this node leads and there is one.
+// HandOver transfers leadership to another voter, if this node leads and there is one. Call it before the
+// machine pauses, because followers would notice only after their election timeout.
 func (d *Departure) HandOver(ctx context.Context) {
 	if ctx.Err() != nil {
 		return

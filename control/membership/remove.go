@@ -30,7 +30,8 @@ func (r *Roster) Drain(ctx context.Context, id task.NodeID, drain bool) (*task.N
 	return cmp.Or(r.cfg.Peers.Snapshot().Node(id), d.Node), nil
 }
 
-// RequestLeave makes a node leave; see api.Cluster.
+// RequestLeave makes an agent or a control node leave the cluster. With force it also removes a node that can't
+// be reached. It returns before the node has left, with a text that describes what happens next.
 func (r *Roster) RequestLeave(ctx context.Context, id string, force bool) (string, error) {
 	if r.cfg.Peers.Leads() {
 		return r.askNodeToLeave(ctx, id, force)

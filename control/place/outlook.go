@@ -40,3 +40,28 @@ func AllowedWithout(sn *state.Snapshot, t *task.Task, ends func(*task.Task) bool
 	}
 	return allowed()
 }
+
+// Outlook is what a task that waits for a node can hope for. It decides how long a caller is kept waiting.
+type Outlook int
+
+// The outlooks.
+const (
+	NoHope         Outlook = iota // idle tasks occupy the room, and they do not end before their deadlines
+	ProgramMayEnd                 // there is room once programs have ended, but nobody knows when that is
+	RoomIsComing                  // there is room now, or as soon as the tasks that are being stopped have ended
+	MachineMayCome                // a scaler can add a machine
+)
+
+// OutlookOf judges a pending task. canGrow says whether a scaler can add a machine now.
+func OutlookOf(sn *state.Snapshot, t *task.Task, canGrow bool) Outlook {
+	mayEnd := func(other *task.Task) bool { return other.Ending() || !other.Spec.Idle }
+	switch allowed := AllowedWithout(sn, t, (*task.Task).Ending); {
+	case allowed && canGrow:
+		return MachineMayCome
+	case allowed && FitsWithout(sn, t, (*task.Task).Ending):
+		return RoomIsComing
+	case AllowedWithout(sn, t, mayEnd) && (canGrow || FitsWithout(sn, t, mayEnd)):
+		return ProgramMayEnd
+	}
+	return NoHope
+}

@@ -22,7 +22,8 @@ import (
 // containersWithin is how long an agent may take to list its containers.
 const containersWithin = 5 * time.Second
 
-// Containers implements api.Containers. It asks all nodes at once, because each of them measures
+// Containers lists the running containers of the nodes, and the nodes that did not answer in time.
+// It asks all nodes at once, because each of them measures
 // for a second.
 func (r *Relay) Containers(ctx context.Context, nodes []*task.Node) protoapi.ContainerList {
 	ctx, cancel := context.WithTimeout(ctx, containersWithin)

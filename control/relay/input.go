@@ -11,17 +11,39 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"ecs/control/api"
-	"ecs/control/api/stream"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
 
+// Input is a connection to the standard input of one attempt. One goroutine may send
+// while another waits in Taken.
+type Input interface {
+	// Give sends a piece of standard input and, with end, closes it after the piece.
+	// offset is the position of the first byte in everything that the writer sends. Give
+	// does not wait for the program; Taken reports when the program has read the piece.
+	Give(offset int64, data []byte, end bool) error
+	Resize(rows, cols uint16) error
+	Signal(s syscall.Signal) error
+	// Taken waits until the program has read the next piece and returns the offset after
+	// it. After an error, such as ErrNoInput, this Input can't be used any more.
+	Taken() (offset int64, ended bool, err error)
+	Close()
+}
+
+var (
+	// ErrNoInput means that the program's standard input is closed.
+	ErrNoInput = errors.New("the program's standard input is closed")
+	// ErrNotReady means that the agent does not know the attempt yet, or not any more.
+	ErrNotReady = errors.New("the attempt is not on its node now")
+	// ErrDiskFull means that the disk of the attempt's node is too full for its files now.
+	ErrDiskFull = errors.New("the disk of the task's node has no room for the files now")
+)
+
 // Input opens a stream for input to the task's live attempt, on the connection that also
 // transfers its output.
-func (r *Relay) Input(ctx context.Context, t *task.Task, writer string) (api.Input, error) {
+func (r *Relay) Input(ctx context.Context, t *task.Task, writer string) (Input, error) {
 	conn, live, err := r.toLive(t)
 	if err != nil {
 		return nil, err
@@ -82,7 +104,7 @@ func (i *input) Signal(s syscall.Signal) error {
 func (i *input) Taken() (int64, bool, error) {
 	ack, err := i.call.Recv()
 	if status.Code(err) == codes.FailedPrecondition {
-		return 0, false, fmt.Errorf("%w: %s", stream.ErrNoInput, status.Convert(err).Message())
+		return 0, false, fmt.Errorf("%w: %s", ErrNoInput, status.Convert(err).Message())
 	}
 	return ack.GetTaken(), ack.GetEnded(), err
 }
@@ -93,8 +115,9 @@ func (i *input) Close() { i.cancel() }
 // filesPiece is how much of a tar one message to an agent carries.
 const filesPiece = 64 << 10
 
-// SendFiles sends a tar to the attempt that waits for it; see api.Inputs. It does not read the
-// tar before the attempt is ready, and then no faster than the agent stores it.
+// SendFiles sends a tar to the attempt that waits for it. It does not read the
+// tar before the attempt is ready, and then no faster than the agent stores it. Errors that a caller
+// can act on are *task.Error. Other errors, such as ErrNotReady and ErrDiskFull, may go away.
 func (r *Relay) SendFiles(ctx context.Context, t *task.Task, tar io.Reader) error {
 	return r.sendFiles(ctx, t, tar, false)
 }
@@ -143,9 +166,9 @@ func (r *Relay) sendFiles(ctx context.Context, t *task.Task, tar io.Reader, yiel
 	case codes.InvalidArgument:
 		return &task.Error{Code: task.CodeBadRequest, Message: text}
 	case codes.ResourceExhausted:
-		return api.ErrDiskFull
+		return ErrDiskFull
 	case codes.NotFound:
-		return api.ErrNotReady
+		return ErrNotReady
 	}
 	return fmt.Errorf("send the files of task %s: %w", t.ID, err)
 }

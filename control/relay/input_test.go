@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
-	"ecs/control/api/stream"
 	"ecs/control/peer"
 	"ecs/control/state"
 	"ecs/internal/task"
@@ -27,8 +26,9 @@ import (
 // data, or returns an error.
 type attachAgent struct {
 	rpc.UnimplementedAttachServer
-	got   chan *ecsv1.AttachInput
-	fails error
+	got    chan *ecsv1.AttachInput
+	fails  error
+	output breakingOutput
 }
 
 func (a *attachAgent) Attach(stream grpc.BidiStreamingServer[ecsv1.AttachInput, ecsv1.AttachAck]) error {
@@ -52,12 +52,18 @@ func (a *attachAgent) Attach(stream grpc.BidiStreamingServer[ecsv1.AttachInput, 
 	}
 }
 
+// current is a state that is never behind the leader's.
+type current struct{ *state.Store }
+
+func (current) Sync(context.Context) error { return nil }
+
 // overAgent returns a relay, and a task that runs on agent a.
 func overAgent(t *testing.T, a *attachAgent) (*Relay, *task.Task) {
 	t.Helper()
 	l := bufconn.Listen(1 << 16)
 	server := grpc.NewServer()
 	rpc.RegisterAttachServer(server, a)
+	rpc.RegisterOutputServer(server, &a.output)
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(l) }()
 	store := state.NewStore(state.Limits{})
@@ -82,7 +88,7 @@ func overAgent(t *testing.T, a *attachAgent) (*Relay, *task.Task) {
 	apply(1, state.Register{Node: task.Node{ID: "n", Name: "n", Zone: "z", OutputAddr: "n:1", Capacity: task.Capacity{MilliCPU: 4000, Memory: 4 << 30}}})
 	apply(2, state.Submit{Task: &task.Task{ID: "t", Owner: "o", API: task.V2, Spec: task.Spec{Image: "busybox:1", OpenStdin: true}.WithDefaults(task.V2, false)}})
 	apply(3, state.Place{Decisions: []state.Decision{{Task: "t", Attempt: 1, Node: "n", Epoch: store.Snapshot().Node("n").Epoch}}})
-	return New(peer.NewClient(nil, store, nil, nil, nil), agents, nil, nil), store.Snapshot().Task("t")
+	return New(current{store}, agents, nil, nil), store.Snapshot().Task("t")
 }
 
 func TestInputReachesTheAttemptsAgent(t *testing.T) {
@@ -124,7 +130,7 @@ func TestClosedInputIsDistinguishedFromABrokenConnection(t *testing.T) {
 		if err := in.Give(0, []byte("x"), false); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := in.Taken(); err == nil || errors.Is(err, stream.ErrNoInput) != closed {
+		if _, _, err := in.Taken(); err == nil || errors.Is(err, ErrNoInput) != closed {
 			t.Errorf("%v: got %v, want it closed: %v", code, err, closed)
 		}
 		in.Close()

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,12 +12,12 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/status"
 
-	"ecs/control/api"
 	"ecs/control/peer"
 	"ecs/control/state"
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
+	"ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -53,13 +54,20 @@ type logSource struct {
 	conns    *peer.Pool
 }
 
-// Logs returns the log lines with one correlation ID from all nodes.
-func (l *Logs) Logs(ctx context.Context, search api.LogSearch) api.LogsFound {
+// LogSearch is a query for log lines.
+type LogSearch struct {
+	CID   string
+	Owner string // only lines of this API key; empty: of all keys
+	Lines int    // return at most this many, the newest
+}
+
+// Logs returns the log lines with one correlation ID from all nodes. The result lists the nodes that did not answer in time.
+func (l *Logs) Logs(ctx context.Context, search LogSearch) api.LogList {
 	ctx, cancel := context.WithTimeout(ctx, logsAllWithin)
 	defer cancel()
 	sources := l.sources()
 	g := logCollector{search: search, owned: l.owned(search.Owner)}
-	g.found.Asked = len(sources)
+	g.found = api.LogList{CID: search.CID, Asked: len(sources), Lines: []json.RawMessage{}, Silent: []api.SilentNode{}}
 	ask := &ecsv1.LogRequest{Cid: search.CID, Owner: search.Owner, Lines: uint32(search.Lines), Bytes: telemetry.MaxLogBytes}
 	var all errgroup.Group
 	all.SetLimit(maxLogRequests)
@@ -118,12 +126,12 @@ func (l *Logs) owned(owner string) func(task.ID) bool {
 
 // logCollector combines the answers of the nodes.
 type logCollector struct {
-	search api.LogSearch
+	search LogSearch
 	owned  func(task.ID) bool
 
 	mu    sync.Mutex
 	lines []logLine
-	found api.LogsFound
+	found api.LogList
 }
 
 type logLine struct {
@@ -135,10 +143,10 @@ func (g *logCollector) add(from logSource, answer *ecsv1.LogAnswer, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err != nil {
-		g.found.Silent = append(g.found.Silent, api.Silent{Node: from.id, Role: from.role, Detail: status.Convert(err).Message()})
+		g.found.Silent = append(g.found.Silent, api.SilentNode{Node: from.id, Role: from.role, Detail: status.Convert(err).Message()})
 		return
 	}
-	g.found.Cut = g.found.Cut || answer.GetCut()
+	g.found.Truncated = g.found.Truncated || answer.GetCut()
 	for _, text := range answer.GetLines() {
 		h, ok := telemetry.HeadOf(text)
 		if ok && g.allowed(h) {
@@ -165,16 +173,16 @@ func (g *logCollector) trim() {
 		first--
 		size += len(g.lines[first].text)
 	}
-	g.found.Cut = g.found.Cut || first > 0
+	g.found.Truncated = g.found.Truncated || first > 0
 	g.lines = append(g.lines[:0:0], g.lines[first:]...)
 }
 
-func (g *logCollector) result() api.LogsFound {
+func (g *logCollector) result() api.LogList {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, l := range g.lines {
 		g.found.Lines = append(g.found.Lines, l.text)
 	}
-	slices.SortFunc(g.found.Silent, func(a, b api.Silent) int { return strings.Compare(a.Node, b.Node) })
+	slices.SortFunc(g.found.Silent, func(a, b api.SilentNode) int { return strings.Compare(a.Node, b.Node) })
 	return g.found
 }

@@ -3,7 +3,6 @@ package relay
 import (
 	"testing"
 
-	"ecs/control/api"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -21,7 +20,7 @@ func TestLogLinesOfOthersAreRemoved(t *testing.T) {
 		[]byte(`rubbish`),
 	}
 	for owner, want := range map[string]int{"alice": 2, "": 5} {
-		g := logCollector{search: api.LogSearch{CID: "c", Owner: owner, Lines: 100}, owned: func(id task.ID) bool { return id == "hers" || owner == "" }}
+		g := logCollector{search: LogSearch{CID: "c", Owner: owner, Lines: 100}, owned: func(id task.ID) bool { return id == "hers" || owner == "" }}
 		g.add(logSource{id: "a1"}, &ecsv1.LogAnswer{Lines: lines}, nil)
 		if found := g.result(); len(found.Lines) != want {
 			t.Errorf("%q: got %q, want %d lines", owner, found.Lines, want)

@@ -14,27 +14,32 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"ecs/control/api"
-	"ecs/control/api/stream"
 	"ecs/control/objects"
 	"ecs/control/peer"
+	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
 
+// State is the replicated state as this node has it; see peer.Client.
+type State interface {
+	Snapshot() *state.Snapshot
+	Sync(ctx context.Context) error
+}
+
 // Relay connects callers with the agent that runs their task or holds its output. Its methods
 // may be called concurrently.
 type Relay struct {
-	peers   *peer.Client
+	peers   State
 	agents  *peer.Pool
 	objects *objects.Store
 	log     *slog.Logger
 }
 
 // New returns a Relay. agents connects to the agents' output ports.
-func New(peers *peer.Client, agents *peer.Pool, store *objects.Store, log *slog.Logger) *Relay {
+func New(peers State, agents *peer.Pool, store *objects.Store, log *slog.Logger) *Relay {
 	return &Relay{peers: peers, agents: agents, objects: store, log: log}
 }
 
@@ -42,7 +47,7 @@ func New(peers *peer.Client, agents *peer.Pool, store *objects.Store, log *slog.
 // replicated state contains the requested range, it is read from there, and otherwise
 // from the object store or the agent that has it. With follow it returns when the stream of the live attempt
 // ends.
-func (r *Relay) Output(ctx context.Context, t *task.Task, stream string, offset, limit int64, follow bool, send func(api.OutputChunk) error) error {
+func (r *Relay) Output(ctx context.Context, t *task.Task, stream string, offset, limit int64, follow bool, send func(Chunk) error) error {
 	if t.Result != nil {
 		kept := t.Result.Stream(stream)
 		if inHead(kept, offset, limit) {
@@ -55,7 +60,7 @@ func (r *Relay) Output(ctx context.Context, t *task.Task, stream string, offset,
 
 // Attached is Output with follow for an attached caller. It also reads output beyond the part
 // that is kept, for as long as the agent still has it.
-func (r *Relay) Attached(ctx context.Context, t *task.Task, stream string, offset int64, send func(api.OutputChunk) error) error {
+func (r *Relay) Attached(ctx context.Context, t *task.Task, stream string, offset int64, send func(Chunk) error) error {
 	q := &ecsv1.OutputRequest{Stream: stream, Offset: offset, Follow: true, Attached: true}
 	if t.Result == nil {
 		return r.readLive(ctx, t, q, send)
@@ -65,7 +70,7 @@ func (r *Relay) Attached(ctx context.Context, t *task.Task, stream string, offse
 		return r.Output(ctx, t, stream, offset, 0, false, send)
 	}
 	if offset < st.Kept && (inHead(st, offset, 0) || st.Stored != "") { // the agent sends only what follows the kept part
-		err := r.Output(ctx, t, stream, offset, 0, false, func(c api.OutputChunk) error {
+		err := r.Output(ctx, t, stream, offset, 0, false, func(c Chunk) error {
 			c.End = false
 			return send(c)
 		})
@@ -78,7 +83,7 @@ func (r *Relay) Attached(ctx context.Context, t *task.Task, stream string, offse
 }
 
 // readLive reads from the agent of the live attempt.
-func (r *Relay) readLive(ctx context.Context, t *task.Task, q *ecsv1.OutputRequest, send func(api.OutputChunk) error) error {
+func (r *Relay) readLive(ctx context.Context, t *task.Task, q *ecsv1.OutputRequest, send func(Chunk) error) error {
 	live := t.Live()
 	if live == nil {
 		return nil // no attempt has started
@@ -90,18 +95,19 @@ func (r *Relay) readLive(ctx context.Context, t *task.Task, q *ecsv1.OutputReque
 	return r.unreachable(t, r.fetch(ctx, t, agent.OutputAddr, live.AttemptID(t.ID), q, send))
 }
 
-// maxMoves is how often one read follows output that moves to another node.
-const maxMoves = 4
+// maxResumes is how often one read of a finished task continues after a failure.
+const maxResumes = 4
 
 // readFinished reads a finished task's output from the object store or the node that holds it. If
-// that node fails and the output has moved, it continues at the new place.
-func (r *Relay) readFinished(ctx context.Context, t *task.Task, q *ecsv1.OutputRequest, send func(api.OutputChunk) error) error {
+// that node fails and the output has moved, it continues at the new place. If a read fails in the middle of
+// the stream, it asks the same node again, because the caller may have begun its answer.
+func (r *Relay) readFinished(ctx context.Context, t *task.Task, q *ecsv1.OutputRequest, send func(Chunk) error) error {
 	if now := r.peers.Snapshot().Task(t.ID); now != nil {
 		t = now
 	}
 	offset, limit, sendFailed := q.GetOffset(), q.GetLimit(), false
 	next := offset
-	forward := func(c api.OutputChunk) error {
+	forward := func(c Chunk) error {
 		if err := send(c); err != nil {
 			sendFailed = true
 			return err
@@ -109,7 +115,7 @@ func (r *Relay) readFinished(ctx context.Context, t *task.Task, q *ecsv1.OutputR
 		next = c.Offset + int64(len(c.Data))
 		return nil
 	}
-	for moves := 0; ; moves++ {
+	for resumed := 0; ; resumed++ {
 		q.Offset = next
 		if limit > 0 {
 			q.Limit = limit - (next - offset)
@@ -125,14 +131,14 @@ func (r *Relay) readFinished(ctx context.Context, t *task.Task, q *ecsv1.OutputR
 			attempt = t.Attempts[n-1].AttemptID(t.ID)
 		}
 		err := r.fetch(ctx, t, r.holderAddr(t.Result), attempt, q, forward)
-		if err == nil || sendFailed || ctx.Err() != nil || moves == maxMoves || limit > 0 && next-offset >= limit {
+		if err == nil || sendFailed || ctx.Err() != nil || resumed == maxResumes || limit > 0 && next-offset >= limit {
 			return r.unreachable(t, err)
 		}
-		moved := r.movedSince(ctx, t)
-		if moved == nil {
-			return r.unreachable(t, err)
+		if moved := r.movedSince(ctx, t); moved != nil {
+			t = moved
+		} else if err = r.unreachable(t, err); next == 0 || errors.Is(err, &task.Error{Code: task.CodeOutputLost}) {
+			return err
 		}
-		t = moved
 	}
 }
 
@@ -168,16 +174,16 @@ func inHead(st *task.Stream, offset, limit int64) bool {
 	return head == st.Kept || offset >= st.Kept || (limit > 0 && offset+limit <= head)
 }
 
-func fromHead(st *task.Stream, offset, limit int64) api.OutputChunk {
+func fromHead(st *task.Stream, offset, limit int64) Chunk {
 	offset = min(offset, int64(len(st.Head)))
 	data := st.Head[offset:]
 	if limit > 0 && int64(len(data)) > limit {
 		data = data[:limit]
 	}
-	return api.OutputChunk{Offset: offset, Data: data, End: true, Truncated: st.Truncated, Bytes: st.Bytes}
+	return Chunk{Offset: offset, Data: data, End: true, Truncated: st.Truncated, Bytes: st.Bytes}
 }
 
-func (r *Relay) fetch(ctx context.Context, t *task.Task, addr string, attempt task.AttemptID, q *ecsv1.OutputRequest, send func(api.OutputChunk) error) error {
+func (r *Relay) fetch(ctx context.Context, t *task.Task, addr string, attempt task.AttemptID, q *ecsv1.OutputRequest, send func(Chunk) error) error {
 	conn, err := r.agents.To(addr)
 	if err != nil {
 		return fmt.Errorf("dial the output of task %s at %s: %w", t.ID, addr, err)
@@ -200,7 +206,7 @@ func (r *Relay) fetch(ctx context.Context, t *task.Task, addr string, attempt ta
 			}
 			return &fetchError{err}
 		}
-		if err := send(api.OutputChunk{Offset: c.GetOffset(), Data: c.GetData(), End: c.GetEnd(),
+		if err := send(Chunk{Offset: c.GetOffset(), Data: c.GetData(), End: c.GetEnd(),
 			Truncated: c.GetTruncated(), Bytes: c.GetBytes()}); err != nil {
 			return err
 		}
@@ -223,7 +229,7 @@ func (r *Relay) unreachable(t *task.Task, err error) error {
 		return outputLost(t, "its node no longer has it")
 	}
 	if status.Code(failed.error) == codes.DataLoss {
-		return &stream.Damaged{Task: t.ID, Node: r.holderName(t)}
+		return &Damaged{Task: t.ID, Node: r.holderName(t)}
 	}
 	if t.Result != nil {
 		if n := r.peers.Snapshot().Node(t.Result.Holder()); n == nil || n.Status == task.Lost || n.Status == task.Left {
@@ -250,3 +256,27 @@ func (r *Relay) holderName(t *task.Task) string {
 func outputLost(t *task.Task, why string) error {
 	return &task.Error{Code: task.CodeOutputLost, Message: fmt.Sprintf("output of task %s: %s", t.ID, why)}
 }
+
+// Chunk is a part of a stream.
+type Chunk struct {
+	Offset    int64
+	Data      []byte // valid until send returns
+	End       bool   // this is the last chunk of the stream
+	Truncated bool
+	Bytes     int64 // how many bytes the program wrote; set with End
+}
+
+// Damaged is the error for output that its node has found damaged. It counts as lost, because no
+// other node has a copy.
+type Damaged struct {
+	Task task.ID
+	Node string // its name
+}
+
+// Error implements error.
+func (d *Damaged) Error() string {
+	return fmt.Sprintf("output of task %s is damaged on node %s; the log of its agent names the file", d.Task, d.Node)
+}
+
+// Unwrap returns the *task.Error with CodeOutputLost.
+func (d *Damaged) Unwrap() error { return &task.Error{Code: task.CodeOutputLost, Message: d.Error()} }

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 
-	"ecs/control/api"
-	"ecs/control/api/stream"
 	"ecs/control/objects"
 	"ecs/internal/objectstore"
 	"ecs/internal/task"
@@ -15,7 +13,7 @@ import (
 
 // readStored reads at most limit bytes (0: all) of a stream that is in the object store. The last
 // chunk has End set if nothing follows it.
-func (r *Relay) readStored(ctx context.Context, t *task.Task, stream string, offset, limit int64, send func(api.OutputChunk) error) error {
+func (r *Relay) readStored(ctx context.Context, t *task.Task, stream string, offset, limit int64, send func(Chunk) error) error {
 	st := t.Result.Stream(stream)
 	folder, ok := r.objects.Folder(t.ID)
 	if !ok {
@@ -32,7 +30,7 @@ func (r *Relay) readStored(ctx context.Context, t *task.Task, stream string, off
 		if err != nil && !errors.Is(err, io.EOF) {
 			return r.storeError(ctx, t, stream, err)
 		}
-		c := api.OutputChunk{Offset: offset, Data: data}
+		c := Chunk{Offset: offset, Data: data}
 		if offset += int64(len(data)); offset >= end {
 			c.End, c.Truncated, c.Bytes = offset >= st.Kept, st.Truncated, st.Bytes
 			return send(c)
@@ -61,11 +59,11 @@ func (r *Relay) storeError(ctx context.Context, t *task.Task, stream string, err
 
 // Fetch implements objects.Fetch.
 func (r *Relay) Fetch(ctx context.Context, t *task.Task, name string, to io.Writer) error {
-	err := r.Output(ctx, t, name, 0, 0, false, func(c api.OutputChunk) error {
+	err := r.Output(ctx, t, name, 0, 0, false, func(c Chunk) error {
 		_, err := to.Write(c.Data)
 		return err
 	})
-	if errors.As(err, new(*stream.Damaged)) {
+	if errors.As(err, new(*Damaged)) {
 		return objects.ErrPartlyDamaged
 	}
 	return err

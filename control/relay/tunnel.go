@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -9,7 +10,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"ecs/control/api"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"
 	"ecs/internal/task/wire"
@@ -17,25 +17,26 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// Sandbox returns the client for the helper in the container of the task's live attempt; see
-// api.Tunnels. Its streams use the connection that also transfers the task's output.
-func (r *Relay) Sandbox(t *task.Task) sandbox.Client {
-	return sandbox.Client{Open: func(ctx context.Context) (io.ReadWriteCloser, error) {
-		conn, live, err := r.toLive(t)
-		if err != nil {
-			return nil, err
-		}
-		ctx, cancel := context.WithCancel(ctx)
-		call, err := rpc.NewAttachClient(conn).Tunnel(ctx)
-		if err == nil {
-			err = call.Send(&ecsv1.TunnelPiece{Token: wire.FromAttemptID(live.AttemptID(t.ID))})
-		}
-		if err != nil && err != io.EOF { // after io.EOF, reading tells why the stream has ended
-			cancel()
-			return nil, fmt.Errorf("open a tunnel to task %s: %w", t.ID, err)
-		}
-		return &tunnel{call: call, cancel: cancel}, nil
-	}}
+// ErrNoHelper means that the agent runs the attempt, but its container has no helper.
+var ErrNoHelper = errors.New("the container has no helper")
+
+// Tunnel opens a stream to the helper in the container of the task's live attempt. If the agent does not pass
+// the call on, reading from the stream fails with ErrNotReady, ErrNoHelper or a *sandbox.Error.
+func (r *Relay) Tunnel(ctx context.Context, t *task.Task) (io.ReadWriteCloser, error) {
+	conn, live, err := r.toLive(t)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	call, err := rpc.NewAttachClient(conn).Tunnel(ctx)
+	if err == nil {
+		err = call.Send(&ecsv1.TunnelPiece{Token: wire.FromAttemptID(live.AttemptID(t.ID))})
+	}
+	if err != nil && err != io.EOF { // after io.EOF, reading tells why the stream has ended
+		cancel()
+		return nil, fmt.Errorf("open a tunnel to task %s: %w", t.ID, err)
+	}
+	return &tunnel{call: call, cancel: cancel}, nil
 }
 
 // tunnel is the stream of one call into a container.
@@ -62,9 +63,9 @@ func (t *tunnel) Read(p []byte) (int, error) {
 func tunnelError(err error) error {
 	switch status.Code(err) {
 	case codes.NotFound:
-		return api.ErrNotReady
+		return ErrNotReady
 	case codes.FailedPrecondition, codes.Unimplemented:
-		return api.ErrNoHelper
+		return ErrNoHelper
 	case codes.ResourceExhausted:
 		return sandbox.Refuse(sandbox.TooMany, "the task has too many calls in progress; wait until some have ended")
 	}

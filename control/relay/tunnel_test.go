@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"ecs/control/api"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -31,9 +30,9 @@ func (a *attachAgent) Tunnel(stream grpc.BidiStreamingServer[ecsv1.TunnelPiece, 
 }
 
 func TestATunnelCarriesBytesOrSaysWhyNot(t *testing.T) {
-	for code, want := range map[codes.Code]error{codes.OK: nil, codes.NotFound: api.ErrNotReady, codes.FailedPrecondition: api.ErrNoHelper} {
+	for code, want := range map[codes.Code]error{codes.OK: nil, codes.NotFound: ErrNotReady, codes.FailedPrecondition: ErrNoHelper} {
 		r, running := overAgent(t, &attachAgent{fails: status.Error(code, "no")})
-		tunnel, err := r.Sandbox(running).Open(t.Context())
+		tunnel, err := r.Tunnel(t.Context(), running)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,11 +5,11 @@ import (
 	"maps"
 	"slices"
 
-	"ecs/control/api"
 	"ecs/control/dispatch"
 	"ecs/control/peer"
 	"ecs/control/state"
 	"ecs/internal/task"
+	"ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
 	"ecs/proto/ecs/v1/rpc"
 )
@@ -29,13 +29,13 @@ func (s *Scheduler) Prewarm(ctx context.Context, w state.Prewarm) error {
 }
 
 // WarmCapacity returns how many of the requested warm containers fit on the nodes.
-func (s *Scheduler) WarmCapacity() api.WarmCapacity {
-	return api.WarmCapacity(dispatch.CapacityFor(s.peers.Snapshot()))
+func (s *Scheduler) WarmCapacity() dispatch.WarmCapacity {
+	return dispatch.CapacityFor(s.peers.Snapshot())
 }
 
 // Images returns on how many nodes each image is. Only the leader knows that, so other
 // nodes ask it.
-func (s *Scheduler) Images(ctx context.Context, id task.NodeID) (api.Images, error) {
+func (s *Scheduler) Images(ctx context.Context, id task.NodeID) (api.ImageList, error) {
 	var answer *ecsv1.ImagesAnswer
 	var err error
 	if s.peers.Leads() {
@@ -43,9 +43,9 @@ func (s *Scheduler) Images(ctx context.Context, id task.NodeID) (api.Images, err
 	} else {
 		answer, err = peer.AskLeader(ctx, s.peers, rpc.PeersClient.Images, &ecsv1.ImagesRequest{Node: string(id)}, "ask the leader for images")
 	}
-	found := api.Images{More: answer.GetMore()}
+	found := api.ImageList{Images: []api.Image{}, More: answer.GetMore()}
 	for _, c := range answer.GetImages() {
-		found.Counts = append(found.Counts, api.ImageCount{Image: c.GetImage(), Nodes: int(c.GetNodes()), WarmContainers: int(c.GetParked())})
+		found.Images = append(found.Images, api.Image{Image: c.GetImage(), Nodes: int(c.GetNodes()), Parked: int(c.GetParked())})
 	}
 	return found, err
 }

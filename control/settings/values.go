@@ -5,15 +5,15 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
-	"ecs/control/api"
-	"ecs/control/api/limit"
 	"ecs/control/codec"
 	"ecs/control/compare"
+	"ecs/control/limit"
 	"ecs/control/scheduler"
 	"ecs/control/upgrade"
 	"ecs/internal/access"
@@ -27,7 +27,7 @@ const leastMaxResult = 1 << 20
 
 // Values are the settings of the cluster that package control applies. Define says what each one means.
 type Values struct {
-	api.Policy
+	Policy
 	HtpasswdRole                   daemon.Choice
 	AuditLog                       daemon.LogFiles
 	WebhookPause                   bool
@@ -43,12 +43,12 @@ type Values struct {
 
 // Define declares the settings as flags, and gives them their defaults.
 func (v *Values) Define(fs *flag.FlagSet) {
-	*v = Values{MaxResult: task.DefaultMaxResult, Policy: api.Policy{Limits: limit.DefaultLimits()},
+	*v = Values{MaxResult: task.DefaultMaxResult, Policy: Policy{Limits: limit.DefaultLimits()},
 		HtpasswdRole: daemon.Choice{Value: string(access.Run), Allowed: []string{string(access.Run), string(access.Operate), string(access.Admin)}}}
 	for _, f := range v.limitFlags() {
 		fs.IntVar(f.value, f.name, *f.value, f.usage)
 	}
-	e2b := api.DefaultE2B()
+	e2b := DefaultE2B()
 	fs.Var(&v.registries, "registries", "`REGISTRIES` from which tasks of all keys may run images, as HOST[:PORT][/PATH], such as 127.0.0.1:5000,registry.example.com/team; docker.io: Docker Hub; default: all")
 	fs.StringVar(&v.defaultRegistry, "default-registry", "", "`REGISTRY` that --registries and those of a key mean by an image without one in its name: the agents' --default-registry (default docker.io)")
 	fs.Var(&v.proxies, "trusted-proxies", "`ADDRESSES` or prefixes of trusted proxies: the last other hop in their X-Forwarded-For is used as the client's address for limits and the audit log, and X-Forwarded-Proto as its protocol; default: none")
@@ -117,17 +117,17 @@ func (v *Values) Check() error {
 	if most := daemon.Bytes(task.MaxResult); v.MaxResult < leastMaxResult || v.MaxResult > most {
 		faults = append(faults, fmt.Errorf("--max-result: want a size from 1MiB to %s, such as 100GiB", most.String()))
 	}
-	err := v.E2B.Check()
+	_, err := v.E2B.Request(v.E2B.Image, nil, nil)
 	if err != nil {
 		faults = append(faults, fmt.Errorf("--e2b-image, --e2b-isolation, --e2b-memory, --e2b-cpus, --e2b-memory-reservation and --e2b-cpu-reservation do not describe a valid task: %w", err))
 	}
 	if v.E2B.MemoryReservation != "" && !v.OverbookMemory {
 		faults = append(faults, errors.New("--e2b-memory-reservation needs --overbook-memory=true: set both or neither"))
 	}
-	if v.Proxies, err = limit.ParseProxies(v.proxies); err != nil {
+	if v.Proxies, err = parsePrefixes(v.proxies); err != nil {
 		faults = append(faults, fmt.Errorf("--trusted-proxies: want addresses, or prefixes such as 10.0.0.0/8: %w", err))
 	}
-	if v.WebhookGuard.Allowed, err = limit.ParseProxies(v.webhookAllow); err != nil {
+	if v.WebhookGuard.Allowed, err = parsePrefixes(v.webhookAllow); err != nil {
 		faults = append(faults, fmt.Errorf("--webhook-allow: want addresses, or prefixes such as 10.1.2.0/24: %w", err))
 	}
 	return errors.Join(faults...)
@@ -175,4 +175,23 @@ func parse(given map[string]string) (v *Values, texts map[string]string, err err
 	texts = make(map[string]string)
 	fs.VisitAll(func(f *flag.Flag) { texts[fileName(f.Name)] = textOf(f) })
 	return v, texts, nil
+}
+
+// parsePrefixes parses IP addresses and prefixes, such as 10.0.0.2 and 35.191.0.0/16.
+func parsePrefixes(list []string) ([]netip.Prefix, error) {
+	var all []netip.Prefix
+	for _, text := range list {
+		prefix, err := netip.ParsePrefix(text)
+		if err != nil {
+			var addr netip.Addr
+			if addr, err = netip.ParseAddr(text); err == nil {
+				prefix = netip.PrefixFrom(addr.Unmap(), addr.Unmap().BitLen())
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, prefix.Masked())
+	}
+	return all, nil
 }

@@ -321,3 +321,6 @@ type Timings struct {
 	// empty if the node starts no warm containers.
 	Warm string
 }
+
+// Ending reports whether the task has finished, or is being stopped.
+func (t *Task) Ending() bool { return t.State == Finished || t.StopAs != "" }

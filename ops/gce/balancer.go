@@ -9,7 +9,7 @@ import (
 
 const (
 	healthPort = 8080
-	healthPath = "/readyz" // control/api/health.go
+	healthPath = "/readyz" // see NewHealth in control/api/server.go
 	// drainSeconds is how long connections to an instance may last after it was taken out
 	// of its group: the longest request that waits for a task, 10 minutes, and a minute.
 	drainSeconds = 660

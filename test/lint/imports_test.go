@@ -107,7 +107,7 @@ func TestImportsPointInward(t *testing.T) {
 	}
 	never("ecs/agent/runtime/container", "ecs/agent/runtime/docker", "ecs/agent/runtime/direct", "github.com/docker/docker/client")
 	never("ecs/agent/runtime/docker", "ecs/agent/runtime/direct")
-	siblings := []string{"ecs/control/api", "ecs/control/dispatch", "ecs/control/place", "ecs/control/replica"}
+	siblings := []string{"ecs/control/dispatch", "ecs/control/place", "ecs/control/replica"}
 	for _, from := range siblings {
 		for _, to := range siblings {
 			if from != to {
@@ -115,15 +115,11 @@ func TestImportsPointInward(t *testing.T) {
 			}
 		}
 	}
-	// The API reaches the other parts through interfaces. Package ca declares types that the
-	// API uses, so it must not know Raft either.
-	for _, from := range []string{"ecs/control/api", "ecs/control/auth", "ecs/control/ca"} {
+	// These reach the replicated state through interfaces.
+	for _, from := range []string{"ecs/control/auth", "ecs/control/ca"} {
 		never(from, "ecs/control/peer", "ecs/control/replica")
 	}
-	never("ecs/control/peer", "ecs/control/api", "ecs/control/dispatch", "ecs/control/place")
-	// The dashboard shows only answers of the API. It must not access the replicated
-	// state in another way.
-	never("ecs/control/dashboard", "ecs/control", "ecs/internal/task", "ecs/internal/telemetry", "google.golang.org/grpc")
+	never("ecs/control/peer", "ecs/control/dispatch", "ecs/control/place")
 	network := []string{"net/http", "google.golang.org/grpc", "log/slog", "github.com/hashicorp/raft"}
 	never("ecs/control/state", network...)
 	never("ecs/control/place", network...)

@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"context"
 	"path/filepath"
 
 	"ecs/proto/api"
@@ -15,11 +14,11 @@ func (n *Control) Damage() error { return n.damage }
 
 // Comparison returns the last comparison that the node knows. It is empty if there was none.
 func (n *Control) Comparison() api.Comparison {
-	if last := n.server.Info(context.Background()).Comparison; last != nil {
+	if last := n.server.Health.Info().Comparison; last != nil {
 		return *last
 	}
 	return api.Comparison{}
 }
 
 // Warnings returns the warnings of the node's health check.
-func (n *Control) Warnings() []string { return n.server.Health(context.Background()).Warnings }
+func (n *Control) Warnings() []string { return n.server.Health.Health().Warnings }

@@ -36,6 +36,9 @@ func TestLinesOfOneRequestAreGatheredFromAllNodes(t *testing.T) {
 			}
 			return list
 		}
+		if none := find("unused"); none.CID != "unused" || none.Lines == nil || none.Silent == nil {
+			t.Errorf("got %#v, want the correlation id and empty lists instead of null", none)
+		}
 		list := find(done.CID)
 		if list.Asked != 6 || len(list.Silent) != 0 || list.Truncated {
 			t.Errorf("got %d nodes asked, silent %v, truncated %v, want 6, none, false", list.Asked, list.Silent, list.Truncated)

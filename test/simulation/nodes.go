@@ -202,14 +202,14 @@ func (n *Control) Start() {
 		c.T.Fatalf("control node %s: %v", h.Name(), err)
 	}
 	if c.opts.Released(h.Name()) {
-		server.Members().Update(func(m *gossip.Member) { m.LogVersion = version.FirstReleasedLog })
+		server.Members.Update(func(m *gossip.Member) { m.LogVersion = version.FirstReleasedLog })
 	}
 	n.server = server
 	c.watch.control(n)
 	n.launch(c, h.Name(), func(ctx context.Context) error {
 		watching, stop := context.WithCancel(context.WithoutCancel(ctx))
 		watched := make(chan struct{})
-		go func() { defer close(watched); n.disk.follow(watching, c, h, keys, server.Members()) }()
+		go func() { defer close(watched); n.disk.follow(watching, c, h, keys, server.Members) }()
 		err := server.Run(ctx)
 		stop()
 		<-watched
@@ -404,7 +404,7 @@ func (n *Control) Snapshot() *state.Snapshot { return n.server.Snapshot() }
 
 // MakeKey creates an API key with the role run, and returns the stored hash of its secret.
 func (n *Control) MakeKey(id, secret string) (hash string, err error) {
-	if err := n.server.PutKey(context.Background(), access.Key{ID: id, Name: id, Role: access.Run}, secret); err != nil {
+	if err := n.server.Keys.PutKey(context.Background(), access.Key{ID: id, Name: id, Role: access.Run}, secret); err != nil {
 		return "", err
 	}
 	return n.Snapshot().Key(id).Hash, nil
@@ -412,14 +412,14 @@ func (n *Control) MakeKey(id, secret string) (hash string, err error) {
 
 // Drain has an agent get no more tasks, as an operator does through this node.
 func (n *Control) Drain(agent task.NodeID) (*task.Node, error) {
-	return n.server.Drain(context.Background(), agent, true)
+	return n.server.Roster.Drain(context.Background(), agent, true)
 }
 
 // Forget removes a lost agent by force, as an admin does through this node.
 func (n *Control) Forget(agent task.NodeID) error {
-	_, err := n.server.RequestLeave(context.Background(), string(agent), true)
+	_, err := n.server.Roster.RequestLeave(context.Background(), string(agent), true)
 	return err
 }
 
 // Ready reports whether the node's health check passes.
-func (n *Control) Ready() bool { return n.server.Health(context.Background()).Ready }
+func (n *Control) Ready() bool { return n.server.Health.Health().Ready }

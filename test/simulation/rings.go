@@ -83,14 +83,14 @@ func controlsIn(members *gossip.Members) (addrs []string) {
 
 // RotateGossipKey asks a control node to start a rotation.
 func (n *Control) RotateGossipKey() error {
-	return n.server.RotateGossipKey(context.Background(), "test")
+	return n.server.Rotator.Rotate(context.Background(), "test")
 }
 
 // Rotating returns the current step of a rotation, according to this node.
-func (n *Control) Rotating() string { return n.server.Info(context.Background()).Gossip.Step }
+func (n *Control) Rotating() string { return n.server.Health.Info().GossipKey.Step }
 
 // Gossips returns the number of members that the node's gossip knows.
-func (n *Control) Gossips() int { return len(n.server.Members().Snapshot()) }
+func (n *Control) Gossips() int { return len(n.server.Members.Snapshot()) }
 
 // Secret returns the key with which the node encrypts gossip.
 func (n *Control) Secret() []byte {

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"ecs/agent"
-	"ecs/control/api"
 	"ecs/internal/gossip/gossiptest"
+	"ecs/proto/api"
 )
 
 // AddControl starts another control node, which joins the running cluster.
@@ -35,7 +35,7 @@ func (c *Cluster) RemoveControl(n *Control) error {
 	c.Client.setControls(func(all []*Control) []*Control {
 		return slices.DeleteFunc(all, func(other *Control) bool { return other == n })
 	})
-	err := n.server.Leave(context.Background(), false, func(string) {})
+	err := n.server.Departure.Leave(context.Background(), false, func(string) {})
 	if err != nil {
 		c.Client.setControls(func(all []*Control) []*Control { return append(all, n) })
 		return err
@@ -46,7 +46,7 @@ func (c *Cluster) RemoveControl(n *Control) error {
 
 // ForceOut has the leader remove a control node that can't be reached.
 func (c *Cluster) ForceOut(n *Control) error {
-	_, err := c.Leader().server.RequestLeave(context.Background(), n.host.Name(), true)
+	_, err := c.Leader().server.Roster.RequestLeave(context.Background(), n.host.Name(), true)
 	return err
 }
 
@@ -56,7 +56,7 @@ func (c *Cluster) Named(n *Control) bool {
 	if leader == nil {
 		return false
 	}
-	return slices.ContainsFunc(leader.server.Info(context.Background()).Voters, func(v api.Voter) bool { return v.ID == n.host.Name() })
+	return slices.ContainsFunc(leader.server.Health.Info().Voters, func(v api.Voter) bool { return v.ID == n.host.Name() })
 }
 
 // RemoveAgent has an agent leave, and waits until it has. Its engine's records are kept
@@ -76,7 +76,7 @@ func (c *Cluster) Voters() (voters int) {
 	if leader == nil {
 		return 0
 	}
-	for _, v := range leader.server.Info(context.Background()).Voters {
+	for _, v := range leader.server.Health.Info().Voters {
 		if v.Voter {
 			voters++
 		}
@@ -108,7 +108,7 @@ func (c *Cluster) Votes(n *Control) bool {
 	if leader == nil {
 		return false
 	}
-	for _, v := range leader.server.Info(context.Background()).Voters {
+	for _, v := range leader.server.Health.Info().Voters {
 		if v.ID == n.host.Name() && v.Voter {
 			return true
 		}
@@ -134,7 +134,7 @@ func (c *Cluster) Recover(survivor *Control) {
 }
 
 // Endangered tells a control node that its machine is switched off soon, or is not after all.
-func (n *Control) Endangered(on bool) { n.server.Endangered(context.Background(), on) }
+func (n *Control) Endangered(on bool) { n.server.Departure.Endangered(context.Background(), on) }
 
 // StepAside has a control node hand over leadership before its machine pauses.
-func (n *Control) StepAside() { n.server.StepAside(context.Background()) }
+func (n *Control) StepAside() { n.server.Departure.HandOver(context.Background()) }

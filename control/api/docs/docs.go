@@ -24,6 +24,7 @@ import (
 	"strings"
 	"sync"
 
+	"ecs/control/api/route"
 	"ecs/proto/api"
 )
 
@@ -38,8 +39,33 @@ var (
 	guide string
 )
 
-// ServeOpenAPI serves GET /openapi.yaml.
-func ServeOpenAPI(w http.ResponseWriter, _ *http.Request) error {
+// Resource serves the index and the description of the API.
+type Resource struct {
+	Version   string
+	Dashboard string // the path of the dashboard
+}
+
+// Routes returns the routes of the resource.
+func (h *Resource) Routes() []route.Route {
+	return []route.Route{
+		{Method: "GET", Path: "/", Role: route.Anybody, Handle: h.index, Query: route.AnyQuery},
+		{Method: "GET", Path: "/docs", Role: route.Anybody, Handle: ServePage, Query: route.AnyQuery},
+		{Method: "GET", Path: "/openapi.yaml", Role: route.Anybody, Handle: serveOpenAPI, Query: route.AnyQuery},
+	}
+}
+
+// index serves GET /. It redirects browsers to the dashboard, and tells other clients where the documentation is.
+func (h *Resource) index(w http.ResponseWriter, r *route.Request) error {
+	w.Header().Set("Vary", "Accept")
+	if strings.Contains(r.Header.Get("Accept"), "text/html") {
+		http.Redirect(w, r.Request, h.Dashboard, http.StatusSeeOther)
+		return nil
+	}
+	return route.WriteJSON(w, http.StatusOK, api.Index{Version: h.Version, Documentation: "/docs", OpenAPI: "/openapi.yaml", Dashboard: h.Dashboard})
+}
+
+// serveOpenAPI serves GET /openapi.yaml.
+func serveOpenAPI(w http.ResponseWriter, _ *route.Request) error {
 	w.Header().Set("Content-Type", "application/yaml")
 	_, _ = io.WriteString(w, api.OpenAPI()) // an error means that the client has disconnected
 	return nil
@@ -47,7 +73,7 @@ func ServeOpenAPI(w http.ResponseWriter, _ *http.Request) error {
 
 // ServePage serves GET /docs, the reference. Its Content-Security-Policy allows its own style
 // and script, and no request to any host.
-func ServePage(w http.ResponseWriter, r *http.Request) error {
+func ServePage(w http.ResponseWriter, r *route.Request) error {
 	page, err := builtPage()
 	if err != nil {
 		return fmt.Errorf("build the documentation page: %w", err)
@@ -65,7 +91,7 @@ func ServePage(w http.ResponseWriter, r *http.Request) error {
 }
 
 // acceptsGzip ignores a coding that has a weight, because the weight may be 0.
-func acceptsGzip(r *http.Request) bool {
+func acceptsGzip(r *route.Request) bool {
 	for coding := range strings.SplitSeq(r.Header.Get("Accept-Encoding"), ",") {
 		if strings.TrimSpace(coding) == "gzip" {
 			return true

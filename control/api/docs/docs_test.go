@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"ecs/control/api/route"
 	"ecs/proto/api"
 )
 
@@ -18,7 +19,7 @@ func serve(t *testing.T, acceptEncoding string) *httptest.ResponseRecorder {
 	t.Helper()
 	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/docs", nil)
 	r.Header.Set("Accept-Encoding", acceptEncoding)
-	if err := ServePage(w, r); err != nil {
+	if err := ServePage(w, &route.Request{Request: r}); err != nil {
 		t.Fatal(err)
 	}
 	return w

@@ -1,18 +1,23 @@
 package e2b
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
+	"ecs/control/api/route"
+	"ecs/control/api/tunnel"
+	"ecs/control/limit"
 	"ecs/internal/sandbox"
+	"ecs/proto/api"
 )
 
 // Error is a refusal as E2B's clients get it.
@@ -26,9 +31,9 @@ type Error struct {
 // Error returns the message.
 func (e *Error) Error() string { return e.Message }
 
-// Gone returns the error for a sandbox that has ended or never existed. Clients recognise it by
+// gone returns the error for a sandbox that has ended or never existed. Clients recognise it by
 // the words "was not found".
-func Gone(why string) *Error {
+func gone(why string) *Error {
 	return &Error{Status: http.StatusNotFound, Message: "the sandbox was not found: " + why, gone: true}
 }
 
@@ -60,7 +65,7 @@ var codeOfStatus = map[int]connect.Code{
 }
 
 // explain converts any error.
-func (h *Handler) explain(r *http.Request, err error) Error {
+func (h *Resource) explain(r *route.Request, err error) Error {
 	if refused, ok := errors.AsType[*sandbox.Error](err); ok {
 		status, known := statusOfKind[refused.Kind]
 		if !known {
@@ -70,17 +75,32 @@ func (h *Handler) explain(r *http.Request, err error) Error {
 	}
 	known, ok := errors.AsType[*Error](err)
 	if !ok {
-		known = h.cluster.Explain(r, err)
+		known = h.fromProblem(r, err)
 	}
 	e := *known
-	if e.gone && Enters(r) {
+	if e.gone && enters(r.Request) {
 		e.Status = http.StatusBadGateway // inside a sandbox, 404 means a file or a process
 	}
 	return e
 }
 
+// fromProblem converts an error that the API itself would answer with a problem document.
+func (h *Resource) fromProblem(r *route.Request, err error) *Error {
+	if enters(r.Request) && !errors.As(err, new(*limit.Excess)) {
+		err = tunnel.Problem(err)
+	}
+	p, _ := h.Problems.Describe(r, err)
+	switch p.Code {
+	case api.CodeNotRunning:
+		return gone(p.Detail)
+	case api.CodeNoExec: // clients would take its status, 409, to mean that a file exists
+		p.Status = http.StatusInternalServerError
+	}
+	return &Error{Status: p.Status, Message: fieldNames.Replace(cmp.Or(p.Detail, p.Title)), RetryAfter: p.RetryAfter}
+}
+
 // rpcError converts the error of a call of Connect.
-func (h *Handler) rpcError(r *http.Request, err error) error {
+func (h *Resource) rpcError(r *route.Request, err error) error {
 	if _, ok := errors.AsType[*connect.Error](err); ok {
 		return err
 	}
@@ -97,27 +117,19 @@ func errTimeout() error {
 	return connect.NewError(connect.CodeDeadlineExceeded, context.DeadlineExceeded)
 }
 
-// Refuse answers a request with an error, in the form that its client expects.
-func (h *Handler) Refuse(w http.ResponseWriter, r *http.Request, err error) {
-	if isRPC(r) {
-		_ = connect.NewErrorWriter().Write(w, r, h.rpcError(r, err)) // an error means that the client has disconnected
+// refuse answers a request with an error, in the form that its client expects.
+func (h *Resource) refuse(w http.ResponseWriter, r *route.Request, err error) {
+	if isRPC(r.Request) {
+		_ = connect.NewErrorWriter().Write(w, r.Request, h.rpcError(r, err)) // an error means that the client has disconnected
 		return
 	}
 	e := h.explain(r, err)
 	if e.RetryAfter > 0 {
 		w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(e.RetryAfter.Seconds()))))
 	}
-	_ = writeJSON(w, e.Status, e) // an Error can always be encoded
+	_ = route.WriteJSON(w, e.Status, e) // an Error can always be encoded
 }
 
-// writeJSON answers with a JSON document. If it returns an error, it has written nothing.
-func writeJSON(w http.ResponseWriter, status int, body any) error {
-	text, err := json.Marshal(body)
-	if err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_, _ = w.Write(text) // an error means that the client has disconnected
-	return nil
-}
+// fieldNames replaces the names of a task's fields in messages with those that E2B's users know.
+var fieldNames = strings.NewReplacer("/labels", "metadata", "/secret_env", "envs", "/timeouts/run", "timeout:", "/timeouts/total", "timeout:",
+	"/image ", "template: ", "/network ", "allowInternetAccess: ")

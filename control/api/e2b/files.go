@@ -45,14 +45,6 @@ type (
 	}
 )
 
-func (h *Handler) addFiles() {
-	unary(h, filesService+"Stat", call.stat)
-	unary(h, filesService+"MakeDir", call.makeDir)
-	unary(h, filesService+"Move", call.move)
-	unary(h, filesService+"Remove", call.remove)
-	unary(h, filesService+"ListDir", call.listDir)
-}
-
 // entryOf describes a file. A link has the type of its target, because older clients leave other types out.
 func entryOf(e sandbox.Entry) entry {
 	kind := "FILE_TYPE_FILE"
@@ -74,7 +66,7 @@ func answerWith(e sandbox.Entry, err error) (*entryAnswer, error) {
 // place returns the place of a path, and notes it for the audit log.
 func (c call) place(name string) sandbox.Place {
 	at := sandbox.Place{Path: name, User: c.user}
-	c.cluster.AuditFile(c.request, at)
+	c.auditFile(at)
 	return at
 }
 
@@ -110,7 +102,7 @@ func (c call) listDir(ctx context.Context, q *listRequest) (*listAnswer, error) 
 		}
 		if size > reserved {
 			reserved += listingStep
-			if err := c.cluster.Reserve(c.request, listingStep); err != nil {
+			if err := c.reserve(listingStep); err != nil {
 				return err
 			}
 		}

@@ -28,17 +28,13 @@ func refusedAs(err error, kind sandbox.Kind) bool {
 // memory. Clients have no other call that would show them. E2B never lists them, so they are left out while
 // there is room: a program that kills all its commands does not expect that to end its daemons.
 func (c call) leftovers(ctx context.Context, running []sandbox.Status) ([]processInfo, error) {
-	pids, memory, err := c.cluster.Limits(c.request, c.request.Header.Get(HeaderSandbox))
-	if err != nil {
-		return nil, err
-	}
 	room := freeProcessBytes
 	all, err := c.Processes(ctx, func(bytes int) error {
 		if room -= bytes; room >= 0 {
 			return nil
 		}
 		room += listingStep
-		return c.cluster.Reserve(c.request, listingStep)
+		return c.reserve(listingStep)
 	})
 	if refusedAs(err, sandbox.Invalid) { // by a container of an earlier release
 		return nil, nil
@@ -59,7 +55,7 @@ func (c call) leftovers(ctx context.Context, running []sandbox.Status) ([]proces
 			groups = append(groups, processInfo{Config: configOf(sandbox.ShortArgv(p.Argv, leftoverBytes/len(all)), ""), PID: p.Group, Tag: leftoverTag})
 		}
 	}
-	if threads < pids/2 && resident < memory/2 {
+	if limits := c.task.Spec.Resources; threads < limits.Pids/2 && resident < limits.Memory/2 {
 		return nil, nil
 	}
 	return groups, nil

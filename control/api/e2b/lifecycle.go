@@ -1,226 +1,104 @@
 package e2b
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
-	"io"
-	"maps"
+	"log/slog"
 	"net/http"
-	"slices"
-	"strings"
 	"time"
+
+	"ecs/control/api/route"
+	"ecs/control/state"
+	"ecs/internal/task"
 )
 
-// BaseTemplate is the template of a caller who names none.
-const BaseTemplate = "base"
-
-// lifecycle serves the calls that create, show and end sandboxes.
-type lifecycle struct{ cluster Cluster }
-
-// routes has most calls twice, because newer clients put /v2 before them.
-func (l lifecycle) routes() map[string]handle {
-	all := map[string]handle{"/": func(_ http.ResponseWriter, r *http.Request) error {
-		return unsupported(cmp.Or(lacking[root(r.URL.Path)], "this call of E2B's API"))
-	}}
-	for _, version := range []string{"", "/v2"} {
-		one := version + "/sandboxes/{id}"
-		all["POST "+version+"/sandboxes"] = l.create
-		all["GET "+version+"/sandboxes"] = l.list
-		all["GET "+one] = l.get
-		all["DELETE "+one] = l.kill
-		all["POST "+one+"/connect"] = l.connect
-		all["POST "+one+"/timeout"] = l.setTimeout
-		for call, what := range map[string]string{
-			"pause": pausing, "resume": pausing, "fork": "forking a sandbox", "snapshots": "snapshots", "network": networkRules,
-			"metrics": "metrics of a sandbox", "logs": "logs of a sandbox",
-		} {
-			all[one+"/"+call] = func(http.ResponseWriter, *http.Request) error { return unsupported(what) }
-		}
-	}
-	return all
-}
-
-const (
-	pausing      = "pausing a sandbox; give it a longer timeout instead"
-	networkRules = "network rules; allowInternetAccess switches the internet on or off when a sandbox is created"
-)
-
-// lackingMembers names the features that members of a request ask for.
-var lackingMembers = map[string]string{
-	"autoPause": pausing, "autoPauseMemory": pausing, "autoResume": pausing, "network": networkRules,
-	"mcp": "an MCP gateway in a sandbox", "iam": "identity tokens (iam)", "volumeMounts": "volumes",
-}
-
-// parseMembers reads a JSON object into the variables for its members. It refuses any other member
-// that asks for something: clients send many with the value that switches them off.
-func parseMembers(body io.Reader, known map[string]any) error {
-	text, err := io.ReadAll(body)
-	if err != nil || len(bytes.TrimSpace(text)) == 0 {
-		return err
-	}
-	var members map[string]json.RawMessage
-	if json.Unmarshal(text, &members) != nil {
-		return invalid("the body must be a JSON object")
-	}
-	for _, name := range slices.Sorted(maps.Keys(members)) {
-		var value any
-		into, ok := known[name]
-		if !ok {
-			into = &value
-		}
-		err := json.Unmarshal(members[name], into)
-		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-			return invalid("%.64s has the wrong type: it cannot be or contain this %.64s", name, wrong.Value)
-		}
-		if err != nil {
-			return err
-		}
-		if asks(name, value) {
-			return unsupported(cmp.Or(lackingMembers[name], "the member "+name[:min(len(name), 64)]))
-		}
-	}
-	return nil
-}
-
-// asks reports whether the value of a member switches something on.
-func asks(name string, value any) bool {
-	if name == "allowPublicTraffic" {
-		return false // a sandbox has no public address that this could open or close
-	}
-	switch v := value.(type) {
-	case nil:
-		return false
-	case bool:
-		return v
-	case []any:
-		return len(v) > 0
-	case map[string]any:
-		for inner, value := range v {
-			// Further down, the names themselves ask for something, such as a server of an MCP gateway.
-			if nested, ok := value.(map[string]any); name == "mcp" || ok && len(nested) > 0 || asks(inner, value) {
-				return true
-			}
-		}
-		return false
-	}
-	return true
-}
-
-// timeoutOf converts the member timeout. It returns 0 if that is absent.
-func timeoutOf(seconds *int32) (time.Duration, error) {
-	if seconds == nil {
-		return 0, nil
-	}
-	if *seconds < 1 {
-		return 0, invalid("the timeout must be at least one second")
-	}
-	return time.Duration(*seconds) * time.Second, nil
-}
-
-// parseTimeout parses a body whose only member is timeout.
-func parseTimeout(body io.Reader) (time.Duration, error) {
-	var seconds *int32
-	if err := parseMembers(body, map[string]any{"timeout": &seconds}); err != nil {
-		return 0, err
-	}
-	return timeoutOf(seconds)
-}
-
-// parseSpec parses the body that creates a sandbox.
-func parseSpec(body io.Reader) (s Spec, err error) {
-	var seconds *int32
-	var env map[string]string
-	var secure bool // every sandbox has an access token
-	err = parseMembers(body, map[string]any{"templateID": &s.Template, "timeout": &seconds, "envVars": &env,
-		"metadata": &s.Metadata, "allow_internet_access": &s.Internet, "allowInternetAccess": &s.Internet, "secure": &secure})
-	if err != nil {
-		return s, err
-	}
-	s.Template = cmp.Or(s.Template, BaseTemplate)
-	if s.Env, err = variables(env); err != nil {
-		return s, err
-	}
-	s.Timeout, err = timeoutOf(seconds)
-	return s, err
-}
-
-// variables returns KEY=value for each variable, sorted.
-func variables(env map[string]string) (list []string, err error) {
-	for _, name := range slices.Sorted(maps.Keys(env)) {
-		if name == "" || strings.Contains(name, "=") || strings.Contains(name+env[name], "\x00") {
-			return nil, invalid("the variable %.64q is invalid: it needs a name without =, and must not contain a zero byte", name)
-		}
-		list = append(list, name+"="+env[name])
-	}
-	return list, nil
-}
-
-// description is a sandbox in an answer.
-type description struct {
-	Sandbox
-	State       string `json:"state"`
-	ClientID    string `json:"clientID"` // clients require it, but do not use it
-	EnvdVersion string `json:"envdVersion"`
-	Token       string `json:"envdAccessToken,omitempty"`
+// Sandbox describes a sandbox that runs. Its members are those of E2B's API.
+type Sandbox struct {
+	ID          string            `json:"sandboxID"`
+	Template    string            `json:"templateID"`
+	StartedAt   time.Time         `json:"startedAt"`
+	EndAt       time.Time         `json:"endAt"`
+	CPUs        int64             `json:"cpuCount"`
+	MemoryMB    int64             `json:"memoryMB"`
+	DiskMB      int64             `json:"diskSizeMB"`
+	Internet    bool              `json:"allowInternetAccess"`
+	Metadata    map[string]string `json:"metadata,omitempty"`
+	State       string            `json:"state"`
+	ClientID    string            `json:"clientID"` // clients require it, but do not use it
+	EnvdVersion string            `json:"envdVersion"`
+	Token       string            `json:"envdAccessToken,omitempty"`
 	// Domain keeps a client without E2B_SANDBOX_URL from sending the token to E2B's own domain.
 	Domain string `json:"domain"`
 }
 
-func describe(r *http.Request, s Sandbox) description {
-	return description{Sandbox: s, State: "running", ClientID: "ecs", EnvdVersion: envdVersion, Domain: cmp.Or(r.Host, "ecs.invalid")}
+func (h *Resource) describe(r *route.Request, t *task.Task) Sandbox {
+	s := Sandbox{ID: string(t.ID), Template: t.Spec.Image, StartedAt: t.SubmittedAt, EndAt: t.Deadline(), Metadata: t.Spec.Labels,
+		CPUs: (t.Spec.Resources.MilliCPULimit + 999) / 1000, MemoryMB: t.Spec.Resources.Memory >> 20, DiskMB: t.Spec.Resources.Disk >> 20,
+		Internet: t.Spec.Network == task.NetworkEgress, State: "running", ClientID: "ecs", EnvdVersion: envdVersion, Domain: cmp.Or(r.Host, "ecs.invalid")}
+	if s.Template == h.Policy().E2B.Image {
+		s.Template = BaseTemplate
+	}
+	return s
+}
+
+// find returns a sandbox of the caller that has not ended, as this node knows it.
+func (h *Resource) find(r *route.Request, id string) (*task.Task, error) {
+	t, err := h.State.FindOwnTask(r, id)
+	if errors.Is(err, &task.Error{Code: task.CodeNotFound}) || err == nil && !t.Spec.Idle {
+		return nil, gone("your key has no sandbox with this id")
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.Task = t.ID
+	if t.Ending() {
+		return nil, gone(h.Dialer.NotRunning(t.ID, t).Detail)
+	}
+	return t, nil
+}
+
+// findCurrent is like find, but sees every change that was made before the request.
+func (h *Resource) findCurrent(r *route.Request, id string) (*task.Task, error) {
+	if err := h.State.Sync(r.Context()); err != nil {
+		return nil, err
+	}
+	return h.find(r, id)
 }
 
 // answer sends a sandbox with its access token.
-func (l lifecycle) answer(w http.ResponseWriter, r *http.Request, status int, s Sandbox) (err error) {
-	d := describe(r, s)
-	if d.Token, err = l.cluster.Token(r, s.ID); err != nil {
-		return err
+func (h *Resource) answer(w http.ResponseWriter, r *route.Request, status int, t *task.Task) error {
+	s, valid := h.describe(r, t), false
+	if s.Token, _, valid = h.accessToken(r.Caller.Key, s.ID); !valid || !h.Gate.Keys.StillValid(r.Caller) {
+		return route.WrongCredentials() // the key has changed since it was checked
 	}
-	return writeJSON(w, status, d)
+	return route.WriteJSON(w, status, s)
 }
 
-func (l lifecycle) create(w http.ResponseWriter, r *http.Request) error {
-	spec, err := parseSpec(r.Body)
+func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
+	t, err := h.findCurrent(r, r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	if r.URL.Path == "/sandboxes" && spec.Internet != nil && *spec.Internet {
-		spec.Internet = nil // older clients send true also if their user has said nothing
-	}
-	s, err := l.cluster.Create(w, r, spec)
-	if err != nil {
-		return err
-	}
-	return l.answer(w, r, http.StatusCreated, s)
-}
-
-func (l lifecycle) get(w http.ResponseWriter, r *http.Request) error {
-	s, err := l.cluster.Find(r, r.PathValue("id"))
-	if err != nil {
-		return err
-	}
-	return l.answer(w, r, http.StatusOK, s)
+	return h.answer(w, r, http.StatusOK, t)
 }
 
 // connect is like get, but lengthens the sandbox's life to the timeout if it is shorter.
-func (l lifecycle) connect(w http.ResponseWriter, r *http.Request) error {
+func (h *Resource) connect(w http.ResponseWriter, r *route.Request) error {
 	timeout, err := parseTimeout(r.Body)
 	if err != nil {
 		return err
 	}
 	if timeout == 0 {
-		return l.get(w, r)
+		return h.get(w, r)
 	}
-	s, err := l.cluster.SetTimeout(r, r.PathValue("id"), timeout, true)
+	t, err := h.moveDeadline(r, r.PathValue("id"), timeout, true)
 	if err != nil {
 		return err
 	}
-	return l.answer(w, r, http.StatusOK, s)
+	return h.answer(w, r, http.StatusOK, t)
 }
 
-func (l lifecycle) setTimeout(w http.ResponseWriter, r *http.Request) error {
+func (h *Resource) setTimeout(w http.ResponseWriter, r *route.Request) error {
 	timeout, err := parseTimeout(r.Body)
 	if err != nil {
 		return err
@@ -228,18 +106,32 @@ func (l lifecycle) setTimeout(w http.ResponseWriter, r *http.Request) error {
 	if timeout == 0 {
 		return invalid("the body needs the member timeout, in seconds")
 	}
-	_, err = l.cluster.SetTimeout(r, r.PathValue("id"), timeout, false)
-	return done(w, err)
+	_, err = h.moveDeadline(r, r.PathValue("id"), timeout, false)
+	return route.NoContent(w, err)
 }
 
-func (l lifecycle) kill(w http.ResponseWriter, r *http.Request) error {
-	return done(w, l.cluster.Kill(r, r.PathValue("id")))
-}
-
-// done answers without a body, unless there is an error.
-func done(w http.ResponseWriter, err error) error {
-	if err == nil {
-		w.WriteHeader(http.StatusNoContent)
+// moveDeadline makes a sandbox end after that time from now. With onlyLater it never shortens its life.
+func (h *Resource) moveDeadline(r *route.Request, id string, in time.Duration, onlyLater bool) (*task.Task, error) {
+	t, err := h.find(r, id)
+	if err != nil {
+		return nil, err
 	}
-	return err
+	r.Details = []slog.Attr{slog.Duration("in", in)}
+	if onlyLater { // clients send a timeout with every connect, which must not fail near the run limit
+		const margin = 5 * time.Second // for the clocks of other machines
+		left := t.Spec.Timeouts.Run - margin
+		if a := t.Live(); a != nil && !a.StartedAt.IsZero() {
+			left -= h.Now().Sub(a.StartedAt)
+		}
+		in = min(in, max(time.Millisecond, left))
+	}
+	return h.Tasks.MoveDeadline(r.Context(), state.MoveDeadline{Task: t.ID, Owner: t.Owner, In: in, OnlyLater: onlyLater})
+}
+
+func (h *Resource) kill(w http.ResponseWriter, r *route.Request) error {
+	t, err := h.findCurrent(r, r.PathValue("id"))
+	if err == nil {
+		_, err = h.Tasks.Stop(r.Context(), t.ID, t.Owner, task.Cancelled, r.CancelReason(t), task.NoGrace)
+	}
+	return route.NoContent(w, err)
 }

@@ -10,6 +10,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"ecs/control/api/route"
+	"ecs/internal/task"
 )
 
 // maxPage is how many sandboxes one page of a list has at most.
@@ -107,14 +110,19 @@ func (l *listing) excludes(s Sandbox) bool {
 		l.after != "" && l.compare(position(s), l.after) <= 0
 }
 
-func (l lifecycle) list(w http.ResponseWriter, r *http.Request) error {
+func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 	q, err := parseListing(r.URL.RawQuery)
 	if err != nil {
 		return err
 	}
-	all, err := l.cluster.List(r)
-	if err != nil {
+	if err := h.State.Sync(r.Context()); err != nil {
 		return err
+	}
+	all := []Sandbox{}
+	for t := range h.State.Snapshot().Live() {
+		if t.Owner == r.Caller.Owner && t.Spec.Idle && t.State == task.Running && !t.Ending() {
+			all = append(all, h.describe(r, t))
+		}
 	}
 	all = slices.DeleteFunc(all, q.excludes)
 	slices.SortFunc(all, func(a, b Sandbox) int { return q.compare(position(a), position(b)) })
@@ -122,9 +130,5 @@ func (l lifecycle) list(w http.ResponseWriter, r *http.Request) error {
 		all = all[:q.limit]
 		w.Header().Set("X-Next-Token", position(all[q.limit-1]))
 	}
-	page := make([]description, len(all))
-	for i, s := range all {
-		page[i] = describe(r, s)
-	}
-	return writeJSON(w, http.StatusOK, page)
+	return route.WriteJSON(w, http.StatusOK, all)
 }

@@ -47,8 +47,8 @@ func TestOnlyTheRequestsOfE2BAreOwned(t *testing.T) {
 		"/sandboxes": true, "/v2/sandboxes/a/connect": true, "/v3/templates": true, "/files": true, "/process.Process/Start": true,
 		"/": false, "/v2/tasks": false, "/v2/tasks/a/files": false, "/v1.0/_health": false, "/sandboxes2": false,
 	} {
-		if r, _ := http.NewRequest(http.MethodGet, path, nil); Owns(r) != want {
-			t.Errorf("Owns(%s) is not %v", path, want)
+		if r, _ := http.NewRequest(http.MethodGet, path, nil); (isLifecycle(r) || enters(r)) != want {
+			t.Errorf("%s: want it owned: %v", path, want)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func FuzzParseListing(f *testing.F) {
 func FuzzParseKey(f *testing.F) {
 	f.Add("e2b_613a623a63")
 	f.Fuzz(func(t *testing.T, text string) {
-		if key, secret, ok := ParseKey(text); ok && !strings.EqualFold(text, "e2b_"+hex.EncodeToString([]byte(key+":"+secret))) {
+		if key, secret, ok := parseKey(text); ok && !strings.EqualFold(text, "e2b_"+hex.EncodeToString([]byte(key+":"+secret))) {
 			t.Errorf("got %q and %q", key, secret)
 		}
 	})

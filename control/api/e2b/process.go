@@ -59,16 +59,6 @@ type (
 	}
 )
 
-func (h *Handler) addProcesses() {
-	streaming(h, processService+"Start", call.start)
-	streaming(h, processService+"Connect", call.connect)
-	unary(h, processService+"List", call.list)
-	unary(h, processService+"SendInput", call.sendInput)
-	unary(h, processService+"CloseStdin", call.closeStdin)
-	unary(h, processService+"SendSignal", call.sendSignal)
-	unary(h, processService+"Update", call.update)
-}
-
 func (t *terminal) size() (*sandbox.Size, error) {
 	if t == nil {
 		return nil, nil
@@ -103,7 +93,8 @@ func (c call) start(ctx context.Context, q *startRequest, to *events) error {
 	if deadline, ok := ctx.Deadline(); ok {
 		cmd.Timeout = max(time.Until(deadline), time.Millisecond)
 	}
-	c.cluster.AuditCommand(c.request, cmd)
+	c.request.Details = c.Audit.CommandDetails(cmd)
+	c.Audit.Begun(c.request)
 	out, err := c.RunAndFollow(ctx, keepingPath(cmd))
 	if refusedAs(err, sandbox.NoProgram) && cmd.Argv[0] == bash {
 		cmd.Name, cmd.Argv = cmd.Name+"-sh", slices.Concat([]string{plainShell}, cmd.Argv[1:]) // clients always ask for bash

@@ -5,11 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"log/slog"
 	"net/http"
 
 	"connectrpc.com/connect"
 
+	"ecs/control/api/route"
 	"ecs/internal/sandbox"
+	"ecs/internal/task"
 )
 
 // The services of envd.
@@ -43,22 +46,61 @@ func rpcOptions() connect.HandlerOption {
 // requestKey is the key of the HTTP request in the context of a call of Connect.
 type requestKey struct{}
 
-// call is one call of Connect into a sandbox.
-type call struct {
-	sandbox.Client
-	cluster Cluster
-	request *http.Request
-	user    string // in the sandbox; empty: the image's
-}
-
 // empty is a message without members.
 type empty struct{}
 
+// call is one request into a sandbox.
+type call struct {
+	sandbox.Client
+	*route.Env
+	task    *task.Task
+	request *route.Request
+	user    string // in the sandbox; empty: the image's
+}
+
+// enter finds the sandbox that a request names.
+func (h *Resource) enter(r *route.Request) (call, error) {
+	t, err := h.find(r, r.Header.Get(headerSandbox))
+	user, _, _ := r.BasicAuth() // clients name the user in this way, without a password
+	return call{Client: h.Dialer.Client(t), Env: h.Env, task: t, request: r, user: user}, err
+}
+
+// health says whether a sandbox runs. It makes a call, because the cluster may not know yet that a machine is lost.
+func (h *Resource) health(w http.ResponseWriter, r *route.Request) error {
+	client, err := h.enter(r)
+	if err != nil {
+		return err
+	}
+	if _, err := client.List(r.Context()); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// reserve reserves memory for the answer until the request has ended.
+func (c call) reserve(bytes int64) error {
+	owner := c.request.Caller.Owner
+	if !c.Memory.Reserve(owner, bytes) {
+		return c.Memory.Refusal(owner, route.AnswerMemory, "try again")
+	}
+	context.AfterFunc(c.request.Context(), func() { c.Memory.Release(owner, bytes) })
+	return nil
+}
+
+// auditFile notes a file for the audit record. If a request has several files, each gets a record.
+func (c call) auditFile(at sandbox.Place) {
+	const most = 4095 // bytes of a path that the kernel accepts
+	if c.request.Details != nil {
+		c.Audit.Begun(c.request)
+	}
+	c.request.Details = []slog.Attr{slog.String("file", at.Path[:min(len(at.Path), most)]), slog.String("user", at.User[:min(len(at.User), most)])}
+}
+
 // inSandbox enters the sandbox of a call, and converts the error of do.
-func (h *Handler) inSandbox(ctx context.Context, do func(call) error) (err error) {
-	c := call{cluster: h.cluster, request: ctx.Value(requestKey{}).(*http.Request)}
-	c.user, _, _ = c.request.BasicAuth() // clients name the user in this way, without a password
-	if c.Client, err = h.enter(c.request); err == nil {
+func (h *Resource) inSandbox(ctx context.Context, do func(call) error) error {
+	c, err := h.enter(ctx.Value(requestKey{}).(*route.Request))
+	if err == nil {
 		err = do(c)
 	}
 	switch {
@@ -70,9 +112,9 @@ func (h *Handler) inSandbox(ctx context.Context, do func(call) error) (err error
 	return h.rpcError(c.request, err)
 }
 
-// unary adds a procedure with one answer.
-func unary[Q, A any](h *Handler, procedure string, serve func(call, context.Context, *Q) (*A, error)) {
-	h.inside.Handle(procedure, connect.NewUnaryHandlerSimple(procedure, func(ctx context.Context, q *Q) (answer *A, err error) {
+// unary returns the handler of a procedure with one answer.
+func unary[Q, A any](h *Resource, serve func(call, context.Context, *Q) (*A, error)) route.Handler {
+	return procedure(connect.NewUnaryHandlerSimple("", func(ctx context.Context, q *Q) (answer *A, err error) {
 		err = h.inSandbox(ctx, func(c call) (err error) {
 			answer, err = serve(c, ctx, q)
 			return err
@@ -81,9 +123,17 @@ func unary[Q, A any](h *Handler, procedure string, serve func(call, context.Cont
 	}, rpcOptions()))
 }
 
-// streaming adds a procedure that answers with the events of a process.
-func streaming[Q any](h *Handler, procedure string, serve func(call, context.Context, *Q, *events) error) {
-	h.inside.Handle(procedure, connect.NewServerStreamHandlerSimple(procedure, func(ctx context.Context, q *Q, to *connect.ServerStream[eventMessage]) error {
+// streaming returns the handler of a procedure that answers with the events of a process.
+func streaming[Q any](h *Resource, serve func(call, context.Context, *Q, *events) error) route.Handler {
+	return procedure(connect.NewServerStreamHandlerSimple("", func(ctx context.Context, q *Q, to *connect.ServerStream[eventMessage]) error {
 		return h.inSandbox(ctx, func(c call) error { return serve(c, ctx, q, &events{to: to}) })
 	}, rpcOptions()))
+}
+
+// procedure returns the handler of a route that Connect serves.
+func procedure(served *connect.Handler) route.Handler {
+	return func(w http.ResponseWriter, r *route.Request) error {
+		served.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), requestKey{}, r)))
+		return nil
+	}
 }

@@ -3,29 +3,25 @@ package e2b
 import (
 	"compress/gzip"
 	"io"
-	"math"
 	"mime"
 	"mime/multipart"
 	"net/http"
 	"path"
 	"strings"
 
+	"ecs/control/api/route"
 	"ecs/internal/sandbox"
 )
 
-const (
-	uploadRoute = "POST /files"
-	// maxUploaded limits the memory for the answer to an upload, in bytes of the paths of its files.
-	maxUploaded = 1 << 20
-)
+// maxUploaded limits the memory for the answer to an upload, in bytes of the paths of its files.
+const maxUploaded = 1 << 20
 
 // placeOf returns the file that the query of a request names.
-func placeOf(r *http.Request) sandbox.Place {
-	q := r.URL.Query()
-	return sandbox.Place{Path: q.Get("path"), User: q.Get("username")}
+func placeOf(r *route.Request) sandbox.Place {
+	return sandbox.Place{Path: r.Query.Get("path"), User: r.Query.Get("username")}
 }
 
-func (h *Handler) download(w http.ResponseWriter, r *http.Request) error {
+func (h *Resource) download(w http.ResponseWriter, r *route.Request) error {
 	at := placeOf(r)
 	if at.Path == "" {
 		return invalid("the parameter path is missing")
@@ -34,7 +30,7 @@ func (h *Handler) download(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	h.cluster.AuditFile(r, at)
+	client.auditFile(at)
 	content, _, err := client.ReadFile(r.Context(), at)
 	if err != nil {
 		return err
@@ -55,12 +51,12 @@ type uploaded struct {
 	Path string `json:"path"`
 }
 
-func (h *Handler) upload(w http.ResponseWriter, r *http.Request) error {
+func (h *Resource) upload(w http.ResponseWriter, r *route.Request) error {
 	client, err := h.enter(r)
 	if err != nil {
 		return err
 	}
-	body, err := h.uploadBody(w, r)
+	body, err := uploadBody(r)
 	if err != nil {
 		return err
 	}
@@ -69,7 +65,7 @@ func (h *Handler) upload(w http.ResponseWriter, r *http.Request) error {
 		if size > maxUploaded {
 			return invalid("the request has too many files; the first %d were written", len(files))
 		}
-		h.cluster.AuditFile(r, at)
+		client.auditFile(at)
 		e, err := client.WriteFile(r.Context(), at, 0, sent{content})
 		files, size = append(files, uploaded{Name: path.Base(e.Path), Type: "file", Path: e.Path}), size+len(e.Path)+1
 		return err
@@ -77,16 +73,16 @@ func (h *Handler) upload(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, files)
+	return route.WriteJSON(w, http.StatusOK, files)
 }
 
 // uploadBody returns the body without its compression. Only the sandbox's disk limits its size.
-func (h *Handler) uploadBody(w http.ResponseWriter, r *http.Request) (io.Reader, error) {
+func uploadBody(r *route.Request) (body io.Reader, err error) {
 	compressed := strings.EqualFold(r.Header.Get("Content-Encoding"), "gzip")
 	if compressed {
 		r.Header.Del("Content-Encoding")
 	}
-	body, err := h.cluster.Body(w, r, math.MaxInt64)
+	body, err = r.OpenBody()
 	if err != nil || !compressed {
 		return body, err
 	}

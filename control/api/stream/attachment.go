@@ -14,6 +14,7 @@ import (
 
 	"ecs/control/codec"
 	"ecs/control/codec/strictjson"
+	"ecs/control/relay"
 	"ecs/internal/task"
 	"ecs/internal/task/signals"
 	"ecs/internal/telemetry"
@@ -101,7 +102,7 @@ func (a *attachment) write(ctx context.Context, pieces <-chan piece, ended <-cha
 			if over != nil && !IsLost(over) && ctx.Err() == nil {
 				return a.fail(ctx, &api.Problem{Code: api.CodeUnreachable, Detail: over.Error()}, api.CloseLater)
 			}
-			if errors.As(over, new(*Damaged)) { // the task may run for long, and this stream stays silent
+			if errors.As(over, new(*relay.Damaged)) { // the task may run for long, and this stream stays silent
 				err = a.problem(ctx, &api.Problem{Code: api.CodeOutputLost, Task: string(t.ID), Detail: over.Error()})
 			}
 		case s := <-why:

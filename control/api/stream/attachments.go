@@ -9,7 +9,7 @@ import (
 
 	"github.com/coder/websocket"
 
-	"ecs/control/api/limit"
+	"ecs/control/limit"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )

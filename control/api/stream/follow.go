@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ecs/control/codec"
+	"ecs/control/relay"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 	"ecs/proto/api"
@@ -16,7 +17,7 @@ import (
 
 // Follow calls send with the pieces of one output stream of a task, through all attempts,
 // until the task has finished. The error satisfies IsLost if some output no longer exists.
-// Damaged output ends it at once, with a *Damaged.
+// Damaged output ends it at once, with a *relay.Damaged.
 func (r *Reader) Follow(ctx context.Context, id task.ID, name string, send func(attempt int, data []byte) error) error {
 	f := r.follower(id, name)
 	f.send = func(at position, data []byte) error { return send(at.attempt, data) }
@@ -145,7 +146,7 @@ func (f *follower) follow(ctx context.Context) error {
 				return ctx.Err()
 			case finished && f.complete(t):
 				return nil
-			case errors.As(err, new(*Damaged)): // another read would not mend it
+			case errors.As(err, new(*relay.Damaged)): // another read would not mend it
 				return err
 			case finished && f.hasKept(t): // only an attached client still misses something
 				if f.failing.IsZero() {
@@ -222,7 +223,7 @@ func (f *follower) output(ctx context.Context, t *task.Task, follow bool) error 
 }
 
 // receive sends the part of a chunk that was not sent before.
-func (f *follower) receive(c Chunk) error {
+func (f *follower) receive(c relay.Chunk) error {
 	if f.attached {
 		f.at.offset = max(f.at.offset, c.Offset)
 	}

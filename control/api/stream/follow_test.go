@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ecs/control/relay"
 	"ecs/internal/task"
 	"ecs/proto/api"
 )
@@ -20,13 +21,13 @@ type trickle struct {
 	ends   bool
 }
 
-func (o trickle) Output(ctx context.Context, _ *task.Task, _ string, from, _ int64, _ bool, send func(Chunk) error) error {
+func (o trickle) Output(ctx context.Context, _ *task.Task, _ string, from, _ int64, _ bool, send func(relay.Chunk) error) error {
 	for i := from; i < int64(o.pieces); i++ {
 		time.Sleep(time.Second)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if err := send(Chunk{Offset: i, Data: []byte("x"), End: o.ends && i == int64(o.pieces)-1}); err != nil {
+		if err := send(relay.Chunk{Offset: i, Data: []byte("x"), End: o.ends && i == int64(o.pieces)-1}); err != nil {
 			return err
 		}
 	}
@@ -66,8 +67,8 @@ type byAttempt struct {
 	text map[int]string
 }
 
-func (o byAttempt) Output(_ context.Context, t *task.Task, _ string, from, _ int64, _ bool, send func(Chunk) error) error {
-	return send(Chunk{Offset: from, Data: []byte(o.text[attemptOf(t)][from:]), End: true})
+func (o byAttempt) Output(_ context.Context, t *task.Task, _ string, from, _ int64, _ bool, send func(relay.Chunk) error) error {
+	return send(relay.Chunk{Offset: from, Data: []byte(o.text[attemptOf(t)][from:]), End: true})
 }
 
 // An attempt may have ended before its follower has seen that it ran.

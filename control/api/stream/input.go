@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"ecs/control/relay"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 	"ecs/proto/api"
@@ -17,26 +18,8 @@ import (
 type Inputs interface {
 	// Input connects to the running attempt of a task. writer identifies the sender
 	// across several connections. The connection ends with ctx or when it is closed.
-	Input(ctx context.Context, t *task.Task, writer string) (Input, error)
+	Input(ctx context.Context, t *task.Task, writer string) (relay.Input, error)
 }
-
-// Input is a connection to the standard input of one attempt. One goroutine may send
-// while another waits in Taken.
-type Input interface {
-	// Give sends a piece of standard input and, with end, closes it after the piece.
-	// offset is the position of the first byte in everything that the writer sends. Give
-	// does not wait for the program; Taken reports when the program has read the piece.
-	Give(offset int64, data []byte, end bool) error
-	Resize(rows, cols uint16) error
-	Signal(s syscall.Signal) error
-	// Taken waits until the program has read the next piece and returns the offset after
-	// it. After an error, such as ErrNoInput, this Input can't be used any more.
-	Taken() (offset int64, ended bool, err error)
-	Close()
-}
-
-// ErrNoInput means that the program's standard input is closed.
-var ErrNoInput = errors.New("the program's standard input is closed")
 
 const (
 	maxSignals = 16 // signals that wait for the program
@@ -183,7 +166,7 @@ func (p *inputPump) run(ctx context.Context) {
 				if ctx.Err() != nil {
 					return
 				}
-				if errors.Is(err, ErrNoInput) {
+				if errors.Is(err, relay.ErrNoInput) {
 					p.buffer.refuse()
 				} else {
 					p.log.DebugContext(ctx, "cannot send input to the program", "task", p.id, "err", err)
@@ -266,7 +249,7 @@ func (p *inputPump) send(ctx context.Context, now *task.Task) (progress bool, er
 // sender sends over one connection what has not been sent over it yet.
 type sender struct {
 	*inputBuffer
-	in             Input
+	in             relay.Input
 	resized        bool  // the size must be sent on this connection even if it has not changed
 	sent           int64 // offset up to which input was sent
 	ended          bool  // the end of the input was sent

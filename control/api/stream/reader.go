@@ -11,9 +11,11 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"ecs/control/codec"
+	"ecs/control/relay"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
@@ -27,58 +29,37 @@ type Tasks interface {
 	WhyPending(ctx context.Context, t *task.Task) (because string, position int)
 }
 
-// Chunk is a part of a stream.
-type Chunk struct {
-	Offset    int64
-	Data      []byte // valid until send returns
-	End       bool   // this is the last chunk of the stream
-	Truncated bool
-	Bytes     int64 // how many bytes the program wrote; set with End
-}
-
 // Outputs reads the output of running attempts and finished tasks. For finished tasks it
 // also reads the stream api.OutputsTar, the files that the task left. With limit 0 it
 // reads to the end. With follow it returns when the stream of the current attempt ends.
 // If the output no longer exists, the error is a *task.Error with CodeOutputLost. If it is
-// damaged, the error is a *Damaged.
+// damaged, the error is a *relay.Damaged.
 type Outputs interface {
-	Output(ctx context.Context, t *task.Task, stream string, offset, limit int64, follow bool, send func(Chunk) error) error
+	Output(ctx context.Context, t *task.Task, stream string, offset, limit int64, follow bool, send func(relay.Chunk) error) error
 	// Attached is Output with follow for an attached client. It also reads what is not kept,
 	// and the program waits for it. If it does not wait any longer, a later chunk starts after
 	// the end of the previous one.
-	Attached(ctx context.Context, t *task.Task, stream string, offset int64, send func(Chunk) error) error
+	Attached(ctx context.Context, t *task.Task, stream string, offset int64, send func(relay.Chunk) error) error
 }
-
-// Damaged is the error for output that its node has found damaged. It counts as lost, because no
-// other node has a copy.
-type Damaged struct {
-	Task task.ID
-	Node string // its name
-}
-
-// Error implements error.
-func (d *Damaged) Error() string {
-	return fmt.Sprintf("output of task %s is damaged on node %s; the log of its agent names the file", d.Task, d.Node)
-}
-
-// Unwrap returns the *task.Error with CodeOutputLost.
-func (d *Damaged) Unwrap() error { return &task.Error{Code: task.CodeOutputLost, Message: d.Error()} }
 
 // Reader reads the output of tasks. Its methods may be called concurrently.
 type Reader struct {
 	tasks   Tasks
 	outputs Outputs
+	log     *slog.Logger
 }
 
 // NewReader returns a Reader that gets the output from outputs.
-func NewReader(tasks Tasks, outputs Outputs) *Reader { return &Reader{tasks: tasks, outputs: outputs} }
+func NewReader(tasks Tasks, outputs Outputs, log *slog.Logger) *Reader {
+	return &Reader{tasks: tasks, outputs: outputs, log: log}
+}
 
-// FetchTimeout limits how long an answer waits for output that is stored on an agent.
-const FetchTimeout = 30 * time.Second
+// fetchTimeout limits how long an answer waits for output that is stored on an agent.
+const fetchTimeout = 30 * time.Second
 
-// Missing returns how many bytes must be fetched from an agent to answer with up to
+// missing returns how many bytes must be fetched from an agent to answer with up to
 // maxInline bytes of a stream. It is 0 if the replicated state has them.
-func Missing(st *task.Stream, maxInline int64) int64 {
+func missing(st *task.Stream, maxInline int64) int64 {
 	need := min(st.Kept, maxInline)
 	if need <= int64(len(st.Head)) {
 		return 0
@@ -86,10 +67,10 @@ func Missing(st *task.Stream, maxInline int64) int64 {
 	return need
 }
 
-// Fetch returns the first n bytes of a stream. It checks the hash of a whole stream.
-func (r *Reader) Fetch(ctx context.Context, t *task.Task, name string, n int64) ([]byte, error) {
+// fetch returns the first n bytes of a stream. It checks the hash of a whole stream.
+func (r *Reader) fetch(ctx context.Context, t *task.Task, name string, n int64) ([]byte, error) {
 	data := make([]byte, 0, n)
-	err := r.outputs.Output(ctx, t, name, 0, n, false, func(c Chunk) error {
+	err := r.outputs.Output(ctx, t, name, 0, n, false, func(c relay.Chunk) error {
 		if c.Offset != int64(len(data)) || int64(len(data)+len(c.Data)) > n {
 			return fmt.Errorf("read %s of task %s: got %d bytes at offset %d, want offset %d and at most %d bytes in all", name, t.ID, len(c.Data), c.Offset, len(data), n)
 		}
@@ -115,13 +96,13 @@ func (r *Reader) Check(ctx context.Context, t *task.Task, name string) error {
 
 // CheckAt is like Check, but reads the byte at an offset, so that damage elsewhere does not count.
 func (r *Reader) CheckAt(ctx context.Context, t *task.Task, name string, offset int64) error {
-	if Missing(t.Result.Stream(name), api.MaxInline) == 0 {
+	if missing(t.Result.Stream(name), api.MaxInline) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, FetchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	got := false
-	err := r.outputs.Output(ctx, t, name, offset, 1, false, func(c Chunk) error {
+	err := r.outputs.Output(ctx, t, name, offset, 1, false, func(c relay.Chunk) error {
 		got = got || len(c.Data) > 0
 		return nil
 	})
@@ -148,13 +129,9 @@ func Unavailable(t *task.Task, name string, err error) error {
 	return &api.Problem{Code: api.CodeUnreachable, Task: string(t.ID), Detail: err.Error()}
 }
 
-// maxResumes is how often Copy continues after a failed read.
-const maxResumes = 2
-
 // Copy sends n bytes of a finished task's stream in order, starting at offset. With
-// n < 0 it sends everything after offset. If a read fails, it continues at the same
-// position. If it sends the whole stream, it checks the hash before the last piece, because a
-// client that has all bytes takes the answer for complete.
+// n < 0 it sends everything after offset. If it sends the whole stream, it checks the hash before
+// the last piece, because a client that has all bytes takes the answer for complete.
 func (r *Reader) Copy(ctx context.Context, t *task.Task, name string, offset, n int64, send func([]byte) error) error {
 	return r.copy(ctx, t, name, offset, n, true, send)
 }
@@ -172,7 +149,6 @@ func (r *Reader) copy(ctx context.Context, t *task.Task, name string, offset, n 
 		end = min(end, offset+n)
 	}
 	hash, whole := sha256.New(), checkHash && offset == 0 && end == st.Kept
-	var failed error // the error of send or of the hash, which another read would not mend
 	next := offset
 	if head := int64(len(st.Head)); next < min(head, end) {
 		data := st.Head[next:min(head, end)]
@@ -182,34 +158,31 @@ func (r *Reader) copy(ctx context.Context, t *task.Task, name string, offset, n 
 		}
 		next += int64(len(data))
 	}
-	for resumed := 0; next < end; resumed++ {
-		err := r.outputs.Output(ctx, t, name, next, end-next, false, func(c Chunk) error {
-			if len(c.Data) == 0 {
-				return nil
-			}
-			if c.Offset != next || next+int64(len(c.Data)) > end {
-				return fmt.Errorf("got %d bytes at offset %d, want offset %d and at most %d bytes in all", len(c.Data), c.Offset, next, end)
-			}
-			next += int64(len(c.Data))
-			if whole {
-				hash.Write(c.Data)
-			}
-			if whole && next == end && [sha256.Size]byte(hash.Sum(nil)) != st.SHA256 {
-				failed = fmt.Errorf("%s of task %s does not match its recorded hash", name, t.ID)
-			} else {
-				failed = send(c.Data)
-			}
-			return failed
-		})
-		switch {
-		case failed != nil:
-			return failed
-		case next >= end:
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case IsLost(err), resumed == maxResumes, st.Stored != "": // reads from the store are repeated already
-			return fmt.Errorf("%s of task %s cannot be read from byte %d of %d: %w", name, t.ID, next, end, cmp.Or(err, errors.New("the output ended early")))
+	if next >= end {
+		return nil
+	}
+	err := r.outputs.Output(ctx, t, name, next, end-next, false, func(c relay.Chunk) error {
+		if len(c.Data) == 0 {
+			return nil
 		}
+		if c.Offset != next || next+int64(len(c.Data)) > end {
+			return fmt.Errorf("got %d bytes at offset %d, want offset %d and at most %d bytes in all", len(c.Data), c.Offset, next, end)
+		}
+		after := next + int64(len(c.Data))
+		if whole {
+			hash.Write(c.Data)
+		}
+		if whole && after == end && [sha256.Size]byte(hash.Sum(nil)) != st.SHA256 {
+			return fmt.Errorf("%s of task %s does not match its recorded hash", name, t.ID)
+		}
+		err := send(c.Data)
+		if err == nil {
+			next = after
+		}
+		return err
+	})
+	if next < end {
+		return fmt.Errorf("%s of task %s cannot be read from byte %d of %d: %w", name, t.ID, next, end, cmp.Or(err, errors.New("the output ended early")))
 	}
 	return nil
 }
@@ -217,4 +190,36 @@ func (r *Reader) copy(ctx context.Context, t *task.Task, name string, offset, n 
 // IsLost reports whether following ended because output no longer exists.
 func IsLost(err error) bool {
 	return errors.Is(err, &task.Error{Code: task.CodeOutputLost})
+}
+
+// Inline returns up to maxInline bytes of both streams of a finished task. If a stream can't be fetched, it
+// returns only the first bytes, which the replicated state has, and incomplete is true.
+func (r *Reader) Inline(ctx context.Context, t *task.Task, maxInline int64) (both [2][]byte, incomplete bool, err error) {
+	if InlineMemory(t, maxInline) > 0 { // rare, because most output is short
+		within, cancel := context.WithTimeout(ctx, fetchTimeout)
+		defer cancel()
+		ctx = within
+	}
+	for i, name := range streamNames() {
+		st := t.Result.Stream(name)
+		both[i] = codec.Beginning(st, maxInline)
+		if n := missing(st, maxInline); n > 0 {
+			fetched, err := r.fetch(ctx, t, name, n)
+			switch {
+			case err == nil:
+				both[i] = codec.WholeRunes(fetched, n < st.Bytes)
+			case context.Cause(ctx) == context.Canceled:
+				return both, false, err
+			default:
+				r.log.WarnContext(ctx, "cannot fetch output; the answer has only its beginning", "task", t.ID, "stream", name, "err", err)
+				incomplete = true
+			}
+		}
+	}
+	return both, incomplete, nil
+}
+
+// InlineMemory returns how many bytes Inline has to fetch.
+func InlineMemory(t *task.Task, maxInline int64) int64 {
+	return missing(&t.Result.Stdout, maxInline) + missing(&t.Result.Stderr, maxInline)
 }

@@ -46,7 +46,7 @@ type Control interface {
 	// its error, or "", and whether it can add a machine now.
 	ReportScaler(failure string, canGrow bool)
 	// Operator returns a handler of the HTTP API under /v2/ that needs no key.
-	Operator() (http.Handler, error)
+	Operator() http.Handler
 }
 
 // About says what a daemon is.

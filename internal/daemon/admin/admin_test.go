@@ -148,10 +148,10 @@ func (c *controlNode) Invite(_ context.Context, r api.TokenRequest) (string, err
 	return "token", c.err
 }
 
-func (c *controlNode) Operator() (http.Handler, error) {
+func (c *controlNode) Operator() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, `{"name":"asked for %s"}`, r.URL.Path)
-	}), nil
+	})
 }
 
 func TestTheHTTPAPINeedsNoKeyOnTheSocket(t *testing.T) {

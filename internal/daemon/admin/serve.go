@@ -36,11 +36,7 @@ func Serve(ctx context.Context, l net.Listener, n Node) error {
 	})
 	if c, ok := n.(Control); ok {
 		handleControl(mux, c)
-		operator, err := c.Operator()
-		if err != nil {
-			return errors.Join(err, l.Close())
-		}
-		mux.Handle("/v2/", operator)
+		mux.Handle("/v2/", c.Operator())
 	}
 	return serve(ctx, l, mux)
 }

@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"net/http/httptest"
 	"slices"
 	"testing"
@@ -16,13 +15,17 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ecs/control/api"
+	"ecs/control/api/cluster"
+	"ecs/control/api/stream"
 	"ecs/control/auth"
-	"ecs/control/dashboard"
 	"ecs/control/history"
+	"ecs/control/intake"
+	"ecs/control/relay"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/version"
+	protoapi "ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
 )
 
@@ -39,7 +42,7 @@ type Scene struct {
 	store   *state.Store
 	history *history.History
 	nodes   []*task.Node
-	info    api.ClusterInfo
+	info    protoapi.Cluster
 	archive []byte // the result files of every task that has any
 }
 
@@ -49,32 +52,27 @@ var zones = []string{"europe-west4-a", "europe-west4-b", "europe-west4-c"}
 func New(t testing.TB, agents int) *Scene {
 	t.Helper()
 	s := &Scene{t: t, store: state.NewStore(state.Limits{}), history: history.New(time.Now), Pages: make(map[string]string),
-		info: api.ClusterInfo{Name: "production", Node: "c1", Leader: "c1", Term: 4, Version: "1.4.0"}}
+		info: protoapi.Cluster{Name: "production", Node: "c1", Leader: "c1", Term: 4, Version: "1.4.0"}}
 	yesterday := time.Now().Add(-24 * time.Hour)
 	s.apply(yesterday, state.UseLogVersion{LogVersion: version.Log})
 	s.apply(yesterday, state.PutKey{Key: access.Key{ID: Key, Role: access.Operate, Hash: auth.HashSecret(Secret)}})
 	for i, zone := range zones {
 		id, name, host := fmt.Sprint("c", i+1), fmt.Sprint("control-", i+1), fmt.Sprint("192.0.2.", i+1)
-		s.info.Voters = append(s.info.Voters, api.Voter{ID: id, Name: name, Addr: host + ":7449", Voter: true})
-		s.info.Members = append(s.info.Members, api.Member{ID: id, Name: name, Role: "control", Zone: zone, Version: s.info.Version, HTTPAddr: host + ":8448"})
+		s.info.Voters = append(s.info.Voters, protoapi.Voter{ID: id, Name: name, Addr: host + ":7449", Voter: true, Leader: i == 0})
+		s.info.Members = append(s.info.Members, protoapi.Member{ID: id, Name: name, Role: "control", Zone: zone, Version: s.info.Version, HTTP: host + ":8448"})
 	}
 	for i := range agents {
 		n := task.Node{ID: task.NodeID(fmt.Sprintf("7f3a9c%010d", i)), Name: fmt.Sprint("worker-", i+1), Zone: zones[i%len(zones)],
 			Engine: "Docker 28.4.0", Version: s.info.Version, Capacity: task.Capacity{MilliCPU: 16_000, Memory: 32 << 30},
 			Attributes: map[string]string{task.AttributeLabel + "disk": "ssd", task.AttributeEgress: "true"}}
 		s.nodes = append(s.nodes, s.apply(yesterday, state.Register{Node: n}).Node)
-		s.info.Members = append(s.info.Members, api.Member{ID: string(n.ID), Role: "agent", Zone: n.Zone})
+		s.info.Members = append(s.info.Members, protoapi.Member{ID: string(n.ID), Role: "agent", Zone: n.Zone})
 	}
 	s.Pages["node"] = "nodes/worker-1"
 	log := slog.New(slog.DiscardHandler)
-	pages, err := dashboard.New(api.PagesPath, log)
-	if err != nil {
-		t.Fatal(err)
-	}
 	rest := surroundings{scene: s}
 	server := httptest.NewServer(api.New(api.Config{Reader: rest, Explainer: rest, Cluster: rest, Outputs: rest, Sealer: rest,
-		History: s.history, Auth: auth.NewKeyring(nil, "", rest), Log: log,
-		Pages: func(w http.ResponseWriter, r *http.Request, v *api.Visit) { pages.Serve(w, r, v) }}))
+		History: s.history, Auth: auth.NewKeyring(nil, "", rest), Log: log}))
 	t.Cleanup(server.Close)
 	s.URL = server.URL
 	return s
@@ -96,9 +94,9 @@ func (s *Scene) apply(at time.Time, c state.Command) state.Outcome {
 
 // surroundings plays the parts of a control node that the pages read from. Calls of the others panic.
 type surroundings struct {
-	api.Cluster
-	api.Outputs
-	api.Sealer
+	cluster.Reporter
+	stream.Outputs
+	intake.Sealer
 	scene *Scene
 }
 
@@ -108,21 +106,21 @@ func (s surroundings) CatchUp(context.Context, uint64) error { return nil }
 func (s surroundings) CaughtUp() bool                        { return true }
 func (s surroundings) MAC(data []byte) []byte                { return data }
 
-func (s surroundings) Info(context.Context) api.ClusterInfo {
+func (s surroundings) Info() protoapi.Cluster {
 	info := s.scene.info
 	info.Members = slices.Clone(info.Members)
 	return info
 }
 
-func (s surroundings) Health(context.Context) api.Health {
-	return api.Health{Ready: true, Checks: []api.Check{{Name: "raft", OK: true, Detail: "leader c1"}, {Name: "disk", OK: true}, {Name: "certificate", OK: true}}}
+func (s surroundings) Health() protoapi.Health {
+	return protoapi.Health{Ready: true, Checks: []protoapi.Check{{Name: "raft", OK: true, Detail: "leader c1"}, {Name: "disk", OK: true}, {Name: "certificate", OK: true}}}
 }
 
 func (s surroundings) Explain(context.Context, task.ID) (string, int, error) {
 	return "0 of 9 nodes can run it: 9 are too small (it needs 1000m CPU and 48 GiB; the largest has 16000m CPU and 32 GiB)", 1, nil
 }
 
-func (s surroundings) Output(_ context.Context, _ *task.Task, name string, offset, limit int64, _ bool, send func(api.OutputChunk) error) error {
+func (s surroundings) Output(_ context.Context, _ *task.Task, name string, offset, limit int64, _ bool, send func(relay.Chunk) error) error {
 	data := s.scene.archive
 	if name == "stdout" {
 		data = []byte(progress)
@@ -132,5 +130,5 @@ func (s surroundings) Output(_ context.Context, _ *task.Task, name string, offse
 	if data = data[offset:]; limit > 0 {
 		data = data[:min(limit, int64(len(data)))]
 	}
-	return send(api.OutputChunk{Offset: offset, Data: data})
+	return send(relay.Chunk{Offset: offset, Data: data})
 }

@@ -111,17 +111,17 @@ func (w *workload) run(j job, id task.ID, at time.Time) {
 		return time.Duration(float64(d) * math.Exp(0.45*w.random.NormFloat64()))
 	}
 	times := task.Timings{Queued: vary(time.Duration(w.load(at) * float64(12*time.Millisecond))), Create: vary(30 * time.Millisecond), Run: vary(24 * time.Second)}
-	r := task.Result{Outcome: task.Exited, HasExit: true, Stdout: stream(progress), Stderr: stream(""), OutputAddr: "agent",
+	r := task.Result{Outcome: task.Exited, HasExit: true, Stdout: streamOf(progress), Stderr: streamOf(""), OutputAddr: "agent",
 		Outputs: &task.Outputs{Bytes: int64(len(w.archive)), Entries: 2, SHA256: sha256.Sum256(w.archive)},
 		Usage:   task.Usage{CPU: times.Run * 6 / 10, MemoryPeak: 700<<20 + w.random.Int64N(1<<30)}}
 	page := "task-succeeded"
 	switch luck := w.random.IntN(400); {
 	case broken && node == nodes[4]:
-		r.ExitCode, r.Stderr, page = 1, stream("fatal: can't write /tmp/cache: Input/output error\n"), "task-on-sick-node"
+		r.ExitCode, r.Stderr, page = 1, streamOf("fatal: can't write /tmp/cache: Input/output error\n"), "task-on-sick-node"
 	case luck == 0:
 		r.Outcome, r.ExitCode, r.Usage.MemoryPeak, page = task.OOMKilled, 137, 2<<30, ""
 	case luck < 5:
-		r.ExitCode, r.Stderr, page = 1, stream(j.failure), "task-failed"
+		r.ExitCode, r.Stderr, page = 1, streamOf(j.failure), "task-failed"
 	}
 	attempt, started := task.AttemptID{Task: id, Attempt: 1, Epoch: node.Epoch}, at.Add(times.Queued+times.Create)
 	w.add(at.Add(times.Queued), state.Place{Decisions: []state.Decision{{Task: id, Attempt: 1, Node: node.ID, Epoch: node.Epoch}}})
@@ -135,7 +135,7 @@ func (w *workload) run(j job, id task.ID, at time.Time) {
 	}
 }
 
-func stream(text string) task.Stream {
+func streamOf(text string) task.Stream {
 	return task.Stream{Head: []byte(text), Bytes: int64(len(text)), Kept: int64(len(text)), SHA256: sha256.Sum256([]byte(text))}
 }
 

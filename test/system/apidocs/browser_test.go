@@ -22,6 +22,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"ecs/control/api/docs"
+	"ecs/control/api/route"
 	"ecs/test/harness/browser"
 	harness "ecs/test/harness/cluster"
 )
@@ -38,7 +39,7 @@ type reader struct {
 func newReader(t *testing.T) reader {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := docs.ServePage(w, r); err != nil {
+		if err := docs.ServePage(w, &route.Request{Request: r}); err != nil {
 			t.Error(err)
 		}
 	}))

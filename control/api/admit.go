@@ -1,0 +1,179 @@
+package api
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"sync"
+	"time"
+
+	"ecs/control/api/connection"
+	"ecs/control/api/route"
+	"ecs/control/auth"
+	"ecs/control/limit"
+	"ecs/internal/access"
+)
+
+const (
+	// maxUnread is how many bytes of unread bodies this node holds for one owner, if no other owner needs that memory.
+	maxUnread = 256 << 20
+	// freeBody is the size of bodies that are never refused.
+	freeBody = 32 << 10
+
+	// Up to maxDiscarded bytes are drained of a request that is not admitted. The node waits for at most maxDiscards
+	// such bodies at a time, and for maxDiscardsPerAddress of one address, because anybody can send bodies that never end.
+	maxDiscarded          = 256 << 10
+	maxDiscards           = 64
+	maxDiscardsPerAddress = 4
+)
+
+// admitter counts each request against the limits of its key or address.
+type admitter struct {
+	callers  *limit.Callers
+	unread   *limit.Budget
+	draining *limit.Limiter // by address, and for all of them together
+}
+
+func newAdmitter(callers *limit.Callers) *admitter {
+	return &admitter{callers: callers, unread: limit.NewBudget(maxUnread), draining: limit.New(limit.MaxCallers)}
+}
+
+// admit finds out who the caller is, and counts the request. Unless there is an error, call end when the request is done.
+func (a *admitter) admit(r *route.Request, identify func(*route.Request) (access.Principal, error)) (end func(), err error) {
+	if r.Caller, err = identify(r); err != nil {
+		return nil, err
+	}
+	if r.Caller.Key == "" {
+		return a.callers.Anonymous(r.Address(), time.Now())
+	}
+	done, err := a.callers.Key(r.Caller, r.Route.Frees, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	release, err := reserveUnread(a.unread, r, r.Caller.Owner)
+	if err != nil {
+		done()
+		return nil, err
+	}
+	// This comes last, because a request over the limits of its key must not keep a connection open.
+	connection.MarkAuthenticated(r.Request, r.Caller.Owner)
+	return func() { release(); done() }, nil
+}
+
+// drain drains the body of a request that was not admitted.
+func (a *admitter) drain(r *route.Request) {
+	var within time.Duration // beyond the limits, take only what has arrived with the headers
+	if end, err := a.draining.Take(r.Address(), limit.Bound{AtOnce: maxDiscardsPerAddress}, [2]string{}, time.Now()); err == nil {
+		defer end()
+		if end, err := a.draining.Take("all", limit.Bound{AtOnce: maxDiscards}, [2]string{}, time.Now()); err == nil {
+			defer end()
+			within = route.DrainTimeout
+		}
+	}
+	r.DrainBriefly(maxDiscarded, within)
+}
+
+// reserveUnread reserves what the HTTP/2 server may buffer of a body, until that has been read or release is
+// called. The server takes a whole window from the client even while an upload waits for its container.
+func reserveUnread(budget *limit.Budget, r *route.Request, owner string) (release func(), err error) {
+	size := min(r.ContentLength, streamWindow)
+	if size < 0 {
+		size = streamWindow
+	}
+	if r.ProtoMajor < 2 || size <= freeBody || r.Route.Body.ReadAtOnce {
+		return func() {}, nil
+	}
+	if !budget.Reserve(owner, size) {
+		return nil, budget.Refusal(owner, "memory for uploads", "send fewer at once")
+	}
+	release = sync.OnceFunc(func() { budget.Release(owner, size) })
+	r.Body = &reservedBody{r.Body, release}
+	return release, nil
+}
+
+type reservedBody struct {
+	io.ReadCloser
+	release func()
+}
+
+// Read implements io.Reader.
+func (b *reservedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err == io.EOF {
+		b.release()
+	}
+	return n, err
+}
+
+// activeRequests are the authenticated requests in progress, so that revocation can end
+// them.
+type activeRequests struct {
+	keys auth.Authenticator
+	log  *slog.Logger
+
+	mu  sync.Mutex
+	all map[*activeRequest]struct{}
+}
+
+type activeRequest struct {
+	who access.Principal
+	end context.CancelCauseFunc
+}
+
+// add adds a request and returns its context. Call release when the request is done.
+func (a *activeRequests) add(ctx context.Context, who access.Principal) (active context.Context, release func()) {
+	ctx, end := context.WithCancelCause(ctx)
+	e := &activeRequest{who, end}
+	a.mu.Lock()
+	a.all[e] = struct{}{}
+	a.mu.Unlock()
+	// The key may have been revoked after its check, and before watch could see this request.
+	if !a.keys.StillValid(who) {
+		end(route.ErrKeyInvalid)
+	}
+	return ctx, func() {
+		a.mu.Lock()
+		delete(a.all, e)
+		a.mu.Unlock()
+		end(nil)
+	}
+}
+
+// end ends the requests whose keys are no longer valid, and returns their number.
+func (a *activeRequests) end() (ended int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	checked := make(map[access.Principal]bool)
+	for e := range a.all {
+		ok, known := checked[e.who]
+		if !known {
+			ok = a.keys.StillValid(e.who)
+			checked[e.who] = ok
+		}
+		if !ok {
+			e.end(route.ErrKeyInvalid)
+			ended++
+		}
+	}
+	return ended
+}
+
+// watch calls end whenever a key may have become invalid. It returns when ctx ends.
+func (a *activeRequests) watch(ctx context.Context) error {
+	for {
+		changed, again := a.keys.Changed()
+		if n := a.end(); n > 0 {
+			a.log.Warn("ended requests whose keys are no longer valid", "requests", n)
+		}
+		var due <-chan time.Time
+		if again > 0 {
+			due = time.After(again)
+		}
+		select {
+		case <-changed:
+		case <-due:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}

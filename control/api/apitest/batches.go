@@ -1,0 +1,68 @@
+package apitest
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+
+	"ecs/control/inputs"
+	"ecs/control/objects"
+	"ecs/control/state"
+	"ecs/internal/objectstore/storetest"
+	"ecs/internal/task"
+	"ecs/internal/version"
+	"ecs/proto/api"
+)
+
+// BatchWorld is a world whose leader turns items into tasks.
+func BatchWorld(t *testing.T, changes ...func(*Config)) *World {
+	w := NewWorld(t, changes...)
+	w.Apply(state.UseLogVersion{LogVersion: version.Log})
+	var feeding sync.WaitGroup
+	feeding.Go(func() { _ = w.batches.Feed(t.Context()) })
+	t.Cleanup(feeding.Wait)
+	return w
+}
+
+// BatchHead is the first line of a batch.
+const BatchHead = `{"task":{"image":"busybox:1","command":["echo"]}}` + "\n"
+
+// BatchOf returns a batch of n items, each with its index as its argument.
+func BatchOf(n int) string {
+	var b strings.Builder
+	b.WriteString(BatchHead)
+	for i := range n {
+		fmt.Fprintf(&b, `{"args":["%d"]}`+"\n", i)
+	}
+	return b.String()
+}
+
+// Batch decodes the batch in an answer, which must be successful.
+func (w *World) Batch(a Answer) api.Batch {
+	w.T.Helper()
+	if a.Status != http.StatusOK && a.Status != http.StatusAccepted {
+		w.T.Fatalf("got %d %s, want a batch", a.Status, a.Body)
+	}
+	return DecodeAs[api.Batch](w.T, a)
+}
+
+// Item waits until an item is a task, and returns that.
+func (w *World) Item(b api.Batch, index int) *task.Task {
+	w.T.Helper()
+	id := task.ID(fmt.Sprintf("%s-%06d", b.ID, index))
+	Eventually(w.T, "task "+string(id), func() bool { return w.Snapshot().Task(id) != nil })
+	return w.Snapshot().Task(id)
+}
+
+// BatchAwaitingFiles is a batch of one item that waits for its files.
+const BatchAwaitingFiles = `{"task":{"image":"busybox:1","command":["echo"],"await_files":true}}` + "\n{}"
+
+// KeepingFiles keeps the files that are sent in a store, once the cluster is founded.
+func KeepingFiles(store *storetest.Memory) func(*Config) {
+	return func(c *Config) {
+		w := c.Reader.(*World)
+		c.Files = inputs.NewKeeper(objects.NewStore(objects.Config{Store: store}, w.Snapshot), w, c.Log)
+	}
+}

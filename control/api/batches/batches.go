@@ -1,0 +1,155 @@
+// Package batches serves the routes that submit, show, list, cancel and retry batches, and those for their files and results.
+package batches
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"ecs/control/api/route"
+	"ecs/control/api/stream"
+	"ecs/control/batch"
+	"ecs/control/codec"
+	"ecs/control/inputs"
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// Resource serves /v2/batches.
+type Resource struct {
+	*route.Env
+	Batches *batch.Service
+	Keeper  *inputs.Keeper
+	Output  *stream.Reader
+}
+
+// Routes returns the routes of the resource.
+func (h *Resource) Routes() []route.Route {
+	return []route.Route{
+		{Method: "POST", Path: "/v2/batches", Role: access.Run, Handle: h.submit, Body: route.BodyLimit{Bytes: api.MaxBatchBody, Within: 10 * time.Minute}},
+		{Method: "GET", Path: "/v2/batches", Role: access.Run, Handle: h.list, Query: "limit cursor owner"},
+		{Method: "GET", Path: "/v2/batches/:id", Role: access.Run, Handle: h.get, Query: "wait"},
+		{Method: "GET", Path: "/v2/batches/:id/results", Role: access.Run, Handle: h.results, Query: "after limit unsuccessful wait max_inline"},
+		{Method: "PUT", Path: "/v2/batches/:id/files", Role: access.Run, Handle: h.sendFiles, Body: route.Tar},
+		{Method: "POST", Path: "/v2/batches/:id/cancel", Role: access.Run, Handle: h.cancel},
+		{Method: "POST", Path: "/v2/batches/:id/retry", Role: access.Run, Handle: h.retry},
+	}
+}
+
+var errNoSuchBatch = route.Refusal(api.CodeNotFound, "there is no such batch")
+
+// visible returns the batch of the request if this node knows it and the caller may see it, or nil.
+func (h *Resource) visible(r *route.Request) *state.Batch {
+	b := h.State.Snapshot().Batch(task.ID(r.PathValue("id")))
+	if b != nil && (b.Template.Owner == r.Caller.Owner || r.IsOperator()) {
+		return b
+	}
+	return nil
+}
+
+// findCurrent finds a batch that the caller may see, as it was at some time after the request came.
+// Finished batches never change, so they need no synchronization.
+func (h *Resource) findCurrent(r *route.Request) (*state.Batch, error) {
+	if b := h.visible(r); b != nil && b.Finished() {
+		return b, nil
+	}
+	if err := h.State.Sync(r.Context()); err != nil {
+		return nil, err
+	}
+	if b := h.visible(r); b != nil {
+		return b, nil
+	}
+	return nil, errNoSuchBatch
+}
+
+// await waits until a batch is as the caller wants it, until limit has elapsed, or until this node
+// shuts down, and returns its current state.
+func (h *Resource) await(ctx context.Context, id task.ID, limit time.Duration, wanted func(*state.Batch) bool) (b *state.Batch, err error) {
+	err = h.State.Await(ctx, route.Wait{Until: time.Now().Add(limit)}, func() (changed <-chan struct{}, over bool) {
+		b, changed = h.State.Snapshot().WatchBatch(id)
+		return changed, b == nil || wanted(b)
+	})
+	switch {
+	case b == nil:
+		return nil, errNoSuchBatch // it was deleted in the meantime
+	case route.GaveUp(err):
+		return b, nil
+	}
+	return b, err
+}
+
+// get serves GET /v2/batches/{id}.
+func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
+	wait, err := r.Wait()
+	if err != nil {
+		return err
+	}
+	b, err := h.findCurrent(r)
+	if err == nil && wait > 0 {
+		r.RemoveDeadline()
+		b, err = h.await(r.Context(), b.ID(), wait, (*state.Batch).Finished)
+	}
+	if err != nil {
+		return err
+	}
+	v := codec.RenderBatch(b)
+	if b.Running == 0 {
+		for t := range h.State.Snapshot().OpenItems(b) {
+			v.WaitingBecause, _ = h.State.WhyPending(r.Context(), t)
+			break
+		}
+	}
+	return route.WriteJSON(w, http.StatusOK, v)
+}
+
+// list serves GET /v2/batches: the caller's own batches, newest first. Operators can also list
+// those of another key or of all keys.
+func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
+	limit, err := r.Limit(api.DefaultList, api.MaxList)
+	if err != nil {
+		return err
+	}
+	whose, err := h.State.Select(r, "batches")
+	if err != nil {
+		return err
+	}
+	before := task.ID(r.Query.Get("cursor"))
+	if before != "" && len(before) != state.BatchIDLength {
+		return route.BadCursor()
+	}
+	if before == "" { // clients take the first batch for the newest, and may cancel it
+		if err := h.State.Sync(r.Context()); err != nil {
+			return err
+		}
+	}
+	page, size := api.BatchList{Batches: []api.Batch{}}, int64(0)
+	for _, b := range slices.Backward(slices.Collect(h.State.Snapshot().Batches())) {
+		if !whose.Has(b.Template.Owner, b.Template.SubmittedBy) || before != "" && b.ID() >= before {
+			continue
+		}
+		if n := len(page.Batches); n == limit || size > route.MaxPageBytes {
+			page.Next = page.Batches[n-1].ID
+			break
+		}
+		page.Batches, size = append(page.Batches, codec.RenderBatch(b)), size+state.Size(b.Template)
+	}
+	return route.WriteJSON(w, http.StatusOK, page)
+}
+
+// cancel serves POST /v2/batches/{id}/cancel.
+func (h *Resource) cancel(w http.ResponseWriter, r *route.Request) error {
+	b, err := h.findCurrent(r)
+	if err != nil {
+		return err
+	}
+	if err := h.Batches.Cancel(r.Context(), b.ID(), "its batch was "+r.CancelReason(b.Template)); err != nil {
+		return err
+	}
+	if b = h.visible(r); b == nil {
+		return errNoSuchBatch
+	}
+	return route.WriteJSON(w, http.StatusOK, codec.RenderBatch(b))
+}

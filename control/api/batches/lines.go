@@ -1,0 +1,81 @@
+package batches
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+
+	"ecs/control/api/route"
+	"ecs/control/batch"
+	"ecs/control/codec"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// headCopies is how many copies of a batch's first line are in memory while it is parsed.
+const headCopies = 4
+
+// batchLines splits the body of a batch into lines, and skips empty ones.
+type batchLines struct {
+	in     *bufio.Reader // its size is that of the longest item
+	number int           // of the last line that was read, from 1
+}
+
+// first returns the first line, and counts its memory as that of the draft.
+func (l *batchLines) first(draft *batch.Draft) (line []byte, err error) {
+	for l.number = 1; ; {
+		part, err := l.in.ReadSlice('\n')
+		if len(line)+len(part) > codec.MaxBatchHead {
+			return nil, route.Refusal(api.CodeTooLarge, fmt.Sprintf("the first line is too long: the task may have %s, and its files_tar %s before it is encoded in base64",
+				api.Size(api.MaxBodyV2), api.Size(api.MaxBatchFiles)))
+		}
+		if err := draft.Reserve(headCopies * len(part)); err != nil {
+			return nil, err
+		}
+		switch line = append(line, part...); {
+		case errors.Is(err, bufio.ErrBufferFull):
+		case err == nil && len(bytes.Trim(line, "\ufeff \t\r\n")) == 0:
+			line, l.number = line[:0], l.number+1
+		case err == nil || errors.Is(err, io.EOF):
+			return route.InUTF8(line)
+		default:
+			return nil, err
+		}
+	}
+}
+
+// next returns the line of the next item, or nil at the end. The line is valid until the next call.
+func (l *batchLines) next() ([]byte, error) {
+	for {
+		l.number++
+		line, err := l.in.ReadSlice('\n')
+		switch {
+		case errors.Is(err, bufio.ErrBufferFull):
+			return nil, route.Refusal(api.CodeTooLarge, fmt.Sprintf("line %d is too long: an item may have at most %s", l.number, api.Size(api.MaxBodyV2)))
+		case err != nil && !errors.Is(err, io.EOF):
+			return nil, err
+		case len(bytes.TrimSpace(line)) > 0:
+			return line, nil
+		case err != nil:
+			return nil, nil
+		}
+	}
+}
+
+// faulty adds the number of the last line to the error of its parser, and a prefix to its pointers.
+func (l *batchLines) faulty(err error, prefix string) error {
+	e, ok := errors.AsType[*task.Error](err)
+	if !ok {
+		return err
+	}
+	e.Message = fmt.Sprintf("line %d: %s", l.number, e.Message)
+	if e.Code == task.CodeBadRequest {
+		e.Message += "; each line of a batch must be a whole JSON object"
+	}
+	for i := range e.Faults {
+		e.Faults[i].Pointer = prefix + e.Faults[i].Pointer
+	}
+	return e
+}

@@ -1,0 +1,191 @@
+package batches
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"ecs/control/api/route"
+	"ecs/control/api/stream"
+	"ecs/control/codec"
+	"ecs/control/state"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+const (
+	// gatherResults is how long a waiting request for results takes at least, unless its page is full
+	// or the last. A caller that follows a quick batch would otherwise use up its key's rate of requests.
+	gatherResults = 50 * time.Millisecond
+	// resultsWithin is the time after which a page gets no further result, and the longest that it
+	// waits for the output of one. An agent that does not answer would otherwise delay the page once for each result.
+	resultsWithin = 5 * time.Second
+)
+
+// resultsQuery is what a request for results asks for.
+type resultsQuery struct {
+	after, limit int
+	unsuccessful bool
+	wait         time.Duration
+	inline       int64
+}
+
+func resultsQueryOf(r *route.Request) (o resultsQuery, err error) {
+	if text := r.Query.Get("after"); text != "" {
+		if o.after, err = strconv.Atoi(text); err != nil || o.after < 0 {
+			return o, route.BadParameter("after", "must be 0, the position of a result, or next from the previous page")
+		}
+	}
+	if o.limit, err = r.Limit(api.MaxBatchResults, api.MaxBatchResults); err != nil {
+		return o, err
+	}
+	if o.unsuccessful, err = r.Bool("unsuccessful"); err != nil {
+		return o, err
+	}
+	if o.wait, err = r.Wait(); err != nil {
+		return o, err
+	}
+	o.inline, err = r.MaxInline(api.DefaultInline)
+	return o, err
+}
+
+// results serves GET /v2/batches/{id}/results.
+func (h *Resource) results(w http.ResponseWriter, r *route.Request) error {
+	q, err := resultsQueryOf(r)
+	if err != nil {
+		return err
+	}
+	b, err := h.findCurrent(r)
+	if err != nil {
+		return err
+	}
+	if q.after > len(b.Ends) {
+		return route.BadParameter("after", fmt.Sprintf("is beyond the last result, which has the position %d", len(b.Ends)))
+	}
+	r.RemoveDeadline()
+	if q.wait > 0 {
+		atLeast := func(n int) func(*state.Batch) bool {
+			return func(b *state.Batch) bool { return b.Finished() || len(b.Ends) >= q.after+n }
+		}
+		gather := min(q.wait, gatherResults)
+		if b, err = h.await(r.Context(), b.ID(), gather, atLeast(q.limit)); err == nil {
+			b, err = h.await(r.Context(), b.ID(), q.wait-gather, atLeast(1))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	p := &resultsPage{from: h, reader: r.Caller.Owner, batch: b, query: q}
+	defer p.release()
+	if err := p.fill(r.Context()); err != nil {
+		return err
+	}
+	if err := h.addItems(b, &p.BatchResults); err != nil {
+		return err
+	}
+	return route.WriteJSON(w, http.StatusOK, p.BatchResults)
+}
+
+// addItems adds the arguments of their items to the results of a page, and shortens the page if they
+// are long. It reads the items in the order of their indexes, so that each piece is opened once.
+func (h *Resource) addItems(b *state.Batch, page *api.BatchResults) error {
+	if !b.Stored() {
+		return nil // it was cancelled before its items had arrived
+	}
+	for {
+		results := make([]*api.BatchResult, len(page.Results))
+		for i := range results {
+			results[i] = &page.Results[i]
+		}
+		slices.SortFunc(results, func(a, b *api.BatchResult) int { return a.Index - b.Index })
+		items, size := h.Batches.Items(b), 0
+		for ; len(results) > 0 && size <= route.MaxPageBytes; results = results[1:] {
+			item, err := items.Get(results[0].Index)
+			if err != nil {
+				return err
+			}
+			results[0].Args, results[0].OriginalIndex = item.Args, item.Original
+			for _, arg := range item.Args {
+				size += len(arg) + 16
+			}
+		}
+		if len(results) == 0 {
+			return nil
+		}
+		kept := len(page.Results) - len(results)
+		page.Results, page.Next = page.Results[:kept], page.Results[kept-1].Position
+	}
+}
+
+// resultsPage collects the results of one answer, with their output.
+type resultsPage struct {
+	api.BatchResults
+	from     *Resource
+	reader   string // the owner of the calling key
+	batch    *state.Batch
+	query    resultsQuery
+	size     int     // of the output in the page, in bytes
+	reserved []int64 // of the node's budget for output
+}
+
+// fill adds results until there are no more, or the page is full.
+func (p *resultsPage) fill(ctx context.Context) error {
+	p.BatchResults = api.BatchResults{Results: []api.BatchResult{}, Next: p.query.after, Counts: codec.RenderCounts(p.batch)}
+	began := time.Now()
+	for ; p.Next < len(p.batch.Ends); p.Next++ {
+		if p.query.unsuccessful && p.batch.Ends[p.Next].Succeeded() {
+			continue
+		}
+		if n := len(p.Results); n == p.query.limit || p.size > route.MaxPageBytes || n > 0 && time.Since(began) > resultsWithin {
+			break
+		}
+		if added, err := p.add(ctx, codec.RenderEnd(p.batch, p.Next+1)); !added {
+			return err
+		}
+	}
+	return nil
+}
+
+// add completes a result and adds it, unless this node has no memory for its output. That is an
+// error only if the page is empty.
+func (p *resultsPage) add(ctx context.Context, v api.BatchResult) (added bool, err error) {
+	t := p.from.State.Snapshot().Task(task.ID(v.Task))
+	if t == nil {
+		v.Forgotten = v.Task != ""
+		p.Results = append(p.Results, v)
+		return true, nil
+	}
+	budget := p.from.Memory
+	inline := min(p.query.inline, budget.Most()/2)
+	if need := stream.InlineMemory(t, inline); need > 0 {
+		switch {
+		case budget.Reserve(p.reader, need):
+			p.reserved = append(p.reserved, need)
+		case len(p.Results) > 0:
+			return false, nil
+		default:
+			return false, budget.Refusal(p.reader, route.AnswerMemory, "ask for less with ?max_inline")
+		}
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, resultsWithin)
+		defer cancel()
+	}
+	output, incomplete, err := p.from.Output.Inline(ctx, t, inline)
+	if err != nil {
+		return false, err
+	}
+	v.OutputIncomplete = incomplete
+	codec.AddRecord(&v, t, output[0], output[1], inline > 0)
+	p.Results, p.size = append(p.Results, v), p.size+len(output[0])+len(output[1])+len(v.Stdout.Tail)+len(v.Stderr.Tail)
+	return true, nil
+}
+
+// release returns the memory of the page to the node's budget.
+func (p *resultsPage) release() {
+	for _, n := range p.reserved {
+		p.from.Memory.Release(p.reader, n)
+	}
+}

@@ -1,0 +1,156 @@
+package connection
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"golang.org/x/net/http2"
+
+	"ecs/internal/wait"
+)
+
+// A server announces the limits of an HTTP/2 connection before it knows the caller, so they are as high as a key
+// needs. Until a connection has sent a valid key, it is read only while it stays within these lower ones.
+const (
+	maxUnanswered     = 100
+	maxUnansweredData = 1 << 20
+	// maxHeld is how long a connection may stay beyond them. The check of a secret takes less.
+	maxHeld = 30 * time.Second
+)
+
+var errHeld = errors.New("too many requests without a valid key are unanswered")
+
+// LimitHTTP2 applies these limits to a server for which Track was called.
+func LimitHTTP2(s *http.Server) {
+	h2 := new(http2.Server)          // it uses the settings of s
+	_ = http2.ConfigureServer(s, h2) // fails only for the cipher suites of a TLSConfig, and s has none yet
+	s.TLSNextProto[http2.NextProtoTLS] = func(s *http.Server, c *tls.Conn, next http.Handler) {
+		ctx := next.(interface{ BaseContext() context.Context }).BaseContext() // this is how net/http passes it on
+		p := newProbation()
+		ctx.Value(connKey{}).(*trackedConn).tracker.putOn(p, c)
+		held := &heldConn{Conn: c, probation: p, frames: frameScanner{skip: len(http2.ClientPreface)}}
+		h2.ServeConn(held, &http2.ServeConnOpts{Context: ctx, BaseConfig: s, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			defer p.answered()
+			next.ServeHTTP(w, r)
+			r.Body.Close()      // frees what is unread, even if the client never takes the answer
+			if !p.hasPassed() { // an answer counts until the client has taken it
+				_ = http.NewResponseController(w).Flush() // an error means that the stream has ended
+			}
+		})})
+	}
+}
+
+// probation counts what an HTTP/2 connection has sent without a valid key. It counts frames and not calls of the
+// handler, because the server answers malformed requests itself, and those answers wait for a reader too.
+type probation struct {
+	changed chan struct{}
+
+	mu             sync.Mutex
+	requests, data int // data counts the bytes since the last moment without requests
+	passed, closed bool
+}
+
+func newProbation() *probation { return &probation{changed: make(chan struct{}, 1)} }
+
+func (p *probation) change(do func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	do()
+	if p.requests == 0 {
+		p.data = 0
+	}
+	wait.Notify(p.changed)
+}
+
+func (p *probation) pass()     { p.change(func() { p.passed = true }) }
+func (p *probation) close()    { p.change(func() { p.closed = true }) }
+func (p *probation) answered() { p.change(func() { p.requests-- }) }
+
+func (p *probation) hasPassed() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.passed
+}
+
+// admit counts a frame, and waits until the server may have it.
+func (p *probation) admit(kind http2.FrameType, length int) error {
+	p.change(func() {
+		switch kind {
+		case http2.FrameHeaders:
+			p.requests++
+		case http2.FrameData:
+			p.data += length
+		}
+	})
+	for overdue := time.After(maxHeld); ; {
+		p.mu.Lock()
+		closed, fits := p.closed, p.passed || p.requests <= maxUnanswered && p.data <= maxUnansweredData
+		p.mu.Unlock()
+		switch {
+		case closed:
+			return net.ErrClosed
+		case fits:
+			return nil
+		}
+		select {
+		case <-p.changed:
+		case <-overdue:
+			return errHeld
+		}
+	}
+}
+
+// frameHeaderBytes is the size of a frame's header. It begins with three bytes of length and one of type.
+const frameHeaderBytes = 9
+
+// frameScanner finds the frames in what a client sends.
+type frameScanner struct {
+	skip   int // bytes before the next header
+	header []byte
+}
+
+// scan calls found for each header that data completes.
+func (s *frameScanner) scan(data []byte, found func(kind http2.FrameType, length int) error) error {
+	for len(data) > s.skip {
+		data, s.skip = data[s.skip:], 0
+		n := min(len(data), frameHeaderBytes-len(s.header))
+		s.header, data = append(s.header, data[:n]...), data[n:]
+		if h := s.header; len(h) == frameHeaderBytes {
+			s.skip, s.header = int(h[0])<<16|int(h[1])<<8|int(h[2]), h[:0]
+			if err := found(http2.FrameType(h[3]), s.skip); err != nil {
+				return err
+			}
+		}
+	}
+	s.skip -= len(data)
+	return nil
+}
+
+// heldConn is an HTTP/2 connection whose reads wait for its probation.
+type heldConn struct {
+	*tls.Conn
+	probation *probation
+	frames    frameScanner
+}
+
+// Read implements io.Reader. The server reads one frame at a time, so waiting holds back no earlier one.
+func (c *heldConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if !c.probation.hasPassed() {
+		if err := c.frames.scan(p[:n], c.probation.admit); err != nil {
+			return 0, err
+		}
+	}
+	return n, err
+}
+
+// Close also ends a read that waits.
+func (c *heldConn) Close() error {
+	c.probation.close()
+	return c.Conn.Close()
+}

@@ -1,0 +1,97 @@
+package dashboard
+
+import (
+	"cmp"
+	"net/url"
+	"strconv"
+	"time"
+
+	"ecs/proto/api"
+)
+
+// batchRow puts a batch into words.
+type batchRow struct{ api.Batch }
+
+func batchRows(batches []api.Batch) (rows []batchRow) {
+	for i := range batches {
+		rows = append(rows, batchRow{batches[i]})
+	}
+	return rows
+}
+
+// Badge returns the batch's state.
+func (b batchRow) Badge() badge {
+	switch {
+	case b.Cancelled && !b.Finished():
+		return badge{"stopping", "warn"}
+	case !b.Finished():
+		return badge{b.State, "live"}
+	case b.Counts.Failed > 0 && !b.Cancelled:
+		return badge{count(b.Counts.Failed) + " failed", "bad"}
+	case b.Unsuccessful() > 0:
+		return badge{"cancelled", "off"}
+	}
+	return badge{"succeeded", "good"}
+}
+
+// Unsuccessful returns how many items a retry would repeat.
+func (b batchRow) Unsuccessful() int { return b.Counts.Failed + b.Counts.Cancelled }
+
+// Done returns how many items have ended.
+func (b batchRow) Done() int { return b.Counts.Succeeded + b.Unsuccessful() }
+
+// Elapsed returns the time from the batch's submission until its end, or until now.
+func (b batchRow) Elapsed() string {
+	return duration(cmp.Or(b.FinishedAt, time.Now()).Sub(b.SubmittedAt))
+}
+
+// segment is a part of a progress bar, in percent.
+type segment struct {
+	Begin, Width float64
+	Tone         string
+}
+
+// Progress returns the parts of the batch's progress bar.
+func (b batchRow) Progress() (parts []segment) {
+	c, before := b.Counts, 0
+	tones := []string{"good", "bad", "off", "live"}
+	for i, n := range []int{c.Succeeded, c.Failed, c.Cancelled, c.Running} {
+		parts = append(parts, segment{percent(before, c.Items), percent(n, c.Items), tones[i]})
+		before += n
+	}
+	return parts
+}
+
+type batchList struct {
+	Batches []batchRow
+	Pager   pager
+}
+
+func batchesPage(t *request) error {
+	f := t.query("owner", "cursor")
+	q := t.owned(f)
+	q.Set("limit", strconv.Itoa(perPage))
+	var list api.BatchList
+	if err := t.v.Ask("/v2/batches?"+q.Encode(), &list); err != nil {
+		return err
+	}
+	return t.renderLive("batches", page{Title: "Batches", Nav: "batches", Data: batchList{batchRows(list.Batches), t.pager(f, list.Next)}})
+}
+
+type batchView struct {
+	batchRow
+	Own   bool // only its owner may retry a batch
+	Items *taskList
+}
+
+func batchPage(t *request) (err error) {
+	v := new(batchView)
+	if err := t.v.Ask(t.subject("batches"), &v.Batch); err != nil {
+		return err
+	}
+	v.Own = v.Owner == t.r.Caller.Owner
+	if v.Items, err = listTasks(t, url.Values{"batch": {v.ID}, "owner": {v.Owner}}); err != nil {
+		return err
+	}
+	return t.renderLive("batch", page{Title: "Batch " + v.ID, Nav: "batches", Data: v})
+}

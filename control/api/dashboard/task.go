@@ -1,0 +1,87 @@
+package dashboard
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"ecs/control/api/dashboard/terminal"
+	"ecs/proto/api"
+)
+
+const (
+	// storedBytes is how much of each stream the control nodes have themselves. Asking for no more
+	// than that does not involve the task's agent.
+	storedBytes = 8 << 10
+	// agentTimeout is how long a page waits for output and files from an agent, which may hang.
+	// searchTimeout replaces it when the output is searched.
+	agentTimeout  = 5 * time.Second
+	searchTimeout = 30 * time.Second
+	// blameNodeFor is how long after a failure the present state of its node may explain it.
+	blameNodeFor = 15 * time.Minute
+)
+
+// taskView is one task.
+type taskView struct {
+	taskRow
+	Quote    string   // the line of the output that seems to say why the program has failed
+	SickNode *nodeRow // its node, if the task has failed there and the node is sick
+	NoRerun  string
+	Find     string
+	Panes    []*pane
+	Files    fileList
+	Timings  *waterfall
+	SpecJSON string
+}
+
+func taskPage(t *request) error {
+	v := &taskView{Find: t.r.URL.Query().Get("find")}
+	if err := t.v.Ask(fmt.Sprintf("%s?max_inline=%d", t.subject("tasks"), storedBytes), &v.Task); err != nil {
+		return err
+	}
+	v.Operates, v.NoRerun = t.operates(), whyNoRerun(&v.Spec)
+	if v.Times != nil {
+		v.Timings = waterfallOf(v.Times)
+	}
+	var spec strings.Builder
+	enc := json.NewEncoder(&spec)
+	enc.SetEscapeHTML(false) // the template does that
+	enc.SetIndent("", "  ")
+	if err := enc.Encode(v.Spec); err != nil {
+		return fmt.Errorf("show the spec of %s: %w", v.ID, err)
+	}
+	v.SpecJSON = terminal.Plain(spec.String())
+	if v.Failed() && v.Operates && v.NodeName != "" && time.Since(v.FinishedAt) < blameNodeFor {
+		if n := new(nodeRow); t.v.Ask("/v2/nodes/"+url.PathEscape(v.Node), &n.Node) == nil && n.Sick() &&
+			(n.Status != "lost" || v.Outcome == api.OutcomeNodeLost) {
+			v.SickNode = n
+		}
+	}
+	live := v.readOutput(t)
+	return t.render(http.StatusOK, "task", page{Title: "Task " + v.ID, Nav: "tasks", Live: live, Data: v})
+}
+
+// readOutput adds what the task's agent has. It returns the address of the page's next update, if any.
+func (v *taskView) readOutput(t *request) (live string) {
+	timeout := agentTimeout
+	if v.Find != "" {
+		timeout = searchTimeout
+	}
+	ctx, cancel := context.WithTimeout(t.r.Context(), timeout)
+	defer cancel()
+	stdout, stderr := readPane(ctx, t, &v.Task, api.Stdout, v.Stdout), readPane(ctx, t, &v.Task, api.Stderr, v.Stderr)
+	v.Quote = v.errorLine(stdout.end, stderr.end)
+	v.Panes = []*pane{stdout, stderr}
+	if len(stderr.Lines) > 0 && (v.Failed() || len(stdout.Lines) == 0) {
+		v.Panes = []*pane{stderr, stdout}
+	}
+	v.Files = listFiles(ctx, t, v.Outputs, maxEntries)
+	if v.Finished() || !stdout.AtEnd || !stderr.AtEnd {
+		return ""
+	}
+	return t.with(stdout.resume, stderr.resume)
+}

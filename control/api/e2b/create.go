@@ -1,0 +1,214 @@
+package e2b
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"ecs/control/api/route"
+	"ecs/control/codec"
+	"ecs/control/intake"
+	"ecs/control/place"
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// startWithin is how long a new sandbox may take to start. Clients wait for 60 s.
+const startWithin = 55 * time.Second
+
+// patience is how long a new sandbox waits for room. The wait for programs is short, but without it
+// a sandbox would never get its turn beside a batch that refills the cluster.
+var patience = map[place.Outlook]time.Duration{
+	place.NoHope:         0,
+	place.ProgramMayEnd:  2 * time.Second,
+	place.RoomIsComing:   10 * time.Second,
+	place.MachineMayCome: 50 * time.Second,
+}
+
+const (
+	// judgeEvery is how often the outlook of a waiting sandbox is judged.
+	judgeEvery = time.Second
+	// withdrawn is the reason of a sandbox that is cancelled because it has found no room.
+	withdrawn = "cancelled because there was no room for it"
+)
+
+// create starts a sandbox, and answers when it runs.
+func (h *Resource) create(w http.ResponseWriter, r *route.Request) error {
+	spec, err := parseSpec(r.Body)
+	if err != nil {
+		return err
+	}
+	if r.URL.Path == "/sandboxes" && spec.Internet != nil && *spec.Internet {
+		spec.Internet = nil // older clients send true even if their user has not asked for it
+	}
+	if spec.Timeout > task.MaxTimeout {
+		return route.BadParameter("the timeout", fmt.Sprintf("must be at most %s", api.Duration(task.MaxTimeout)))
+	}
+	if err := h.Submitter.RefuseEarly(w, r); err != nil {
+		return err
+	}
+	req, timeout, err := h.taskFor(r, spec)
+	if err != nil {
+		return err
+	}
+	got, err := h.Submitter.Submit(r, intake.Submission{Request: req, Waiting: true, Preset: true})
+	if errors.Is(err, &task.Error{Code: task.CodeUnknown}) {
+		return h.final(r, err)
+	}
+	if err != nil {
+		return err
+	}
+	// Only the request that has created the task cancels it. A repeated request only deletes a task that has finished.
+	t, isFirst, due := got.Task, got.Times != nil, time.Now().Add(startWithin)
+	if full := h.awaitRoom(r.Context(), t); full != nil {
+		if (isFirst || t.State == task.Finished) && !h.withdraw(r, t) {
+			return h.final(r, full)
+		}
+		return full
+	}
+	started, err := h.awaitStart(r, t, due)
+	if err == nil && isFirst {
+		started, err = h.restartTimeout(r, started, timeout, h.Now().Sub(r.Start))
+	}
+	if err != nil {
+		if isFirst {
+			h.abandon(r, t)
+		}
+		return h.final(r, err)
+	}
+	return h.answer(w, r, http.StatusCreated, started)
+}
+
+// taskFor returns the task for a sandbox, and how long the sandbox is to live after its start.
+func (h *Resource) taskFor(r *route.Request, spec Spec) (req codec.Request, timeout time.Duration, err error) {
+	if err := h.Submitter.Admission.AwaitPolicy(r.Context()); err != nil {
+		return req, 0, err
+	}
+	preset, image, sn := h.Policy().E2B, spec.Template, h.State.Snapshot()
+	if image == BaseTemplate {
+		image = preset.Image
+	}
+	if sn.LogVersion() < state.LogVersionReservations {
+		preset.MemoryReservation = "" // the setting may be in a node's file before the upgrade is finished
+	}
+	req, err = preset.Request(image, spec.Env, spec.Metadata)
+	req.Canonical = func() []byte {
+		text, _ := json.Marshal(spec) // a Spec can always be encoded
+		return append([]byte("e2b"), text...)
+	}
+	req.Spec.DefaultCaps = true
+	if spec.Internet != nil && *spec.Internet {
+		req.Spec.Network = task.NetworkEgress
+	} else if spec.Internet != nil {
+		req.Spec.Network = task.NetworkNone
+	}
+	ceilings := cmp.Or(sn.CeilingsOf(r.Caller.Owner), &access.Ceilings{})
+	longest := cmp.Or(ceilings.Run, task.MaxTimeout)
+	timeout = cmp.Or(spec.Timeout, min(DefaultTimeout, longest))
+	req.Spec.Timeouts.Total = max(timeout, min(startWithin, longest)) // a short timeout must not end it before it has started
+	return req, timeout, err
+}
+
+// awaitRoom waits until a new sandbox has left the queue. As soon as more waiting is unlikely to help, it returns a
+// refusal after which clients try again. It returns nil if the request or this node ends first.
+func (h *Resource) awaitRoom(ctx context.Context, t *task.Task) *Error {
+	began := h.Now()
+	now, err := h.State.AwaitTask(ctx, t, route.Wait{Every: judgeEvery}, func(t *task.Task) bool {
+		return t.State != task.Pending || h.Now().Sub(began) >= patience[h.State.Outlook(t)]
+	})
+	// If the task has been deleted, another request with the same idempotency key has withdrawn it.
+	if now == nil || err == nil && now.State == task.Pending || endedForLackOfRoom(now) {
+		return h.noRoom(ctx, cmp.Or(now, t), h.Now().Sub(began))
+	}
+	return nil
+}
+
+func endedForLackOfRoom(t *task.Task) bool {
+	return t.State == task.Finished && len(t.Attempts) == 0 && (t.Result.Outcome != task.Cancelled || t.Result.Reason == withdrawn)
+}
+
+// noRoom says what a sandbox lacks.
+func (h *Resource) noRoom(ctx context.Context, t *task.Task, waited time.Duration) *Error {
+	e := &Error{Status: http.StatusServiceUnavailable, RetryAfter: time.Second}
+	switch {
+	case !place.AllowedWithout(h.State.Snapshot(), t, (*task.Task).Ending):
+		e.Status, e.Message = http.StatusTooManyRequests, "your key has reached a ceiling, so kill a sandbox or try again later"
+	case h.State.CanGrow():
+		e.Message = "the cluster is full, and no new machine is ready yet, so try again later"
+	default:
+		e.Message = "the cluster is full, so kill a sandbox, try again later, or ask its operator for more machines or smaller reservations"
+	}
+	if because, _ := h.State.WhyPending(ctx, t); because != "" {
+		e.Message += ": " + because
+	}
+	if waited >= patience[place.MachineMayCome] {
+		// The SDK has 60 s for all its tries. If it began another, its caller would get a timeout instead of the message.
+		e.RetryAfter = 10 * time.Second
+	}
+	return e
+}
+
+// withdraw cancels a sandbox that has found no room, and deletes its record. That frees its idempotency
+// key, so that a repeated request starts afresh. It reports whether the request may be repeated.
+func (h *Resource) withdraw(r *route.Request, t *task.Task) bool {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), 5*time.Second)
+	defer cancel()
+	if _, err := h.Tasks.Stop(ctx, t.ID, t.Owner, task.Cancelled, withdrawn, task.NoGrace); err != nil {
+		return false
+	}
+	// The task may have got a node at the last moment, and then takes some time to end.
+	now, err := h.State.AwaitTask(ctx, t, route.Wait{ThroughShutdown: true}, nil)
+	if err == nil || now == nil {
+		err = h.Change(ctx, state.Forget{Tasks: []task.ID{t.ID}}, "delete task "+string(t.ID))
+	}
+	return err == nil || t.Key == ""
+}
+
+// awaitStart waits until a task runs.
+func (h *Resource) awaitStart(r *route.Request, t *task.Task, due time.Time) (*task.Task, error) {
+	now, err := h.State.AwaitTask(r.Context(), t, route.Wait{Until: due}, func(t *task.Task) bool { return t.Ending() || t.State == task.Running })
+	switch {
+	case now == nil || now.Ending():
+		return nil, invalid("the sandbox of the image %s could not be started: %s", t.Spec.Image, h.Dialer.NotRunning(t.ID, now).Detail)
+	case errors.Is(err, route.ErrTimeUp):
+		return nil, &Error{Status: http.StatusInternalServerError, Message: fmt.Sprintf(
+			"the sandbox has not started within %s: its image may be large; `ecsctl images warm` pulls it in advance", startWithin)}
+	}
+	return now, err
+}
+
+// restartTimeout makes the timeout of a new sandbox count from its start, and not from its submission.
+// That costs a log entry, so it is not done to gain less than a second.
+func (h *Resource) restartTimeout(r *route.Request, t *task.Task, timeout, took time.Duration) (*task.Task, error) {
+	mustShorten := timeout < t.Spec.Timeouts.Total
+	if !mustShorten && took < time.Second {
+		return t, nil
+	}
+	moved, err := h.Tasks.MoveDeadline(r.Context(), state.MoveDeadline{Task: t.ID, Owner: t.Owner, In: timeout})
+	if err != nil && !mustShorten { // the timeout may be all that the key's ceiling permits
+		return t, nil
+	}
+	return moved, err
+}
+
+// abandon cancels a sandbox whose id its caller will never learn.
+func (h *Resource) abandon(r *route.Request, t *task.Task) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), 3*time.Second)
+	defer cancel()
+	_, _ = h.Tasks.Stop(ctx, t.ID, t.Owner, task.Cancelled, "cancelled because its creation was not completed", task.NoGrace) // otherwise its deadline ends it
+}
+
+// final gives an error a status after which clients do not try again, because that could create a second sandbox.
+func (h *Resource) final(r *route.Request, err error) error {
+	e := new(h.explain(r, err))
+	if e.Status == http.StatusTooManyRequests || e.Status > http.StatusInternalServerError {
+		e.Status, e.RetryAfter = http.StatusInternalServerError, 0
+	}
+	return e
+}

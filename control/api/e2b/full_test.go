@@ -1,0 +1,73 @@
+package e2b_test
+
+import (
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ecs/control/api/apitest"
+	"ecs/control/place"
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// fullWorld has one node, all of whose memory a task of the key ann has. Its submitted tasks stay in the queue.
+func fullWorld(t *testing.T, idle bool, change func(*apitest.Config)) *apitest.E2BWorld {
+	w := apitest.NewE2BWorldWith(t, func(c *apitest.Config) {
+		c.Tasks = c.Reader.(*apitest.World)
+		change(c)
+	}, access.Key{ID: "ann", Ceilings: access.Ceilings{Running: 1}}, access.Key{ID: "ben"})
+	spec := task.Spec{Image: "a", Idle: idle, Resources: task.Resources{Memory: 64 << 30}}
+	w.Apply(state.Submit{Task: &task.Task{ID: "large", Owner: "ann", Spec: spec.WithDefaults(task.V2, false)}})
+	w.Start("large")
+	return w
+}
+
+func TestTheOutlookOfAWaitingSandbox(t *testing.T) {
+	for _, c := range []struct {
+		owner                  string
+		idle, stopped, canGrow bool
+		want                   place.Outlook
+	}{
+		{owner: "ben", idle: true, want: place.NoHope},
+		{owner: "ben", want: place.ProgramMayEnd},
+		{owner: "ben", idle: true, stopped: true, want: place.RoomIsComing},
+		{owner: "ben", idle: true, canGrow: true, want: place.MachineMayCome},
+		{owner: "ann", idle: true, canGrow: true, want: place.NoHope},
+		{owner: "ann", canGrow: true, want: place.ProgramMayEnd},
+		{owner: "ann", idle: true, stopped: true, want: place.RoomIsComing},
+	} {
+		w := fullWorld(t, c.idle, func(*apitest.Config) {})
+		if c.stopped {
+			w.Apply(state.Stop{Task: "large", Outcome: task.Cancelled})
+		}
+		waiting := &task.Task{Owner: c.owner, Spec: task.Spec{Idle: true}.WithDefaults(task.V2, false)}
+		if got := place.OutlookOf(w.Snapshot(), waiting, c.canGrow); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}
+
+func TestASandboxWaitsForANewMachineAndIsThenRefused(t *testing.T) {
+	var ahead atomic.Int64 // a minute passes whenever the scaler is asked
+	w := fullWorld(t, true, func(c *apitest.Config) {
+		c.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+		c.CanGrow = func() bool { return ahead.Add(int64(time.Minute)) > 0 }
+	})
+	r, _ := http.NewRequest("POST", w.URL+"/v2/sandboxes", strings.NewReader("{}"))
+	r.Header.Set(apitest.E2BKey("ben")[0], apitest.E2BKey("ben")[1])
+	r.Header.Set(api.HeaderIdempotencyKey, "once")
+	a, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Body.Close()
+	if left := w.Snapshot().ByKey("ben", "once"); a.StatusCode != 503 || a.Header.Get("Retry-After") != "10" || left != nil {
+		t.Errorf("got %d with %v, and the task %v", a.StatusCode, a.Header, left)
+	}
+	w.Want(429, "ceiling", "POST", "/v2/sandboxes", "{}", apitest.E2BKey("ann")...)
+}

@@ -1,0 +1,143 @@
+package e2b
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// BaseTemplate is the template of a caller who names none.
+const BaseTemplate = "base"
+
+// Spec describes a new sandbox.
+type Spec struct {
+	Template string
+	Timeout  time.Duration // from its start; 0: DefaultTimeout, or as much as its key may have
+	Env      []string      // KEY=value
+	Metadata map[string]string
+	Internet *bool // nil: if its key may have it
+}
+
+// DefaultTimeout is how long a sandbox lives unless its caller says otherwise.
+const DefaultTimeout = 5 * time.Minute
+
+const (
+	pausing      = "pausing a sandbox; give it a longer timeout instead"
+	networkRules = "network rules; allowInternetAccess switches the internet on or off when a sandbox is created"
+)
+
+// lackingMembers names the features that members of a request ask for.
+var lackingMembers = map[string]string{
+	"autoPause": pausing, "autoPauseMemory": pausing, "autoResume": pausing, "network": networkRules,
+	"mcp": "an MCP gateway in a sandbox", "iam": "identity tokens (iam)", "volumeMounts": "volumes",
+}
+
+// parseMembers reads a JSON object into the variables for its members. It refuses any other member
+// that asks for something: clients send many with the value that switches them off.
+func parseMembers(body io.Reader, known map[string]any) error {
+	text, err := io.ReadAll(body)
+	if err != nil || len(bytes.TrimSpace(text)) == 0 {
+		return err
+	}
+	var members map[string]json.RawMessage
+	if json.Unmarshal(text, &members) != nil {
+		return invalid("the body must be a JSON object")
+	}
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		var value any
+		into, ok := known[name]
+		if !ok {
+			into = &value
+		}
+		err := json.Unmarshal(members[name], into)
+		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+			return invalid("%.64s has the wrong type: it cannot be or contain this %.64s", name, wrong.Value)
+		}
+		if err != nil {
+			return err
+		}
+		if asks(name, value) {
+			return unsupported(cmp.Or(lackingMembers[name], "the member "+name[:min(len(name), 64)]))
+		}
+	}
+	return nil
+}
+
+// asks reports whether the value of a member switches something on.
+func asks(name string, value any) bool {
+	if name == "allowPublicTraffic" {
+		return false // a sandbox has no public address that this could open or close
+	}
+	switch v := value.(type) {
+	case nil:
+		return false
+	case bool:
+		return v
+	case []any:
+		return len(v) > 0
+	case map[string]any:
+		for inner, value := range v {
+			// Further down, the names themselves ask for something, such as a server of an MCP gateway.
+			if nested, ok := value.(map[string]any); name == "mcp" || ok && len(nested) > 0 || asks(inner, value) {
+				return true
+			}
+		}
+		return false
+	}
+	return true
+}
+
+// timeoutOf converts the member timeout. It returns 0 if that is absent.
+func timeoutOf(seconds *int32) (time.Duration, error) {
+	if seconds == nil {
+		return 0, nil
+	}
+	if *seconds < 1 {
+		return 0, invalid("the timeout must be at least one second")
+	}
+	return time.Duration(*seconds) * time.Second, nil
+}
+
+// parseTimeout parses a body whose only member is timeout.
+func parseTimeout(body io.Reader) (time.Duration, error) {
+	var seconds *int32
+	if err := parseMembers(body, map[string]any{"timeout": &seconds}); err != nil {
+		return 0, err
+	}
+	return timeoutOf(seconds)
+}
+
+// parseSpec parses the body that creates a sandbox.
+func parseSpec(body io.Reader) (s Spec, err error) {
+	var seconds *int32
+	var env map[string]string
+	var secure bool // every sandbox has an access token
+	err = parseMembers(body, map[string]any{"templateID": &s.Template, "timeout": &seconds, "envVars": &env,
+		"metadata": &s.Metadata, "allow_internet_access": &s.Internet, "allowInternetAccess": &s.Internet, "secure": &secure})
+	if err != nil {
+		return s, err
+	}
+	s.Template = cmp.Or(s.Template, BaseTemplate)
+	if s.Env, err = variables(env); err != nil {
+		return s, err
+	}
+	s.Timeout, err = timeoutOf(seconds)
+	return s, err
+}
+
+// variables returns KEY=value for each variable, sorted.
+func variables(env map[string]string) (list []string, err error) {
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		if name == "" || strings.Contains(name, "=") || strings.Contains(name+env[name], "\x00") {
+			return nil, invalid("the variable %.64q is invalid: it needs a name without =, and must not contain a zero byte", name)
+		}
+		list = append(list, name+"="+env[name])
+	}
+	return list, nil
+}

@@ -1,0 +1,190 @@
+package route
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// ReadTimeout is how long a request may take to arrive, unless its route allows more.
+const ReadTimeout = 30 * time.Second
+
+// DrainTimeout is how long the answer to a refused request waits for the rest of its body.
+const DrainTimeout = time.Second
+
+const (
+	// A body may take bodyGrace, and one more second for each bodyRate bytes received. Otherwise a client that
+	// sends one byte a second could occupy its share of the concurrent requests for the whole ReadTimeout.
+	bodyGrace = 10 * time.Second
+	bodyRate  = 1 << 10
+	// pieceWithin is how long the next piece of a streamed body may take.
+	pieceWithin = 30 * time.Second
+)
+
+// BodyLimit says which body a route takes. With the zero value, the body of a GET is ignored, and that of
+// any other request must be empty or an empty JSON object.
+type BodyLimit struct {
+	Bytes  int64
+	Within time.Duration // for the whole body; 0: ReadTimeout
+	Name   string        // what refusals call it; empty: "the body"
+	// Streamed is for a body that is read only as fast as its receiver takes it. Only its pauses are limited in time.
+	Streamed bool
+	// ReadAtOnce says that the handler reads the whole body before it waits for anything. The request then needs no
+	// memory for the buffer of HTTP/2, and is served even if uploads have used up its owner's share of that.
+	ReadAtOnce bool
+	// Drained makes the router call DrainBriefly before it sends a refusal.
+	Drained bool
+}
+
+// UpTo returns the limit for a body that is read into memory.
+func UpTo(bytes int64) BodyLimit { return BodyLimit{Bytes: bytes} }
+
+// Tar is the limit for the files that a task or a batch waits for.
+var Tar = BodyLimit{Bytes: task.MaxSentBytes, Name: "the files of a task", Streamed: true}
+
+// Body reads the body of a request within the limits of its route. Its errors are refusals for the caller.
+type Body struct {
+	request     *Request
+	from        io.Reader
+	limit       BodyLimit
+	opened, due time.Time
+	received    int64
+	begun       atomic.Bool
+	err         error // of the last read
+}
+
+// OpenBody returns the body, or refuses it because of its headers.
+func (r *Request) OpenBody() (*Body, error) {
+	l := r.Route.Body
+	l.Bytes, l.Within, l.Name = cmp.Or(l.Bytes, api.MaxBodyV1), cmp.Or(l.Within, ReadTimeout), cmp.Or(l.Name, "the body")
+	r.body = &Body{request: r, from: http.MaxBytesReader(nil, r.Body, l.Bytes), limit: l, opened: time.Now()}
+	if e := r.Header.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "identity") {
+		return nil, Refusal(api.CodeMediaType, "send "+l.Name+" without Content-Encoding")
+	}
+	if r.ContentLength > l.Bytes {
+		return nil, r.body.refusal(&http.MaxBytesError{})
+	}
+	r.body.extend()
+	return r.body, nil
+}
+
+// ReadBody returns the whole body, which must be text. Afterwards the handler may take longer than ReadTimeout.
+func (r *Request) ReadBody() ([]byte, error) {
+	from, err := r.OpenBody()
+	if err != nil {
+		return nil, err
+	}
+	body, err := io.ReadAll(from)
+	if err != nil {
+		return nil, err
+	}
+	return InUTF8(body)
+}
+
+// Parse reads the whole body and parses it.
+func Parse[T any](r *Request, parse func([]byte) (T, error)) (parsed T, err error) {
+	body, err := r.ReadBody()
+	if err != nil {
+		return parsed, err
+	}
+	return parse(body)
+}
+
+// InUTF8 removes the byte-order mark that editors and shells of Windows write. JSON between
+// systems must be UTF-8 (RFC 8259, section 8.1), so UTF-16 is refused with its name.
+func InUTF8(body []byte) ([]byte, error) {
+	if bytes.HasPrefix(body, []byte{0xff, 0xfe}) || bytes.HasPrefix(body, []byte{0xfe, 0xff}) {
+		return nil, Refusal(api.CodeBadRequest, "the body is encoded in UTF-16: send it in UTF-8 (in PowerShell: Out-File -Encoding utf8)")
+	}
+	return bytes.TrimPrefix(body, []byte("\ufeff")), nil
+}
+
+// Read implements io.Reader.
+func (b *Body) Read(p []byte) (n int, err error) {
+	if b.err != nil {
+		return 0, b.err
+	}
+	b.begun.Store(true)
+	if b.limit.Streamed {
+		b.request.setDeadline(time.Now().Add(pieceWithin))
+	}
+	n, b.err = b.from.Read(p)
+	b.received += int64(n)
+	if b.err != nil && b.err != io.EOF {
+		b.err = b.refusal(b.err)
+	} else {
+		b.extend()
+	}
+	return n, b.err
+}
+
+// extend sets the deadline that applies until the next read. With HTTP/2, it also expires while nobody reads.
+func (b *Body) extend() {
+	due := b.opened.Add(min(bodyGrace+time.Duration(b.received/bodyRate)*time.Second, b.limit.Within))
+	if b.err == io.EOF || b.limit.Streamed {
+		b.request.RemoveDeadline()
+	} else if due.After(b.due) {
+		b.due = due
+		b.request.setDeadline(due)
+	}
+}
+
+func (b *Body) refusal(err error) error {
+	switch late := errors.Is(err, os.ErrDeadlineExceeded); {
+	case errors.As(err, new(*http.MaxBytesError)):
+		return Refusal(api.CodeTooLarge, fmt.Sprintf("%s may have at most %s", b.limit.Name, api.Size(b.limit.Bytes)))
+	case late && b.limit.Streamed:
+		err = fmt.Errorf("nothing came for %s", pieceWithin)
+	case late:
+		return &api.Problem{Code: api.CodeTooSlow, Limit: "body_rate",
+			Detail: fmt.Sprintf("only %d bytes of the body arrived in %s; a body may take %s, one more second for every KiB received, and at most %s",
+				b.received, time.Since(b.opened).Round(time.Second), bodyGrace, b.limit.Within)}
+	}
+	return Refusal(api.CodeBadRequest, b.limit.Name+" did not arrive as a whole: "+err.Error())
+}
+
+// Begun reports whether Read has been called. Unlike the other methods, it may be called concurrently.
+func (b *Body) Begun() bool { return b.begun.Load() }
+
+// Ended reports whether the body has been read to its end, or has failed.
+func (b *Body) Ended() bool { return b.err != nil }
+
+// Drain discards what is left of from, which reads the body. Many clients send the whole body before they read the
+// answer, and would otherwise see a broken connection. If from fails, an HTTP/1 connection is closed after the answer.
+func (r *Request) Drain(from io.Reader) {
+	if r.Header.Get("Expect") != "" && (r.body == nil || !r.body.Begun()) {
+		return // the client waits for permission to send the body, and reading would give it
+	}
+	if _, err := io.Copy(io.Discard, from); err != nil && r.ProtoMajor == 1 {
+		r.w.Header().Set("Connection", "close")
+		r.setDeadline(time.Now()) // so that net/http does not read on, either
+		return
+	}
+	r.RemoveDeadline()
+}
+
+// DrainBriefly drains the body of a refused request, up to the given size and time. It does nothing for HTTP/2.
+func (r *Request) DrainBriefly(bytes int64, within time.Duration) {
+	if r.Body != http.NoBody && r.ProtoMajor == 1 {
+		r.setDeadline(time.Now().Add(within))
+		r.Drain(http.MaxBytesReader(nil, r.Body, bytes))
+	}
+}
+
+// RemoveDeadline lets a handler take longer than ReadTimeout. net/http keeps reading from the connection to notice
+// that the client disconnects, and ends the request's context when that read times out.
+func (r *Request) RemoveDeadline() { r.setDeadline(time.Time{}) }
+
+func (r *Request) setDeadline(t time.Time) {
+	_ = http.NewResponseController(r.w).SetReadDeadline(t) // fails only if the writer has no connection, as in tests
+}

@@ -1,0 +1,75 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"ecs/control/auth"
+	"ecs/control/limit"
+	"ecs/internal/access"
+	"ecs/proto/api"
+)
+
+// authTimeout limits how long a request waits for the check of its secret. Only old keys
+// with a slow hash take long. Clients have longer timeouts than this, so they get the answer
+// that tells them to try again.
+const authTimeout = 28 * time.Second
+
+// Gate checks the secrets of keys for all protocols, and limits how often an address may try that.
+type Gate struct {
+	Keys    auth.Authenticator
+	Callers *limit.Callers
+}
+
+// Check returns the principal of a key. While this node does not know the secret, the request counts for its address.
+func (g *Gate) Check(r *Request, key, secret string) (access.Principal, error) {
+	if who, known := g.Keys.Remembered(key, secret); known {
+		return who, nil
+	}
+	end, err := g.Callers.Address(r.Address(), time.Now())
+	if err != nil {
+		return access.Principal{}, err
+	}
+	who, err := g.Authenticate(r, key, secret)
+	end(err == nil)
+	if r.Body != http.NoBody { // without a body, an expired deadline would end the request; see RemoveDeadline
+		r.setDeadline(time.Now().Add(ReadTimeout))
+	}
+	return who, err
+}
+
+// Authenticate is like Check, for a request that has been counted already.
+func (g *Gate) Authenticate(r *Request, key, secret string) (access.Principal, error) {
+	r.RemoveDeadline() // the check may take longer than ReadTimeout
+	ctx, cancel := context.WithTimeout(r.Context(), authTimeout)
+	defer cancel()
+	who, err := g.Keys.Authenticate(ctx, auth.Attempt{Key: key, Secret: secret, From: r.Address()})
+	switch {
+	case err == nil:
+		return who, nil
+	case errors.Is(err, auth.ErrWrongSecret):
+		return access.Principal{}, WrongCredentials()
+	case errors.Is(err, auth.ErrBehind):
+		return access.Principal{}, &api.Problem{Code: api.CodeNoLeader, Detail: "this node can't check the key now; try again or use another node"}
+	case ctx.Err() != nil && r.Context().Err() == nil:
+		return access.Principal{}, &api.Problem{Code: api.CodeBusy, Detail: "too many requests wait for the check of their secret; try again"}
+	}
+	return access.Principal{}, err
+}
+
+// WrongCredentials is the answer to a wrong key or secret. It does not tell whether the key exists.
+func WrongCredentials() error {
+	return &api.Problem{Code: api.CodeUnauthorized, Detail: "the key or the secret is wrong, or the key was revoked or belongs to another cluster"}
+}
+
+// Refuse counts a request without valid credentials for its address, and returns its refusal.
+func (g *Gate) Refuse(r *Request, detail string) error {
+	end, err := g.Callers.Address(r.Address(), time.Now())
+	if err != nil {
+		return err
+	}
+	end(false)
+	return Refusal(api.CodeUnauthorized, detail)
+}

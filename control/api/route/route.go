@@ -1,0 +1,71 @@
+// Package route has what the resources of the HTTP API share: the declaration of a route, the request with its caller,
+// parameters and body, problems, audit records, and the ways to submit, find and wait for a task.
+package route
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"ecs/control/limit"
+	"ecs/control/settings"
+	"ecs/control/state"
+	"ecs/internal/access"
+)
+
+// Handler serves one route. The router answers with the error that it returns. Once it has begun its
+// answer, it must return nil or panic with http.ErrAbortHandler.
+type Handler func(w http.ResponseWriter, r *Request) error
+
+// Route declares everything about one route. Method, Path, Role and Handle are required.
+type Route struct {
+	Method string      // may be AnyMethod
+	Path   string      // a pattern of httprouter; the handler reads its parameters with PathValue
+	Role   access.Role // the lowest role that may call it, or Anybody
+	Handle Handler
+	Name   string // in metrics and audit records; empty: Path
+	Audit  AuditPolicy
+	Body   BodyLimit
+	// Query names the parameters of the query, with spaces between them. A name that ends with "..." may be repeated.
+	// Other parameters are refused, so that a misspelt one is not ignored. AnyQuery turns this check off.
+	Query string
+	// NoHead is for a GET that has an effect, or whose answer has no known end. Any other GET also answers HEAD.
+	NoHead bool
+	// Frees marks a call that ends other calls. It is served even if its key has too many requests in progress.
+	Frees bool
+}
+
+// Special values of the fields of a Route.
+const (
+	AnyMethod             = "*"
+	AnyQuery              = "*"
+	Anybody   access.Role = "anybody" // the route needs no key
+)
+
+// Protocol is a group of routes that share the form of their credentials and of their errors.
+type Protocol struct {
+	// Owns reports whether a request belongs to the protocol, even if none of the routes matches it.
+	Owns func(*http.Request) bool
+	// Identify checks the credentials of a request. It returns the zero value for a caller who needs none.
+	Identify func(*Request) (access.Principal, error)
+	// Refuse answers a request with an error.
+	Refuse func(http.ResponseWriter, *Request, error)
+	Routes []Route
+	// Unknown serves the requests that match no route. It needs no Method, Path or Role.
+	Unknown Route
+}
+
+// Env is what every resource has of the control node.
+type Env struct {
+	State *View
+	// Change commits a command, and waits until this node has applied it. Its errors begin with what.
+	Change    func(ctx context.Context, c state.Command, what string) error
+	Policy    func() *settings.Policy
+	Submitter *Submitter
+	Problems  *Problems
+	Audit     *Auditor
+	Memory    *limit.Budget // for the answers that are being sent
+	Now       func() time.Time
+	Log       *slog.Logger
+}

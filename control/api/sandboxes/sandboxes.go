@@ -1,0 +1,157 @@
+// Package sandboxes serves the calls into a running task: commands, processes, files and ports. The helper in the
+// task's container has all their state.
+package sandboxes
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"net/http"
+	"strconv"
+
+	"ecs/control/api/route"
+	"ecs/control/api/stream"
+	"ecs/control/api/tunnel"
+	"ecs/control/limit"
+	"ecs/internal/access"
+	"ecs/internal/sandbox"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// Resource serves the routes below /v2/tasks/{id} that call into the container.
+type Resource struct {
+	*route.Env
+	Dialer      *tunnel.Dialer
+	Attachments *stream.Attachments
+}
+
+// Routes returns the routes of the resource.
+func (h *Resource) Routes() []route.Route {
+	command := route.BodyLimit{Bytes: api.MaxBodyV2, Drained: true}
+	small := route.BodyLimit{Bytes: api.MaxBodyV1, Drained: true}
+	upload := route.BodyLimit{Bytes: math.MaxInt64, Streamed: true, Drained: true}
+	return []route.Route{
+		{Method: "POST", Path: "/v2/tasks/:id/exec", Role: access.Run, Handle: h.inside(h.start), Query: "wait", Body: command},
+		{Method: "GET", Path: "/v2/tasks/:id/exec", Role: access.Run, Handle: h.inside(h.list)},
+		{Method: "GET", Path: "/v2/tasks/:id/exec/:name", Role: access.Run, Handle: h.inside(h.get), Query: "wait"},
+		{Method: "GET", Path: "/v2/tasks/:id/exec/:name/output", Role: access.Run, Handle: h.inside(h.follow), Query: "stdout stderr reader", NoHead: true},
+		{Method: "POST", Path: "/v2/tasks/:id/exec/:name/input", Role: access.Run, Handle: h.inside(h.input), Query: "offset close", Body: upload, Audit: route.AuditNever},
+		{Method: "POST", Path: "/v2/tasks/:id/exec/:name/signal", Role: access.Run, Handle: h.inside(h.signal), Body: small},
+		{Method: "POST", Path: "/v2/tasks/:id/exec/:name/resize", Role: access.Run, Handle: h.inside(h.resize), Body: small, Audit: route.AuditNever},
+		{Method: "GET", Path: "/v2/tasks/:id/processes", Role: access.Run, Handle: h.inside(h.processes)},
+		{Method: "POST", Path: "/v2/tasks/:id/processes/:pid/signal", Role: access.Run, Handle: h.inside(h.signalProcess), Body: small},
+		{Method: "GET", Path: "/v2/tasks/:id/file", Role: access.Run, Handle: h.inside(h.read), Query: "path user", NoHead: true, Audit: route.AuditAlways},
+		{Method: "PUT", Path: "/v2/tasks/:id/file", Role: access.Run, Handle: h.inside(h.write), Query: "path user mode", Body: upload},
+		{Method: "DELETE", Path: "/v2/tasks/:id/file", Role: access.Run, Handle: h.inside(h.remove), Query: "path user"},
+		{Method: "GET", Path: "/v2/tasks/:id/stat", Role: access.Run, Handle: h.inside(h.stat), Query: "path user"},
+		{Method: "GET", Path: "/v2/tasks/:id/directory", Role: access.Run, Handle: h.inside(h.directory), Query: "path user depth"},
+		{Method: "GET", Path: "/v2/tasks/:id/archive", Role: access.Run, Handle: h.inside(h.pack), Query: "path user follow", NoHead: true, Audit: route.AuditAlways},
+		{Method: "PUT", Path: "/v2/tasks/:id/archive", Role: access.Run, Handle: h.inside(h.unpack), Query: "path user", Body: upload},
+		{Method: "GET", Path: "/v2/tasks/:id/ports/:port", Role: access.Run, Handle: h.inside(h.connect), NoHead: true, Audit: route.AuditAlways},
+	}
+}
+
+// container is the task of a request, with the client for calls into it.
+type container struct {
+	sandbox.Client
+	task *task.Task
+}
+
+// inside returns a handler that finds the caller's task, calls serve, and converts the errors of its calls.
+func (h *Resource) inside(serve func(http.ResponseWriter, *route.Request, container) error) route.Handler {
+	return func(w http.ResponseWriter, r *route.Request) error {
+		t, err := h.State.FindOwnTask(r, r.PathValue("id"))
+		if err != nil {
+			return err
+		}
+		r.Task = t.ID
+		if !t.Spec.Exec {
+			return &api.Problem{Code: api.CodeNoExec, Task: string(t.ID),
+				Detail: `the task takes no commands, files or connections while it runs; submit it with "exec":true or "idle":true`}
+		}
+		r.RemoveDeadline()
+		return tunnel.Problem(serve(w, r, container{h.Dialer.Client(t), t}))
+	}
+}
+
+// connect serves GET /v2/tasks/{id}/ports/{port}, a WebSocket.
+func (h *Resource) connect(w http.ResponseWriter, r *route.Request, box container) error {
+	number, err := strconv.ParseUint(r.PathValue("port"), 10, 16)
+	if err != nil || number == 0 {
+		return route.BadParameter("port", "must be a number between 1 and 65535")
+	}
+	return h.Attachments.ServePort(w, r.Request, r.Caller.Owner, func() (stream.Port, error) {
+		port, err := h.Dialer.DialPort(r.Context(), box.task, uint16(number))
+		if err == nil {
+			h.Audit.Begun(r)
+		}
+		return port, err
+	})
+}
+
+// answerMemory counts an answer of unknown size against the budget while it grows.
+type answerMemory struct {
+	budget      *limit.Budget
+	owner       string
+	instead     string // the advice in a refusal
+	size, steps int
+}
+
+const (
+	// freeMemory is the size of answers that are never refused, and memoryStep how much is reserved at once.
+	freeMemory = 16 << 10
+	memoryStep = 128 << 10
+)
+
+func (m *answerMemory) grow(n int) error {
+	for m.size += n; m.size > freeMemory+m.steps*memoryStep; m.steps++ {
+		if !m.budget.Reserve(m.owner, memoryStep) {
+			return m.budget.Refusal(m.owner, route.AnswerMemory, m.instead)
+		}
+	}
+	return nil
+}
+
+func (m *answerMemory) release() {
+	for m.size = 0; m.steps > 0; m.steps-- {
+		m.budget.Release(m.owner, memoryStep)
+	}
+}
+
+// maxListBytes limits the JSON of a list that a helper has sent.
+const maxListBytes = 32 << 20
+
+// jsonList builds an answer whose only member is a list that comes from a helper.
+type jsonList struct {
+	memory answerMemory
+	text   []byte
+}
+
+func newJSONList(budget *limit.Budget, r *route.Request, member string) *jsonList {
+	return &jsonList{memory: answerMemory{budget: budget, owner: r.Caller.Owner, instead: "try again"}, text: []byte(`{"` + member + `":[`)}
+}
+
+func (l *jsonList) add(element any) error {
+	text, err := json.Marshal(element)
+	if err != nil {
+		return err
+	}
+	if most := min(maxListBytes, l.memory.budget.Most()/2); int64(len(l.text)+len(text)) > most {
+		return route.Refusal(api.CodeBadRequest, fmt.Sprintf("the list has more than %s; ask for a part of it", api.Size(most)))
+	}
+	if l.memory.size > 0 {
+		l.text = append(l.text, ',')
+	}
+	l.text = append(l.text, text...)
+	return l.memory.grow(len(text) + 1)
+}
+
+func (l *jsonList) write(w http.ResponseWriter) error {
+	l.text = append(l.text, "]}\n"...)
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Content-Length", strconv.Itoa(len(l.text)))
+	w.WriteHeader(http.StatusOK)
+	_, _ = w.Write(l.text) // an error means that the client has disconnected
+	return nil
+}

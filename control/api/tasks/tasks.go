@@ -1,0 +1,284 @@
+// Package tasks serves the routes that submit, show, list, stop and delete tasks, and those for their input and output.
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"ecs/control/api/route"
+	"ecs/control/api/stream"
+	"ecs/control/codec"
+	"ecs/control/inputs"
+	"ecs/control/intake"
+	"ecs/control/place"
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// Backend changes tasks; see intake.Intake. Errors that a caller can act on are *task.Error.
+type Backend interface {
+	Stop(ctx context.Context, id task.ID, owner string, outcome task.Outcome, reason string, grace time.Duration) (*task.Task, error)
+	MoveDeadline(ctx context.Context, move state.MoveDeadline) (*task.Task, error)
+}
+
+// Inputs sends running programs their standard input and their files; see relay.Relay.
+type Inputs interface {
+	stream.Inputs
+	SendFiles(ctx context.Context, t *task.Task, tar io.Reader) error
+}
+
+// Resource serves /v2/tasks, apart from the calls into a running task.
+type Resource struct {
+	*route.Env
+	Tasks       Backend
+	Inputs      Inputs
+	Agents      stream.Outputs
+	Output      *stream.Reader
+	Attachments *stream.Attachments
+	Keeper      *inputs.Keeper
+	// Discard deletes the output of a finished task from the agent that has it. It may be nil.
+	Discard func(context.Context, *task.Task) error
+}
+
+// Routes returns the routes of the resource.
+func (h *Resource) Routes() []route.Route {
+	return []route.Route{
+		{Method: "POST", Path: "/v2/tasks", Role: access.Run, Handle: h.submit, Query: "wait max_inline", Body: route.UpTo(api.MaxBodyV2)},
+		{Method: "GET", Path: "/v2/tasks", Role: access.Run, Handle: h.list, Query: "limit cursor owner failed image node batch state... label..."},
+		{Method: "GET", Path: "/v2/tasks/:id", Role: access.Run, Handle: h.get, Query: "wait max_inline"},
+		{Method: "DELETE", Path: "/v2/tasks/:id", Role: access.Run, Handle: h.remove},
+		{Method: "POST", Path: "/v2/tasks/:id/cancel", Role: access.Run, Handle: h.cancel, Query: "grace wait max_inline"},
+		{Method: "POST", Path: "/v2/tasks/:id/deadline", Role: access.Run, Handle: h.moveDeadline, Body: route.UpTo(1 << 10)},
+		{Method: "GET", Path: "/v2/tasks/:id/output", Role: access.Run, Handle: h.raw, Query: "stream follow offset"},
+		{Method: "GET", Path: "/v2/tasks/:id/outputs", Role: access.Run, Handle: h.archive},
+		{Method: "GET", Path: "/v2/tasks/:id/events", Role: access.Run, Handle: h.events, NoHead: true},
+		{Method: "GET", Path: "/v2/tasks/:id/attach", Role: access.Run, Handle: h.attach, Query: "stdout stderr stdin attempt writer", NoHead: true, Audit: route.AuditAlways},
+		{Method: "PUT", Path: "/v2/tasks/:id/files", Role: access.Run, Handle: h.sendFiles, Body: route.Tar},
+	}
+}
+
+// submit serves POST /v2/tasks.
+func (h *Resource) submit(w http.ResponseWriter, r *route.Request) error {
+	wait, err := r.Wait()
+	if err != nil {
+		return err
+	}
+	body, err := r.ReadBody()
+	if err != nil {
+		return err
+	}
+	if err := h.Submitter.RefuseEarly(w, r); err != nil {
+		return err
+	}
+	req, err := codec.ParseTask(body)
+	if err != nil {
+		return err
+	}
+	inline, err := r.MaxInline(req.MaxInline) // read now, so that the memory of req is free while the caller waits
+	if err != nil {
+		return err
+	}
+	req.Spec.AwaitReader = wantsAllOutput(r)
+	got, err := h.Submitter.Submit(r, intake.Submission{Request: req, Waiting: wait > 0})
+	if err != nil {
+		return err
+	}
+	t := got.Task
+	w.Header().Set("Location", "/v2/tasks/"+string(t.ID))
+	if wait == 0 {
+		v := codec.RenderWithOutput(t, h.State.Snapshot())
+		if t.Spec.Idle { // somebody waits for it; for other tasks, asking the leader would slow down a long queue
+			v.WaitingBecause, v.QueuePosition = h.State.WhyPending(r.Context(), t)
+		}
+		return route.WriteJSON(w, http.StatusAccepted, v)
+	}
+	return h.write(w, r, t, answerOptions{wait: wait, inline: inline, unfinished: http.StatusAccepted}, got.Times)
+}
+
+// wantsAllOutput reports whether the client asks for all output of its task, see api.HeaderAttached.
+func wantsAllOutput(r *route.Request) bool { return r.Header.Get(api.HeaderAttached) == "true" }
+
+// get serves GET /v2/tasks/{id}.
+func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
+	opts, err := answerOptionsOf(r, http.StatusOK)
+	if err != nil {
+		return err
+	}
+	t, err := h.State.FindTask(r, r.PathValue("id"))
+	// A client that reads from another node than it wrote to must see its own changes. The result of a finished task is
+	// final, so that needs no leader. Only the place of its output can still change, which this node may learn a moment late.
+	if err == nil && t.State != task.Finished {
+		if err = h.State.Sync(r.Context()); err == nil {
+			t, err = h.State.FindTask(r, r.PathValue("id"))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return h.write(w, r, t, opts, nil)
+}
+
+// cancel serves POST /v2/tasks/{id}/cancel.
+func (h *Resource) cancel(w http.ResponseWriter, r *route.Request) error {
+	opts, err := answerOptionsOf(r, http.StatusAccepted)
+	if err != nil {
+		return err
+	}
+	grace, err := graceOf(r)
+	if err != nil {
+		return err
+	}
+	t, err := h.State.FindTask(r, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	t, err = h.Tasks.Stop(r.Context(), t.ID, t.Owner, task.Cancelled, r.CancelReason(t), grace)
+	if err != nil {
+		return err
+	}
+	return h.write(w, r, t, opts, nil)
+}
+
+// graceOf parses ?grace. It returns 0 if it is absent, and task.NoGrace for 0s.
+func graceOf(r *route.Request) (time.Duration, error) {
+	text := r.Query.Get("grace")
+	if text == "" {
+		return 0, nil
+	}
+	d, err := api.ParseDuration(text)
+	if err != nil {
+		return 0, route.BadParameter("grace", err.Error())
+	}
+	if d < 0 || d > task.MaxGrace {
+		return 0, route.BadParameter("grace", fmt.Sprintf("must be between 0s and %s", api.Duration(task.MaxGrace)))
+	}
+	return cmp.Or(d, task.NoGrace), nil
+}
+
+// moveDeadline serves POST /v2/tasks/{id}/deadline.
+func (h *Resource) moveDeadline(w http.ResponseWriter, r *route.Request) error {
+	in, err := route.Parse(r, codec.ParseDeadline)
+	if err != nil {
+		return err
+	}
+	t, err := h.State.FindOwnTask(r, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	r.Task, r.Details = t.ID, []slog.Attr{slog.Duration("in", in)}
+	if t, err = h.Tasks.MoveDeadline(r.Context(), state.MoveDeadline{Task: t.ID, Owner: t.Owner, In: in}); err != nil {
+		return err
+	}
+	return route.WriteJSON(w, http.StatusOK, codec.RenderTask(t, h.State.Snapshot()))
+}
+
+// remove serves DELETE /v2/tasks/{id}. The leader deletes the task's objects once its record is gone.
+func (h *Resource) remove(w http.ResponseWriter, r *route.Request) error {
+	if err := h.State.Sync(r.Context()); err != nil { // the output may just have moved to another agent
+		return err
+	}
+	t, err := h.State.FindTask(r, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	r.Task = t.ID
+	if t.State != task.Finished {
+		return route.Refusal(api.CodeNotFinished, fmt.Sprintf("the task is %s, and only a finished one can be deleted: stop it first", t.State))
+	}
+	if err := h.Change(r.Context(), state.Forget{Tasks: []task.ID{t.ID}}, "delete task "+string(t.ID)); err != nil {
+		return err
+	}
+	removed := api.RemovedTask{ID: string(t.ID), FreedBytes: state.StoredBytes(t)}
+	if h.Discard != nil {
+		if err := h.Discard(context.WithoutCancel(r.Context()), t); err != nil {
+			h.Log.WarnContext(r.Context(), "an agent keeps the output of a deleted task until its retention ends", "task", t.ID, "err", err)
+			removed.LeftOnAgent = true
+		}
+	}
+	return route.WriteJSON(w, http.StatusOK, removed)
+}
+
+// answerOptions tells how to answer with a task that may not have finished.
+type answerOptions struct {
+	wait       time.Duration // 0: do not wait
+	inline     int64
+	unfinished int // HTTP status if it has not finished
+}
+
+// answerOptionsOf parses ?wait and ?max_inline. Without either, the answer has only the
+// output that is in the replicated state.
+func answerOptionsOf(r *route.Request, unfinished int) (s answerOptions, err error) {
+	s.unfinished = unfinished
+	if s.wait, err = r.Wait(); err != nil {
+		return s, err
+	}
+	otherwise := int64(task.HeadBytes)
+	if s.wait > 0 {
+		otherwise = api.DefaultInline
+	}
+	s.inline, err = r.MaxInline(otherwise)
+	return s, err
+}
+
+// write answers with a task, after its end if the request asks for that. own is nil unless
+// this request has submitted the task.
+func (h *Resource) write(w http.ResponseWriter, r *route.Request, t *task.Task, opts answerOptions, own *codec.NodeTimes) error {
+	if opts.wait > 0 {
+		r.RemoveDeadline()
+		var err error
+		if t, err = h.State.AwaitTask(r.Context(), t, route.Wait{Until: time.Now().Add(opts.wait)}, nil); err != nil && !route.GaveUp(err) {
+			return err
+		}
+	}
+	if t.State == task.Finished {
+		return h.writeFinished(w, r, t, opts.inline, own)
+	}
+	v := codec.RenderTask(t, h.State.Snapshot())
+	v.WaitingBecause, v.QueuePosition = h.State.WhyPending(r.Context(), t)
+	if t.State == task.Pending && t.Spec.Idle { // judging every waiting task would cost too much
+		hope := h.State.Outlook(t)
+		v.RoomExpected = hope == place.RoomIsComing || hope == place.MachineMayCome
+	}
+	return route.WriteJSON(w, opts.unfinished, v)
+}
+
+// writeFinished sends a finished task with up to maxInline bytes of each stream and the times of
+// its steps. own is nil if the task was not submitted by this request.
+func (h *Resource) writeFinished(w http.ResponseWriter, r *route.Request, t *task.Task, maxInline int64, own *codec.NodeTimes) error {
+	if own != nil {
+		own.Finished = h.Now()
+	}
+	maxInline = min(maxInline, h.Memory.Most()/2)
+	need := stream.InlineMemory(t, maxInline)
+	reader := r.Caller.Owner // an operator must not use up the share of the task's owner
+	if !h.Memory.Reserve(reader, need) {
+		return h.Memory.Refusal(reader, route.AnswerMemory, "read the output from /v2/tasks/"+string(t.ID)+"/output")
+	}
+	defer h.Memory.Release(reader, need)
+
+	v := codec.RenderTask(t, h.State.Snapshot())
+	output, incomplete, err := h.Output.Inline(r.Context(), t, maxInline)
+	if err != nil {
+		return err
+	}
+	if maxInline > 0 {
+		codec.AddTails(&v, t)
+	}
+	codec.AddHint(&v, t, output[1])
+	if own != nil {
+		own.Answered = h.Now()
+	}
+	times, overhead := h.Submitter.ReportTimes(w, t, own)
+	v.Times, v.OverheadMS, v.OutputIncomplete = &times, codec.Millis(overhead), incomplete
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(http.StatusOK)
+	_ = codec.WriteTask(w, &v, output[0], output[1]) // an error means that the client has disconnected
+	return nil
+}

@@ -1,0 +1,86 @@
+package tunnel
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// NotRunning says why a task's container is gone. t is nil if the task has been deleted.
+func (s *Dialer) NotRunning(id task.ID, t *task.Task) *api.Problem {
+	var detail, reason string
+	switch {
+	case t == nil:
+		detail = "the task has finished"
+	case t.State == task.Finished && t.Result.Outcome == task.NodeLost:
+		detail = s.howLost(lastEnded(t)) + ", so the task has ended (node_lost), and its files and processes are gone; submit a new task"
+	case t.State == task.Finished && t.Result.Outcome == task.Exited && t.Result.HasExit:
+		detail, reason = fmt.Sprintf("the task has finished, because its program has exited with the code %d", t.Result.ExitCode), t.Result.Reason
+	case t.State == task.Finished:
+		detail, reason = fmt.Sprintf("the task has finished with the outcome %s", t.Result.Outcome), t.Result.Reason
+	case t.StopAs != "":
+		detail, reason = fmt.Sprintf("the task is being stopped with the outcome %s", t.StopAs), t.StopReason
+	case s.agentLeaves(t):
+		detail = s.departure(t.Live()) + ", which ends the task's container, and its files and processes with it"
+	default:
+		detail = "the task's container has ended, and its files and processes with it; the task is run again in a new one"
+		if a := lastEnded(t); a.Outcome == task.NodeLost {
+			detail = s.howLost(a) + ", so " + detail
+		}
+	}
+	if reason != "" {
+		detail += ": " + reason
+	}
+	return &api.Problem{Code: api.CodeNotRunning, Task: string(id), Detail: detail}
+}
+
+// agentLeaves reports whether the agent of a task's live attempt has begun to end its tasks. They count as running
+// until it has handed its output over, which may take minutes.
+func (s *Dialer) agentLeaves(t *task.Task) bool {
+	if t.Live() == nil {
+		return false
+	}
+	n := s.State.Snapshot().Node(t.Live().Node)
+	return n != nil && n.IsLeaving()
+}
+
+// departures says what has happened to a task, by what its agent has announced.
+var departures = map[string]string{
+	task.LeavingStopped:   "the agent on the task's machine was stopped",
+	task.LeavingForGood:   "the task's machine was taken out of the cluster",
+	task.LeavingPreempted: "the task's machine was preempted, or switched off by its provider",
+}
+
+// departure says why the agent of an attempt has ended it. The cluster knows that until the agent is started again.
+// A leaving agent may register once more if a heartbeat was under way, which does not count as a new start.
+func (s *Dialer) departure(a *task.Attempt) string {
+	var known string
+	if n := s.State.Snapshot().Node(a.Node); n != nil && (n.Epoch == a.Epoch || n.RegisteredAt.Sub(a.EndedAt) < time.Second) {
+		known = departures[n.Unfit]
+	}
+	return cmp.Or(known, "the agent on the task's machine was stopped or has left the cluster")
+}
+
+// howLost says what has happened to an attempt with the outcome NodeLost.
+func (s *Dialer) howLost(a *task.Attempt) string {
+	switch a.Reason {
+	case task.LeftReason(a.Node):
+		return s.departure(a)
+	case task.CameBackReason:
+		return "the task's machine was restarted, or its agent was away for longer than the task's lease"
+	}
+	return "the task's machine was lost"
+}
+
+// lastEnded returns the newest attempt that has ended, or an empty one.
+func lastEnded(t *task.Task) *task.Attempt {
+	for i := len(t.Attempts) - 1; i >= 0; i-- {
+		if t.Attempts[i].Outcome != "" {
+			return &t.Attempts[i]
+		}
+	}
+	return &task.Attempt{}
+}

@@ -1,0 +1,258 @@
+// Package tunnel makes calls into the containers of running tasks, for API v2 and for E2B's clients. It reads
+// only this node's copy of the state, so calls cost no log entry and need no leader.
+package tunnel
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"time"
+
+	"ecs/control/api/route"
+	"ecs/control/place"
+	"ecs/control/relay"
+	"ecs/internal/sandbox"
+	"ecs/internal/task"
+	"ecs/internal/wait"
+	"ecs/proto/api"
+)
+
+// Agents opens streams to the helpers in the containers of tasks; see relay.Relay.
+type Agents interface {
+	Tunnel(ctx context.Context, t *task.Task) (io.ReadWriteCloser, error)
+}
+
+// Limits are the times that a call into a container waits.
+type Limits struct {
+	// Reply is how long the task's start and the first reply may take together. It is shorter than
+	// clients wait for an answer.
+	Reply time.Duration
+	// Agent is how long an agent may be away, for example for a restart.
+	Agent time.Duration
+	// Verdict is how long a call whose stream has broken waits to learn that its task has finished.
+	Verdict time.Duration
+}
+
+// DefaultLimits are the limits outside of tests.
+var DefaultLimits = Limits{Reply: 20 * time.Second, Agent: 10 * time.Second, Verdict: time.Second}
+
+// Dialer makes the calls. Its methods may be called concurrently.
+type Dialer struct {
+	State  *route.View
+	Agents Agents
+	Limits Limits
+	Log    *slog.Logger
+}
+
+// Client returns the client for a task that takes calls. Each call waits a limited time for the task's start and for
+// an agent that restarts. It ends when the task's attempt ends or this node shuts down, and then fails with an
+// *api.Problem that says why. Problem converts its other errors.
+func (s *Dialer) Client(t *task.Task) sandbox.Client {
+	return sandbox.Client{Open: func(ctx context.Context) (io.ReadWriteCloser, error) { return s.open(ctx, t) }}
+}
+
+// Port is a connection to a TCP port in a container.
+type Port struct {
+	*sandbox.Stream
+	call *helperCall
+}
+
+// DialPort connects to a port. Its errors are those of Client.
+func (s *Dialer) DialPort(ctx context.Context, t *task.Task, number uint16) (p Port, err error) {
+	p.Stream, err = sandbox.Client{Open: func(ctx context.Context) (_ io.ReadWriteCloser, err error) {
+		p.call, err = s.open(ctx, t)
+		return p.call, err
+	}}.Dial(ctx, number)
+	return p, err
+}
+
+// AwaitEnd implements stream.Port.
+func (p Port) AwaitEnd() { _, _ = p.call.tunnel.Read(make([]byte, 1)) }
+
+// open waits until the task has an attempt, and returns a stream that connects to it at its first
+// Read. It does not wait for the attempt to start, because the agent learns of that before this node does.
+func (s *Dialer) open(ctx context.Context, t *task.Task) (*helperCall, error) {
+	due := time.Now().Add(s.Limits.Reply)
+	t, err := s.placed(ctx, t, due)
+	if err != nil {
+		return nil, err
+	}
+	c := &helperCall{Dialer: s, task: t, watched: make(chan struct{})}
+	c.ctx, c.end = context.WithCancelCause(ctx)
+	c.overdue = time.AfterFunc(time.Until(due), func() { c.end(c.silent()) })
+	go c.watch()
+	return c, nil
+}
+
+// hopelessAfter is how long a call waits for a task that has no hope of a node. The task stays in the queue.
+const hopelessAfter = 2 * time.Second
+
+func (s *Dialer) placed(ctx context.Context, t *task.Task, due time.Time) (*task.Task, error) {
+	began := time.Now()
+	now, err := s.State.AwaitTask(ctx, t, route.Wait{Until: due, Every: hopelessAfter}, func(t *task.Task) bool {
+		return t.Ending() || t.Live() != nil || time.Since(began) >= hopelessAfter && s.State.Outlook(t) == place.NoHope
+	})
+	switch {
+	case now == nil || now.Ending():
+		return nil, s.NotRunning(t.ID, now)
+	case now.Live() != nil:
+		return now, s.machineLost(now)
+	case err != nil && !errors.Is(err, route.ErrTimeUp):
+		return nil, err
+	}
+	why, _ := s.State.WhyPending(ctx, now)
+	return nil, route.NotReady("it waits for a node: " + cmp.Or(why, "the reason is not known"))
+}
+
+// machineLost returns an error if the leader has declared the task's machine lost. The task ends only
+// when its own lease is over, which may take minutes, because the machine can still come back with it.
+func (s *Dialer) machineLost(t *task.Task) error {
+	if n := s.State.Snapshot().Node(t.Live().Node); n == nil || n.Status != task.Lost {
+		return nil
+	}
+	return &api.Problem{Code: api.CodeUnreachable, Task: string(t.ID), Detail: fmt.Sprintf(
+		"the task's machine is lost. Unless it comes back within the task's lease of %s, the task ends as node_lost, and its files and processes are gone", api.Duration(t.Spec.Lease))}
+}
+
+// helperCall is the stream of one call. It keeps the request until the first Read, so that it can send
+// the request again if that has certainly not reached the helper.
+type helperCall struct {
+	*Dialer
+	task    *task.Task // with the attempt that is called
+	ctx     context.Context
+	end     context.CancelCauseFunc
+	overdue *time.Timer
+	watched chan struct{} // closed when watch has returned
+	request bytes.Buffer
+	tunnel  io.ReadWriter // nil until the helper has replied
+}
+
+// watch ends the call when its attempt ends or the node shuts down.
+func (c *helperCall) watch() {
+	defer close(c.watched)
+	now, err := c.State.AwaitTask(c.ctx, c.task, route.Wait{}, func(t *task.Task) bool {
+		return t.Live() == nil || t.Live().Number != c.task.Live().Number
+	})
+	if err == nil || now == nil {
+		err = c.NotRunning(c.task.ID, now)
+	}
+	c.end(err)
+}
+
+// Write sends bytes. Those before the first Read are the request.
+func (c *helperCall) Write(p []byte) (int, error) {
+	if c.tunnel == nil {
+		return c.request.Write(p)
+	}
+	return c.tunnel.Write(p)
+}
+
+// Read receives bytes. It never returns io.EOF, because every call says where it ends.
+func (c *helperCall) Read(p []byte) (n int, err error) {
+	if c.tunnel == nil {
+		n, err = c.connect(p)
+		c.overdue.Stop()
+		c.request = bytes.Buffer{}
+	} else {
+		n, err = c.tunnel.Read(p)
+	}
+	if err != nil {
+		return n, c.explain(err)
+	}
+	return n, nil
+}
+
+// connect sends the request, and reads the beginning of the first reply.
+func (c *helperCall) connect(p []byte) (int, error) {
+	backoff := wait.Backoff{First: 20 * time.Millisecond, Longest: 500 * time.Millisecond}
+	for began := time.Now(); ; {
+		tunnel, err := c.Agents.Tunnel(c.ctx, c.task)
+		if err == nil {
+			release := context.AfterFunc(c.ctx, func() { tunnel.Close() })
+			_, _ = tunnel.Write(c.request.Bytes()) // if the stream has broken, reading from it tells why
+			var n int
+			if n, err = tunnel.Read(p); err == nil {
+				c.tunnel = tunnel
+			}
+			if !errors.Is(err, relay.ErrNotReady) || c.task.State == task.Running && c.agentLeaves(c.task) {
+				return n, err
+			}
+			release()
+			tunnel.Close()
+			began = time.Now() // the agent answers
+		}
+		if time.Since(began) > c.Limits.Agent || backoff.Wait(c.ctx) != nil {
+			return 0, err
+		}
+	}
+}
+
+// explain returns the error for a stream that has broken. The stream of a container that ends breaks
+// a moment before the state says so.
+func (c *helperCall) explain(err error) error {
+	if refused, ok := errors.AsType[*sandbox.Error](err); ok {
+		return refused
+	}
+	if wait.Sleep(c.ctx, c.Limits.Verdict) != nil {
+		if why := context.Cause(c.ctx); errors.As(why, new(*api.Problem)) {
+			return why
+		}
+		return c.ctx.Err()
+	}
+	if now := c.State.Snapshot().Task(c.task.ID); now == nil || now.StopAs != "" || c.agentLeaves(now) {
+		return c.NotRunning(c.task.ID, now)
+	}
+	if errors.Is(err, relay.ErrNoHelper) {
+		return &api.Problem{Code: api.CodeNoExec, Task: string(c.task.ID),
+			Detail: "the helper that serves calls in the task's container has ended, for example because a program has killed it; submit a new task"}
+	}
+	c.Log.InfoContext(c.ctx, "a call into a container has failed", "task", c.task.ID, "err", err)
+	return c.unreachable("the task's machine does not answer, or the connection to it broke. If the machine stays away, the task ends as lost")
+}
+
+// silent returns the error for a call that has got no reply in time.
+func (c *helperCall) silent() error {
+	if now := c.State.Snapshot().Task(c.task.ID); now != nil && now.State == task.Assigned {
+		return route.NotReady("it waits for its image, or its machine does not answer")
+	}
+	return c.unreachable(fmt.Sprintf("the task's machine does not answer, or its container is too busy to reply within %s", c.Limits.Reply))
+}
+
+func (c *helperCall) unreachable(detail string) error {
+	return &api.Problem{Code: api.CodeUnreachable, Task: string(c.task.ID), Detail: detail}
+}
+
+// Close abandons the call, and ends reads and writes that are in progress.
+func (c *helperCall) Close() error {
+	c.overdue.Stop()
+	c.end(nil)
+	<-c.watched
+	return nil
+}
+
+// refusalCodes has the code for each refusal of a helper. The others are bad requests.
+var refusalCodes = map[sandbox.Kind]api.Code{
+	sandbox.NoCommand: api.CodeNotFound, sandbox.Conflict: api.CodeKeyConflict, sandbox.TooMany: api.CodeTooMany,
+	sandbox.NoProgram: api.CodeNoProgram, sandbox.NotExecutable: api.CodeNotExecutable, sandbox.InputClosed: api.CodeInputClosed,
+	sandbox.NoPath: api.CodeNoPath, sandbox.Denied: api.CodePermissionDenied, sandbox.NoSpace: api.CodeNoSpace,
+	sandbox.PortClosed: api.CodePortClosed, sandbox.Replaced: api.CodeUnreachable, sandbox.NoProcess: api.CodeNotFound,
+}
+
+// Problem converts the error of a call into a container. Nothing that a helper sends is an
+// internal error of this node.
+func Problem(err error) error {
+	var refused *sandbox.Error
+	switch {
+	case err == nil, errors.As(err, new(*api.Problem)), errors.As(err, new(*task.Error)), errors.Is(err, context.Canceled):
+		return err
+	case errors.As(err, &refused):
+		return &api.Problem{Code: cmp.Or(refusalCodes[refused.Kind], api.CodeBadRequest), Detail: refused.Message}
+	case errors.Is(err, context.DeadlineExceeded):
+		return &api.Problem{Code: api.CodeUnreachable, Detail: "the task's container has not completed its answer in time"}
+	}
+	return &api.Problem{Code: api.CodeNoExec, Detail: "the helper in the task's container does not work: " + err.Error()}
+}

@@ -1,0 +1,254 @@
+package intake
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"ecs/control/batch"
+	"ecs/control/codec"
+	"ecs/control/objects"
+	"ecs/control/settings"
+	"ecs/control/state"
+	"ecs/control/webhook/target"
+	"ecs/internal/access"
+	"ecs/internal/task"
+	"ecs/internal/task/wire"
+	"ecs/internal/telemetry"
+	"ecs/proto/api"
+)
+
+// Submission is a caller's request for a task or a batch, in any protocol.
+type Submission struct {
+	codec.Request // the task, or the template of the batch
+	Caller        access.Principal
+	Key           string // the idempotency key; may be empty
+	Trace         string // the W3C traceparent; may be empty
+	Arrived       time.Time
+	// Waiting says that the caller waits for the task, which changes the default of its time in the queue.
+	Waiting bool
+	// Preset says that the protocol has chosen the resources and capabilities, and not the caller. They are then
+	// lowered to the ceilings instead of refused, and the default network is the widest one that is allowed.
+	Preset bool
+	// SmallFiles says that the client can fetch at most task.MaxOutputsBytes of files, which is then the default.
+	SmallFiles bool
+
+	// A new batch has Items and Parallel. One that repeats the unsuccessful items of another has RetryOf.
+	Items    *batch.Draft
+	Parallel int
+	RetryOf  *state.Batch
+}
+
+func (s *Submission) isBatch() bool { return s.Items != nil || s.RetryOf != nil }
+
+// Receipt is the result of a submission. It has either a task or a batch.
+type Receipt struct {
+	Task  *task.Task
+	Batch *state.Batch
+	// Times is nil unless this submission has created the task.
+	Times *codec.NodeTimes
+	// Spec is what was asked for, with its defaults. It is also set if a check has refused it, for the audit log.
+	Spec *task.Spec
+}
+
+// Committer commits tasks; see Intake.
+type Committer interface {
+	// Submit commits a new task. existed is true if an earlier request with the same idempotency key
+	// created the returned task. quota is how many tasks of its owner may wait for a node; 0 is no limit.
+	Submit(ctx context.Context, t *task.Task, quota int) (committed *task.Task, existed bool, err error)
+}
+
+// Sealer encrypts secrets that only agents may read, and computes keyed hashes.
+type Sealer interface {
+	Seal(plain, bound []byte) ([]byte, error)
+	MAC(data []byte) []byte
+}
+
+// Admission is the only way in for tasks and batches. Its methods may be called concurrently.
+type Admission struct {
+	State interface {
+		Snapshot() *state.Snapshot
+		Sync(ctx context.Context) error
+	}
+	Tasks    Committer
+	Batches  *batch.Service
+	Sealer   Sealer
+	Objects  *objects.Store // may be nil
+	Policy   func() *settings.Policy
+	CaughtUp func() bool // may be nil
+	NewID    func() task.ID
+	Now      func() time.Time
+}
+
+// Accept applies the defaults and ceilings to a submission, seals its secrets, and commits it. If it repeats an
+// earlier submission with the same idempotency key, Accept returns the task or batch of that one. Errors that a
+// caller can act on are *task.Error.
+func (a *Admission) Accept(ctx context.Context, s Submission) (got Receipt, err error) {
+	t, err := a.newTask(ctx, &s)
+	if err != nil {
+		return got, err
+	}
+	// Most tasks are judged by this node's copy of the state, which saves a round trip to the leader.
+	if !a.needsCurrentState(&s) {
+		if got, err = a.commit(ctx, t, s); !mayBeOutdated(err, &t) {
+			return got, err
+		}
+	}
+	if err := a.State.Sync(ctx); err != nil {
+		return got, err
+	}
+	if s.isBatch() {
+		got.Batch, err = repeatedBatch(a.State.Snapshot(), &t)
+	} else if got.Task, err = a.State.Snapshot().Repeated(&t); got.Task != nil {
+		got.Spec = &got.Task.Spec
+	}
+	if got.Task != nil || got.Batch != nil || err != nil {
+		return got, err
+	}
+	return a.commit(ctx, t, s)
+}
+
+// needsCurrentState reports whether this node must synchronize first. With an outdated state, it might store the
+// input of a task in plain text, give its files the limit of a cluster without an object store, or store a batch again.
+func (a *Admission) needsCurrentState(s *Submission) bool {
+	hasInput := len(s.Spec.Stdin)+len(s.Spec.Files)+len(s.Spec.FilesTar) > 0
+	return s.isBatch() || hasInput && a.State.Snapshot().LogVersion() < state.LogVersionSealedInput ||
+		len(s.Spec.Outputs) > 0 && storeIsPending(a.Objects)
+}
+
+// mayBeOutdated reports whether a refusal may be due to an old log version or old ceilings on this node. The request
+// may also repeat one that was accepted before the ceilings or max_result were lowered.
+func mayBeOutdated(err error, t *task.Task) bool {
+	e, ok := errors.AsType[*task.Error](err)
+	return ok && (e.Code == task.CodeForbidden || e.Code == task.CodeUpgrade || e.Code == task.CodeInvalidTask && t.Key != "")
+}
+
+// repeatedBatch returns the batch that has the idempotency key of t, if it was stored completely.
+func repeatedBatch(sn *state.Snapshot, t *task.Task) (*state.Batch, error) {
+	b := sn.BatchByKey(t.Owner, t.Key)
+	switch {
+	case b != nil && !bytes.Equal(b.Template.BodyMAC, t.BodyMAC):
+		return nil, b.KeyConflict()
+	case b != nil && b.Uploading():
+		return nil, nil
+	}
+	return b, nil
+}
+
+// AwaitPolicy waits until a node that has just started knows the current settings. Older ones might allow
+// an image that is now forbidden, or choose a weaker isolation.
+func (a *Admission) AwaitPolicy(ctx context.Context) error {
+	if a.CaughtUp == nil || a.CaughtUp() {
+		return nil
+	}
+	return a.State.Sync(ctx)
+}
+
+// newTask returns a task with a new ID that belongs to the caller. It has its webhook, but no spec yet.
+func (a *Admission) newTask(ctx context.Context, s *Submission) (t task.Task, err error) {
+	if err := a.AwaitPolicy(ctx); err != nil {
+		return t, err
+	}
+	t = task.Task{ID: a.NewID(), CID: telemetry.CID(ctx), Trace: s.Trace, Owner: s.Caller.Owner, Key: s.Key,
+		API: s.API, Repository: a.Policy().Registries.RepositoryOf(s.Spec.Image)}
+	if s.Caller.Key != t.Owner {
+		t.SubmittedBy = s.Caller.Key
+	}
+	if s.isBatch() {
+		t.ID = batch.ID(t.ID)
+	}
+	if t.Key != "" || s.isBatch() {
+		t.BodyMAC = a.Sealer.MAC(s.Canonical())
+	}
+	t.Webhook, err = a.sealWebhook(s.Webhook, t.Owner)
+	return t, err
+}
+
+// commit completes t and commits it. It changes only copies of its arguments, so it can be called again.
+func (a *Admission) commit(ctx context.Context, t task.Task, s Submission) (got Receipt, err error) {
+	got.Spec = &t.Spec
+	if err := a.specify(&t, &s); err != nil {
+		return got, err
+	}
+	switch quota := a.Policy().Limits.Quota(s.Caller); {
+	case s.RetryOf != nil:
+		got.Batch, err = a.Batches.Retry(ctx, s.RetryOf, &t, quota)
+	case s.Items != nil:
+		got.Batch, err = a.Batches.Submit(ctx, state.Batch{Template: &t, Parallel: s.Parallel, Quota: quota}, s.Items)
+	default:
+		proposed, existed := a.Now(), false
+		t.Timings.Accepted = proposed.Sub(s.Arrived)
+		if got.Task, existed, err = a.Tasks.Submit(ctx, &t, quota); err == nil && !existed {
+			got.Times = &codec.NodeTimes{Start: s.Arrived, Committed: a.Now().Sub(proposed)}
+		}
+	}
+	return got, err
+}
+
+// specify gives t its spec and its secrets, unless the limits of the cluster or the ceilings of its owner forbid them.
+func (a *Admission) specify(t *task.Task, s *Submission) error {
+	sn, policy := a.State.Snapshot(), a.Policy()
+	ceilings := sn.CeilingsOf(t.Owner)
+	if s.RetryOf == nil {
+		fitDefaults(&s.Spec, s.Preset, *cmp.Or(ceilings, &access.Ceilings{}))
+		t.Spec = s.Spec.WithDefaults(s.API, s.Waiting)
+	} else {
+		t.Spec, t.Webhook = s.Spec, s.RetryOf.Template.Webhook
+		if t.Spec.MaxOutputs > MaxResult(a.Objects, ceilings) {
+			t.Spec.MaxOutputs = 0 // it may have been the default, which is lower now
+		}
+	}
+	if err := fitResults(&t.Spec, s.SmallFiles, a.Objects, ceilings); err != nil {
+		return err
+	}
+	if res := t.Spec.Resources; res.MemoryReservation != 0 && !policy.OverbookMemory {
+		return refusalFor(task.CodeForbidden, []task.Fault{{Pointer: "/resources/memory_reservation", Detail: fmt.Sprintf(
+			"may not be less than the limit of %s in this cluster (an admin can allow this with `ecsctl cluster set overbook_memory=true`)", api.Size(res.Memory))}})
+	}
+	if err := permit(policy.Registries, ceilings, t); err != nil {
+		return err
+	}
+	if s.RetryOf == nil && sn.LogVersion() >= state.LogVersionSealedInput { // the input of a retry is sealed already
+		t.Spec.HideInput(&s.Secrets)
+	}
+	return a.seal(t, s.Secrets)
+}
+
+// seal encrypts the secrets of a task, with its input and files, because the log and snapshots keep
+// entries for some time after the task has been deleted. Only control nodes can decrypt them,
+// for the agent that runs the task.
+func (a *Admission) seal(t *task.Task, secrets task.Secrets) error {
+	if secrets.Auth == nil && len(secrets.Env)+len(secrets.Stdin)+len(secrets.Files)+len(secrets.FilesTar) == 0 {
+		return nil
+	}
+	plain, err := proto.Marshal(wire.FromSecrets(&secrets))
+	if err != nil {
+		return fmt.Errorf("encode secrets of task %s: %w", t.ID, err)
+	}
+	if t.Spec.Secrets, err = a.Sealer.Seal(plain, []byte(t.ID)); err != nil {
+		return fmt.Errorf("seal secrets of task %s: %w", t.ID, err)
+	}
+	t.Spec.HasAuth = secrets.Auth != nil
+	for _, e := range secrets.Env {
+		name, _, _ := strings.Cut(e, "=")
+		t.Spec.SecretEnvNames = append(t.Spec.SecretEnvNames, name)
+	}
+	return nil
+}
+
+// sealWebhook returns the webhook of a request as the replicated state keeps it, or nil if there is none.
+func (a *Admission) sealWebhook(to *target.Target, owner string) ([]byte, error) {
+	if to == nil {
+		return nil, nil
+	}
+	if err := a.Policy().WebhookGuard.CheckURL(to.URL); err != nil {
+		return nil, &task.Error{Code: task.CodeInvalidTask, Message: "the webhook can't be called", Faults: []task.Fault{{Pointer: "/webhook/url", Detail: err.Error()}}}
+	}
+	return to.Seal(a.Sealer.Seal, owner)
+}

@@ -1,0 +1,180 @@
+package intake
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"ecs/control/codec"
+	"ecs/control/objects"
+	"ecs/control/state"
+	"ecs/internal/access"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// fitDefaults lowers the defaults of a task to its owner's ceilings, so that only a task that asks
+// for more is refused. For preset, see Submission.Preset.
+func fitDefaults(s *task.Spec, preset bool, c access.Ceilings) {
+	if preset {
+		s.Resources.Memory = min(s.Resources.Memory, cmp.Or(c.Memory, s.Resources.Memory))
+		s.Resources.MilliCPU = min(s.Resources.MilliCPU, cmp.Or(c.MilliCPU, s.Resources.MilliCPU))
+		widest := task.NetworkNone
+		if c.Networks == nil || slices.Contains(c.Networks, string(task.NetworkEgress)) {
+			widest = task.NetworkEgress
+		}
+		s.Network = cmp.Or(s.Network, widest)
+		if c.Capabilities != nil {
+			s.DefaultCaps = false
+			s.CapAdd = slices.DeleteFunc(task.DockerCaps(), func(name string) bool { return !slices.Contains(c.Capabilities, name) })
+		}
+	}
+	if s.Timeouts.Run == 0 && c.Run > 0 {
+		longest := state.LongestRun(c.Run, s.Timeouts)
+		if longest <= 0 {
+			longest = c.Run // the task will be refused for its grace period
+		}
+		s.Timeouts.Run = min(task.DefaultRun, longest)
+		if s.Idle { // if its deadline lies beyond the ceiling, this run limit gets it refused
+			s.Timeouts.Run = max(min(task.MaxTimeout, longest), s.Timeouts.Total)
+		}
+	}
+	if s.Resources.MilliCPU == 0 && c.MilliCPU > 0 {
+		s.Resources.MilliCPU = min(s.DefaultCPU(), c.MilliCPU)
+	}
+	if s.Resources.Memory == 0 && c.Memory > 0 {
+		s.Resources.Memory = max(min(task.DefaultMemory, c.Memory), s.Resources.MemoryReservation)
+		if s.Exec { // a ceiling that is too low for the helper refuses the task
+			s.Resources.Memory = max(s.Resources.Memory, task.MinExecMemory)
+		}
+	}
+}
+
+// MaxResult returns how many bytes a task may keep of each stream, and of its files, if its owner
+// has the ceilings c. Both arguments may be nil.
+func MaxResult(store *objects.Store, c *access.Ceilings) int64 {
+	if c == nil || c.LargestResult() == 0 {
+		return store.MaxResult()
+	}
+	return min(store.MaxResult(), c.LargestResult())
+}
+
+// storeIsPending reports whether this node has an object store that it can't use with the log
+// version that it knows.
+func storeIsPending(store *objects.Store) bool { return store.Configured() && !store.Enabled() }
+
+// fitResults fits max_output and max_outputs to what the cluster and the ceilings c allow. s already
+// has its other defaults. Sizes up to task.MaxOutput are lowered instead of refused, because ecsctl and
+// API v1 ask for that much on their own. A larger size that only c forbids is left for permit to refuse.
+func fitResults(s *task.Spec, smallFiles bool, store *objects.Store, c *access.Ceilings) error {
+	if len(s.Outputs) > 0 && s.MaxOutputs == 0 && smallFiles && store.Enabled() {
+		s.MaxOutputs = task.MaxOutputsBytes
+	}
+	most := MaxResult(store, c)
+	if len(s.Outputs) > 0 && s.MaxOutputs == 0 && most != task.MaxOutputsBytes { // older log versions can't store the field, and zero means this size
+		s.MaxOutputs = most
+	}
+	var faults []task.Fault
+	fit := func(pointer string, size *int64) {
+		if *size <= task.MaxOutput {
+			*size = min(*size, most)
+		} else if *size > store.MaxResult() {
+			faults = append(faults, task.Fault{Pointer: pointer, Detail: beyondCluster(store)})
+		}
+	}
+	fit("/max_output", &s.MaxOutput)
+	fit("/max_outputs", &s.MaxOutputs)
+	if faults != nil && storeIsPending(store) {
+		return state.ErrLogVersionPending(fmt.Sprintf("keeping more than %s of a result", api.Size(task.MaxOutput)))
+	}
+	return refusalFor(task.CodeInvalidTask, faults)
+}
+
+// beyondCluster explains the cluster's limit on results, and who can change it.
+func beyondCluster(store *objects.Store) string {
+	most := api.Size(store.MaxResult())
+	if !store.Configured() {
+		return fmt.Sprintf("must be at most %s, because this cluster has no object store (whoever operates the control nodes can add one with their setting object_store)", most)
+	}
+	return fmt.Sprintf("must be at most %s in this cluster (whoever operates the control nodes can change this with their setting max_result)", most)
+}
+
+// permit refuses a new task that the registries of the cluster or the ceilings of its owner forbid.
+func permit(cluster codec.Registries, c *access.Ceilings, t *task.Task) error {
+	var faults []task.Fault
+	if !access.InRegistries(cluster.Allowed, t.Repository) {
+		text := fmt.Sprintf("%s is not allowed in this cluster, only images of %s (whoever operates the control nodes can change this with their setting registries)",
+			t.Repository, strings.Join(cluster.Allowed, ", "))
+		faults = append(faults, task.Fault{Pointer: "/image", Detail: text})
+	}
+	for _, ceiling := range state.Forbidding(c, t) {
+		faults = append(faults, ceilingFault(ceiling, c, t))
+	}
+	return refusalFor(task.CodeForbidden, faults)
+}
+
+// refusalFor returns the error that lists the faults of a request, or nil if it has none.
+func refusalFor(code task.Code, faults []task.Fault) error {
+	if faults == nil {
+		return nil
+	}
+	details := make([]string, len(faults))
+	for i, f := range faults {
+		details[i] = f.Pointer + " " + f.Detail
+	}
+	return &task.Error{Code: code, Message: strings.Join(details, "; "), Faults: faults}
+}
+
+// PermitImage refuses an image that an owner may not run.
+func PermitImage(cluster codec.Registries, c *access.Ceilings, owner, image string) error {
+	var registries access.Ceilings
+	if c != nil {
+		registries.Registries = c.Registries
+	}
+	return permit(cluster, &registries, &task.Task{Owner: owner, Repository: cluster.RepositoryOf(image)})
+}
+
+// ceilingFault explains how a task exceeds the ceiling of that name, and who can change it.
+func ceilingFault(ceiling string, c *access.Ceilings, t *task.Task) task.Fault {
+	fault := func(pointer, flag, format string, args ...any) task.Fault {
+		return task.Fault{Pointer: pointer, Detail: fmt.Sprintf(format, args...) +
+			fmt.Sprintf(" (an admin can change this with `ecsctl keys update %s --%s`)", t.Owner, flag)}
+	}
+	who, s := access.OwnerText(t.Owner), &t.Spec
+	switch ceiling {
+	case access.FieldRegistries:
+		return fault("/image", "registries", "%s may not run %s, only images of %s", who, t.Repository, strings.Join(c.Registries, ", "))
+	case access.FieldRun:
+		run := s.Timeouts.Run
+		if run > c.Run {
+			return fault("/timeouts/run", "max-run", "a task of %s may run for at most %s, not %s", who, api.Duration(c.Run), api.Duration(run))
+		}
+		both := c.Run + task.DefaultGrace
+		return fault("/timeouts/grace", "max-run", "a task of %s may run for at most %s, or %s with its grace period: after a run limit of %s, the grace period may be at most %s, not %s",
+			who, api.Duration(c.Run), api.Duration(both), api.Duration(run), api.Duration(both-run), api.Duration(s.Timeouts.Grace))
+	case access.FieldCPU:
+		return fault("/resources/cpu", "max-cpus", "all tasks of %s together may reserve %s CPU, and this one alone asks for %s", who, api.CPU(c.MilliCPU), api.CPU(s.Resources.MilliCPU))
+	case access.FieldMemory:
+		return fault("/resources/memory", "max-memory", "all tasks of %s together may have %s of memory, and this one alone asks for %s", who, api.Size(c.Memory), api.Size(s.Resources.Memory))
+	case access.FieldResult:
+		most, flag := c.LargestResult(), "max-result"
+		if most != c.Result {
+			flag = "max-stored"
+		}
+		if s.MaxOutput > most {
+			return fault("/max_output", flag, "a task of %s may keep at most %s of each output stream, not %s", who, api.Size(most), api.Size(s.MaxOutput))
+		}
+		return fault("/max_outputs", flag, "a task of %s may keep at most %s of files, not %s", who, api.Size(most), api.Size(s.OutputsLimit()))
+	case access.FieldNetworks:
+		if slices.Contains(c.Networks, string(s.Network)) {
+			return fault("/webhook", "networks", "%s may not use webhooks, because it may not use the network %s", who, task.NetworkEgress)
+		}
+		return fault("/network", "networks", "%s may not use the network %s, only %s", who, s.Network, strings.Join(c.Networks, ", "))
+	}
+	pointer := "/cap_add"
+	if s.DefaultCaps {
+		pointer = "/capabilities"
+	}
+	return fault(pointer, "capabilities", "%s may not give a program the capability %s, only %s", who, state.ForbiddenCapability(c, s), cmp.Or(strings.Join(c.Capabilities, ", "), "none"))
+}
