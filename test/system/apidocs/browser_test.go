@@ -203,7 +203,7 @@ func (r reader) tabs() {
 
 	// What is copied is what TestExamplesRunAsPrinted runs, although it is folded and coloured.
 	page := httptest.NewRecorder()
-	if err := docs.ServePage(page, httptest.NewRequest(http.MethodGet, "/docs", nil)); err != nil {
+	if err := docs.ServePage(page, &route.Request{Request: httptest.NewRequest(http.MethodGet, "/docs", nil)}); err != nil {
 		r.Fatal(err)
 	}
 	examples := examplesOn(r.T, page.Body.String())
