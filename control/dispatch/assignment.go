@@ -14,7 +14,7 @@ import (
 // assignment returns the message that assigns an attempt to the session's agent. If there can be
 // none, it returns the result with which the attempt ends instead.
 func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.AttemptID) (*ecsv1.ControlMessage, *task.Result) {
-	spec := t.Spec
+	sent := *t
 	a := &ecsv1.Assignment{Token: wire.FromAttemptID(attempt), Cid: t.CID, Owner: t.Owner, Trace: t.Trace}
 	secrets, err := s.secretsOf(sn, t)
 	if err != nil {
@@ -23,17 +23,17 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 		return nil, &task.Result{Outcome: task.StartFailed, Reason: "its secrets, input or files could not be decrypted: the control nodes need the seal key with which it was submitted"}
 	}
 	if secrets != nil {
-		spec.ShowInput(secrets)
+		sent.Spec.ShowInput(secrets)
 		a.Secrets = wire.FromSecrets(secrets)
-		spec.Secrets = nil
+		sent.Spec.Secrets = nil
 	}
-	if s.logVersion < state.LogVersionFilesTar && spec.FilesTarSize > 0 {
-		spec = withListedFiles(spec)
+	if sent.Spec.FilesTarSize > 0 && lacking(&sent, s.logVersion) != "" {
+		sent.Spec = withListedFiles(sent.Spec)
 	}
-	if lacks := lacking(&spec, s.logVersion); lacks != "" {
+	if lacks := lacking(&sent, s.logVersion); lacks != "" {
 		return nil, &task.Result{Outcome: task.Interrupted, Reason: "the agent's version can't " + lacks + ": install a newer one on it"}
 	}
-	a.Spec = wire.FromSpec(spec)
+	a.Spec = wire.FromSpec(sent.Spec)
 	if folder, ok := s.cfg.Objects.Folder(t.ID); ok {
 		a.ObjectStore, a.ObjectFolder = s.cfg.Objects.URL(), folder.Path
 	}

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"ecs/control/state"
 	"ecs/internal/task"
 )
 
@@ -95,27 +94,11 @@ func addFile(files []task.File, f task.File) []task.File {
 
 // lacking returns a feature that the task needs and that an agent with this log version would
 // ignore, or "". A newer agent may still run the task.
-func lacking(s *task.Spec, logVersion uint32) string {
-	switch {
-	case logVersion < state.LogVersionObjectStore && s.MaxOutput > task.MaxOutput:
-		return "keep more than 64 MiB of an output stream (max_output)"
-	case logVersion < state.LogVersionObjectStore && s.OutputsLimit() < task.MaxOutputsBytes:
-		// A larger limit is the default with an object store, so it does not show that the task needs it.
-		return "limit the files that a task keeps to less than 64 MiB (max_outputs)"
-	case logVersion < state.LogVersionExec && s.Exec:
-		return "run commands in a task's container (exec, idle)"
-	case logVersion < state.LogVersionFilesTar && s.Pull != "":
-		return "follow a task's pull policy (pull)"
-	case logVersion < state.LogVersionFilesTar && s.FilesTarSize > 0:
-		return "unpack a tar of files that has links, empty directories, or more than a few small files (files_tar)"
-	case logVersion < state.LogVersionLabels && s.Isolation != "":
-		return "run a task in gVisor (isolation)"
-	case logVersion >= 5:
-		return ""
-	case s.AwaitFiles:
-		return "receive files for a task (await_files)"
-	case s.Resources.Disk > 0:
-		return "limit what a task writes (resources.disk)"
+func lacking(t *task.Task, logVersion uint32) string {
+	for _, f := range task.Fields {
+		if logVersion < f.Since && f.OldAgentCannot != "" && f.Used(t) {
+			return f.OldAgentCannot
+		}
 	}
 	return ""
 }

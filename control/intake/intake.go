@@ -16,7 +16,6 @@ import (
 	"ecs/control/place"
 	"ecs/control/replica"
 	"ecs/control/state"
-	"ecs/control/upgrade"
 	"ecs/internal/task"
 )
 
@@ -58,11 +57,8 @@ func New(peers *peer.Client, raft *replica.Node, store *state.Store, log *slog.L
 // Submit commits a task. The task already has its ID, so that a repeated proposal does
 // not create a second task.
 func (in *Intake) Submit(ctx context.Context, t *task.Task, quota int) (*task.Task, bool, error) {
-	if err := upgrade.CheckOptions(&t.Spec, in.store.Snapshot().LogVersion()); err != nil {
+	if err := in.store.Snapshot().FitTask(t); err != nil {
 		return nil, false, err
-	}
-	if len(t.Webhook) > 0 && in.store.Snapshot().LogVersion() < state.LogVersionWebhooks {
-		return nil, false, state.ErrLogVersionPending("webhook")
 	}
 	if known, err := in.possible(ctx, t); known != nil || err != nil {
 		return known, known != nil, err

@@ -114,21 +114,18 @@ func newAgent(sn *state.Snapshot, size task.Capacity) *task.Node {
 	return &task.Node{Capacity: size, Attributes: map[string]string{task.AttributeOverbook: "true"}}
 }
 
-// common remembers which constraints, isolations and features all agents offer that are not reserved.
-type common map[string]bool
+// common remembers which constraints and features all agents offer that are not reserved.
+type common map[need]bool
 
 // has reports whether a new agent, if it is like the others, has what a task asks for.
 func (c common) has(sn *state.Snapshot, t *task.Task) bool {
-	key := t.Spec.Placement.ConstraintsKey() + string(t.Spec.Isolation)
-	if t.Spec.Exec {
-		key += "+exec"
-	}
-	if all, known := c[key]; key == "" || known || len(c) >= maxMisses {
-		return all || key == ""
+	key := need{features: t.Features() &^ task.FeatureEgress, constraints: t.Spec.Placement.ConstraintsKey()}
+	if all, known := c[key]; key == (need{}) || known || len(c) >= maxMisses {
+		return all || key == need{}
 	}
 	c[key] = false
 	for n := range sn.Nodes() {
-		if n.Status != task.Left && n.Team() == "" && (!n.Offers(t.Spec.Isolation) || t.Spec.Exec && !n.OffersExec() || n.Unmet(t.Spec.Placement.Constraints) != nil) {
+		if n.Status != task.Left && n.Team() == "" && (n.Lacks(key.features) != 0 || n.Unmet(t.Spec.Placement.Constraints) != nil) {
 			return false
 		}
 	}

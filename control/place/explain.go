@@ -79,7 +79,7 @@ func Possible(sn *state.Snapshot, t *task.Task) (ok bool, because string) {
 type obstacle string
 
 // The obstacles, permanent ones last. If several apply to a node, currentObstacle returns
-// only one of them.
+// only one of them. The attribute of a feature that the node lacks is an obstacle too.
 const (
 	lost       obstacle = "lost"
 	draining   obstacle = "draining"
@@ -87,11 +87,8 @@ const (
 	suspected  obstacle = "suspect"
 	keptFree   obstacle = "kept"
 	wrongZone  obstacle = "zoned"
-	noEgress   obstacle = "closed"
 	reserved   obstacle = "reserved"
 	unmet      obstacle = "constraint"
-	noGVisor   obstacle = "gvisor"
-	noExec     obstacle = "exec"
 	tooSmall   obstacle = "small"
 	full       obstacle = "full"
 	crowded    obstacle = "crowded"
@@ -102,19 +99,17 @@ const (
 // permanentObstacle returns an obstacle that does not change with time.
 func permanentObstacle(n *task.Node, t *task.Task) obstacle {
 	s, zones := &t.Spec, t.Spec.Placement.Zones
-	switch {
+	switch lacks := n.Lacks(t.Features()); {
 	case !state.OpenTo(n, t.Owner):
 		return reserved
 	case n.Unmet(s.Placement.Constraints) != nil:
 		return unmet
-	case !n.Offers(s.Isolation):
-		return noGVisor
-	case s.Exec && !n.OffersExec():
-		return noExec
+	case lacks&^task.FeatureEgress != 0:
+		return obstacle((lacks &^ task.FeatureEgress).Oldest().Attribute)
 	case len(zones) > 0 && !slices.Contains(zones, n.Zone):
 		return wrongZone
-	case s.Network == task.NetworkEgress && !hasEgress(n):
-		return noEgress
+	case lacks != 0:
+		return task.AttributeEgress
 	case !n.LargeEnough(s.Resources):
 		return tooSmall
 	}
@@ -231,9 +226,9 @@ func (f *tally) sentence(s *task.Spec) string {
 	say(lost, "is lost", "are lost", "")
 	say(suspected, "is out of contact", "are out of contact", "")
 	say(unfit, "can't run tasks", "can't run tasks", fmt.Sprintf(" (%s)", f.reason))
-	say(noEgress, "has no egress network", "have no egress network", "")
-	say(noGVisor, "has no gVisor", "have no gVisor", "")
-	say(noExec, "can't run commands in a task", "can't run commands in a task", " (exec and idle need an agent of the current version with ecs-helper)")
+	for _, field := range task.FeatureFields {
+		say(obstacle(field.Attribute), field.Without.One, field.Without.Many, field.Without.Detail)
+	}
 	say(unmet, "does not meet its constraints", "do not meet its constraints", " ("+strings.Join(f.unmet, "; ")+")")
 	say(reserved, "is reserved for another team", "are reserved for other teams", "")
 	say(wrongZone, "is in another zone", "are in other zones", fmt.Sprintf(" (it asks for %s)", strings.Join(s.Placement.Zones, ", ")))

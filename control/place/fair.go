@@ -160,9 +160,9 @@ func (q *queue) skipNeed(sn *state.Snapshot, first *task.Task) {
 		q.takeHead()
 		return
 	}
-	full := first.Spec.Need()
+	full := first.Need()
 	for t := range sn.Heads(q.owner) {
-		if t.Spec.Need() != full {
+		if t.Need() != full {
 			q.heads = append(q.heads, t)
 		}
 	}

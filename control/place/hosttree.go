@@ -13,7 +13,7 @@ type host struct {
 	node     *task.Node
 	zone     *zone
 	rank     int // position among the zone's nodes, by ID
-	features features
+	features task.Features
 	pool     int32           // the same for the nodes that are reserved for one team; 0: not reserved
 	images   map[string]bool // on its engine
 	warm     map[uint64]int  // see Hints
@@ -27,22 +27,6 @@ type host struct {
 	// is then what was free at that call.
 	changed bool
 	offered task.Capacity
-}
-
-// features is what only some nodes offer, one bit each.
-type features uint8
-
-func featuresOf(egress, gvisor, exec bool) (f features) {
-	if egress {
-		f |= 1
-	}
-	if gvisor {
-		f |= 2
-	}
-	if exec {
-		f |= 4
-	}
-	return f
 }
 
 // treeEntry is a host's position in a tree.
@@ -106,9 +90,9 @@ type hostTree struct {
 
 // bound is the best that the hosts below a tree node can offer.
 type bound struct {
-	cpu, memory, pids   int64    // the most that is free
-	emptiest, fullest   score    // the best ones, with or without capacity
-	features            features // that any of them has
+	cpu, memory, pids   int64         // the most that is free
+	emptiest, fullest   score         // the best ones, with or without capacity
+	features            task.Features // that any of them has
 	firstPool, lastPool int32
 }
 

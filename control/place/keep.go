@@ -99,7 +99,7 @@ func (p *Planner) takeOver(t *task.Task) bool {
 		return false
 	}
 	for i, k := range p.kept {
-		if s := p.c.hosts[k.node]; s != nil && k.task.Owner == t.Owner && k.task.Spec.Need() == t.Spec.Need() {
+		if s := p.c.hosts[k.node]; s != nil && k.task.Owner == t.Owner && k.task.Need() == t.Need() {
 			p.passes.transfer(k.task.ID, t.ID)
 			p.kept[i].task, s.keptFor = t, t.ID
 			return true

@@ -253,7 +253,7 @@ func over(c *access.Ceilings, running int, held task.Capacity, t *task.Task) boo
 }
 
 func (l *line) unplaced(t *task.Task) {
-	l.waiting[t.Owner] = slices.DeleteFunc(l.waiting[t.Owner], func(other *task.Task) bool { return other.Spec.Need() == t.Spec.Need() })
+	l.waiting[t.Owner] = slices.DeleteFunc(l.waiting[t.Owner], func(other *task.Task) bool { return other.Need() == t.Need() })
 }
 
 func (l *line) placed(t *task.Task) {
@@ -267,7 +267,8 @@ func (l *line) placed(t *task.Task) {
 func takes(n *task.Node, h place.Hints, t *task.Task) bool {
 	zones := t.Spec.Placement.Zones
 	return n.AcceptsTasks() && !h.Avoid[n.ID] && n.HasCapacity(t.Spec.Resources) &&
-		(n.Team() == "" || "team:"+n.Team() == t.Owner) && n.Offers(t.Spec.Isolation) && n.Unmet(t.Spec.Placement.Constraints) == nil &&
+		(n.Team() == "" || "team:"+n.Team() == t.Owner) && n.Unmet(t.Spec.Placement.Constraints) == nil &&
+		(t.Spec.Isolation != task.IsolationGVisor || n.Attributes[task.AttributeGVisor] == "true") &&
 		(len(zones) == 0 || slices.Contains(zones, n.Zone)) && (!t.Spec.Exec || n.Attributes[task.AttributeExec] == "true") &&
 		(t.Spec.Network != task.NetworkEgress || n.Attributes[task.AttributeEgress] == "true")
 }

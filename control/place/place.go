@@ -14,7 +14,7 @@
 // The task's node is chosen by these rules, in this order:
 //
 //  1. The node must accept tasks, must not be suspected by gossip, must be in one of the
-//     task's zones, must have the network, isolation and exec that the task needs, must meet
+//     task's zones, must have the features (task.Features) that the task needs, must meet
 //     its constraints, must not be reserved for another team, and must have enough free capacity.
 //  2. Nodes where an attempt of the task was lost or failed are used last. Other nodes in
 //     a zone where a node was lost during an attempt come second to last.
@@ -102,14 +102,14 @@ const maxFull = 1 << 14
 // need is what a task needs of a node.
 type need struct {
 	reserved, whole task.Capacity // see task.Resources
-	features        features
+	features        task.Features
 	pool            int32 // see host.pool
 	constraints     string
 }
 
-func needOf(s *task.Spec) need {
-	return need{reserved: s.Resources.Reserved(), whole: s.Resources.Whole(),
-		features: featuresOf(s.Network == task.NetworkEgress, s.Isolation == task.IsolationGVisor, s.Exec), constraints: s.Placement.ConstraintsKey()}
+func needOf(t *task.Task) need {
+	s := &t.Spec
+	return need{reserved: s.Resources.Reserved(), whole: s.Resources.Whole(), features: t.Features(), constraints: s.Placement.ConstraintsKey()}
 }
 
 // poolOf returns host.pool for a node.
@@ -137,7 +137,7 @@ func newCluster(sn *state.Snapshot, h Hints, steps *int) *cluster {
 		}
 		z.live += n.Attempts
 		s := &host{node: n, zone: z, rank: len(hosts[z]), pool: c.poolOf(n), slots: n.MaxTasks() - n.Attempts,
-			features: featuresOf(hasEgress(n), n.Offers(task.IsolationGVisor), n.OffersExec()), images: h.Images[n.ID]}
+			features: task.AllFeatures &^ n.Lacks(task.AllFeatures), images: h.Images[n.ID]}
 		s.update()
 		c.hosts[n.ID] = s
 		if n.Status != task.Lost && n.Status != task.Left {
@@ -168,11 +168,9 @@ func hasRoom(n *task.Node, r task.Resources) bool {
 	return n.HasCapacity(r) && n.Attempts < n.MaxTasks()
 }
 
-func hasEgress(n *task.Node) bool { return n.Attributes[task.AttributeEgress] == "true" }
-
 // choose returns the best node for a task of a shape, or nil.
 func (c *cluster) choose(t *task.Task, shape uint64) *host {
-	q := query{need: needOf(&t.Spec), resources: &t.Spec.Resources, pack: t.Spec.Placement.Spread == task.BinPack, shape: shape, meet: t.Spec.Placement.Constraints}
+	q := query{need: needOf(t), resources: &t.Spec.Resources, pack: t.Spec.Placement.Spread == task.BinPack, shape: shape, meet: t.Spec.Placement.Constraints}
 	zones, nodes := previousPlaces(t)
 	if len(nodes) == 0 {
 		return c.search(t, q, nil)

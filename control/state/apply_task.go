@@ -119,10 +119,11 @@ func (c *change) decisionValid(d Decision, t *task.Task, n *task.Node) bool {
 	if c.logVersion >= logVersionPids {
 		fits = n.HasCapacity(t.Spec.Resources)
 	}
-	if c.logVersion >= LogVersionLabels && (!OpenTo(n, t.Owner) || !n.Offers(t.Spec.Isolation) || n.Unmet(t.Spec.Placement.Constraints) != nil) {
+	if c.logVersion >= LogVersionLabels && (!OpenTo(n, t.Owner) || n.Unmet(t.Spec.Placement.Constraints) != nil) {
 		return false
 	}
-	if c.logVersion >= LogVersionExec && t.Spec.Exec && !n.OffersExec() {
+	// No log version checks the network, and old entries must keep their effect.
+	if lacks := n.Lacks(t.Features() &^ task.FeatureEgress); lacks != 0 && c.logVersion >= lacks.Oldest().Since {
 		return false
 	}
 	return t.State == task.Pending && !t.BackingOff && t.StopAs == "" && d.Attempt == len(t.Attempts)+1 &&

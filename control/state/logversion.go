@@ -11,7 +11,7 @@ import (
 // The log version is the version of the state machine. The proposer of a command stamps the
 // log version on it, and Apply behaves as that version did, so that an old log entry always has
 // the same effect. Every change of behaviour gets a new number; version.Log describes them.
-// Each constant here is the first log version that has a feature.
+// Each constant here is the first log version that has a feature. Those of a task's fields are in task.Fields.
 const (
 	logVersionBackOffLost   = 1
 	logVersionFailedQuota   = 2
@@ -31,16 +31,13 @@ const (
 // are among its encrypted secrets. Nodes of earlier versions would not find them there.
 const LogVersionSealedInput = 5
 
-// LogVersionLabels is the first log version with constraints, isolation and SetNode.Description.
+// LogVersionLabels is the first log version with constraints, reserved nodes and SetNode.Description.
 const LogVersionLabels = 6
-
-// LogVersionFilesTar is the first log version in which a task has a tar of files and a pull policy.
-const LogVersionFilesTar = 7
 
 // LogVersionBatches is the first log version with batches.
 const LogVersionBatches = 7
 
-// LogVersionExec is the first log version with the task fields exec and idle, and with MoveDeadline.
+// LogVersionExec is the first log version with MoveDeadline.
 const LogVersionExec = 7
 
 // LogVersionObjectStore is the first log version in which results and files can be in an object store.
@@ -92,6 +89,20 @@ func (sn *Snapshot) LogVersion() uint32 { return version.KnownLog(sn.inUse.logVe
 // LogVersionRelease is the release of ECS that switched the cluster to its log version, for
 // use in messages. It is empty if the cluster was never switched.
 func (sn *Snapshot) LogVersionRelease() string { return sn.inUse.version }
+
+// FitTask refuses or clears the fields of a new task that the log version in use does not have. A control
+// node of an earlier release would drop them, and its state would then differ from that of the others.
+func (sn *Snapshot) FitTask(t *task.Task) error {
+	for _, f := range task.Fields {
+		if sn.LogVersion() < f.Since && f.Used(t) {
+			if f.Clear == nil {
+				return ErrLogVersionPending(f.Name)
+			}
+			f.Clear(t)
+		}
+	}
+	return nil
+}
 
 // Stamp marks a command with the log version in use, and clears the fields that this version
 // does not have. The command that switches to a newer log version gets the new number, so

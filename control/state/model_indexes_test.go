@@ -132,10 +132,10 @@ func (m *model) queue(sn *state.Snapshot, owner string, waiting []*task.Task) {
 	}
 	left := make(map[task.Need][]*task.Task)
 	for _, t := range waiting {
-		left[t.Spec.Need()] = append(left[t.Spec.Need()], t)
+		left[t.Need()] = append(left[t.Need()], t)
 	}
 	for t := range sn.Heads(owner) {
-		need := t.Spec.Need()
+		need := t.Need()
 		var got []*task.Task
 		for ; t != nil; t = sn.After(t) {
 			got = append(got, t)

@@ -27,7 +27,7 @@ func inLine(t *task.Task) queueEntry {
 // queued returns a task's entry, including its need.
 func queued(t *task.Task) queueEntry {
 	e := inLine(t)
-	e.need = maphash.Comparable(ownerSeed, t.Spec.Need())
+	e.need = maphash.Comparable(ownerSeed, t.Need())
 	return e
 }
 

@@ -1,6 +1,8 @@
 package task
 
 import (
+	"cmp"
+	"math/bits"
 	"slices"
 	"strings"
 )
@@ -9,21 +11,59 @@ import (
 // equal needs fit on the same nodes.
 type Need struct {
 	Reserved, Whole Capacity
-	Egress, Exec    bool
+	Features        Features
 	Zones           string // the allowed zones, sorted and separated by commas; empty: all
-	Isolation       Isolation
 	Constraints     string // see Placement.ConstraintsKey
 }
 
 // Need returns the task's need.
-func (s *Spec) Need() Need {
-	n := Need{Reserved: s.Resources.Reserved(), Whole: s.Resources.Whole(), Egress: s.Network == NetworkEgress,
-		Exec: s.Exec, Isolation: s.Isolation, Constraints: s.Placement.ConstraintsKey()}
+func (t *Task) Need() Need {
+	s := &t.Spec
+	n := Need{Reserved: s.Resources.Reserved(), Whole: s.Resources.Whole(), Features: t.Features(), Constraints: s.Placement.ConstraintsKey()}
 	if zones := s.Placement.Zones; len(zones) > 0 {
 		n.Zones = strings.Join(slices.Sorted(slices.Values(zones)), ",")
 	}
 	return n
 }
+
+// Features is what only some nodes offer. It has one bit for each of FeatureFields.
+type Features uint8
+
+// The features that have a name.
+const (
+	FeatureEgress Features = 1 // the oldest
+	AllFeatures            = ^Features(0)
+)
+
+// FeatureFields are the entries of Fields that have an attribute, the oldest first.
+var FeatureFields = func() []Field {
+	all := slices.DeleteFunc(slices.Clone(Fields), func(f Field) bool { return f.Attribute == "" })
+	slices.SortStableFunc(all, func(a, b Field) int { return cmp.Compare(a.Since, b.Since) })
+	return all
+}()
+
+// Features returns the features that the task needs.
+func (t *Task) Features() (needed Features) {
+	for i := range FeatureFields {
+		if FeatureFields[i].Used(t) {
+			needed |= 1 << i
+		}
+	}
+	return needed
+}
+
+// Lacks returns those of the features that the node does not offer.
+func (n *Node) Lacks(f Features) Features {
+	for i := range FeatureFields {
+		if f&(1<<i) != 0 && n.Attributes[FeatureFields[i].Attribute] == "true" {
+			f &^= 1 << i
+		}
+	}
+	return f
+}
+
+// Oldest returns the entry of the oldest feature in f, which must not be empty.
+func (f Features) Oldest() *Field { return &FeatureFields[bits.TrailingZeros(uint(f))] }
 
 // ConstraintsKey returns a text that is equal for equal constraints, and empty for none.
 func (p *Placement) ConstraintsKey() (key string) {

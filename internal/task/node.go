@@ -163,11 +163,3 @@ func (n *Node) Overbooks() bool { return n.Attributes[AttributeOverbook] == "tru
 
 // Team returns the team for which the node is reserved, or "".
 func (n *Node) Team() string { return n.Attributes[AttributeTeam] }
-
-// OffersExec reports whether the node can run tasks with Spec.Exec.
-func (n *Node) OffersExec() bool { return n.Attributes[AttributeExec] == "true" }
-
-// Offers reports whether the node can isolate a task in that way.
-func (n *Node) Offers(i Isolation) bool {
-	return i != IsolationGVisor || n.Attributes[AttributeGVisor] == "true"
-}

@@ -8,7 +8,7 @@ import (
 )
 
 // Spec is a caller's request. It does not change after it was accepted, except that data
-// that only an attempt needs is deleted when the task finishes: see Wiped.
+// that only an attempt needs is deleted when the task finishes: see Wiped. A new field needs an entry in Fields.
 type Spec struct {
 	Image      string // canonical reference, never an image id
 	Pull       PullPolicy
