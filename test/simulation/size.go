@@ -76,7 +76,11 @@ func (c *Cluster) Voters() (voters int) {
 	if leader == nil {
 		return 0
 	}
-	for _, v := range leader.server.Health.Info().Voters {
+	info := leader.server.Health.Info()
+	for _, v := range info.Voters {
+		if v.Leader != (v.ID == info.Leader) {
+			c.T.Errorf("the leader is %q, but the cluster describes a control node as %+v", info.Leader, v)
+		}
 		if v.Voter {
 			voters++
 		}
