@@ -7,10 +7,8 @@ import (
 	"testing"
 
 	"ecs/control/api/apitest"
-	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
-	"ecs/internal/version"
 	"ecs/proto/api"
 )
 
@@ -33,7 +31,6 @@ func TestEveryProtocolMeetsTheSameCeilingAndIdempotencyCheck(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := apitest.NewE2BWorldWith(t, func(cfg *apitest.Config) { cfg.Tasks = prompt{cfg.Reader.(*apitest.World)} },
 				access.Key{ID: "ann", Ceilings: access.Ceilings{Registries: []string{"a.example"}}})
-			w.Apply(state.UseLogVersion{LogVersion: version.Log})
 			send := w.Do
 			if c.isForm {
 				send = w.Browser().Do

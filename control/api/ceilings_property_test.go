@@ -315,6 +315,7 @@ func (f *laggingNode) step(seen map[string]int) {
 		if r.plain && r.changes == 0 {
 			f.t.Errorf("a request with the defaults: got %s, want them lowered to the ceilings", answer.Body)
 		}
+	case problem.Code == api.CodeUpgrade && f.logVersion == version.FirstReleasedLog && strings.Contains(r.body, "grace"):
 	case known == nil && problem.Code != api.CodeNotFound: // a task of v1 may expire before it is answered
 		f.t.Errorf("got %d %s, want the request accepted or forbidden", answer.Code, answer.Body)
 	}

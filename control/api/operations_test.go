@@ -23,7 +23,6 @@ import (
 	"ecs/control/state"
 	"ecs/internal/objectstore/storetest"
 	"ecs/internal/task"
-	"ecs/internal/version"
 	"ecs/proto/api"
 	"ecs/proto/api/attach"
 )
@@ -37,7 +36,6 @@ func callsOf(w *apitest.World) map[string]func() int {
 		return func() int { return w.Do(method, path, body).Status }
 	}
 	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
-	w.Apply(state.UseLogVersion{LogVersion: version.Log})
 	onBatch := func(method, rest string) func() int {
 		return func() int {
 			path := "/v2/batches/" + w.Batch(w.Do(post, "/v2/batches", apitest.BatchOf(2))).ID

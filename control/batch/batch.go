@@ -61,9 +61,6 @@ func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.B
 	if s.log.Snapshot().LogVersion() < state.LogVersionBatches {
 		return nil, state.ErrLogVersionPending("a batch")
 	}
-	if err := s.log.Snapshot().FitTask(t); err != nil {
-		return nil, err
-	}
 	if ok, because := s.possible(s.log.Snapshot(), t); !ok {
 		return nil, &task.Error{Code: task.CodeUnschedulable, Message: because}
 	}

@@ -191,7 +191,7 @@ func (a *Admission) commit(ctx context.Context, t task.Task, s Submission) (got 
 	return got, err
 }
 
-// specify gives t its spec and its secrets, unless the limits of the cluster or the ceilings of its owner forbid them.
+// specify gives t its spec and its secrets, unless the cluster's limits, its log version or the owner's ceilings forbid them.
 func (a *Admission) specify(t *task.Task, s *Submission) error {
 	sn, policy := a.State.Snapshot(), a.Policy()
 	ceilings := sn.CeilingsOf(t.Owner)
@@ -216,6 +216,9 @@ func (a *Admission) specify(t *task.Task, s *Submission) error {
 	}
 	if s.RetryOf == nil && sn.LogVersion() >= state.LogVersionSealedInput { // the input of a retry is sealed already
 		t.Spec.HideInput(&s.Secrets)
+	}
+	if err := sn.FitTask(t); err != nil {
+		return err
 	}
 	return a.seal(t, s.Secrets)
 }

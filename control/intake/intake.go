@@ -57,9 +57,6 @@ func New(peers *peer.Client, raft *replica.Node, store *state.Store, log *slog.L
 // Submit commits a task. The task already has its ID, so that a repeated proposal does
 // not create a second task.
 func (in *Intake) Submit(ctx context.Context, t *task.Task, quota int) (*task.Task, bool, error) {
-	if err := in.store.Snapshot().FitTask(t); err != nil {
-		return nil, false, err
-	}
 	if known, err := in.possible(ctx, t); known != nil || err != nil {
 		return known, known != nil, err
 	}

@@ -49,7 +49,7 @@ func TestEveryFieldOfABatchReachesTheAgentAndTheAnswer(t *testing.T) {
 			continue // a batch can have neither
 		}
 		want := parse(t, sample).Spec.WithDefaults(task.V2, false)
-		head, err := codec.ParseBatchHead(body(t, map[string]any{"task": sample}), task.DockerCaps())
+		head, err := codec.ParseBatchHead(body(t, map[string]any{"task": sample}))
 		check(t, err)
 		compare(t, head.Spec.WithDefaults(task.V2, false), want, "a batch's template", "see control/codec/batch.go")
 		log, id := newLog(t, version.Log), batch.ID("1")

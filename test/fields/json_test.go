@@ -24,7 +24,7 @@ func body(t *testing.T, v any) []byte {
 
 func parse(t *testing.T, sample api.TaskRequest) codec.Request {
 	t.Helper()
-	r, err := codec.ParseTask(body(t, sample), task.DockerCaps())
+	r, err := codec.ParseTask(body(t, sample))
 	if err != nil {
 		t.Fatalf("%v: parse it in control/codec/spec.go, or correct the sample in %s", err, samplesFile)
 	}
@@ -100,7 +100,7 @@ func TestEveryMemberCountsForAnIdempotencyKey(t *testing.T) {
 				continue
 			}
 			l.in(&less).SetZero()
-			if r, err := codec.ParseTask(body(t, less), task.DockerCaps()); err == nil && bytes.Equal(r.Canonical(), whole) {
+			if r, err := codec.ParseTask(body(t, less)); err == nil && bytes.Equal(r.Canonical(), whole) {
 				t.Errorf("requests with and without %s count as the same: change Canonical in control/codec/spec.go", l.json)
 			}
 		}

@@ -9,17 +9,14 @@ import (
 
 	"ecs/control/inputs"
 	"ecs/control/objects"
-	"ecs/control/state"
 	"ecs/internal/objectstore/storetest"
 	"ecs/internal/task"
-	"ecs/internal/version"
 	"ecs/proto/api"
 )
 
 // BatchWorld is a world whose leader turns items into tasks.
 func BatchWorld(t *testing.T, changes ...func(*Config)) *World {
 	w := NewWorld(t, changes...)
-	w.Apply(state.UseLogVersion{LogVersion: version.Log})
 	var feeding sync.WaitGroup
 	feeding.Go(func() { _ = w.batches.Feed(t.Context()) })
 	t.Cleanup(feeding.Wait)

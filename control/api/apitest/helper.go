@@ -14,7 +14,6 @@ import (
 	"ecs/control/state"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"
-	"ecs/internal/version"
 )
 
 // FakeHelper plays the agents and the helpers in their containers.
@@ -175,7 +174,6 @@ const IdleTask = `{"image":"busybox:1","idle":true}`
 
 // TakesCommands lets the world accept tasks with exec.
 func (w *World) TakesCommands() {
-	w.Apply(state.UseLogVersion{LogVersion: version.Log})
 	agent := *w.Snapshot().Node("a1")
 	agent.Attributes = map[string]string{task.AttributeExec: "true"}
 	w.Apply(state.Register{Node: agent})

@@ -24,6 +24,7 @@ import (
 	"ecs/internal/objectstore/storetest"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
+	"ecs/internal/version"
 	"ecs/proto/api"
 )
 
@@ -35,6 +36,8 @@ type World struct {
 	*Agent
 	URL     string
 	Handler *httpapi.Handler
+
+	beforeUpgrade bool
 }
 
 // NewWorld starts a world with one agent. It ends with the test.
@@ -42,6 +45,9 @@ func NewWorld(t *testing.T, changes ...func(*Config)) *World {
 	t.Helper()
 	return NewWorldOn(t, func(*http.Server) {}, changes...)
 }
+
+// BeforeUpgrade makes a world begin with the log version of the first release, and not with the newest one.
+func BeforeUpgrade(c *Config) { c.Reader.(*World).beforeUpgrade = true }
 
 // NewWorldOn is NewWorld with a changed server configuration.
 func NewWorldOn(t *testing.T, server func(*http.Server), changes ...func(*Config)) *World {
@@ -72,6 +78,9 @@ func NewWorldOn(t *testing.T, server func(*http.Server), changes ...func(*Config
 	s.Start()
 	t.Cleanup(s.Close)
 	w.URL = s.URL
+	if !w.beforeUpgrade {
+		w.Apply(state.UseLogVersion{LogVersion: version.Log})
+	}
 	w.Apply(state.Register{Node: task.Node{ID: "a1", Name: "agent-1", Zone: "a", OutputAddr: "a1:1", Engine: "Docker 20.10", Version: "1.2.3",
 		Capacity: task.Capacity{MilliCPU: 64000, Memory: 64 << 30}}})
 	return w

@@ -19,7 +19,6 @@ import (
 	"ecs/internal/access"
 	"ecs/internal/pki/seal"
 	"ecs/internal/task"
-	"ecs/internal/version"
 	"ecs/proto/api"
 )
 
@@ -156,7 +155,7 @@ func TestAFaultyBatchStartsNothing(t *testing.T) {
 }
 
 func TestABatchNeedsItsLogVersion(t *testing.T) {
-	w := apitest.NewWorld(t)
+	w := apitest.NewWorld(t, apitest.BeforeUpgrade)
 	w.Problem(w.Do(http.MethodPost, "/v2/batches", apitest.BatchOf(1)), http.StatusConflict, api.CodeUpgrade)
 }
 
@@ -165,7 +164,7 @@ func TestABatchWithASmallerReservationNeedsTheSettingAndItsLogVersion(t *testing
 	w := apitest.BatchWorld(t)
 	w.ProblemSays(w.Do(http.MethodPost, "/v2/batches", body), http.StatusForbidden, api.CodeForbidden, "overbook_memory")
 
-	w = apitest.NewWorld(t, func(c *apitest.Config) {
+	w = apitest.NewWorld(t, apitest.BeforeUpgrade, func(c *apitest.Config) {
 		c.Policy = func() *settings.Policy { return &settings.Policy{OverbookMemory: true} }
 	})
 	w.Apply(state.UseLogVersion{LogVersion: state.LogVersionBatches})
@@ -228,7 +227,6 @@ func TestABatchThatLosesTheRaceForItsKeyNamesTheWinner(t *testing.T) {
 	w := apitest.NewWorld(t, func(c *apitest.Config) {
 		c.Batches = batch.New(overtaken{c.Reader.(*apitest.World), task.ID(winner)}, place.Possible, box, c.Log)
 	})
-	w.Apply(state.UseLogVersion{LogVersion: version.Log})
 	p := w.Problem(w.Do(http.MethodPost, "/v2/batches", apitest.BatchOf(1), api.HeaderIdempotencyKey, "k"), http.StatusConflict, api.CodeKeyConflict)
 	if p.Batch != winner || p.Task != "" {
 		t.Errorf("got %+v, want the batch %s and no task", p, winner)
@@ -305,7 +303,6 @@ func FuzzBatchLines(f *testing.F) {
 
 func TestTheRetryOfABatchKeepsTheNewCeiling(t *testing.T) {
 	w, key := apitest.KeyWorld(t, apitest.WithMaxResult(100<<30))
-	w.Apply(state.UseLogVersion{LogVersion: version.Log})
 	ann := key(access.Key{ID: "ann"})
 	retry := func(maxOutput string) apitest.Answer {
 		w.SetCeilings("ann", access.Ceilings{}, access.FieldResult)

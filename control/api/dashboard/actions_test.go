@@ -78,7 +78,7 @@ func TestRunAgainRepeatsTheWholeSpecificationOnce(t *testing.T) {
 }
 
 func TestLinkSignsInOnceAndOnlyByAForm(t *testing.T) {
-	w := apitest.NewWorld(t)
+	w := apitest.NewWorld(t, apitest.BeforeUpgrade)
 	w.Problem(w.Do(http.MethodPost, "/v2/dashboard/links", ""), http.StatusConflict, api.CodeUpgrade)
 	w.Apply(state.UseLogVersion{LogVersion: state.LogVersionLinks})
 	link := apitest.DecodeAs[api.DashboardLink](t, w.Do(http.MethodPost, "/v2/dashboard/links", ""))

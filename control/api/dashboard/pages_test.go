@@ -267,7 +267,6 @@ func TestThePageOfAnIdleTaskShowsItsDeadline(t *testing.T) {
 
 func TestThePageOfUsage(t *testing.T) {
 	w := apitest.NewWorld(t)
-	w.Apply(state.UseLogVersion{LogVersion: state.LogVersionUsage})
 	w.Apply(state.PutKey{Key: access.Key{ID: apitest.Alice, Name: "<b>crawler", Role: access.Run, Hash: "hash"}})
 	w.RanBy()
 	w.Shows(w.SignedIn(apitest.Olga).Get("/ui/usage"), http.StatusOK, "usage?owner=alice", "&lt;b&gt;crawler", "5 B")

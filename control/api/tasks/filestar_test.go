@@ -26,7 +26,6 @@ func TestThePullPolicyIsStoredUnlessItIsTheDefault(t *testing.T) {
 
 func TestATarIsSealedCountedAndWiped(t *testing.T) {
 	w := apitest.NewWorld(t)
-	w.Apply(state.UseLogVersion{LogVersion: version.Log})
 	text := strings.Repeat("confidential", 1000)
 	a := w.Do(http.MethodPost, "/v2/tasks", `{"image":"a:1","files_tar":"`+text+`"}`)
 	id := task.ID(w.Task(a).ID)
@@ -53,7 +52,7 @@ func TestANodeThatIsBehindEncryptsInput(t *testing.T) {
 		"stdin": `"confidential"`, "files": `[{"path":"/a","content":"confidential"}]`, "files_tar": `"confidential"`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := apitest.NewWorld(t)
+			w := apitest.NewWorld(t, apitest.BeforeUpgrade)
 			w.OnSync = func() { w.Apply(state.UseLogVersion{LogVersion: version.Log}) }
 			id := w.Submitted(`{"image":"a:1","` + name + `":` + member + `}`)
 			if sealed := w.Snapshot().Task(id).Spec.Secrets; !bytes.Contains(sealed, []byte(hex.EncodeToString([]byte("confidential")))) {

@@ -212,6 +212,7 @@ func TestGoodBodiesAreUnderstood(t *testing.T) {
 		t.Errorf("got %s, want the requested retries", answer)
 	}
 
+	w = apitest.NewWorld(t, apitest.BeforeUpgrade) // the input is not sealed then, so the test can read it
 	id = w.Submitted(`{"image":"busybox:1","stdin":"typed\u0000","files":[{"path":"/a b","mode":"0755","content":{"encoding":"base64","data":"/wA="}},{"path":"/c","content":"text"}]}`)
 	s = w.Snapshot().Task(id).Spec
 	wantFiles := []task.File{{Path: "/a b", Mode: 0o755, Content: []byte{0xff, 0}, Size: 2}, {Path: "/c", Mode: 0o644, Content: []byte("text"), Size: 4}}

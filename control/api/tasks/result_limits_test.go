@@ -63,7 +63,6 @@ func TestResultsAreLimitedByTheClusterAndTheKey(t *testing.T) {
 			changes = append(changes, apitest.WithMaxResult(tt.cluster))
 		}
 		w, key := apitest.KeyWorld(t, changes...)
-		w.Apply(state.UseLogVersion{LogVersion: version.Log})
 		ann := key(access.Key{ID: "ann", Ceilings: access.Ceilings{Result: tt.ceiling}})
 		for _, r := range tt.requests {
 			spec := `{"image":"a:1"` + r.members + `}`
@@ -81,7 +80,7 @@ func TestResultsAreLimitedByTheClusterAndTheKey(t *testing.T) {
 
 func TestANodeThatIsBehindAllowsLargeResults(t *testing.T) {
 	for _, members := range []string{`"outputs":["/out"]`, `"max_output":"1GiB"`} {
-		w := apitest.NewWorld(t, apitest.WithMaxResult(1<<30))
+		w := apitest.NewWorld(t, apitest.BeforeUpgrade, apitest.WithMaxResult(1<<30))
 		w.OnSync = func() { w.Apply(state.UseLogVersion{LogVersion: version.Log}) }
 		a := w.Do(http.MethodPost, "/v2/tasks", `{"image":"a:1",`+members+`}`, "User-Agent", "curl")
 		if s := w.Task(a).Spec; max(s.MaxOutput, s.MaxOutputs) != 1<<30 {
@@ -91,7 +90,7 @@ func TestANodeThatIsBehindAllowsLargeResults(t *testing.T) {
 }
 
 func TestLargeResultsWaitForTheUpgrade(t *testing.T) {
-	w := apitest.NewWorld(t, apitest.WithMaxResult(1<<30))
+	w := apitest.NewWorld(t, apitest.BeforeUpgrade, apitest.WithMaxResult(1<<30))
 	if a := w.Do(http.MethodPost, "/v2/tasks", `{"image":"a:1","max_output":"1GiB"}`); !strings.Contains(string(a.Body), "upgrade finalize") {
 		t.Errorf("got %d %s, want a refusal that names the upgrade", a.Status, a.Body)
 	}
@@ -108,7 +107,6 @@ func TestLargeResultsWaitForTheUpgrade(t *testing.T) {
 func TestARequestIsRepeatedAfterMaxResultWasLowered(t *testing.T) {
 	var store *objects.Store
 	w := apitest.NewWorld(t, apitest.WithMaxResult(2<<30), func(cfg *apitest.Config) { store = cfg.Objects })
-	w.Apply(state.UseLogVersion{LogVersion: version.Log})
 	submit := func(key string) apitest.Answer {
 		return w.Do(http.MethodPost, "/v2/tasks", `{"image":"a:1","max_output":"2GiB"}`, api.HeaderIdempotencyKey, key)
 	}
@@ -144,7 +142,6 @@ func TestAnswersSayWhetherAResultIsStored(t *testing.T) {
 
 func TestReleasedClientsGetNoMoreFilesThanTheyCanFetch(t *testing.T) {
 	w := apitest.NewWorld(t, apitest.WithMaxResult(1<<30))
-	w.Apply(state.UseLogVersion{LogVersion: version.Log})
 	released := w.Task(w.Do(http.MethodPost, "/v2/tasks", `{"image":"a:1","outputs":["/out"]}`))
 	if released.Spec.MaxOutputs != api.MaxOutputs {
 		t.Errorf("a released client: got a limit of %s, want 64MiB", released.Spec.MaxOutputs)

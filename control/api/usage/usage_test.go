@@ -13,7 +13,7 @@ import (
 )
 
 func TestUsageIsShownToItsOwnerAndToOperators(t *testing.T) {
-	w, key := apitest.KeyWorld(t)
+	w, key := apitest.KeyWorld(t, apitest.BeforeUpgrade)
 	ann, ben, operator := key(access.Key{ID: "ann", Team: "ci"}), key(access.Key{ID: "ben"}), key(access.Key{ID: "op", Role: access.Operate})
 	w.Problem(w.Do(http.MethodGet, "/v2/usage", "", ann...), http.StatusConflict, api.CodeUpgrade)
 	w.Apply(state.UseLogVersion{LogVersion: state.LogVersionUsage})
@@ -37,7 +37,6 @@ func TestUsageIsShownToItsOwnerAndToOperators(t *testing.T) {
 // A team can't have such a name, but a key can, and so can a user in an htpasswd file.
 func TestNamesStayTextInTheCSV(t *testing.T) {
 	w, key := apitest.KeyWorld(t)
-	w.Apply(state.UseLogVersion{LogVersion: state.LogVersionUsage})
 	for name, want := range map[string]string{"=1+1": "'=1+1", " @SUM(A1)": "' @SUM(A1)", "-2": "'-2", `a;+1,"b"`: `a;'+1,"b"`, "a-b": "a-b"} {
 		rows, err := csv.NewReader(bytes.NewReader(w.Do(http.MethodGet, "/v2/usage?format=csv", "", key(access.Key{ID: name, Name: name})...).Body)).ReadAll()
 		if err != nil || len(rows) != 2 || rows[1][1] != want || rows[1][2] != want {
