@@ -1,5 +1,7 @@
 package connection
 
+//lint:file-ignore SA1019 net/http of Go 1.26 serves HTTP/2 only on a bare *tls.Conn, whose frames cannot be counted.
+
 import (
 	"context"
 	"crypto/tls"
