@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -21,6 +22,31 @@ func documentedName(rt route.Route) string {
 		path = strings.TrimSuffix(path, "/") // described once, because generators make the same name of both
 	}
 	return rt.Method + " " + path
+}
+
+func TestDescriptionHasTheQueryParametersOfEveryRoute(t *testing.T) {
+	d := openAPI(t)
+	for _, rt := range httpapi.OwnRoutes(apitest.NewWorld(t).Handler) {
+		method, path, _ := strings.Cut(documentedName(rt), " ")
+		item, _ := d.Document["paths"].(map[string]any)[path].(map[string]any)
+		operation, _ := item[strings.ToLower(method)].(map[string]any)
+		ofPath, _ := item["parameters"].([]any)
+		ofOperation, _ := operation["parameters"].([]any)
+		var documented []string
+		for _, entry := range slices.Concat(ofPath, ofOperation) {
+			p := entry.(map[string]any)
+			if ref, ok := p["$ref"].(string); ok {
+				p = d.Document["components"].(map[string]any)["parameters"].(map[string]any)[strings.TrimPrefix(ref, "#/components/parameters/")].(map[string]any)
+			}
+			if p["in"] == "query" {
+				documented = append(documented, p["name"].(string))
+			}
+		}
+		slices.Sort(documented)
+		if declared := slices.Sorted(strings.FieldsSeq(strings.ReplaceAll(rt.Query, "...", ""))); rt.Query != route.AnyQuery && !slices.Equal(declared, documented) {
+			t.Errorf("%s declares the query parameters %q, but proto/api/openapi.yaml has %q", documentedName(rt), declared, documented)
+		}
+	}
 }
 
 func TestDescriptionNamesEveryRouteAndNoOther(t *testing.T) {

@@ -230,6 +230,9 @@ func TestExamplesAreAccepted(t *testing.T) {
 
 func TestDocsShowEveryOperationWithItsRole(t *testing.T) {
 	page := string(apitest.NewWorld(t).Do(http.MethodGet, "/docs", "", "Authorization", "").Body)
+	if !strings.Contains(page, "</article>") {
+		t.Fatal("the page can't be built, for example because a route has no example; `go test ./control/api/docs` names the cause")
+	}
 	for _, rt := range httpapi.OwnRoutes(apitest.NewWorld(t).Handler) {
 		want := "Role: " + string(rt.Role)
 		if rt.Role == route.Anybody {

@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -93,7 +94,7 @@ func (keyPerRole) StillValid(access.Principal) bool { return true }
 
 // TestRoutesNeedTheirRoles sends a request to every route with every role, and without a key.
 func TestRoutesNeedTheirRoles(t *testing.T) {
-	w := apitest.NewWorld(t, func(c *apitest.Config) { c.Auth = keyPerRole{} })
+	w := apitest.NewWorld(t, func(c *apitest.Config) { c.Auth, c.Log = keyPerRole{}, slog.New(slog.DiscardHandler) })
 	allowed := allowedCallers()
 	for _, rt := range httpapi.OwnRoutes(apitest.NewWorld(t).Handler) {
 		name := rt.Method + " " + rt.Path

@@ -92,7 +92,7 @@ func TestBadV2BodiesAreRefused(t *testing.T) {
 		row("label value of 257", `"labels":{"a":"`+strings.Repeat("x", 257)+`"}`, "/labels/a"),
 		row("33 labels", `"labels":{`+strings.Join(labels, ",")+`}`, "/labels"),
 		row("label twice", `"labels":{"a":"1","a":"2"}`, "/labels/a"),
-		row("hostname", `"hostname":"x"`, "/hostname"),
+		row("unknown field", `"no_such_field":"x"`, "/no_such_field"),
 		row("little memory", `"resources":{"memory":"5MiB"}`, "/resources/memory"),
 		row("negative memory", `"resources":{"memory":-1}`, "/resources/memory"),
 		row("memory like no size", `"resources":{"memory":"500m"}`, "/resources/memory"),

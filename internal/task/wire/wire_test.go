@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -96,7 +97,7 @@ func TestEveryFieldComesBackOverTheWire(t *testing.T) {
 			}
 			got := p.through(t, p.value)
 			if !reflect.DeepEqual(got, p.value) {
-				t.Errorf("got  %+v\nwant %+v", got, p.value)
+				t.Errorf("the conversion changes these fields (-before +after):\n%s", cmp.Diff(p.value, got))
 			}
 		})
 	}
@@ -118,7 +119,7 @@ func TestEachFieldComesBackAlone(t *testing.T) {
 				one := reflect.New(full.Elem().Type())
 				one.Elem().Field(i).Set(full.Elem().Field(i))
 				if got := p.through(t, one.Interface()); !reflect.DeepEqual(got, one.Interface()) {
-					t.Errorf("got  %+v\nwant %+v", got, one.Interface())
+					t.Errorf("the conversion changes these fields (-before +after):\n%s", cmp.Diff(one.Interface(), got))
 				}
 			})
 		}

@@ -37,7 +37,7 @@ func TestAServiceThatAnswers200ToEverythingFails(t *testing.T) {
 	for _, operation := range passed {
 		// These answers have no required content.
 		if operation != "/v1.1/_version" && operation != "/v1.1/_noop" {
-			t.Errorf("%s passed", operation)
+			t.Errorf("%s accepts any answer with the status 200: check its body too", operation)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func TestEveryOperationOfTheContractIsChecked(t *testing.T) {
 	}
 	for operation, checked := range want {
 		if !checked {
-			t.Errorf("%q is not checked", operation)
+			t.Errorf("%q is not checked: add a Check to checksOf in ops/check/verify/verify.go", operation)
 		}
 	}
 }
