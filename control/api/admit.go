@@ -17,11 +17,13 @@ import (
 const (
 	// maxUnread is how many bytes of unread bodies this node holds for one owner, if no other owner needs that memory.
 	maxUnread = 256 << 20
-	// freeBody is the size of bodies that are never refused.
+	// freeBody is the size up to which a body does not count against maxUnread, and so is
+	// never refused for lack of memory.
 	freeBody = 32 << 10
 
-	// Up to maxDiscarded bytes are drained of a request that is not admitted. The node waits for at most maxDiscards
-	// such bodies at a time, and for maxDiscardsPerAddress of one address, because anybody can send bodies that never end.
+	// When a request is not admitted, the node reads and discards up to maxDiscarded bytes of its body. Anybody can send a
+	// body that never ends, so the node waits for at most maxDiscards such bodies at a time, and for at most
+	// maxDiscardsPerAddress from one address.
 	maxDiscarded          = 256 << 10
 	maxDiscards           = 64
 	maxDiscardsPerAddress = 4
@@ -60,9 +62,10 @@ func (a *admitter) admit(r *route.Request, identify func(*route.Request) (access
 	return func() { release(); done() }, nil
 }
 
-// drain drains the body of a request that was not admitted.
+// drain reads and discards the body of a request that was not admitted. A client that sends its whole body before it reads
+// the answer then sees the refusal instead of a broken connection.
 func (a *admitter) drain(r *route.Request) {
-	var within time.Duration // beyond the limits, take only what has arrived with the headers
+	var within time.Duration // stays 0 if too many drains are running: then only buffered bytes are read
 	if end, err := a.draining.Take(r.Address(), limit.Bound{AtOnce: maxDiscardsPerAddress}, [2]string{}, time.Now()); err == nil {
 		defer end()
 		if end, err := a.draining.Take("all", limit.Bound{AtOnce: maxDiscards}, [2]string{}, time.Now()); err == nil {
@@ -73,8 +76,9 @@ func (a *admitter) drain(r *route.Request) {
 	r.DrainBriefly(maxDiscarded, within)
 }
 
-// reserveUnread reserves what the HTTP/2 server may buffer of a body, until that has been read or release is
-// called. The server takes a whole window from the client even while an upload waits for its container.
+// reserveUnread reserves the memory in which the HTTP/2 server may buffer a request's body. The reservation ends when the
+// body has been read or release is called. It is needed because the server accepts a whole flow-control window from the
+// client even while the handler of an upload is still waiting for its container.
 func reserveUnread(budget *limit.Budget, r *route.Request, owner string) (release func(), err error) {
 	size := min(r.ContentLength, streamWindow)
 	if size < 0 {

@@ -13,7 +13,7 @@ import (
 	"ecs/proto/api"
 )
 
-// writeTimeout is how long a client may take no data before the connection is closed.
+// writeTimeout is how long a write may wait for a client that does not read, before the connection is closed.
 // A write timeout for the whole server would also end long polls.
 const writeTimeout = 2 * time.Minute
 
@@ -45,8 +45,8 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, plain *http.Request) {
 	if r.ProtoMajor == 1 && (len(r.TransferEncoding) > 0 || r.ProtoMinor == 0) {
 		// net/http accepts Content-Length together with chunked encoding, and ignores
 		// chunked encoding in HTTP/1.0. A proxy may read such a body differently.
-		// Closing the connection prevents that the rest is taken for another request
-		// (request smuggling).
+		// Closing the connection keeps leftover bytes of the body from being parsed as
+		// another request (request smuggling).
 		rec.Header().Set("Connection", "close")
 	}
 	if r.Secure {
@@ -147,7 +147,7 @@ func (rec *recorder) FlushError() error {
 	return rec.control.Flush()
 }
 
-// Flush implements http.Flusher, which Connect requires for streams. The next write reports an error.
+// Flush implements http.Flusher, which Connect requires for streams. If the flush fails, the next write reports the error.
 func (rec *recorder) Flush() { _ = rec.FlushError() }
 
 // Unwrap gives http.ResponseController access to the connection.

@@ -25,7 +25,7 @@ type Traces interface {
 // observer reports each request in the log, the metrics, the audit stream and its trace.
 type observer struct {
 	log      *slog.Logger
-	refusals *route.Sampler // for the lines of the log
+	refusals *route.Sampler // limits how many refused requests are logged
 	audit    *route.Auditor
 	stats    *metrics.Metrics
 	traces   Traces // may be nil

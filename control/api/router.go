@@ -23,7 +23,7 @@ func ownProtocol(gate *route.Gate, problems *route.Problems, resources ...interf
 		p.Routes = append(p.Routes, resource.Routes()...)
 	}
 	p.Identify = func(r *route.Request) (access.Principal, error) {
-		// A path that needs no key also needs none for the answer that the method is wrong.
+		// On a path that needs no key, a request with the wrong method also gets its 405 without a key.
 		isOpen := func(rt route.Route) bool { return rt.Role == route.Anybody && rt.Path == r.URL.Path }
 		if r.Route.Role == route.Anybody || r.Allowed != "" && slices.ContainsFunc(p.Routes, isOpen) {
 			return access.Principal{}, nil
@@ -42,8 +42,8 @@ type router struct {
 	tree httprouter.Router
 }
 
-// lookup is the writer with which httprouter is called. Its handlers only note the route in the request,
-// because the middleware needs the declaration before it lets the request in.
+// lookup is the ResponseWriter that is passed to httprouter. The handlers registered there only store the matched route in
+// the request, because the middleware needs the route's declaration before it admits the request.
 type lookup struct {
 	http.ResponseWriter
 	request *route.Request

@@ -21,8 +21,9 @@ const (
 	maxHeaderBytes    = 16 << 10
 )
 
-// Limits of an HTTP/2 connection. Some clients open only one, and wait silently when it is full. So these
-// are far above the default limits of a key, which refuse instead. connection.LimitHTTP2 has lower ones for callers without a key.
+// Limits of an HTTP/2 connection. Some clients open only one connection, and block without an error when it is full. So
+// these limits are far above the default limits of a key, and a client hits the key's limits first and gets an error.
+// connection.LimitHTTP2 sets lower limits for callers without a key.
 const (
 	maxStreams   = 4096
 	streamWindow = 1 << 20
@@ -71,8 +72,8 @@ func NewServer(handler http.Handler) *http.Server {
 	return s
 }
 
-// refuseTwoLengths refuses requests with several Content-Length headers. The HTTP/2
-// server of Go accepts them and uses the first one; its HTTP/1 server refuses them, too.
+// refuseTwoLengths refuses requests with several Content-Length headers. Go's HTTP/1 server already refuses such requests,
+// but its HTTP/2 server accepts them and uses the first header.
 func refuseTwoLengths(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if len(r.Header.Values("Content-Length")) > 1 {

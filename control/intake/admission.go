@@ -31,12 +31,13 @@ type Submission struct {
 	Key           string // the idempotency key; may be empty
 	Trace         string // the W3C traceparent; may be empty
 	Arrived       time.Time
-	// Waiting says that the caller waits for the task, which changes the default of its time in the queue.
+	// Waiting says that the caller waits for the task, which changes the default queue timeout.
 	Waiting bool
-	// Preset says that the protocol has chosen the resources and capabilities, and not the caller. They are then
-	// lowered to the ceilings instead of refused, and the default network is the widest one that is allowed.
+	// Preset says that the protocol, and not the caller, has chosen the resources and capabilities. Values above the
+	// owner's ceilings are then lowered instead of refused, and the network defaults to the most permissive one allowed.
 	Preset bool
-	// SmallFiles says that the client can fetch at most task.MaxOutputsBytes of files, which is then the default.
+	// SmallFiles says that the client can fetch at most task.MaxOutputsBytes of files, so
+	// max_outputs defaults to that size.
 	SmallFiles bool
 
 	// A new batch has Items and Parallel. One that repeats the unsuccessful items of another has RetryOf.
@@ -53,7 +54,7 @@ type Receipt struct {
 	Batch *state.Batch
 	// Times is nil unless this submission has created the task.
 	Times *codec.NodeTimes
-	// Spec is what was asked for, with its defaults. It is also set if a check has refused it, for the audit log.
+	// Spec is the requested spec with its defaults applied. It is set even if the task was refused, for the audit log.
 	Spec *task.Spec
 }
 
@@ -114,16 +115,18 @@ func (a *Admission) Accept(ctx context.Context, s Submission) (got Receipt, err 
 	return a.commit(ctx, t, s)
 }
 
-// needsCurrentState reports whether this node must synchronize first. With an outdated state, it might store the
-// input of a task in plain text, give its files the limit of a cluster without an object store, or store a batch again.
+// needsCurrentState reports whether this node must first synchronize with the leader. With a stale state,
+// the node might store a task's input in plain text, limit its output files as if the cluster had no
+// object store, or store a batch twice.
 func (a *Admission) needsCurrentState(s *Submission) bool {
 	hasInput := len(s.Spec.Stdin)+len(s.Spec.Files)+len(s.Spec.FilesTar) > 0
 	return s.isBatch() || hasInput && a.State.Snapshot().LogVersion() < state.LogVersionSealedInput ||
 		len(s.Spec.Outputs) > 0 && storeIsPending(a.Objects)
 }
 
-// mayBeOutdated reports whether a refusal may be due to an old log version or old ceilings on this node. The request
-// may also repeat one that was accepted before the ceilings or max_result were lowered.
+// mayBeOutdated reports whether a refusal must be checked again after synchronizing with the leader. This node's
+// log version or ceilings may be stale. The request may also be a retry of one that was accepted before the
+// ceilings or max_result were lowered.
 func mayBeOutdated(err error, t *task.Task) bool {
 	e, ok := errors.AsType[*task.Error](err)
 	return ok && (e.Code == task.CodeForbidden || e.Code == task.CodeUpgrade || e.Code == task.CodeInvalidTask && t.Key != "")
@@ -201,7 +204,7 @@ func (a *Admission) specify(t *task.Task, s *Submission) error {
 	} else {
 		t.Spec, t.Webhook = s.Spec, s.RetryOf.Template.Webhook
 		if t.Spec.MaxOutputs > MaxResult(a.Objects, ceilings) {
-			t.Spec.MaxOutputs = 0 // it may have been the default, which is lower now
+			t.Spec.MaxOutputs = 0 // reapply the default: the old value may have been a default that has since been lowered
 		}
 	}
 	if err := fitResults(&t.Spec, s.SmallFiles, a.Objects, ceilings); err != nil {

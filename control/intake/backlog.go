@@ -21,10 +21,11 @@ const (
 	// maxOverloaded is how many uncommitted tasks an overloaded node allows. That many still
 	// fill log entries of an efficient size.
 	maxOverloaded = 384
-	// spare is how many places the backlog has beyond either limit. The rule of package shares gives them
-	// only to owners that hold little, so those who cause an overload are the ones that are refused.
+	// spare is the number of extra slots above maxBurst and maxOverloaded. shares.Allows gives them only to owners with
+	// few tasks in the backlog, so the owners who cause an overload are the ones that are refused.
 	spare = 128
-	// An owner with less than fewTasks does not have to wait until the burst of another has been committed.
+	// An owner with fewer than fewTasks uncommitted tasks keeps the larger limit, so it need not wait for another
+	// owner's burst to be committed.
 	fewTasks = 8
 	// calmAfter is how long after its last refusal the node is no longer overloaded.
 	calmAfter = time.Second

@@ -36,7 +36,7 @@ func fitDefaults(s *task.Spec, preset bool, c access.Ceilings) {
 			longest = c.Run // the task will be refused for its grace period
 		}
 		s.Timeouts.Run = min(task.DefaultRun, longest)
-		if s.Idle { // if its deadline lies beyond the ceiling, this run limit gets it refused
+		if s.Idle { // the run limit covers the deadline, so a deadline beyond the ceiling gets the task refused
 			s.Timeouts.Run = max(min(task.MaxTimeout, longest), s.Timeouts.Total)
 		}
 	}
@@ -45,7 +45,7 @@ func fitDefaults(s *task.Spec, preset bool, c access.Ceilings) {
 	}
 	if s.Resources.Memory == 0 && c.Memory > 0 {
 		s.Resources.Memory = max(min(task.DefaultMemory, c.Memory), s.Resources.MemoryReservation)
-		if s.Exec { // a ceiling that is too low for the helper refuses the task
+		if s.Exec { // the helper needs this minimum; if the ceiling is lower, the task will be refused
 			s.Resources.Memory = max(s.Resources.Memory, task.MinExecMemory)
 		}
 	}
@@ -60,8 +60,8 @@ func MaxResult(store *objects.Store, c *access.Ceilings) int64 {
 	return min(store.MaxResult(), c.LargestResult())
 }
 
-// storeIsPending reports whether this node has an object store that it can't use with the log
-// version that it knows.
+// storeIsPending reports whether an object store is configured, but the log version, as this node knows it, is
+// still too old for using the store.
 func storeIsPending(store *objects.Store) bool { return store.Configured() && !store.Enabled() }
 
 // fitResults fits max_output and max_outputs to what the cluster and the ceilings c allow. s already
@@ -72,7 +72,9 @@ func fitResults(s *task.Spec, smallFiles bool, store *objects.Store, c *access.C
 		s.MaxOutputs = task.MaxOutputsBytes
 	}
 	most := MaxResult(store, c)
-	if len(s.Outputs) > 0 && s.MaxOutputs == 0 && most != task.MaxOutputsBytes { // older log versions can't store the field, and zero means this size
+	// A limit of task.MaxOutputsBytes is left as zero, which means the same, because older log
+	// versions can't store the field.
+	if len(s.Outputs) > 0 && s.MaxOutputs == 0 && most != task.MaxOutputsBytes {
 		s.MaxOutputs = most
 	}
 	var faults []task.Fault

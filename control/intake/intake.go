@@ -91,8 +91,8 @@ func (in *Intake) possible(ctx context.Context, t *task.Task) (known *task.Task,
 	return nil, nil
 }
 
-// Stop requests that a task ends. An empty owner means an operator. Older log versions
-// ignore grace, and use the task's own.
+// Stop requests that a task ends. An empty owner means an operator. Older log versions ignore grace, and use the
+// grace period from the task's spec.
 func (in *Intake) Stop(ctx context.Context, id task.ID, owner string, outcome task.Outcome, reason string, grace time.Duration) (*task.Task, error) {
 	d, err := in.peers.Commit(ctx, state.Stop{Task: id, Outcome: outcome, Reason: reason, Owner: owner, Grace: grace}, "stop task "+string(id))
 	if err != nil {
@@ -105,7 +105,7 @@ func (in *Intake) Stop(ctx context.Context, id task.ID, owner string, outcome ta
 // MoveDeadline moves the deadline of a task, and returns the task.
 func (in *Intake) MoveDeadline(ctx context.Context, move state.MoveDeadline) (*task.Task, error) {
 	if in.store.Snapshot().LogVersion() < state.LogVersionExec {
-		if err := in.peers.Sync(ctx); err != nil { // this node may only be behind the cluster
+		if err := in.peers.Sync(ctx); err != nil { // this node's log version may just be stale
 			return nil, fmt.Errorf("move the deadline of task %s: %w", move.Task, err)
 		}
 		if in.store.Snapshot().LogVersion() < state.LogVersionExec { // an older control node could not read the command
@@ -119,10 +119,9 @@ func (in *Intake) MoveDeadline(ctx context.Context, move state.MoveDeadline) (*t
 	return d.Task, in.peers.Applied(ctx, d)
 }
 
-// Refuse returns an error if this node already knows that a new task of the owner would be
-// refused. That is much cheaper than a log entry, and callers that keep retrying could cause
-// thousands of those a second. key is the request's idempotency key: a repeated request is not
-// refused for a full queue, because its task exists.
+// Refuse returns an error if this node already knows that a new task of the owner would be refused. Refusing here is much
+// cheaper than committing a log entry, and callers that keep retrying could cause thousands of entries a second. key is
+// the request's idempotency key: a retry is not refused for a full queue if its task already exists.
 func (in *Intake) Refuse(owner, key string, quota int) error {
 	if in.backlog.full(owner, time.Now()) {
 		return errBacklog

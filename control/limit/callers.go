@@ -7,17 +7,17 @@ import (
 	"ecs/internal/access"
 )
 
-// Limits are the limits for callers on one node. 0 means no limit. Limits of a single key
-// take precedence over the first three.
+// Limits are the limits for callers on one node. 0 means no limit. A key's own limits override
+// KeyRate, KeyConcurrency and KeyQuota.
 type Limits struct {
 	KeyRate        int // requests a second of one key
 	KeyConcurrency int // requests of one key at the same time, including long polls
 	KeyQuota       int // tasks of one key that wait for a node, in the whole cluster
 
-	// Of one address, for requests without a valid key. Those of a key count only until this node has
-	// checked its secret.
+	// AddressRate and AddressConcurrency limit the requests without a valid key from one address. A request with a valid
+	// key counts against them only until this node has checked its secret.
 	AddressRate, AddressConcurrency int
-	DocsRate, DocsConcurrency       int // of one address, for routes that need no key
+	DocsRate, DocsConcurrency       int // the limits per address for routes that need no key
 }
 
 // DefaultLimits returns limits that are higher than one program with hundreds of parallel
@@ -55,8 +55,8 @@ func (c *Callers) Anonymous(address string, now time.Time) (func(), error) {
 		[2]string{"docs_rate", "docs_concurrency"}, now)
 }
 
-// Address counts a request for its address while the caller is unknown. Call end when the caller was
-// checked: the request of a valid key does not count any more.
+// Address counts a request against the limits of its address while the caller is unknown. Call end after checking the
+// credentials. If they were valid, end refunds the request to the address's rate limit.
 func (c *Callers) Address(address string, now time.Time) (end func(valid bool), err error) {
 	b := perSecond(c.limits().AddressRate, c.limits().AddressConcurrency)
 	done, err := c.addresses.Take(address, b, [2]string{"address_rate", "address_concurrency"}, now)
@@ -68,10 +68,11 @@ func (c *Callers) Address(address string, now time.Time) (end func(valid bool), 
 	}, err
 }
 
-// spareRequests is by how many the requests that end others may exceed a key's requests in progress.
+// spareRequests is how far a key may exceed its concurrency limit with requests that end other requests.
 const spareRequests = 64
 
-// Key counts a request with a valid key. frees says that the request ends other requests, or finds those to end.
+// Key counts a request with a valid key. frees marks a request that ends other requests, or lists what can be ended. Such
+// a request may use spareRequests.
 func (c *Callers) Key(p access.Principal, frees bool, now time.Time) (func(), error) {
 	l := c.limits().of(p)
 	if frees && l.Concurrency > 0 {
@@ -83,7 +84,7 @@ func (c *Callers) Key(p access.Principal, frees bool, now time.Time) (func(), er
 // Quota returns how many tasks of a key may wait for a node. 0 means no limit.
 func (l Limits) Quota(p access.Principal) int { return max(l.of(p).Quota, 0) }
 
-// of returns the limits of a key: its own, and those of the node for the rest.
+// of returns the limits of a key. Where the key has no limit of its own, the node's limit applies.
 func (l Limits) of(p access.Principal) access.Limits {
 	return p.Limits.Over(access.Limits{Rate: cmp.Or(l.KeyRate, access.NoLimit),
 		Concurrency: cmp.Or(l.KeyConcurrency, access.NoLimit), Quota: cmp.Or(l.KeyQuota, access.NoLimit)})
@@ -102,7 +103,7 @@ func (c *Callers) Search(p access.Principal, now time.Time) (func(), error) {
 	return func() { c.searches.Release(p.Owner, 1); end() }, nil
 }
 
-// perSecond returns a bound that allows the requests of one second at once.
+// perSecond returns a Bound whose burst is one second's worth of requests.
 func perSecond(rate, atOnce int) Bound {
 	return Bound{Rate: float64(rate), Burst: rate, AtOnce: atOnce}
 }

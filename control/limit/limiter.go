@@ -1,5 +1,5 @@
-// Package limit limits each caller's requests: those a second, and those in progress. It also tells
-// refused callers when to try again. It knows nothing of HTTP.
+// Package limit enforces each caller's rate limit and concurrency limit. It also tells refused callers when to
+// retry. It knows nothing of HTTP.
 package limit
 
 import (
@@ -34,7 +34,7 @@ type Limiter struct {
 	most  int
 	mu    sync.Mutex
 	known map[string]*list.Element
-	order *list.List // of *usage, most recently seen first
+	order *list.List // holds *usage values, the most recently seen first
 }
 
 // usage is the current usage of one caller.
@@ -42,7 +42,7 @@ type usage struct {
 	who    string
 	tokens *rate.Limiter // nil if the caller has had no rate limit yet
 	atOnce int
-	ends   RetryTimes // of the requests in progress
+	ends   RetryTimes // measures how fast the caller's requests end
 }
 
 // New returns a Limiter that remembers at most the given number of callers.

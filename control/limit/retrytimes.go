@@ -10,7 +10,7 @@ const (
 	// soonest and latest limit when a refused caller is told to come back.
 	soonest = time.Second
 	latest  = 5 * time.Minute
-	// crowded is over how long refused callers are spread if there are very many.
+	// crowded is the period over which retries are spread when very many callers are refused.
 	crowded = 30 * time.Second
 	// The rate at which places become free is measured over the last rateSpan, or over the
 	// last ratePlaces places if those took longer.
@@ -18,12 +18,12 @@ const (
 	ratePlaces = 8
 )
 
-// freeing measures how fast places become free at a bound. The zero value begins to
+// freeing measures how fast places become free in a queue or under another limit. The zero value begins to
 // measure when it is first used.
 type freeing struct {
 	last   time.Time     // when a place last became free, or when the measurement began
-	span   time.Duration // the measured time until then
-	places float64       // how many places became free in it
+	span   time.Duration // the length of the measured period, which ends at the time in last
+	places float64       // how many places became free during span
 }
 
 // count adds places that became free.
@@ -41,8 +41,8 @@ func (f *freeing) count(n int, now time.Time) {
 	}
 }
 
-// rate returns how much time passes for each place that becomes free, and how long the
-// next one will probably take: at least as long as there has been none.
+// rate returns the average time between two freed places, and the expected wait for the next one. The expected wait is at
+// least the time that has passed since a place last became free.
 func (f *freeing) rate(now time.Time) (each, next time.Duration) {
 	if f.last.IsZero() {
 		f.last = now
@@ -55,9 +55,9 @@ func (f *freeing) rate(now time.Time) (each, next time.Duration) {
 	return each, max(each, silence)
 }
 
-// shortage measures for how long a bound has been refusing callers. It ends when as many
-// places have become free as were taken at the last refusal, or when every refused
-// caller should long have returned. The zero value has ended.
+// shortage measures for how long a limit has been refusing callers. A shortage ends when as many places have become free
+// as were occupied at the last refusal, or when that refusal is so old that every refused caller should have retried. The
+// zero value means that there is no shortage.
 type shortage struct {
 	began time.Time // the first refusal
 	last  time.Time // the last refusal
@@ -76,10 +76,9 @@ func (s *shortage) refuse(taken int, now time.Time) time.Duration {
 // free counts places that became free.
 func (s *shortage) free(n int) { s.left = max(0, s.left-n) }
 
-// RetryTimes tells callers that a full queue or another bound refuses when to try again.
-// It measures how fast places become free and assigns each refused caller the next one,
-// so that they do not all return at the same time. The zero value is ready for use. Its
-// methods may be called concurrently.
+// RetryTimes computes when a caller should retry after a full queue or another limit has refused it. It measures how fast
+// places (slots under the limit) become free, and assigns each refused caller the time of the next free place, so that the
+// callers do not all retry at once. The zero value is ready for use. Its methods may be called concurrently.
 type RetryTimes struct {
 	mu       sync.Mutex
 	freeing  freeing
@@ -96,15 +95,14 @@ func (t *RetryTimes) Freed(n int, now time.Time) {
 	t.shortage.free(n)
 }
 
-// Next returns how long a refused caller should wait before it tries again. taken is how
-// many places are taken. The keys that were refused share the places, so one that is
-// refused often delays only its own callers.
+// Next returns how long a refused caller should wait before it retries. taken is the number of occupied places. Freed
+// places are shared among the refused keys, so a key that is refused often delays only its own callers.
 //
-// Some callers return too early or never, so the times assigned to them are not used.
-// Therefore no time is much later than when all places that are taken now are free.
+// Some callers retry too early or never, so their assigned times go unused. The wait is therefore capped: it is never much
+// longer than the time needed to free all places that are occupied now.
 //
-// The measured rate is far too low after an idle time or a short stall. So the times are
-// short at first, and grow towards that rate only while callers keep being refused.
+// The measured rate is far too low after an idle period or a short stall. So the waits are short at first, and grow
+// towards what the measured rate suggests only while callers keep being refused.
 func (t *RetryTimes) Next(key string, taken int, now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()

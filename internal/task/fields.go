@@ -1,21 +1,23 @@
 package task
 
-// Field says what a field of a task, or some of its values, needs of the cluster and of an agent.
+// Field describes what the cluster and an agent must support for a task to use a field, or certain values of a field.
 type Field struct {
-	Name  string // in the API
+	Name  string // the field's name in the API
 	Since uint32 // the log version that introduced it
 	Used  func(*Task) bool
-	// Clear removes the field under an older log version. It is for fields without which the task still
-	// works. If it is nil, the task is refused.
+	// Clear removes the field from a task if the cluster's log version is older than Since. It is set for fields that the
+	// task can do without. If Clear is nil, such a task is refused instead.
 	Clear func(*Task)
 
 	// Each entry sets at least one of the following, which say what the field needs of an agent.
 
 	// AnyAgent means that an agent older than Since may ignore the field.
 	AnyAgent bool
-	// OldAgentCannot ends an attempt on an agent older than Since. It continues "the agent's version can't".
+	// OldAgentCannot, if set, makes an attempt fail on an agent older than Since. Its text completes the message
+	// "the agent's version can't ...".
 	OldAgentCannot string
-	// Attribute keeps the task off the nodes that have not registered it as "true". Without describes those nodes.
+	// Attribute, if set, restricts the task to nodes that have registered this attribute as "true". The field
+	// Without describes the other nodes.
 	Attribute string
 	Without   Phrase
 }
@@ -23,9 +25,9 @@ type Field struct {
 // Phrase describes one node or many in the explanation of why a task waits. Detail follows both forms.
 type Phrase struct{ One, Many, Detail string }
 
-// Fields has an entry for each field that the first release lacks, or that only some nodes offer. A message
-// names the first entry that applies. The log uses Since and Attribute, so they are final once they are
-// released: a new value of an old field gets an entry of its own. test/fields compares the table with the releases.
+// Fields has an entry for each field that the first release lacks, or that only some nodes offer. If several entries apply
+// to a task, messages name the first. Applying the Raft log depends on Since and Attribute, so they must not change after
+// a release: a new value of an existing field gets its own entry. test/fields compares the table with the releases.
 var Fields = []Field{
 	{Name: "resources.memory_reservation", Since: 8, Used: func(t *Task) bool { return t.Spec.Resources.MemoryReservation != 0 },
 		AnyAgent: true}, // see Node.Reserves
@@ -35,9 +37,10 @@ var Fields = []Field{
 		OldAgentCannot: "keep more than 64 MiB of an output stream (max_output)"},
 	{Name: "max_outputs", Since: 7, Used: func(t *Task) bool { return t.Spec.OutputsLimit() < MaxOutputsBytes },
 		OldAgentCannot: "limit the files that a task keeps to less than 64 MiB (max_outputs)"},
-	// A larger limit is the default with an object store, so it does not show that the task needs it.
+	// With an object store, a larger limit is the default. The task may not need it, so any agent may run the task.
 	{Name: "max_outputs", Since: 7, Used: func(t *Task) bool { return t.Spec.MaxOutputs != 0 }, AnyAgent: true},
-	{Name: "idle", Since: 7, Used: func(t *Task) bool { return t.Spec.Idle }, AnyAgent: true}, // it implies exec, which needs more
+	// idle implies exec, and the entry for exec restricts the agents.
+	{Name: "idle", Since: 7, Used: func(t *Task) bool { return t.Spec.Idle }, AnyAgent: true},
 	{Name: "exec", Since: 7, Used: func(t *Task) bool { return t.Spec.Exec },
 		OldAgentCannot: "run commands in a task's container (exec, idle)", Attribute: AttributeExec,
 		Without: Phrase{One: "can't run commands in a task", Many: "can't run commands in a task",

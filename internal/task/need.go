@@ -26,12 +26,12 @@ func (t *Task) Need() Need {
 	return n
 }
 
-// Features is what only some nodes offer. It has one bit for each of FeatureFields.
+// Features is a set of capabilities that only some nodes offer. It has one bit for each entry of FeatureFields.
 type Features uint8
 
 // The features that have a name.
 const (
-	FeatureEgress Features = 1 // the oldest
+	FeatureEgress Features = 1 // the oldest feature, so it has the lowest bit
 	AllFeatures            = ^Features(0)
 )
 
@@ -52,7 +52,7 @@ func (t *Task) Features() (needed Features) {
 	return needed
 }
 
-// Lacks returns those of the features that the node does not offer.
+// Lacks returns the features in f that the node does not offer.
 func (n *Node) Lacks(f Features) Features {
 	for i := range FeatureFields {
 		if f&(1<<i) != 0 && n.Attributes[FeatureFields[i].Attribute] == "true" {

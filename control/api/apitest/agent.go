@@ -112,7 +112,7 @@ func (a *Agent) Output(ctx context.Context, t *task.Task, name string, offset, l
 	}
 }
 
-// Attached is Output with follow: the tests of package spool have output that is not kept.
+// Attached calls Output with follow set. This fake does not model output that is not kept; package spool tests that.
 func (a *Agent) Attached(ctx context.Context, t *task.Task, name string, offset int64, send func(relay.Chunk) error) error {
 	return a.Output(ctx, t, name, offset, 0, true, send)
 }
@@ -145,7 +145,7 @@ func (a *Agent) Finish(attemptID task.AttemptID, r task.Result) {
 		a.T.Fatal(out.Err)
 	}
 	if out.Task.BackingOff && r.Outcome.Infrastructure() {
-		a.Resume(attemptID.Task) // there is no leader that would do it after the backoff
+		a.Resume(attemptID.Task) // the test has no leader to requeue the task after its backoff
 	}
 }
 

@@ -52,7 +52,7 @@ type Backend struct {
 	Search       relay.LogSearch // the last search
 }
 
-// someSettings has a report with every field, which the description of the API must know.
+// someSettings is a fake whose report sets every field, so that all of them are validated against openapi.yaml.
 type someSettings struct{}
 
 // Change accepts every change and ignores it.
@@ -64,7 +64,7 @@ func (someSettings) Report() api.ClusterSettings {
 		{Name: "key_rate", Value: "5", Source: api.SourceCluster, Settable: true, SetBy: Root, SetAt: time.Now(), Nodes: []api.NodeSetting{{Node: "c2"}}}}}
 }
 
-// Seals encrypts nothing, but adds what the value is bound to.
+// Seals is a fake intake.Sealer. It does not encrypt, and writes the data that a value is bound to in front of the value.
 type Seals struct{}
 
 // Seal implements intake.Sealer.
@@ -220,7 +220,7 @@ func (b *Backend) RotateGossipKey(_ context.Context, by string) error {
 // Status returns the state of the upgrade.
 func (b *Backend) Status() api.Upgrade { return b.upgrade }
 
-// Request finalizes the upgrade, which succeeds once.
+// Request finalizes the upgrade. The first call succeeds, and later calls fail because nothing is left to upgrade.
 func (b *Backend) Request(context.Context) error {
 	if b.upgrade.Known <= b.upgrade.Rules {
 		return &task.Error{Code: task.CodeUpgrade, Message: "control node c2 runs version old"}
@@ -237,7 +237,7 @@ func (b *Backend) Logs(_ context.Context, s relay.LogSearch) api.LogList {
 	return found
 }
 
-// Drain commits whether a node drains.
+// Drain commits a command that starts or stops draining a node.
 func (b *Backend) Drain(_ context.Context, node task.NodeID, drain bool) (*task.Node, error) {
 	out := b.Apply(state.SetNode{Node: node, Drain: &drain})
 	return out.Node, out.Err
@@ -276,8 +276,8 @@ func (b *Backend) SetCeilings(key string, c access.Ceilings, fields ...string) {
 	}
 }
 
-// Containers has each node answer with one container, and also lists it as missing, so that both
-// are checked against openapi.yaml.
+// Containers reports one container for each node, and also reports each node as unlisted, so that both parts of the answer
+// are validated against openapi.yaml.
 func (b *Backend) Containers(_ context.Context, nodes []*task.Node) api.ContainerList {
 	list := api.ContainerList{Containers: []api.Container{}, Unlisted: []api.UnlistedNode{}}
 	for _, n := range nodes {

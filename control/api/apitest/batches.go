@@ -45,7 +45,7 @@ func (w *World) Batch(a Answer) api.Batch {
 	return DecodeAs[api.Batch](w.T, a)
 }
 
-// Item waits until an item is a task, and returns that.
+// Item waits until a task has been created for the batch's item with this index, and returns the task.
 func (w *World) Item(b api.Batch, index int) *task.Task {
 	w.T.Helper()
 	id := task.ID(fmt.Sprintf("%s-%06d", b.ID, index))

@@ -18,7 +18,7 @@ import (
 	"ecs/internal/telemetry"
 )
 
-// agreeing is a helper in whose container every file is empty, and every command ends at once.
+// agreeing is a fake helper that lets every call succeed: every file is empty, and every command exits at once.
 type agreeing struct{}
 
 // Tunnel implements tunnel.Agents.
@@ -98,7 +98,7 @@ func E2BKey(id string) []string {
 	return []string{"X-Api-Key", "e2b_" + hex.EncodeToString([]byte(id+":secret"))}
 }
 
-// Create returns a new sandbox, and the headers that enter it.
+// Create returns a new sandbox, and the headers that authorize calls into it.
 func (w *E2BWorld) Create(key, body string) (*task.Task, []string) {
 	w.T.Helper()
 	var made struct{ SandboxID, EnvdAccessToken string }

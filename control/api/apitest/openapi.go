@@ -32,7 +32,7 @@ type Description struct {
 // Operation is one method of one path in openapi.yaml.
 type Operation struct {
 	path      *regexp.Regexp
-	pointer   string // in the document
+	pointer   string // the JSON pointer of the operation in the document
 	Responses map[string]any
 }
 
@@ -107,7 +107,7 @@ func (d *Description) check(method, path, body string, a Answer) error {
 		d.mu.Lock()
 		d.seen[name+" "+strconv.Itoa(a.Status)] = true
 		d.mu.Unlock()
-		for line := range bytes.Lines(a.Body) { // a document has one line
+		for line := range bytes.Lines(a.Body) { // a JSON answer has one line, and an NDJSON answer has one per document
 			if !strings.HasSuffix(kind, "json") {
 				break
 			}

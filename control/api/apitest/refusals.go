@@ -28,7 +28,7 @@ type BadRequest = struct {
 	Name, Path, Body string
 	Status           int
 	Code             api.Code
-	Pointers         string // of the faults, in their order
+	Pointers         string // the JSON pointers of the expected faults, in order and separated by spaces
 }
 
 // CheckBad sends each request, and checks the status, code and pointers of the answer and

@@ -23,7 +23,7 @@ type Answer struct {
 	Body   []byte
 }
 
-// Do sends a request with a key that may use the path. header pairs can change that.
+// Do sends a request with a key that may use the path. header has pairs of names and values, and can override the key.
 func (w *World) Do(method, path, body string, header ...string) Answer {
 	w.T.Helper()
 	a, err := w.Try(method, path, body, header...)
@@ -105,7 +105,7 @@ func (w *World) GoClient(options ...api.Option) *api.Client {
 	return c
 }
 
-// stalledClient takes the status of an answer, and nothing of its body until ctx ends.
+// stalledClient is a client that receives the status of an answer, but blocks writes of the body until ctx ends.
 type stalledClient struct {
 	ctx    context.Context
 	status chan int

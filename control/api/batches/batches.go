@@ -50,8 +50,8 @@ func (h *Resource) visible(r *route.Request) *state.Batch {
 	return nil
 }
 
-// findCurrent finds a batch that the caller may see, as it was at some time after the request came.
-// Finished batches never change, so they need no synchronization.
+// findCurrent finds a batch that the caller may see. It synchronizes with the leader, so that the result is not stale. It
+// skips that step for a finished batch, which never changes.
 func (h *Resource) findCurrent(r *route.Request) (*state.Batch, error) {
 	if b := h.visible(r); b != nil && b.Finished() {
 		return b, nil
@@ -65,8 +65,8 @@ func (h *Resource) findCurrent(r *route.Request) (*state.Batch, error) {
 	return nil, errNoSuchBatch
 }
 
-// await waits until a batch is as the caller wants it, until limit has elapsed, or until this node
-// shuts down, and returns its current state.
+// await waits until wanted is true for the batch, until limit has elapsed, or until this node shuts down. It
+// returns the batch's current state.
 func (h *Resource) await(ctx context.Context, id task.ID, limit time.Duration, wanted func(*state.Batch) bool) (b *state.Batch, err error) {
 	err = h.State.Await(ctx, route.Wait{Until: time.Now().Add(limit)}, func() (changed <-chan struct{}, over bool) {
 		b, changed = h.State.Snapshot().WatchBatch(id)
@@ -120,7 +120,8 @@ func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 	if before != "" && len(before) != state.BatchIDLength {
 		return route.BadCursor()
 	}
-	if before == "" { // clients take the first batch for the newest, and may cancel it
+	// The first page must not be stale: clients assume that its first batch is the newest, and may cancel it.
+	if before == "" {
 		if err := h.State.Sync(r.Context()); err != nil {
 			return err
 		}

@@ -19,11 +19,11 @@ const headCopies = 4
 
 // batchLines splits the body of a batch into lines, and skips empty ones.
 type batchLines struct {
-	in     *bufio.Reader // its size is that of the longest item
-	number int           // of the last line that was read, from 1
+	in     *bufio.Reader // its buffer holds the longest item that is allowed
+	number int           // the number of the last line read, counted from 1
 }
 
-// first returns the first line, and counts its memory as that of the draft.
+// first returns the first line, and charges the memory for parsing it to the draft.
 func (l *batchLines) first(draft *batch.Draft) (line []byte, err error) {
 	for l.number = 1; ; {
 		part, err := l.in.ReadSlice('\n')
@@ -64,7 +64,7 @@ func (l *batchLines) next() ([]byte, error) {
 	}
 }
 
-// faulty adds the number of the last line to the error of its parser, and a prefix to its pointers.
+// faulty adds the current line number to a parse error, and puts prefix before the JSON pointers of its faults.
 func (l *batchLines) faulty(err error, prefix string) error {
 	e, ok := errors.AsType[*task.Error](err)
 	if !ok {

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// gatherResults is how long a waiting request for results takes at least, unless its page is full
-	// or the last. A caller that follows a quick batch would otherwise use up its key's rate of requests.
+	// gatherResults is the minimum time for which a long poll collects results, unless the page fills up or the batch
+	// finishes. Without it, a caller that follows a fast batch would poll often enough to hit its key's rate limit.
 	gatherResults = 50 * time.Millisecond
-	// resultsWithin is the time after which a page gets no further result, and the longest that it
-	// waits for the output of one. An agent that does not answer would otherwise delay the page once for each result.
+	// resultsWithin is the time after which no more results are added to a page. It is also the timeout for fetching the
+	// output of one result. Without it, an unresponsive agent would delay the page once for each result.
 	resultsWithin = 5 * time.Second
 )
 
@@ -89,8 +89,8 @@ func (h *Resource) results(w http.ResponseWriter, r *route.Request) error {
 	return route.WriteJSON(w, http.StatusOK, p.BatchResults)
 }
 
-// addItems adds the arguments of their items to the results of a page, and shortens the page if they
-// are long. It reads the items in the order of their indexes, so that each piece is opened once.
+// addItems adds to each result of a page the arguments of its item, and shortens the page if the arguments are too long.
+// It reads the items in index order, so that each stored piece of the batch is opened only once.
 func (h *Resource) addItems(b *state.Batch, page *api.BatchResults) error {
 	if !b.Stored() {
 		return nil // it was cancelled before its items had arrived
@@ -127,8 +127,8 @@ type resultsPage struct {
 	reader   string // the owner of the calling key
 	batch    *state.Batch
 	query    resultsQuery
-	size     int     // of the output in the page, in bytes
-	reserved []int64 // of the node's budget for output
+	size     int     // the bytes of output in the page
+	reserved []int64 // the page's reservations in the node's memory budget for output
 }
 
 // fill adds results until there are no more, or the page is full.
@@ -149,8 +149,8 @@ func (p *resultsPage) fill(ctx context.Context) error {
 	return nil
 }
 
-// add completes a result and adds it, unless this node has no memory for its output. That is an
-// error only if the page is empty.
+// add completes a result and adds it to the page, unless this node has no memory left for its output. Lack of memory is an
+// error only if the page is still empty.
 func (p *resultsPage) add(ctx context.Context, v api.BatchResult) (added bool, err error) {
 	t := p.from.State.Snapshot().Task(task.ID(v.Task))
 	if t == nil {

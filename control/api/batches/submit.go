@@ -41,7 +41,8 @@ func (h *Resource) submit(w http.ResponseWriter, r *route.Request) error {
 	return h.accept(w, r, intake.Submission{Request: head.Request, Items: draft, Parallel: head.Parallel})
 }
 
-// refuseAndDrain sends a refusal before it drains the body, so that a client that reads the answer can stop sending a large one.
+// refuseAndDrain sends a refusal and then drains the request's body. The refusal comes first, so that a client that reads
+// while it uploads can stop sending a large body.
 func (h *Resource) refuseAndDrain(w http.ResponseWriter, r *route.Request, body io.Reader, err error) {
 	control := http.NewResponseController(w)
 	_ = control.EnableFullDuplex() // fails only with the writers of tests
@@ -112,7 +113,8 @@ func (h *Resource) accept(w http.ResponseWriter, r *route.Request, work intake.S
 	return route.WriteJSON(w, http.StatusAccepted, codec.RenderBatch(got.Batch))
 }
 
-// storeRetry is the Retry-After if the files of a batch could not be stored. Each try sends them again.
+// storeRetry is the Retry-After when a batch's files could not be stored. It is long because
+// each retry uploads them again.
 const storeRetry = 5 * time.Second
 
 // sendFiles serves PUT /v2/batches/{id}/files: the tar that a batch waits for.

@@ -144,6 +144,7 @@ func (h *Resource) changeSettings(w http.ResponseWriter, r *route.Request) error
 	if err := h.Settings.Change(r.Context(), values, r.Caller.Key); err != nil {
 		return err
 	}
-	r.Details = []slog.Attr{slog.Any("settings", values)} // only now, because a refused URL may contain a password
+	// The values are audited only after they were accepted, because a refused URL may contain a password.
+	r.Details = []slog.Attr{slog.Any("settings", values)}
 	return route.WriteJSON(w, http.StatusOK, h.Settings.Report())
 }

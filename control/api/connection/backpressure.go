@@ -17,11 +17,11 @@ import (
 const (
 	// maxUnread is the longest time for which a connection is not read after a refusal.
 	maxUnread = 5 * time.Second
-	// resumeEvery is after how many accepted tasks the connection that has waited longest is read again.
+	// resumeEvery is the number of accepted tasks after which the longest-paused connection is resumed.
 	resumeEvery = 4
 	// maxPaused limits the connections that wait. Further ones are closed after their refusal.
 	maxPaused = 2048
-	// acceptPause is the time between two new connections for each thread that runs Go code.
+	// acceptPause, divided by GOMAXPROCS, is how long an overloaded node waits before it accepts each new connection.
 	acceptPause = 10 * time.Millisecond
 	// pressureLasts is for how long after a refusal the node counts as overloaded.
 	pressureLasts = time.Second
@@ -65,8 +65,8 @@ func (b *Backpressure) Accept() {
 	}
 }
 
-// Pause sends the answer and waits, because net/http reads the connection's next request when the handler
-// has returned. With HTTP/2 the end of the answer waits, and so one of the connection's streams.
+// Pause flushes the answer and then blocks the handler. This delays the connection's next request, which net/http reads
+// only after the handler has returned. With HTTP/2 it delays the end of the answer, which keeps one stream occupied.
 func (b *Backpressure) Pause(w http.ResponseWriter, r *http.Request, stopping <-chan struct{}) {
 	if http.NewResponseController(w).Flush() != nil {
 		return

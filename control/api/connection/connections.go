@@ -27,13 +27,13 @@ type connTracker struct {
 type connInfo struct {
 	requests      int        // requests in progress
 	authenticated bool       // a valid key was sent over this connection, and it has a place in kept
-	owner         string     // of that key
+	owner         string     // the owner of the valid key
 	probation     *probation // nil with HTTP/1
 }
 
-// Track makes a server close unauthenticated connections without a request in progress
-// when there are more than the set idle allows. Its handler has to call MarkAuthenticated.
-// Connections beyond their owner's share of kept are served, but count as unauthenticated.
+// Track makes a server close idle, unauthenticated connections when there are more of them than idle allows. The server's
+// handler must call MarkAuthenticated. Each authenticated connection takes a slot in kept. Once an owner has used up its
+// share of kept, its further connections are still served, but count as unauthenticated.
 func Track(s *http.Server, idle *connlimit.Set, kept *shares.Pool) {
 	(&connTracker{idle: idle, kept: kept}).install(s)
 }
@@ -117,7 +117,7 @@ func (d *connTracker) authenticated(c net.Conn, owner string) {
 	}
 }
 
-// putOn has a probation told when its connection is authenticated or evicted.
+// putOn registers p, so that p is notified when the connection c is authenticated or evicted.
 func (d *connTracker) putOn(p *probation, c net.Conn) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -16,44 +16,48 @@ import (
 	"ecs/internal/wait"
 )
 
-// A server announces the limits of an HTTP/2 connection before it knows the caller, so they are as high as a key
-// needs. Until a connection has sent a valid key, it is read only while it stays within these lower ones.
+// A server announces the limits of an HTTP/2 connection before it knows the caller, so the announced limits are high
+// enough for an authenticated caller. Until a connection has sent a valid key, the lower limits below apply: the server
+// stops reading from the connection while it has more unanswered requests or bytes than they allow.
 const (
 	maxUnanswered     = 100
 	maxUnansweredData = 1 << 20
-	// maxHeld is how long a connection may stay beyond them. The check of a secret takes less.
+	// maxHeld is how long a connection may stay over these two limits before it is closed. Checking a secret takes less
+	// time than this, so a caller with a valid key is not cut off.
 	maxHeld = 30 * time.Second
 )
 
 var errHeld = errors.New("too many requests without a valid key are unanswered")
 
-// LimitHTTP2 applies these limits to a server for which Track was called.
+// LimitHTTP2 enforces the limits above on unauthenticated HTTP/2 connections. Track must have been called for s.
 func LimitHTTP2(s *http.Server) {
 	h2 := new(http2.Server)          // it uses the settings of s
 	_ = http2.ConfigureServer(s, h2) // fails only for the cipher suites of a TLSConfig, and s has none yet
 	s.TLSNextProto[http2.NextProtoTLS] = func(s *http.Server, c *tls.Conn, next http.Handler) {
-		ctx := next.(interface{ BaseContext() context.Context }).BaseContext() // this is how net/http passes it on
+		// net/http passes the connection's context through this method of the handler.
+		ctx := next.(interface{ BaseContext() context.Context }).BaseContext()
 		p := newProbation()
 		ctx.Value(connKey{}).(*trackedConn).tracker.putOn(p, c)
 		held := &heldConn{Conn: c, probation: p, frames: frameScanner{skip: len(http2.ClientPreface)}}
 		h2.ServeConn(held, &http2.ServeConnOpts{Context: ctx, BaseConfig: s, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			defer p.answered()
 			next.ServeHTTP(w, r)
-			r.Body.Close()      // frees what is unread, even if the client never takes the answer
-			if !p.hasPassed() { // an answer counts until the client has taken it
+			r.Body.Close()      // frees the unread part of the body, even if the client never reads the answer
+			if !p.hasPassed() { // the request counts as unanswered until its answer has been flushed
 				_ = http.NewResponseController(w).Flush() // an error means that the stream has ended
 			}
 		})})
 	}
 }
 
-// probation counts what an HTTP/2 connection has sent without a valid key. It counts frames and not calls of the
-// handler, because the server answers malformed requests itself, and those answers wait for a reader too.
+// probation counts what an HTTP/2 connection has sent without a valid key. It counts frames instead of handler
+// calls, because the server answers malformed requests without the handler, and those answers also pile up if
+// the client does not read them.
 type probation struct {
 	changed chan struct{}
 
 	mu             sync.Mutex
-	requests, data int // data counts the bytes since the last moment without requests
+	requests, data int // the unanswered requests, and the body bytes received since requests was last 0
 	passed, closed bool
 }
 
@@ -79,7 +83,7 @@ func (p *probation) hasPassed() bool {
 	return p.passed
 }
 
-// admit counts a frame, and waits until the server may have it.
+// admit counts a frame, and blocks until the connection is within its limits or authenticated.
 func (p *probation) admit(kind http2.FrameType, length int) error {
 	p.change(func() {
 		switch kind {
@@ -133,14 +137,14 @@ func (s *frameScanner) scan(data []byte, found func(kind http2.FrameType, length
 	return nil
 }
 
-// heldConn is an HTTP/2 connection whose reads wait for its probation.
+// heldConn is an HTTP/2 connection whose reads block while it exceeds the limits for unauthenticated callers.
 type heldConn struct {
 	*tls.Conn
 	probation *probation
 	frames    frameScanner
 }
 
-// Read implements io.Reader. The server reads one frame at a time, so waiting holds back no earlier one.
+// Read implements io.Reader. The server reads one frame at a time, so blocking here never delays an earlier frame.
 func (c *heldConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if !c.probation.hasPassed() {

@@ -18,12 +18,13 @@ func action(kind, verb string) func(*request) error {
 	return func(t *request) error { return t.post(kind, t.subject(kind)+"/"+verb, nil) }
 }
 
-// post calls the API, and leads the browser to the page of what that has changed or created. A form
-// that creates something has the random field "once", so that a double click creates only one.
+// post calls the API, and redirects the browser to the page of the object that the call has changed or created. A
+// form that creates an object has a random field "once", from which the idempotency key is made, so that a double
+// click creates only one object.
 func (t *request) post(kind, target string, body []byte) error {
 	var answer struct{ ID string }
 	key := t.r.PostForm.Get("once")
-	if key != "" { // somebody who goes back and changes the form wants another task
+	if key != "" { // the key includes the body, because a user who goes back and edits the form wants a new task
 		key = fmt.Sprintf("dashboard-%.16x", sha256.Sum256(append([]byte(key), body...)))
 	}
 	if err := t.v.Post(target, key, body, &answer); err != nil {
@@ -67,7 +68,8 @@ func rerun(t *request) error {
 	if why := whyNoRerun(&old.Spec); why != "" {
 		return &api.Problem{Status: http.StatusUnprocessableEntity, Title: "The task can't be run again", Code: api.CodeInvalidTask, Detail: why}
 	}
-	// A large max_outputs is usually the default, which may be lower for this key, or by now.
+	// A large max_outputs usually came from the default. The limit may be lower for this key,
+	// or may have been lowered since.
 	if store := new(api.ObjectStore); old.Spec.MaxOutputs > api.MaxOutputs && t.v.Ask("/v2/store", store) == nil {
 		old.Spec.MaxOutputs = min(old.Spec.MaxOutputs, store.MaxResult)
 	}

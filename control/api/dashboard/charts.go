@@ -9,7 +9,7 @@ import (
 	"ecs/proto/api"
 )
 
-// chart has one column for each minute. Its coordinates are 10 for each minute, and 100 in height.
+// chart has one column for each minute. In SVG units, each column is 10 wide and the chart is 100 high.
 type chart struct {
 	Title, Figure, Note string
 	Tone                string
@@ -18,14 +18,15 @@ type chart struct {
 	Columns             []column
 }
 
-// series is one value of every minute. Of two, the first is usually the larger, and is drawn pale behind the second.
+// series has one value for each minute. If a chart has two series, the first is usually the larger one, and is drawn in a
+// pale colour behind the second.
 type series struct {
 	Name  string
 	Path  string // for SVG
 	value func(api.Period) float64
 }
 
-// column is where the pointer shows the values of a minute.
+// column is the area of one minute in a chart. Its text appears when the mouse hovers over it.
 type column struct {
 	X    int
 	Text string
@@ -34,7 +35,7 @@ type column struct {
 // unit says how the values of a chart are written.
 type unit struct {
 	format func(float64) string
-	round  func(float64) float64 // up, to a value that looks good on an axis
+	round  func(float64) float64 // rounds up to a value that looks good on an axis
 }
 
 var (

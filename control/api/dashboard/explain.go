@@ -125,7 +125,8 @@ func (r taskRow) Why() string {
 func (r taskRow) ending() string {
 	var what string
 	switch {
-	case r.Outcome == api.OutcomeOOMKilled && r.Spec.Resources.MemoryReservation != 0: // its node may have run short
+	case r.Outcome == api.OutcomeOOMKilled && r.Spec.Resources.MemoryReservation != 0:
+		// The node may have run out of memory before the task reached its own limit.
 		return r.Reason
 	case r.Outcome == api.OutcomeOOMKilled:
 		return "the program was killed because it needed more than its " + size(int64(r.Spec.Resources.Memory)) + " of memory"
@@ -160,7 +161,7 @@ func (r taskRow) WithNodeNames(text string) string {
 	return text
 }
 
-// ErrorLine returns what errorLine finds, as far as the API has sent the end of the output with the task.
+// ErrorLine applies errorLine to the ends of the output streams, if the API's answer for the task included them.
 func (r taskRow) ErrorLine() string { return r.errorLine(inlineEnd(r.Stdout), inlineEnd(r.Stderr)) }
 
 func inlineEnd(s *api.Stream) []byte {
@@ -170,7 +171,7 @@ func inlineEnd(s *api.Stream) []byte {
 	if all, err := s.Content(); err == nil && int64(len(all)) == s.Bytes {
 		return all
 	}
-	tail, _ := s.TailContent() // without it, no line is quoted
+	tail, _ := s.TailContent() // if the tail can't be decoded, no line is quoted
 	return tail
 }
 

@@ -44,11 +44,11 @@ func (l fileList) Fault() string {
 type file struct {
 	Name   string
 	Bytes  int64
-	offset int64 // of its content in the archive
+	offset int64 // where the file's content begins in the archive
 }
 
-// listFiles reads the headers of a task's archive for at most that many files, and skips
-// the content between them. o may be nil.
+// listFiles lists the files in a task's archive, up to the number given by most. It reads the tar headers and skips the
+// content between them. o may be nil.
 func listFiles(ctx context.Context, t *request, o *api.Outputs, most int) (list fileList) {
 	if o == nil || o.Lost != "" {
 		return list
@@ -69,7 +69,7 @@ func listFiles(ctx context.Context, t *request, o *api.Outputs, most int) (list 
 			list.More = true
 			return list
 		case h.Typeflag == tar.TypeReg:
-			offset, _ := archive.Seek(0, io.SeekCurrent) // it only tells the position
+			offset, _ := archive.Seek(0, io.SeekCurrent) // can't fail, because it only asks for the position
 			list.Files = append(list.Files, file{terminal.Plain(h.Name), h.Size, offset})
 		}
 	}
@@ -98,8 +98,8 @@ func (f *remoteFile) ReadAt(p []byte, offset int64) (n int, err error) {
 	return n, nil
 }
 
-// download makes the browser save what send writes. It must never show what a program wrote as a page of
-// this site, nor save it as a hidden file.
+// download makes the browser save what send writes. The content comes from a task's program, so the browser must never
+// render it as a page of this site, or save it as a hidden file.
 func download(t *request, name string, send func() error) error {
 	header := t.w.Header()
 	name = cmp.Or(strings.TrimLeft(path.Base(strings.ReplaceAll(name, `\`, "_")), "./"), "file")

@@ -28,16 +28,16 @@ const (
 // that a search has found.
 type pane struct {
 	Name           string
-	Bytes          int64 // that the program has written
+	Bytes          int64 // how many bytes the program has written
 	Lines          []line
 	Earlier, Later string // URLs of the neighbouring parts, if there are any
 	AtEnd          bool   // it shows the end of the stream
 	Matches        int    // lines that the search has found, including those that are not shown
-	Searched       int64  // how much of its beginning was searched, if the stream is too long for more
+	Searched       int64  // how many bytes were searched, if the stream is too long to search all of it
 	Fault          string // why output is missing
 
-	end    []byte     // of the stream, if it is known
-	resume url.Values // lets the page's next update skip what has scrolled out of it
+	end    []byte     // the last bytes of the stream, if they are known
+	resume url.Values // query parameters with which the next refresh skips output that is no longer shown
 }
 
 // line is one line of output.
@@ -93,9 +93,8 @@ func textOf(lines ...line) string {
 	return b.String()
 }
 
-// showEnd shows the end of the stream, and returns the offset from which it has kept the bytes. For a
-// running task, whose length is unknown, it reads from the given offset at the earliest. limit is the
-// task's max_output.
+// showEnd shows the end of the stream, and returns the offset of the first byte that it has kept. The length of a running
+// task's stream is unknown, so reading starts at from or later. limit is the task's max_output.
 func (p *pane) showEnd(ctx context.Context, s streamReader, from, limit int64) int64 {
 	if s.stored != nil {
 		from = max(0, s.stored.Kept-maxShownBytes)
@@ -119,7 +118,8 @@ func (p *pane) showAround(ctx context.Context, s streamReader, at int64) {
 	p.show(s, w, at, maxShownLines/2, maxShownLines/2)
 }
 
-// read returns the last bytes of [from, to), or the beginning of the stream if its agent does not send them.
+// read returns the last bytes of the range [from, to). If they can't be fetched, it falls back to the beginning of the
+// stream, which the control nodes store.
 func (p *pane) read(ctx context.Context, s streamReader, from, to int64) *window {
 	ctx, enough := context.WithCancel(ctx)
 	defer enough()
@@ -135,7 +135,7 @@ func (p *pane) read(ctx context.Context, s streamReader, from, to int64) *window
 	return w
 }
 
-// aboutOutput is how the API's messages name their subject, which a task's page need not repeat.
+// aboutOutput matches the prefix with which the API's messages name the task. The task's own page need not repeat it.
 var aboutOutput = regexp.MustCompile(`^output of task \S+:`)
 
 func whyUnreadable(err error) string {
@@ -145,7 +145,8 @@ func whyUnreadable(err error) string {
 	return "The node or the object store that has the output did not send it whole and in time. Reload the page to try again."
 }
 
-// show takes the lines of a window that are before and after an offset, and links to the rest.
+// show fills the pane with the lines of w around the offset at, and links to the rest. before and after limit
+// the number of lines on each side.
 func (p *pane) show(s streamReader, w *window, at int64, before, after int) {
 	lines := splitLines(w.kept, w.from)
 	if w.from > 0 && len(lines) > 1 && lines[1].Offset-w.from < maxShownBytes/4 {

@@ -15,8 +15,8 @@ import (
 // maxForm is the maximum size of a form in bytes.
 const maxForm = 256 << 10
 
-// Protocol returns the routes of the pages and their actions. They need no role, because a page sends a
-// visitor without a session to the form for signing in, and the API checks the role for all that a page asks of it.
+// Protocol returns the routes of the pages and their actions. The routes require no role: a visitor without a session is
+// redirected to the sign-in form, and the API checks the role in every call that a page makes.
 func (d *Dashboard) Protocol() route.Protocol {
 	form := route.UpTo(maxForm)
 	p := route.Protocol{Identify: d.identify, Refuse: d.refuse,
@@ -66,7 +66,8 @@ func (d *Dashboard) Protocol() route.Protocol {
 	return p
 }
 
-// identify returns the key of the request's session, if it has one. Requests for assets always count for their address.
+// identify returns the key of the request's session, if it has one. It ignores the session in requests for assets, so they
+// are always rate-limited by address.
 func (d *Dashboard) identify(r *route.Request) (who access.Principal, _ error) {
 	if !strings.HasPrefix(r.URL.Path, base+"assets/") {
 		who, _ = d.Sessions.Visitor(r)
@@ -111,8 +112,8 @@ func notFound(detail string) error {
 // subject returns the API's path of the task, batch or node of the request.
 func (t *request) subject(kind string) string { return "/v2/" + kind + "/" + url.PathEscape(t.id) }
 
-// readForm refuses forms that other sites have sent. The cookie's SameSite attribute alone would let
-// through those of another port or subdomain.
+// readForm parses the form of a POST, and refuses it if another origin has sent it. The cookie's SameSite attribute alone
+// would allow forms from another port or subdomain.
 func (t *request) readForm() error {
 	if t.r.Method != http.MethodPost {
 		return nil

@@ -11,7 +11,7 @@ import (
 // maxSearchedLine is the length in bytes beyond which a line is searched in pieces.
 const maxSearchedLine = 32 << 10
 
-// search shows the lines that contain a text, in any case, of the first maxReadBytes of the stream.
+// search shows the lines that contain text, ignoring case. It searches the first maxReadBytes of the stream.
 func (p *pane) search(ctx context.Context, s streamReader, text string) {
 	f := &finder{text: strings.ToLower(text)}
 	if more, err := s.copyUpTo(ctx, f, 0, maxReadBytes); err != nil {
@@ -31,16 +31,16 @@ func (p *pane) search(ctx context.Context, s streamReader, text string) {
 	p.Lines, p.Matches = f.lines, f.matches
 }
 
-// finder collects the lines that contain a text, of the stream that is written to it. It compares what the
-// page would show, so colours within the text do not matter.
+// finder is an io.Writer that collects the lines that contain a text. It searches each line as the page would show it, so
+// colour codes in the middle of a match do not matter.
 type finder struct {
 	text    string // in lower case
-	offset  int64  // of partial
+	offset  int64  // where partial begins in the stream
 	partial []byte // the line that has not ended yet
 
 	matches int
 	lines   []line // the first matches
-	shown   int    // their bytes
+	shown   int    // the size of lines in bytes
 }
 
 func (f *finder) Write(b []byte) (int, error) {
@@ -58,7 +58,7 @@ func (f *finder) Write(b []byte) (int, error) {
 
 func (f *finder) endLine() { f.endPiece(0) }
 
-// endPiece searches partial. It keeps its last bytes for the next piece, in which a match may continue.
+// endPiece searches f.partial. It keeps the last overlap bytes, because a match may continue in the next piece.
 func (f *finder) endPiece(overlap int) {
 	if len(f.partial) >= len(f.text) && strings.Contains(strings.ToLower(terminal.Plain(string(f.partial))), f.text) {
 		f.matches++
@@ -71,8 +71,8 @@ func (f *finder) endPiece(overlap int) {
 	f.offset, f.partial = f.offset+int64(done), append(f.partial[:0], f.partial[done:]...)
 }
 
-// mark splits spans where a text in lower case begins and ends. It counts characters, because their
-// length in bytes may depend on their case.
+// mark splits spans at the start and end of each match of text, which must be in lower case. It counts characters instead
+// of bytes, because changing a character's case can change its length in bytes.
 func mark(spans []terminal.Span, text string) (marked []span) {
 	var found []bool
 	for i, between := range strings.Split(strings.ToLower(terminal.Text(spans)), text) {

@@ -22,8 +22,8 @@ type signIn struct {
 	// Link is the secret of a link from ecsctl. The page posts it, so that a program that only fetches the
 	// link, such as a chat's preview, does not use it up.
 	Link string
-	// AtOnce makes the page post it without a click. That is not done if the link may be on a web page, which
-	// could otherwise sign its visitors in with a key of its own.
+	// AtOnce makes the page post Link without a click. It is false if the visitor may have come from a web page, because
+	// such a page could otherwise sign its visitors in with a key of its own choice.
 	AtOnce bool
 }
 

@@ -19,7 +19,7 @@ type streamReader struct {
 	stored *api.Stream // nil while the task has not finished
 }
 
-// copy writes the bytes in [from, to) to w. For a running task it continues beyond to.
+// copy writes the bytes in [from, to) to w. For a running task it ignores the upper bound.
 func (s streamReader) copy(ctx context.Context, w io.Writer, from, to int64) error {
 	if s.stored == nil {
 		return s.caller.Read(ctx, fmt.Sprintf("%s&offset=%d", s.target, from), 0, 0, w)
@@ -39,7 +39,7 @@ func (s streamReader) head() []byte {
 	if s.stored == nil {
 		return nil
 	}
-	b, _ := s.stored.Content() // the API has just encoded it
+	b, _ := s.stored.Content() // can't fail, because the API has just encoded the content
 	return b
 }
 
@@ -48,11 +48,11 @@ func (s streamReader) tail() ([]byte, int64) {
 	if s.stored == nil {
 		return nil, 0
 	}
-	b, _ := s.stored.TailContent() // the API has just encoded it
+	b, _ := s.stored.TailContent() // can't fail, because the API has just encoded the tail
 	return b, s.stored.TailOffset
 }
 
-// copyUpTo is like copy, but never continues beyond to. It reports whether the stream has more bytes.
+// copyUpTo is like copy, but always respects the upper bound. It reports whether the stream has more bytes.
 func (s streamReader) copyUpTo(ctx context.Context, w io.Writer, from, to int64) (more bool, err error) {
 	if s.stored != nil {
 		return s.stored.Kept > to, s.copy(ctx, w, from, to)
@@ -66,12 +66,12 @@ func (s streamReader) copyUpTo(ctx context.Context, w io.Writer, from, to int64)
 	return true, nil
 }
 
-// nearEnd returns an offset, from or a later one, after which the stream of a running task has at most
-// about maxReadBytes. limit is the task's max_output. The API does not tell the length of such a
-// stream, so it bisects.
+// nearEnd returns an offset that is within about maxReadBytes of the end of a running task's stream, and
+// not less than from. The API does not report the length of such a stream, so nearEnd uses a binary
+// search. limit is the task's max_output.
 func (s streamReader) nearEnd(ctx context.Context, from, limit int64) int64 {
 	has := func(offset int64) bool {
-		more, _ := s.copyUpTo(ctx, io.Discard, offset, offset) // the read that follows reports a lasting error
+		more, _ := s.copyUpTo(ctx, io.Discard, offset, offset) // if an error persists, the caller's read reports it
 		return more
 	}
 	low, high := from+maxReadBytes, limit
@@ -91,7 +91,7 @@ func (s streamReader) nearEnd(ctx context.Context, from, limit int64) int64 {
 // cutWriter passes on the first bytes that are written to it, and calls enough if there are more.
 type cutWriter struct {
 	to     io.Writer
-	left   int64 // negative once there were more
+	left   int64 // how many more bytes are passed on; negative once the limit is exceeded
 	enough func()
 }
 

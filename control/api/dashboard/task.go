@@ -21,7 +21,7 @@ const (
 	// searchTimeout replaces it when the output is searched.
 	agentTimeout  = 5 * time.Second
 	searchTimeout = 30 * time.Second
-	// blameNodeFor is how long after a failure the present state of its node may explain it.
+	// blameNodeFor is for how long after a task's failure its page shows an unhealthy node as a possible cause.
 	blameNodeFor = 15 * time.Minute
 )
 

@@ -13,7 +13,7 @@ import (
 const (
 	// perPage is how many rows one page of a list has.
 	perPage = 50
-	// maxRequests is how many pages of the API are read to fill one. They may be short or empty.
+	// maxRequests limits the API calls that fill one page of the dashboard. The API may return short or empty pages.
 	maxRequests = 10
 	// allOwners is the owner in requests for the tasks of all keys.
 	allOwners = "*"

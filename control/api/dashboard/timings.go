@@ -19,9 +19,8 @@ type timingsPart struct {
 // minWidth keeps short parts visible.
 const minWidth = 2
 
-// waterfallOf puts the parts in the order in which the time passed. The time between two
-// clocks can't be assigned to a moment, so it is last. A part that took no time is listed
-// but not drawn.
+// waterfallOf puts the parts in chronological order. Network transfer is measured between the clocks of two machines and
+// has no single place in that order, so it comes last. A part that took no time is listed but not drawn.
 func waterfallOf(t *api.Times) *waterfall {
 	w := new(waterfall)
 	for _, p := range []struct {

@@ -47,7 +47,7 @@ func (v *visit) Post(target, idempotencyKey string, body []byte, into any) error
 // Read implements Caller.
 func (v *visit) Read(ctx context.Context, target string, from, n int64, w io.Writer) (err error) {
 	defer func() {
-		// A handler that has begun its answer reports a failure in this way.
+		// A handler that fails after it has begun its answer panics with http.ErrAbortHandler.
 		if p := recover(); p == any(http.ErrAbortHandler) {
 			err = io.ErrUnexpectedEOF
 		} else if p != nil {
@@ -93,7 +93,7 @@ func (v *visit) call(ctx context.Context, w http.ResponseWriter, method, target 
 	inner.Caller, inner.Trace, inner.Span = v.r.Caller, v.r.Trace, v.r.Span
 	v.r.RemoveDeadline() // the handler may wait for the leader or an agent
 	v.d.API(w, inner)
-	// The middleware sees only the visitor's own request, and writes the audit record from that.
+	// The middleware writes the audit record from the visitor's request, so copy the inner request's results into it.
 	v.r.Code = cmp.Or(inner.Code, v.r.Code)
 	if method == http.MethodPost && inner.Action != route.Unrouted {
 		v.r.Action, v.r.Task, v.r.Details = inner.Action, inner.Task, inner.Details
@@ -101,8 +101,7 @@ func (v *visit) call(ctx context.Context, w http.ResponseWriter, method, target 
 	return nil
 }
 
-// bufferedAnswer buffers an answer of the API. JSON documents of the API are limited in
-// size, so this is, too.
+// bufferedAnswer buffers an answer of the API. It needs no size limit, because the API limits its JSON documents.
 type bufferedAnswer struct {
 	header http.Header
 	status int

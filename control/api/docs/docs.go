@@ -90,7 +90,7 @@ func ServePage(w http.ResponseWriter, r *route.Request) error {
 	return nil
 }
 
-// acceptsGzip ignores a coding that has a weight, because the weight may be 0.
+// acceptsGzip reports whether the client accepts gzip. It ignores "gzip;q=...", because the weight may be 0.
 func acceptsGzip(r *route.Request) bool {
 	for coding := range strings.SplitSeq(r.Header.Get("Accept-Encoding"), ",") {
 		if strings.TrimSpace(coding) == "gzip" {

@@ -14,10 +14,10 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// recipe is an entry in examples/*.yaml, which list them by operationId. Only the answer is
-// needed. The tests in test/system/apidocs run every program that is made from a recipe.
+// recipe describes one example. The files examples/*.yaml list recipes by operationId, and only Answer is required. The
+// tests in test/system/apidocs run every program that is made from a recipe.
 type recipe struct {
-	Title string // needed if the operation has several
+	Title string // required if the operation has several examples
 	Note  string // Markdown
 	Path  string // with the query, and variables such as $TASK_ID; default: that of the operation
 	Body  string // names one of the operation's example requests in openapi.yaml

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// maxNested is the most fields that a named object may have to be unfolded inside another one.
-// Larger ones are links to their own page, because many answers contain them.
+// maxNested is the largest number of fields with which a named object is still shown inline in another object. A larger
+// object is shown as a link to its own page, because many answers contain it.
 const maxNested = 20
 
 // field is a row in a table of parameters, headers or members.

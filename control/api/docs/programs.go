@@ -17,7 +17,7 @@ type program struct{ Language, Head, Code, Tail string }
 // impossible is what a recipe has for a language that can't make its call.
 const impossible = "none"
 
-// request is an example's HTTP request, from which the programs are made that its recipe lacks.
+// request is an example's HTTP request. It is used to generate a program for each language that the recipe leaves out.
 type request struct {
 	method, path    string
 	mediaType, body string

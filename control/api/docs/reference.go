@@ -15,7 +15,7 @@ import (
 type reference struct {
 	Description string
 	LatencyOn   string  // the machine on which latencies were measured
-	First       example // of the first call, for the first screen
+	First       example // the example of the first call, which the start page shows
 	Groups      []group
 	Schemas     []field
 	Codes       []api.CodeInfo
@@ -37,7 +37,8 @@ type call struct {
 	Examples        []example
 }
 
-// table describes the parameters of one kind, a body, or the answer with one status.
+// table is one table on an operation's page. It describes one of three things: the parameters in one location (path, query
+// or header), the request body, or the answer for one HTTP status.
 type table struct {
 	Title, Description string
 	MediaType          string

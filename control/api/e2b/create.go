@@ -22,8 +22,8 @@ import (
 // startWithin is how long a new sandbox may take to start. Clients wait for 60 s.
 const startWithin = 55 * time.Second
 
-// patience is how long a new sandbox waits for room. The wait for programs is short, but without it
-// a sandbox would never get its turn beside a batch that refills the cluster.
+// patience is how long a new sandbox waits for free capacity, depending on its outlook. The wait for running programs to
+// end is short. Without it, a sandbox would never be placed while a batch keeps refilling the cluster.
 var patience = map[place.Outlook]time.Duration{
 	place.NoHope:         0,
 	place.ProgramMayEnd:  2 * time.Second,
@@ -64,7 +64,8 @@ func (h *Resource) create(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	// Only the request that has created the task cancels it. A repeated request only deletes a task that has finished.
+	// Only the request that created the task may cancel it. A retry with the same idempotency key may only delete
+	// the task, after it has finished.
 	t, isFirst, due := got.Task, got.Times != nil, time.Now().Add(startWithin)
 	if full := h.awaitRoom(r.Context(), t); full != nil {
 		if (isFirst || t.State == task.Finished) && !h.withdraw(r, t) {
@@ -111,7 +112,8 @@ func (h *Resource) taskFor(r *route.Request, spec Spec) (req codec.Request, time
 	ceilings := cmp.Or(sn.CeilingsOf(r.Caller.Owner), &access.Ceilings{})
 	longest := cmp.Or(ceilings.Run, task.MaxTimeout)
 	timeout = cmp.Or(spec.Timeout, min(DefaultTimeout, longest))
-	req.Spec.Timeouts.Total = max(timeout, min(startWithin, longest)) // a short timeout must not end it before it has started
+	// The deadline covers at least the startup, so that a short timeout can't end the sandbox before it runs.
+	req.Spec.Timeouts.Total = max(timeout, min(startWithin, longest))
 	return req, timeout, err
 }
 
@@ -133,7 +135,7 @@ func endedForLackOfRoom(t *task.Task) bool {
 	return t.State == task.Finished && len(t.Attempts) == 0 && (t.Result.Outcome != task.Cancelled || t.Result.Reason == withdrawn)
 }
 
-// noRoom says what a sandbox lacks.
+// noRoom returns the error for a sandbox that could not be placed, with the reason.
 func (h *Resource) noRoom(ctx context.Context, t *task.Task, waited time.Duration) *Error {
 	e := &Error{Status: http.StatusServiceUnavailable, RetryAfter: time.Second}
 	switch {
@@ -148,7 +150,8 @@ func (h *Resource) noRoom(ctx context.Context, t *task.Task, waited time.Duratio
 		e.Message += ": " + because
 	}
 	if waited >= patience[place.MachineMayCome] {
-		// The SDK has 60 s for all its tries. If it began another, its caller would get a timeout instead of the message.
+		// The SDK allows 60 s for all its tries together. This long Retry-After keeps it from starting another try, which
+		// would end in a timeout and hide this message from its user.
 		e.RetryAfter = 10 * time.Second
 	}
 	return e
@@ -183,15 +186,15 @@ func (h *Resource) awaitStart(r *route.Request, t *task.Task, due time.Time) (*t
 	return now, err
 }
 
-// restartTimeout makes the timeout of a new sandbox count from its start, and not from its submission.
-// That costs a log entry, so it is not done to gain less than a second.
+// restartTimeout makes the timeout of a new sandbox count from its start instead of its submission. Moving the deadline
+// costs a log entry, so it is skipped if the sandbox would gain less than a second.
 func (h *Resource) restartTimeout(r *route.Request, t *task.Task, timeout, took time.Duration) (*task.Task, error) {
 	mustShorten := timeout < t.Spec.Timeouts.Total
 	if !mustShorten && took < time.Second {
 		return t, nil
 	}
 	moved, err := h.Tasks.MoveDeadline(r.Context(), state.MoveDeadline{Task: t.ID, Owner: t.Owner, In: timeout})
-	if err != nil && !mustShorten { // the timeout may be all that the key's ceiling permits
+	if err != nil && !mustShorten { // the key's ceiling may forbid a later deadline, so keep the old one
 		return t, nil
 	}
 	return moved, err
@@ -201,10 +204,11 @@ func (h *Resource) restartTimeout(r *route.Request, t *task.Task, timeout, took 
 func (h *Resource) abandon(r *route.Request, t *task.Task) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), 3*time.Second)
 	defer cancel()
-	_, _ = h.Tasks.Stop(ctx, t.ID, t.Owner, task.Cancelled, "cancelled because its creation was not completed", task.NoGrace) // otherwise its deadline ends it
+	// If Stop fails, the sandbox still ends at its deadline.
+	_, _ = h.Tasks.Stop(ctx, t.ID, t.Owner, task.Cancelled, "cancelled because its creation was not completed", task.NoGrace)
 }
 
-// final gives an error a status after which clients do not try again, because that could create a second sandbox.
+// final gives an error a status that clients do not retry, because a retry could create a second sandbox.
 func (h *Resource) final(r *route.Request, err error) error {
 	e := new(h.explain(r, err))
 	if e.Status == http.StatusTooManyRequests || e.Status > http.StatusInternalServerError {

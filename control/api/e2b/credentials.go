@@ -11,8 +11,8 @@ import (
 	"ecs/internal/access"
 )
 
-// identify checks the credentials of a request. A call into a sandbox counts for the key that got its access
-// token. Its Authorization header names a user of the sandbox, and not a key.
+// identify checks the credentials of a request. A call into a sandbox is attributed to the key for which the access token
+// was issued. The Authorization header of such a call names a user in the sandbox, and not a key.
 func (h *Resource) identify(r *route.Request) (access.Principal, error) {
 	r.Action = r.Route.Name // so that the record of a refusal names the call
 	if !enters(r.Request) {

@@ -56,7 +56,7 @@ type Resource struct {
 	Tasks  Backend
 	Dialer *tunnel.Dialer
 	Gate   *route.Gate
-	MAC    func([]byte) []byte // with the cluster's key
+	MAC    func([]byte) []byte // computes a MAC with the cluster's key
 }
 
 // Lifecycle returns the protocol that creates, shows and ends sandboxes.
@@ -135,7 +135,7 @@ func complete(rt route.Route) route.Route {
 	return rt
 }
 
-// lacking names the features of E2B that have paths of their own, by the first element of those.
+// lacking names the unsupported features of E2B that have their own URL paths. The key is the first element of the path.
 var lacking = map[string]string{
 	"templates":     "building or managing templates; use the reference of an image as the template",
 	"snapshots":     "snapshots",
@@ -171,7 +171,7 @@ func isRPC(r *http.Request) bool {
 
 func serveUnknown(w http.ResponseWriter, r *route.Request) error {
 	switch clean := httprouter.CleanPath(r.URL.Path); {
-	case clean != r.URL.Path: // a client whose address of the cluster ends with a slash may send two of them
+	case clean != r.URL.Path: // a client whose base URL ends with a slash may send a double slash
 		http.Redirect(w, r.Request, (&url.URL{Path: clean, RawQuery: r.URL.RawQuery}).String(), http.StatusTemporaryRedirect)
 		return nil
 	case !enters(r.Request):

@@ -79,7 +79,7 @@ func (h *Resource) explain(r *route.Request, err error) Error {
 	}
 	e := *known
 	if e.gone && enters(r.Request) {
-		e.Status = http.StatusBadGateway // inside a sandbox, 404 means a file or a process
+		e.Status = http.StatusBadGateway // in a call into a sandbox, 404 would mean that a file or process is missing
 	}
 	return e
 }

@@ -76,7 +76,8 @@ func (e *events) keepAlive(ctx context.Context) (stop func()) {
 	}
 }
 
-// follow sends the events of a command, whose output out reads from the offsets at. It closes out.
+// follow sends the events of a command to the client. out reads the command's output, and the parameter at holds the
+// offsets where out begins. follow closes out.
 func (c call) follow(ctx context.Context, name string, out *sandbox.Output, at sandbox.Offsets, to *events) error {
 	if err := to.send(event{Start: &startEvent{PID: out.Status.PID}}); err != nil {
 		out.Close()
@@ -98,7 +99,8 @@ func (c call) follow(ctx context.Context, name string, out *sandbox.Output, at s
 		return err
 	case exit.TimedOut:
 		return errTimeout()
-	case exit.Shortage != "" && exit.Code != 0 && !out.Status.TTY: // the exception of the SDK for Python shows only stderr
+	case exit.Shortage != "" && exit.Code != 0 && !out.Status.TTY:
+		// Report the shortage on stderr, because the Python SDK's exception shows nothing else.
 		if err := to.send(event{Data: map[string][]byte{"stderr": []byte("ecs: " + exit.Shortage + "\n")}}); err != nil {
 			return err
 		}
@@ -106,7 +108,7 @@ func (c call) follow(ctx context.Context, name string, out *sandbox.Output, at s
 	return to.send(event{End: endOf(exit)})
 }
 
-// pass sends all of out, advances at, and closes out.
+// pass sends the output from out to the client, and advances the offsets in *at. It closes out.
 func pass(out *sandbox.Output, at *sandbox.Offsets, to *events) (*sandbox.Exit, error) {
 	defer out.Close()
 	names := [2]string{"stdout", "stderr"}
@@ -143,7 +145,7 @@ func endOf(exit *sandbox.Exit) *endEvent {
 	if exit.Signal != 0 {
 		end = &endEvent{ExitCode: -1, Status: "signal: " + syscall.Signal(exit.Signal).String()}
 	}
-	if exit.Shortage != "" { // also after a success, because a pipeline hides the end of all but its last process
+	if exit.Shortage != "" { // even with exit code 0, because a pipeline reports only how its last process ended
 		end.Error = end.Status + ": " + exit.Shortage
 	} else if end.ExitCode != 0 {
 		end.Error = end.Status

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Encoders of forms escape a file name in different ways, and only their boundaries tell them apart. None escapes
-// the percent sign, so only the sequences that an encoder writes are decoded.
+// Multipart encoders escape file names in different ways, and can be told apart only by their boundary strings. None of
+// them escapes the percent sign, so fileName decodes only the sequences that the detected encoder produces.
 var (
 	// JavaScript's FormData and curl follow the HTML standard, in which a backslash is an ordinary character.
 	// Their boundaries begin with a dash.

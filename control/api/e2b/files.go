@@ -10,8 +10,8 @@ import (
 	"ecs/internal/sandbox"
 )
 
-// A listing of a directory may have about maxListing bytes of JSON. Its memory is reserved in steps
-// that hold any one entry.
+// A directory listing may have about maxListing bytes of JSON. Its memory is reserved in steps of listingStep, which is
+// large enough for any single entry.
 const (
 	maxListing  = 8 << 20
 	listingStep = 256 << 10

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// An address is remembered for rememberCapped after its last request, and maxCapped of them at most.
+	// An address is remembered for rememberCapped after its last request. At most maxCapped addresses are remembered.
 	rememberCapped = 10 * time.Minute
 	maxCapped      = 10_000
 )
@@ -20,10 +20,11 @@ const (
 // connection, and makes at most 100 calls over it whatever the server allows. Further ones wait for ever.
 var cappedSDK = regexp.MustCompile(`^e2b-python-sdk/2\.([12]\d|3[0-4])\.`)
 
-// OfferHTTP1 makes a server with TLS choose HTTP/1.1 for those SDKs, with which they open a connection for each
-// call. A handshake does not say who calls, but an SDK creates its sandbox or connects to it before it opens the
-// connection for commands. So the choice applies to the clients at its address that name HTTP/1.1 first. It
-// must not apply to all such clients, because the SDK for JavaScript is one, and has fewer calls with HTTP/1.1.
+// OfferHTTP1 makes a TLS server choose HTTP/1.1 for the SDKs that cappedSDK matches, so that they open a connection for
+// each call. A TLS handshake does not identify the SDK. But an SDK creates or connects to its sandbox before it opens the
+// connection for commands, so its address is known by then. The server chooses HTTP/1.1 for clients at such an address
+// that list HTTP/1.1 first. The order alone is not enough, because the JavaScript SDK also lists HTTP/1.1 first, and can
+// make fewer concurrent calls with it.
 func OfferHTTP1(s *http.Server) {
 	capped := &addresses{seen: map[string]time.Time{}}
 	next := s.Handler
@@ -44,7 +45,7 @@ func OfferHTTP1(s *http.Server) {
 	}
 }
 
-// addresses are those from which such an SDK has called recently.
+// addresses is the set of addresses from which an SDK that matches cappedSDK has called recently.
 type addresses struct {
 	mu   sync.Mutex
 	seen map[string]time.Time
@@ -54,7 +55,7 @@ func (a *addresses) add(address string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.seen) >= maxCapped {
-		clear(a.seen) // those that are in use come back with their next request
+		clear(a.seen) // active addresses are added again with their next request
 	}
 	a.seen[connlimit.Network(address)] = time.Now()
 }

@@ -12,7 +12,7 @@ import (
 // leftoverTag marks the entries of a list that are not commands.
 const leftoverTag = "leftover"
 
-// leftoverBytes is what their command lines share, so that a task cannot make the answer large.
+// leftoverBytes limits the total size of the leftovers' command lines, so that a task cannot make the answer large.
 const leftoverBytes = 256 << 10
 
 // freeProcessBytes is how much memory a list of processes may take without a reservation.
@@ -24,9 +24,9 @@ func refusedAs(err error, kind sandbox.Kind) bool {
 	return ok && refused.Kind == kind
 }
 
-// leftovers describes the process groups that belong to no running command, if the sandbox uses half of its pids or
-// memory. Clients have no other call that would show them. E2B never lists them, so they are left out while
-// there is room: a program that kills all its commands does not expect that to end its daemons.
+// leftovers describes the process groups that belong to no running command, which no other call shows to clients. It
+// returns them only if the sandbox uses at least half of its pids or memory. Otherwise it hides them, as E2B always does,
+// because a program that kills all listed commands does not expect to kill its daemons too.
 func (c call) leftovers(ctx context.Context, running []sandbox.Status) ([]processInfo, error) {
 	room := freeProcessBytes
 	all, err := c.Processes(ctx, func(bytes int) error {
@@ -36,7 +36,7 @@ func (c call) leftovers(ctx context.Context, running []sandbox.Status) ([]proces
 		room += listingStep
 		return c.reserve(listingStep)
 	})
-	if refusedAs(err, sandbox.Invalid) { // by a container of an earlier release
+	if refusedAs(err, sandbox.Invalid) { // a container from an earlier release can't list processes
 		return nil, nil
 	}
 	if err != nil {
@@ -61,10 +61,10 @@ func (c call) leftovers(ctx context.Context, running []sandbox.Status) ([]proces
 	return groups, nil
 }
 
-// signalLeftover signals the process group with that id, or else the process. A group gets a signal at once, so
-// that even a loop of forks does not outrun it.
+// signalLeftover signals the process group with the id pid, or the single process if there is no such group. All members
+// of a group get the signal at once, so even a fork loop can't escape it.
 func (c call) signalLeftover(ctx context.Context, pid int, signal syscall.Signal) error {
-	if pid <= 1 || pid > math.MaxInt32 { // as a group, 1 would be every process
+	if pid <= 1 || pid > math.MaxInt32 { // the group 1 would be sent as -1, which means every process
 		return errNoCommand()
 	}
 	err := c.SignalProcess(ctx, -pid, signal)

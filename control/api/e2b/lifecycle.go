@@ -82,7 +82,7 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 	return h.answer(w, r, http.StatusOK, t)
 }
 
-// connect is like get, but lengthens the sandbox's life to the timeout if it is shorter.
+// connect is like get, but also extends the sandbox's deadline if less than the requested timeout remains.
 func (h *Resource) connect(w http.ResponseWriter, r *route.Request) error {
 	timeout, err := parseTimeout(r.Body)
 	if err != nil {
@@ -110,15 +110,15 @@ func (h *Resource) setTimeout(w http.ResponseWriter, r *route.Request) error {
 	return route.NoContent(w, err)
 }
 
-// moveDeadline makes a sandbox end after that time from now. With onlyLater it never shortens its life.
+// moveDeadline sets a sandbox's deadline to the given duration from now. With onlyLater it only extends the deadline.
 func (h *Resource) moveDeadline(r *route.Request, id string, in time.Duration, onlyLater bool) (*task.Task, error) {
 	t, err := h.find(r, id)
 	if err != nil {
 		return nil, err
 	}
 	r.Details = []slog.Attr{slog.Duration("in", in)}
-	if onlyLater { // clients send a timeout with every connect, which must not fail near the run limit
-		const margin = 5 * time.Second // for the clocks of other machines
+	if onlyLater { // clients send a timeout with every connect, so cap it at the run limit instead of failing
+		const margin = 5 * time.Second // allows for clock skew between machines
 		left := t.Spec.Timeouts.Run - margin
 		if a := t.Live(); a != nil && !a.StartedAt.IsZero() {
 			left -= h.Now().Sub(a.StartedAt)

@@ -44,7 +44,7 @@ func keepingPath(cmd sandbox.Command) sandbox.Command {
 	shell, args := cmd.Argv[0], cmd.Argv[1:]
 	flags, login := "-c", loginPlainTerminal
 	if shell == bash {
-		flags, login = "-pc", loginBashTerminal // -p leaves BASH_ENV to the login shell
+		flags, login = "-pc", loginBashTerminal // with -p the first shell ignores BASH_ENV, so only the login shell reads it
 	} else if shell != plainShell {
 		return cmd
 	}

@@ -18,10 +18,10 @@ const BaseTemplate = "base"
 // Spec describes a new sandbox.
 type Spec struct {
 	Template string
-	Timeout  time.Duration // from its start; 0: DefaultTimeout, or as much as its key may have
+	Timeout  time.Duration // counted from the start; 0: DefaultTimeout, capped at the key's ceiling
 	Env      []string      // KEY=value
 	Metadata map[string]string
-	Internet *bool // nil: if its key may have it
+	Internet *bool // nil: enabled if the key's ceilings allow it
 }
 
 // DefaultTimeout is how long a sandbox lives unless its caller says otherwise.
@@ -32,14 +32,14 @@ const (
 	networkRules = "network rules; allowInternetAccess switches the internet on or off when a sandbox is created"
 )
 
-// lackingMembers names the features that members of a request ask for.
+// lackingMembers maps members of a request to the unsupported features that they ask for.
 var lackingMembers = map[string]string{
 	"autoPause": pausing, "autoPauseMemory": pausing, "autoResume": pausing, "network": networkRules,
 	"mcp": "an MCP gateway in a sandbox", "iam": "identity tokens (iam)", "volumeMounts": "volumes",
 }
 
-// parseMembers reads a JSON object into the variables for its members. It refuses any other member
-// that asks for something: clients send many with the value that switches them off.
+// parseMembers decodes the members of a JSON object into the variables in known. It refuses an unknown member only if its
+// value switches a feature on, because clients send many members with a value that means "off".
 func parseMembers(body io.Reader, known map[string]any) error {
 	text, err := io.ReadAll(body)
 	if err != nil || len(bytes.TrimSpace(text)) == 0 {
@@ -83,7 +83,7 @@ func asks(name string, value any) bool {
 		return len(v) > 0
 	case map[string]any:
 		for inner, value := range v {
-			// Further down, the names themselves ask for something, such as a server of an MCP gateway.
+			// In mcp and in nested objects, a key alone requests a feature, such as a server of an MCP gateway.
 			if nested, ok := value.(map[string]any); name == "mcp" || ok && len(nested) > 0 || asks(inner, value) {
 				return true
 			}
@@ -117,7 +117,7 @@ func parseTimeout(body io.Reader) (time.Duration, error) {
 func parseSpec(body io.Reader) (s Spec, err error) {
 	var seconds *int32
 	var env map[string]string
-	var secure bool // every sandbox has an access token
+	var secure bool // accepted but ignored, because every sandbox has an access token
 	err = parseMembers(body, map[string]any{"templateID": &s.Template, "timeout": &seconds, "envVars": &env,
 		"metadata": &s.Metadata, "allow_internet_access": &s.Internet, "allowInternetAccess": &s.Internet, "secure": &secure})
 	if err != nil {

@@ -82,9 +82,9 @@ func (q *startRequest) command(user string) (cmd sandbox.Command, err error) {
 	return cmd, err
 }
 
-// start runs a command. The time limit of the call is that of the command, but a client that
-// disconnects leaves it running. As in E2B, the limit kills only the first process: clients set one
-// by default, also for a command that starts a server.
+// start runs a command. The call's timeout becomes the command's timeout, but the command keeps running if the client
+// disconnects. As in E2B, the timeout kills only the command's own process and not its children, because clients set a
+// timeout by default, even for a command that starts a server.
 func (c call) start(ctx context.Context, q *startRequest, to *events) error {
 	cmd, err := q.command(c.user)
 	if err != nil {
@@ -97,7 +97,8 @@ func (c call) start(ctx context.Context, q *startRequest, to *events) error {
 	c.Audit.Begun(c.request)
 	out, err := c.RunAndFollow(ctx, keepingPath(cmd))
 	if refusedAs(err, sandbox.NoProgram) && cmd.Argv[0] == bash {
-		cmd.Name, cmd.Argv = cmd.Name+"-sh", slices.Concat([]string{plainShell}, cmd.Argv[1:]) // clients always ask for bash
+		// Clients always ask for bash, so fall back to sh if the image has none.
+		cmd.Name, cmd.Argv = cmd.Name+"-sh", slices.Concat([]string{plainShell}, cmd.Argv[1:])
 		out, err = c.RunAndFollow(ctx, keepingPath(cmd))
 	}
 	if err != nil {

@@ -55,7 +55,7 @@ type call struct {
 	*route.Env
 	task    *task.Task
 	request *route.Request
-	user    string // in the sandbox; empty: the image's
+	user    string // the user in the sandbox; empty: the image's default user
 }
 
 // enter finds the sandbox that a request names.

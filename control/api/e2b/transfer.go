@@ -13,7 +13,7 @@ import (
 	"ecs/internal/sandbox"
 )
 
-// maxUploaded limits the memory for the answer to an upload, in bytes of the paths of its files.
+// maxUploaded limits the total length of the paths in one upload, in bytes, because the answer lists them all in memory.
 const maxUploaded = 1 << 20
 
 // placeOf returns the file that the query of a request names.
@@ -39,7 +39,7 @@ func (h *Resource) download(w http.ResponseWriter, r *route.Request) error {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.WriteHeader(http.StatusOK)
 	if _, err := io.Copy(w, content); err != nil {
-		panic(http.ErrAbortHandler) // so that the client does not take a part for the whole file
+		panic(http.ErrAbortHandler) // so that the client does not mistake a partial download for the whole file
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func eachFile(contentType string, body io.Reader, at sandbox.Place, write func(s
 	}
 }
 
-// sent reads what the client sends, so that its errors are not taken for those of the sandbox.
+// sent wraps the body of an upload. It reports read errors as the client's fault, and not as failures of the sandbox.
 type sent struct{ from io.Reader }
 
 // Read implements io.Reader.

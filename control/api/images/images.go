@@ -71,7 +71,7 @@ func (h *Resource) warm(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	prewarm.Owner = r.Caller.Owner
-	if prewarm.Count > 0 { // a request that was allowed earlier can always be ended
+	if prewarm.Count > 0 { // a count of 0 ends prewarming, which is allowed even if the image is now forbidden
 		if err := h.State.Sync(r.Context()); err != nil { // the ceilings may have been lowered a moment ago
 			return err
 		}

@@ -78,8 +78,8 @@ func (h *Resource) admit(w http.ResponseWriter, r *route.Request) error {
 		AuthorityKey: string(got.AuthorityKeyPEM), Settings: got.Settings})
 }
 
-// certify passes an admission on. Wrong identities are limited like invented tokens, because
-// each check costs time and may request new keys from their issuer.
+// certify asks the authority to admit a node. Wrong machine identities count against the same per-address rate limit as
+// unknown join tokens, because checking an identity takes time and may fetch new keys from the identity's issuer.
 func (h *Resource) certify(r *route.Request, admission ca.Admission) (ca.Admitted, error) {
 	if admission.Identity == "" {
 		if err := h.knownToken(r, admission.Token); err != nil {
@@ -98,9 +98,9 @@ func (h *Resource) certify(r *route.Request, admission ca.Admission) (ca.Admitte
 	return got, err
 }
 
-// knownToken refuses a token that is not in the replicated state. If this node does not
-// know it, it asks the leader, but not more often than an address may guess secrets. So
-// invented tokens cause no signatures and no log entries.
+// knownToken refuses a token that is not in the replicated state. If this node does not know the token, it first
+// synchronizes with the leader, subject to the address's rate limit for guesses. A made-up token therefore never
+// causes a signature or a log entry.
 func (h *Resource) knownToken(r *route.Request, token api.JoinToken) error {
 	known := func() bool { return h.State.Snapshot().Token(token.Hash()) != nil }
 	if known() {

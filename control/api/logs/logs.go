@@ -42,7 +42,7 @@ func (h *Resource) search(w http.ResponseWriter, r *route.Request) (err error) {
 		return err
 	}
 	if r.IsOperator() {
-		search.Owner = "" // of all keys
+		search.Owner = "" // search the lines of all owners
 	}
 	end, err := h.Callers.Search(r.Caller, time.Now())
 	if err != nil {

@@ -110,7 +110,7 @@ func (h *Resource) nodesToAsk(r *route.Request, name string) (nodes []*task.Node
 		n, err := h.State.FindNode(r, name)
 		return []*task.Node{n}, err
 	}
-	// With an old state, a node would be missing from a list that claims to be complete.
+	// With a stale state, the list could miss a node and still claim to be complete.
 	if err := h.State.Sync(r.Context()); err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// overviewRows limits the lists of the overview, and zoneRows the nodes that it has of each zone.
+	// overviewRows limits the length of the overview's lists, and zoneRows limits the nodes shown for each zone.
 	overviewRows = 6
 	zoneRows     = 4
 	// stuckAfter is how long a task may wait before the overview says why it does.
@@ -77,7 +77,7 @@ func (h *Resource) addTasks(v *api.Overview, sn *state.Snapshot, owner string) {
 		v.RunningTasks = append(v.RunningTasks, codec.RenderTask(t, sn))
 	}
 	for _, id := range report.Failures {
-		if t := sn.Task(id); t != nil && t.Failed() { // the history may be ahead of sn
+		if t := sn.Task(id); t != nil && t.Failed() { // the history may be newer than the snapshot
 			v.FailedTasks = append(v.FailedTasks, codec.RenderWithOutput(t, sn))
 		}
 	}

@@ -23,7 +23,7 @@ import (
 // MaxPageBytes limits the stored size of the entries on one page of a list, apart from the last entry.
 const MaxPageBytes = 4 << 20
 
-// AnswerMemory is what refusals call Env.Memory.
+// AnswerMemory is the name of Env.Memory in error messages.
 const AnswerMemory = "memory for answers"
 
 // retryAfter is the Retry-After of refusals that no limit has caused, in seconds. It is
@@ -116,7 +116,7 @@ func (h *Problems) problemFor(r *Request, err error) *api.Problem {
 			p.RetryAfter = h.QueueRetryAfter(r, refused.Code)
 		}
 		if refused.Code == task.CodeUnknown && r.Header.Get(api.HeaderIdempotencyKey) == "" {
-			// The usual advice, to repeat the request, is safe only with a key.
+			// The usual advice is to retry, which is safe only with an idempotency key.
 			p.Detail = "it is unknown whether the request was carried out; check that before you repeat it"
 		}
 	case errors.Is(err, context.Canceled) && errors.Is(context.Cause(r.Context()), ErrKeyInvalid):
@@ -185,7 +185,7 @@ func writeDocument(w http.ResponseWriter, status int, contentType string, body a
 	return nil
 }
 
-// NoContent answers that a call has succeeded, unless it has failed with err.
+// NoContent answers with status 204 if err is nil. Otherwise it writes nothing and returns err.
 func NoContent(w http.ResponseWriter, err error) error {
 	if err == nil {
 		w.WriteHeader(http.StatusNoContent)

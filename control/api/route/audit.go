@@ -29,7 +29,7 @@ type AuditPolicy int
 // The policies.
 const (
 	AuditChanges AuditPolicy = iota // every request but GET and HEAD
-	AuditAlways                     // also reads, because they reach into a task
+	AuditAlways                     // reads too; for routes that read from inside a task's container
 	AuditNever                      // for the many small requests of a terminal; they are also logged only at the level debug
 )
 
@@ -37,7 +37,7 @@ const (
 func (r *Request) Refused() bool {
 	return r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden || r.Status == http.StatusTooManyRequests ||
 		slices.Contains([]api.Code{api.CodeQueueFull, api.CodeBusy,
-			api.CodeUnauthorized, api.CodeForbidden, api.CodeRateLimited}, r.Code) // the streams of E2B's clients refuse with the status 200
+			api.CodeUnauthorized, api.CodeForbidden, api.CodeRateLimited}, r.Code) // E2B's streams have status 200 even when refused
 }
 
 // Routine reports whether the request only reads, or is served by a route with AuditNever.
@@ -85,8 +85,8 @@ type Auditor struct {
 	Refused *Sampler
 }
 
-// Begun records that a request has had an effect. Call it if the answer may take long, because the record
-// with the result is written only after that.
+// Begun records that a request has had an effect. Call it if the answer may take long, because the record with the result
+// is written only when the request ends.
 func (a *Auditor) Begun(r *Request) {
 	if a.Stream.On() {
 		a.note(r, "begun", nil)

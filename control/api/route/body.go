@@ -35,12 +35,13 @@ const (
 // any other request must be empty or an empty JSON object.
 type BodyLimit struct {
 	Bytes  int64
-	Within time.Duration // for the whole body; 0: ReadTimeout
-	Name   string        // what refusals call it; empty: "the body"
-	// Streamed is for a body that is read only as fast as its receiver takes it. Only its pauses are limited in time.
+	Within time.Duration // the timeout for the whole body; 0: ReadTimeout
+	Name   string        // the body's name in error messages; empty: "the body"
+	// Streamed is for a body that is read only as fast as its destination accepts it. Each read has a timeout,
+	// but the body as a whole has none.
 	Streamed bool
-	// ReadAtOnce says that the handler reads the whole body before it waits for anything. The request then needs no
-	// memory for the buffer of HTTP/2, and is served even if uploads have used up its owner's share of that.
+	// ReadAtOnce says that the handler reads the whole body before it waits for anything. The request then reserves no
+	// memory for HTTP/2 buffering, so it is served even if uploads have used up its owner's share of that memory.
 	ReadAtOnce bool
 	// Drained makes the router call DrainBriefly before it sends a refusal.
 	Drained bool
@@ -60,7 +61,7 @@ type Body struct {
 	opened, due time.Time
 	received    int64
 	begun       atomic.Bool
-	err         error // of the last read
+	err         error // the error of the last read
 }
 
 // OpenBody returns the body, or refuses it because of its headers.
@@ -100,8 +101,8 @@ func Parse[T any](r *Request, parse func([]byte) (T, error)) (parsed T, err erro
 	return parse(body)
 }
 
-// InUTF8 removes the byte-order mark that editors and shells of Windows write. JSON between
-// systems must be UTF-8 (RFC 8259, section 8.1), so UTF-16 is refused with its name.
+// InUTF8 removes the UTF-8 byte-order mark that Windows editors and shells write. JSON between systems must be UTF-8 (RFC
+// 8259, section 8.1), so a body with a UTF-16 mark is refused, with an error that names the encoding.
 func InUTF8(body []byte) ([]byte, error) {
 	if bytes.HasPrefix(body, []byte{0xff, 0xfe}) || bytes.HasPrefix(body, []byte{0xfe, 0xff}) {
 		return nil, Refusal(api.CodeBadRequest, "the body is encoded in UTF-16: send it in UTF-8 (in PowerShell: Out-File -Encoding utf8)")
@@ -128,7 +129,8 @@ func (b *Body) Read(p []byte) (n int, err error) {
 	return n, b.err
 }
 
-// extend sets the deadline that applies until the next read. With HTTP/2, it also expires while nobody reads.
+// extend sets the read deadline that applies until the next read. With HTTP/2, a deadline expires even while no read is in
+// progress, so extend removes it at the end of the body and between the reads of a streamed body.
 func (b *Body) extend() {
 	due := b.opened.Add(min(bodyGrace+time.Duration(b.received/bodyRate)*time.Second, b.limit.Within))
 	if b.err == io.EOF || b.limit.Streamed {
@@ -159,15 +161,16 @@ func (b *Body) Begun() bool { return b.begun.Load() }
 // Ended reports whether the body has been read to its end, or has failed.
 func (b *Body) Ended() bool { return b.err != nil }
 
-// Drain discards what is left of from, which reads the body. Many clients send the whole body before they read the
-// answer, and would otherwise see a broken connection. If from fails, an HTTP/1 connection is closed after the answer.
+// Drain reads and discards the rest of the body through the given reader. Many clients send the whole body
+// before they read the answer, and would otherwise see a broken connection. If reading fails, an HTTP/1
+// connection is closed after the answer.
 func (r *Request) Drain(from io.Reader) {
 	if r.Header.Get("Expect") != "" && (r.body == nil || !r.body.Begun()) {
-		return // the client waits for permission to send the body, and reading would give it
+		return // the client waits for "100 Continue" before it sends the body, and a read would send that status
 	}
 	if _, err := io.Copy(io.Discard, from); err != nil && r.ProtoMajor == 1 {
 		r.w.Header().Set("Connection", "close")
-		r.setDeadline(time.Now()) // so that net/http does not read on, either
+		r.setDeadline(time.Now()) // keeps net/http from reading the rest of the body
 		return
 	}
 	r.RemoveDeadline()

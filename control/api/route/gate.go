@@ -17,13 +17,14 @@ import (
 // that tells them to try again.
 const authTimeout = 28 * time.Second
 
-// Gate checks the secrets of keys for all protocols, and limits how often an address may try that.
+// Gate checks the secrets of keys for all protocols, and rate-limits the checks by client address.
 type Gate struct {
 	Keys    auth.Authenticator
 	Callers *limit.Callers
 }
 
-// Check returns the principal of a key. While this node does not know the secret, the request counts for its address.
+// Check returns the principal of a key. Unless this node remembers the secret from an earlier check, the request counts
+// against the limits of its address until the secret is verified.
 func (g *Gate) Check(r *Request, key, secret string) (access.Principal, error) {
 	if who, known := g.Keys.Remembered(key, secret); known {
 		return who, nil
@@ -64,7 +65,7 @@ func WrongCredentials() error {
 	return &api.Problem{Code: api.CodeUnauthorized, Detail: "the key or the secret is wrong, or the key was revoked or belongs to another cluster"}
 }
 
-// Refuse counts a request without valid credentials for its address, and returns its refusal.
+// Refuse counts a request without valid credentials against the limits of its address, and returns the error for it.
 func (g *Gate) Refuse(r *Request, detail string) error {
 	end, err := g.Callers.Address(r.Address(), time.Now())
 	if err != nil {

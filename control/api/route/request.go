@@ -54,14 +54,14 @@ func NewRequest(w http.ResponseWriter, r *http.Request, start time.Time) *Reques
 	return &Request{Request: r, Start: start, Action: Unrouted, w: w}
 }
 
-// Address returns the network of the client. Limits by address apply to all of it.
+// Address returns the client's network. All clients in one network share the per-address limits.
 func (r *Request) Address() string { return connlimit.Network(r.RemoteAddr) }
 
 // IsOperator reports whether the caller may see and stop the tasks of other keys.
 func (r *Request) IsOperator() bool { return r.Caller.Role.May(access.Operate) }
 
-// ListedOwner returns the owner whose things a list shows. An empty owner means the caller, and only operators
-// may name another one. what names the things in the refusal.
+// ListedOwner returns the owner whose items a list shows. An empty owner means the caller, and only operators may name
+// another owner. The parameter what names the items in the error message, for example "tasks".
 func (r *Request) ListedOwner(owner, what string) (string, error) {
 	own := r.Caller.Owner
 	if owner != "" && owner != own && !r.IsOperator() {

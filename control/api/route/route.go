@@ -24,7 +24,7 @@ type Route struct {
 	Path   string      // a pattern of httprouter; the handler reads its parameters with PathValue
 	Role   access.Role // the lowest role that may call it, or Anybody
 	Handle Handler
-	Name   string // in metrics and audit records; empty: Path
+	Name   string // the route's name in metrics and audit records; empty: Path
 	Audit  AuditPolicy
 	Body   BodyLimit
 	// Query names the parameters of the query, with spaces between them. A name that ends with "..." may be repeated.
@@ -56,10 +56,10 @@ type Protocol struct {
 	Unknown Route
 }
 
-// Env is what every resource has of the control node.
+// Env holds the parts of the control node that all resources share.
 type Env struct {
 	State *View
-	// Change commits a command, and waits until this node has applied it. Its errors begin with what.
+	// Change commits a command, and waits until this node has applied it. The parameter what is the prefix of its errors.
 	Change    func(ctx context.Context, c state.Command, what string) error
 	Policy    func() *settings.Policy
 	Submitter *Submitter

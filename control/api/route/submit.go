@@ -58,10 +58,11 @@ func (s *Submitter) Submit(r *Request, work intake.Submission) (got intake.Recei
 		return got, err
 	}
 	work.Caller, work.Trace, work.Arrived = r.Caller, r.Trace, r.Start
-	// The released Go clients and ecsctl would take a larger tar for damaged. They send the default User-Agent of Go.
+	// Released Go clients and ecsctl treat a tar of more than task.MaxOutputsBytes as damaged. They are
+	// recognized by Go's default User-Agent.
 	work.SmallFiles = strings.HasPrefix(r.UserAgent(), "Go-http-client/")
 	got, err = s.Admission.Accept(r.Context(), work)
-	r.Details, got.Spec = s.Audit.taskDetails(got.Spec), nil // so that its memory is free while the caller waits
+	r.Details, got.Spec = s.Audit.taskDetails(got.Spec), nil // drop the spec, to free its memory while the caller waits
 	if err != nil || got.Task == nil {
 		return got, err
 	}

@@ -51,9 +51,9 @@ func (v *View) Sync(ctx context.Context) error {
 	return Refusal(api.CodeNoLeader, "this node can't read the current state now; try again or use another node")
 }
 
-// FindTask finds a task that the caller may see: its own, or any task for an operator. Before it returns that
-// there is none, it synchronizes with the leader. It does the same for tasks of other keys, so that the
-// response time does not reveal whether a task exists.
+// FindTask finds a task that the caller may see: its own, or any task for an operator. Before it reports that a task does
+// not exist, it synchronizes with the leader. It also synchronizes if the task belongs to another owner, so that the
+// response time does not reveal whether the task exists.
 func (v *View) FindTask(r *Request, id string) (*task.Task, error) {
 	for synced := false; ; synced = true {
 		if t := v.Snapshot().Task(task.ID(id)); t != nil && (t.Owner == r.Caller.Owner || r.IsOperator()) {
@@ -78,12 +78,12 @@ func (v *View) FindOwnTask(r *Request, id string) (*task.Task, error) {
 	return t, err
 }
 
-// Wait limits a wait. With the zero value, it ends only with its context, or when this node shuts down.
+// Wait holds the options of Await. With the zero value, Await gives up only when its context ends or this node shuts down.
 type Wait struct {
 	Until time.Time
 	// Every is how often the condition is checked although nothing has changed; 0 is never.
 	Every time.Duration
-	// ThroughShutdown is for a caller who can't continue to wait at another node.
+	// ThroughShutdown continues the wait while this node shuts down. It is for callers who can't resume at another node.
 	ThroughShutdown bool
 }
 
@@ -97,8 +97,8 @@ var (
 // GaveUp reports whether a wait has ended with ErrTimeUp or ErrShuttingDown. A long poll then answers with what it has.
 func GaveUp(err error) bool { return errors.Is(err, ErrTimeUp) || errors.Is(err, ErrShuttingDown) }
 
-// Await calls check until that reports that the wait is over. In between, it waits for the channel that check
-// has returned. The error is ErrTimeUp, ErrShuttingDown or that of ctx.
+// Await calls check repeatedly until check reports that the wait is over. Between calls, it waits on the channel that
+// check has returned. The error is ErrTimeUp, ErrShuttingDown or ctx.Err().
 func (v *View) Await(ctx context.Context, how Wait, check func() (changed <-chan struct{}, over bool)) error {
 	var due <-chan time.Time
 	if !how.Until.IsZero() {
@@ -123,8 +123,9 @@ func (v *View) Await(ctx context.Context, how Wait, check func() (changed <-chan
 	return nil
 }
 
-// AwaitTask waits until a task has finished, or until wanted, which may be nil, is true for it. It returns the task as it is
-// then, also with the errors of Await. If the task has been deleted, it returns nil and the error that there is no such task.
+// AwaitTask waits until a task has finished, or until wanted is true for it. wanted may be nil. AwaitTask
+// returns the latest version of the task, even together with an error from Await. If the task has been
+// deleted, it returns nil and a not-found error.
 func (v *View) AwaitTask(ctx context.Context, t *task.Task, how Wait, wanted func(*task.Task) bool) (*task.Task, error) {
 	if t.State == task.Finished {
 		return t, nil
@@ -133,7 +134,7 @@ func (v *View) AwaitTask(ctx context.Context, t *task.Task, how Wait, wanted fun
 		now, changed := v.Snapshot().WatchTask(t.ID)
 		if now != nil {
 			t = now
-		} else if v.CatchUp(ctx, state.AcceptedAt(t)) == nil { // a new task is committed before this node has applied it
+		} else if v.CatchUp(ctx, state.AcceptedAt(t)) == nil { // the task may be committed but not yet applied on this node
 			t, changed = v.Snapshot().WatchTask(t.ID)
 		}
 		return changed, t == nil || t.State == task.Finished || wanted != nil && wanted(t)
@@ -144,7 +145,7 @@ func (v *View) AwaitTask(ctx context.Context, t *task.Task, how Wait, wanted fun
 	return t, err
 }
 
-// Outlook says what a task that waits for a node can hope for. It may read all running tasks.
+// Outlook estimates whether capacity will become available for a pending task. It may scan all running tasks.
 func (v *View) Outlook(t *task.Task) place.Outlook {
 	return place.OutlookOf(v.Snapshot(), t, v.CanGrow())
 }
@@ -259,7 +260,7 @@ func (v *View) Select(r *Request, what string) (s Selection, err error) {
 	return s, err
 }
 
-// Has reports whether the selection includes something of that owner, which that key has submitted.
+// Has reports whether the selection includes an item that belongs to owner and was submitted by the key submittedBy.
 func (s Selection) Has(owner, submittedBy string) bool {
 	return (s.Owner == history.AllOwners || s.Owner == owner) && (s.Key == "" || s.Key == submittedBy)
 }

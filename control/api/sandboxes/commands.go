@@ -23,7 +23,7 @@ const (
 	// completeWithin is how long a helper may take for an answer that this node holds in memory,
 	// in addition to the time for which the caller asked to wait.
 	completeWithin = 25 * time.Second
-	// maxResumes is how often one request continues to wait after its stream has broken.
+	// maxResumes is how many times one request reconnects to a command after its stream has broken.
 	maxResumes = 2
 )
 
@@ -100,7 +100,7 @@ func (h *Resource) answer(w http.ResponseWriter, r *route.Request, box container
 	}
 	location := "/v2/tasks/" + string(r.Task) + "/exec/" + url.PathEscape(name)
 	if r.Method == http.MethodPost {
-		w.Header().Set("Location", location) // also with an error, because the command has started
+		w.Header().Set("Location", location) // sent even with an error, because the command has started
 	}
 	memory := &answerMemory{budget: h.Memory, owner: r.Caller.Owner, instead: "read the output from " + location + "/output"}
 	defer memory.release()
@@ -134,7 +134,9 @@ var errTooMuchOutput = errors.New("it has sent more output than it keeps, or wit
 // readKept reads the output of a result, and closes it.
 func readKept(out *sandbox.Output, memory *answerMemory) (kept [2]codec.Kept, err error) {
 	defer out.Close()
-	var overdue *time.Timer // the output comes at once, and must not occupy the budget for a whole wait
+	// The helper sends all output in one burst. overdue limits the time after the first piece, so that a stalled helper
+	// can't hold the reserved memory for the caller's whole wait.
+	var overdue *time.Timer
 	for {
 		piece, err := out.Next()
 		if err == io.EOF {

@@ -80,9 +80,9 @@ func download(w http.ResponseWriter, content io.ReadCloser) error {
 	w.Header().Set("Content-Disposition", "attachment")
 	w.WriteHeader(http.StatusOK)
 	if _, err := from.WriteTo(w); err != nil {
-		// Without the header, clients would assume that their request had not arrived.
+		// Flush the response header. Without it, clients would assume that their request had not arrived.
 		_ = http.NewResponseController(w).Flush()
-		panic(http.ErrAbortHandler) // a part must not look like the whole
+		panic(http.ErrAbortHandler) // a partial download must not look complete
 	}
 	return nil
 }

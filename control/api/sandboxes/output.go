@@ -20,7 +20,7 @@ import (
 	"ecs/proto/api"
 )
 
-// keepaliveEvery is how often followed output has an empty line, so that proxies keep its connection.
+// keepaliveEvery is how often an empty event is sent while output is followed, so that proxies keep the connection open.
 const keepaliveEvery = 15 * time.Second
 
 // follow serves GET /v2/tasks/{id}/exec/{name}/output.
@@ -114,8 +114,8 @@ func copyOutput(out *sandbox.Output, streams [2]*followedStream) error {
 	}
 }
 
-// restWithin is how long half a character waits for its rest. It must not wait forever, because it may
-// be the end of a binary message to which the command awaits an answer.
+// restWithin is how long an incomplete UTF-8 character is held back until its remaining bytes arrive. The wait must be
+// limited, because the bytes may really be the end of a binary message to which the command expects a reply.
 const restWithin = 2 * time.Second
 
 // followedStream sends one stream of a command in pieces that do not divide the characters of a text.
@@ -125,10 +125,10 @@ type followedStream struct {
 	due   *time.Timer // runs while something is held
 
 	mu     sync.Mutex
-	offset int64  // of the first byte that has not been sent
+	offset int64  // the offset of the first byte that has not been sent
 	held   []byte // the beginning of a character
-	gaveUp bool   // the last piece was sent without its rest
-	binary bool   // a wait was in vain, so the stream is not delayed again
+	gaveUp bool   // the wait timed out, and an incomplete character was sent
+	binary bool   // a character was never completed, so no more bytes are held back
 }
 
 func newFollowedStream(lines *outputLines, name string, offset int64) *followedStream {
@@ -151,12 +151,12 @@ func (s *followedStream) add(offset int64, data []byte) error {
 	s.held = nil
 	if _, to := text.Whole(data); to < len(data) && !s.binary {
 		data, s.held = data[:to], bytes.Clone(data[to:])
-		defer s.due.Reset(restWithin) // a slow client must not use up the time
+		defer s.due.Reset(restWithin) // start the timer after the send, so that a slow client does not use up the wait
 	}
 	return s.send(data)
 }
 
-// flushWhenDue sends what is held whenever its rest is overdue, and for the last time when ctx ends.
+// flushWhenDue sends the held bytes of an incomplete character whenever restWithin expires, and once more when ctx ends.
 func (s *followedStream) flushWhenDue(ctx context.Context) {
 	for ended := false; !ended; {
 		select {
@@ -176,7 +176,7 @@ func (s *followedStream) send(data []byte) error {
 		return nil
 	}
 	e := api.ExecEvent{Stream: s.name, Offset: new(s.offset)}
-	if bytes.IndexByte(data, 0) >= 0 { // binary data, of which JSON would write each zero as six bytes
+	if bytes.IndexByte(data, 0) >= 0 { // use base64, because JSON would write each zero byte as six bytes
 		e.Encoding, e.Data = api.EncodingBase64, base64.StdEncoding.EncodeToString(data)
 	} else {
 		e.Encoding, e.Data = codec.EncodeData(data)

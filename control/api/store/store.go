@@ -50,7 +50,7 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 // check serves POST /v2/store/check.
 func (h *Resource) check(w http.ResponseWriter, r *route.Request) error {
 	if h.Store.Configured() {
-		_ = h.Monitor.Check(r.Context()) // the answer has its result
+		_ = h.Monitor.Check(r.Context()) // get reports the result of the check
 	}
 	return h.get(w, r)
 }

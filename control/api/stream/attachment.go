@@ -102,7 +102,8 @@ func (a *attachment) write(ctx context.Context, pieces <-chan piece, ended <-cha
 			if over != nil && !IsLost(over) && ctx.Err() == nil {
 				return a.fail(ctx, &api.Problem{Code: api.CodeUnreachable, Detail: over.Error()}, api.CloseLater)
 			}
-			if errors.As(over, new(*relay.Damaged)) { // the task may run for long, and this stream stays silent
+			// Tell the client now: the task may run for a long time, and this stream will send nothing more.
+			if errors.As(over, new(*relay.Damaged)) {
 				err = a.problem(ctx, &api.Problem{Code: api.CodeOutputLost, Task: string(t.ID), Detail: over.Error()})
 			}
 		case s := <-why:

@@ -46,9 +46,9 @@ func NewAttachments(tasks Tasks, output *Reader, inputs Inputs, log *slog.Logger
 	return &Attachments{tasks: tasks, output: output, inputs: inputs, log: log, places: limit.NewBudget(maxAttached), closing: make(chan struct{})}
 }
 
-// Serve turns a request of an owner into a WebSocket that is attached to t, and returns
-// when the attachment has ended. It calls opened as soon as the WebSocket is open. If it
-// returns an error, it has not answered the request.
+// Serve upgrades a request to a WebSocket that is attached to t, and returns when the attachment has ended. The
+// attachment counts against the limit of owner. Serve calls opened as soon as the WebSocket is open. If it returns an
+// error, it has not answered the request.
 func (s *Attachments) Serve(w http.ResponseWriter, r *http.Request, owner string, t *task.Task, from Resume, opened func()) error {
 	if err := needWebSocket(r); err != nil {
 		return err

@@ -129,8 +129,8 @@ type eventStream struct {
 	w        http.ResponseWriter
 	control  *http.ResponseController
 	at       eventID
-	buffer   []byte // of large
-	attached bool   // the client gets all output, and may miss some in between
+	buffer   []byte // reused by the method large
+	attached bool   // the client also gets output that is not kept, which may have gaps
 	stopping task.Outcome
 	partial  [2][]byte // incomplete characters at the end of what was read of each stream
 }
@@ -171,8 +171,8 @@ func (s *eventStream) send(p piece) error {
 	return s.event(api.EventOutput, e)
 }
 
-// largePiece is the size from which attached clients get output in base64, which takes much less
-// time than a JSON string.
+// largePiece is the minimum size of a piece that attached clients always get in base64, which is much
+// faster to encode than a JSON string.
 const largePiece = 1 << 10
 
 // large sends a large piece of output. The client relies on data being the last member.

@@ -70,12 +70,13 @@ type follower struct {
 	outputs Outputs
 	id      task.ID
 	stream  string
-	// attached: also send what is not kept; the program waits for it.
+	// attached makes the follower also send the output that is not kept. The program then
+	// waits for the follower to read it.
 	attached bool
 	at       position
 	// send is called with the pieces in order. Each starts where the previous one ended,
-	// or at offset 0 of a later attempt. There is a gap if the program did not wait any longer
-	// for an attached follower. If send returns an error, run returns.
+	// or at offset 0 of a later attempt. The exception is an attached follower, which sees a gap if it was so slow that
+	// the program stopped waiting for it. If send returns an error, run returns.
 	send func(at position, data []byte) error
 
 	ended      bool // the stream of the current attempt has been read to its end
@@ -85,18 +86,18 @@ type follower struct {
 	failed     error // the error that send returned
 	retries    int   // consecutive reads that returned nothing new
 	backoff    wait.Backoff
-	failing    time.Time // since when reads of what is not kept fail; zero: they don't
+	failing    time.Time // when reads of the output that is not kept began to fail; zero if they succeed
 }
 
 const (
 	// maxReadFailures is how many reads of a finished task's output may fail before run
 	// returns an error.
 	maxReadFailures = 4
-	// tailTimeout is how long nothing may arrive from a live stream after the task has
-	// finished or was retried. Then the reader connects again.
+	// tailTimeout is the idle timeout of a live stream after the task has finished or was retried. When it
+	// expires, the reader reconnects.
 	tailTimeout = 2 * time.Second
-	// restTimeout is how long an attached client tries to get the rest of a finished task's output
-	// that is not kept. Agents have it as long.
+	// restTimeout is how long an attached client retries to read the part of a finished task's output that is not kept.
+	// Agents hold that part for the same time.
 	restTimeout = 30 * time.Second
 )
 
@@ -134,7 +135,7 @@ func (f *follower) follow(ctx context.Context) error {
 			return nil
 		}
 		if finished {
-			changed = nil // it is closed for other reasons, too, which would shorten the pauses
+			changed = nil // the channel is also closed by unrelated changes, which would cut the backoff short
 		}
 		var paused <-chan time.Time
 		if n != 0 && (finished || !f.ended) {
@@ -146,7 +147,7 @@ func (f *follower) follow(ctx context.Context) error {
 				return ctx.Err()
 			case finished && f.complete(t):
 				return nil
-			case errors.As(err, new(*relay.Damaged)): // another read would not mend it
+			case errors.As(err, new(*relay.Damaged)): // a retry would not repair damaged output
 				return err
 			case finished && f.hasKept(t): // only an attached client still misses something
 				if f.failing.IsZero() {
@@ -187,7 +188,7 @@ func waitForChange(ctx context.Context, over <-chan time.Time, changed <-chan st
 	}
 }
 
-// complete reports whether all output of a finished task that can be had has been sent.
+// complete reports whether all available output of a finished task has been sent.
 func (f *follower) complete(t *task.Task) bool {
 	return f.hasKept(t) && (!f.attached || f.ended || f.at.offset >= t.Result.Stream(f.stream).Bytes)
 }

@@ -189,8 +189,8 @@ func (p *inputPump) run(ctx context.Context) {
 	}
 }
 
-// send sends input over one connection until that fails or another attempt runs. progress: the
-// program read some.
+// send sends input over one connection until the connection fails or another attempt runs. progress reports whether the
+// program has read any of the input.
 func (p *inputPump) send(ctx context.Context, now *task.Task) (progress bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -220,7 +220,7 @@ func (p *inputPump) send(ctx context.Context, now *task.Task) (progress bool, er
 	})
 	sending := sender{inputBuffer: p.buffer, in: in, resized: true}
 	for {
-		// The agent keeps the connection of an attempt that has ended, as long as nothing is sent.
+		// Watch for a new attempt here, because the agent does not close an idle connection when its attempt ends.
 		latest, changed := p.tasks.Snapshot().WatchTask(now.ID)
 		if latest != nil && attemptOf(latest) != attemptOf(now) {
 			return progress, errors.New("the attempt was lost and the task was retried")

@@ -13,7 +13,7 @@ import (
 
 // Port is a connection to a TCP port in a container.
 type Port interface {
-	// Read returns io.EOF when the program has ended its direction. Close ends all calls in progress.
+	// Read returns io.EOF when the program has closed its sending side. Close ends all calls in progress.
 	io.ReadWriteCloser
 	CloseWrite() error
 	// AwaitEnd is called after Read has returned io.EOF. It returns when the connection is gone.
@@ -22,16 +22,16 @@ type Port interface {
 
 const (
 	portPiece = 32 << 10
-	// portStall is how long either side may take no bytes. While one side is held up, nobody notices
-	// that the other one has gone.
+	// portStall is the timeout for a write to either side. It is needed because, while a write to one side blocks, the
+	// relay can't notice that the other side has disconnected.
 	portStall = 2 * time.Minute
 	// portLinger is how long the last bytes of a client that has left may take to reach the program.
 	portLinger = 5 * time.Second
 )
 
-// ServePort turns a request of an owner into a WebSocket that is connected to the port that dial
-// returns. Messages are bytes, and an empty one ends its direction. The connection counts as an
-// attachment. If ServePort returns an error, it has not answered the request.
+// ServePort upgrades a request to a WebSocket, and connects it to the port that dial returns. Messages carry raw bytes,
+// and an empty message means that its sender will send no more (a half-close). The connection counts against owner's limit
+// of attachments. If ServePort returns an error, it has not answered the request.
 func (s *Attachments) ServePort(w http.ResponseWriter, r *http.Request, owner string, dial func() (Port, error)) error {
 	if err := needWebSocket(r); err != nil {
 		return err
@@ -63,10 +63,10 @@ type portRelay struct {
 	// open counts the directions that have not ended, and complete is closed when there are none.
 	open     atomic.Int32
 	complete chan struct{}
-	// unanswered is true if the program has sent nothing since the client's last bytes, so that those
-	// may still be on their way.
+	// unanswered is true if the program has sent nothing since the client last sent data. The client's
+	// data may then still be in transit.
 	unanswered atomic.Bool
-	// uploaded is true if the client has ended its direction. It then expects that all its bytes arrive.
+	// uploaded is true if the client has closed its sending side. The client then expects all its bytes to arrive.
 	uploaded atomic.Bool
 }
 
@@ -116,7 +116,8 @@ func (p *portRelay) run(ctx context.Context, closing <-chan struct{}) {
 	<-down
 }
 
-// endDirection is called before the end is passed on, because the other side may leave as soon as it has that.
+// endDirection records that one direction is closed. Call it before forwarding the EOF, because the other side may
+// disconnect as soon as it receives the EOF.
 func (p *portRelay) endDirection() {
 	if p.open.Add(-1) == 0 {
 		close(p.complete)
@@ -157,7 +158,7 @@ func (p *portRelay) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// toClient passes on what the program sends. It returns nil after the end of that.
+// toClient forwards what the program sends. It returns nil when the program has closed its sending side.
 func (p *portRelay) toClient(ctx context.Context) error {
 	for buf := make([]byte, portPiece); ; {
 		n, err := p.port.Read(buf)
@@ -167,7 +168,8 @@ func (p *portRelay) toClient(ctx context.Context) error {
 		send := func() error { return p.conn.Write(ctx, websocket.MessageBinary, buf[:n]) }
 		if n == 0 {
 			p.endDirection()
-			_ = p.unstalled(send) // toPort notices a client that has left, whose last bytes must still be delivered
+			// If the client has left, toPort notices it. The client's last bytes must still be delivered.
+			_ = p.unstalled(send)
 			return nil
 		}
 		p.unanswered.Store(false)

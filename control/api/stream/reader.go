@@ -36,9 +36,8 @@ type Tasks interface {
 // damaged, the error is a *relay.Damaged.
 type Outputs interface {
 	Output(ctx context.Context, t *task.Task, stream string, offset, limit int64, follow bool, send func(relay.Chunk) error) error
-	// Attached is Output with follow for an attached client. It also reads what is not kept,
-	// and the program waits for it. If it does not wait any longer, a later chunk starts after
-	// the end of the previous one.
+	// Attached is like Output with follow, for an attached client. It also reads the output that is not kept, and the
+	// program waits for the client to read that output. If the program stops waiting, there is a gap between two chunks.
 	Attached(ctx context.Context, t *task.Task, stream string, offset int64, send func(relay.Chunk) error) error
 }
 
@@ -131,13 +130,13 @@ func Unavailable(t *task.Task, name string, err error) error {
 
 // Copy sends n bytes of a finished task's stream in order, starting at offset. With
 // n < 0 it sends everything after offset. If it sends the whole stream, it checks the hash before
-// the last piece, because a client that has all bytes takes the answer for complete.
+// the last piece, because a client that has received all bytes assumes that the answer is correct.
 func (r *Reader) Copy(ctx context.Context, t *task.Task, name string, offset, n int64, send func([]byte) error) error {
 	return r.copy(ctx, t, name, offset, n, true, send)
 }
 
-// CopyRange is like Copy, but leaves the hash of a stream in the object store to the client, because that
-// takes most of the time. Every block of such a stream is still checked.
+// CopyRange is like Copy, but does not verify the hash of a stream in the object store. Hashing would take most of the
+// time, so it is left to the client. Every block of such a stream is still checked.
 func (r *Reader) CopyRange(ctx context.Context, t *task.Task, name string, offset, n int64, send func([]byte) error) error {
 	return r.copy(ctx, t, name, offset, n, t.Result.Stream(name).Stored == "", send)
 }

@@ -47,7 +47,9 @@ func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 		}
 		last = t.Seq
 		if t.State != task.Finished && passed < maxLive && !f.matches(t) {
-			passed++ // skipping these is cheap; if they counted, a long queue would hide the older tasks that match
+			// Skipping unfinished tasks is cheap. If they counted against maxScanned, a long
+			// queue would hide older matches.
+			passed++
 			continue
 		}
 		examined++
@@ -61,12 +63,12 @@ func (h *Resource) list(w http.ResponseWriter, r *route.Request) error {
 	return route.WriteJSON(w, http.StatusOK, page)
 }
 
-// tasksOf returns the tasks of the filter's owner, newest first. If that is cheap, it leaves out
-// tasks that the filter excludes.
+// tasksOf returns the candidate tasks of the filter's owner, newest first. It leaves out non-matching tasks only where it
+// can do so cheaply, so the caller must still apply the filter to each task.
 func (h *Resource) tasksOf(f filter) iter.Seq[*task.Task] {
 	sn, owner := h.State.Snapshot(), f.whose.Owner
 	n := sn.Counts()
-	few := n.Pending+n.BackingOff+n.Live <= maxScanned // of all owners
+	few := n.Pending+n.BackingOff+n.Live <= maxScanned // the counts include the tasks of all owners
 	switch {
 	case len(f.states) == 0 || f.states[task.Finished]:
 	case !f.states[task.Pending] && n.Live <= maxLive:
@@ -178,7 +180,7 @@ func (f *filter) matchesImage(image string) bool {
 
 func (f *filter) matchesNode(a task.Attempt) bool { return slices.Contains(f.nodes, a.Node) }
 
-// traits returns what all matching tasks have.
+// traits returns the traits that every matching task has. The snapshot uses them to skip other tasks cheaply.
 func (f *filter) traits() (all []state.Traits) {
 	if f.failed != nil && *f.failed {
 		all = append(all, state.TraitFailed)
@@ -198,8 +200,8 @@ func (f *filter) traits() (all []state.Traits) {
 	return all
 }
 
-// nodesCalled returns the ids of the nodes with that name. If there is none, it takes the name for an
-// id, because tasks outlive the cluster's knowledge of their nodes.
+// nodesCalled returns the ids of the nodes with the given name. If there is no such node, it treats the name as an id,
+// because a task may refer to a node that the cluster has already forgotten.
 func nodesCalled(sn *state.Snapshot, name string) (ids []task.NodeID) {
 	for n := range sn.Nodes() {
 		if n.Name == name || string(n.ID) == name {

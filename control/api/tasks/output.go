@@ -88,8 +88,8 @@ func (h *Resource) finishedOutput(w http.ResponseWriter, r *route.Request, t *ta
 			offset, n, status = from, length, http.StatusPartialContent
 		}
 	}
-	// The status is sent with the first bytes. If these come from the object store, they show that it can be
-	// read, and a check before would only double the time for a small range.
+	// The status can't be changed once it is sent, so first check that the output is readable. For the object store, the
+	// status waits for the first bytes instead, because a separate check would double the time for a small range.
 	fromStore := st.Stored != "" && offset >= int64(len(st.Head)) && r.Method != http.MethodHead
 	if n > 0 && offset+n > int64(len(st.Head)) && !fromStore {
 		if err := h.Output.CheckAt(r.Context(), t, name, max(offset, int64(len(st.Head)))); err != nil {
@@ -130,7 +130,8 @@ func (h *Resource) finishedOutput(w http.ResponseWriter, r *route.Request, t *ta
 		return stream.Unavailable(t, name, err)
 	}
 	h.Log.WarnContext(r.Context(), "output ended early", "task", t.ID, "stream", name, "err", err)
-	_ = http.NewResponseController(w).Flush() // the client continues after the bytes that it has, and then gets the reason
+	// Flush what was read. The client resumes after those bytes, and its next request gets the error.
+	_ = http.NewResponseController(w).Flush()
 	panic(http.ErrAbortHandler)
 }
 
@@ -162,7 +163,7 @@ func (h *Resource) outputSoFar(w http.ResponseWriter, r *route.Request, t *task.
 	case err == nil:
 		return nil
 	case begun:
-		// The client needs all bytes before the damage, so that its next request begins there and gets the reason.
+		// Flush all bytes before the failure, so that the client's next request begins there and gets the error.
 		_ = http.NewResponseController(w).Flush()
 		panic(http.ErrAbortHandler)
 	case errors.As(err, new(*relay.Damaged)):
@@ -254,7 +255,7 @@ func (h *Resource) archive(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	if len(t.Spec.Outputs) > 0 && t.State != task.Finished {
-		// It may have finished, and another node may already know.
+		// This node's state may be stale: the caller may have learned from another node that the task has finished.
 		if err := h.State.Sync(r.Context()); err != nil {
 			return err
 		}

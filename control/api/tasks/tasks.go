@@ -94,7 +94,9 @@ func (h *Resource) submit(w http.ResponseWriter, r *route.Request) error {
 	w.Header().Set("Location", "/v2/tasks/"+string(t.ID))
 	if wait == 0 {
 		v := codec.RenderWithOutput(t, h.State.Snapshot())
-		if t.Spec.Idle { // somebody waits for it; for other tasks, asking the leader would slow down a long queue
+		// A user is waiting for an idle task, so say why it is pending. Asking the leader for every
+		// task would slow down a long queue.
+		if t.Spec.Idle {
 			v.WaitingBecause, v.QueuePosition = h.State.WhyPending(r.Context(), t)
 		}
 		return route.WriteJSON(w, http.StatusAccepted, v)
@@ -112,8 +114,9 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	t, err := h.State.FindTask(r, r.PathValue("id"))
-	// A client that reads from another node than it wrote to must see its own changes. The result of a finished task is
-	// final, so that needs no leader. Only the place of its output can still change, which this node may learn a moment late.
+	// A client must see its own changes even if it made them through another node, so synchronize with the leader. A
+	// finished task needs no synchronization, because its result is final. Only the location of its output can still
+	// change, which this node may learn a moment late.
 	if err == nil && t.State != task.Finished {
 		if err = h.State.Sync(r.Context()); err == nil {
 			t, err = h.State.FindTask(r, r.PathValue("id"))
@@ -227,7 +230,7 @@ func answerOptionsOf(r *route.Request, unfinished int) (s answerOptions, err err
 	return s, err
 }
 
-// write answers with a task, after its end if the request asks for that. own is nil unless
+// write answers with a task. If opts.wait is set, it first waits up to that long for the task to finish. own is nil unless
 // this request has submitted the task.
 func (h *Resource) write(w http.ResponseWriter, r *route.Request, t *task.Task, opts answerOptions, own *codec.NodeTimes) error {
 	if opts.wait > 0 {
@@ -242,7 +245,7 @@ func (h *Resource) write(w http.ResponseWriter, r *route.Request, t *task.Task, 
 	}
 	v := codec.RenderTask(t, h.State.Snapshot())
 	v.WaitingBecause, v.QueuePosition = h.State.WhyPending(r.Context(), t)
-	if t.State == task.Pending && t.Spec.Idle { // judging every waiting task would cost too much
+	if t.State == task.Pending && t.Spec.Idle { // computing the outlook for every pending task would cost too much
 		hope := h.State.Outlook(t)
 		v.RoomExpected = hope == place.RoomIsComing || hope == place.MachineMayCome
 	}
@@ -257,7 +260,7 @@ func (h *Resource) writeFinished(w http.ResponseWriter, r *route.Request, t *tas
 	}
 	maxInline = min(maxInline, h.Memory.Most()/2)
 	need := stream.InlineMemory(t, maxInline)
-	reader := r.Caller.Owner // an operator must not use up the share of the task's owner
+	reader := r.Caller.Owner // charge the caller, so that an operator does not use up the share of the task's owner
 	if !h.Memory.Reserve(reader, need) {
 		return h.Memory.Refusal(reader, route.AnswerMemory, "read the output from /v2/tasks/"+string(t.ID)+"/output")
 	}

@@ -47,15 +47,15 @@ func (s *Dialer) agentLeaves(t *task.Task) bool {
 	return n != nil && n.IsLeaving()
 }
 
-// departures says what has happened to a task, by what its agent has announced.
+// departures maps the reason that a leaving agent has announced to the explanation for the task's owner.
 var departures = map[string]string{
 	task.LeavingStopped:   "the agent on the task's machine was stopped",
 	task.LeavingForGood:   "the task's machine was taken out of the cluster",
 	task.LeavingPreempted: "the task's machine was preempted, or switched off by its provider",
 }
 
-// departure says why the agent of an attempt has ended it. The cluster knows that until the agent is started again.
-// A leaving agent may register once more if a heartbeat was under way, which does not count as a new start.
+// departure says why an agent has ended an attempt. The node's record keeps the reason until the agent starts again. A
+// leaving agent may register once more if a heartbeat was in flight, and that registration does not count as a restart.
 func (s *Dialer) departure(a *task.Attempt) string {
 	var known string
 	if n := s.State.Snapshot().Node(a.Node); n != nil && (n.Epoch == a.Epoch || n.RegisteredAt.Sub(a.EndedAt) < time.Second) {

@@ -26,10 +26,9 @@ type Agents interface {
 	Tunnel(ctx context.Context, t *task.Task) (io.ReadWriteCloser, error)
 }
 
-// Limits are the times that a call into a container waits.
+// Limits are the timeouts of a call into a container.
 type Limits struct {
-	// Reply is how long the task's start and the first reply may take together. It is shorter than
-	// clients wait for an answer.
+	// Reply is how long the task's start and the first reply may take together. It is shorter than the clients' timeout.
 	Reply time.Duration
 	// Agent is how long an agent may be away, for example for a restart.
 	Agent time.Duration
@@ -73,8 +72,8 @@ func (s *Dialer) DialPort(ctx context.Context, t *task.Task, number uint16) (p P
 // AwaitEnd implements stream.Port.
 func (p Port) AwaitEnd() { _, _ = p.call.tunnel.Read(make([]byte, 1)) }
 
-// open waits until the task has an attempt, and returns a stream that connects to it at its first
-// Read. It does not wait for the attempt to start, because the agent learns of that before this node does.
+// open waits until the task has an attempt, and returns a stream that connects to the attempt on the first Read. It does
+// not wait for the attempt to start, because the agent knows of the start before this node does.
 func (s *Dialer) open(ctx context.Context, t *task.Task) (*helperCall, error) {
 	due := time.Now().Add(s.Limits.Reply)
 	t, err := s.placed(ctx, t, due)
@@ -88,7 +87,7 @@ func (s *Dialer) open(ctx context.Context, t *task.Task) (*helperCall, error) {
 	return c, nil
 }
 
-// hopelessAfter is how long a call waits for a task that has no hope of a node. The task stays in the queue.
+// hopelessAfter is how long a call waits for a pending task for which no capacity is expected. The task stays queued.
 const hopelessAfter = 2 * time.Second
 
 func (s *Dialer) placed(ctx context.Context, t *task.Task, due time.Time) (*task.Task, error) {
@@ -108,8 +107,8 @@ func (s *Dialer) placed(ctx context.Context, t *task.Task, due time.Time) (*task
 	return nil, route.NotReady("it waits for a node: " + cmp.Or(why, "the reason is not known"))
 }
 
-// machineLost returns an error if the leader has declared the task's machine lost. The task ends only
-// when its own lease is over, which may take minutes, because the machine can still come back with it.
+// machineLost returns an error if the leader has declared the task's machine lost. The task itself ends only when its
+// lease expires, which may take minutes, because until then the machine may reconnect with the task still running.
 func (s *Dialer) machineLost(t *task.Task) error {
 	if n := s.State.Snapshot().Node(t.Live().Node); n == nil || n.Status != task.Lost {
 		return nil
@@ -118,11 +117,11 @@ func (s *Dialer) machineLost(t *task.Task) error {
 		"the task's machine is lost. Unless it comes back within the task's lease of %s, the task ends as node_lost, and its files and processes are gone", api.Duration(t.Spec.Lease))}
 }
 
-// helperCall is the stream of one call. It keeps the request until the first Read, so that it can send
-// the request again if that has certainly not reached the helper.
+// helperCall is the stream of one call. It buffers the request until the first Read, so that it can retry when the request
+// has certainly not reached the helper.
 type helperCall struct {
 	*Dialer
-	task    *task.Task // with the attempt that is called
+	task    *task.Task // its live attempt is the target of the call
 	ctx     context.Context
 	end     context.CancelCauseFunc
 	overdue *time.Timer
@@ -151,7 +150,7 @@ func (c *helperCall) Write(p []byte) (int, error) {
 	return c.tunnel.Write(p)
 }
 
-// Read receives bytes. It never returns io.EOF, because every call says where it ends.
+// Read receives bytes. It never returns io.EOF: the protocol marks the end of each call, so an EOF means a broken stream.
 func (c *helperCall) Read(p []byte) (n int, err error) {
 	if c.tunnel == nil {
 		n, err = c.connect(p)
@@ -183,7 +182,7 @@ func (c *helperCall) connect(p []byte) (int, error) {
 			}
 			release()
 			tunnel.Close()
-			began = time.Now() // the agent answers
+			began = time.Now() // the agent has answered, so restart the timeout for an unreachable agent
 		}
 		if time.Since(began) > c.Limits.Agent || backoff.Wait(c.ctx) != nil {
 			return 0, err
@@ -191,8 +190,8 @@ func (c *helperCall) connect(p []byte) (int, error) {
 	}
 }
 
-// explain returns the error for a stream that has broken. The stream of a container that ends breaks
-// a moment before the state says so.
+// explain returns the error for a stream that has broken. When a container ends, its stream breaks a moment before the
+// replicated state shows the end, so explain first waits up to Limits.Verdict.
 func (c *helperCall) explain(err error) error {
 	if refused, ok := errors.AsType[*sandbox.Error](err); ok {
 		return refused

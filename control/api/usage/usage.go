@@ -17,7 +17,7 @@ import (
 	"ecs/proto/api"
 )
 
-// maxUsageRows limits the days of all owners in one JSON answer, which is held in memory. CSV has no limit.
+// maxUsageRows limits the rows (one per owner and day) of a JSON answer, which is held in memory. CSV has no limit.
 const maxUsageRows = 100_000
 
 // Resource serves /v2/usage.
@@ -91,8 +91,8 @@ func usageOptionsOf(r *route.Request) (o api.UsageOptions, err error) {
 	return o, err
 }
 
-// ownersWithUsage returns the owners who have used anything since a day or keep any bytes, sorted, and
-// how many days they have together.
+// ownersWithUsage returns the sorted owners who have usage since the given day or have stored bytes. rows is the number of
+// usage rows, one per owner and day.
 func ownersWithUsage(sn *state.Snapshot, first state.Day) (owners []string, rows int) {
 	found := make(map[string]bool)
 	for u := range sn.UsageSince(first) {

@@ -43,8 +43,8 @@ func colour(ok bool) string {
 	return red
 }
 
-// health serves GET /v1.1/_health. It is red if no agent accepts tasks or this node is
-// not ready. Single parts may be red without that.
+// health serves GET /v1.1/_health. The overall status is red if no agent accepts tasks or this node is not ready.
+// Individual checks may be red while the overall status is green.
 func (h *Resource) health(w http.ResponseWriter, r *route.Request) error {
 	quick := true
 	switch {
@@ -58,7 +58,7 @@ func (h *Resource) health(w http.ResponseWriter, r *route.Request) error {
 	ok := health.Ready && engines.accepting > 0
 	v := api.HealthV1{Status: colour(ok), Details: map[string]api.HealthPartV1{}, Links: self(w, r)}
 	if !quick {
-		if r.IsOperator() { // the others do not learn the names of nodes
+		if r.IsOperator() { // only operators may see the names of nodes
 			maps.Copy(engines.details, engines.agents)
 		}
 		v.Details["docker remote api"] = api.HealthPartV1{Status: colour(engines.working > 0), Details: engines.details}

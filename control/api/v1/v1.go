@@ -149,8 +149,8 @@ func truncated(w http.ResponseWriter, result *task.Result) {
 // If it can't be read to its end, the connection is closed, so that the client notices
 // that the answer is incomplete.
 //
-// Like a download, it needs only a few buffers and takes nothing from the budget for output. A refusal
-// would make the client run the task again.
+// Like a download, the answer needs only a few buffers, so it reserves nothing in the memory budget for output. If the
+// budget could refuse it, the client would retry and run the task again.
 func (h *Resource) exited(w http.ResponseWriter, r *route.Request, t *task.Task, code int) error {
 	for _, name := range []string{api.Stdout, api.Stderr} {
 		if err := h.Output.Check(r.Context(), t, name); err != nil {

@@ -59,7 +59,7 @@ func (s *Sessions) Redeem(ctx context.Context, secret string) (access.Principal,
 	if !ok {
 		return access.Principal{}, invalid
 	}
-	// Of two browsers that come at once, the log accepts the first. It tells them apart by Request.
+	// If two browsers redeem the link at once, only the first log entry succeeds. The random Request tells them apart.
 	spend := state.SpendToken{Hash: t.Hash, Role: state.RoleLink, Node: "a browser", Request: sha256.Sum256([]byte(rand.Text()))}
 	err := s.Change(ctx, spend, "use a link to the dashboard")
 	if errors.Is(err, &task.Error{Code: task.CodeToken}) {

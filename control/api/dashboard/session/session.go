@@ -67,8 +67,8 @@ func (s *Sessions) Begin(w http.ResponseWriter, r *route.Request, key string) er
 // End signs the browser out.
 func End(w http.ResponseWriter, r *route.Request) { setSession(w, r, "", -1) }
 
-// setSession sets the cookie. It removes one of an earlier version, which would otherwise keep the
-// browser signed in.
+// setSession sets the session cookie. It also deletes any cookie that an earlier release has set, which would
+// otherwise keep the browser signed in.
 func setSession(w http.ResponseWriter, r *route.Request, token string, maxAge int) {
 	name, earlier := cookieNames(r)
 	c := http.Cookie{Name: name, Value: token, Path: Path, MaxAge: maxAge, HttpOnly: true, Secure: r.Secure, SameSite: http.SameSiteStrictMode}
@@ -86,8 +86,8 @@ func cookieNames(r *route.Request) (name, earlier string) {
 	return cookieBare, cookieBare
 }
 
-// sessionCookie returns the session's cookie, or else that of an earlier version. Of two with the
-// same name, browsers send the one with the longer path first.
+// sessionCookie returns the session cookie, or else the cookie of an earlier release. If both have the same name, the
+// current one wins, because browsers send the cookie with the longer path first.
 func sessionCookie(r *route.Request) (*http.Cookie, error) {
 	name, earlier := cookieNames(r)
 	if c, err := r.Cookie(name); err == nil {

@@ -85,7 +85,7 @@ func (s *Style) set(code int, colour string) {
 // extended reads "5, index" or "2, red, green, blue", and returns the nearest basic colour.
 func extended(args []string) (colour string, rest []string) {
 	number := func(i int) int {
-		n, _ := strconv.ParseUint(args[i], 10, 8) // like a terminal, it takes nonsense for some colour
+		n, _ := strconv.ParseUint(args[i], 10, 8) // as in a terminal, an invalid number just selects some colour
 		return int(n)
 	}
 	switch {
