@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"net/http"
 	"sync"
 	"time"
 
@@ -65,6 +66,9 @@ func (a *admitter) admit(r *route.Request, identify func(*route.Request) (access
 // drain reads and discards the body of a request that was not admitted. A client that sends its whole body before it reads
 // the answer then sees the refusal instead of a broken connection.
 func (a *admitter) drain(r *route.Request) {
+	if r.Body == http.NoBody {
+		return // a flood of such requests should not pay for the limiter
+	}
 	var within time.Duration // stays 0 if too many drains are running: then only buffered bytes are read
 	if end, err := a.draining.Take(r.Address(), limit.Bound{AtOnce: maxDiscardsPerAddress}, [2]string{}, time.Now()); err == nil {
 		defer end()
