@@ -14,11 +14,11 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	httpapi "ecs/control/api"
-	"ecs/control/api/apitest"
 	"ecs/control/auth"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func putKey(w *apitest.World, id, secret string, role access.Role, limits access.Limits) {

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 // Every way to submit work must lead through intake.Admission. Add a row for a new one.

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 // refusedBurst is how many refused requests are logged and audited before some are left out.

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/apitest"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestRefusalsForOverloadSlowCallersDown(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	httpapi "ecs/control/api"
-	"ecs/control/api/apitest"
 	"ecs/control/api/route"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 	"ecs/test/simulation/memnet"
 )
 

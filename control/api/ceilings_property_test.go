@@ -17,7 +17,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	httpapi "ecs/control/api"
-	"ecs/control/api/apitest"
 	"ecs/control/auth"
 	"ecs/control/codec"
 	"ecs/control/state"
@@ -26,6 +25,7 @@ import (
 	"ecs/internal/version"
 	"ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/test/fake/apitest"
 )
 
 var ceilingSeeds = flag.Uint64("ceiling-seeds", 10, "how many seeds the property test of ceilings tries")

@@ -11,12 +11,12 @@ import (
 	"testing"
 
 	httpapi "ecs/control/api"
-	"ecs/control/api/apitest"
 	"ecs/control/api/route"
 	"ecs/control/limit"
 	"ecs/internal/access"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 // declared is a world that has only the routes of a test. Their handlers answer 204.

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	httpapi "ecs/control/api"
-	"ecs/control/api/apitest"
 	"ecs/control/auth"
 	"ecs/control/limit"
 	"ecs/internal/access"
+	"ecs/test/fake/apitest"
 )
 
 // goodCaller sends small requests with a valid key and returns their durations, sorted.

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	httpapi "ecs/control/api"
-	"ecs/control/api/apitest"
 	"ecs/control/limit"
 	"ecs/internal/access"
 	"ecs/internal/task"
+	"ecs/test/fake/apitest"
 )
 
 // overOneConnection serves HTTPS, and returns a client's connection. Its calls wait when it is full.

@@ -15,12 +15,12 @@ import (
 	"time"
 
 	httpapi "ecs/control/api"
-	"ecs/control/api/apitest"
 	"ecs/control/api/route"
 	"ecs/control/auth"
 	"ecs/internal/access"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 // The answer tells whether credentials were sent, but not whether the key exists.

@@ -13,7 +13,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	httpapi "ecs/control/api"
-	"ecs/control/api/apitest"
 	"ecs/control/auth"
 	"ecs/control/limit"
 	"ecs/control/state"
@@ -21,6 +20,7 @@ import (
 	"ecs/internal/telemetry"
 	"ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/test/fake/apitest"
 )
 
 // keysOnly is a replicated state with one key.

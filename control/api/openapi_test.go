@@ -10,9 +10,9 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	httpapi "ecs/control/api"
-	"ecs/control/api/apitest"
 	"ecs/control/api/route"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 // documentedName returns the method and path of a route as openapi.yaml has them.

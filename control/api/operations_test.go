@@ -18,13 +18,13 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	httpapi "ecs/control/api"
-	"ecs/control/api/apitest"
 	"ecs/control/api/route"
 	"ecs/control/state"
 	"ecs/internal/objectstore/storetest"
 	"ecs/internal/task"
 	"ecs/proto/api"
 	"ecs/proto/api/attach"
+	"ecs/test/fake/apitest"
 )
 
 // callsOf returns a function for each operation that calls it successfully. Like all

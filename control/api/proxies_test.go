@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/limit"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 // Behind a proxy, limits and guesses are counted for each client. A join token must not

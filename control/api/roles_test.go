@@ -14,9 +14,9 @@ import (
 	"testing"
 
 	httpapi "ecs/control/api"
-	"ecs/control/api/apitest"
 	"ecs/control/auth"
 	"ecs/internal/access"
+	"ecs/test/fake/apitest"
 )
 
 // The callers that may use a route. They are written out, so that the test depends on neither

@@ -8,10 +8,10 @@ import (
 
 	"github.com/coder/websocket"
 
-	"ecs/control/api/apitest"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestSlowReadersFailNoCallOfAnotherOwner(t *testing.T) {

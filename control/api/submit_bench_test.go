@@ -13,7 +13,6 @@ import (
 	"time"
 
 	httpapi "ecs/control/api"
-	"ecs/control/api/apitest"
 	"ecs/control/api/route"
 	"ecs/control/auth"
 	"ecs/control/codec"
@@ -22,6 +21,7 @@ import (
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
+	"ecs/test/fake/apitest"
 )
 
 // instant finishes every task immediately.

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/internal/task"
+	"ecs/test/fake/apitest"
 )
 
 // Eight callers that wait for their tasks at one address stay below all default limits.

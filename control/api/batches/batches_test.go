@@ -10,7 +10,6 @@ import (
 	"sync"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/batch"
 	"ecs/control/codec"
 	"ecs/control/place"
@@ -20,6 +19,7 @@ import (
 	"ecs/internal/pki/seal"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func results(w *apitest.World, b api.Batch, query string) api.BatchResults {

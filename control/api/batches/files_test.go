@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/objectstore/storetest"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestFilesOfABatch(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestMembersHaveTheirNames(t *testing.T) {

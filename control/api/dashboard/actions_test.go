@@ -10,11 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestActionsNeedTheirRightsAndAreAudited(t *testing.T) {

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/auth"
 	"ecs/control/limit"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestBrowsersAreSentToTheDashboard(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/api/dashboard/session"
+	"ecs/test/fake/apitest"
 )
 
 func TestTheSessionIsSentToTheDashboardOnly(t *testing.T) {

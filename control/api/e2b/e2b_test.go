@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/apitest"
 	"ecs/control/api/e2b"
 	"ecs/control/api/tunnel"
 	"ecs/control/settings"
@@ -21,6 +20,7 @@ import (
 	"ecs/internal/access"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"
+	"ecs/test/fake/apitest"
 )
 
 func newE2BWorld(t *testing.T, keys ...access.Key) *apitest.E2BWorld {

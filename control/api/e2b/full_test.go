@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/apitest"
 	"ecs/control/place"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 // fullWorld has one node, all of whose memory a task of the key ann has. Its submitted tasks stay in the queue.

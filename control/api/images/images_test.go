@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/dispatch"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestImagesAndPrewarmRequests(t *testing.T) {

@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/apitest"
 	"ecs/control/auth"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/pki"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestJoinTokensAreListedAndWithdrawn(t *testing.T) {

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/apitest"
 	"ecs/control/auth"
 	"ecs/internal/access"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestAKeyIsMadeListedUsedAndRevoked(t *testing.T) {

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/limit"
 	"ecs/control/relay"
 	"ecs/internal/access"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestLogsAreSearchedForTheCallerAloneUnlessItOperates(t *testing.T) {

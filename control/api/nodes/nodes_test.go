@@ -4,10 +4,10 @@ import (
 	"net/http"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestContainersOfOneNodeOrOfAll(t *testing.T) {

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/apitest"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestOverviewHasWhatTheKeyMaySee(t *testing.T) {

@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/apitest"
 	"ecs/control/api/sandboxes"
 	"ecs/internal/sandbox"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"
 	"ecs/proto/api/attach"
+	"ecs/test/fake/apitest"
 )
 
 func TestACommandAnswersWithItsExitCodeAndOutput(t *testing.T) {

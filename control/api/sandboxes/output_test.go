@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/internal/sandbox"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 // writes records each call of Write.

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/internal/sandbox"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 const kill = `{"signal":"KILL"}`

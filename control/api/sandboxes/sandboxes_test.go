@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/apitest"
 	"ecs/control/relay"
 	"ecs/control/state"
 	"ecs/internal/sandbox"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 const echo = `{"command":["echo"],"name":"c"}`

@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/apitest"
 	"ecs/control/api/route"
 	"ecs/control/api/stream"
 	"ecs/control/relay"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 const retried = `{"image":"busybox:1","command":["false"],"retry":{"program":2,"backoff":"1ms"}}`

@@ -7,10 +7,10 @@ import (
 
 	"github.com/coder/websocket"
 
-	"ecs/control/api/apitest"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestAttachedCallerTypesAndReads(t *testing.T) {

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/apitest"
 	"ecs/control/codec"
 	"ecs/control/settings"
 	"ecs/internal/access"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestATaskThatAKeyNeverAllowsIsRefused(t *testing.T) {

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/apitest"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestTheDefaultsOfAnIdleTaskFitTheCeiling(t *testing.T) {

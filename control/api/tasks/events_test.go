@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 // received is everything that a client received: states, and the output of each attempt.

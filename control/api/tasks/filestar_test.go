@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/internal/version"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestThePullPolicyIsStoredUnlessItIsTheDefault(t *testing.T) {

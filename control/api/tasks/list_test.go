@@ -6,12 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/api/route"
 	"ecs/control/api/tasks"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestListsFilterByFailureImageAndNode(t *testing.T) {

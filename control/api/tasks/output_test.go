@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/apitest"
 	"ecs/control/api/stream"
 	"ecs/control/state"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 // big is more output than the replicated state has, in characters of two bytes.

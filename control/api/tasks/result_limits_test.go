@@ -7,13 +7,13 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/objects"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/internal/version"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestResultsAreLimitedByTheClusterAndTheKey(t *testing.T) {

@@ -4,10 +4,10 @@ import (
 	"net/http"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/internal/access"
 	"ecs/internal/telemetry"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestATeamSharesItsTasks(t *testing.T) {

@@ -6,10 +6,10 @@ import (
 	"net/http"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestUsageIsShownToItsOwnerAndToOperators(t *testing.T) {

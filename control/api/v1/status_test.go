@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/state"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestOldServiceRoutesKeepTheirShape(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
+	"ecs/test/fake/apitest"
 )
 
 func TestV1AnswersExitCodeAndOutput(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/apitest"
 	"ecs/control/state"
 	"ecs/internal/task"
+	"ecs/test/fake/apitest"
 )
 
 // API v1 can only answer when the task has ended, so a node waits for these requests when

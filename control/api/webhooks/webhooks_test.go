@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"ecs/control/api/apitest"
 	"ecs/control/state"
 	"ecs/internal/access"
 	"ecs/internal/task"
 	"ecs/proto/api"
 	ecsv1 "ecs/proto/ecs/v1"
+	"ecs/test/fake/apitest"
 )
 
 // A world has no leader's loop, so none of these webhooks is called.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"ecs/control/api/apitest"
 	"ecs/control/api/dashboard/session"
 	"ecs/control/api/route"
+	"ecs/test/fake/apitest"
 )
 
 func TestForgedSessionsAreRefused(t *testing.T) {
