@@ -82,6 +82,14 @@ func toPiece(m *ecsv1.BatchPiece) Piece {
 	return Piece{First: int(m.GetFirst()), Sealed: m.GetSealed()}
 }
 
+func fromBundle(b task.Bundle) *ecsv1.Bundle {
+	return &ecsv1.Bundle{Name: b.Name, Bytes: b.Bytes, First: uint32(b.First), Count: uint32(b.Count)}
+}
+
+func toBundle(m *ecsv1.Bundle) task.Bundle {
+	return task.Bundle{Name: m.GetName(), Bytes: m.GetBytes(), First: int(m.GetFirst()), Count: int(m.GetCount())}
+}
+
 // validate checks what the rest of this package relies on.
 func (b *Batch) validate() error {
 	switch {

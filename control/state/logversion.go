@@ -61,6 +61,10 @@ const LogVersionCapacity = 8
 // LogVersionReservations is the first log version in which a task can reserve less memory and fewer process ids than its limits.
 const LogVersionReservations = 8
 
+// LogVersionWholeBatches is the first log version in which the results of a batch can move to the object store, and in which a
+// batch can have a rate, a rule for halting, and files for each item.
+const LogVersionWholeBatches = 8
+
 // UseLogVersion switches the cluster to a newer log version, which can't be undone. The proposer
 // has checked that every control node supports it. A version that is not newer changes nothing.
 type UseLogVersion struct {

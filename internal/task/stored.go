@@ -50,3 +50,13 @@ func (r *Result) OnlyOnAgent() (names []string) {
 func (r *Result) UsesStore() bool {
 	return r.Stdout.Stored != "" || r.Stderr.Stored != "" || r.Outputs != nil && r.Outputs.Stored != ""
 }
+
+// Bundle is a stream in the object store that consists of numbered entries, each of which can be read by itself.
+type Bundle struct {
+	Name         string
+	Bytes        int64 // of the whole stream
+	First, Count int   // the number of the first entry, and how many there are
+}
+
+// End returns the number after that of the last entry.
+func (b Bundle) End() int { return b.First + b.Count }

@@ -15,6 +15,8 @@ const (
 	MaxBatchParallel = 10_000
 	// MaxBatchResults is how many results one page has at most.
 	MaxBatchResults = 1000
+	// MaxItemsPerUpload is for how many items one call of Client.SendItemFiles may send files.
+	MaxItemsPerUpload = 10_000
 )
 
 // BatchType is the media type of a request that submits a batch: one JSON object on each line.
@@ -30,6 +32,41 @@ type BatchRequest struct {
 	Parallel int `json:"parallel,omitzero"`
 	// Webhook is called once, when the batch has finished.
 	Webhook *Webhook `json:"webhook,omitempty"`
+	// Rate is how many items may start per second. It may be less than 1. Zero means no limit.
+	Rate float64 `json:"rate,omitzero"`
+	// Halt ends the batch early if too many items fail.
+	Halt *BatchHalt `json:"halt,omitempty"`
+	// ItemFiles announces that each item has files of its own, which Client.SendItemFiles sends. An item
+	// starts only when they have arrived. The cluster needs an object store for this.
+	ItemFiles bool `json:"item_files,omitempty"`
+}
+
+// BatchHalt says when a batch gives up. It needs either Failures or Percent. The items that have not started
+// by then end as cancelled.
+type BatchHalt struct {
+	Failures int     `json:"failures,omitzero"` // how many items must have failed
+	Percent  float64 `json:"percent,omitzero"`  // the same as a share of all items, up to 100
+	// Now also cancels the items that are running. Otherwise they may finish.
+	Now bool `json:"now,omitempty"`
+}
+
+// BatchRetry is the optional body of POST /v2/batches/{id}/retry. Whatever is zero, also within
+// Resources and Timeouts, stays as it was in the earlier batch.
+type BatchRetry struct {
+	Image        string        `json:"image,omitempty"`
+	RegistryAuth *RegistryAuth `json:"registry_auth,omitempty"`
+	Resources    Resources     `json:"resources,omitzero"`
+	Timeouts     Timeouts      `json:"timeouts,omitzero"`
+	// FilesTar has files that are added to those of the earlier batch, and replace those with the same path.
+	// It may have up to MaxBatchFiles bytes. FilesDigest is as in TaskRequest.
+	FilesTar    *Content `json:"files_tar,omitempty"`
+	FilesDigest string   `json:"files_digest,omitempty"`
+
+	Parallel int        `json:"parallel,omitzero"`
+	Rate     float64    `json:"rate,omitzero"`
+	Halt     *BatchHalt `json:"halt,omitempty"`
+	// FailedOnly leaves out the items that have succeeded, even if the cluster no longer has their results.
+	FailedOnly bool `json:"failed_only,omitempty"`
 }
 
 // BatchItem is what one task of a batch has of its own.
@@ -37,6 +74,11 @@ type BatchItem struct {
 	Args  []string `json:"args,omitempty"`  // appended to the task's Command
 	Env   []string `json:"env,omitempty"`   // KEY=value; replaces the task's variable of that name
 	Stdin *Content `json:"stdin,omitempty"` // replaces the task's Stdin
+	// Name is the input that the item was made from, such as a line of a file. Cells are the values
+	// of a table's row, by column. The cluster returns both with the result, and the program sees neither.
+	// They do not count when requests with the same idempotency key are compared.
+	Name  string            `json:"name,omitempty"`
+	Cells map[string]string `json:"cells,omitempty"`
 }
 
 // The states of a batch.
@@ -58,6 +100,18 @@ type Batch struct {
 	Cancelled bool        `json:"cancelled,omitempty"`
 	Counts    BatchCounts `json:"counts"`
 	Parallel  int         `json:"parallel"`
+	Rate      float64     `json:"rate,omitzero"`
+	Halt      *BatchHalt  `json:"halt,omitempty"`
+	// Halted is true if the batch has given up as Halt says.
+	Halted bool `json:"halted,omitempty"`
+	// ItemFiles is as in BatchRequest. The object store has the files of the first ItemFilesStored items.
+	ItemFiles       bool `json:"item_files,omitempty"`
+	ItemFilesStored int  `json:"item_files_stored,omitzero"`
+	// ResultsGone is how many results the cluster has deleted although the batch still exists.
+	ResultsGone int `json:"results_gone,omitzero"`
+	// Warning says that the cluster cannot keep all results of the batch, and what to do about it. Only the
+	// answer to a submission or a retry has it.
+	Warning string `json:"warning,omitempty"`
 	// RetryOf is the batch whose unsuccessful items this one repeats.
 	RetryOf string `json:"retry_of,omitempty"`
 	// WaitingBecause says why the next item waits, while none is running.
@@ -100,6 +154,11 @@ type BatchResult struct {
 	// only in a batch with RetryOf.
 	OriginalIndex int      `json:"original_index"`
 	Args          []string `json:"args,omitempty"`
+	// Name and Cells are as in BatchItem.
+	Name  string            `json:"name,omitempty"`
+	Cells map[string]string `json:"cells,omitempty"`
+	// RetriedIn is the batch that this result comes from, if ResultOptions.Retries has replaced the item's own.
+	RetriedIn string `json:"retried_in,omitempty"`
 	// Task is the id of the item's task. It is empty if the batch ended before the item's turn.
 	Task     string `json:"task,omitempty"`
 	Outcome  string `json:"outcome"`

@@ -93,6 +93,25 @@ func (c *Client) RetryBatch(ctx context.Context, id, key string) (*Batch, error)
 	return c.store(ctx, call{path: batchPath(id) + "/retry", header: header})
 }
 
+// RetryBatchWith is like RetryBatch, but the new batch differs from the earlier one as changes says.
+func (c *Client) RetryBatchWith(ctx context.Context, id string, changes BatchRetry, key string) (*Batch, error) {
+	if changes == (BatchRetry{}) { // earlier releases take no body
+		return c.RetryBatch(ctx, id, key)
+	}
+	body, err := json.Marshal(changes)
+	if err != nil {
+		return nil, fmt.Errorf("encode the changes of a retry: %w", err)
+	}
+	header := http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}}
+	return c.store(ctx, call{path: batchPath(id) + "/retry", header: header, body: body})
+}
+
+// DeleteBatch deletes a finished batch with all its results and files.
+func (c *Client) DeleteBatch(ctx context.Context, id string) error {
+	_, err := c.do(ctx, call{method: http.MethodDelete, path: batchPath(id), wait: storeWithin})
+	return err
+}
+
 // ResultOptions select the results of a batch.
 type ResultOptions struct {
 	After        int           // only those after this position; 0: from the first
@@ -100,6 +119,10 @@ type ResultOptions struct {
 	Wait         time.Duration // how long the service may wait for the next result
 	// MaxInline is how many bytes of each stream a result contains at most. Nil: DefaultInline.
 	MaxInline *Size
+	// Retries replaces the result of each item that a retry has run again, or a retry of a retry. The item keeps
+	// its Position and Index. It gets its newest successful result, or else its newest one. Pages are empty until
+	// these retries have finished.
+	Retries bool
 }
 
 // BatchResults returns one page of results. It may be empty although more follow.
@@ -112,6 +135,9 @@ func (c *Client) batchResults(ctx context.Context, id string, o ResultOptions, p
 	query := url.Values{"after": {strconv.Itoa(o.After)}}
 	if o.Unsuccessful {
 		query.Set("unsuccessful", "true")
+	}
+	if o.Retries {
+		query.Set("retries", "true")
 	}
 	if o.Wait > 0 {
 		query.Set("wait", Duration(o.Wait).String())

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"mime/multipart"
 	"net/http"
 	"time"
 )
@@ -33,22 +34,49 @@ const TarNameRecord = "ECS.name"
 // If the task's attempt is lost later, the next one needs the files again, unless the task has
 // FilesStored. If the task does not wait for files any more, the error is a *Problem with the code CodeStale.
 func (c *Client) SendFiles(ctx context.Context, id string, write func(io.Writer) error) error {
-	return c.sendTar(ctx, taskPath(id), "task "+id, write)
+	return c.sendTar(ctx, taskPath(id)+"/files", tarType, "task "+id, write)
 }
 
 // SendBatchFiles is like SendFiles for a batch whose task has AwaitFiles. The cluster keeps the tar in its
 // object store, and the items start once it is there. If the batch has its files already, they stay as
 // they are. If it has ended without them, the error is a *Problem with the code CodeStale.
 func (c *Client) SendBatchFiles(ctx context.Context, id string, write func(io.Writer) error) error {
-	return c.sendTar(ctx, batchPath(id), "batch "+id, write)
+	return c.sendTar(ctx, batchPath(id)+"/files", tarType, "batch "+id, write)
 }
 
+// SendItemFiles sends the files of count items of a batch with ItemFiles, from the index first on. write writes
+// the tar of one item, and may be called again as for SendFiles. The tars of one call may have MaxSentFiles
+// bytes together. The items can start when the call has returned.
+//
+// The calls must follow the order of the items, so first must not exceed Batch.ItemFilesStored. Items that have
+// their files already keep them. If the batch has ended, the error is a *Problem with the code CodeStale.
+func (c *Client) SendItemFiles(ctx context.Context, id string, first, count int, write func(index int, tar io.Writer) error) error {
+	form := multipart.NewWriter(nil)
+	path := fmt.Sprintf("%s/item-files?first=%d", batchPath(id), first)
+	return c.sendTar(ctx, path, form.FormDataContentType(), "batch "+id, func(w io.Writer) error {
+		parts := multipart.NewWriter(w)
+		_ = parts.SetBoundary(form.Boundary()) // it is valid
+		for index := first; index < first+count; index++ {
+			part, err := parts.CreateFormField("tar")
+			if err == nil {
+				err = write(index, part)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return parts.Close()
+	})
+}
+
+const tarType = "application/x-tar"
+
 // sendTar sends files to the task or batch at a path. to names it in errors.
-func (c *Client) sendTar(ctx context.Context, path, to string, write func(io.Writer) error) error {
+func (c *Client) sendTar(ctx context.Context, path, mediaType, to string, write func(io.Writer) error) error {
 	longest, since := int64(-1), time.Now() // the last progress
 	for round := 0; ; round++ {
 		endpoint := c.endpoints[c.last.Load()%uint32(len(c.endpoints))]
-		sent, err := c.sendFiles(ctx, endpoint+path+"/files", write)
+		sent, err := c.sendFiles(ctx, endpoint+path, mediaType, write)
 		var problem *Problem
 		var own *writeError
 		switch {
@@ -80,7 +108,7 @@ type writeError struct{ error }
 func (e *writeError) Unwrap() error { return e.error }
 
 // sendFiles makes one request and returns how many bytes of the tar it has sent.
-func (c *Client) sendFiles(ctx context.Context, url string, write func(io.Writer) error) (sent int64, err error) {
+func (c *Client) sendFiles(ctx context.Context, url, mediaType string, write func(io.Writer) error) (sent int64, err error) {
 	out, in := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
@@ -92,7 +120,7 @@ func (c *Client) sendFiles(ctx context.Context, url string, write func(io.Writer
 		_ = in.CloseWithError(err) // always nil
 		written <- err
 	}()
-	err = c.put(ctx, url, out)
+	err = c.put(ctx, url, mediaType, out)
 	_ = out.Close() // always nil; ends write if the service has not read everything
 	if failed := <-written; failed != nil && !errors.Is(failed, io.ErrClosedPipe) {
 		err = failed
@@ -100,13 +128,13 @@ func (c *Client) sendFiles(ctx context.Context, url string, write func(io.Writer
 	return sent, err
 }
 
-func (c *Client) put(ctx context.Context, url string, body io.Reader) error {
+func (c *Client) put(ctx context.Context, url, mediaType string, body io.Reader) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPut, url, body)
 	if err != nil {
 		return err
 	}
 	c.mark(ctx, req)
-	req.Header.Set("Content-Type", "application/x-tar")
+	req.Header.Set("Content-Type", mediaType)
 	req.Header.Set("Expect", "100-continue") // the service waits until the task is ready
 	resp, err := c.upgrades.Do(req)
 	if err != nil {

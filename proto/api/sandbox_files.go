@@ -86,7 +86,7 @@ func (s *Sandbox) Unpack(ctx context.Context, dir string, write func(io.Writer) 
 	var own *writeError
 	err := s.onceStarted(ctx, func() error {
 		return s.client.repeat(ctx, s.client.timeout, func(endpoint string) error {
-			_, err := s.client.sendFiles(ctx, endpoint+target, write)
+			_, err := s.client.sendFiles(ctx, endpoint+target, tarType, write)
 			if errors.As(err, &own) {
 				return nil // another endpoint cannot help
 			}

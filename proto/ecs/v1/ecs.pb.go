@@ -2132,6 +2132,8 @@ type Command struct {
 	//	*Command_NoteStore
 	//	*Command_ChangeSettings
 	//	*Command_NoteLocalSettings
+	//	*Command_MoveResults
+	//	*Command_NoteItemFiles
 	Kind isCommand_Kind `protobuf_oneof:"kind"`
 	// The version of the rules with which the command is applied, so that old entries keep
 	// their original effect. Package version lists the rules.
@@ -2517,6 +2519,24 @@ func (x *Command) GetNoteLocalSettings() *NoteLocalSettings {
 	return nil
 }
 
+func (x *Command) GetMoveResults() *MoveResults {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_MoveResults); ok {
+			return x.MoveResults
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetNoteItemFiles() *NoteItemFiles {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_NoteItemFiles); ok {
+			return x.NoteItemFiles
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetRules() uint32 {
 	if x != nil {
 		return x.Rules
@@ -2676,6 +2696,14 @@ type Command_NoteLocalSettings struct {
 	NoteLocalSettings *NoteLocalSettings `protobuf:"bytes,162,opt,name=note_local_settings,json=noteLocalSettings,proto3,oneof"`
 }
 
+type Command_MoveResults struct {
+	MoveResults *MoveResults `protobuf:"bytes,170,opt,name=move_results,json=moveResults,proto3,oneof"`
+}
+
+type Command_NoteItemFiles struct {
+	NoteItemFiles *NoteItemFiles `protobuf:"bytes,171,opt,name=note_item_files,json=noteItemFiles,proto3,oneof"`
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Register) isCommand_Kind() {}
@@ -2749,6 +2777,10 @@ func (*Command_NoteStore) isCommand_Kind() {}
 func (*Command_ChangeSettings) isCommand_Kind() {}
 
 func (*Command_NoteLocalSettings) isCommand_Kind() {}
+
+func (*Command_MoveResults) isCommand_Kind() {}
+
+func (*Command_NoteItemFiles) isCommand_Kind() {}
 
 // UseRules switches the cluster to newer rules, which every control node must know. After
 // this entry, entries, snapshots and messages may use the features of these rules.
@@ -3795,6 +3827,11 @@ type Batch struct {
 	StopReason    string                 `protobuf:"bytes,10,opt,name=stop_reason,json=stopReason,proto3" json:"stop_reason,omitempty"`
 	StoredAt      int64                  `protobuf:"varint,11,opt,name=stored_at,json=storedAt,proto3" json:"stored_at,omitempty"`
 	FinishedAt    int64                  `protobuf:"varint,12,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	Rate          float64                `protobuf:"fixed64,13,opt,name=rate,proto3" json:"rate,omitempty"`
+	HaltFailures  uint32                 `protobuf:"varint,14,opt,name=halt_failures,json=haltFailures,proto3" json:"halt_failures,omitempty"`
+	HaltPercent   float64                `protobuf:"fixed64,15,opt,name=halt_percent,json=haltPercent,proto3" json:"halt_percent,omitempty"`
+	HaltNow       bool                   `protobuf:"varint,16,opt,name=halt_now,json=haltNow,proto3" json:"halt_now,omitempty"`
+	ItemFilesOf   string                 `protobuf:"bytes,17,opt,name=item_files_of,json=itemFilesOf,proto3" json:"item_files_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3913,6 +3950,298 @@ func (x *Batch) GetFinishedAt() int64 {
 	return 0
 }
 
+func (x *Batch) GetRate() float64 {
+	if x != nil {
+		return x.Rate
+	}
+	return 0
+}
+
+func (x *Batch) GetHaltFailures() uint32 {
+	if x != nil {
+		return x.HaltFailures
+	}
+	return 0
+}
+
+func (x *Batch) GetHaltPercent() float64 {
+	if x != nil {
+		return x.HaltPercent
+	}
+	return 0
+}
+
+func (x *Batch) GetHaltNow() bool {
+	if x != nil {
+		return x.HaltNow
+	}
+	return false
+}
+
+func (x *Batch) GetItemFilesOf() string {
+	if x != nil {
+		return x.ItemFilesOf
+	}
+	return ""
+}
+
+// Bundle is a stream in the object store that has the entries with the numbers from `first` on.
+type Bundle struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Bytes         int64                  `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	First         uint32                 `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`
+	Count         uint32                 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Bundle) Reset() {
+	*x = Bundle{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Bundle) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Bundle) ProtoMessage() {}
+
+func (x *Bundle) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Bundle.ProtoReflect.Descriptor instead.
+func (*Bundle) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *Bundle) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Bundle) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *Bundle) GetFirst() uint32 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Bundle) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+type MovedResults struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bundle        *Bundle                `protobuf:"bytes,1,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	Records       uint32                 `protobuf:"varint,2,opt,name=records,proto3" json:"records,omitempty"`
+	KeptBytes     int64                  `protobuf:"varint,3,opt,name=kept_bytes,json=keptBytes,proto3" json:"kept_bytes,omitempty"`
+	HasObjects    bool                   `protobuf:"varint,4,opt,name=has_objects,json=hasObjects,proto3" json:"has_objects,omitempty"`
+	Incomplete    bool                   `protobuf:"varint,5,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MovedResults) Reset() {
+	*x = MovedResults{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MovedResults) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MovedResults) ProtoMessage() {}
+
+func (x *MovedResults) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MovedResults.ProtoReflect.Descriptor instead.
+func (*MovedResults) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *MovedResults) GetBundle() *Bundle {
+	if x != nil {
+		return x.Bundle
+	}
+	return nil
+}
+
+func (x *MovedResults) GetRecords() uint32 {
+	if x != nil {
+		return x.Records
+	}
+	return 0
+}
+
+func (x *MovedResults) GetKeptBytes() int64 {
+	if x != nil {
+		return x.KeptBytes
+	}
+	return 0
+}
+
+func (x *MovedResults) GetHasObjects() bool {
+	if x != nil {
+		return x.HasObjects
+	}
+	return false
+}
+
+func (x *MovedResults) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
+}
+
+type MoveResults struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Batch         string                 `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
+	Bundle        *Bundle                `protobuf:"bytes,2,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	Records       uint32                 `protobuf:"varint,3,opt,name=records,proto3" json:"records,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveResults) Reset() {
+	*x = MoveResults{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveResults) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveResults) ProtoMessage() {}
+
+func (x *MoveResults) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveResults.ProtoReflect.Descriptor instead.
+func (*MoveResults) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *MoveResults) GetBatch() string {
+	if x != nil {
+		return x.Batch
+	}
+	return ""
+}
+
+func (x *MoveResults) GetBundle() *Bundle {
+	if x != nil {
+		return x.Bundle
+	}
+	return nil
+}
+
+func (x *MoveResults) GetRecords() uint32 {
+	if x != nil {
+		return x.Records
+	}
+	return 0
+}
+
+type NoteItemFiles struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Batch         string                 `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
+	Bundle        *Bundle                `protobuf:"bytes,2,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NoteItemFiles) Reset() {
+	*x = NoteItemFiles{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NoteItemFiles) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NoteItemFiles) ProtoMessage() {}
+
+func (x *NoteItemFiles) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NoteItemFiles.ProtoReflect.Descriptor instead.
+func (*NoteItemFiles) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *NoteItemFiles) GetBatch() string {
+	if x != nil {
+		return x.Batch
+	}
+	return ""
+}
+
+func (x *NoteItemFiles) GetBundle() *Bundle {
+	if x != nil {
+		return x.Bundle
+	}
+	return nil
+}
+
 type BatchPiece struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	First         uint32                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
@@ -3923,7 +4252,7 @@ type BatchPiece struct {
 
 func (x *BatchPiece) Reset() {
 	*x = BatchPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3935,7 +4264,7 @@ func (x *BatchPiece) String() string {
 func (*BatchPiece) ProtoMessage() {}
 
 func (x *BatchPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[34]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3948,7 +4277,7 @@ func (x *BatchPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchPiece.ProtoReflect.Descriptor instead.
 func (*BatchPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{34}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *BatchPiece) GetFirst() uint32 {
@@ -3974,7 +4303,7 @@ type BatchItems struct {
 
 func (x *BatchItems) Reset() {
 	*x = BatchItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3986,7 +4315,7 @@ func (x *BatchItems) String() string {
 func (*BatchItems) ProtoMessage() {}
 
 func (x *BatchItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[35]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3999,7 +4328,7 @@ func (x *BatchItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchItems.ProtoReflect.Descriptor instead.
 func (*BatchItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{35}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *BatchItems) GetItems() []*BatchItem {
@@ -4016,13 +4345,15 @@ type BatchItem struct {
 	HasStdin      bool                   `protobuf:"varint,3,opt,name=has_stdin,json=hasStdin,proto3" json:"has_stdin,omitempty"`
 	Stdin         []byte                 `protobuf:"bytes,4,opt,name=stdin,proto3" json:"stdin,omitempty"`
 	Skipped       uint32                 `protobuf:"varint,5,opt,name=skipped,proto3" json:"skipped,omitempty"` // its index in the first of a series of retried batches, less its own
+	Name          string                 `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
+	Cells         map[string]string      `protobuf:"bytes,7,rep,name=cells,proto3" json:"cells,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BatchItem) Reset() {
 	*x = BatchItem{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4034,7 +4365,7 @@ func (x *BatchItem) String() string {
 func (*BatchItem) ProtoMessage() {}
 
 func (x *BatchItem) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[36]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4047,7 +4378,7 @@ func (x *BatchItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchItem.ProtoReflect.Descriptor instead.
 func (*BatchItem) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{36}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *BatchItem) GetArgs() []string {
@@ -4085,6 +4416,20 @@ func (x *BatchItem) GetSkipped() uint32 {
 	return 0
 }
 
+func (x *BatchItem) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *BatchItem) GetCells() map[string]string {
+	if x != nil {
+		return x.Cells
+	}
+	return nil
+}
+
 type BatchEnds struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ends          []uint64               `protobuf:"fixed64,1,rep,packed,name=ends,proto3" json:"ends,omitempty"`
@@ -4094,7 +4439,7 @@ type BatchEnds struct {
 
 func (x *BatchEnds) Reset() {
 	*x = BatchEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4106,7 +4451,7 @@ func (x *BatchEnds) String() string {
 func (*BatchEnds) ProtoMessage() {}
 
 func (x *BatchEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[37]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4119,7 +4464,7 @@ func (x *BatchEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchEnds.ProtoReflect.Descriptor instead.
 func (*BatchEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{37}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *BatchEnds) GetEnds() []uint64 {
@@ -4141,7 +4486,7 @@ type StoreBatch struct {
 
 func (x *StoreBatch) Reset() {
 	*x = StoreBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4153,7 +4498,7 @@ func (x *StoreBatch) String() string {
 func (*StoreBatch) ProtoMessage() {}
 
 func (x *StoreBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[38]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4166,7 +4511,7 @@ func (x *StoreBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreBatch.ProtoReflect.Descriptor instead.
 func (*StoreBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{38}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *StoreBatch) GetId() string {
@@ -4208,7 +4553,7 @@ type StartItems struct {
 
 func (x *StartItems) Reset() {
 	*x = StartItems{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4220,7 +4565,7 @@ func (x *StartItems) String() string {
 func (*StartItems) ProtoMessage() {}
 
 func (x *StartItems) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[39]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4233,7 +4578,7 @@ func (x *StartItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartItems.ProtoReflect.Descriptor instead.
 func (*StartItems) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{39}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *StartItems) GetBatch() string {
@@ -4269,7 +4614,7 @@ type StartedItem struct {
 
 func (x *StartedItem) Reset() {
 	*x = StartedItem{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4281,7 +4626,7 @@ func (x *StartedItem) String() string {
 func (*StartedItem) ProtoMessage() {}
 
 func (x *StartedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[40]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4294,7 +4639,7 @@ func (x *StartedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartedItem.ProtoReflect.Descriptor instead.
 func (*StartedItem) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{40}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *StartedItem) GetArgs() []string {
@@ -4336,7 +4681,7 @@ type StopBatch struct {
 
 func (x *StopBatch) Reset() {
 	*x = StopBatch{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4348,7 +4693,7 @@ func (x *StopBatch) String() string {
 func (*StopBatch) ProtoMessage() {}
 
 func (x *StopBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[41]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4361,7 +4706,7 @@ func (x *StopBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopBatch.ProtoReflect.Descriptor instead.
 func (*StopBatch) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{41}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *StopBatch) GetBatch() string {
@@ -4394,7 +4739,7 @@ type ForgetBatches struct {
 
 func (x *ForgetBatches) Reset() {
 	*x = ForgetBatches{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4406,7 +4751,7 @@ func (x *ForgetBatches) String() string {
 func (*ForgetBatches) ProtoMessage() {}
 
 func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[42]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4419,7 +4764,7 @@ func (x *ForgetBatches) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetBatches.ProtoReflect.Descriptor instead.
 func (*ForgetBatches) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{42}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ForgetBatches) GetBatches() []string {
@@ -4442,7 +4787,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4454,7 +4799,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[43]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4467,7 +4812,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{43}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Resume) GetTasks() []string {
@@ -4495,7 +4840,7 @@ type Waited struct {
 
 func (x *Waited) Reset() {
 	*x = Waited{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4507,7 +4852,7 @@ func (x *Waited) String() string {
 func (*Waited) ProtoMessage() {}
 
 func (x *Waited) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[44]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4520,7 +4865,7 @@ func (x *Waited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waited.ProtoReflect.Descriptor instead.
 func (*Waited) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{44}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Waited) GetTask() string {
@@ -4547,7 +4892,7 @@ type Found struct {
 
 func (x *Found) Reset() {
 	*x = Found{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4559,7 +4904,7 @@ func (x *Found) String() string {
 func (*Found) ProtoMessage() {}
 
 func (x *Found) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[45]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4572,7 +4917,7 @@ func (x *Found) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Found.ProtoReflect.Descriptor instead.
 func (*Found) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{45}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Found) GetCluster() string {
@@ -4593,7 +4938,7 @@ type ForgetNodes struct {
 
 func (x *ForgetNodes) Reset() {
 	*x = ForgetNodes{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4605,7 +4950,7 @@ func (x *ForgetNodes) String() string {
 func (*ForgetNodes) ProtoMessage() {}
 
 func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[46]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4618,7 +4963,7 @@ func (x *ForgetNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNodes.ProtoReflect.Descriptor instead.
 func (*ForgetNodes) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{46}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ForgetNodes) GetNodes() []*GoneNode {
@@ -4638,7 +4983,7 @@ type GoneNode struct {
 
 func (x *GoneNode) Reset() {
 	*x = GoneNode{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4650,7 +4995,7 @@ func (x *GoneNode) String() string {
 func (*GoneNode) ProtoMessage() {}
 
 func (x *GoneNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[47]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4663,7 +5008,7 @@ func (x *GoneNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoneNode.ProtoReflect.Descriptor instead.
 func (*GoneNode) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{47}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GoneNode) GetNode() string {
@@ -4691,7 +5036,7 @@ type MoveOutputs struct {
 
 func (x *MoveOutputs) Reset() {
 	*x = MoveOutputs{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4703,7 +5048,7 @@ func (x *MoveOutputs) String() string {
 func (*MoveOutputs) ProtoMessage() {}
 
 func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[48]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4716,7 +5061,7 @@ func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveOutputs.ProtoReflect.Descriptor instead.
 func (*MoveOutputs) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{48}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *MoveOutputs) GetMoves() []*MovedOutput {
@@ -4739,7 +5084,7 @@ type MovedOutput struct {
 
 func (x *MovedOutput) Reset() {
 	*x = MovedOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4751,7 +5096,7 @@ func (x *MovedOutput) String() string {
 func (*MovedOutput) ProtoMessage() {}
 
 func (x *MovedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[49]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4764,7 +5109,7 @@ func (x *MovedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedOutput.ProtoReflect.Descriptor instead.
 func (*MovedOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{49}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *MovedOutput) GetTask() string {
@@ -4814,7 +5159,7 @@ type NoteStoredOutput struct {
 
 func (x *NoteStoredOutput) Reset() {
 	*x = NoteStoredOutput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4826,7 +5171,7 @@ func (x *NoteStoredOutput) String() string {
 func (*NoteStoredOutput) ProtoMessage() {}
 
 func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[50]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4839,7 +5184,7 @@ func (x *NoteStoredOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredOutput.ProtoReflect.Descriptor instead.
 func (*NoteStoredOutput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{50}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *NoteStoredOutput) GetTask() string {
@@ -4868,7 +5213,7 @@ type NoteStoredFiles struct {
 
 func (x *NoteStoredFiles) Reset() {
 	*x = NoteStoredFiles{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4880,7 +5225,7 @@ func (x *NoteStoredFiles) String() string {
 func (*NoteStoredFiles) ProtoMessage() {}
 
 func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[51]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4893,7 +5238,7 @@ func (x *NoteStoredFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStoredFiles.ProtoReflect.Descriptor instead.
 func (*NoteStoredFiles) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{51}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *NoteStoredFiles) GetOf() string {
@@ -4921,7 +5266,7 @@ type NoteStore struct {
 
 func (x *NoteStore) Reset() {
 	*x = NoteStore{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4933,7 +5278,7 @@ func (x *NoteStore) String() string {
 func (*NoteStore) ProtoMessage() {}
 
 func (x *NoteStore) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[52]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4946,7 +5291,7 @@ func (x *NoteStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteStore.ProtoReflect.Descriptor instead.
 func (*NoteStore) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{52}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *NoteStore) GetPrepared() string {
@@ -4975,7 +5320,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4987,7 +5332,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[53]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5000,7 +5345,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{53}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ChangeSettings) GetSet() map[string]string {
@@ -5036,7 +5381,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5048,7 +5393,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[54]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5061,7 +5406,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{54}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Setting) GetValue() string {
@@ -5097,7 +5442,7 @@ type NoteLocalSettings struct {
 
 func (x *NoteLocalSettings) Reset() {
 	*x = NoteLocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5109,7 +5454,7 @@ func (x *NoteLocalSettings) String() string {
 func (*NoteLocalSettings) ProtoMessage() {}
 
 func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[55]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5122,7 +5467,7 @@ func (x *NoteLocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteLocalSettings.ProtoReflect.Descriptor instead.
 func (*NoteLocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{55}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *NoteLocalSettings) GetNode() string {
@@ -5159,7 +5504,7 @@ type LocalSettings struct {
 
 func (x *LocalSettings) Reset() {
 	*x = LocalSettings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5171,7 +5516,7 @@ func (x *LocalSettings) String() string {
 func (*LocalSettings) ProtoMessage() {}
 
 func (x *LocalSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[56]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5184,7 +5529,7 @@ func (x *LocalSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalSettings.ProtoReflect.Descriptor instead.
 func (*LocalSettings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{56}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LocalSettings) GetName() string {
@@ -5234,7 +5579,7 @@ type DailyUsage struct {
 
 func (x *DailyUsage) Reset() {
 	*x = DailyUsage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5246,7 +5591,7 @@ func (x *DailyUsage) String() string {
 func (*DailyUsage) ProtoMessage() {}
 
 func (x *DailyUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[57]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5259,7 +5604,7 @@ func (x *DailyUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
 func (*DailyUsage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{57}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *DailyUsage) GetDay() int64 {
@@ -5336,7 +5681,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5348,7 +5693,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[58]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5361,7 +5706,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{58}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PutKey) GetKey() *APIKey {
@@ -5390,7 +5735,7 @@ type RevokeKey struct {
 
 func (x *RevokeKey) Reset() {
 	*x = RevokeKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5402,7 +5747,7 @@ func (x *RevokeKey) String() string {
 func (*RevokeKey) ProtoMessage() {}
 
 func (x *RevokeKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[59]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5415,7 +5760,7 @@ func (x *RevokeKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKey.ProtoReflect.Descriptor instead.
 func (*RevokeKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{59}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RevokeKey) GetId() string {
@@ -5450,7 +5795,7 @@ type UpdateKey struct {
 
 func (x *UpdateKey) Reset() {
 	*x = UpdateKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5462,7 +5807,7 @@ func (x *UpdateKey) String() string {
 func (*UpdateKey) ProtoMessage() {}
 
 func (x *UpdateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[60]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5475,7 +5820,7 @@ func (x *UpdateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKey.ProtoReflect.Descriptor instead.
 func (*UpdateKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{60}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *UpdateKey) GetKey() *APIKey {
@@ -5503,7 +5848,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5515,7 +5860,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[61]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5528,7 +5873,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{61}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *PutToken) GetToken() *JoinToken {
@@ -5559,7 +5904,7 @@ type SpendToken struct {
 
 func (x *SpendToken) Reset() {
 	*x = SpendToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5571,7 +5916,7 @@ func (x *SpendToken) String() string {
 func (*SpendToken) ProtoMessage() {}
 
 func (x *SpendToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[62]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5584,7 +5929,7 @@ func (x *SpendToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpendToken.ProtoReflect.Descriptor instead.
 func (*SpendToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{62}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SpendToken) GetHash() []byte {
@@ -5626,7 +5971,7 @@ type RevokeCertificate struct {
 
 func (x *RevokeCertificate) Reset() {
 	*x = RevokeCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5638,7 +5983,7 @@ func (x *RevokeCertificate) String() string {
 func (*RevokeCertificate) ProtoMessage() {}
 
 func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[63]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5651,7 +5996,7 @@ func (x *RevokeCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificate.ProtoReflect.Descriptor instead.
 func (*RevokeCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{63}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RevokeCertificate) GetCertificate() *RevokedCertificate {
@@ -5676,7 +6021,7 @@ type RotateGossipKey struct {
 
 func (x *RotateGossipKey) Reset() {
 	*x = RotateGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5688,7 +6033,7 @@ func (x *RotateGossipKey) String() string {
 func (*RotateGossipKey) ProtoMessage() {}
 
 func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[64]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5701,7 +6046,7 @@ func (x *RotateGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKey.ProtoReflect.Descriptor instead.
 func (*RotateGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{64}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RotateGossipKey) GetOld() *GossipKey {
@@ -5744,7 +6089,7 @@ type ConfirmGossipKey struct {
 
 func (x *ConfirmGossipKey) Reset() {
 	*x = ConfirmGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5756,7 +6101,7 @@ func (x *ConfirmGossipKey) String() string {
 func (*ConfirmGossipKey) ProtoMessage() {}
 
 func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[65]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5769,7 +6114,7 @@ func (x *ConfirmGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmGossipKey.ProtoReflect.Descriptor instead.
 func (*ConfirmGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{65}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ConfirmGossipKey) GetNode() string {
@@ -5799,7 +6144,7 @@ type AdvanceGossipKey struct {
 
 func (x *AdvanceGossipKey) Reset() {
 	*x = AdvanceGossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5811,7 +6156,7 @@ func (x *AdvanceGossipKey) String() string {
 func (*AdvanceGossipKey) ProtoMessage() {}
 
 func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[66]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5824,7 +6169,7 @@ func (x *AdvanceGossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceGossipKey.ProtoReflect.Descriptor instead.
 func (*AdvanceGossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{66}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *AdvanceGossipKey) GetVersion() uint64 {
@@ -5859,7 +6204,7 @@ type GossipKey struct {
 
 func (x *GossipKey) Reset() {
 	*x = GossipKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5871,7 +6216,7 @@ func (x *GossipKey) String() string {
 func (*GossipKey) ProtoMessage() {}
 
 func (x *GossipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[67]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5884,7 +6229,7 @@ func (x *GossipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKey.ProtoReflect.Descriptor instead.
 func (*GossipKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{67}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *GossipKey) GetId() string {
@@ -5917,7 +6262,7 @@ type GossipKeys struct {
 
 func (x *GossipKeys) Reset() {
 	*x = GossipKeys{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5929,7 +6274,7 @@ func (x *GossipKeys) String() string {
 func (*GossipKeys) ProtoMessage() {}
 
 func (x *GossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[68]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5942,7 +6287,7 @@ func (x *GossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeys.ProtoReflect.Descriptor instead.
 func (*GossipKeys) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{68}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *GossipKeys) GetVersion() uint64 {
@@ -6005,7 +6350,7 @@ type GossipHolder struct {
 
 func (x *GossipHolder) Reset() {
 	*x = GossipHolder{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6017,7 +6362,7 @@ func (x *GossipHolder) String() string {
 func (*GossipHolder) ProtoMessage() {}
 
 func (x *GossipHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[69]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6030,7 +6375,7 @@ func (x *GossipHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHolder.ProtoReflect.Descriptor instead.
 func (*GossipHolder) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{69}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *GossipHolder) GetNode() string {
@@ -6069,7 +6414,7 @@ type APIKey struct {
 
 func (x *APIKey) Reset() {
 	*x = APIKey{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6081,7 +6426,7 @@ func (x *APIKey) String() string {
 func (*APIKey) ProtoMessage() {}
 
 func (x *APIKey) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[70]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6094,7 +6439,7 @@ func (x *APIKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APIKey.ProtoReflect.Descriptor instead.
 func (*APIKey) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{70}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *APIKey) GetId() string {
@@ -6207,7 +6552,7 @@ type Ceilings struct {
 
 func (x *Ceilings) Reset() {
 	*x = Ceilings{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6219,7 +6564,7 @@ func (x *Ceilings) String() string {
 func (*Ceilings) ProtoMessage() {}
 
 func (x *Ceilings) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[71]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6232,7 +6577,7 @@ func (x *Ceilings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ceilings.ProtoReflect.Descriptor instead.
 func (*Ceilings) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{71}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Ceilings) GetRunning() int64 {
@@ -6315,7 +6660,7 @@ type Names struct {
 
 func (x *Names) Reset() {
 	*x = Names{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6327,7 +6672,7 @@ func (x *Names) String() string {
 func (*Names) ProtoMessage() {}
 
 func (x *Names) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[72]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6340,7 +6685,7 @@ func (x *Names) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Names.ProtoReflect.Descriptor instead.
 func (*Names) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{72}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Names) GetNames() []string {
@@ -6371,7 +6716,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6383,7 +6728,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[73]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6396,7 +6741,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{73}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *JoinToken) GetHash() []byte {
@@ -6481,7 +6826,7 @@ type TokenUse struct {
 
 func (x *TokenUse) Reset() {
 	*x = TokenUse{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6493,7 +6838,7 @@ func (x *TokenUse) String() string {
 func (*TokenUse) ProtoMessage() {}
 
 func (x *TokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[74]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6506,7 +6851,7 @@ func (x *TokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
 func (*TokenUse) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{74}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *TokenUse) GetNode() string {
@@ -6544,7 +6889,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6556,7 +6901,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[75]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6569,7 +6914,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{75}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *RevokedCertificate) GetSerial() string {
@@ -6628,6 +6973,8 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_BatchPiece
 	//	*SnapshotRecord_BatchEnds
 	//	*SnapshotRecord_Usage
+	//	*SnapshotRecord_MovedResults
+	//	*SnapshotRecord_ItemFiles
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6635,7 +6982,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6647,7 +6994,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[76]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6660,7 +7007,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{76}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *SnapshotRecord) GetKind() isSnapshotRecord_Kind {
@@ -6796,6 +7143,24 @@ func (x *SnapshotRecord) GetUsage() *DailyUsage {
 	return nil
 }
 
+func (x *SnapshotRecord) GetMovedResults() *MovedResults {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_MovedResults); ok {
+			return x.MovedResults
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotRecord) GetItemFiles() *Bundle {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_ItemFiles); ok {
+			return x.ItemFiles
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -6856,6 +7221,14 @@ type SnapshotRecord_Usage struct {
 	Usage *DailyUsage `protobuf:"bytes,160,opt,name=usage,proto3,oneof"`
 }
 
+type SnapshotRecord_MovedResults struct {
+	MovedResults *MovedResults `protobuf:"bytes,170,opt,name=moved_results,json=movedResults,proto3,oneof"` // of the batch before it
+}
+
+type SnapshotRecord_ItemFiles struct {
+	ItemFiles *Bundle `protobuf:"bytes,171,opt,name=item_files,json=itemFiles,proto3,oneof"` // of the batch before it
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Node) isSnapshotRecord_Kind() {}
@@ -6883,6 +7256,10 @@ func (*SnapshotRecord_BatchPiece) isSnapshotRecord_Kind() {}
 func (*SnapshotRecord_BatchEnds) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Usage) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_MovedResults) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_ItemFiles) isSnapshotRecord_Kind() {}
 
 type SnapshotHeader struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6917,7 +7294,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6929,7 +7306,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[77]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6942,7 +7319,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{77}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *SnapshotHeader) GetFormat() uint32 {
@@ -7117,7 +7494,7 @@ type WebhookTarget struct {
 
 func (x *WebhookTarget) Reset() {
 	*x = WebhookTarget{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7129,7 +7506,7 @@ func (x *WebhookTarget) String() string {
 func (*WebhookTarget) ProtoMessage() {}
 
 func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[78]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7142,7 +7519,7 @@ func (x *WebhookTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookTarget.ProtoReflect.Descriptor instead.
 func (*WebhookTarget) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{78}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *WebhookTarget) GetUrl() string {
@@ -7177,7 +7554,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7189,7 +7566,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[79]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7202,7 +7579,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{79}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Delivery) GetId() *DeliveryID {
@@ -7278,7 +7655,7 @@ type DeliveryID struct {
 
 func (x *DeliveryID) Reset() {
 	*x = DeliveryID{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7290,7 +7667,7 @@ func (x *DeliveryID) String() string {
 func (*DeliveryID) ProtoMessage() {}
 
 func (x *DeliveryID) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[80]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7303,7 +7680,7 @@ func (x *DeliveryID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryID.ProtoReflect.Descriptor instead.
 func (*DeliveryID) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{80}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *DeliveryID) GetIndex() uint64 {
@@ -7332,7 +7709,7 @@ type ItemEnds struct {
 
 func (x *ItemEnds) Reset() {
 	*x = ItemEnds{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7344,7 +7721,7 @@ func (x *ItemEnds) String() string {
 func (*ItemEnds) ProtoMessage() {}
 
 func (x *ItemEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[81]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7357,7 +7734,7 @@ func (x *ItemEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemEnds.ProtoReflect.Descriptor instead.
 func (*ItemEnds) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{81}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ItemEnds) GetSucceeded() int64 {
@@ -7391,7 +7768,7 @@ type RemoveDeliveries struct {
 
 func (x *RemoveDeliveries) Reset() {
 	*x = RemoveDeliveries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7403,7 +7780,7 @@ func (x *RemoveDeliveries) String() string {
 func (*RemoveDeliveries) ProtoMessage() {}
 
 func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[82]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7416,7 +7793,7 @@ func (x *RemoveDeliveries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDeliveries.ProtoReflect.Descriptor instead.
 func (*RemoveDeliveries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{82}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *RemoveDeliveries) GetIds() []*DeliveryID {
@@ -7436,7 +7813,7 @@ type TriesRequest struct {
 
 func (x *TriesRequest) Reset() {
 	*x = TriesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7448,7 +7825,7 @@ func (x *TriesRequest) String() string {
 func (*TriesRequest) ProtoMessage() {}
 
 func (x *TriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[83]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7461,7 +7838,7 @@ func (x *TriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesRequest.ProtoReflect.Descriptor instead.
 func (*TriesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{83}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *TriesRequest) GetOf() []string {
@@ -7481,7 +7858,7 @@ type TriesAnswer struct {
 
 func (x *TriesAnswer) Reset() {
 	*x = TriesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7493,7 +7870,7 @@ func (x *TriesAnswer) String() string {
 func (*TriesAnswer) ProtoMessage() {}
 
 func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[84]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7506,7 +7883,7 @@ func (x *TriesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TriesAnswer.ProtoReflect.Descriptor instead.
 func (*TriesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{84}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *TriesAnswer) GetTries() map[string]*DeliveryTries {
@@ -7535,7 +7912,7 @@ type DeliveryTries struct {
 
 func (x *DeliveryTries) Reset() {
 	*x = DeliveryTries{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7547,7 +7924,7 @@ func (x *DeliveryTries) String() string {
 func (*DeliveryTries) ProtoMessage() {}
 
 func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[85]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7560,7 +7937,7 @@ func (x *DeliveryTries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryTries.ProtoReflect.Descriptor instead.
 func (*DeliveryTries) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{85}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *DeliveryTries) GetCount() int32 {
@@ -7614,7 +7991,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7626,7 +8003,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[86]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7639,7 +8016,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{86}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Member) GetId() string {
@@ -7807,7 +8184,7 @@ type AgentMessage struct {
 
 func (x *AgentMessage) Reset() {
 	*x = AgentMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7819,7 +8196,7 @@ func (x *AgentMessage) String() string {
 func (*AgentMessage) ProtoMessage() {}
 
 func (x *AgentMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[87]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7832,7 +8209,7 @@ func (x *AgentMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentMessage.ProtoReflect.Descriptor instead.
 func (*AgentMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{87}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *AgentMessage) GetKind() isAgentMessage_Kind {
@@ -7951,7 +8328,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7963,7 +8340,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[88]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7976,7 +8353,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{88}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Hello) GetNode() *Node {
@@ -8026,7 +8403,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8038,7 +8415,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[89]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8051,7 +8428,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{89}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Heartbeat) GetNumber() uint64 {
@@ -8121,7 +8498,7 @@ type Parked struct {
 
 func (x *Parked) Reset() {
 	*x = Parked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8133,7 +8510,7 @@ func (x *Parked) String() string {
 func (*Parked) ProtoMessage() {}
 
 func (x *Parked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[90]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8146,7 +8523,7 @@ func (x *Parked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parked.ProtoReflect.Descriptor instead.
 func (*Parked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{90}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Parked) GetShape() uint64 {
@@ -8176,7 +8553,7 @@ type AttemptStatus struct {
 
 func (x *AttemptStatus) Reset() {
 	*x = AttemptStatus{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8188,7 +8565,7 @@ func (x *AttemptStatus) String() string {
 func (*AttemptStatus) ProtoMessage() {}
 
 func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[91]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8201,7 +8578,7 @@ func (x *AttemptStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptStatus.ProtoReflect.Descriptor instead.
 func (*AttemptStatus) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{91}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *AttemptStatus) GetToken() *Token {
@@ -8242,7 +8619,7 @@ type HandOn struct {
 
 func (x *HandOn) Reset() {
 	*x = HandOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8254,7 +8631,7 @@ func (x *HandOn) String() string {
 func (*HandOn) ProtoMessage() {}
 
 func (x *HandOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[92]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8267,7 +8644,7 @@ func (x *HandOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOn.ProtoReflect.Descriptor instead.
 func (*HandOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{92}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
 }
 
 // Taken answers a Take. Without a problem, all of the output is stored on this node and
@@ -8286,7 +8663,7 @@ type Taken struct {
 
 func (x *Taken) Reset() {
 	*x = Taken{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8298,7 +8675,7 @@ func (x *Taken) String() string {
 func (*Taken) ProtoMessage() {}
 
 func (x *Taken) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[93]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8311,7 +8688,7 @@ func (x *Taken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Taken.ProtoReflect.Descriptor instead.
 func (*Taken) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{93}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Taken) GetToken() *Token {
@@ -8365,7 +8742,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8377,7 +8754,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[94]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8390,7 +8767,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{94}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
 }
 
 // ControlMessage is a message from the leader in a session.
@@ -8419,7 +8796,7 @@ type ControlMessage struct {
 
 func (x *ControlMessage) Reset() {
 	*x = ControlMessage{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8431,7 +8808,7 @@ func (x *ControlMessage) String() string {
 func (*ControlMessage) ProtoMessage() {}
 
 func (x *ControlMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[95]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8444,7 +8821,7 @@ func (x *ControlMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlMessage.ProtoReflect.Descriptor instead.
 func (*ControlMessage) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{95}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ControlMessage) GetTerm() uint64 {
@@ -8664,7 +9041,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8676,7 +9053,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[96]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8689,7 +9066,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{96}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Grant) GetToken() *Token {
@@ -8723,7 +9100,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8735,7 +9112,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[97]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8748,7 +9125,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{97}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Take) GetToken() *Token {
@@ -8811,7 +9188,7 @@ type CallOff struct {
 
 func (x *CallOff) Reset() {
 	*x = CallOff{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8823,7 +9200,7 @@ func (x *CallOff) String() string {
 func (*CallOff) ProtoMessage() {}
 
 func (x *CallOff) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[98]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8836,7 +9213,7 @@ func (x *CallOff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallOff.ProtoReflect.Descriptor instead.
 func (*CallOff) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{98}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *CallOff) GetToken() *Token {
@@ -8858,7 +9235,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8870,7 +9247,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[99]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8883,7 +9260,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{99}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Held) GetBytes() int64 {
@@ -8922,7 +9299,7 @@ type HandedOn struct {
 
 func (x *HandedOn) Reset() {
 	*x = HandedOn{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8934,7 +9311,7 @@ func (x *HandedOn) String() string {
 func (*HandedOn) ProtoMessage() {}
 
 func (x *HandedOn) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[100]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8947,7 +9324,7 @@ func (x *HandedOn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandedOn.ProtoReflect.Descriptor instead.
 func (*HandedOn) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{100}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *HandedOn) GetTotal() uint32 {
@@ -9001,7 +9378,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9013,7 +9390,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[101]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9026,7 +9403,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{101}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
 }
 
 // Welcome answers Hello. Attempts in `forget` do not (or no longer) belong to the agent:
@@ -9041,7 +9418,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9053,7 +9430,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[102]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9066,7 +9443,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{102}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Welcome) GetForget() []*Token {
@@ -9094,7 +9471,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9106,7 +9483,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[103]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9119,7 +9496,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{103}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *HeartbeatAnswer) GetNumber() uint64 {
@@ -9160,7 +9537,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9172,7 +9549,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[104]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9185,7 +9562,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{104}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Assignment) GetToken() *Token {
@@ -9257,7 +9634,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9269,7 +9646,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[105]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9282,7 +9659,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{105}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -9326,7 +9703,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9338,7 +9715,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[106]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9351,7 +9728,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{106}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -9386,7 +9763,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9398,7 +9775,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[107]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9411,7 +9788,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{107}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Redirect) GetId() string {
@@ -9440,7 +9817,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9452,7 +9829,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[108]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9465,7 +9842,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{108}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -9496,7 +9873,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9508,7 +9885,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9521,7 +9898,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -9579,7 +9956,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9591,7 +9968,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9604,7 +9981,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -9654,7 +10031,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9666,7 +10043,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9679,7 +10056,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -9711,7 +10088,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9723,7 +10100,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9736,7 +10113,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 // TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
@@ -9750,7 +10127,7 @@ type TunnelPiece struct {
 
 func (x *TunnelPiece) Reset() {
 	*x = TunnelPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9762,7 +10139,7 @@ func (x *TunnelPiece) String() string {
 func (*TunnelPiece) ProtoMessage() {}
 
 func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9775,7 +10152,7 @@ func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
 func (*TunnelPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *TunnelPiece) GetToken() *Token {
@@ -9813,7 +10190,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9825,7 +10202,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9838,7 +10215,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -9924,7 +10301,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9936,7 +10313,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9949,7 +10326,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -9983,7 +10360,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9995,7 +10372,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10008,7 +10385,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -10037,7 +10414,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10049,7 +10426,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10062,7 +10439,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -10090,7 +10467,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10102,7 +10479,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10115,7 +10492,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -10134,7 +10511,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10146,7 +10523,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10159,7 +10536,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -10184,7 +10561,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10196,7 +10573,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10209,7 +10586,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -10271,7 +10648,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10283,7 +10660,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10296,7 +10673,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -10320,7 +10697,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10332,7 +10709,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10345,7 +10722,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -10402,7 +10779,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10414,7 +10791,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10427,7 +10804,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Refusal) GetCode() string {
@@ -10459,7 +10836,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10471,7 +10848,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10484,7 +10861,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 type ReadIndexAnswer struct {
@@ -10497,7 +10874,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10509,7 +10886,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10522,7 +10899,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -10549,7 +10926,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10561,7 +10938,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10574,7 +10951,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -10595,7 +10972,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10607,7 +10984,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10620,7 +10997,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -10654,7 +11031,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10666,7 +11043,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10679,7 +11056,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -10700,7 +11077,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10712,7 +11089,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10725,7 +11102,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -10762,7 +11139,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10774,7 +11151,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10787,7 +11164,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -10828,7 +11205,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10840,7 +11217,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10853,7 +11230,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -10917,7 +11294,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10929,7 +11306,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10942,7 +11319,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -10989,7 +11366,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11001,7 +11378,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11014,7 +11391,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -11055,7 +11432,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11067,7 +11444,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11080,7 +11457,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -11107,7 +11484,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11119,7 +11496,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11132,7 +11509,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
 }
 
 type UpgradeAnswer struct {
@@ -11145,7 +11522,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11157,7 +11534,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11170,7 +11547,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -11196,7 +11573,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11208,7 +11585,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11221,7 +11598,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
 }
 
 type GoAnswer struct {
@@ -11233,7 +11610,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11245,7 +11622,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11258,7 +11635,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -11279,7 +11656,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11291,7 +11668,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11304,7 +11681,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -11330,7 +11707,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11342,7 +11719,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11355,7 +11732,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -11380,7 +11757,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11392,7 +11769,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11405,7 +11782,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -11458,7 +11835,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11470,7 +11847,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11483,7 +11860,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
 }
 
 // ContainersRequest asks an agent for the containers in which programs run.
@@ -11495,7 +11872,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11507,7 +11884,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11520,7 +11897,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
 }
 
 type ContainersAnswer struct {
@@ -11532,7 +11909,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11544,7 +11921,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11557,7 +11934,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -11585,7 +11962,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11597,7 +11974,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11610,7 +11987,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -11682,7 +12059,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11694,7 +12071,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11707,7 +12084,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -11749,7 +12126,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11761,7 +12138,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11774,7 +12151,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -11808,7 +12185,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11820,7 +12197,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11833,7 +12210,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -11853,7 +12230,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11865,7 +12242,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11878,7 +12255,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -11904,7 +12281,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11916,7 +12293,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11929,7 +12306,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -11945,7 +12322,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11957,7 +12334,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11970,7 +12347,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -12005,7 +12382,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12017,7 +12394,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12030,7 +12407,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -12053,7 +12430,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12065,7 +12442,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12078,7 +12455,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -12112,7 +12489,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12124,7 +12501,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12137,7 +12514,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -12155,7 +12532,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12167,7 +12544,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12180,7 +12557,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
 }
 
 var File_ecs_v1_ecs_proto protoreflect.FileDescriptor
@@ -12426,7 +12803,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"4\n" +
 	"\x05Entry\x12+\n" +
-	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xa4\x10\n" +
+	"\bcommands\x18\x01 \x03(\v2\x0f.ecs.v1.CommandR\bcommands\"\xa1\x11\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12(\n" +
 	"\x06submit\x18\x02 \x01(\v2\x0e.ecs.v1.SubmitH\x00R\x06submit\x12.\n" +
@@ -12473,7 +12850,9 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"note_store\x18\xa0\x01 \x01(\v2\x11.ecs.v1.NoteStoreH\x00R\tnoteStore\x12B\n" +
 	"\x0fchange_settings\x18\xa1\x01 \x01(\v2\x16.ecs.v1.ChangeSettingsH\x00R\x0echangeSettings\x12L\n" +
-	"\x13note_local_settings\x18\xa2\x01 \x01(\v2\x19.ecs.v1.NoteLocalSettingsH\x00R\x11noteLocalSettings\x12\x14\n" +
+	"\x13note_local_settings\x18\xa2\x01 \x01(\v2\x19.ecs.v1.NoteLocalSettingsH\x00R\x11noteLocalSettings\x129\n" +
+	"\fmove_results\x18\xaa\x01 \x01(\v2\x13.ecs.v1.MoveResultsH\x00R\vmoveResults\x12@\n" +
+	"\x0fnote_item_files\x18\xab\x01 \x01(\v2\x15.ecs.v1.NoteItemFilesH\x00R\rnoteItemFiles\x12\x14\n" +
 	"\x05rules\x18\x16 \x01(\rR\x05rulesB\x06\n" +
 	"\x04kind\":\n" +
 	"\bUseRules\x12\x14\n" +
@@ -12549,7 +12928,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04Wish\x12 \n" +
 	"\x04spec\x18\x01 \x01(\v2\f.ecs.v1.SpecR\x04spec\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
-	"\x05owner\x18\x03 \x01(\tR\x05owner\"\xe8\x02\n" +
+	"\x05owner\x18\x03 \x01(\tR\x05owner\"\x83\x04\n" +
 	"\x05Batch\x12(\n" +
 	"\btemplate\x18\x01 \x01(\v2\f.ecs.v1.TaskR\btemplate\x12\x14\n" +
 	"\x05items\x18\x02 \x01(\rR\x05items\x12\x1a\n" +
@@ -12567,20 +12946,53 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"stopReason\x12\x1b\n" +
 	"\tstored_at\x18\v \x01(\x03R\bstoredAt\x12\x1f\n" +
 	"\vfinished_at\x18\f \x01(\x03R\n" +
-	"finishedAt\":\n" +
+	"finishedAt\x12\x12\n" +
+	"\x04rate\x18\r \x01(\x01R\x04rate\x12#\n" +
+	"\rhalt_failures\x18\x0e \x01(\rR\fhaltFailures\x12!\n" +
+	"\fhalt_percent\x18\x0f \x01(\x01R\vhaltPercent\x12\x19\n" +
+	"\bhalt_now\x18\x10 \x01(\bR\ahaltNow\x12\"\n" +
+	"\ritem_files_of\x18\x11 \x01(\tR\vitemFilesOf\"^\n" +
+	"\x06Bundle\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x14\n" +
+	"\x05first\x18\x03 \x01(\rR\x05first\x12\x14\n" +
+	"\x05count\x18\x04 \x01(\rR\x05count\"\xb0\x01\n" +
+	"\fMovedResults\x12&\n" +
+	"\x06bundle\x18\x01 \x01(\v2\x0e.ecs.v1.BundleR\x06bundle\x12\x18\n" +
+	"\arecords\x18\x02 \x01(\rR\arecords\x12\x1d\n" +
+	"\n" +
+	"kept_bytes\x18\x03 \x01(\x03R\tkeptBytes\x12\x1f\n" +
+	"\vhas_objects\x18\x04 \x01(\bR\n" +
+	"hasObjects\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x05 \x01(\bR\n" +
+	"incomplete\"e\n" +
+	"\vMoveResults\x12\x14\n" +
+	"\x05batch\x18\x01 \x01(\tR\x05batch\x12&\n" +
+	"\x06bundle\x18\x02 \x01(\v2\x0e.ecs.v1.BundleR\x06bundle\x12\x18\n" +
+	"\arecords\x18\x03 \x01(\rR\arecords\"M\n" +
+	"\rNoteItemFiles\x12\x14\n" +
+	"\x05batch\x18\x01 \x01(\tR\x05batch\x12&\n" +
+	"\x06bundle\x18\x02 \x01(\v2\x0e.ecs.v1.BundleR\x06bundle\":\n" +
 	"\n" +
 	"BatchPiece\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x16\n" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\"5\n" +
 	"\n" +
 	"BatchItems\x12'\n" +
-	"\x05items\x18\x01 \x03(\v2\x11.ecs.v1.BatchItemR\x05items\"~\n" +
+	"\x05items\x18\x01 \x03(\v2\x11.ecs.v1.BatchItemR\x05items\"\x80\x02\n" +
 	"\tBatchItem\x12\x12\n" +
 	"\x04args\x18\x01 \x03(\tR\x04args\x12\x10\n" +
 	"\x03env\x18\x02 \x03(\tR\x03env\x12\x1b\n" +
 	"\thas_stdin\x18\x03 \x01(\bR\bhasStdin\x12\x14\n" +
 	"\x05stdin\x18\x04 \x01(\fR\x05stdin\x12\x18\n" +
-	"\askipped\x18\x05 \x01(\rR\askipped\"\x1f\n" +
+	"\askipped\x18\x05 \x01(\rR\askipped\x12\x12\n" +
+	"\x04name\x18\x06 \x01(\tR\x04name\x122\n" +
+	"\x05cells\x18\a \x03(\v2\x1c.ecs.v1.BatchItem.CellsEntryR\x05cells\x1a8\n" +
+	"\n" +
+	"CellsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x1f\n" +
 	"\tBatchEnds\x12\x12\n" +
 	"\x04ends\x18\x01 \x03(\x06R\x04ends\"\x83\x01\n" +
 	"\n" +
@@ -12787,7 +13199,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\n" +
 	"revoked_by\x18\x04 \x01(\tR\trevokedBy\x12\x1d\n" +
 	"\n" +
-	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\xa0\x05\n" +
+	"expires_at\x18\x05 \x01(\x03R\texpiresAt\"\x90\x06\n" +
 	"\x0eSnapshotRecord\x120\n" +
 	"\x06header\x18\x01 \x01(\v2\x16.ecs.v1.SnapshotHeaderH\x00R\x06header\x12\"\n" +
 	"\x04node\x18\x02 \x01(\v2\f.ecs.v1.NodeH\x00R\x04node\x12\"\n" +
@@ -12806,7 +13218,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"batchPiece\x122\n" +
 	"\n" +
 	"batch_ends\x18p \x01(\v2\x11.ecs.v1.BatchEndsH\x00R\tbatchEnds\x12+\n" +
-	"\x05usage\x18\xa0\x01 \x01(\v2\x12.ecs.v1.DailyUsageH\x00R\x05usageB\x06\n" +
+	"\x05usage\x18\xa0\x01 \x01(\v2\x12.ecs.v1.DailyUsageH\x00R\x05usage\x12<\n" +
+	"\rmoved_results\x18\xaa\x01 \x01(\v2\x14.ecs.v1.MovedResultsH\x00R\fmovedResults\x120\n" +
+	"\n" +
+	"item_files\x18\xab\x01 \x01(\v2\x0e.ecs.v1.BundleH\x00R\titemFilesB\x06\n" +
 	"\x04kind\"\xae\a\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
@@ -13216,7 +13631,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 164)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 169)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                // 0: ecs.v1.Task
 	(*Spec)(nil),                // 1: ecs.v1.Spec
@@ -13252,136 +13667,141 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Forget)(nil),              // 31: ecs.v1.Forget
 	(*Wish)(nil),                // 32: ecs.v1.Wish
 	(*Batch)(nil),               // 33: ecs.v1.Batch
-	(*BatchPiece)(nil),          // 34: ecs.v1.BatchPiece
-	(*BatchItems)(nil),          // 35: ecs.v1.BatchItems
-	(*BatchItem)(nil),           // 36: ecs.v1.BatchItem
-	(*BatchEnds)(nil),           // 37: ecs.v1.BatchEnds
-	(*StoreBatch)(nil),          // 38: ecs.v1.StoreBatch
-	(*StartItems)(nil),          // 39: ecs.v1.StartItems
-	(*StartedItem)(nil),         // 40: ecs.v1.StartedItem
-	(*StopBatch)(nil),           // 41: ecs.v1.StopBatch
-	(*ForgetBatches)(nil),       // 42: ecs.v1.ForgetBatches
-	(*Resume)(nil),              // 43: ecs.v1.Resume
-	(*Waited)(nil),              // 44: ecs.v1.Waited
-	(*Found)(nil),               // 45: ecs.v1.Found
-	(*ForgetNodes)(nil),         // 46: ecs.v1.ForgetNodes
-	(*GoneNode)(nil),            // 47: ecs.v1.GoneNode
-	(*MoveOutputs)(nil),         // 48: ecs.v1.MoveOutputs
-	(*MovedOutput)(nil),         // 49: ecs.v1.MovedOutput
-	(*NoteStoredOutput)(nil),    // 50: ecs.v1.NoteStoredOutput
-	(*NoteStoredFiles)(nil),     // 51: ecs.v1.NoteStoredFiles
-	(*NoteStore)(nil),           // 52: ecs.v1.NoteStore
-	(*ChangeSettings)(nil),      // 53: ecs.v1.ChangeSettings
-	(*Setting)(nil),             // 54: ecs.v1.Setting
-	(*NoteLocalSettings)(nil),   // 55: ecs.v1.NoteLocalSettings
-	(*LocalSettings)(nil),       // 56: ecs.v1.LocalSettings
-	(*DailyUsage)(nil),          // 57: ecs.v1.DailyUsage
-	(*PutKey)(nil),              // 58: ecs.v1.PutKey
-	(*RevokeKey)(nil),           // 59: ecs.v1.RevokeKey
-	(*UpdateKey)(nil),           // 60: ecs.v1.UpdateKey
-	(*PutToken)(nil),            // 61: ecs.v1.PutToken
-	(*SpendToken)(nil),          // 62: ecs.v1.SpendToken
-	(*RevokeCertificate)(nil),   // 63: ecs.v1.RevokeCertificate
-	(*RotateGossipKey)(nil),     // 64: ecs.v1.RotateGossipKey
-	(*ConfirmGossipKey)(nil),    // 65: ecs.v1.ConfirmGossipKey
-	(*AdvanceGossipKey)(nil),    // 66: ecs.v1.AdvanceGossipKey
-	(*GossipKey)(nil),           // 67: ecs.v1.GossipKey
-	(*GossipKeys)(nil),          // 68: ecs.v1.GossipKeys
-	(*GossipHolder)(nil),        // 69: ecs.v1.GossipHolder
-	(*APIKey)(nil),              // 70: ecs.v1.APIKey
-	(*Ceilings)(nil),            // 71: ecs.v1.Ceilings
-	(*Names)(nil),               // 72: ecs.v1.Names
-	(*JoinToken)(nil),           // 73: ecs.v1.JoinToken
-	(*TokenUse)(nil),            // 74: ecs.v1.TokenUse
-	(*RevokedCertificate)(nil),  // 75: ecs.v1.RevokedCertificate
-	(*SnapshotRecord)(nil),      // 76: ecs.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),      // 77: ecs.v1.SnapshotHeader
-	(*WebhookTarget)(nil),       // 78: ecs.v1.WebhookTarget
-	(*Delivery)(nil),            // 79: ecs.v1.Delivery
-	(*DeliveryID)(nil),          // 80: ecs.v1.DeliveryID
-	(*ItemEnds)(nil),            // 81: ecs.v1.ItemEnds
-	(*RemoveDeliveries)(nil),    // 82: ecs.v1.RemoveDeliveries
-	(*TriesRequest)(nil),        // 83: ecs.v1.TriesRequest
-	(*TriesAnswer)(nil),         // 84: ecs.v1.TriesAnswer
-	(*DeliveryTries)(nil),       // 85: ecs.v1.DeliveryTries
-	(*Member)(nil),              // 86: ecs.v1.Member
-	(*AgentMessage)(nil),        // 87: ecs.v1.AgentMessage
-	(*Hello)(nil),               // 88: ecs.v1.Hello
-	(*Heartbeat)(nil),           // 89: ecs.v1.Heartbeat
-	(*Parked)(nil),              // 90: ecs.v1.Parked
-	(*AttemptStatus)(nil),       // 91: ecs.v1.AttemptStatus
-	(*HandOn)(nil),              // 92: ecs.v1.HandOn
-	(*Taken)(nil),               // 93: ecs.v1.Taken
-	(*Goodbye)(nil),             // 94: ecs.v1.Goodbye
-	(*ControlMessage)(nil),      // 95: ecs.v1.ControlMessage
-	(*Grant)(nil),               // 96: ecs.v1.Grant
-	(*Take)(nil),                // 97: ecs.v1.Take
-	(*CallOff)(nil),             // 98: ecs.v1.CallOff
-	(*Held)(nil),                // 99: ecs.v1.Held
-	(*HandedOn)(nil),            // 100: ecs.v1.HandedOn
-	(*Leave)(nil),               // 101: ecs.v1.Leave
-	(*Welcome)(nil),             // 102: ecs.v1.Welcome
-	(*HeartbeatAnswer)(nil),     // 103: ecs.v1.HeartbeatAnswer
-	(*Assignment)(nil),          // 104: ecs.v1.Assignment
-	(*StopAttempt)(nil),         // 105: ecs.v1.StopAttempt
-	(*StatusAnswer)(nil),        // 106: ecs.v1.StatusAnswer
-	(*Redirect)(nil),            // 107: ecs.v1.Redirect
-	(*Refused)(nil),             // 108: ecs.v1.Refused
-	(*OutputRequest)(nil),       // 109: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),         // 110: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),          // 111: ecs.v1.FilesPiece
-	(*FilesStored)(nil),         // 112: ecs.v1.FilesStored
-	(*TunnelPiece)(nil),         // 113: ecs.v1.TunnelPiece
-	(*AttachInput)(nil),         // 114: ecs.v1.AttachInput
-	(*InputData)(nil),           // 115: ecs.v1.InputData
-	(*WindowSize)(nil),          // 116: ecs.v1.WindowSize
-	(*AttachAck)(nil),           // 117: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),      // 118: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),       // 119: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),           // 120: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),      // 121: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),       // 122: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),             // 123: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),    // 124: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),     // 125: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),      // 126: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),       // 127: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),       // 128: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),        // 129: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),          // 130: ecs.v1.ImageCount
-	(*JoinRequest)(nil),         // 131: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),          // 132: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),        // 133: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),         // 134: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),      // 135: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),       // 136: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),           // 137: ecs.v1.GoRequest
-	(*GoAnswer)(nil),            // 138: ecs.v1.GoAnswer
-	(*HashRequest)(nil),         // 139: ecs.v1.HashRequest
-	(*HashAnswer)(nil),          // 140: ecs.v1.HashAnswer
-	(*Comparison)(nil),          // 141: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),      // 142: ecs.v1.ComparedAnswer
-	(*ContainersRequest)(nil),   // 143: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),    // 144: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),    // 145: ecs.v1.RunningContainer
-	(*LogRequest)(nil),          // 146: ecs.v1.LogRequest
-	(*LogAnswer)(nil),           // 147: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),        // 148: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),         // 149: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),        // 150: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil), // 151: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),          // 152: ecs.v1.GossipHeld
-	(*GossipRing)(nil),          // 153: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),      // 154: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),       // 155: ecs.v1.DiscardAnswer
-	nil,                         // 156: ecs.v1.Spec.LabelsEntry
-	nil,                         // 157: ecs.v1.Node.AttributesEntry
-	nil,                         // 158: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                         // 159: ecs.v1.ChangeSettings.SetEntry
-	nil,                         // 160: ecs.v1.LocalSettings.ValuesEntry
-	nil,                         // 161: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                         // 162: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                         // 163: ecs.v1.TriesAnswer.TriesEntry
+	(*Bundle)(nil),              // 34: ecs.v1.Bundle
+	(*MovedResults)(nil),        // 35: ecs.v1.MovedResults
+	(*MoveResults)(nil),         // 36: ecs.v1.MoveResults
+	(*NoteItemFiles)(nil),       // 37: ecs.v1.NoteItemFiles
+	(*BatchPiece)(nil),          // 38: ecs.v1.BatchPiece
+	(*BatchItems)(nil),          // 39: ecs.v1.BatchItems
+	(*BatchItem)(nil),           // 40: ecs.v1.BatchItem
+	(*BatchEnds)(nil),           // 41: ecs.v1.BatchEnds
+	(*StoreBatch)(nil),          // 42: ecs.v1.StoreBatch
+	(*StartItems)(nil),          // 43: ecs.v1.StartItems
+	(*StartedItem)(nil),         // 44: ecs.v1.StartedItem
+	(*StopBatch)(nil),           // 45: ecs.v1.StopBatch
+	(*ForgetBatches)(nil),       // 46: ecs.v1.ForgetBatches
+	(*Resume)(nil),              // 47: ecs.v1.Resume
+	(*Waited)(nil),              // 48: ecs.v1.Waited
+	(*Found)(nil),               // 49: ecs.v1.Found
+	(*ForgetNodes)(nil),         // 50: ecs.v1.ForgetNodes
+	(*GoneNode)(nil),            // 51: ecs.v1.GoneNode
+	(*MoveOutputs)(nil),         // 52: ecs.v1.MoveOutputs
+	(*MovedOutput)(nil),         // 53: ecs.v1.MovedOutput
+	(*NoteStoredOutput)(nil),    // 54: ecs.v1.NoteStoredOutput
+	(*NoteStoredFiles)(nil),     // 55: ecs.v1.NoteStoredFiles
+	(*NoteStore)(nil),           // 56: ecs.v1.NoteStore
+	(*ChangeSettings)(nil),      // 57: ecs.v1.ChangeSettings
+	(*Setting)(nil),             // 58: ecs.v1.Setting
+	(*NoteLocalSettings)(nil),   // 59: ecs.v1.NoteLocalSettings
+	(*LocalSettings)(nil),       // 60: ecs.v1.LocalSettings
+	(*DailyUsage)(nil),          // 61: ecs.v1.DailyUsage
+	(*PutKey)(nil),              // 62: ecs.v1.PutKey
+	(*RevokeKey)(nil),           // 63: ecs.v1.RevokeKey
+	(*UpdateKey)(nil),           // 64: ecs.v1.UpdateKey
+	(*PutToken)(nil),            // 65: ecs.v1.PutToken
+	(*SpendToken)(nil),          // 66: ecs.v1.SpendToken
+	(*RevokeCertificate)(nil),   // 67: ecs.v1.RevokeCertificate
+	(*RotateGossipKey)(nil),     // 68: ecs.v1.RotateGossipKey
+	(*ConfirmGossipKey)(nil),    // 69: ecs.v1.ConfirmGossipKey
+	(*AdvanceGossipKey)(nil),    // 70: ecs.v1.AdvanceGossipKey
+	(*GossipKey)(nil),           // 71: ecs.v1.GossipKey
+	(*GossipKeys)(nil),          // 72: ecs.v1.GossipKeys
+	(*GossipHolder)(nil),        // 73: ecs.v1.GossipHolder
+	(*APIKey)(nil),              // 74: ecs.v1.APIKey
+	(*Ceilings)(nil),            // 75: ecs.v1.Ceilings
+	(*Names)(nil),               // 76: ecs.v1.Names
+	(*JoinToken)(nil),           // 77: ecs.v1.JoinToken
+	(*TokenUse)(nil),            // 78: ecs.v1.TokenUse
+	(*RevokedCertificate)(nil),  // 79: ecs.v1.RevokedCertificate
+	(*SnapshotRecord)(nil),      // 80: ecs.v1.SnapshotRecord
+	(*SnapshotHeader)(nil),      // 81: ecs.v1.SnapshotHeader
+	(*WebhookTarget)(nil),       // 82: ecs.v1.WebhookTarget
+	(*Delivery)(nil),            // 83: ecs.v1.Delivery
+	(*DeliveryID)(nil),          // 84: ecs.v1.DeliveryID
+	(*ItemEnds)(nil),            // 85: ecs.v1.ItemEnds
+	(*RemoveDeliveries)(nil),    // 86: ecs.v1.RemoveDeliveries
+	(*TriesRequest)(nil),        // 87: ecs.v1.TriesRequest
+	(*TriesAnswer)(nil),         // 88: ecs.v1.TriesAnswer
+	(*DeliveryTries)(nil),       // 89: ecs.v1.DeliveryTries
+	(*Member)(nil),              // 90: ecs.v1.Member
+	(*AgentMessage)(nil),        // 91: ecs.v1.AgentMessage
+	(*Hello)(nil),               // 92: ecs.v1.Hello
+	(*Heartbeat)(nil),           // 93: ecs.v1.Heartbeat
+	(*Parked)(nil),              // 94: ecs.v1.Parked
+	(*AttemptStatus)(nil),       // 95: ecs.v1.AttemptStatus
+	(*HandOn)(nil),              // 96: ecs.v1.HandOn
+	(*Taken)(nil),               // 97: ecs.v1.Taken
+	(*Goodbye)(nil),             // 98: ecs.v1.Goodbye
+	(*ControlMessage)(nil),      // 99: ecs.v1.ControlMessage
+	(*Grant)(nil),               // 100: ecs.v1.Grant
+	(*Take)(nil),                // 101: ecs.v1.Take
+	(*CallOff)(nil),             // 102: ecs.v1.CallOff
+	(*Held)(nil),                // 103: ecs.v1.Held
+	(*HandedOn)(nil),            // 104: ecs.v1.HandedOn
+	(*Leave)(nil),               // 105: ecs.v1.Leave
+	(*Welcome)(nil),             // 106: ecs.v1.Welcome
+	(*HeartbeatAnswer)(nil),     // 107: ecs.v1.HeartbeatAnswer
+	(*Assignment)(nil),          // 108: ecs.v1.Assignment
+	(*StopAttempt)(nil),         // 109: ecs.v1.StopAttempt
+	(*StatusAnswer)(nil),        // 110: ecs.v1.StatusAnswer
+	(*Redirect)(nil),            // 111: ecs.v1.Redirect
+	(*Refused)(nil),             // 112: ecs.v1.Refused
+	(*OutputRequest)(nil),       // 113: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),         // 114: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),          // 115: ecs.v1.FilesPiece
+	(*FilesStored)(nil),         // 116: ecs.v1.FilesStored
+	(*TunnelPiece)(nil),         // 117: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),         // 118: ecs.v1.AttachInput
+	(*InputData)(nil),           // 119: ecs.v1.InputData
+	(*WindowSize)(nil),          // 120: ecs.v1.WindowSize
+	(*AttachAck)(nil),           // 121: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),      // 122: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),       // 123: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),           // 124: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),      // 125: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),       // 126: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),             // 127: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),    // 128: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),     // 129: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),      // 130: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),       // 131: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),       // 132: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),        // 133: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),          // 134: ecs.v1.ImageCount
+	(*JoinRequest)(nil),         // 135: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),          // 136: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),        // 137: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),         // 138: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),      // 139: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),       // 140: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),           // 141: ecs.v1.GoRequest
+	(*GoAnswer)(nil),            // 142: ecs.v1.GoAnswer
+	(*HashRequest)(nil),         // 143: ecs.v1.HashRequest
+	(*HashAnswer)(nil),          // 144: ecs.v1.HashAnswer
+	(*Comparison)(nil),          // 145: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),      // 146: ecs.v1.ComparedAnswer
+	(*ContainersRequest)(nil),   // 147: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),    // 148: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),    // 149: ecs.v1.RunningContainer
+	(*LogRequest)(nil),          // 150: ecs.v1.LogRequest
+	(*LogAnswer)(nil),           // 151: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),        // 152: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),         // 153: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),        // 154: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil), // 155: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),          // 156: ecs.v1.GossipHeld
+	(*GossipRing)(nil),          // 157: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),      // 158: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),       // 159: ecs.v1.DiscardAnswer
+	nil,                         // 160: ecs.v1.Spec.LabelsEntry
+	nil,                         // 161: ecs.v1.Node.AttributesEntry
+	nil,                         // 162: ecs.v1.BatchItem.CellsEntry
+	nil,                         // 163: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                         // 164: ecs.v1.ChangeSettings.SetEntry
+	nil,                         // 165: ecs.v1.LocalSettings.ValuesEntry
+	nil,                         // 166: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                         // 167: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                         // 168: ecs.v1.TriesAnswer.TriesEntry
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -13389,17 +13809,17 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	8,   // 2: ecs.v1.Task.result:type_name -> ecs.v1.Result
 	13,  // 3: ecs.v1.Task.bill:type_name -> ecs.v1.Bill
 	2,   // 4: ecs.v1.Task.stored_files:type_name -> ecs.v1.StoredFiles
-	156, // 5: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	160, // 5: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	5,   // 6: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	4,   // 7: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	116, // 8: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	120, // 8: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	3,   // 9: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	12,  // 10: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
 	12,  // 11: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
 	10,  // 12: ecs.v1.Result.outputs:type_name -> ecs.v1.Outputs
 	9,   // 13: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	11,  // 14: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	157, // 15: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	161, // 15: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	16,  // 16: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	18,  // 17: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
 	19,  // 18: ecs.v1.Command.register:type_name -> ecs.v1.Register
@@ -13413,164 +13833,172 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	30,  // 26: ecs.v1.Command.expire:type_name -> ecs.v1.Expire
 	31,  // 27: ecs.v1.Command.forget:type_name -> ecs.v1.Forget
 	32,  // 28: ecs.v1.Command.wish:type_name -> ecs.v1.Wish
-	43,  // 29: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
-	45,  // 30: ecs.v1.Command.found:type_name -> ecs.v1.Found
-	46,  // 31: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
-	58,  // 32: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
-	59,  // 33: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
-	61,  // 34: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
-	62,  // 35: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
-	63,  // 36: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
-	48,  // 37: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
-	64,  // 38: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
-	65,  // 39: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
-	66,  // 40: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
-	82,  // 41: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
+	47,  // 29: ecs.v1.Command.resume:type_name -> ecs.v1.Resume
+	49,  // 30: ecs.v1.Command.found:type_name -> ecs.v1.Found
+	50,  // 31: ecs.v1.Command.forget_nodes:type_name -> ecs.v1.ForgetNodes
+	62,  // 32: ecs.v1.Command.put_key:type_name -> ecs.v1.PutKey
+	63,  // 33: ecs.v1.Command.revoke_key:type_name -> ecs.v1.RevokeKey
+	65,  // 34: ecs.v1.Command.put_token:type_name -> ecs.v1.PutToken
+	66,  // 35: ecs.v1.Command.spend_token:type_name -> ecs.v1.SpendToken
+	67,  // 36: ecs.v1.Command.revoke_certificate:type_name -> ecs.v1.RevokeCertificate
+	52,  // 37: ecs.v1.Command.move_outputs:type_name -> ecs.v1.MoveOutputs
+	68,  // 38: ecs.v1.Command.rotate_gossip_key:type_name -> ecs.v1.RotateGossipKey
+	69,  // 39: ecs.v1.Command.confirm_gossip_key:type_name -> ecs.v1.ConfirmGossipKey
+	70,  // 40: ecs.v1.Command.advance_gossip_key:type_name -> ecs.v1.AdvanceGossipKey
+	86,  // 41: ecs.v1.Command.remove_deliveries:type_name -> ecs.v1.RemoveDeliveries
 	17,  // 42: ecs.v1.Command.use_rules:type_name -> ecs.v1.UseRules
-	60,  // 43: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
-	38,  // 44: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
-	39,  // 45: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
-	41,  // 46: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
-	42,  // 47: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
+	64,  // 43: ecs.v1.Command.update_key:type_name -> ecs.v1.UpdateKey
+	42,  // 44: ecs.v1.Command.store_batch:type_name -> ecs.v1.StoreBatch
+	43,  // 45: ecs.v1.Command.start_items:type_name -> ecs.v1.StartItems
+	45,  // 46: ecs.v1.Command.stop_batch:type_name -> ecs.v1.StopBatch
+	46,  // 47: ecs.v1.Command.forget_batches:type_name -> ecs.v1.ForgetBatches
 	26,  // 48: ecs.v1.Command.move_deadline:type_name -> ecs.v1.MoveDeadline
-	50,  // 49: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
-	51,  // 50: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
-	52,  // 51: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
-	53,  // 52: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
-	55,  // 53: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
-	0,   // 54: ecs.v1.Submit.task:type_name -> ecs.v1.Task
-	14,  // 55: ecs.v1.Register.node:type_name -> ecs.v1.Node
-	20,  // 56: ecs.v1.Register.running:type_name -> ecs.v1.Token
-	22,  // 57: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
-	20,  // 58: ecs.v1.Progress.token:type_name -> ecs.v1.Token
-	20,  // 59: ecs.v1.Finish.token:type_name -> ecs.v1.Token
-	8,   // 60: ecs.v1.Finish.result:type_name -> ecs.v1.Result
-	13,  // 61: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
-	20,  // 62: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
-	14,  // 63: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
-	1,   // 64: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
-	0,   // 65: ecs.v1.Batch.template:type_name -> ecs.v1.Task
-	36,  // 66: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	33,  // 67: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
-	34,  // 68: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
-	40,  // 69: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
-	44,  // 70: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
-	47,  // 71: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
-	49,  // 72: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	158, // 73: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
-	2,   // 74: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	159, // 75: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
-	56,  // 76: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	160, // 77: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
-	70,  // 78: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
-	70,  // 79: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
-	73,  // 80: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
-	75,  // 81: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
-	67,  // 82: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
-	67,  // 83: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
-	67,  // 84: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
-	71,  // 85: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
-	72,  // 86: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
-	72,  // 87: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
-	72,  // 88: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
-	74,  // 89: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
-	77,  // 90: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
-	14,  // 91: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
-	0,   // 92: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
-	32,  // 93: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
-	70,  // 94: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
-	73,  // 95: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
-	75,  // 96: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
-	79,  // 97: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
-	68,  // 98: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
-	69,  // 99: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
-	33,  // 100: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
-	34,  // 101: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
-	37,  // 102: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
-	57,  // 103: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
-	52,  // 104: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	161, // 105: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	162, // 106: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
-	80,  // 107: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
-	81,  // 108: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
-	80,  // 109: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	163, // 110: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	123, // 111: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
-	88,  // 112: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
-	89,  // 113: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
-	91,  // 114: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
-	94,  // 115: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
-	92,  // 116: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
-	93,  // 117: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
-	14,  // 118: ecs.v1.Hello.node:type_name -> ecs.v1.Node
-	20,  // 119: ecs.v1.Hello.running:type_name -> ecs.v1.Token
-	90,  // 120: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
-	20,  // 121: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
-	8,   // 122: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
-	13,  // 123: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
-	20,  // 124: ecs.v1.Taken.token:type_name -> ecs.v1.Token
-	102, // 125: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
-	103, // 126: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
-	104, // 127: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	105, // 128: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	106, // 129: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	107, // 130: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	108, // 131: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
-	101, // 132: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
-	96,  // 133: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
-	97,  // 134: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
-	100, // 135: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
-	98,  // 136: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
-	20,  // 137: ecs.v1.Grant.token:type_name -> ecs.v1.Token
-	20,  // 138: ecs.v1.Take.token:type_name -> ecs.v1.Token
-	99,  // 139: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
-	99,  // 140: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
-	99,  // 141: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
-	20,  // 142: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
-	20,  // 143: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
-	32,  // 144: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
-	20,  // 145: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
-	1,   // 146: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
-	6,   // 147: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	20,  // 148: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	20,  // 149: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	20,  // 150: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	20,  // 151: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	20,  // 152: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	20,  // 153: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	115, // 154: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	116, // 155: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	16,  // 156: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	120, // 157: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 158: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	14,  // 159: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	123, // 160: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	16,  // 161: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 162: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	14,  // 163: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	123, // 164: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	123, // 165: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	123, // 166: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	130, // 167: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	123, // 168: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	123, // 169: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	123, // 170: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	123, // 171: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	123, // 172: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	145, // 173: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	20,  // 174: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	123, // 175: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	75,  // 176: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	123, // 177: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	20,  // 178: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	54,  // 179: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	56,  // 180: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	85,  // 181: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	182, // [182:182] is the sub-list for method output_type
-	182, // [182:182] is the sub-list for method input_type
-	182, // [182:182] is the sub-list for extension type_name
-	182, // [182:182] is the sub-list for extension extendee
-	0,   // [0:182] is the sub-list for field type_name
+	54,  // 49: ecs.v1.Command.note_stored_output:type_name -> ecs.v1.NoteStoredOutput
+	55,  // 50: ecs.v1.Command.note_stored_files:type_name -> ecs.v1.NoteStoredFiles
+	56,  // 51: ecs.v1.Command.note_store:type_name -> ecs.v1.NoteStore
+	57,  // 52: ecs.v1.Command.change_settings:type_name -> ecs.v1.ChangeSettings
+	59,  // 53: ecs.v1.Command.note_local_settings:type_name -> ecs.v1.NoteLocalSettings
+	36,  // 54: ecs.v1.Command.move_results:type_name -> ecs.v1.MoveResults
+	37,  // 55: ecs.v1.Command.note_item_files:type_name -> ecs.v1.NoteItemFiles
+	0,   // 56: ecs.v1.Submit.task:type_name -> ecs.v1.Task
+	14,  // 57: ecs.v1.Register.node:type_name -> ecs.v1.Node
+	20,  // 58: ecs.v1.Register.running:type_name -> ecs.v1.Token
+	22,  // 59: ecs.v1.Place.decisions:type_name -> ecs.v1.Decision
+	20,  // 60: ecs.v1.Progress.token:type_name -> ecs.v1.Token
+	20,  // 61: ecs.v1.Finish.token:type_name -> ecs.v1.Token
+	8,   // 62: ecs.v1.Finish.result:type_name -> ecs.v1.Result
+	13,  // 63: ecs.v1.Finish.bill:type_name -> ecs.v1.Bill
+	20,  // 64: ecs.v1.LoseAttempt.token:type_name -> ecs.v1.Token
+	14,  // 65: ecs.v1.SetNode.description:type_name -> ecs.v1.Node
+	1,   // 66: ecs.v1.Wish.spec:type_name -> ecs.v1.Spec
+	0,   // 67: ecs.v1.Batch.template:type_name -> ecs.v1.Task
+	34,  // 68: ecs.v1.MovedResults.bundle:type_name -> ecs.v1.Bundle
+	34,  // 69: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
+	34,  // 70: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
+	40,  // 71: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
+	162, // 72: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	33,  // 73: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
+	38,  // 74: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
+	44,  // 75: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
+	48,  // 76: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
+	51,  // 77: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
+	53,  // 78: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
+	163, // 79: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	2,   // 80: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
+	164, // 81: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	60,  // 82: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
+	165, // 83: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	74,  // 84: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
+	74,  // 85: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
+	77,  // 86: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
+	79,  // 87: ecs.v1.RevokeCertificate.certificate:type_name -> ecs.v1.RevokedCertificate
+	71,  // 88: ecs.v1.RotateGossipKey.old:type_name -> ecs.v1.GossipKey
+	71,  // 89: ecs.v1.RotateGossipKey.new:type_name -> ecs.v1.GossipKey
+	71,  // 90: ecs.v1.GossipKeys.ring:type_name -> ecs.v1.GossipKey
+	75,  // 91: ecs.v1.APIKey.ceilings:type_name -> ecs.v1.Ceilings
+	76,  // 92: ecs.v1.Ceilings.networks:type_name -> ecs.v1.Names
+	76,  // 93: ecs.v1.Ceilings.registries:type_name -> ecs.v1.Names
+	76,  // 94: ecs.v1.Ceilings.capabilities:type_name -> ecs.v1.Names
+	78,  // 95: ecs.v1.JoinToken.spends:type_name -> ecs.v1.TokenUse
+	81,  // 96: ecs.v1.SnapshotRecord.header:type_name -> ecs.v1.SnapshotHeader
+	14,  // 97: ecs.v1.SnapshotRecord.node:type_name -> ecs.v1.Node
+	0,   // 98: ecs.v1.SnapshotRecord.task:type_name -> ecs.v1.Task
+	32,  // 99: ecs.v1.SnapshotRecord.wish:type_name -> ecs.v1.Wish
+	74,  // 100: ecs.v1.SnapshotRecord.key:type_name -> ecs.v1.APIKey
+	77,  // 101: ecs.v1.SnapshotRecord.token:type_name -> ecs.v1.JoinToken
+	79,  // 102: ecs.v1.SnapshotRecord.revoked:type_name -> ecs.v1.RevokedCertificate
+	83,  // 103: ecs.v1.SnapshotRecord.delivery:type_name -> ecs.v1.Delivery
+	72,  // 104: ecs.v1.SnapshotRecord.gossip_keys:type_name -> ecs.v1.GossipKeys
+	73,  // 105: ecs.v1.SnapshotRecord.gossip_holder:type_name -> ecs.v1.GossipHolder
+	33,  // 106: ecs.v1.SnapshotRecord.batch:type_name -> ecs.v1.Batch
+	38,  // 107: ecs.v1.SnapshotRecord.batch_piece:type_name -> ecs.v1.BatchPiece
+	41,  // 108: ecs.v1.SnapshotRecord.batch_ends:type_name -> ecs.v1.BatchEnds
+	61,  // 109: ecs.v1.SnapshotRecord.usage:type_name -> ecs.v1.DailyUsage
+	35,  // 110: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
+	34,  // 111: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
+	56,  // 112: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
+	166, // 113: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	167, // 114: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	84,  // 115: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
+	85,  // 116: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
+	84,  // 117: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
+	168, // 118: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	127, // 119: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	92,  // 120: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
+	93,  // 121: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
+	95,  // 122: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
+	98,  // 123: ecs.v1.AgentMessage.goodbye:type_name -> ecs.v1.Goodbye
+	96,  // 124: ecs.v1.AgentMessage.hand_on:type_name -> ecs.v1.HandOn
+	97,  // 125: ecs.v1.AgentMessage.taken:type_name -> ecs.v1.Taken
+	14,  // 126: ecs.v1.Hello.node:type_name -> ecs.v1.Node
+	20,  // 127: ecs.v1.Hello.running:type_name -> ecs.v1.Token
+	94,  // 128: ecs.v1.Heartbeat.parked:type_name -> ecs.v1.Parked
+	20,  // 129: ecs.v1.AttemptStatus.token:type_name -> ecs.v1.Token
+	8,   // 130: ecs.v1.AttemptStatus.result:type_name -> ecs.v1.Result
+	13,  // 131: ecs.v1.AttemptStatus.bill:type_name -> ecs.v1.Bill
+	20,  // 132: ecs.v1.Taken.token:type_name -> ecs.v1.Token
+	106, // 133: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
+	107, // 134: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
+	108, // 135: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
+	109, // 136: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	110, // 137: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	111, // 138: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	112, // 139: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	105, // 140: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
+	100, // 141: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
+	101, // 142: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
+	104, // 143: ecs.v1.ControlMessage.handed_on:type_name -> ecs.v1.HandedOn
+	102, // 144: ecs.v1.ControlMessage.call_off:type_name -> ecs.v1.CallOff
+	20,  // 145: ecs.v1.Grant.token:type_name -> ecs.v1.Token
+	20,  // 146: ecs.v1.Take.token:type_name -> ecs.v1.Token
+	103, // 147: ecs.v1.Take.stdout:type_name -> ecs.v1.Held
+	103, // 148: ecs.v1.Take.stderr:type_name -> ecs.v1.Held
+	103, // 149: ecs.v1.Take.outputs:type_name -> ecs.v1.Held
+	20,  // 150: ecs.v1.CallOff.token:type_name -> ecs.v1.Token
+	20,  // 151: ecs.v1.Welcome.forget:type_name -> ecs.v1.Token
+	32,  // 152: ecs.v1.HeartbeatAnswer.wishes:type_name -> ecs.v1.Wish
+	20,  // 153: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
+	1,   // 154: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
+	6,   // 155: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
+	20,  // 156: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	20,  // 157: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	20,  // 158: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	20,  // 159: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	20,  // 160: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	20,  // 161: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	119, // 162: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	120, // 163: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	16,  // 164: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	124, // 165: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 166: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	14,  // 167: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	127, // 168: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	16,  // 169: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 170: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	14,  // 171: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	127, // 172: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	127, // 173: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	127, // 174: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	134, // 175: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	127, // 176: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	127, // 177: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	127, // 178: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	127, // 179: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	127, // 180: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	149, // 181: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	20,  // 182: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	127, // 183: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	79,  // 184: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	127, // 185: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	20,  // 186: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	58,  // 187: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	60,  // 188: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	89,  // 189: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	190, // [190:190] is the sub-list for method output_type
+	190, // [190:190] is the sub-list for method input_type
+	190, // [190:190] is the sub-list for extension type_name
+	190, // [190:190] is the sub-list for extension extendee
+	0,   // [0:190] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -13617,8 +14045,10 @@ func file_ecs_v1_ecs_proto_init() {
 		(*Command_NoteStore)(nil),
 		(*Command_ChangeSettings)(nil),
 		(*Command_NoteLocalSettings)(nil),
+		(*Command_MoveResults)(nil),
+		(*Command_NoteItemFiles)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[76].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[80].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Node)(nil),
 		(*SnapshotRecord_Task)(nil),
@@ -13633,9 +14063,11 @@ func file_ecs_v1_ecs_proto_init() {
 		(*SnapshotRecord_BatchPiece)(nil),
 		(*SnapshotRecord_BatchEnds)(nil),
 		(*SnapshotRecord_Usage)(nil),
+		(*SnapshotRecord_MovedResults)(nil),
+		(*SnapshotRecord_ItemFiles)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[79].OneofWrappers = []any{}
-	file_ecs_v1_ecs_proto_msgTypes[87].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[83].OneofWrappers = []any{}
+	file_ecs_v1_ecs_proto_msgTypes[91].OneofWrappers = []any{
 		(*AgentMessage_Hello)(nil),
 		(*AgentMessage_Heartbeat)(nil),
 		(*AgentMessage_Status)(nil),
@@ -13643,7 +14075,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*AgentMessage_HandOn)(nil),
 		(*AgentMessage_Taken)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[95].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[99].OneofWrappers = []any{
 		(*ControlMessage_Welcome)(nil),
 		(*ControlMessage_Heartbeat)(nil),
 		(*ControlMessage_Assignment)(nil),
@@ -13657,7 +14089,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_HandedOn)(nil),
 		(*ControlMessage_CallOff)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[114].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[118].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -13668,7 +14100,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   164,
+			NumMessages:   169,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
