@@ -61,6 +61,9 @@ func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.B
 	if s.log.Snapshot().LogVersion() < state.LogVersionBatches {
 		return nil, state.ErrLogVersionPending("a batch")
 	}
+	if err := b.RefusePace(s.log.Snapshot().LogVersion()); err != nil {
+		return nil, err
+	}
 	if ok, because := s.possible(s.log.Snapshot(), t); !ok {
 		return nil, &task.Error{Code: task.CodeUnschedulable, Message: because}
 	}
@@ -124,7 +127,7 @@ func (s *Service) Retry(ctx context.Context, old *state.Batch, t *task.Task, quo
 	if err != nil {
 		return nil, err
 	}
-	return s.Submit(ctx, state.Batch{Template: t, Parallel: old.Parallel, Quota: quota, RetryOf: old.ID()}, d)
+	return s.Submit(ctx, state.Batch{Template: t, Parallel: old.Parallel, Rate: old.Rate, Halt: old.Halt, Quota: quota, RetryOf: old.ID()}, d)
 }
 
 // orRetry names the other remedy if a batch was a retry itself.

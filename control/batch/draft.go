@@ -38,6 +38,18 @@ type Item struct {
 	Stdin     []byte // nil: that of the batch
 	// Original is the item's index in the batch that a caller submitted. A retry keeps it.
 	Original int
+	// Name and Cells describe the input that the item was made from. The program sees neither.
+	Name  string
+	Cells map[string]string
+}
+
+// LabelBytes estimates the size of the item's Name and Cells in an answer.
+func (i Item) LabelBytes() int {
+	size := len(i.Name)
+	for column, cell := range i.Cells {
+		size += len(column) + len(cell) + 32
+	}
+	return size
 }
 
 // Draft collects a batch in memory, so that nothing of a faulty request reaches the log. It must not
@@ -98,6 +110,13 @@ func (d *Draft) Add(item Item) error {
 		}
 	}
 	m := &ecsv1.BatchItem{Args: item.Args, Env: item.Env, HasStdin: item.Stdin != nil, Stdin: item.Stdin, Skipped: uint32(item.Original - d.items)}
+	// The encodings of two lists together are that of one list, so the sum does not depend on where pieces are cut.
+	work, err := proto.Marshal(&ecsv1.BatchItems{Items: []*ecsv1.BatchItem{m}})
+	if err != nil {
+		return fmt.Errorf("encode an item of a batch: %w", err)
+	}
+	d.sum.Write(work)
+	m.Name, m.Cells = item.Name, item.Cells
 	d.open.Items, d.openBytes = append(d.open.Items, m), d.openBytes+proto.Size(m)
 	d.items++
 	if len(d.open.Items) < pieceItems && d.openBytes < pieceBytes {
@@ -115,7 +134,6 @@ func (d *Draft) cut() error {
 	if err != nil {
 		return fmt.Errorf("encode the items of a batch: %w", err)
 	}
-	d.sum.Write(plain)
 	if d.compressor == nil {
 		d.compressor, _ = flate.NewWriter(nil, flate.BestSpeed) // fails only for an unknown level
 	}
@@ -149,5 +167,6 @@ func (d *Draft) Complete(tar []byte) error {
 	return nil
 }
 
-// Sum returns a hash of the items of a complete draft.
+// Sum returns a hash of the items of a complete draft, without their names and cells. Stored batches depend on
+// it, because it decides whether a request with their idempotency key is a repetition.
 func (d *Draft) Sum() []byte { return d.sum.Sum(nil) }

@@ -19,6 +19,8 @@ var MaxBatchHead = api.MaxBodyV2 + base64.StdEncoding.EncodedLen(api.MaxBatchFil
 type BatchHead struct {
 	Request
 	Parallel int
+	Rate     float64
+	Halt     state.Halt
 	secret   map[string]bool // the names in secret_env
 }
 
@@ -30,6 +32,7 @@ func ParseBatchHead(line []byte) (*BatchHead, error) {
 		if n, ok := o.Count("parallel", 1, api.MaxBatchParallel); ok {
 			h.Parallel = int(n)
 		}
+		h.Rate, h.Halt = parseRate(o), parseHalt(o)
 		h.Webhook = parseWebhook(o)
 		if o.Member("task") == nil {
 			o.Faults.Add(o.At("task"), "", `is missing; the first line must be like {"task":{"image":"busybox"}}, and each further line is an item`)
@@ -85,6 +88,7 @@ func NoStoreForBatch() error {
 func (h *BatchHead) ParseItem(line []byte) (item batch.Item, err error) {
 	err = strictjson.Parse(line, func(o *strictjson.Fields) {
 		item.Args, item.Env = o.Texts("args"), variables(o, "env")
+		item.Name, item.Cells = o.Text("name"), parseCells(o)
 		checkArguments(o.Faults, "/args", item.Args)
 		checkEnv(o.Faults, "/env", item.Env)
 		for i, variable := range item.Env {
@@ -108,12 +112,29 @@ func (h *BatchHead) ParseItem(line []byte) (item batch.Item, err error) {
 	return item, err
 }
 
+// parseCells reads the cells of an item's row, or returns nil.
+func parseCells(item *strictjson.Fields) map[string]string {
+	row := item.Of("cells", strictjson.Object)
+	if row == nil {
+		return nil
+	}
+	cells := make(map[string]string, len(row.Members))
+	for _, cell := range row.Members {
+		if cell.Kind != strictjson.Text {
+			item.Faults.Add(cell.Pointer, "", "must be a string, not %s", cell.Kind)
+		}
+		cells[cell.Name] = cell.Text
+	}
+	return cells
+}
+
 // RenderBatch returns a batch as the API shows it.
 func RenderBatch(b *state.Batch) api.Batch {
 	t := b.Template
 	v := api.Batch{ID: string(t.ID), Owner: t.Owner, SubmittedBy: t.SubmittedBy, CID: t.CID, IdempotencyKey: t.Key,
 		State: api.BatchRunning, Cancelled: b.StopAs == task.Cancelled, Counts: RenderCounts(b), Parallel: b.Parallel,
 		RetryOf: string(b.RetryOf), SubmittedAt: t.SubmittedAt, FinishedAt: b.FinishedAt, FilesStored: t.StoredFiles != nil, Spec: renderSpec(&t.Spec)}
+	v.Rate, v.Halt = b.Rate, renderHalt(b.Halt)
 	switch {
 	case b.Finished():
 		v.State = api.BatchFinished

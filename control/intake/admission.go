@@ -43,6 +43,8 @@ type Submission struct {
 	// A new batch has Items and Parallel. One that repeats the unsuccessful items of another has RetryOf.
 	Items    *batch.Draft
 	Parallel int
+	Rate     float64
+	Halt     state.Halt
 	RetryOf  *state.Batch
 }
 
@@ -183,7 +185,7 @@ func (a *Admission) commit(ctx context.Context, t task.Task, s Submission) (got 
 	case s.RetryOf != nil:
 		got.Batch, err = a.Batches.Retry(ctx, s.RetryOf, &t, quota)
 	case s.Items != nil:
-		got.Batch, err = a.Batches.Submit(ctx, state.Batch{Template: &t, Parallel: s.Parallel, Quota: quota}, s.Items)
+		got.Batch, err = a.Batches.Submit(ctx, state.Batch{Template: &t, Parallel: s.Parallel, Rate: s.Rate, Halt: s.Halt, Quota: quota}, s.Items)
 	default:
 		proposed, existed := a.Now(), false
 		t.Timings.Accepted = proposed.Sub(s.Arrived)

@@ -124,6 +124,9 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	if err := asked.validate(); err != nil || asked.ID() != id {
 		return refuse(task.CodeBadRequest, "the batch is malformed")
 	}
+	if err := asked.RefusePace(c.logVersion); err != nil {
+		return Outcome{Err: err}
+	}
 	t := *asked.Template
 	known := batchByKey(c.batches.byID, t.Owner, t.Key)
 	switch {
@@ -143,6 +146,7 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	}
 	t.Seq, t.SubmittedAt, t.Repository, t.StoredFiles = c.nextSeq(), c.now, "", nil
 	b := &Batch{Template: &t, Items: asked.Items, Parallel: asked.Parallel, Quota: asked.Quota, RetryOf: asked.RetryOf,
+		Rate: asked.Rate, Halt: asked.Halt,
 		PieceCount: asked.PieceCount, PieceBytes: asked.PieceBytes, StoredAt: c.now}
 	if err := c.makeRoomForBatch(b); err != nil {
 		return Outcome{Err: err}

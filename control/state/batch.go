@@ -29,6 +29,8 @@ type Batch struct {
 	Parallel int     // how many items may be unfinished tasks at once
 	Quota    int     // as in Submit
 	RetryOf  task.ID // the batch whose unsuccessful items this one repeats, or empty
+	Rate     float64 // how many attempts may start per second; 0: any number
+	Halt     Halt
 
 	// PieceCount and PieceBytes announce the number and the total size of Pieces.
 	PieceCount int

@@ -2970,6 +2970,34 @@ components:
         task: {$ref: '#/components/schemas/TaskRequest', description: 'What all items have in common. It can''t have `open_stdin`, `max_inline` or `webhook`, and `await_files` only if the cluster has an object store.'}
         parallel: {type: integer, minimum: 1, maximum: 10000, default: 10000, description: How many items may be unfinished tasks at once}
         webhook: {$ref: '#/components/schemas/Webhook', description: 'Called once, when the batch has finished. A retry of the batch has the same one.'}
+        rate: {type: number, minimum: 0.00001, maximum: 1000000, description: 'How many items may start per second, including further attempts. By default there is no limit.'}
+        halt: {$ref: '#/components/schemas/BatchHalt'}
+        item_files: {type: boolean, description: 'Each item has files of its own, and starts only when they have arrived. The cluster needs an object store for this.'}
+
+    BatchHalt:
+      type: object
+      additionalProperties: false
+      description: 'Says when a batch gives up, with either `failures` or `percent`. The items that wait then end as `cancelled`.'
+      properties:
+        failures: {type: integer, minimum: 1, maximum: 1000000, description: How many items must have failed}
+        percent: {type: number, minimum: 0.0001, maximum: 100, description: Which share of all items must have failed}
+        now: {type: boolean, description: 'Also cancels the items that are running. Otherwise they may finish.'}
+
+    BatchRetry:
+      type: object
+      additionalProperties: false
+      description: 'What a retry changes. Whatever is absent, also within `resources` and `timeouts`, stays as it was in the earlier batch.'
+      properties:
+        image: {type: string, description: Another image}
+        registry_auth: {$ref: '#/components/schemas/RegistryAuth', description: 'The caller''s login at the registry of the image'}
+        resources: {type: object, additionalProperties: true, description: 'Other limits, with the members that `resources` has in a `TaskRequest`'}
+        timeouts: {type: object, additionalProperties: true, description: 'Other time limits, with the members that `timeouts` has in a `TaskRequest`'}
+        files_tar: {$ref: '#/components/schemas/Content', description: 'A tar of up to 32 MiB. Its files are added to those of the earlier batch, and replace those with the same path.'}
+        files_digest: {type: string, description: 'Stands for `files_tar` when requests are compared, as in a `TaskRequest`'}
+        parallel: {type: integer, minimum: 1, maximum: 10000, description: How many items may be unfinished tasks at once}
+        rate: {type: number, minimum: 0.00001, maximum: 1000000, description: How many items may start per second}
+        halt: {$ref: '#/components/schemas/BatchHalt'}
+        failed_only: {type: boolean, description: 'Leaves out the items that have succeeded, even if the cluster no longer has their results'}
 
     BatchItem:
       type: object
@@ -2978,6 +3006,8 @@ components:
         args: {type: array, items: {type: string}, description: 'Appended to the task''s `command`'}
         env: {type: array, items: {type: string}, description: '`KEY=value`; replaces the variable of that name in the task''s `env`'}
         stdin: {$ref: '#/components/schemas/Content', description: 'Replaces the task''s `stdin`'}
+        name: {type: string, description: 'The input that the item was made from, such as a line of a file. The result has it, and the program does not see it. It does not count when requests with the same `Idempotency-Key` are compared.'}
+        cells: {type: object, additionalProperties: {type: string}, description: 'The values of a table''s row, by column. They are treated like `name`.'}
 
     Batch:
       type: object
@@ -2993,6 +3023,13 @@ components:
         cancelled: {type: boolean, description: 'The batch was cancelled. It finishes when its programs have ended.'}
         counts: {$ref: '#/components/schemas/BatchCounts'}
         parallel: {type: integer, description: 'How many items may be unfinished tasks at once'}
+        rate: {type: number, description: 'How many items may start per second; absent if there is no limit'}
+        halt: {$ref: '#/components/schemas/BatchHalt'}
+        halted: {type: boolean, description: 'The batch has given up as `halt` says. It finishes when its programs have ended.'}
+        item_files: {type: boolean, description: Each item has files of its own}
+        item_files_stored: {type: integer, description: 'For how many items, from the first on, the object store has these files'}
+        results_gone: {type: integer, description: How many results the cluster has deleted although the batch still exists}
+        warning: {type: string, description: 'Says that the cluster cannot keep all results of the batch, and what to do about it. Only the answer to a submission or a retry has it.'}
         retry_of: {type: string, description: The batch whose unsuccessful items this one repeats}
         waiting_because: {type: string, description: 'Why the next item waits, while none is running'}
         submitted_at: {type: string, format: date-time, description: 'When the cluster accepted the batch'}
@@ -3039,6 +3076,9 @@ components:
         index: {type: integer, minimum: 0, description: Counts the items in the order of the request}
         original_index: {type: integer, minimum: 0, description: 'The item''s index in the batch that was submitted, before any retry'}
         args: {type: array, items: {type: string}, description: 'What the item appended to the task''s `command`'}
+        name: {type: string, description: 'The item''s `name`'}
+        cells: {type: object, additionalProperties: {type: string}, description: 'The item''s `cells`'}
+        retried_in: {type: string, description: 'The batch that this result comes from, if `retries=true` has replaced the item''s own'}
         task: {type: string, description: 'The id of the item''s task. Absent if the batch ended before the item''s turn.'}
         outcome: {$ref: '#/components/schemas/Outcome'}
         exit_code: {type: integer, description: 'The program''s exit code; absent unless it ended by itself'}

@@ -38,7 +38,7 @@ func (h *Resource) submit(w http.ResponseWriter, r *route.Request) error {
 	canonical := slices.Concat(head.Canonical(), draft.Sum())
 	head.Canonical = func() []byte { return canonical }
 	head.Spec.FilesTar = nil // the draft has it
-	return h.accept(w, r, intake.Submission{Request: head.Request, Items: draft, Parallel: head.Parallel})
+	return h.accept(w, r, intake.Submission{Request: head.Request, Items: draft, Parallel: head.Parallel, Rate: head.Rate, Halt: head.Halt})
 }
 
 // refuseAndDrain sends a refusal and then drains the request's body. The refusal comes first, so that a client that reads

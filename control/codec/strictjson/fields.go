@@ -3,6 +3,7 @@ package strictjson
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -215,6 +216,20 @@ func (f *Fields) Count(name string, low, high int64) (int64, bool) {
 		return 0, false
 	}
 	return f.quantity(name, "whole number", ParseCount, low, high, formatCount)
+}
+
+// Decimal reads a number between low and high, which may have a fraction.
+func (f *Fields) Decimal(name string, low, high float64) float64 {
+	v := f.Of(name, Number)
+	if v == nil {
+		return 0
+	}
+	n, err := strconv.ParseFloat(v.Text, 64)
+	if err != nil || n < low || n > high {
+		f.Faults.Add(v.Pointer, "", "must be between %s and %s", strconv.FormatFloat(low, 'f', -1, 64), strconv.FormatFloat(high, 'f', -1, 64))
+		return 0
+	}
+	return n
 }
 
 // quantity reads a string or number with the function parse.
