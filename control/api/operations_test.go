@@ -50,6 +50,10 @@ func callsOf(w *apitest.World) map[string]func() int {
 		"GET /v2/batches/{id}/results": onBatch(get, "/results"),
 		"POST /v2/batches/{id}/cancel": onBatch(post, "/cancel"),
 		"POST /v2/batches/{id}/retry":  onBatch(post, "/retry"),
+		"PUT /v2/batches/{id}/item-files": func() int {
+			w.Apply(state.Found{Cluster: "c"})
+			return w.SendItemFiles(w.Batch(w.Do(post, "/v2/batches", apitest.BatchWithItemFiles(1))), 0, "tar").Status
+		},
 		"PUT /v2/batches/{id}/files": func() int {
 			w.Apply(state.Found{Cluster: "c"})
 			return w.Do(http.MethodPut, "/v2/batches/"+w.Batch(w.Do(post, "/v2/batches", apitest.BatchAwaitingFiles)).ID+"/files", "tar").Status

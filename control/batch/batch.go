@@ -64,6 +64,9 @@ func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.B
 	if err := b.RefusePace(s.log.Snapshot().LogVersion()); err != nil {
 		return nil, err
 	}
+	if b.ItemFilesOf != "" && s.log.Snapshot().LogVersion() < state.LogVersionWholeBatches {
+		return nil, state.ErrLogVersionPending("a batch with files for each item")
+	}
 	if ok, because := s.possible(s.log.Snapshot(), t); !ok {
 		return nil, &task.Error{Code: task.CodeUnschedulable, Message: because}
 	}
@@ -127,7 +130,7 @@ func (s *Service) Retry(ctx context.Context, old *state.Batch, t *task.Task, quo
 	if err != nil {
 		return nil, err
 	}
-	return s.Submit(ctx, state.Batch{Template: t, Parallel: old.Parallel, Rate: old.Rate, Halt: old.Halt, Quota: quota, RetryOf: old.ID()}, d)
+	return s.Submit(ctx, state.Batch{Template: t, Parallel: old.Parallel, Rate: old.Rate, Halt: old.Halt, Quota: quota, RetryOf: old.ID(), ItemFilesOf: old.ItemFilesOf}, d)
 }
 
 // orRetry names the other remedy if a batch was a retry itself.
@@ -161,11 +164,11 @@ func (s *Service) copyUnsuccessful(ctx context.Context, old *state.Batch, d *Dra
 			return err
 		}
 	}
-	tar, err := s.tarOf(old)
+	tars, err := s.tarsOf(old)
 	if err != nil {
 		return err
 	}
-	return d.Complete(tar)
+	return d.Complete(tars...)
 }
 
 // reseal encrypts the secrets of one batch for another.

@@ -154,14 +154,16 @@ func (d *Draft) add(p piece) error {
 	return d.Reserve(len(p.plain))
 }
 
-// Complete ends the draft with the tar of files that every item gets, which may be empty.
-func (d *Draft) Complete(tar []byte) error {
+// Complete ends the draft with the tars of files that every item gets; see Service.OpenFiles.
+func (d *Draft) Complete(tars ...[]byte) error {
 	if err := d.cut(); err != nil {
 		return err
 	}
-	for part := range slices.Chunk(tar, pieceBytes) {
-		if err := d.add(piece{first: d.items, plain: part}); err != nil {
-			return err
+	for number, tar := range tars {
+		for part := range slices.Chunk(tar, pieceBytes) {
+			if err := d.add(piece{first: d.items + number, plain: part}); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

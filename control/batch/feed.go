@@ -31,7 +31,8 @@ const (
 	// restFactor limits the time that the feeder spends looking at batches. After each look, it rests
 	// for that many times as long as the look took.
 	restFactor = 9
-	// filesWithin is how long a batch waits for its files, as an attempt does for its own.
+	// filesWithin is how long a batch waits for its files, as an attempt does for its own. The time
+	// begins again whenever the files of more items arrive.
 	filesWithin = time.Hour
 )
 
@@ -84,7 +85,7 @@ func (f *feeder) plan(sn *state.Snapshot, now time.Time) (commands []state.Comma
 		if at, limited := b.Deadline(); limited && !now.Before(at) {
 			old = append(old, b.ID())
 		}
-		if b.AwaitsFiles() && now.Sub(b.StoredAt) >= filesWithin {
+		if (b.AwaitsFiles() || b.NextItemLacksFiles()) && now.Sub(b.StoredAt) >= filesWithin {
 			commands = append(commands, state.StopBatch{Batch: b.ID(), Outcome: task.StartFailed,
 				Reason: "the files that the batch waits for did not reach the object store within an hour: submit it again" + orRetry(b)})
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"sort"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -74,18 +75,35 @@ func (r *Items) openPieceOf(index int) error {
 	return nil
 }
 
-// OpenFiles returns the tar that the state has for a running batch. If that can't be decrypted, it ends
-// the batch and returns nil.
-func (s *Service) OpenFiles(ctx context.Context, b *state.Batch) ([]byte, error) {
-	tar, err := s.tarOf(b)
+// Originals returns a function that finds Item.Original for an index. It may be called concurrently.
+func (s *Service) Originals(b *state.Batch) func(index int) (int, error) {
+	if b.RetryOf == "" {
+		return func(index int) (int, error) { return index, nil }
+	}
+	var mu sync.Mutex
+	items := s.Items(b)
+	return func(index int) (int, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		item, err := items.Get(index)
+		return item.Original, err
+	}
+}
+
+// OpenFiles returns the tars that the state has for a running batch. The first is that of the submitted batch,
+// and may be empty. Each further one was added by a retry. If they can't be decrypted, OpenFiles ends the batch
+// and returns nil.
+func (s *Service) OpenFiles(ctx context.Context, b *state.Batch) ([][]byte, error) {
+	tars, err := s.tarsOf(b)
 	if err != nil {
 		_, err = s.log.Propose(ctx, s.unreadable(b, err), "end a batch")
 	}
-	return tar, err
+	return tars, err
 }
 
-// tarOf returns the tar of a batch's files, or nil if it has none.
-func (s *Service) tarOf(b *state.Batch) (tar []byte, err error) {
+// tarsOf decrypts the tars that OpenFiles describes.
+func (s *Service) tarsOf(b *state.Batch) ([][]byte, error) {
+	tars := make([][]byte, 1)
 	for number, p := range b.Pieces {
 		if p.First < b.Items {
 			continue
@@ -94,7 +112,10 @@ func (s *Service) tarOf(b *state.Batch) (tar []byte, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("read the files of batch %s: %w", b.ID(), err)
 		}
-		tar = append(tar, part...)
+		if p.First-b.Items == len(tars) {
+			tars = append(tars, nil)
+		}
+		tars[len(tars)-1] = append(tars[len(tars)-1], part...)
 	}
-	return tar, nil
+	return tars, nil
 }

@@ -18,10 +18,11 @@ var MaxBatchHead = api.MaxBodyV2 + base64.StdEncoding.EncodedLen(api.MaxBatchFil
 // BatchHead is the parsed first line of a request that submits a batch. Its Canonical covers the whole line.
 type BatchHead struct {
 	Request
-	Parallel int
-	Rate     float64
-	Halt     state.Halt
-	secret   map[string]bool // the names in secret_env
+	ItemFiles bool
+	Parallel  int
+	Rate      float64
+	Halt      state.Halt
+	secret    map[string]bool // the names in secret_env
 }
 
 // ParseBatchHead parses the first line of the body of POST /v2/batches.
@@ -34,6 +35,7 @@ func ParseBatchHead(line []byte) (*BatchHead, error) {
 		}
 		h.Rate, h.Halt = parseRate(o), parseHalt(o)
 		h.Webhook = parseWebhook(o)
+		h.ItemFiles = o.Bool("item_files")
 		if o.Member("task") == nil {
 			o.Faults.Add(o.At("task"), "", `is missing; the first line must be like {"task":{"image":"busybox"}}, and each further line is an item`)
 		}
@@ -76,11 +78,17 @@ func checkTemplate(t *strictjson.Fields, s *task.Spec) {
 	}
 }
 
-// NoStoreForBatch returns the refusal of a batch with await_files in a cluster without an object store.
-func NoStoreForBatch() error {
+// RefuseWithoutStore returns the refusal of the batch in a cluster without an object store, or nil if it needs none.
+func (h *BatchHead) RefuseWithoutStore() error {
 	var faults strictjson.Faults
-	faults.Add("/task/await_files", "", "is possible in a batch only if the cluster has an object store; send the files as files_tar, which may have %s, "+
-		"put them into the image, or ask an operator to set object_store", api.Size(api.MaxBatchFiles))
+	if h.ItemFiles {
+		faults.Add("/item_files", "", "is possible only if the cluster has an object store, which keeps the files of each item; "+
+			"ask an operator to set object_store, or give each item its input as stdin")
+	}
+	if h.Spec.AwaitFiles {
+		faults.Add("/task/await_files", "", "is possible in a batch only if the cluster has an object store; send the files as files_tar, which may have %s, "+
+			"put them into the image, or ask an operator to set object_store", api.Size(api.MaxBatchFiles))
+	}
 	return faults.Err()
 }
 
@@ -144,7 +152,12 @@ func RenderBatch(b *state.Batch) api.Batch {
 		v.State, v.WaitingBecause = api.BatchUploading, "its files are being copied in the object store"
 	case b.AwaitsFiles():
 		v.State, v.WaitingBecause = api.BatchUploading, "its files have not arrived yet"
+	case b.NextItemLacksFiles() && b.Started == 0:
+		v.State, v.WaitingBecause = api.BatchUploading, "the files of its items have not arrived yet"
+	case b.NextItemLacksFiles() && b.Running == 0:
+		v.WaitingBecause = "the files of its next item have not arrived yet"
 	}
+	v.ItemFiles, v.ItemFilesStored = b.ItemFilesOf != "", b.ItemFilesStored()
 	return v
 }
 

@@ -169,7 +169,7 @@ func TestItemsTakeTurnsWithoutAMinuteOfSilence(t *testing.T) {
 		if err := w.keep("t", []byte("tar")); err != nil {
 			t.Fatal(err)
 		}
-		from := &batchFiles{stored: w.keeper.stored(w.Snapshot().Task("t")), turns: make(chan struct{}, 2)}
+		from := &batchFiles{keeper: w.keeper, batch: &state.Batch{Template: w.Snapshot().Task("t")}, tars: [][]byte{nil}, turns: make(chan struct{}, 2)}
 		var reading, supplied atomic.Int32
 		var all sync.WaitGroup
 		for range 5 {
@@ -190,7 +190,7 @@ func TestItemsTakeTurnsWithoutAMinuteOfSilence(t *testing.T) {
 				supplied.Add(1)
 				return nil
 			}))
-			all.Go(func() { s.send(t.Context(), &task.Task{Batch: "b"}, from) })
+			all.Go(func() { s.send(t.Context(), &task.Task{Batch: "b"}, from.of("b-000000")) })
 		}
 		if all.Wait(); supplied.Load() != 5 {
 			t.Errorf("%d of 5 attempts have got the files", supplied.Load())

@@ -63,7 +63,7 @@ func NewKeeper(store *objects.Store, log Log, logger *slog.Logger) *Keeper {
 // HasStore reports whether this node was given an object store.
 func (k *Keeper) HasStore() bool { return k.store.Configured() }
 
-// Upload is one tar on its way to the store. After an error it takes nothing more. One goroutine at a
+// Upload is one tar, or one bundle of them, on its way to the store. After an error it takes nothing more. One goroutine at a
 // time may use it, and must call Close in the end.
 type Upload struct {
 	keeper *Keeper
@@ -96,42 +96,62 @@ func (k *Keeper) Begin(ctx context.Context, of *task.Task) *Upload {
 func (k *Keeper) KeepForBatch(ctx context.Context, b *state.Batch, tar io.Reader) error {
 	u := k.Begin(ctx, b.Template)
 	defer u.Close()
-	for piece := make([]byte, firstRoom); u.err == nil; {
-		switch b = k.log.Snapshot().Batch(u.of.ID); {
-		case b != nil && b.Template.StoredFiles != nil:
-			return nil
-		case b == nil || !b.AwaitsFiles():
+	err := u.add(tar, (*state.Batch).AwaitsFiles)
+	if err == nil {
+		return u.Commit()
+	}
+	if b = k.log.Snapshot().Batch(b.ID()); b != nil && b.Template.StoredFiles != nil {
+		return nil // another upload was first
+	}
+	return err
+}
+
+// add copies a tar into the upload for a batch. It fails with state.ErrFilesNotAwaited as soon as wanted is false for the batch.
+func (u *Upload) add(tar io.Reader, wanted func(*state.Batch) bool) error {
+	for {
+		if b := u.keeper.log.Snapshot().Batch(u.of.ID); b == nil || !wanted(b) {
 			return state.ErrFilesNotAwaited
 		}
-		n, err := tar.Read(piece)
-		_, _ = u.Write(piece[:n]) // never fails
+		room := u.room()
+		if u.err != nil {
+			return u.err
+		}
+		n, err := tar.Read(room)
+		u.part = u.part[:len(u.part)+n]
 		if errors.Is(err, io.EOF) {
-			break
+			return nil
 		} else if err != nil {
 			return err
 		}
 	}
-	return u.Commit()
 }
+
+// size returns how many bytes the upload has taken.
+func (u *Upload) size() int64 { return u.files.Bytes + int64(len(u.part)) }
 
 // Write adds p to the tar. It blocks while the store is behind, but not for long. It never fails, so that
 // the tar can go on to an agent without the store. Commit reports the error.
 func (u *Upload) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0 && u.err == nil; {
-		switch {
-		case len(u.part) == objectstore.PartBytes:
-			u.flush()
-		case len(u.part) == cap(u.part):
-			u.grow()
-		default:
-			n := min(len(rest), cap(u.part)-len(u.part))
-			u.part, rest = append(u.part, rest[:n]...), rest[n:]
-		}
+		n := copy(u.room(), rest)
+		u.part, rest = u.part[:len(u.part)+n], rest[n:]
 	}
 	if u.err != nil {
 		u.free()
 	}
 	return len(p), nil
+}
+
+// room returns the unused end of part, which is empty only after an error.
+func (u *Upload) room() []byte {
+	switch {
+	case u.err != nil:
+	case len(u.part) == objectstore.PartBytes:
+		u.flush()
+	case len(u.part) == cap(u.part):
+		u.grow()
+	}
+	return u.part[len(u.part):cap(u.part)]
 }
 
 func (u *Upload) grow() {
@@ -165,18 +185,7 @@ func (u *Upload) flush() {
 // Commit returns nil when the store has the tar, or that of an earlier upload, and the state says so. The
 // error is ErrNoStore, ErrBusy, ErrEmpty, state.ErrFilesNotAwaited, or one of the store or of the log.
 func (u *Upload) Commit() error {
-	if u.err != nil || len(u.part) == 0 {
-		return cmp.Or(u.err, ErrEmpty)
-	}
-	u.flush()
-	u.free()
-	if err := cmp.Or(u.err, u.writer.Close()); err != nil {
-		return err
-	}
-	err := u.keeper.log.Change(u.ctx, state.NoteStoredFiles{Of: u.of.ID, Files: u.files}, "record the files of "+string(u.of.ID))
-	if err != nil {
-		// After any other error than these refusals, the command may still be committed.
-		u.inUse = !errors.Is(err, state.ErrFilesNotAwaited) && !errors.Is(err, &task.Error{Code: task.CodeForbidden})
+	if err := u.record(state.NoteStoredFiles{Of: u.of.ID, Files: task.StoredFiles{Name: u.files.Name, Bytes: u.size()}}); err != nil {
 		return err
 	}
 	sn := u.keeper.log.Snapshot()
@@ -186,6 +195,22 @@ func (u *Upload) Commit() error {
 	}
 	u.inUse = now != nil && now.StoredFiles != nil && *now.StoredFiles == u.files
 	return nil
+}
+
+// record waits until the store has the whole upload, and then commits the command that says so.
+func (u *Upload) record(note state.Command) error {
+	if u.err != nil || u.size() == 0 {
+		return cmp.Or(u.err, ErrEmpty)
+	}
+	u.flush()
+	u.free()
+	if err := cmp.Or(u.err, u.writer.Close()); err != nil {
+		return err
+	}
+	err := u.keeper.log.Change(u.ctx, note, "record the files of "+string(u.of.ID))
+	// After any other error than these refusals, the command may still be committed.
+	u.inUse = !errors.Is(err, state.ErrFilesNotAwaited) && !errors.Is(err, &task.Error{Code: task.CodeForbidden})
+	return err
 }
 
 // Close frees the memory. Unless the tar is in use, it also deletes its objects, so that repeated uploads

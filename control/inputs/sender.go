@@ -29,9 +29,8 @@ type Agents interface {
 
 // Batches is the part of batch.Service that a Sender needs.
 type Batches interface {
-	// OpenFiles returns the tar that the replicated state has for a batch. If that can't be decrypted, it
-	// ends the batch and returns nil.
-	OpenFiles(ctx context.Context, b *state.Batch) ([]byte, error)
+	OpenFiles(ctx context.Context, b *state.Batch) ([][]byte, error)
+	Originals(b *state.Batch) func(index int) (int, error)
 	Cancel(ctx context.Context, id task.ID, reason string) error
 }
 
@@ -42,7 +41,7 @@ type Sender struct {
 	batches Batches
 	agents  Agents
 
-	sources map[task.ID]source // of the running batches
+	sources map[task.ID]*batchFiles // of the running batches
 	// jobs are the transfers by attempt, and the copies by the ID of their batch. Each look at the state
 	// moves those that are still needed out of former.
 	jobs, former map[task.AttemptID]context.CancelFunc
@@ -80,11 +79,12 @@ func (s *Sender) follow(ctx context.Context, sn *state.Snapshot) error {
 	for t := range sn.Unsupplied() {
 		s.keep(ctx, t.Live().AttemptID(t.ID), func(ctx context.Context) {
 			if len(t.Attempts) > 1 || wait.Sleep(ctx, firstStartsWithin) == nil {
-				s.send(ctx, t, &taskFiles{stored: s.keeper.stored(t)})
+				files := &taskFiles{stored: s.keeper.stored(t)}
+				s.send(ctx, t, files.offer)
 			}
 		})
 	}
-	sources := make(map[task.ID]source)
+	sources := make(map[task.ID]*batchFiles)
 	for b := range sn.Batches() {
 		if b.RetryOf != "" && b.AwaitsFiles() {
 			s.keep(ctx, task.AttemptID{Task: b.ID()}, func(ctx context.Context) { s.copy(ctx, b) })
@@ -99,7 +99,7 @@ func (s *Sender) follow(ctx context.Context, sn *state.Snapshot) error {
 		sources[b.ID()] = from
 		for t := range sn.OpenItems(b) {
 			if t.State == task.Assigned {
-				s.keep(ctx, t.Live().AttemptID(t.ID), func(ctx context.Context) { s.send(ctx, t, from) })
+				s.keep(ctx, t.Live().AttemptID(t.ID), func(ctx context.Context) { s.send(ctx, t, from.of(t.ID)) })
 			}
 		}
 	}
@@ -122,19 +122,17 @@ func (s *Sender) keep(ctx context.Context, id task.AttemptID, job func(context.C
 }
 
 // sourceOf returns the files of a batch, or nil if none of its items needs any now.
-func (s *Sender) sourceOf(ctx context.Context, b *state.Batch) (source, error) {
+func (s *Sender) sourceOf(ctx context.Context, b *state.Batch) (*batchFiles, error) {
 	switch {
 	case b.Started == 0 || b.Finished() || b.StopAs == task.Cancelled:
 	case s.sources[b.ID()] != nil:
 		return s.sources[b.ID()], nil
-	case b.Template.StoredFiles != nil:
-		return &batchFiles{stored: s.keeper.stored(b.Template), turns: make(chan struct{}, readsAtOnce)}, nil
-	case b.Template.Spec.FilesTarSize > 0:
-		tar, err := s.batches.OpenFiles(ctx, b)
-		if tar == nil {
+	case b.Template.StoredFiles != nil || b.Template.Spec.FilesTarSize > 0 || b.ItemFilesOf != "":
+		tars, err := s.batches.OpenFiles(ctx, b)
+		if tars == nil {
 			return nil, err
 		}
-		return inMemory(tar), nil
+		return &batchFiles{keeper: s.keeper, batch: b, tars: tars, original: s.batches.Originals(b), turns: make(chan struct{}, readsAtOnce)}, nil
 	}
 	return nil, nil
 }

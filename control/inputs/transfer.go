@@ -1,7 +1,6 @@
 package inputs
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -13,27 +12,13 @@ import (
 	"ecs/internal/wait"
 )
 
-const (
-	// readsAtOnce is how many items of one batch get their files from the store at the same time. Each
-	// takes a connection and a buffer.
-	readsAtOnce = 64
-	// turnWithin is how long a call to an agent waits for its turn. An attempt gives up after a minute of
-	// silence, which begins again with each call.
-	turnWithin = 20 * time.Second
-)
-
-var errNoTurn = errors.New("other items of the batch are getting their files")
-
 // unreadable is an error of the store, as opposed to one of an agent.
 type unreadable struct{ error }
 
 func (u unreadable) Unwrap() error { return u.error }
 
-// source has the files for attempts.
-type source interface {
-	// offer calls send with a reader of the tar, unless it knows that this can't be read now.
-	offer(ctx context.Context, send func(io.Reader) error) error
-}
+// source calls send with a reader of the tar for one attempt, unless it knows that this can't be read now.
+type source func(ctx context.Context, send func(io.Reader) error) error
 
 // send tries until the attempt has its files or ctx ends. It goes on after a caller has taken over,
 // because that one may break off.
@@ -41,7 +26,7 @@ func (s *Sender) send(ctx context.Context, t *task.Task, from source) {
 	// The first try often arrives before the assignment, so the first pause is short.
 	backoff := wait.Backoff{First: 5 * time.Millisecond, Longest: 5 * time.Second}
 	for warned := false; ; {
-		err := from.offer(ctx, func(tar io.Reader) error { return s.agents.OfferFiles(ctx, t, tar) })
+		err := from(ctx, func(tar io.Reader) error { return s.agents.OfferFiles(ctx, t, tar) })
 		if err == nil || ctx.Err() != nil {
 			return
 		}
@@ -49,7 +34,7 @@ func (s *Sender) send(ctx context.Context, t *task.Task, from source) {
 			s.keeper.logger.Warn("can't read the files of a task from the object store", "task", t.ID, "err", err)
 			warned = true
 		}
-		if t.Batch != "" && s.cancelled(ctx, t.Batch, err) || backoff.Wait(ctx) != nil {
+		if t.Batch != "" && s.gaveUp(ctx, t, err) || backoff.Wait(ctx) != nil {
 			return
 		}
 	}
@@ -73,27 +58,35 @@ func (s *Sender) copy(ctx context.Context, b *state.Batch) {
 	}
 }
 
-// cancelled cancels a batch if every item would meet the same error, and reports whether it has.
-func (s *Sender) cancelled(ctx context.Context, batch task.ID, err error) bool {
-	var why string
-	switch refused, _ := errors.AsType[*task.Error](err); {
-	case refused != nil && refused.Code == task.CodeBadRequest:
-		why = "its files were refused: " + refused.Message
-	case errors.Is(err, objectstore.ErrNotFound), errors.Is(err, objectstore.ErrDamaged):
-		why = "its files are missing or damaged in the object store: submit it again"
-	case errors.Is(err, ErrNoStore):
-		why = "its files are in an object store, and the leader has none: give all control nodes the same object_store"
-	default:
-		return false
+// gaveUp ends an item or its whole batch if no further try can succeed, and reports whether it has. An item with
+// files of its own fails alone, because those of the others may be right.
+func (s *Sender) gaveUp(ctx context.Context, item *task.Task, err error) bool {
+	why := lasting(err)
+	if b := s.keeper.log.Snapshot().Batch(item.Batch); why == "" || b == nil || b.ItemFilesOf == "" || errors.Is(err, ErrNoStore) {
+		return s.cancelled(ctx, item.Batch, err)
 	}
-	return s.batches.Cancel(ctx, batch, "the batch was cancelled because "+why) == nil
+	live := item.Live()
+	result := task.Result{Outcome: task.StartFailed, Reason: "the item could not start because " + why, Node: live.Node}
+	return s.keeper.log.Change(ctx, state.Finish{AttemptID: live.AttemptID(item.ID), Node: live.Node, Result: result}, "end task "+string(item.ID)) == nil
 }
 
-// inMemory is the tar of a batch that the replicated state has.
-type inMemory []byte
+// cancelled cancels a batch if no further try can succeed, and reports whether it has.
+func (s *Sender) cancelled(ctx context.Context, batch task.ID, err error) bool {
+	why := lasting(err)
+	return why != "" && s.batches.Cancel(ctx, batch, "the batch was cancelled because "+why) == nil
+}
 
-func (m inMemory) offer(_ context.Context, send func(io.Reader) error) error {
-	return send(bytes.NewReader(m))
+// lasting explains an error that every further try would meet too. It returns "" for other errors.
+func lasting(err error) string {
+	switch refused, _ := errors.AsType[*task.Error](err); {
+	case refused != nil && refused.Code == task.CodeBadRequest:
+		return "its files were refused: " + refused.Message
+	case errors.Is(err, objectstore.ErrNotFound), errors.Is(err, objectstore.ErrDamaged):
+		return "its files are missing or damaged in the object store: submit it again"
+	case errors.Is(err, ErrNoStore):
+		return "its files are in an object store, and the leader has none: give all control nodes the same object_store"
+	}
+	return ""
 }
 
 // stored is a tar in the object store.
@@ -158,47 +151,4 @@ func (f *taskFiles) offer(ctx context.Context, send func(io.Reader) error) error
 		}
 		return err
 	})
-}
-
-// batchFiles are the stored files of a batch. No caller sends them to an item, so its agent is called
-// even while the store is down. That keeps the attempt waiting, where one item after the other would fail.
-type batchFiles struct {
-	stored
-	turns chan struct{} // a semaphore, held while the store is read
-}
-
-func (f *batchFiles) offer(ctx context.Context, send func(io.Reader) error) error {
-	return f.read(ctx, func(r *storedReader) error {
-		queued := &queuedReader{ctx: ctx, from: r, turns: f.turns}
-		defer queued.leave()
-		return send(queued)
-	})
-}
-
-// queuedReader takes a turn at its first Read, so that an attempt that waits for its image needs none.
-type queuedReader struct {
-	ctx     context.Context
-	from    io.Reader
-	turns   chan struct{}
-	hasTurn bool
-}
-
-func (q *queuedReader) Read(p []byte) (int, error) {
-	if !q.hasTurn {
-		select {
-		case q.turns <- struct{}{}:
-			q.hasTurn = true
-		case <-time.After(turnWithin):
-			return 0, errNoTurn
-		case <-q.ctx.Done():
-			return 0, q.ctx.Err()
-		}
-	}
-	return q.from.Read(p)
-}
-
-func (q *queuedReader) leave() {
-	if q.hasTurn {
-		<-q.turns
-	}
 }

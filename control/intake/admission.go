@@ -41,11 +41,12 @@ type Submission struct {
 	SmallFiles bool
 
 	// A new batch has Items and Parallel. One that repeats the unsuccessful items of another has RetryOf.
-	Items    *batch.Draft
-	Parallel int
-	Rate     float64
-	Halt     state.Halt
-	RetryOf  *state.Batch
+	Items     *batch.Draft
+	ItemFiles bool
+	Parallel  int
+	Rate      float64
+	Halt      state.Halt
+	RetryOf   *state.Batch
 }
 
 func (s *Submission) isBatch() bool { return s.Items != nil || s.RetryOf != nil }
@@ -185,7 +186,11 @@ func (a *Admission) commit(ctx context.Context, t task.Task, s Submission) (got 
 	case s.RetryOf != nil:
 		got.Batch, err = a.Batches.Retry(ctx, s.RetryOf, &t, quota)
 	case s.Items != nil:
-		got.Batch, err = a.Batches.Submit(ctx, state.Batch{Template: &t, Parallel: s.Parallel, Rate: s.Rate, Halt: s.Halt, Quota: quota}, s.Items)
+		b := state.Batch{Template: &t, Parallel: s.Parallel, Rate: s.Rate, Halt: s.Halt, Quota: quota}
+		if s.ItemFiles {
+			b.ItemFilesOf = t.ID
+		}
+		got.Batch, err = a.Batches.Submit(ctx, b, s.Items)
 	default:
 		proposed, existed := a.Now(), false
 		t.Timings.Accepted = proposed.Sub(s.Arrived)

@@ -84,7 +84,7 @@ func checkIdle(sn *state.Snapshot) error {
 			"Run `ecsctl nodes drain` for each agent, and wait for these tasks or cancel them", t.ID)
 	}
 	for b := range sn.Batches() {
-		if b.AwaitsFiles() {
+		if b.AwaitsFiles() || b.AwaitsItemFiles() {
 			return fmt.Errorf("the files of batch %s may be on their way to the present store. Wait for them, or cancel the batch", b.ID())
 		}
 	}

@@ -59,6 +59,11 @@ type storedStream struct {
 func storedStreams(sn *state.Snapshot) iter.Seq[storedStream] {
 	return func(yield func(storedStream) bool) {
 		for b := range sn.Batches() {
+			for _, f := range b.ItemFiles {
+				if !yield(storedStream{b.ID(), f.Name, f.Bytes}) {
+					return
+				}
+			}
 			if f := b.Template.StoredFiles; f != nil && !yield(storedStream{b.ID(), f.Name, f.Bytes}) {
 				return
 			}

@@ -17,7 +17,7 @@ import (
 // batch is incomplete. Its request has failed then, and the new batch replaces it.
 type StoreBatch struct {
 	ID     task.ID
-	Begin  *Batch // only the fields up to PieceBytes count
+	Begin  *Batch // only the fields up to PieceBytes, and ItemFilesOf, count
 	First  int    // how many pieces come before these
 	Pieces []Piece
 }
@@ -90,9 +90,9 @@ func (x *batchChange) change(id task.ID) *Batch {
 
 func (c *change) removeBatch(id task.ID) {
 	delete(c.batches.copies, id)
-	if b, had := c.batches.byID.Delete([]byte(id)); had && b.Template.StoredFiles != nil {
+	if b, had := c.batches.byID.Delete([]byte(id)); had && (b.Template.StoredFiles != nil || b.HoldsItemFiles()) {
 		c.forgotten = append(c.forgotten, id)
-		c.countStored(b.Template.Owner, -StoredBytes(b.Template))
+		c.countStored(b.Template.Owner, -StoredBytes(b.Template)-b.itemFilesBytes())
 	}
 }
 
@@ -138,6 +138,9 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	default:
 		c.removeBatch(known.ID())
 	}
+	if err := c.batches.refuseItemFiles(asked, c.logVersion); err != nil {
+		return Outcome{Err: err}
+	}
 	if err := c.refuseForbidden(&t); err != nil {
 		return Outcome{Err: err}
 	}
@@ -147,7 +150,7 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	t.Seq, t.SubmittedAt, t.Repository, t.StoredFiles = c.nextSeq(), c.now, "", nil
 	b := &Batch{Template: &t, Items: asked.Items, Parallel: asked.Parallel, Quota: asked.Quota, RetryOf: asked.RetryOf,
 		Rate: asked.Rate, Halt: asked.Halt,
-		PieceCount: asked.PieceCount, PieceBytes: asked.PieceBytes, StoredAt: c.now}
+		PieceCount: asked.PieceCount, PieceBytes: asked.PieceBytes, ItemFilesOf: asked.ItemFilesOf, StoredAt: c.now}
 	if err := c.makeRoomForBatch(b); err != nil {
 		return Outcome{Err: err}
 	}
@@ -191,8 +194,8 @@ func (b *Batch) taskOf(index int, item StartedItem) *task.Task {
 	if s.Secrets = item.Secrets; item.Secrets != nil {
 		s.StdinSize = item.StdinSize
 	}
-	// The leader sends the batch's tar to each attempt, as a caller would.
-	s.AwaitFiles, s.FilesTarSize = s.AwaitFiles || s.FilesTarSize > 0, 0
+	// The leader sends the files of the batch and of the item to each attempt, as a caller would.
+	s.AwaitFiles, s.FilesTarSize = s.AwaitFiles || s.FilesTarSize > 0 || b.ItemFilesOf != "", 0
 	return t
 }
 
@@ -232,7 +235,7 @@ func (c *change) endItem(t *task.Task) {
 		return
 	}
 	b := c.batches.change(t.Batch)
-	index, _ := b.indexOf(t.ID)
+	index, _ := b.IndexOf(t.ID)
 	c.addEnd(b, newEnd(index, t.Result))
 }
 

@@ -35,10 +35,15 @@ type Batch struct {
 	// PieceCount and PieceBytes announce the number and the total size of Pieces.
 	PieceCount int
 	PieceBytes int64
-	// Pieces are the items in order, and then the tar of files. They are kept for a retry until the
+	// Pieces are the items in order, and then the tars of files. They are kept for a retry until the
 	// batch is forgotten.
 	Pieces   []Piece
-	StoredAt time.Time // when the last of Pieces was stored
+	StoredAt time.Time // when the last of Pieces or of ItemFiles was stored
+
+	// ItemFilesOf is empty unless each item has files of its own. It is then the batch to which they are sent: this
+	// one, or the first of a series of retries. Only that batch has ItemFiles, in the order of the items.
+	ItemFilesOf task.ID
+	ItemFiles   []task.Bundle
 
 	// Started is how many items have become tasks. They are the first ones.
 	Started int
@@ -57,7 +62,7 @@ type Batch struct {
 
 // Piece is an encrypted part of a batch. Package batch knows its format.
 type Piece struct {
-	First  int // the index of its first item; Batch.Items for a part of the tar
+	First  int // the index of its first item; for a part of a tar, Batch.Items plus the number of that tar
 	Sealed []byte
 }
 
@@ -83,14 +88,14 @@ func (b *Batch) Startable() int {
 	if !b.Stored() || b.AwaitsFiles() || b.StopAs != "" {
 		return 0
 	}
-	return min(b.Items-b.Started, b.Parallel-(b.Started-len(b.Ends)))
+	return min(b.suppliedItems()-b.Started, b.Parallel-(b.Started-len(b.Ends)))
 }
 
 // ItemID returns the ID of the task of an item.
 func (b *Batch) ItemID(index int) task.ID { return task.ID(fmt.Sprintf("%s-%06d", b.ID(), index)) }
 
-// indexOf is the inverse of ItemID. It returns false for an ID that is not of this batch.
-func (b *Batch) indexOf(id task.ID) (int, bool) {
+// IndexOf is the inverse of ItemID. It returns false for an ID that is not of this batch.
+func (b *Batch) IndexOf(id task.ID) (int, bool) {
 	digits, ok := strings.CutPrefix(string(id), string(b.ID())+"-")
 	index, err := strconv.ParseUint(digits, 10, 31)
 	return int(index), ok && err == nil
@@ -101,7 +106,7 @@ func (b *Batch) hasStarted(id task.ID) bool {
 	if b == nil {
 		return false
 	}
-	index, ok := b.indexOf(id)
+	index, ok := b.IndexOf(id)
 	return ok && index < b.Started && id == b.ItemID(index)
 }
 

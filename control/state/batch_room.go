@@ -23,7 +23,7 @@ var ErrBatchTooLarge = &task.Error{Code: task.CodeTooLarge,
 
 // bytes estimates the memory that the batch uses once it has finished.
 func (b *Batch) bytes() int64 {
-	return max(minBatchBytes, Size(b.Template)+b.PieceBytes+8*int64(b.Items))
+	return max(minBatchBytes, Size(b.Template)+b.PieceBytes+b.itemFilesMemory()+8*int64(b.Items))
 }
 
 // makeRoomForBatch removes finished batches until a new one fits, the oldest first. It takes those of another
@@ -36,9 +36,7 @@ func (c *change) makeRoomForBatch(b *Batch) error {
 	}
 	used := map[string]int64{owner: total}
 	needed := filesToCopy(c.batches.byID)
-	if b.AwaitsFiles() {
-		needed[b.RetryOf] = true
-	}
+	b.markSources(needed)
 	var finished []*Batch
 	for other := range c.batches.byID.Values(nil) {
 		used[other.Template.Owner] += other.bytes()

@@ -19,6 +19,8 @@ func batchToWire(c Command, m *ecsv1.Command) {
 			store.Pieces = append(store.Pieces, fromPiece(p))
 		}
 		m.Kind = &ecsv1.Command_StoreBatch{StoreBatch: store}
+	case NoteItemFiles:
+		m.Kind = &ecsv1.Command_NoteItemFiles{NoteItemFiles: &ecsv1.NoteItemFiles{Batch: string(c.Batch), Bundle: fromBundle(c.Bundle)}}
 	case StartItems:
 		start := &ecsv1.StartItems{Batch: string(c.Batch), First: uint32(c.First)}
 		for _, item := range c.Items {
@@ -41,6 +43,8 @@ func batchFromWire(m *ecsv1.Command) Command {
 			c.Pieces = append(c.Pieces, toPiece(p))
 		}
 		return c
+	case *ecsv1.Command_NoteItemFiles:
+		return NoteItemFiles{Batch: task.ID(k.NoteItemFiles.GetBatch()), Bundle: toBundle(k.NoteItemFiles.GetBundle())}
 	case *ecsv1.Command_StartItems:
 		c := StartItems{Batch: task.ID(k.StartItems.GetBatch()), First: int(k.StartItems.GetFirst())}
 		for _, item := range k.StartItems.GetItems() {
@@ -62,7 +66,8 @@ func fromBatch(b *Batch) *ecsv1.Batch {
 	}
 	return &ecsv1.Batch{Template: wire.FromTask(b.Template), Items: uint32(b.Items), Parallel: uint32(b.Parallel), Quota: int64(b.Quota),
 		Rate: b.Rate, HaltFailures: uint32(b.Halt.Failures), HaltPercent: b.Halt.Percent, HaltNow: b.Halt.Now,
-		RetryOf: string(b.RetryOf), PieceCount: uint32(b.PieceCount), PieceBytes: b.PieceBytes, StoredAt: wire.FromTime(b.StoredAt),
+		ItemFilesOf: string(b.ItemFilesOf),
+		RetryOf:     string(b.RetryOf), PieceCount: uint32(b.PieceCount), PieceBytes: b.PieceBytes, StoredAt: wire.FromTime(b.StoredAt),
 		Started: uint32(b.Started), StopAs: string(b.StopAs), StopReason: b.StopReason, FinishedAt: wire.FromTime(b.FinishedAt)}
 }
 
@@ -72,7 +77,8 @@ func toBatch(m *ecsv1.Batch) *Batch {
 	}
 	return &Batch{Template: wire.ToTask(m.GetTemplate()), Items: int(m.GetItems()), Parallel: int(m.GetParallel()), Quota: int(m.GetQuota()),
 		Rate: m.GetRate(), Halt: Halt{Failures: int(m.GetHaltFailures()), Percent: m.GetHaltPercent(), Now: m.GetHaltNow()},
-		RetryOf: task.ID(m.GetRetryOf()), PieceCount: int(m.GetPieceCount()), PieceBytes: m.GetPieceBytes(), StoredAt: wire.ToTime(m.GetStoredAt()),
+		ItemFilesOf: task.ID(m.GetItemFilesOf()),
+		RetryOf:     task.ID(m.GetRetryOf()), PieceCount: int(m.GetPieceCount()), PieceBytes: m.GetPieceBytes(), StoredAt: wire.ToTime(m.GetStoredAt()),
 		Started: int(m.GetStarted()), StopAs: task.Outcome(m.GetStopAs()), StopReason: m.GetStopReason(), FinishedAt: wire.ToTime(m.GetFinishedAt())}
 }
 
@@ -109,7 +115,7 @@ const endsPerRecord = 1 << 16
 // countBatchRecords returns how many records Batch.write writes for all batches.
 func (sn *Snapshot) countBatchRecords() (n uint64) {
 	for b := range sn.Batches() {
-		n += uint64(1 + len(b.Pieces) + (len(b.Ends)+endsPerRecord-1)/endsPerRecord)
+		n += uint64(1 + len(b.Pieces) + len(b.ItemFiles) + (len(b.Ends)+endsPerRecord-1)/endsPerRecord)
 	}
 	return n
 }
@@ -119,6 +125,9 @@ func (b *Batch) write(w *recordWriter) {
 	w.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_Batch{Batch: fromBatch(b)}})
 	for _, p := range b.Pieces {
 		w.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_BatchPiece{BatchPiece: fromPiece(p)}})
+	}
+	for _, bundle := range b.ItemFiles {
+		w.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_ItemFiles{ItemFiles: fromBundle(bundle)}})
 	}
 	for ends := range slices.Chunk(b.Ends, endsPerRecord) {
 		m := &ecsv1.BatchEnds{Ends: make([]uint64, len(ends))}
@@ -145,6 +154,8 @@ func (x *batchChange) reader() func(*ecsv1.SnapshotRecord) error {
 			x.put(b)
 		case b != nil && m.GetBatchPiece() != nil && !b.Stored():
 			b.Pieces = append(b.Pieces, toPiece(m.GetBatchPiece()))
+		case b != nil && b.continuesWith(toBundle(m.GetItemFiles())):
+			b.ItemFiles = append(b.ItemFiles, toBundle(m.GetItemFiles()))
 		case b != nil && m.GetBatchEnds() != nil:
 			for _, e := range m.GetBatchEnds().GetEnds() {
 				if b.Finished() || End(e).Index() >= b.Items || int(uint8(e>>32)) >= len(allOutcomes) {

@@ -213,9 +213,7 @@ func (c *change) read(r *bufio.Reader) error {
 		}
 	}
 	for b := range c.batches.byID.Values(nil) {
-		if b.Template.StoredFiles != nil {
-			c.countStored(b.Template.Owner, StoredBytes(b.Template))
-		}
+		c.countStored(b.Template.Owner, StoredBytes(b.Template)+b.itemFilesBytes())
 	}
 	if err := c.readGossipKeys(r, header); err != nil {
 		return err

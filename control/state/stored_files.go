@@ -78,16 +78,24 @@ func (b *Batch) AwaitsFiles() bool {
 	return b.Template.Spec.AwaitFiles && b.Template.StoredFiles == nil && b.StopAs == ""
 }
 
-// FilesToCopy returns the batches of which a retry still waits for a copy of the files. Such a batch
-// is not removed, because its files would go with it.
+// FilesToCopy returns the batches of which a retry still needs the files, either for its own copy or for the
+// attempts of its items. Such a batch is not removed, because its files would go with it.
 func (sn *Snapshot) FilesToCopy() map[task.ID]bool { return filesToCopy(sn.batches) }
 
 func filesToCopy(in tree.Reader[*Batch]) map[task.ID]bool {
 	sources := make(map[task.ID]bool)
 	for b := range in.Values(nil) {
-		if b.RetryOf != "" && b.AwaitsFiles() {
-			sources[b.RetryOf] = true
-		}
+		b.markSources(sources)
 	}
 	return sources
+}
+
+// markSources adds the other batches whose files this one still needs to a set.
+func (b *Batch) markSources(sources map[task.ID]bool) {
+	if b.RetryOf != "" && b.AwaitsFiles() {
+		sources[b.RetryOf] = true
+	}
+	if b.ItemFilesOf != "" && !b.HoldsItemFiles() && !b.Finished() {
+		sources[b.ItemFilesOf] = true
+	}
 }

@@ -28,6 +28,7 @@ func everyCommand() []state.Command {
 		state.Stop{Task: "t1", Outcome: task.Cancelled, Reason: "why", Owner: "ann"},
 		state.MoveDeadline{Task: "t1", Owner: "ann", In: time.Minute, OnlyLater: true},
 		state.NoteStoredOutput{Task: "t1", Names: map[string]string{"stdout": "stdout-a"}},
+		state.NoteItemFiles{Batch: batchID(1), Bundle: task.Bundle{Name: "files-b", Bytes: 99, First: 2, Count: 3}},
 		state.NoteStoredFiles{Of: "t1", Files: task.StoredFiles{Name: "files-a", Bytes: 7}},
 		state.LoseNode{Node: "n1", Epoch: 3, Left: true, Lease: time.Second},
 		state.LoseAttempt{AttemptID: tok, Reason: "why"},

@@ -1106,6 +1106,43 @@ paths:
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later', description: 'The object store does not accept the files now (`not_ready`). There is no leader (`no_leader`), the node is busy (`busy`), or the request was not completed in time (`outcome_unknown`).'}
 
+  /v2/batches/{id}/item-files:
+    parameters: [{$ref: '#/components/parameters/batchID'}]
+    put:
+      tags: [batches]
+      operationId: sendItemFiles
+      summary: Send files to items
+      description: |
+        Each item of a batch with `item_files` starts once its own files have arrived. The body has one part
+        for each of up to 10,000 consecutive items, and may have 4 GiB. A part is a tar as for
+        `PUT /v2/tasks/{id}/files`, or is empty if the item has no files. Its name does not matter. An item gets
+        these files after those of the batch's task, so they replace files with the same path. If its tar is
+        not valid, only that item fails, as `start_failed`.
+
+        Send the requests in the order of the items, with about 32 MiB in each, so that the first items run
+        while the others are sent. A batch takes up to 100,000 requests. After a broken connection, repeat the
+        request as a whole. Items that have their files already keep them. If no files arrive for an hour, the
+        items without files end as `start_failed`.
+
+        The cluster keeps the files in its object store for as long as the batch, and a retry uses them too.
+      parameters:
+        - {name: first, in: query, required: true, description: 'The index of the item that gets the first part. It must not exceed the batch''s `item_files_stored`.', schema: {type: integer, minimum: 0}}
+        - $ref: '#/components/parameters/cid'
+      requestBody:
+        required: true
+        content: {multipart/form-data: {}}
+      responses:
+        '200': {$ref: '#/components/responses/Batch'}
+        '400': {$ref: '#/components/responses/Problem', description: 'The batch was not submitted with `item_files`, the parts are not for its next items, or the body is incomplete (`bad_request`).'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun', description: 'The key may not run tasks, or the batch belongs to another key (`forbidden`). The same code means that the files exceed the ceiling on stored bytes or the number of requests, which ends the items that have not started.'}
+        '404': {$ref: '#/components/responses/NoBatch'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The batch has ended without these files (`stale`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded', description: 'The body is not `multipart/form-data`, or has a `Content-Encoding`.'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later', description: 'The object store does not accept the files now (`not_ready`). There is no leader (`no_leader`), the node is busy (`busy`), or the request was not completed in time (`outcome_unknown`).'}
+
   /v2/batches/{id}/cancel:
     parameters: [{$ref: '#/components/parameters/batchID'}]
     post:

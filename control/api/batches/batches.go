@@ -34,6 +34,7 @@ func (h *Resource) Routes() []route.Route {
 		{Method: "GET", Path: "/v2/batches/:id", Role: access.Run, Handle: h.get, Query: "wait"},
 		{Method: "GET", Path: "/v2/batches/:id/results", Role: access.Run, Handle: h.results, Query: "after limit unsuccessful wait max_inline"},
 		{Method: "PUT", Path: "/v2/batches/:id/files", Role: access.Run, Handle: h.sendFiles, Body: route.Tar},
+		{Method: "PUT", Path: "/v2/batches/:id/item-files", Role: access.Run, Handle: h.sendItemFiles, Body: itemTars, Query: "first"},
 		{Method: "POST", Path: "/v2/batches/:id/cancel", Role: access.Run, Handle: h.cancel},
 		{Method: "POST", Path: "/v2/batches/:id/retry", Role: access.Run, Handle: h.retry},
 	}

@@ -63,3 +63,23 @@ func KeepingFiles(store *storetest.Memory) func(*Config) {
 		c.Files = inputs.NewKeeper(objects.NewStore(objects.Config{Store: store}, w.Snapshot), w, c.Log)
 	}
 }
+
+// BatchWithItemFiles is like BatchOf, but each item waits for files of its own.
+func BatchWithItemFiles(n int) string { return `{"item_files":true,` + BatchOf(n)[1:] }
+
+// FormType is the media type of what Form returns.
+const FormType = "multipart/form-data; boundary=next"
+
+// Form returns a body that has these parts.
+func Form(parts ...string) string {
+	var b strings.Builder
+	for _, part := range parts {
+		b.WriteString("--next\r\n\r\n" + part + "\r\n")
+	}
+	return b.String() + "--next--\r\n"
+}
+
+// SendItemFiles sends one tar for each item of a batch from the index first on.
+func (w *World) SendItemFiles(b api.Batch, first int, tars ...string) Answer {
+	return w.Do(http.MethodPut, fmt.Sprintf("/v2/batches/%s/item-files?first=%d", b.ID, first), Form(tars...), "Content-Type", FormType)
+}
