@@ -19,7 +19,7 @@ const (
 )
 
 // backlog holds the output of items that have ended before an earlier one. What does not fit into
-// its share of memory goes into temporary files, and then costs 24 bytes of memory for each item.
+// its share of memory goes into temporary files, and then costs 32 bytes of memory for each item.
 // A file is removed when its last item was taken, so that the disk has little more than what waits.
 type backlog struct {
 	items  int // of the batch
@@ -39,18 +39,18 @@ type segment struct {
 	size  int64
 }
 
-// extent is where a file has an item's stdout, which its stderr follows.
+// extent is where a file has an item's stdout, which its stderr and its tag follow.
 type extent struct {
-	in             *segment // nil: the item is in no file
-	offset         int64
-	stdout, stderr uint32
+	in                  *segment // nil: the item is in no file
+	offset              int64
+	stdout, stderr, tag uint32
 }
 
 func newBacklog(items, memory int) *backlog {
 	return &backlog{items: items, memory: make(map[int]printout), room: memory, segmentSize: segmentSize}
 }
 
-func (p printout) cost() int { return cap(p.stdout) + cap(p.stderr) + entryCost }
+func (p printout) cost() int { return cap(p.stdout) + cap(p.stderr) + cap(p.tag) + entryCost }
 
 // put keeps the output of an item.
 func (b *backlog) put(index int, p printout) error {
@@ -72,9 +72,9 @@ func (b *backlog) put(index int, p printout) error {
 		b.segments = append(b.segments, &segment{file: file})
 	}
 	s := b.segments[len(b.segments)-1]
-	b.extents[index] = extent{s, s.size, uint32(len(p.stdout)), uint32(len(p.stderr))}
+	b.extents[index] = extent{s, s.size, uint32(len(p.stdout)), uint32(len(p.stderr)), uint32(len(p.tag))}
 	s.items++
-	for _, stream := range [][]byte{p.stdout, p.stderr} {
+	for _, stream := range [][]byte{p.stdout, p.stderr, p.tag} {
 		if _, err := s.file.WriteAt(stream, s.size); err != nil {
 			return fileError(err)
 		}
@@ -95,15 +95,16 @@ func (b *backlog) take(index int) (p printout, ok bool, err error) {
 	}
 	at := b.extents[index]
 	b.extents[index] = extent{}
-	both := make([]byte, at.stdout+at.stderr)
-	if _, err = at.in.file.ReadAt(both, at.offset); err != nil {
+	streams := at.stdout + at.stderr
+	all := make([]byte, streams+at.tag)
+	if _, err = at.in.file.ReadAt(all, at.offset); err != nil {
 		return p, false, fileError(err)
 	}
 	if at.in.items--; at.in.items == 0 {
 		at.in.close()
 		b.segments = slices.DeleteFunc(b.segments, func(s *segment) bool { return s == at.in })
 	}
-	return printout{both[:at.stdout], both[at.stdout:]}, true, nil
+	return printout{all[:at.stdout], all[at.stdout:streams], all[streams:]}, true, nil
 }
 
 func (b *backlog) close() {

@@ -13,7 +13,7 @@ func numbered(i int) printout {
 	if i%5 == 0 {
 		return printout{}
 	}
-	return printout{fmt.Appendf(nil, "%0500d", i), fmt.Append(nil, i)}
+	return printout{fmt.Appendf(nil, "%0500d", i), fmt.Append(nil, i), fmt.Append(nil, "tag", i)}
 }
 
 func heap() int {
@@ -42,7 +42,7 @@ func TestBacklogKeepsLittleInMemoryAndLeavesNoFile(t *testing.T) {
 	}
 	for i := range items {
 		got, ok, err := b.take(i)
-		if want := numbered(i); err != nil || ok != (i > 0) || string(got.stdout) != string(want.stdout) || string(got.stderr) != string(want.stderr) {
+		if want := numbered(i); err != nil || ok != (i > 0) || string(got.stdout) != string(want.stdout) || string(got.stderr) != string(want.stderr) || string(got.tag) != string(want.tag) {
 			t.Fatalf("item %d: got %q, %v, %v", i, got, ok, err)
 		}
 	}

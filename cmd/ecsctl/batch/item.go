@@ -20,6 +20,7 @@ type item struct {
 	*api.BatchResult
 	stdout, stderr []byte
 	large          bool     // the output is still in the cluster; see printLarge
+	withheld       bool     // its stdout is not printed
 	missing        []string // a sentence for each part of the output or the files that has not arrived
 }
 
@@ -31,6 +32,10 @@ func (s *session) fetch(ctx context.Context, b *api.Batch, r *api.BatchResult) (
 		return it, nil
 	}
 	task, show := taskOfResult(b, r), s.transfers()
+	// A retry prints all output of a cancelled item, so its beginning would stand twice in a file that gets both.
+	if r.Outcome == api.OutcomeCancelled && !s.how.json && !s.how.failed && r.Stdout != nil && r.Stdout.Bytes > 0 {
+		it.withheld, it.Stdout, task.Stdout = true, nil, nil
+	}
 	if s.how.json {
 		it.missing = withoutLarge(task)
 	}
@@ -81,17 +86,25 @@ type jsonLine struct {
 	Stderr       *string  `json:"stderr,omitempty"`
 	StderrBase64 []byte   `json:"stderr_base64,omitempty"`
 	Missing      []string `json:"missing,omitempty"`
+
+	Name      string            `json:"name,omitempty"`
+	Cells     map[string]string `json:"cells,omitempty"`
+	RetriedIn string            `json:"retried_in,omitempty"`
 }
 
 // printout is the bytes that are printed for an item.
-type printout struct{ stdout, stderr []byte }
+type printout struct {
+	stdout, stderr []byte
+	tag            []byte // stands before each line
+}
 
-func (it *item) render(asJSON bool) printout {
-	if !asJSON {
-		return printout{it.stdout, it.stderr}
+func (it *item) render(how *printing) printout {
+	if !how.json {
+		return printout{it.stdout, it.stderr, how.tagOf(it)}
 	}
 	l := jsonLine{Index: it.Index, OriginalIndex: it.OriginalIndex, Args: append([]string{}, it.Args...), Task: it.Task, Succeeded: it.Succeeded(),
-		Outcome: it.Outcome, ExitCode: it.ExitCode, Signal: it.Signal, Reason: it.Reason, Hint: it.Hint, Missing: it.missing}
+		Outcome: it.Outcome, ExitCode: it.ExitCode, Signal: it.Signal, Reason: it.Reason, Hint: it.Hint, Missing: it.missing,
+		Name: it.Name, Cells: it.Cells, RetriedIn: it.RetriedIn}
 	if !it.Forgotten && !isLarge(it.Stdout) {
 		l.Stdout, l.StdoutBase64 = textOrBytes(it.stdout)
 	}

@@ -1,8 +1,10 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"io"
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/output"
@@ -45,10 +47,9 @@ func (s *session) printLarge(ctx context.Context, b *api.Batch, it *item) error 
 	if s.screen.shared { // the output itself shows the progress
 		show = progress.Hidden
 	}
-	stdout := &passing{end: &it.stdout, print: func(p []byte) error { return s.screen.print(printout{stdout: p}) }}
-	stderr := &passing{end: &it.stderr, print: func(p []byte) error { return s.screen.print(printout{stderr: p}) }}
-	missing, err := output.Collect(ctx, s.client, taskOfResult(b, it.BatchResult), stdout, stderr, show)
-	if err != nil {
+	stdout, stderr := s.screen.streams(s.how.tagOf(it))
+	missing, err := output.Collect(ctx, s.client, taskOfResult(b, it.BatchResult), &passing{stdout, &it.stdout}, &passing{stderr, &it.stderr}, show)
+	if err := cmp.Or(err, stdout.finish(nil), stderr.finish(nil)); err != nil {
 		return err
 	}
 	it.missing = append(missing, it.missing...)
@@ -58,12 +59,12 @@ func (s *session) printLarge(ctx context.Context, b *api.Batch, it *item) error 
 
 // passing prints what is written to it, and keeps the end for the report.
 type passing struct {
-	print func([]byte) error
-	end   *[]byte
+	to  io.Writer
+	end *[]byte
 }
 
 // Write implements io.Writer.
 func (w *passing) Write(p []byte) (int, error) {
 	*w.end = endOf(append(*w.end, endOf(p)...))
-	return len(p), w.print(p)
+	return w.to.Write(p)
 }

@@ -17,6 +17,7 @@ import (
 // printing is the flags that say how the results of a batch are printed and copied.
 type printing struct {
 	json, unordered, failed, progress bool
+	tag, retries                      bool
 	skip                              int
 	copies                            []string         // the values of --output
 	outputs                           *results.Outputs // parsed from copies
@@ -26,6 +27,7 @@ type printing struct {
 func declarePrinting(flags *pflag.FlagSet) *printing {
 	p := &printing{flags: flags}
 	flags.BoolVar(&p.json, "json", false, "print a line of JSON for each item, with its arguments, outcome and output")
+	flags.BoolVar(&p.tag, "tag", false, "begin each line of output with the item's input and a tab")
 	flags.BoolVar(&p.unordered, "unordered", false, "print each item when it ends, instead of in the order of the input")
 	flags.BoolVar(&p.progress, "progress", false, "show the progress on stderr (default: if stderr is a terminal and stdout is not a pipe)")
 	return p
@@ -42,14 +44,16 @@ func (p *printing) check(detach bool) (err error) {
 	switch {
 	case err != nil:
 		return cli.Exit(cli.ExitUsage, err)
+	case p.tag && p.json:
+		return cli.Usagef("--tag can't be used with --json, whose lines name their items already")
 	case p.skip < 0:
 		return cli.Usagef("--skip must not be negative")
 	case p.outputs.WantsStdout():
 		return cli.Usagef("--output PATH:- is not possible in a batch, because each item has a tar of its own: name a directory instead of -")
 	case detach && p.outputs.Copies():
 		return cli.Usagef("--output PATH:LOCAL copies when an item has ended, so it can't be used with --detach: leave out LOCAL, and use `ecsctl batch results --output PATH:LOCAL` later")
-	case detach && (p.json || p.unordered):
-		return cli.Usagef("--detach prints only the batch's id: give --json and --unordered to `ecsctl batch results` later")
+	case detach && (p.json || p.tag || p.unordered):
+		return cli.Usagef("--detach prints only the batch's id: give --json, --tag and --unordered to `ecsctl batch results` later")
 	}
 	return nil
 }
@@ -70,14 +74,36 @@ func (p *printing) checkKept(b *api.Batch) error {
 // ordered reports whether items are printed in the order of the input.
 func (p *printing) ordered() bool { return !p.unordered && !p.failed }
 
+// tagOf returns what stands before each line of an item. Tabs and line breaks in its name are escaped like other
+// control characters, so that the tag is always one column.
+func (p *printing) tagOf(it *item) []byte {
+	if !p.tag {
+		return nil
+	}
+	return []byte(cli.Cell(it.name()) + "\t")
+}
+
 // retryCommand returns the command that repeats the unsuccessful items and prints them in the same way.
-func (p *printing) retryCommand(id string) string { return p.command("retry", id, p.words()...) }
+func (p *printing) retryCommand(id string, changes ...string) string {
+	return p.command("retry", id, append(p.words(), changes...)...)
+}
+
+// failedCommand returns the command that prints the items that did not succeed.
+func (p *printing) failedCommand(id string, more ...string) string {
+	if p.retries {
+		more = append(more, "--retries")
+	}
+	return p.command("results", id, append([]string{"--failed"}, more...)...)
+}
 
 // resultsCommand returns the command that continues after some items were printed.
 func (p *printing) resultsCommand(id string, printed int) string {
 	more := p.words()
 	if p.failed {
 		more = append(more, "--failed")
+	}
+	if p.retries {
+		more = append(more, "--retries")
 	}
 	if printed > 0 {
 		more = append(more, "--skip", strconv.Itoa(printed))
@@ -89,6 +115,9 @@ func (p *printing) resultsCommand(id string, printed int) string {
 func (p *printing) words() (words []string) {
 	if p.json {
 		words = append(words, "--json")
+	}
+	if p.tag {
+		words = append(words, "--tag")
 	}
 	if p.unordered {
 		words = append(words, "--unordered")

@@ -31,7 +31,7 @@ func TestTheStatusStaysBelowTheOutputAndNeverOverwritesIt(t *testing.T) {
 	}{
 		{func() { s.setStatus("a status that is longer than the line") }, "a status that is lon"},
 		{func() { s.setStatus("status") }, "status"},
-		{func() { s.print(printout{[]byte("a\n"), []byte("b\n")}) }, "a\nb\nstatus"},
+		{func() { s.print(printout{stdout: []byte("a\n"), stderr: []byte("b\n")}) }, "a\nb\nstatus"},
 		{func() { s.print(printout{stdout: []byte("c")}); s.setStatus("later") }, "a\nb\nc\nlater"},
 		{func() { s.print(printout{stdout: []byte("d\ne")}); s.say("f") }, "a\nb\nc\nd\ne\necsctl: f\nlater"},
 		{func() { s.setStatus("") }, "a\nb\nc\nd\ne\necsctl: f\n"},

@@ -1,173 +1,135 @@
 package batch
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strings"
-	"time"
 
 	"ecs/cmd/ecsctl/cli"
-	"ecs/internal/task/hint"
 	"ecs/proto/api"
 )
 
-// Bounds of the report, whatever the items have printed.
-const (
-	maxListed = 10      // items in a list
-	maxLines  = 3       // of an item's output
-	maxLine   = 200     // characters
-	endBytes  = 4 << 10 // of a stream, in which lines and hints are looked for
-	// hintsWithin is how long the report may wait for the tasks from which it gets hints.
-	hintsWithin = 2 * time.Second
-)
-
-// report collects what went wrong in a batch.
+// report collects what went wrong in a batch, and tells the user about it and about the remedies.
 type report struct {
-	failed     examples
-	incomplete examples // items that succeeded, but whose output or files are not all here
+	client *api.Client
+	how    *printing
+	screen *screen
+
+	failed     groups
+	incomplete groups // items that succeeded, but whose output or files are not all here
+	gone       int    // how many of those the cluster has forgotten
 	cancelled  int
-}
+	withheld   int    // cancelled items whose stdout was left out
+	repeats    bool   // something was printed on stdout for an item that a retry would print again
+	lastRetry  string // the newest retry in which an item has not succeeded
 
-// examples counts items, and describes those that come first in the input.
-type examples struct {
-	count int
-	first []example
-}
-
-type example struct {
-	index  int
-	task   string
-	text   string // safe for a terminal
-	stderr []byte // its end
+	announced bool     // the first failure was shown
+	shownThen int64    // what screen.shown was at that time
+	hinted    []string // the hints that were shown with it
 }
 
 func (r *report) add(it *item) {
+	if !it.Succeeded() {
+		r.lastRetry = max(r.lastRetry, it.RetriedIn) // ids begin with the time
+		r.repeats = r.repeats || len(it.stdout) > 0
+	}
 	switch {
 	case it.Outcome == api.OutcomeCancelled:
-		r.cancelled++
+		if r.cancelled++; it.withheld {
+			r.withheld++
+		}
 	case !it.Succeeded():
 		r.failed.add(it)
 	case len(it.missing) > 0:
-		r.incomplete.add(it)
-	}
-}
-
-func (e *examples) add(it *item) {
-	e.count++
-	at, _ := slices.BinarySearchFunc(e.first, it.Index, func(x example, index int) int { return cmp.Compare(x.index, index) })
-	if at < maxListed {
-		e.first = slices.Insert(e.first, at, example{it.Index, it.Task, describe(it), bytes.Clone(endOf(it.stderr))})
-		e.first = e.first[:min(len(e.first), maxListed)]
-	}
-}
-
-// list returns the descriptions, each after a newline.
-func (e *examples) list() (text string) {
-	for _, x := range e.first {
-		text += "\n" + x.text
-	}
-	if more := e.count - len(e.first); more > 0 {
-		text += fmt.Sprintf("\n  and %d more", more)
-	}
-	return text
-}
-
-// describe returns an indented line that names an item and its end, and further lines with details.
-func describe(it *item) string {
-	text := "  " + oneLine(cmp.Or(strings.Join(it.Args, " "), fmt.Sprintf("item %d", it.Index)))
-	var details []string
-	if !it.Succeeded() {
-		text += ": " + sentence(ending(it.BatchResult))
-		if details = lastLines(it.stderr); len(details) == 0 {
-			details = lastLines(it.stdout)
+		if r.incomplete.add(it); it.Forgotten {
+			r.gone++
 		}
 	}
-	if it.Task != "" {
-		text += " (task " + cli.Cell(it.Task) + ")"
-	}
-	for _, detail := range details {
-		text += "\n    | " + oneLine(detail)
-	}
-	for _, what := range it.missing[:min(len(it.missing), maxLines)] {
-		text += "\n    " + sentence(what)
-	}
-	return text
 }
 
-func oneLine(text string) string {
-	return cli.Shorten(cli.Cell(strings.ReplaceAll(text, "\t", " ")), maxLine)
-}
-
-// sentence is oneLine for a message, whose remedy is at its end.
-func sentence(text string) string { return cli.Shorten(cli.Cell(text), 3*maxLine) }
-
-// ending says how an item has ended.
-func ending(r *api.BatchResult) string {
-	text := r.Outcome
-	if r.Outcome == api.OutcomeExited && r.ExitCode != nil {
-		text = fmt.Sprintf("exit code %d", *r.ExitCode)
+// announce shows an item if it is the first to fail, so that nobody waits long for a batch that can't succeed.
+func (r *report) announce(ctx context.Context, b *api.Batch, it *item) {
+	if r.announced || it.Succeeded() || it.Outcome == api.OutcomeCancelled || b.Finished() || b.Counts.Items == 1 {
+		return
 	}
-	if r.Reason != "" {
-		text += ": " + hint.WithoutFields(r.Reason)
+	var g group
+	g.add(it)
+	r.screen.say("the first failure:\n%s", g.text)
+	r.announced, r.shownThen, r.hinted = true, r.screen.shown.Load(), adviceFor(ctx, r.client, b, []*group{&g}).hints
+	for _, text := range r.hinted {
+		r.screen.say("%s", text)
 	}
-	return text
 }
 
-func endOf(stream []byte) []byte { return stream[max(0, len(stream)-endBytes):] }
-
-// lastLines returns the last lines of a stream that are not empty.
-func lastLines(stream []byte) []string {
-	lines := strings.FieldsFunc(string(endOf(stream)), func(r rune) bool { return r == '\n' || r == '\r' })
-	lines = slices.DeleteFunc(lines, func(l string) bool { return strings.TrimSpace(l) == "" })
-	return lines[max(0, len(lines)-maxLines):]
-}
-
-// hints returns what the listed failures may have lacked, in terms of flags and without repetitions.
-func (r *report) hints(ctx context.Context, client *api.Client) (hints []string) {
-	ctx, stop := context.WithTimeout(ctx, hintsWithin)
+// conclude prints the report for a batch that has finished. It returns an error unless all went well.
+func (r *report) conclude(ctx context.Context, b *api.Batch) error {
+	if r.failed.count+r.cancelled+r.incomplete.count == 0 {
+		return nil
+	}
+	asking, stop := context.WithTimeout(ctx, adviceWithin)
 	defer stop()
-	for _, x := range r.failed.first {
-		if x.task == "" {
-			continue
-		}
-		task, err := client.Get(ctx, x.task)
-		if err != nil {
-			continue // the report is useful without hints
-		}
-		for _, h := range hint.For(task, x.stderr) {
-			if text := cli.Printable(h.Why + ": try " + h.Flag); !slices.Contains(hints, text) {
-				hints = append(hints, text)
-			}
-		}
+	latest, err := r.client.Batch(asking, cmp.Or(r.lastRetry, b.ID), 0)
+	if err != nil {
+		latest = b // the report is useful even so
 	}
-	return hints
+	a := adviceFor(ctx, r.client, latest, r.failed.listed())
+	r.sayMissing()
+	r.sayFailures(b, a.hints)
+	if r.cancelled > 0 && latest.Halted {
+		r.screen.say("the batch has halted because of its failures (--halt), which has cancelled %d of %s", r.cancelled, items(b.Counts.Items))
+	} else if r.cancelled > 0 {
+		r.screen.say("the cancellation has ended %d of %s", r.cancelled, items(b.Counts.Items))
+	}
+	if r.withheld > 0 {
+		r.screen.say("the unfinished stdout of %s was left out; `%s` prints it", items(r.withheld), r.how.failedCommand(b.ID))
+	}
+	r.sayRemedies(b, latest, a)
+	return cli.Exit(cli.ExitFailed, nil)
 }
 
-// missing lists the successful items whose output or files are incomplete. It is empty if there are none.
-func (r *report) missing() string {
-	if r.incomplete.count == 0 {
-		return ""
+// sayMissing lists the successful items whose output or files are incomplete.
+func (r *report) sayMissing() {
+	if r.incomplete.count > 0 {
+		r.screen.say("output or files are missing for %s that succeeded:%s", items(r.incomplete.count), r.incomplete.list())
 	}
-	return fmt.Sprintf("output or files are missing for %s that succeeded:%s", items(r.incomplete.count), r.incomplete.list())
 }
 
-// paragraphs returns the messages of the report. There are none if all went well.
-func (r *report) paragraphs(b *api.Batch, hints []string) (all []string) {
-	if text := r.missing(); text != "" {
-		all = append(all, text)
+func (r *report) sayFailures(b *api.Batch, hints []string) {
+	if r.failed.count == 0 {
+		return
 	}
-	if r.failed.count > 0 {
-		text := fmt.Sprintf("%d of %s failed:%s", r.failed.count, items(b.Counts.Items), r.failed.list())
-		if r.failed.count > maxListed {
-			text += fmt.Sprintf("; `ecsctl batch results --failed --json %s` prints them all", b.ID)
+	// The first failure is repeated only if the items' output may have moved it out of sight.
+	inSight := r.announced && r.screen.shown.Load() == r.shownThen
+	if inSight && len(r.failed.all) == 1 {
+		r.screen.say("%d of %s failed in this way: %s", r.failed.count, items(b.Counts.Items), r.failed.all[0].names(0))
+	} else {
+		r.screen.say("%d of %s failed:%s", r.failed.count, items(b.Counts.Items), r.failed.list())
+	}
+	if !r.failed.namesAll() && !(r.how.failed && r.how.json) {
+		r.screen.say("to list them all: %s", r.how.failedCommand(b.ID, "--json"))
+	}
+	for _, text := range hints {
+		if !inSight || !slices.Contains(r.hinted, text) {
+			r.screen.say("%s", text)
 		}
-		all = append(append(all, text), hints...)
 	}
-	if r.cancelled > 0 {
-		all = append(all, fmt.Sprintf("the cancellation has ended %d of %s", r.cancelled, items(b.Counts.Items)))
+}
+
+// sayRemedies names the commands that get what is lacking. latest is the present state of b, or of its last retry.
+func (r *report) sayRemedies(b, latest *api.Batch, a advice) {
+	if r.incomplete.count > r.gone {
+		r.screen.say("to ask for the missing output and files again: %s", r.how.resultsCommand(b.ID, 0))
 	}
-	return all
+	switch {
+	case r.gone > 0 && b.ResultsGone+latest.ResultsGone > 0: // the cluster of an earlier release neither counts nor repeats them
+		r.screen.say("to repeat the items whose results are gone, and any that did not succeed: %s", r.how.retryCommand(b.ID, a.flags...))
+	case a.retryHelps || r.failed.count == 0 && r.cancelled > 0 || r.failed.count > 0 && latest.Counts.Succeeded > 0:
+		if !r.how.failed && (latest.ResultsGone > 0 || b.Warning != "") { // this command has printed the results that are gone
+			a.flags = append(a.flags, "--failed-only")
+		}
+		r.screen.say("to repeat the items that did not succeed: %s", r.how.retryCommand(latest.ID, a.flags...))
+		if r.repeats && !r.how.failed && !r.how.retries && !slices.Contains(a.flags, "--failed-only") {
+			r.screen.say("their output was printed too; to get each item's output only once after the retry: %s", r.how.command("results", b.ID, append(r.how.words(), "--retries")...))
+		}
+	}
 }

@@ -78,8 +78,8 @@ func TestTheReportIsShortAndSafeForATerminal(t *testing.T) {
 	}
 	s := newService(t, 30, append(results, exited(1, 0, "", ""), api.BatchResult{Index: 0, Args: []string{"slow"}, Outcome: api.OutcomeTimedOut, Reason: "too long"})...)
 	_, stderr, status := s.run("", "results", "--json", id)
-	mentions(t, stderr, "29 of 30 items failed:\n  slow: timed_out: too long\n"+`  \x1b]0;arg2\n: exit code 3 (task `+taskOf(2)+")\n    | one\n"+`    | \x1b[2Jtwo`+"\n    | xxx",
-		"arg10", "and 19 more", "ecsctl batch retry --json "+id+"\n")
+	mentions(t, stderr, "29 of 30 items failed:\n"+`  \x1b]0;arg2\n: exit code 3 (task `+taskOf(2)+")\n    | one\n"+`    | \x1b[2Jtwo`+"\n    | xxx",
+		"the same for 27 more", "\n  slow: timed_out: too long\n", "ecsctl batch retry --json ")
 	if status != 1 || len(stderr) > 4000 || strings.ContainsAny(stderr, "\x1b\r") || strings.Contains(stderr, "early") {
 		t.Errorf("status %d, and %d bytes: %q", status, len(stderr), stderr)
 	}

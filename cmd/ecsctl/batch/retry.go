@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/run"
 	"ecs/proto/api"
 )
 
@@ -15,14 +16,26 @@ func retryCommand(e *cli.Env) *cobra.Command {
 		Short: "Run the items of a finished batch again that failed or were cancelled",
 		Long: `Run the items of a finished batch again that failed or were cancelled. They become a new
 batch with the same command, flags and files, which this command follows as ecsctl batch
-run does.`,
-		Example: "  ecsctl batch retry 01j8zk5m7q\n  ecsctl batch retry --last --json",
+run does. Items that succeeded run again only if the cluster no longer has their results.
+
+The flags for the image, files, limits and pace change the new batch. Whatever you leave
+out stays as it was. Afterwards, ecsctl batch results --last --retries prints the output
+of all items once, in the order of the input.`,
+		Example: "  ecsctl batch retry 01j8zk5m7q\n  ecsctl batch retry --last --file job.sh:/job.sh --memory 1g\n  ecsctl batch retry --last --image my/report:8 --timeout 1h",
 	}
 	find, how := takesBatch(c), declarePrinting(c.Flags())
 	how.declareCopies(c.Flags())
 	detach := c.Flags().BoolP("detach", "d", false, "print the new batch's id and exit")
 	key := c.Flags().String("key", "", "idempotency `KEY`: a repeated command with it continues the same new batch")
-	c.PreRunE = func(*cobra.Command, []string) error { return how.check(*detach) }
+	changes, pace := run.NewChanges(c.Flags()), declarePace(c.Flags())
+	parallel := c.Flags().Int("parallel", 0, "run at most `N` items at once")
+	failedOnly := c.Flags().Bool("failed-only", false, "leave out the items that succeeded, even if the cluster no longer has their results")
+	c.PreRunE = func(*cobra.Command, []string) error {
+		if c.Flags().Changed("parallel") && (*parallel < 1 || *parallel > api.MaxBatchParallel) {
+			return cli.Usagef("--parallel must be from 1 to %d", api.MaxBatchParallel)
+		}
+		return how.check(*detach)
+	}
 	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
 		old, err := find(ctx, client, args)
 		if err != nil {
@@ -35,8 +48,23 @@ run does.`,
 		if len(args) == 0 && *key != "" && old.IdempotencyKey == *key && old.RetryOf != "" {
 			id = old.RetryOf // the command is repeated, and --last is now the batch that it has made
 		}
+		request, err := changes.Request(ctx, e, old.Spec.Image)
+		if err != nil {
+			return err
+		}
+		request.Parallel, request.Rate, request.Halt, request.FailedOnly = *parallel, pace.rate, pace.halt, *failedOnly
+		if c.Flags().Changed("halt") && pace.halt == nil {
+			request.Halt = &api.BatchHalt{Percent: 100} // without a rule the earlier one would stay, and this one cancels nothing
+		}
 		return start(ctx, e, client, how, *detach, *key, nil, func(ctx context.Context) (*api.Batch, error) {
-			return client.RetryBatch(ctx, id, *key)
+			b, err := client.RetryBatchWith(ctx, id, request, *key)
+			if err != nil {
+				return nil, run.ByFlags(err)
+			}
+			if gone := b.Counts.Items - old.Counts.Failed - old.Counts.Cancelled; gone > 0 && id == old.ID && old.ResultsGone > 0 {
+				e.Say("this retry includes %s that had succeeded, but whose results the cluster no longer has; --failed-only leaves such items out", items(gone))
+			}
+			return b, nil
 		})
 	})
 }

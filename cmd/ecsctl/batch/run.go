@@ -47,6 +47,7 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 	flags := c.Flags()
 	template := run.NewTemplate(flags)
 	how := declarePrinting(flags)
+	pace := declarePace(flags)
 	input := flags.String("input", "", "`FILE` with a line for each item; - is stdin, which is the default if it is not a terminal")
 	parallel := flags.Int("parallel", 0, "run at most `N` items at once (default: as many as the cluster has room for, up to 10000)")
 	placeholder := flags.String("placeholder", "{}", "`TEXT` in the command that the line replaces; with \"\" the line is always the last argument")
@@ -91,7 +92,7 @@ The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 		if request.Task.Command, all, err = expand(request.Task.Command, *placeholder, lines); err != nil {
 			return err
 		}
-		request.Parallel = *parallel
+		request.Parallel, request.Rate, request.Halt = *parallel, pace.rate, pace.halt
 		return start(ctx, e, client, how, template.Detach(), template.Key(), template.LaterFiles(), func(ctx context.Context) (*api.Batch, error) {
 			b, err := client.SubmitBatch(ctx, request, all, template.Key())
 			return b, byLines(err, lines)

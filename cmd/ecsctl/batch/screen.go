@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/terminal"
@@ -17,6 +18,8 @@ type screen struct {
 	columns func() int // of stderr; 0: it is not a terminal
 	shared  bool       // stdout is a terminal
 	piped   bool       // stdout leads to another program, which may write to the terminal at any time
+
+	shown atomic.Int64 // how many bytes of output were printed among the messages
 
 	mu       sync.Mutex
 	status   string // only ASCII; empty: none
@@ -33,17 +36,29 @@ func newScreen(console *cli.Console) *screen {
 }
 
 // print prints the output of an item.
-func (s *screen) print(p printout) (err error) {
-	if s.shared {
-		err = s.write(s.console.Stdout, p.stdout)
-	} else if len(p.stdout) > 0 {
-		_, err = s.console.Stdout.Write(p.stdout) // without the lock, because a pipe may block for long
-	}
-	if err != nil {
+func (s *screen) print(p printout) error {
+	stdout, stderr := s.streams(p.tag)
+	if err := stdout.finish(p.stdout); err != nil {
 		return err
 	}
-	return s.write(s.console.Stderr, p.stderr)
+	return stderr.finish(p.stderr)
 }
+
+// streams returns the writers for the output of one item.
+func (s *screen) streams(tag []byte) (stdout, stderr *tagger) {
+	return &tagger{to: printFunc(s.printStdout), tag: tag}, &tagger{to: printFunc(s.printStderr), tag: tag}
+}
+
+func (s *screen) printStdout(data []byte) (err error) {
+	if s.shared {
+		err = s.write(s.console.Stdout, data)
+	} else if len(data) > 0 {
+		_, err = s.console.Stdout.Write(data) // without the lock, because a pipe may block for long
+	}
+	return err
+}
+
+func (s *screen) printStderr(data []byte) error { return s.write(s.console.Stderr, data) }
 
 // write writes to a stream that may show the status.
 func (s *screen) write(to io.Writer, data []byte) error {
@@ -54,6 +69,7 @@ func (s *screen) write(to io.Writer, data []byte) error {
 	defer s.mu.Unlock()
 	s.draw("")
 	_, err := to.Write(data)
+	s.shown.Add(int64(len(data)))
 	s.midLine = data[len(data)-1] != '\n'
 	s.draw(cmp.Or(s.transfer, s.status))
 	return err

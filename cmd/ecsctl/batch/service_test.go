@@ -38,6 +38,9 @@ type service struct {
 	refusesFiles bool
 	stubborn     bool // cancelling ends no item
 
+	// amend changes what the service says about the batch.
+	amend func(*api.Batch)
+
 	head      api.BatchRequest
 	submitted []api.BatchItem
 	keys      []string // of the submissions and retries
@@ -99,6 +102,9 @@ func (s *service) batch() api.Batch {
 	}
 	if len(s.results) == s.items {
 		b.State = api.BatchFinished
+	}
+	if s.amend != nil {
+		s.amend(&b)
 	}
 	return b
 }

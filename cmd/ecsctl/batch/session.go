@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,8 @@ type session struct {
 	// abandons is true if the batch is cancelled when nobody takes its output any more.
 	abandons  bool
 	cancelled atomic.Bool // the cluster has confirmed this command's cancellation
+	// awaited is the unfinished retry that the results wait for, if there is one.
+	awaited *api.Batch
 
 	printed int // how many items were printed completely, or skipped
 	report  report
@@ -26,7 +29,8 @@ type session struct {
 
 func newSession(e *cli.Env, client *api.Client, how *printing) *session {
 	cli.HoldSIGPIPE()
-	return &session{client: client, how: how, screen: newScreen(e.Console), printed: how.skip}
+	screen := newScreen(e.Console)
+	return &session{client: client, how: how, screen: screen, printed: how.skip, report: report{client: client, how: how, screen: screen}}
 }
 
 func (s *session) cancel(ctx context.Context, id string) {
@@ -43,25 +47,15 @@ func (s *session) cancel(ctx context.Context, id string) {
 func (s *session) follow(ctx context.Context, b *api.Batch) error {
 	watch, stop := context.WithCancel(ctx)
 	var watching sync.WaitGroup
-	watching.Go(func() { s.watch(watch, b) })
+	watching.Go(func() { s.watch(watch, cmp.Or(s.awaited, b)) })
 	err := s.printAll(ctx, b)
 	stop()
 	watching.Wait() // so that nothing is printed after the end
 	if err != nil {
 		return s.brokeOff(ctx, b, err)
 	}
-	for _, text := range s.report.paragraphs(b, s.report.hints(ctx, s.client)) {
-		s.screen.say("%s", text)
-	}
-	unsuccessful := s.report.failed.count+s.report.cancelled > 0
-	if s.report.incomplete.count > 0 {
-		s.screen.say("a retry does not run items that succeeded; to ask for their output and files again: %s", s.how.resultsCommand(b.ID, 0))
-	}
-	if unsuccessful {
-		s.screen.say("to repeat the items that did not succeed: %s", s.how.retryCommand(b.ID))
-	}
-	if unsuccessful || s.report.incomplete.count > 0 {
-		return cli.Exit(cli.ExitFailed, nil)
+	if err := s.report.conclude(ctx, b); err != nil {
+		return err
 	}
 	if s.showsProgress() {
 		s.screen.say("%s succeeded", items(b.Counts.Items))
@@ -76,7 +70,7 @@ func (s *session) printAll(ctx context.Context, b *api.Batch) error {
 	defer waiting.close()
 	large := make(map[int]*item) // by place; the backlog has an empty printout for each
 	seen := 0
-	for r, err := range s.client.FollowBatch(ctx, b.ID, api.ResultOptions{Unsuccessful: s.how.failed}) {
+	for r, err := range s.results(ctx, b.ID) {
 		if err != nil {
 			return err
 		}
@@ -92,12 +86,13 @@ func (s *session) printAll(ctx context.Context, b *api.Batch) error {
 		if err != nil {
 			return err
 		}
+		s.report.announce(ctx, b, it)
 		if it.large {
 			large[place] = it.withoutData()
 		} else {
 			s.report.add(it)
 		}
-		next, ok := it.render(s.how.json), true
+		next, ok := it.render(s.how), true
 		if place != s.printed {
 			ok, err = false, waiting.put(place, next)
 		}
@@ -132,10 +127,10 @@ func (s *session) brokeOff(ctx context.Context, b *api.Batch, cause error) error
 		s.cancel(ctx, b.ID) // nobody else would
 	}
 	// The command that continues lists all failures, but can't know what this one has missed.
-	if text := s.report.missing(); text != "" {
-		s.screen.say("%s", text)
+	s.report.sayMissing()
+	if running := cmp.Or(s.awaited, b); !running.Finished() {
+		s.screen.say("%s", s.fate(running.ID))
 	}
-	s.screen.say("%s", s.fate(b.ID))
 	s.screen.say("to print the remaining results: %s", s.how.resultsCommand(b.ID, s.printed))
 	if ctx.Err() != nil {
 		return cli.Exit(cli.ExitFailed, nil)

@@ -39,6 +39,9 @@ func start(ctx context.Context, e *cli.Env, client *api.Client, how *printing, d
 		return err
 	}
 	accepted <- b.ID
+	if b.Warning != "" {
+		s.screen.say("warning: %s", cli.Printable(b.Warning))
+	}
 	if files != nil && b.State == api.BatchUploading { // a repeated command may find them stored
 		if err := s.sendFiles(ctx, b.ID, files); err != nil {
 			return err

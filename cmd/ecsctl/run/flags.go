@@ -107,6 +107,7 @@ func (o *options) table() []flag {
 		{"total-timeout", &r.Timeouts.Total, "/timeouts/total", "`DURATION` that the whole task may take, from its submission (default: no limit, with --idle 1h); ecsctl tasks deadline moves it"},
 		{"stop-timeout", &o.grace, "/timeouts/grace", "`DURATION` that the program has after its stop signal before it is killed (default 10s)"},
 		{"stop-signal", &r.StopSignal, "/stop_signal", "`SIGNAL` that asks the program to end (default: the image's, or SIGTERM)"},
+		{"retention", &r.Retention, "/retention", "`DURATION` for which the result is kept after the task's end (default 24h, at most 168h)"},
 		{"lease", &r.Lease, "/lease", "`DURATION` that the program may run without contact to the cluster (default 10s)"},
 
 		{"rm", new(true), "", "accepted as in docker run, but containers are always removed"},
@@ -147,7 +148,8 @@ func ByFlags(err error) error {
 	if !ok || len(refusal.Errors) == 0 {
 		return err
 	}
-	names := map[string]string{"/image": "IMAGE", "/command": "COMMAND", "/files_digest": "--key with --file", "/webhook/secret": "ECS_WEBHOOK_SECRET"}
+	names := map[string]string{"/image": "IMAGE", "/command": "COMMAND", "/files_digest": "--key with --file", "/webhook/secret": "ECS_WEBHOOK_SECRET",
+		"/rate": "--rate", "/halt": "--halt"}
 	for _, f := range new(options).table() {
 		for member := range strings.FieldsSeq(f.members) {
 			names[member] = "--" + strings.Fields(f.name)[0]

@@ -1,0 +1,82 @@
+package batch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/proto/api"
+)
+
+func removeCommand(e *cli.Env) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "rm ID...",
+		Short: "Delete finished batches with their results and files",
+		Long: `Delete finished batches with their results and files, and print their ids. This frees their
+stored bytes and their idempotency keys. The retries of a batch are batches of their own,
+and remain.`,
+		Example: "  ecsctl batch rm 01j8zk5m7q\n  ecsctl batch rm --last",
+	}
+	find := takesBatch(c)
+	checkOne := c.Args
+	c.Args = func(c *cobra.Command, args []string) error {
+		for _, one := range oneByOne(args) {
+			if err := checkOne(c, one); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
+		var faults []error
+		for i, one := range oneByOne(args) {
+			b, err := find(ctx, client, one)
+			if err == nil {
+				err = remove(ctx, client, b)
+			}
+			if err == nil {
+				_, err = fmt.Fprintln(e.Stdout, cli.Cell(b.ID))
+			}
+			faults = append(faults, err)
+			if i < len(args)-1 && (ctx.Err() != nil || clusterFails(err)) {
+				return errors.Join(append(faults, fmt.Errorf("the batches after %s were not deleted", one[0]))...)
+			}
+		}
+		return errors.Join(faults...)
+	})
+}
+
+// oneByOne returns the arguments that a command for one batch would get for each of several. With --last it gets none.
+func oneByOne(args []string) [][]string {
+	if len(args) == 0 {
+		return [][]string{nil}
+	}
+	return slices.Collect(slices.Chunk(args, 1))
+}
+
+// clusterFails reports whether a request about another batch would fail in the same way.
+func clusterFails(err error) bool {
+	refusal, refused := errors.AsType[*api.Problem](err)
+	_, unreachable := errors.AsType[*url.Error](err)
+	return unreachable || refused && refusal.Status >= http.StatusInternalServerError
+}
+
+func remove(ctx context.Context, client *api.Client, b *api.Batch) error {
+	if !b.Finished() {
+		return fmt.Errorf("batch %s has not finished: end it with `ecsctl batch cancel %[1]s` first", b.ID)
+	}
+	err := client.DeleteBatch(ctx, b.ID)
+	if errors.Is(err, &api.Problem{Code: api.CodeNotAllowed}) {
+		err = errors.New("this control node is too old to delete batches: upgrade it")
+	}
+	if err != nil {
+		return fmt.Errorf("delete batch %s: %w", b.ID, err)
+	}
+	return nil
+}
