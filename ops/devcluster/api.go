@@ -45,6 +45,27 @@ func (c clusterAPI) leader(ctx context.Context) string {
 	return ""
 }
 
+// store returns the URL of the object store that the leader uses, which `ecsctl cluster set` may have
+// changed. If the leader does not say, it returns initial.
+func (c clusterAPI) store(ctx context.Context, leader, initial string) string {
+	i := slices.IndexFunc(c.nodes, func(n node) bool { return n.ID == leader })
+	if i < 0 {
+		return initial
+	}
+	client, err := c.client(c.nodes[i])
+	if err != nil {
+		return initial
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	store, err := client.ObjectStore(ctx)
+	if err != nil {
+		return initial
+	}
+	return store.URL
+}
+
 // notReady is the error for a node that is not ready, with the reason.
 type notReady struct {
 	node node

@@ -56,7 +56,7 @@ type Options struct {
 	// WebhookAllow are the addresses and prefixes that webhooks may call although they are not public.
 	WebhookAllow []string
 	// ObjectStore is the URL of a store for results, or the path of a directory. A missing directory is
-	// created. Default: none.
+	// created. Default: none; `ecsctl dev up` passes OwnStore.
 	ObjectStore string
 	// ObjectStoreCredentials is the file with which all nodes use it; default: what the environment has.
 	ObjectStoreCredentials string
@@ -163,7 +163,7 @@ func (o Options) validate() error {
 	fault(o.WarmCount < 0 || o.WarmCount > maxWarm, "%d warm containers: want 0 to %d", o.WarmCount, maxWarm)
 	fault(o.AgentCPUs < 0, "%s CPUs for each agent: must not be negative", o.AgentCPUs)
 	fault(o.AgentMemory < 0, "%s for each agent: must not be negative", o.AgentMemory)
-	fault(o.ObjectStore == "" && (o.ObjectStoreCredentials != "" || o.MaxResult != 0), "--object-store-credentials and --max-result need --object-store")
+	fault(o.ObjectStore == "" && (o.ObjectStoreCredentials != "" || o.MaxResult != 0), "--object-store-credentials and --max-result need an object store; name one with --object-store")
 	for _, name := range []string{controlBinary, agentBinary, initBinary, helperBinary, fenceBinary} {
 		if _, err := os.Stat(filepath.Join(o.Binaries, name)); err != nil {
 			faults = append(faults, fmt.Errorf("%s is not in the directory of this program (install the packages ecs-control and ecs-agent, or run make build in a clone): %w", name, err))

@@ -69,6 +69,9 @@ func (c *cluster) status(ctx context.Context) (*Status, error) {
 	}
 	s := &Status{Dir: c.dir, Cluster: c.Name, Key: c.Key, Secret: c.Secret, ObjectStore: c.Store.URL}
 	leader := c.api().leader(ctx)
+	if leader != "" {
+		s.ObjectStore = c.api().store(ctx, leader, c.Store.URL)
+	}
 	for _, n := range c.Nodes {
 		shown := Node{Name: n.Name, Role: n.Role, Zone: n.Zone, PID: running[n.Name],
 			Health: "http://" + n.Health, Leader: n.ID == leader}

@@ -22,6 +22,12 @@ type storeSettings struct {
 	MaxResult   api.Size `json:"max_result,omitempty"`
 }
 
+// OwnStore returns the URL of a store in the directory of a cluster, which Down removes with the cluster.
+func OwnStore(dir string) (string, error) {
+	dir, err := realDir(cmp.Or(dir, DefaultDir))
+	return location.Location{Scheme: location.File, Path: filepath.Join(dir, "objects")}.String(), err
+}
+
 // ParseStore reads Options.ObjectStore, which may also be the path of a directory.
 func ParseStore(text string) (location.Location, error) {
 	if !strings.Contains(text, ":") {

@@ -141,7 +141,7 @@ func entries(t *testing.T, b []byte) (n int) {
 func TestFilesAreBoundedAndSaidWhenThereAreNone(t *testing.T) {
 	t.Parallel()
 	c := sharedCluster(t)
-	cut := c.Run(t, 1, api.TaskRequest{Image: harness.Busybox, Outputs: []string{"/out"}, Timeouts: api.Timeouts{Run: api.Duration(time.Minute)},
+	cut := c.Run(t, 1, api.TaskRequest{Image: harness.Busybox, Outputs: []string{"/out"}, MaxOutputs: api.MaxOutputs, Timeouts: api.Timeouts{Run: api.Duration(time.Minute)},
 		Command: harness.Sh(`mkdir /out; printf small >/out/a; truncate -s 100G /out/sparse`)})
 	if o := cut.Outputs; o == nil || !o.Truncated || o.Lost != "" || o.Bytes > api.MaxOutputs {
 		t.Errorf("a file of 100 GiB: got %+v of %s, want it truncated", o, cut.Outcome)
@@ -171,7 +171,7 @@ func TestFilesAreBoundedAndSaidWhenThereAreNone(t *testing.T) {
 	if _, errOut, code := c.Ecsctl("tasks", "cp", none.ID, dest); code != 1 || !strings.Contains(errOut, "requested no outputs") {
 		t.Errorf("cp: exit %d %q", code, errOut)
 	}
-	out, errOut, code := c.Ecsctl("run", "--output", "/out:"+filepath.Join(dest, "out"), harness.Busybox, "sh", "-c",
+	out, errOut, code := c.Ecsctl("run", "--max-outputs", "64MiB", "--output", "/out:"+filepath.Join(dest, "out"), harness.Busybox, "sh", "-c",
 		"mkdir /out; echo ok >/out/report.xml; truncate -s 65M /out/core")
 	got, _ = os.ReadFile(filepath.Join(dest, "out/report.xml"))
 	if code != 125 || string(got) != "ok\n" || !strings.Contains(errOut, "/out/core (65.0 MiB)") {

@@ -56,7 +56,7 @@ func newSmallDisk(t *testing.T) *smallDisk {
 	t.Cleanup(func() { m.must(t, engine+"/enter", harness.Binaries+"/ecsctl", "dev", "down", "--dir", m.dir+"/dev") })
 	c := cluster{new(harness.Cluster)}
 	up := m.must(t, engine+"/enter", harness.Binaries+"/ecsctl", "dev", "up", "--json", "--dir", m.dir+"/dev", "--controls", "1", "--agents", "1", "--zones", "a",
-		"--runtime", harness.Runtime("docker"), "--warm-count", "0")
+		"--runtime", harness.Runtime("docker"), "--warm-count", "0", "--object-store", "none")
 	if err := json.Unmarshal(up, &c); err != nil {
 		t.Fatalf("dev up answered %s: %v", up, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"ecs/ops/devcluster"
 	"ecs/proto/api"
 	harness "ecs/test/harness/cluster"
 )
@@ -51,4 +52,27 @@ func TestAStoreIsSetAndEmptiedWhileTheClusterRuns(t *testing.T) {
 		}
 	})
 	ecsctl(0, "default", "cluster", "unset", "object_store")
+}
+
+// The harness checks at the end that `ecsctl dev down` has removed the directory with the store.
+func TestADevClusterHasAStoreInItsDirectory(t *testing.T) {
+	c, other := harness.OwnWithDefaultStore(t, "--controls", "1", "--agents", "1"), t.TempDir()
+	wantStore := func(want string, change ...string) {
+		t.Helper()
+		if _, said, code := c.Ecsctl(change...); code != 0 {
+			t.Fatalf("ecsctl %v: %s", change, said)
+		}
+		harness.Within(t, 10*time.Second, "dev status shows the store "+want, func() bool {
+			out, _, _ := c.Ecsctl("dev", "status", "--json", "--dir", c.Dir)
+			return harness.DecodeJSON[devcluster.Status](t, []byte(out)).ObjectStore == want
+		})
+	}
+	wantStore("file://"+other, "cluster", "set", "object_store=file://"+other)
+	wantStore("", "cluster", "set", "object_store=")
+	wantStore("file://"+c.Dir+"/objects", "cluster", "unset", "object_store")
+	id := c.Run(t, 0, api.TaskRequest{Image: harness.Busybox, Command: harness.Sh("seq 10000")}).ID
+	harness.Within(t, time.Minute, "the output is in the store", func() bool {
+		objects, _ := filepath.Glob(c.Dir + "/objects/*/" + id + "/stdout-*")
+		return len(objects) > 0
+	})
 }

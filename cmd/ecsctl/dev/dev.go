@@ -48,7 +48,7 @@ func devUp(e *cli.Env) *cobra.Command {
 	flags.StringVar(&o.DefaultRegistry, "default-registry", "", "`REGISTRY` for images without one in their name (default docker.io)")
 	flags.StringArrayVar(&o.InsecureRegistries, "insecure-registry", nil, "`REGISTRY` to use without TLS")
 	flags.StringSliceVar(&o.WebhookAllow, "webhook-allow", nil, "`ADDRESSES` or prefixes that webhooks may call although they are not public, such as 127.0.0.1")
-	flags.StringVar(&o.ObjectStore, "object-store", "", "`URL` of a store that keeps results when their agent is gone: gs://BUCKET, s3://BUCKET?endpoint=URL, or a directory, which is created")
+	flags.StringVar(&o.ObjectStore, "object-store", "", "`URL` of a store that keeps results when their agent is gone: gs://BUCKET, s3://BUCKET?endpoint=URL, a directory, which is created, or none (default: a directory below --dir)")
 	flags.StringVar(&o.ObjectStoreCredentials, "object-store-credentials", "", "`FILE` with the credentials for that store (default: the usual variables and files of AWS or Google Cloud)")
 	flags.StringVar(&maxResult, "max-result", "", "maximum `SIZE` that a task may keep in that store of each stream, and of its files (default 100GiB)")
 	flags.StringVar(&o.DockerHost, "docker-host", "", "`ADDRESS` of the engine (DOCKER_HOST; default: the local one)")
@@ -57,7 +57,7 @@ func devUp(e *cli.Env) *cobra.Command {
 		if err := devOptions(&o, zones, cpus, memory, c.Flags().Changed("agents")); err != nil {
 			return err
 		}
-		if err := storeOptions(&o, maxResult); err != nil {
+		if err := storeOptions(&o, maxResult, c.Flags().Changed("object-store")); err != nil {
 			return err
 		}
 		o.Progress = e.Stderr
@@ -103,8 +103,17 @@ func devOptions(o *devcluster.Options, zones, cpus, memory string, agentsGiven b
 	return nil
 }
 
-func storeOptions(o *devcluster.Options, maxResult string) error {
-	if o.ObjectStore != "" {
+func storeOptions(o *devcluster.Options, maxResult string, storeGiven bool) (err error) {
+	switch {
+	case !storeGiven && o.ObjectStoreCredentials != "":
+		return cli.Usagef("--object-store-credentials needs --object-store, because the default store is a directory")
+	case !storeGiven:
+		if o.ObjectStore, err = devcluster.OwnStore(o.Dir); err != nil {
+			return err
+		}
+	case o.ObjectStore == "none" || o.ObjectStore == "":
+		o.ObjectStore = ""
+	default:
 		if _, err := devcluster.ParseStore(o.ObjectStore); err != nil {
 			return cli.Usagef("--object-store: %w", err)
 		}

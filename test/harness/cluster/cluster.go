@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	ossignal "os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -176,8 +177,18 @@ func Shared(t *testing.T) *Cluster {
 }
 
 // Own returns a cluster for one test, which may damage it. Nothing of it may be
-// left afterwards. The agents have the runtime docker unless the flags name another one.
+// left afterwards. The agents have the runtime docker unless the flags name another one. Unlike Shared, it has
+// no object store unless they name one, so that the tests cover both kinds of cluster.
 func Own(t *testing.T, flags ...string) *Cluster {
+	t.Helper()
+	if !slices.Contains(flags, "--object-store") {
+		flags = append([]string{"--object-store", "none"}, flags...)
+	}
+	return OwnWithDefaultStore(t, flags...)
+}
+
+// OwnWithDefaultStore is Own for a cluster that has the object store of `ecsctl dev up`, as readers of the manual do.
+func OwnWithDefaultStore(t *testing.T, flags ...string) *Cluster {
 	t.Helper()
 	Prepare(t)
 	c, err := devUp(filepath.Join(t.TempDir(), "dev"), ports.For(t), flags...)

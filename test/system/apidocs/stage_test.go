@@ -37,8 +37,7 @@ func newStage(t *testing.T) *stage {
 	if err := images.EnsureDemo(t.Context(), harness.Engine); err != nil {
 		t.Fatal(err)
 	}
-	s := &stage{Cluster: harness.Own(t, "--runtime", harness.Runtime("auto"), "--controls", "1", "--agents", "4", "--agent-cpus", "4", "--agent-memory", "4GiB", "--webhook-allow", "127.0.0.1",
-		"--object-store", "file://"+t.TempDir())}
+	s := &stage{Cluster: harness.OwnWithDefaultStore(t, "--runtime", harness.Runtime("auto"), "--controls", "1", "--agents", "4", "--agent-cpus", "4", "--agent-memory", "4GiB", "--webhook-allow", "127.0.0.1")}
 	for _, node := range spareNodes {
 		ask[api.Node](t, s, "POST /v2/nodes/"+node+"/drain", nil)
 	}
