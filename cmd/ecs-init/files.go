@@ -64,6 +64,19 @@ func (m maker) writeFiles(files []initwire.File) error {
 	return nil
 }
 
+// missingDirectories creates a directory at each path at which nothing exists.
+func (m maker) missingDirectories(paths []string) error {
+	for _, path := range paths {
+		if syscall.Lstat(path, new(syscall.Stat_t)) == nil {
+			continue
+		}
+		if err := m.directory(path); err != nil {
+			return badFile("create the directory "+strconv.Quote(path), err)
+		}
+	}
+	return nil
+}
+
 // badFile is the failure to create a file.
 func badFile(doing string, err error) error {
 	return &failure{initwire.BadFile, doing, err}

@@ -109,6 +109,9 @@ func prepare(o *initwire.StartRequest, known preparation, up *stageConn) error {
 	if err := make.writeFiles(o.Files); err != nil {
 		return err
 	}
+	if err := make.missingDirectories(o.Directories); err != nil {
+		return err
+	}
 	// Not earlier: if the files are below it, it belongs to their user.
 	entered, err := makeWorkdir(o.Workdir)
 	if err != nil {

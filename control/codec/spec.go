@@ -66,6 +66,9 @@ func parseSpec(o *strictjson.Fields, r *Request) {
 		return strictjson.Canonical("v2", root)
 	}
 	s.Outputs = outputPaths(o)
+	if s.CreateOutputs = o.Bool("create_outputs"); s.CreateOutputs && len(s.Outputs) == 0 {
+		o.Faults.Add(o.At("create_outputs"), "", "has nothing to create; name the directories in outputs (--output)")
+	}
 	parseResources(o, s)
 	if m := s.Resources.Memory; s.Isolation == task.IsolationGVisor && m != 0 && m < minGVisorMemory {
 		o.Faults.Add(o.At("resources")+"/memory", "", "must be at least %s with gVisor, which needs some of it", api.Size(minGVisorMemory))
@@ -98,7 +101,7 @@ func renderSpec(s *task.Spec) api.Spec {
 		Workdir: s.Workdir, User: s.User, Ulimits: texts(s.Ulimits), Capabilities: CapabilitySet(s), CapAdd: s.CapAdd,
 		Network: string(s.Network), Isolation: string(s.Isolation), StopSignal: s.StopSignal,
 		StdinBytes: s.StdinSize, OpenStdin: s.OpenStdin, TTY: s.TTY, Exec: s.Exec, Idle: s.Idle,
-		Files: renderFiles(s.Files), FilesTarBytes: s.FilesTarSize, AwaitFiles: s.AwaitFiles, Outputs: s.Outputs,
+		Files: renderFiles(s.Files), FilesTarBytes: s.FilesTarSize, AwaitFiles: s.AwaitFiles, Outputs: s.Outputs, CreateOutputs: s.CreateOutputs,
 		Resources: renderResources(s.Resources), Timeouts: renderTimeouts(s.Timeouts),
 		Delivery: string(s.Delivery), Retry: renderRetry(s), Lease: api.Duration(s.Lease),
 		Placement: renderPlacement(s.Placement), Priority: s.Priority,

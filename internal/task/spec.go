@@ -45,7 +45,9 @@ type Spec struct {
 	MaxOutput int64 // bytes kept of each stream
 	// MaxOutputs is how large the tar of Outputs may be, in bytes. Zero means MaxOutputsBytes.
 	MaxOutputs int64
-	Labels     map[string]string
+	// CreateOutputs has each missing path of Outputs created as a directory of the program's user.
+	CreateOutputs bool
+	Labels        map[string]string
 	// Retention is how long the finished task is kept at most.
 	Retention time.Duration
 	// Secrets is the encrypted Secrets message. It holds registry credentials and secret_env, and since log

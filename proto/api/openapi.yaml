@@ -2588,6 +2588,7 @@ components:
         registry_auth: {$ref: '#/components/schemas/RegistryAuth', description: 'The caller''s login at the registry of the image'}
         max_output: {$ref: '#/components/schemas/Size', description: 'How much of each stream is kept; default 1MiB. The most is 64MiB, or with an object store the `max_result` of the cluster, and no more than the `max_result` of the key. A size of up to 64MiB is lowered to that limit, and a larger one is refused.'}
         max_outputs: {$ref: '#/components/schemas/Size', description: 'How large the tar of `outputs` may be, at least 1KiB. It has the same limit as `max_output`, and that limit is its default. A request whose `User-Agent` begins with `Go-http-client/` has the default 64MiB, because older Go clients cannot fetch more.'}
+        create_outputs: {type: boolean, description: 'Before the program starts, each path of `outputs` that does not exist is created as a directory that belongs to the program''s user.'}
         max_inline: {$ref: '#/components/schemas/Size', description: 'How much of each stream the answer holds; default 1MiB, at most 64MiB'}
         labels:
           description: Names and values by which `GET /v2/tasks` finds the task
@@ -2988,6 +2989,7 @@ components:
         has_registry_auth: {type: boolean, description: 'The task came with a login for the registry, which is never returned'}
         max_output: {$ref: '#/components/schemas/Size', description: 'How much of each stream is kept'}
         max_outputs: {$ref: '#/components/schemas/Size', description: 'How large the tar of `outputs` may be; absent: 64MiB'}
+        create_outputs: {type: boolean, description: 'Missing paths of `outputs` are created as directories'}
         labels: {type: object, additionalProperties: {type: string}, description: 'Names and values by which `GET /v2/tasks` finds the task'}
         retention: {$ref: '#/components/schemas/Duration', description: 'How long the finished task is kept at most'}
 

@@ -42,6 +42,8 @@ type TaskRequest struct {
 	Outputs []string `json:"outputs,omitempty"` // paths to keep when the program has ended
 	// MaxOutputs is how large the tar of Outputs may be. The default is the most that the cluster and the key allow.
 	MaxOutputs Size `json:"max_outputs,omitzero"`
+	// CreateOutputs creates each missing path of Outputs as a directory of the program's user, before the program starts.
+	CreateOutputs bool `json:"create_outputs,omitempty"`
 
 	// StopSignal is sent to the program at its time limits and when the task is cancelled.
 	// The default is the image's, or SIGTERM. See Timeouts.Grace.
@@ -208,6 +210,7 @@ type Spec struct {
 	HasRegistryAuth bool              `json:"has_registry_auth,omitempty"`
 	MaxOutput       Size              `json:"max_output"`
 	MaxOutputs      Size              `json:"max_outputs,omitzero"` // zero: the constant MaxOutputs
+	CreateOutputs   bool              `json:"create_outputs,omitempty"`
 	Labels          map[string]string `json:"labels,omitempty"`
 	Retention       Duration          `json:"retention"`
 }

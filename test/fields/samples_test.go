@@ -21,7 +21,7 @@ func samples() []api.TaskRequest {
 			Env: []string{"A=1"}, SecretEnv: []string{"B=2"}, Workdir: "/tmp", User: "nobody", StopSignal: "SIGINT",
 			Stdin: new(api.NewContent([]byte("input"))), Exec: true, AwaitFiles: true,
 			Files:   []api.File{{Path: "/in", Mode: "0600", Content: api.NewContent([]byte("file"))}},
-			Outputs: []string{"/out"}, MaxOutputs: 2 << 20, MaxOutput: 3 << 20,
+			Outputs: []string{"/out"}, CreateOutputs: true, MaxOutputs: 2 << 20, MaxOutput: 3 << 20,
 			Resources: api.Resources{CPU: 500, CPULimit: 2000, Memory: 512 << 20, MemoryReservation: 128 << 20, Pids: 99, Shm: 4 << 20, Disk: 5 << 20},
 			Ulimits:   []string{"nofile=100:200"}, Capabilities: api.CapabilitiesDocker, CapAdd: []string{"KILL"},
 			Network: "egress", Isolation: api.IsolationGVisor,
@@ -50,7 +50,7 @@ var (
 		Placement.Zones Placement.Spread Placement.Constraints.Label Placement.Constraints.Values Placement.Constraints.Not
 		Secrets SecretEnvNames HasAuth Stdin StdinSize OpenStdin TTY TTYSize.Rows TTYSize.Cols
 		Files.Path Files.Mode Files.Content Files.Size FilesTar FilesTarSize AwaitFiles
-		AwaitReader MaxOutput MaxOutputs Outputs`)
+		AwaitReader MaxOutput MaxOutputs Outputs CreateOutputs`)
 )
 
 // notParsed are the fields of task.Spec that a control node sets itself.

@@ -77,6 +77,9 @@ func (m *Manager) initRequest(ctx context.Context, o runtime.StartRequest) (*ini
 		StopSignal: int(stopSignal(o.Spec, image.StopSignal)), Grace: o.Spec.Timeouts.AfterStop(0),
 		Caps: caps, Umask: umask, Input: o.Spec.Stdin, Rlimits: rlimits(o.Spec.Ulimits),
 		Unpack: o.Tar != ""}
+	if o.Spec.CreateOutputs {
+		request.Directories = o.Spec.Outputs
+	}
 	if o.Spec.Exec {
 		request.Helper = &initwire.Helper{Idle: o.Spec.Idle, Output: o.Spec.Resources.KeptOutput()}
 	}

@@ -41,6 +41,18 @@ func (f *files) put(name string, h tar.Header, content []byte) {
 	f.at[name], f.of[name] = h, content
 }
 
+// missingDirectories adds a directory at each path at which nothing exists.
+func (f *files) missingDirectories(paths []string) {
+	for _, name := range paths {
+		f.mu.Lock()
+		_, there := f.at[name]
+		f.mu.Unlock()
+		if !there {
+			f.put(name, tar.Header{Typeflag: tar.TypeDir, Mode: 0o755}, nil)
+		}
+	}
+}
+
 // unpack adds the files of a tar.
 func (f *files) unpack(path string) error {
 	sent, err := os.Open(path)

@@ -56,6 +56,9 @@ func (h *handle) Start(ctx context.Context) error {
 			return startFailed("unpack the files: " + err.Error())
 		}
 	}
+	if h.spec.CreateOutputs {
+		h.files.missingDirectories(h.spec.Outputs)
+	}
 	var end time.Duration
 	if h.deadline != nil {
 		end = h.deadline()

@@ -96,6 +96,16 @@ func filesAreCollected(t *testing.T, h Harness) {
 	}
 }
 
+func outputsAreCreated(t *testing.T, h Harness) {
+	s := task.Spec{User: "4242", Outputs: []string{"/out", "/new/empty"}, CreateOutputs: true}
+	h.Image, s.Command = h.Leave("0s", File{Path: "/out/a", Content: "alpha"})
+	a := create(t, h, s.WithDefaults(task.V2, true)).start()
+	a.exit()
+	_, got := a.collected(files.OutputLimits(), s.Outputs...)
+	a.remove()
+	wantFiles(t, got, "out/\nout/a alpha\nnew/empty/\n")
+}
+
 // filesBehindALoop checks that a loop of links only affects its own path.
 func filesBehindALoop(t *testing.T, h Harness) {
 	a := leaving(t, h, "0s", File{Path: "/out/a", Content: "alpha"}, File{Path: "/out/self", Link: "self"},

@@ -117,6 +117,7 @@ func Run(t *testing.T, fresh func(*testing.T) Harness) {
 		{"FilesAreCollected", filesAreCollected},
 		{"WrittenBytesAreCounted", writtenBytes},
 		{"FilesBeyondALoopOfLinks", filesBehindALoop},
+		{"OutputsAreCreatedOnRequest", outputsAreCreated},
 		{"FilesAreCutAtAnEntry", filesAreCutAtAnEntry},
 		{"FilesAfterAKill", filesAfterAKill},
 		{"FilesAfterARestart", filesAfterARestart},

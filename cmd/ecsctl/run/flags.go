@@ -73,6 +73,7 @@ func (o *options) table() []flag {
 		{"file", &o.files.values, "/files_tar", "local file or directory for the program, `SRC:DST[:mode]`, up to 4GiB; mode is octal, by default that of SRC"},
 		{"follow-links", &o.files.followLinks, "", "with --file, if a link leads out of the directory to a file, send that file instead of the link"},
 		{"output", &o.outputs, "/outputs", "keep `PATH` when the program has ended, for ecsctl tasks cp; with PATH:LOCAL it is copied to LOCAL, or with - to stdout as a tar"},
+		{"create-outputs", &r.CreateOutputs, "/create_outputs", "create each missing PATH of --output as a directory that the program's user can write to"},
 		{"max-output", &o.maxOutput, "/max_output", "keep up to `SIZE` of each output stream, and its end (default 64MiB, with --detach 1MiB; more than 64MiB needs an object store)"},
 		{"max-outputs", &o.maxOutputs, "/max_outputs", "keep up to `SIZE` of the files of --output (default: the most that is allowed, which is 64MiB without an object store)"},
 

@@ -228,6 +228,9 @@ func showUsage(s cli.Sheet, u *api.Usage) {
 // showOutputs prints what was kept of the requested files.
 func showOutputs(s cli.Sheet, t *api.Task) {
 	s.Line("Outputs", strings.Join(t.Spec.Outputs, ", "))
+	if t.Spec.CreateOutputs {
+		s.Line("Create outputs", "yes")
+	}
 	o := t.Outputs
 	switch {
 	case o == nil:

@@ -101,8 +101,10 @@ func lacks(t *api.Task, exitCode int, stderr []byte) (all []Lack) {
 		add(Processes, Hint{fmt.Sprintf("the program may have reached its limit of %d processes and threads, which can be up to 4096", t.Spec.Resources.Pids),
 			"a higher --pids-limit", "a higher resources.pids"})
 	}
-	switch user := userOf(t); {
+	switch user, outputs := userOf(t), forOutputs(t, text); {
 	case exitCode == notExecutable:
+	case outputs != nil:
+		add(UsersRights, outputs...)
 	case user != "":
 		add(UsersRights, forUser(t, user, text)...)
 	default:

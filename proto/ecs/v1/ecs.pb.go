@@ -320,6 +320,7 @@ type Spec struct {
 	Exec                  bool                   `protobuf:"varint,106,opt,name=exec,proto3" json:"exec,omitempty"`                                                    // since log version 7
 	Idle                  bool                   `protobuf:"varint,107,opt,name=idle,proto3" json:"idle,omitempty"`                                                    // since log version 7
 	MaxOutputs            int64                  `protobuf:"varint,108,opt,name=max_outputs,json=maxOutputs,proto3" json:"max_outputs,omitempty"`                      // since log version 7; 0: 64 MiB
+	CreateOutputs         bool                   `protobuf:"varint,115,opt,name=create_outputs,json=createOutputs,proto3" json:"create_outputs,omitempty"`             // since log version 8
 	MemoryReservation     int64                  `protobuf:"varint,109,opt,name=memory_reservation,json=memoryReservation,proto3" json:"memory_reservation,omitempty"` // since log version 8; 0: all of memory
 	PidsReservation       int64                  `protobuf:"varint,110,opt,name=pids_reservation,json=pidsReservation,proto3" json:"pids_reservation,omitempty"`       // since log version 8; 0: all of pids
 	unknownFields         protoimpl.UnknownFields
@@ -739,6 +740,13 @@ func (x *Spec) GetMaxOutputs() int64 {
 		return x.MaxOutputs
 	}
 	return 0
+}
+
+func (x *Spec) GetCreateOutputs() bool {
+	if x != nil {
+		return x.CreateOutputs
+	}
+	return false
 }
 
 func (x *Spec) GetMemoryReservation() int64 {
@@ -12597,7 +12605,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05batch\x18n \x01(\tR\x05batch\x12\x18\n" +
 	"\awebhook\x18x \x01(\fR\awebhook\x12&\n" +
 	"\x0emoved_deadline\x18\x8c\x01 \x01(\x03R\rmovedDeadline\x127\n" +
-	"\fstored_files\x18\x96\x01 \x01(\v2\x13.ecs.v1.StoredFilesR\vstoredFiles\"\xb2\x0e\n" +
+	"\fstored_files\x18\x96\x01 \x01(\v2\x13.ecs.v1.StoredFilesR\vstoredFiles\"\xd9\x0e\n" +
 	"\x04Spec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x1e\n" +
@@ -12663,7 +12671,8 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04exec\x18j \x01(\bR\x04exec\x12\x12\n" +
 	"\x04idle\x18k \x01(\bR\x04idle\x12\x1f\n" +
 	"\vmax_outputs\x18l \x01(\x03R\n" +
-	"maxOutputs\x12-\n" +
+	"maxOutputs\x12%\n" +
+	"\x0ecreate_outputs\x18s \x01(\bR\rcreateOutputs\x12-\n" +
 	"\x12memory_reservation\x18m \x01(\x03R\x11memoryReservation\x12)\n" +
 	"\x10pids_reservation\x18n \x01(\x03R\x0fpidsReservation\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +

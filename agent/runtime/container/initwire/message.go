@@ -160,6 +160,8 @@ type StartRequest struct {
 	Umask uint32
 	// Unpack means that the tar at Dir/Tar has files for the program. They are created before Files.
 	Unpack bool
+	// Directories are created for the program's user after Files, unless something exists at their paths.
+	Directories []string
 	// Helper, unless it is nil, makes init serve calls of package sandbox.
 	Helper *Helper
 }

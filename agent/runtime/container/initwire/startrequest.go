@@ -25,9 +25,12 @@ func (o StartRequest) append(b []byte) []byte {
 	}
 	b = putInt(putInt(b, int64(o.RunLimit)), int64(o.Lease))
 	b = putInt(putInt(putInt(b, int64(o.OOMScoreAdj)), int64(o.Caps)), int64(o.Umask))
-	b = putBools(putInt(putInt(b, int64(o.StopSignal)), int64(o.Grace)), o.Unpack, o.Helper != nil)
+	b = putBools(putInt(putInt(b, int64(o.StopSignal)), int64(o.Grace)), o.Unpack, o.Helper != nil, len(o.Directories) > 0)
 	if h := o.Helper; h != nil {
 		b = putInt(putBytes(putBools(b, h.Idle), h.Nonce), h.Output)
+	}
+	if len(o.Directories) > 0 {
+		b = putStrings(b, o.Directories)
 	}
 	return b
 }
@@ -54,11 +57,14 @@ func (d *decoder) startRequest() StartRequest {
 		return o // from an earlier agent: during an upgrade it starts containers with the new init
 	}
 	o.StopSignal, o.Grace = int(d.int()), d.duration()
-	var helper bool
-	if d.bools(&o.Unpack, &helper); helper {
+	var helper, directories bool
+	if d.bools(&o.Unpack, &helper, &directories); helper {
 		o.Helper = new(Helper)
 		d.bools(&o.Helper.Idle)
 		o.Helper.Nonce, o.Helper.Output = d.string(), d.offset()
+	}
+	if directories {
+		o.Directories = d.strings()
 	}
 	return o
 }
