@@ -76,6 +76,8 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	g.Go(func() error { return s.sessions.Lead(ctx, term) })
 	g.Go(func() error { return s.scheduler.Schedule(ctx) })
 	g.Go(func() error { return s.batches.Feed(ctx) })
+	g.Go(func() error { return s.batches.Move(ctx) })
+	g.Go(func() error { return s.batches.Expire(ctx) })
 	g.Go(func() error { return inputs.NewSender(s.files, s.batches, s.relay).Run(ctx) })
 	g.Go(func() error { return s.Roster.KeepVoters(ctx) })
 	g.Go(func() error { return s.Roster.ForgetGone(ctx) })
@@ -86,7 +88,9 @@ func (s *Server) lead(ctx context.Context, term uint64) error {
 	following := func(run func(context.Context, *settings.Values) error, names ...string) {
 		g.Go(func() error { return s.settings.Follow(ctx, names, run) })
 	}
-	following(func(ctx context.Context, v *settings.Values) error { return s.scheduler.Reap(ctx, v.MaxFinished) }, "max_finished")
+	following(func(ctx context.Context, v *settings.Values) error {
+		return s.scheduler.Reap(ctx, v.MaxFinished, s.batches.KeepsAll)
+	}, "max_finished")
 	following(func(ctx context.Context, v *settings.Values) error { return s.comparer.Lead(ctx, v.CompareInterval) }, "compare_interval")
 	following(func(ctx context.Context, v *settings.Values) error {
 		return s.Membership.Undisputed(ctx, func(ctx context.Context) error { return s.webhooks.Lead(ctx, v.WebhookGuard, v.WebhookPause) })

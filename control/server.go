@@ -94,6 +94,7 @@ func New(cfg Config) (*Server, error) {
 	s.Members = gossip.New(s.gossipConfig())
 	s.directory = peer.NewDirectory(cfg.ID, s.replica, s.Members)
 	s.peers = peer.NewClient(s.replica, s.store, s.directory, s.controls, cfg.Log)
+	cfg.Objects.Seal = cfg.Seal
 	s.objects = objects.NewStore(cfg.Objects, s.store.Snapshot)
 	var err error
 	if s.settings, err = settings.New(s.settingsConfig()); err != nil {
@@ -107,7 +108,8 @@ func New(cfg Config) (*Server, error) {
 		Peer: cfg.Peer, OpenSecrets: s.openSecrets, Objects: s.objects, Now: cfg.Now, Logger: cfg.Log, Metrics: cfg.Metrics})
 	s.intake = intake.New(s.peers, s.replica, s.store, cfg.Log)
 	s.scheduler = scheduler.New(s.peers, s.sessions, cfg.Log, cfg.Metrics)
-	s.batches = batch.New(s.peers, place.Possible, cfg.Seal, cfg.Log)
+	s.batches = batch.New(s.peers, place.Possible, cfg.Seal, cfg.Log, batch.Keeping{Store: s.objects, Problem: s.monitor.Problem,
+		MaxFinished: func() int { return s.settings.Current().MaxFinished }, Agents: s.relay})
 	s.files = inputs.NewKeeper(s.objects, s.peers, cfg.Log)
 	s.tasklog = tasklog.New(cfg.Log, cfg.Audit, cfg.Traces)
 	s.webhooks = webhook.New(webhook.Config{State: s.peers, Seal: cfg.Seal, Dial: cfg.DialWebhook, Log: cfg.Log, Metrics: cfg.Metrics})

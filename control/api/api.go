@@ -172,7 +172,7 @@ func (cfg *Config) setDefaults() {
 
 // env creates the parts that all resources share.
 func (cfg *Config) env() *route.Env {
-	view := &route.View{Reader: cfg.Reader, Explainer: cfg.Explainer, CanGrow: cfg.CanGrow, Log: cfg.Log}
+	view := &route.View{Reader: cfg.Reader, Explainer: cfg.Explainer, Batches: cfg.Batches, CanGrow: cfg.CanGrow, Log: cfg.Log}
 	audit := &route.Auditor{Stream: cfg.Audit, Policy: cfg.Policy, MAC: cfg.Sealer.MAC, Refused: route.NewSampler()}
 	admission := &intake.Admission{State: view, Tasks: cfg.Tasks, Batches: cfg.Batches, Sealer: cfg.Sealer, Objects: cfg.Objects,
 		Policy: cfg.Policy, CaughtUp: cfg.CaughtUp, NewID: cfg.NewID, Now: cfg.Now}

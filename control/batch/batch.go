@@ -1,6 +1,6 @@
 // Package batch stores batches and runs them. Any control node packs the items of a request into
 // pieces and commits them. The leader turns the items into ordinary tasks, a few at a time. Package
-// inputs sends each attempt the batch's files.
+// inputs sends each attempt the batch's files. Results move to the object store when the state has too many.
 package batch
 
 import (
@@ -8,7 +8,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
 
 	"ecs/control/state"
 	"ecs/internal/pki/seal"
@@ -30,7 +29,7 @@ type Log interface {
 // Possible reports whether any node could run a task, and otherwise why not; see place.Possible.
 type Possible func(sn *state.Snapshot, t *task.Task) (ok bool, because string)
 
-// Service has the work of a control node for batches. The leader runs Feed; the other
+// Service has the work of a control node for batches. The leader runs Feed, Move and Expire; the other
 // methods work on every node, and may be called concurrently.
 type Service struct {
 	log      Log
@@ -38,11 +37,12 @@ type Service struct {
 	box      *seal.Box
 	logger   *slog.Logger
 	uploads  *shares.Pool
+	keeping  Keeping
 }
 
 // New returns a Service.
-func New(log Log, possible Possible, box *seal.Box, logger *slog.Logger) *Service {
-	return &Service{log: log, possible: possible, box: box, logger: logger, uploads: shares.NewPool(allUploads)}
+func New(log Log, possible Possible, box *seal.Box, logger *slog.Logger, keeping Keeping) *Service {
+	return &Service{log: log, possible: possible, box: box, logger: logger, keeping: keeping, uploads: shares.NewPool(allUploads)}
 }
 
 // ID makes the ID of a batch from that of a new task. It keeps the time at the beginning, by which
@@ -118,8 +118,6 @@ func (s *Service) Retry(ctx context.Context, old *state.Batch, t *task.Task, quo
 		return nothing("the batch was cancelled before all its items had arrived: submit it again")
 	case old.Template.Spec.AwaitFiles && old.Template.StoredFiles == nil:
 		return nothing("the batch ended before its files had arrived: submit it again" + orRetry(old))
-	case old.Succeeded == old.Items:
-		return nothing("all items of the batch have succeeded")
 	}
 	d := s.NewDraft(t.Owner)
 	defer d.Close()
@@ -147,13 +145,13 @@ func (s *Service) copyUnsuccessful(ctx context.Context, old *state.Batch, d *Dra
 	if err := d.Reserve(retryBytes); err != nil {
 		return err
 	}
-	var again []int
-	for _, e := range old.Ends {
-		if !e.Succeeded() {
-			again = append(again, e.Index())
-		}
+	again, err := s.again(ctx, old, false)
+	if err != nil {
+		return err
 	}
-	slices.Sort(again)
+	if len(again) == 0 {
+		return &task.Error{Code: task.CodeNothingToRetry, Message: "all items of the batch have succeeded"}
+	}
 	items := s.Items(old)
 	for _, index := range again {
 		item, err := items.Get(index)

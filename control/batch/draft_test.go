@@ -51,7 +51,7 @@ func newService(t *testing.T) *Service {
 	if err := errors.Join(err, log.Change(t.Context(), state.UseLogVersion{LogVersion: version.Log}, "")); err != nil {
 		t.Fatal(err)
 	}
-	return New(log, func(*state.Snapshot, *task.Task) (bool, string) { return true, "" }, box, slog.New(slog.DiscardHandler))
+	return New(log, func(*state.Snapshot, *task.Task) (bool, string) { return true, "" }, box, slog.New(slog.DiscardHandler), Keeping{})
 }
 
 func TestItemsAndFilesComeBackAsTheyWent(t *testing.T) {

@@ -3,7 +3,6 @@ package batch
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -36,7 +35,7 @@ const (
 	filesWithin = time.Hour
 )
 
-// Feed turns the items of batches into tasks and removes old batches, until ctx ends.
+// Feed turns the items of batches into tasks, until ctx ends.
 func (s *Service) Feed(ctx context.Context) error {
 	f := &feeder{Service: s, began: time.Now()}
 	for {
@@ -78,13 +77,10 @@ type feeder struct {
 
 // plan returns the commands that are due, and whether there is any batch.
 func (f *feeder) plan(sn *state.Snapshot, now time.Time) (commands []state.Command, some bool) {
-	var old []task.ID
+	room := f.crowding(sn)
 	readers, planned := make(map[task.ID]*Items), make(map[string]state.Waiting)
 	for b := range sn.Batches() {
 		some = true
-		if at, limited := b.Deadline(); limited && !now.Before(at) {
-			old = append(old, b.ID())
-		}
 		if (b.AwaitsFiles() || b.NextItemLacksFiles()) && now.Sub(b.StoredAt) >= filesWithin {
 			commands = append(commands, state.StopBatch{Batch: b.ID(), Outcome: task.StartFailed,
 				Reason: "the files that the batch waits for did not reach the object store within an hour: submit it again" + orRetry(b)})
@@ -106,19 +102,16 @@ func (f *feeder) plan(sn *state.Snapshot, now time.Time) (commands []state.Comma
 				continue
 			}
 		}
+		if room.holds(b) {
+			continue
+		}
 		more := planned[t.Owner]
 		if n := wanted(sn, b, more); n > 0 {
 			planned[t.Owner] = state.Waiting{Tasks: more.Tasks + n, Bytes: more.Bytes + int64(n)*state.Size(t)}
 			commands = append(commands, f.start(b, readers[t.ID], n))
 		}
 	}
-	if len(old) > 0 {
-		needed := sn.FilesToCopy()
-		old = slices.DeleteFunc(old, func(id task.ID) bool { return needed[id] })
-	}
-	if f.readers = readers; len(old) > 0 {
-		commands = append(commands, state.ForgetBatches{Batches: old})
-	}
+	f.readers = readers
 	return commands, some
 }
 

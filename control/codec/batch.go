@@ -140,7 +140,7 @@ func parseCells(item *strictjson.Fields) map[string]string {
 func RenderBatch(b *state.Batch) api.Batch {
 	t := b.Template
 	v := api.Batch{ID: string(t.ID), Owner: t.Owner, SubmittedBy: t.SubmittedBy, CID: t.CID, IdempotencyKey: t.Key,
-		State: api.BatchRunning, Cancelled: b.StopAs == task.Cancelled, Counts: RenderCounts(b), Parallel: b.Parallel,
+		State: api.BatchRunning, Cancelled: b.StopAs == task.Cancelled, Counts: RenderCounts(b), ResultsGone: b.ResultsGone(), Parallel: b.Parallel,
 		RetryOf: string(b.RetryOf), SubmittedAt: t.SubmittedAt, FinishedAt: b.FinishedAt, FilesStored: t.StoredFiles != nil, Spec: renderSpec(&t.Spec)}
 	v.Rate, v.Halt = b.Rate, renderHalt(b.Halt)
 	switch {

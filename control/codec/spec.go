@@ -17,7 +17,6 @@ import (
 
 // Limits of API v2.
 const (
-	maxRetention    = 7 * 24 * time.Hour
 	minMilliCPU     = 1
 	minLimitCPU     = 10      // the engine accepts no limit below 0.01 cores
 	maxMilliCPU     = 1 << 20 // about a thousand cores; whether a node has that many is checked later
@@ -90,7 +89,7 @@ func parseSpec(o *strictjson.Fields, r *Request) {
 		r.MaxInline = o.Size("max_inline", 0, api.MaxInline)
 	}
 	parseLabels(o, s)
-	s.Retention = o.Duration("retention", time.Second, maxRetention)
+	s.Retention = o.Duration("retention", time.Second, task.MaxRetention)
 	parseExec(o, s)
 }
 

@@ -33,6 +33,9 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 	if lacks := lacking(&sent, s.logVersion); lacks != "" {
 		return nil, &task.Result{Outcome: task.Interrupted, Reason: "the agent's version can't " + lacks + ": install a newer one on it"}
 	}
+	if t.Batch != "" { // nobody knows yet when the batch ends, so the agent is told later to delete the output
+		sent.Spec.Retention = task.MaxRetention
+	}
 	a.Spec = wire.FromSpec(sent.Spec)
 	if folder, ok := s.cfg.Objects.Folder(t.ID); ok {
 		a.ObjectStore, a.ObjectFolder = s.cfg.Objects.URL(), folder.Path

@@ -50,6 +50,14 @@ func (s *Store) checkChange(ctx context.Context, from, to *setting) error {
 				lookups.Go(func() error { return checkMoved(ctx, from, to, sn, st) })
 			}
 		}
+		for b := range sn.Batches() {
+			for _, m := range b.Moved {
+				if st := (storedStream{b.ID(), m.Name, m.Bytes}); !seen[st] && ctx.Err() == nil {
+					seen[st] = true
+					lookups.Go(func() error { return s.checkBundle(ctx, from, to, sn, b, m) })
+				}
+			}
+		}
 		if err := lookups.Wait(); err != nil {
 			return err
 		}
@@ -91,6 +99,26 @@ func checkIdle(sn *state.Snapshot) error {
 	return nil
 }
 
+// checkBundle is checkMoved for a bundle of records, and for the streams that these refer to.
+func (s *Store) checkBundle(ctx context.Context, from, to *setting, sn *state.Snapshot, b *state.Batch, m state.MovedResults) error {
+	if err := checkMoved(ctx, from, to, sn, storedStream{b.ID(), m.Name, m.Bytes}); err != nil || !m.HasObjects || to.store == nil {
+		return err
+	}
+	records := &RecordReader{box: s.cfg.Seal, folder: folderIn(to.store, sn, b.ID()), batch: b, bundle: m.Bundle}
+	for end := m.First; end < m.End(); end++ {
+		t, err := records.Get(ctx, end)
+		if err != nil && !IsLost(err) {
+			return fmt.Errorf("the results of batch %s could not be read from the new store: %w", b.ID(), err)
+		}
+		for _, st := range resultStreams(t) {
+			if err := checkMoved(ctx, from, to, sn, st); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // checkMoved returns an error if the change would make a stream unreadable.
 func checkMoved(ctx context.Context, from, to *setting, sn *state.Snapshot, st storedStream) error {
 	find := func(at *setting) error {
@@ -99,7 +127,7 @@ func checkMoved(ctx context.Context, from, to *setting, sn *state.Snapshot, st s
 		}
 		return folderIn(at.store, sn, st.of).Find(ctx, st.name, st.bytes)
 	}
-	const orGiveUp = "delete the tasks that have stored results with `ecsctl tasks rm`, or wait until their retention has ended"
+	const orGiveUp = "delete the tasks and batches that have stored results with `ecsctl tasks rm` and `ecsctl batch rm`, or wait until their retention has ended"
 	switch err := find(to); {
 	case err == nil:
 		return nil

@@ -159,7 +159,37 @@ func deleteTests(ctx context.Context, store objectstore.Store, names []string) (
 
 func (c *Cleaner) knows(id task.ID) bool {
 	sn := c.state.Snapshot()
-	return sn.Task(id) != nil || sn.Batch(id) != nil
+	if sn.Task(id) != nil || sn.Batch(id) != nil {
+		return true
+	}
+	b, _ := sn.MovedItem(id)
+	return b != nil
+}
+
+// deleteItems deletes the folders of a deleted batch's items, whose names begin with prefix. The state has
+// not listed those whose records had moved to the store.
+func (c *Cleaner) deleteItems(ctx context.Context, store objectstore.Store, prefix task.ID) error {
+	var ids []task.ID
+	for name, err := range (limited{store}).List(ctx, dirOf(c.state.Snapshot())) {
+		if err != nil {
+			return fmt.Errorf("list the object store: %w", err)
+		}
+		if id, folder := strings.CutSuffix(name, "/"); folder && strings.HasPrefix(id, string(prefix)) && task.ID(id) != prefix {
+			ids = append(ids, task.ID(id))
+		}
+	}
+	_, err := c.deleteFolders(ctx, store, ids)
+	return err
+}
+
+// deleteFolder deletes what an entry of state.Snapshot.Forgotten stands for.
+func (c *Cleaner) deleteFolder(ctx context.Context, store objectstore.Store, id task.ID) error {
+	if len(id) > state.BatchIDLength && id == state.ItemsOf(id[:state.BatchIDLength]) {
+		return c.deleteItems(ctx, store, id)
+	}
+	n, err := folderIn(limited{store}, c.state.Snapshot(), id).Delete(ctx)
+	c.log.Debug("objects deleted", "task", id, "objects", n)
+	return err
 }
 
 // deleteFolders deletes the folders of those tasks and batches that have no record. It tries all of them,
@@ -176,8 +206,7 @@ func (c *Cleaner) deleteFolders(ctx context.Context, store objectstore.Store, id
 			continue
 		}
 		deletes.Go(func() error {
-			n, err := folderIn(limited{store}, c.state.Snapshot(), id).Delete(ctx)
-			c.log.Debug("objects deleted", "task", id, "objects", n)
+			err := c.deleteFolder(ctx, store, id)
 			done[i] = err == nil
 			return err
 		})

@@ -137,7 +137,7 @@ func (c *Copier) copy(ctx context.Context, at *setting, id task.ID) {
 		return
 	}
 	if errors.Is(err, ErrPartlyDamaged) {
-		c.retries[id] = retry{at: t.FinishedAt.Add(t.Spec.Retention + time.Hour)} // that is never
+		c.retries[id] = retry{at: time.Now().Add(task.MaxRetention)} // that is never
 		log.Warn("a result stays on its agent, where its intact parts can be read", "err", err)
 		return
 	}
@@ -164,8 +164,8 @@ func (c *Copier) copyStreams(ctx context.Context, at *setting, t *task.Task, log
 			return err
 		}
 	}
-	if wait.IsClosed(at.replaced) {
-		return errors.New("the setting object_store has changed during the copy")
+	if err := at.unchanged(); err != nil {
+		return err
 	}
 	_, err := c.state.Propose(ctx, cmd, "record that the object store has a result")
 	return err

@@ -55,7 +55,7 @@ type storedStream struct {
 	bytes int64
 }
 
-// storedStreams iterates over everything that the state expects in the store. It decodes each record.
+// storedStreams iterates over everything that the state expects in the store, except for moved results. It decodes each record.
 func storedStreams(sn *state.Snapshot) iter.Seq[storedStream] {
 	return func(yield func(storedStream) bool) {
 		for b := range sn.Batches() {
@@ -72,14 +72,24 @@ func storedStreams(sn *state.Snapshot) iter.Seq[storedStream] {
 			if f := t.StoredFiles; f != nil && t.Batch == "" && t.Result == nil && !yield(storedStream{t.ID, f.Name, f.Bytes}) {
 				return
 			}
-			if t.Result == nil {
-				continue
-			}
-			for _, kind := range []string{task.StreamStdout, task.StreamStderr, task.StreamOutputs} {
-				if st := t.Result.Stream(kind); st.Stored != "" && !yield(storedStream{t.ID, st.Stored, st.Kept}) {
+			for _, st := range resultStreams(t) {
+				if !yield(st) {
 					return
 				}
 			}
 		}
 	}
+}
+
+// resultStreams returns the streams of a task's result that are in the store. t may be nil or unfinished.
+func resultStreams(t *task.Task) (streams []storedStream) {
+	if t == nil || t.Result == nil {
+		return nil
+	}
+	for _, kind := range []string{task.StreamStdout, task.StreamStderr, task.StreamOutputs} {
+		if st := t.Result.Stream(kind); st.Stored != "" {
+			streams = append(streams, storedStream{t.ID, st.Stored, st.Kept})
+		}
+	}
+	return streams
 }

@@ -11,6 +11,7 @@ import (
 
 	"ecs/control/state"
 	"ecs/internal/objectstore"
+	"ecs/internal/pki/seal"
 	"ecs/internal/task"
 	"ecs/internal/wait"
 )
@@ -24,6 +25,8 @@ type Config struct {
 	MaxResult int64
 	// Open opens the store at another URL. It must not use the network.
 	Open func(url string) (objectstore.Store, error)
+	// Seal encrypts the records of items.
+	Seal *seal.Box
 }
 
 // State is the replicated state. It is implemented by *peer.Client.

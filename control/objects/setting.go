@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"ecs/internal/objectstore"
+	"ecs/internal/wait"
 )
 
 // setting is one value of the setting object_store.
@@ -56,3 +57,11 @@ func (u unopened) List(context.Context, string) iter.Seq2[string, error] {
 
 // Delete implements objectstore.Store.
 func (u unopened) Delete(context.Context, string) error { return u.err }
+
+// unchanged returns an error if the cluster uses another store by now, which lacks what was just written to this one.
+func (at *setting) unchanged() error {
+	if wait.IsClosed(at.replaced) {
+		return errors.New("the setting object_store has changed during the upload")
+	}
+	return nil
+}

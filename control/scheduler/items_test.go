@@ -37,7 +37,7 @@ func TestABatchDisplacesNoRecordOfAnotherKey(t *testing.T) {
 		var reaper sync.WaitGroup
 		defer reaper.Wait()
 		defer stop()
-		reaper.Go(func() { _ = (&Scheduler{state: r}).Reap(ctx, most) })
+		reaper.Go(func() { _ = (&Scheduler{state: r}).Reap(ctx, most, func() bool { return false }) })
 		synctest.Wait()
 
 		sn, kept := r.store.Snapshot(), make(map[string]int)

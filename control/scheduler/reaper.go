@@ -23,8 +23,9 @@ const (
 // Reap acts on the deadlines of tasks until ctx ends: it ends tasks at their queue
 // or total limit, puts tasks back into the queue after their backoff, and removes
 // finished tasks that are too old, or beyond the number maxFinished. Items of batches have
-// that number for themselves, so that they never displace other tasks.
-func (s *Scheduler) Reap(ctx context.Context, maxFinished int) error {
+// that number for themselves, so that they never displace other tasks. While resultsMove
+// returns true, it removes no item whose batch exists, because those move to the object store.
+func (s *Scheduler) Reap(ctx context.Context, maxFinished int, resultsMove func() bool) error {
 	var pauses []backoff
 	var listed time.Time // when pauses was last completed
 	for {
@@ -42,11 +43,15 @@ func (s *Scheduler) Reap(ctx context.Context, maxFinished int) error {
 			return err
 		}
 		next, pauses = min(next, left, max(minReapInterval, maxReapInterval-time.Since(listed))), rest
-		more, err := s.limitRecords(ctx, false, maxFinished)
+		more, err := s.limitRecords(ctx, recordsOf(s.state.Snapshot(), false, maxFinished))
 		if err != nil {
 			return err
 		}
-		moreItems, err := s.limitRecords(ctx, true, maxFinished)
+		items := recordsOf(s.state.Snapshot(), true, maxFinished)
+		if resultsMove() {
+			items.spareBatches()
+		}
+		moreItems, err := s.limitRecords(ctx, items)
 		if err != nil {
 			return err
 		}

@@ -61,7 +61,7 @@ func TestABackoffEndsAfterTheLeadersClockWasSetBack(t *testing.T) {
 		var reaper sync.WaitGroup
 		defer reaper.Wait()
 		defer stop()
-		reaper.Go(func() { _ = (&Scheduler{state: r}).Reap(ctx, DefaultMaxFinished) })
+		reaper.Go(func() { _ = (&Scheduler{state: r}).Reap(ctx, DefaultMaxFinished, func() bool { return false }) })
 		synctest.Wait()
 		r.backOff(time.Now().Add(3*time.Hour), pause)
 

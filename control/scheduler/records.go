@@ -3,7 +3,6 @@ package scheduler
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 
 	"ecs/control/state"
@@ -13,17 +12,37 @@ import (
 // DefaultMaxFinished is how many finished tasks a cluster keeps by default.
 const DefaultMaxFinished = 100_000
 
-// finishedBytes is the average size that finished tasks may have. If they are larger, the cluster
-// keeps fewer of them. Usual tasks are smaller.
-const finishedBytes = (1 << 30) / DefaultMaxFinished
+// records are the records of finished tasks that share one limit.
+type records struct {
+	sn     *state.Snapshot
+	owners []state.Records
+	most   int
+	spared bool // see spareBatches
+}
 
-// limitRecords removes records of finished items, or of the other finished tasks, if there are more than
-// most. It reports whether one command was not enough.
-func (s *Scheduler) limitRecords(ctx context.Context, items bool, most int) (more bool, err error) {
-	sn := s.state.Snapshot()
-	owners := slices.DeleteFunc(slices.Collect(sn.Records()), func(r state.Records) bool { return r.Items != items })
-	old := surplus(sn, owners, int64(most), func(r state.Records) int64 { return int64(r.Count) })
-	if large := surplus(sn, owners, min(int64(most), math.MaxInt64/finishedBytes)*finishedBytes, func(r state.Records) int64 { return r.Bytes }); len(large) > 0 {
+// recordsOf returns the records of finished items, or those of the other finished tasks.
+func recordsOf(sn *state.Snapshot, items bool, most int) *records {
+	return &records{sn: sn, most: most, owners: slices.DeleteFunc(slices.Collect(sn.Records()), func(r state.Records) bool { return r.Items != items })}
+}
+
+// spareBatches leaves out the items whose batches exist. The others get the rest of the limit, and at least a tenth of it.
+func (rs *records) spareBatches() {
+	byOwner, rest := make(map[string]*state.Records), rs.most
+	for i := range rs.owners {
+		byOwner[rs.owners[i].Owner] = &rs.owners[i]
+	}
+	for b := range rs.sn.Batches() {
+		if r := byOwner[b.Template.Owner]; r != nil {
+			r.Count, r.Bytes, rest = r.Count-b.Records.Count, r.Bytes-b.Records.Bytes, rest-b.Records.Weight()
+		}
+	}
+	rs.most, rs.spared = max(rest, rs.most/10), true
+}
+
+// limitRecords removes records if there are too many. It reports whether one command was not enough.
+func (s *Scheduler) limitRecords(ctx context.Context, rs *records) (more bool, err error) {
+	old := rs.surplus(int64(rs.most), func(r state.Records) int64 { return int64(r.Count) })
+	if large := rs.surplus(state.RecordBytes(rs.most), func(r state.Records) int64 { return r.Bytes }); len(large) > 0 {
 		old, more = large, len(old) > 0
 	}
 	if len(old) == 0 {
@@ -36,8 +55,8 @@ func (s *Scheduler) limitRecords(ctx context.Context, items bool, most int) (mor
 // surplus returns up to maxReaped tasks whose records must go so that all fit into a limit. They are the
 // oldest of the owners who have the most. No owner with an equal share of the limit, or less, loses any.
 // measure returns the size of records in the unit of the limit.
-func surplus(sn *state.Snapshot, owners []state.Records, limit int64, measure func(state.Records) int64) (old []task.ID) {
-	excess := -limit
+func (rs *records) surplus(limit int64, measure func(state.Records) int64) (old []task.ID) {
+	owners, excess := rs.owners, -limit
 	for _, r := range owners {
 		excess += measure(r)
 	}
@@ -51,7 +70,10 @@ func surplus(sn *state.Snapshot, owners []state.Records, limit int64, measure fu
 	}
 	for _, r := range owners {
 		beyond := measure(r) - limit/int64(len(owners))
-		for t := range sn.Oldest(r) {
+		for t := range rs.sn.Oldest(r) {
+			if rs.spared && rs.sn.Batch(t.Batch) != nil {
+				continue
+			}
 			size := measure(state.Records{Count: 1, Bytes: state.Size(t)})
 			old, beyond, excess = append(old, t.ID), beyond-size, excess-size
 			if excess <= 0 || len(old) == maxReaped {

@@ -25,19 +25,19 @@ func TestNoOwnerWithinItsShareLosesARecord(t *testing.T) {
 			}
 		}
 		before := r.Snapshot()
-		if _, err := (&Scheduler{state: r}).limitRecords(t.Context(), false, 999_999_999_999_999); err != nil || r.Snapshot() != before {
+		if _, err := (&Scheduler{state: r}).limitRecords(t.Context(), recordsOf(r.Snapshot(), false, 999_999_999_999_999)); err != nil || r.Snapshot() != before {
 			t.Fatalf("seed %d: a huge limit has deleted records: %v", seed, err)
 		}
 		for more := true; more; {
-			more, _ = (&Scheduler{state: r}).limitRecords(t.Context(), false, most)
+			more, _ = (&Scheduler{state: r}).limitRecords(t.Context(), recordsOf(r.Snapshot(), false, most))
 		}
 		after := r.Snapshot()
-		if n := after.Counts(); n.Finished > most || n.FinishedBytes > most*finishedBytes ||
-			n != before.Counts() && n.Finished < most && n.FinishedBytes < most*finishedBytes-60_000 {
+		if n := after.Counts(); n.Finished > most || n.FinishedBytes > state.RecordBytes(most) ||
+			n != before.Counts() && n.Finished < most && n.FinishedBytes < state.RecordBytes(most)-60_000 {
 			t.Errorf("seed %d: %+v are left of %+v, want just as many as fit", seed, n, before.Counts())
 		}
 		for had := range before.Records() {
-			modest := had.Count <= most/owners && had.Bytes <= most*finishedBytes/owners
+			modest := had.Count <= most/owners && had.Bytes <= state.RecordBytes(most)/owners
 			if modest && after.Task(task.ID(had.Owner+"-0")) == nil || after.Task(task.ID(fmt.Sprint(had.Owner, "-", had.Count-1))) == nil {
 				t.Errorf("seed %d: the owner with %+v has lost a record that it should keep", seed, had)
 			}

@@ -90,9 +90,10 @@ func (x *batchChange) change(id task.ID) *Batch {
 
 func (c *change) removeBatch(id task.ID) {
 	delete(c.batches.copies, id)
-	if b, had := c.batches.byID.Delete([]byte(id)); had && (b.Template.StoredFiles != nil || b.HoldsItemFiles()) {
-		c.forgotten = append(c.forgotten, id)
-		c.countStored(b.Template.Owner, -StoredBytes(b.Template)-b.itemFilesBytes())
+	if b, had := c.batches.byID.Delete([]byte(id)); had {
+		c.forgotten = append(c.forgotten, id) // also for the objects of uploads that no command has recorded
+		c.releaseResults(b)
+		c.countStored(b.Template.Owner, -b.storedBytes())
 	}
 }
 

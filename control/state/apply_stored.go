@@ -48,7 +48,7 @@ func mayHaveObjects(t *task.Task) bool {
 }
 
 // Forgotten returns the tasks and batches whose records the log entry of this snapshot has deleted,
-// and that may have objects in the object store.
+// and that may have objects in the object store. The result of ItemsOf stands for all items of a batch.
 func (sn *Snapshot) Forgotten() []task.ID { return sn.forgotten }
 
 // NoteStore changes the cluster's notes on its object store. An empty field changes nothing.

@@ -54,10 +54,13 @@ type Batch struct {
 	// it, like that behind Pieces: only the newest one appends, beyond the length that the others see.
 	Ends       []End
 	FinishedAt time.Time
+	// Moved are the bundles of results in the object store, in the order of Ends. Snapshots share its array too.
+	Moved []MovedResults
 
 	// These follow from the tasks and from Ends.
 	Queued, Running      int
 	Succeeded, Cancelled int
+	Records              ItemRecords
 }
 
 // Piece is an encrypted part of a batch. Package batch knows its format.
@@ -204,5 +207,5 @@ func batchByKey(in tree.Reader[*Batch], owner, key string) *Batch {
 func (sn *Snapshot) OpenItems(b *Batch) iter.Seq[*task.Task] { return openItems(sn.tasks, b) }
 
 func openItems(in tree.Reader[*task.Task], b *Batch) iter.Seq[*task.Task] {
-	return in.Values([]byte(b.ID() + "-"))
+	return in.Values([]byte(ItemsOf(b.ID())))
 }

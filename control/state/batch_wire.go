@@ -29,6 +29,8 @@ func batchToWire(c Command, m *ecsv1.Command) {
 		m.Kind = &ecsv1.Command_StartItems{StartItems: start}
 	case StopBatch:
 		m.Kind = &ecsv1.Command_StopBatch{StopBatch: &ecsv1.StopBatch{Batch: string(c.Batch), Outcome: string(c.Outcome), Reason: c.Reason}}
+	case MoveResults:
+		m.Kind = &ecsv1.Command_MoveResults{MoveResults: &ecsv1.MoveResults{Batch: string(c.Batch), Bundle: fromBundle(c.Bundle), Records: uint32(c.Records)}}
 	case ForgetBatches:
 		m.Kind = &ecsv1.Command_ForgetBatches{ForgetBatches: &ecsv1.ForgetBatches{Batches: toStrings(c.Batches)}}
 	}
@@ -53,6 +55,8 @@ func batchFromWire(m *ecsv1.Command) Command {
 		return c
 	case *ecsv1.Command_StopBatch:
 		return StopBatch{Batch: task.ID(k.StopBatch.GetBatch()), Outcome: task.Outcome(k.StopBatch.GetOutcome()), Reason: k.StopBatch.GetReason()}
+	case *ecsv1.Command_MoveResults:
+		return MoveResults{Batch: task.ID(k.MoveResults.GetBatch()), Bundle: toBundle(k.MoveResults.GetBundle()), Records: int(k.MoveResults.GetRecords())}
 	case *ecsv1.Command_ForgetBatches:
 		return ForgetBatches{Batches: toIDs(k.ForgetBatches.GetBatches())}
 	}
@@ -115,7 +119,7 @@ const endsPerRecord = 1 << 16
 // countBatchRecords returns how many records Batch.write writes for all batches.
 func (sn *Snapshot) countBatchRecords() (n uint64) {
 	for b := range sn.Batches() {
-		n += uint64(1 + len(b.Pieces) + len(b.ItemFiles) + (len(b.Ends)+endsPerRecord-1)/endsPerRecord)
+		n += uint64(1 + len(b.Pieces) + len(b.ItemFiles) + len(b.Moved) + (len(b.Ends)+endsPerRecord-1)/endsPerRecord)
 	}
 	return n
 }
@@ -135,6 +139,9 @@ func (b *Batch) write(w *recordWriter) {
 			m.Ends[i] = uint64(e)
 		}
 		w.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_BatchEnds{BatchEnds: m}})
+	}
+	for _, m := range b.Moved {
+		w.write(&ecsv1.SnapshotRecord{Kind: &ecsv1.SnapshotRecord_MovedResults{MovedResults: fromMovedResults(m)}})
 	}
 }
 
@@ -156,6 +163,8 @@ func (x *batchChange) reader() func(*ecsv1.SnapshotRecord) error {
 			b.Pieces = append(b.Pieces, toPiece(m.GetBatchPiece()))
 		case b != nil && b.continuesWith(toBundle(m.GetItemFiles())):
 			b.ItemFiles = append(b.ItemFiles, toBundle(m.GetItemFiles()))
+		case b != nil && m.GetMovedResults() != nil:
+			return b.readMoved(m.GetMovedResults())
 		case b != nil && m.GetBatchEnds() != nil:
 			for _, e := range m.GetBatchEnds().GetEnds() {
 				if b.Finished() || End(e).Index() >= b.Items || int(uint8(e>>32)) >= len(allOutcomes) {

@@ -246,12 +246,17 @@ func (c *change) removeUnfinished(t *task.Task) {
 	}
 }
 
-// removeTask removes a task from all indexes.
+// removeTask removes a task, and gives up its output and files.
 func (c *change) removeTask(t *task.Task) {
 	if mayHaveObjects(t) {
 		c.forgotten = append(c.forgotten, t.ID)
 	}
 	c.countStored(t.Owner, -StoredBytes(t))
+	c.removeRecord(t)
+}
+
+// removeRecord removes a task from all indexes.
+func (c *change) removeRecord(t *task.Task) {
 	c.removeFromIndexes(t)
 	c.accepted.Remove(seqEntry{seq: t.Seq})
 	c.owners.Remove(ownedBy(t.Owner, t.Seq))
@@ -287,7 +292,12 @@ func (c *change) addToIndexes(t *task.Task) {
 		c.reserve(live.Node, t.Spec.Resources, 1)
 		c.countRunning(t, 1)
 	}
-	if at, ok := Deadline(t); ok {
+	c.addDeadline(t)
+}
+
+// addDeadline enters a task into the index of deadlines, if it has one.
+func (c *change) addDeadline(t *task.Task) {
+	if at, ok := Deadline(t); ok && !c.livesWithBatch(t) {
 		c.due.Insert(timeEntry{at: at.UnixNano(), seq: t.Seq})
 	}
 }

@@ -213,7 +213,7 @@ func (c *change) read(r *bufio.Reader) error {
 		}
 	}
 	for b := range c.batches.byID.Values(nil) {
-		c.countStored(b.Template.Owner, StoredBytes(b.Template)+b.itemFilesBytes())
+		c.countStored(b.Template.Owner, b.storedBytes())
 	}
 	if err := c.readGossipKeys(r, header); err != nil {
 		return err

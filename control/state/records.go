@@ -20,6 +20,13 @@ type Records struct {
 	Bytes int64 // see Size
 }
 
+// RecordBytes returns the total Size that a number of records may have, which is 1 GiB for 100,000. Usual
+// records are smaller. If they are larger, the cluster keeps fewer of them.
+func RecordBytes(count int) int64 {
+	const each = (1 << 30) / 100_000
+	return min(int64(count), math.MaxInt64/each) * each
+}
+
 func (a Records) less(b Records) bool {
 	if a.Owner != b.Owner {
 		return a.Owner < b.Owner
@@ -60,6 +67,7 @@ func (c *change) countRecord(t *task.Task, sign int) {
 	} else {
 		c.ended.Remove(e)
 	}
+	c.countItemRecord(t, sign)
 	c.counts.Finished += sign
 	c.counts.FinishedBytes += size
 	old, _ := c.recordTotals.Current().Get(totals)

@@ -33,6 +33,15 @@ func StoredBytes(t *task.Task) (n int64) {
 	return n
 }
 
+// storedBytes is StoredBytes for a batch's files, and for its results that have moved to the object store.
+func (b *Batch) storedBytes() int64 {
+	n := StoredBytes(b.Template) + b.itemFilesBytes()
+	for _, m := range b.Moved {
+		n += m.KeptBytes
+	}
+	return n
+}
+
 func storedBy(in tree.Sorted[Stored], owner string) int64 {
 	s, _ := in.Get(Stored{Owner: owner})
 	return s.Bytes
@@ -72,7 +81,7 @@ func withStoredReached(c *access.Ceilings, stored tree.Sorted[Stored], owner str
 
 // StoredTooMuch explains why the tasks of an owner at its ceiling on stored bytes do not start.
 func StoredTooMuch(owner string, stored, ceiling int64) string {
-	return fmt.Sprintf("%s keeps %d MiB of results and files, and may keep %d MiB: delete finished tasks with `ecsctl tasks rm`, or wait until their retention ends "+
+	return fmt.Sprintf("%s keeps %d MiB of results and files, and may keep %d MiB: delete finished tasks with `ecsctl tasks rm` and batches with `ecsctl batch rm`, or wait until their retention ends "+
 		"(an admin can change the ceiling with `ecsctl keys update %s --max-stored`)", access.OwnerText(owner), stored>>20, ceiling>>20, owner)
 }
 

@@ -48,7 +48,7 @@ type Spec struct {
 	// CreateOutputs has each missing path of Outputs created as a directory of the program's user.
 	CreateOutputs bool
 	Labels        map[string]string
-	// Retention is how long the finished task is kept at most.
+	// Retention is how long the finished task is kept at most. For an item it counts from the end of its batch.
 	Retention time.Duration
 	// Secrets is the encrypted Secrets message. It holds registry credentials and secret_env, and since log
 	// version 5 also Stdin, FilesTar and the content of Files. Those fields are then empty in the replicated
@@ -264,6 +264,7 @@ const (
 	DefaultRetries       = 3        // for infrastructure failures; program failures have none
 	DefaultBackoff       = time.Second
 	DefaultRetention     = 24 * time.Hour
+	MaxRetention         = 7 * 24 * time.Hour
 
 	// An idle task waits most of the time, so it reserves about what it uses then. gVisor has many threads of its own.
 	DefaultIdleMilliCPU = 10

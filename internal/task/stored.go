@@ -60,3 +60,6 @@ type Bundle struct {
 
 // End returns the number after that of the last entry.
 func (b Bundle) End() int { return b.First + b.Count }
+
+// LostFiles reports whether the task should have left files, and its agent could not keep them.
+func (r *Result) LostFiles() bool { return r.Outputs != nil && r.Outputs.Lost != "" }

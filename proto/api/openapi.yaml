@@ -176,7 +176,7 @@ paths:
         '408': {$ref: '#/components/responses/TooSlow'}
         '413': {$ref: '#/components/responses/TooLarge'}
         '415': {$ref: '#/components/responses/Encoded'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The task has not finished (`not_finished`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The task has not finished (`not_finished`), or it is an item whose result can only be deleted with its batch (`stale`).'}
 
   /v2/tasks/{id}/cancel:
     parameters: [{$ref: '#/components/parameters/taskID'}]
@@ -1042,6 +1042,23 @@ paths:
         '404': {$ref: '#/components/responses/NoBatch'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later'}
+    delete:
+      tags: [batches]
+      operationId: removeBatch
+      summary: Delete a finished batch
+      description: Deletes the batch with all its results and files, which frees their part of the ceiling `max_stored`. Its retries stay.
+      responses:
+        '204': {description: The batch is deleted}
+        '400': {$ref: '#/components/responses/BadAction'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/NeedsRun'}
+        '404': {$ref: '#/components/responses/NoBatch'}
+        '408': {$ref: '#/components/responses/TooSlow'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The batch has not finished, or a retry still needs its files (`not_finished`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
+        '429': {$ref: '#/components/responses/Limited'}
+        '503': {$ref: '#/components/responses/Later'}
 
   /v2/batches/{id}/results:
     parameters: [{$ref: '#/components/parameters/batchID'}]
@@ -1058,6 +1075,12 @@ paths:
         - {name: after, in: query, description: Only results after this position, schema: {type: integer, minimum: 0, default: 0}}
         - {name: limit, in: query, description: The most entries on one page., schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}
         - {name: unsuccessful, in: query, description: Only results of items that failed or were cancelled, schema: {type: boolean, default: false}}
+        - name: retries
+          in: query
+          description: |
+            Gives each item its newest successful result among the batch and its retries, or else its newest
+            one. Pages are empty until the retries have finished. The counts remain those of the batch itself.
+          schema: {type: boolean, default: false}
         - {name: max_inline, in: query, description: 'How much of each stream a result holds; by default 1MiB, at most 64MiB.', schema: {$ref: '#/components/schemas/Size'}}
         - $ref: '#/components/parameters/wait'
         - $ref: '#/components/parameters/cid'

@@ -1,8 +1,10 @@
-// Package batches serves the routes that submit, show, list, cancel and retry batches, and those for their files and results.
+// Package batches serves the routes that submit, show, list, cancel, retry and delete batches, and those for their files and results.
 package batches
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"net/http"
 	"slices"
 	"time"
@@ -32,7 +34,8 @@ func (h *Resource) Routes() []route.Route {
 		{Method: "POST", Path: "/v2/batches", Role: access.Run, Handle: h.submit, Body: route.BodyLimit{Bytes: api.MaxBatchBody, Within: 10 * time.Minute}},
 		{Method: "GET", Path: "/v2/batches", Role: access.Run, Handle: h.list, Query: "limit cursor owner"},
 		{Method: "GET", Path: "/v2/batches/:id", Role: access.Run, Handle: h.get, Query: "wait"},
-		{Method: "GET", Path: "/v2/batches/:id/results", Role: access.Run, Handle: h.results, Query: "after limit unsuccessful wait max_inline"},
+		{Method: "DELETE", Path: "/v2/batches/:id", Role: access.Run, Handle: h.remove},
+		{Method: "GET", Path: "/v2/batches/:id/results", Role: access.Run, Handle: h.results, Query: "after limit unsuccessful retries wait max_inline"},
 		{Method: "PUT", Path: "/v2/batches/:id/files", Role: access.Run, Handle: h.sendFiles, Body: route.Tar},
 		{Method: "PUT", Path: "/v2/batches/:id/item-files", Role: access.Run, Handle: h.sendItemFiles, Body: itemTars, Query: "first"},
 		{Method: "POST", Path: "/v2/batches/:id/cancel", Role: access.Run, Handle: h.cancel},
@@ -45,14 +48,14 @@ var errNoSuchBatch = route.Refusal(api.CodeNotFound, "there is no such batch")
 // visible returns the batch of the request if this node knows it and the caller may see it, or nil.
 func (h *Resource) visible(r *route.Request) *state.Batch {
 	b := h.State.Snapshot().Batch(task.ID(r.PathValue("id")))
-	if b != nil && (b.Template.Owner == r.Caller.Owner || r.IsOperator()) {
+	if b != nil && r.MaySee(b.Template) {
 		return b
 	}
 	return nil
 }
 
 // findCurrent finds a batch that the caller may see. It synchronizes with the leader, so that the result is not stale. It
-// skips that step for a finished batch, which never changes.
+// skips that step for a finished batch, whose results never change.
 func (h *Resource) findCurrent(r *route.Request) (*state.Batch, error) {
 	if b := h.visible(r); b != nil && b.Finished() {
 		return b, nil
@@ -97,7 +100,9 @@ func (h *Resource) get(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	v := codec.RenderBatch(b)
-	if b.Running == 0 {
+	if held := h.Batches.WhyHeld(b); held != "" {
+		v.WaitingBecause = held
+	} else if b.Running == 0 {
 		for t := range h.State.Snapshot().OpenItems(b) {
 			v.WaitingBecause, _ = h.State.WhyPending(r.Context(), t)
 			break
@@ -154,4 +159,27 @@ func (h *Resource) cancel(w http.ResponseWriter, r *route.Request) error {
 		return errNoSuchBatch
 	}
 	return route.WriteJSON(w, http.StatusOK, codec.RenderBatch(b))
+}
+
+// remove serves DELETE /v2/batches/{id}.
+func (h *Resource) remove(w http.ResponseWriter, r *route.Request) error {
+	if err := h.State.Sync(r.Context()); err != nil { // a retry may just have begun
+		return err
+	}
+	b := h.visible(r)
+	switch {
+	case b == nil:
+		return errNoSuchBatch
+	case !b.Finished():
+		return route.Refusal(api.CodeNotFinished, "only a finished batch can be deleted: wait for it, or cancel it first")
+	}
+	r.Details = append(r.Details, slog.String("batch", string(b.ID())))
+	r.RemoveDeadline()
+	if err := h.Batches.Delete(r.Context(), b); errors.Is(err, batch.ErrFilesNeeded) {
+		return route.Refusal(api.CodeNotFinished, err.Error())
+	} else if err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
 }

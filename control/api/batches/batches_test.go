@@ -225,7 +225,7 @@ func TestABatchThatLosesTheRaceForItsKeyNamesTheWinner(t *testing.T) {
 	}
 	winner := strings.Repeat("w", state.BatchIDLength)
 	w := apitest.NewWorld(t, func(c *apitest.Config) {
-		c.Batches = batch.New(overtaken{c.Reader.(*apitest.World), task.ID(winner)}, place.Possible, box, c.Log)
+		c.Batches = batch.New(overtaken{c.Reader.(*apitest.World), task.ID(winner)}, place.Possible, box, c.Log, batch.Keeping{MaxFinished: func() int { return 100 }})
 	})
 	p := w.Problem(w.Do(http.MethodPost, "/v2/batches", apitest.BatchOf(1), api.HeaderIdempotencyKey, "k"), http.StatusConflict, api.CodeKeyConflict)
 	if p.Batch != winner || p.Task != "" {

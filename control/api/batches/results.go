@@ -2,6 +2,7 @@ package batches
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -10,9 +11,9 @@ import (
 
 	"ecs/control/api/route"
 	"ecs/control/api/stream"
+	"ecs/control/batch"
 	"ecs/control/codec"
 	"ecs/control/state"
-	"ecs/internal/task"
 	"ecs/proto/api"
 )
 
@@ -29,6 +30,7 @@ const (
 type resultsQuery struct {
 	after, limit int
 	unsuccessful bool
+	retries      bool
 	wait         time.Duration
 	inline       int64
 }
@@ -43,6 +45,9 @@ func resultsQueryOf(r *route.Request) (o resultsQuery, err error) {
 		return o, err
 	}
 	if o.unsuccessful, err = r.Bool("unsuccessful"); err != nil {
+		return o, err
+	}
+	if o.retries, err = r.Bool("retries"); err != nil {
 		return o, err
 	}
 	if o.wait, err = r.Wait(); err != nil {
@@ -78,8 +83,13 @@ func (h *Resource) results(w http.ResponseWriter, r *route.Request) error {
 			return err
 		}
 	}
-	p := &resultsPage{from: h, reader: r.Caller.Owner, batch: b, query: q}
+	p := &resultsPage{from: h, reader: r.Caller.Owner, batch: b, records: h.Batches.Records(), query: q}
 	defer p.release()
+	if q.retries && b.Finished() {
+		if p.retries, err = h.awaitRetries(r.Context(), b, q.wait); err != nil {
+			return err
+		}
+	}
 	if err := p.fill(r.Context()); err != nil {
 		return err
 	}
@@ -87,6 +97,20 @@ func (h *Resource) results(w http.ResponseWriter, r *route.Request) error {
 		return err
 	}
 	return route.WriteJSON(w, http.StatusOK, p.BatchResults)
+}
+
+// awaitRetries returns the retries of a batch when they have finished, or after limit.
+func (h *Resource) awaitRetries(ctx context.Context, b *state.Batch, limit time.Duration) ([]*state.Batch, error) {
+	until := time.Now().Add(limit)
+	if err := h.State.Sync(ctx); err != nil {
+		return nil, err
+	}
+	for _, retry := range batch.RetriesOf(h.State.Snapshot(), b) {
+		if _, err := h.await(ctx, retry.ID(), time.Until(until), (*state.Batch).Finished); err != nil && !errors.Is(err, errNoSuchBatch) {
+			return nil, err
+		}
+	}
+	return batch.RetriesOf(h.State.Snapshot(), b), nil
 }
 
 // addItems adds to each result of a page the arguments of its item, and shortens the page if the arguments are too long.
@@ -128,6 +152,8 @@ type resultsPage struct {
 	from     *Resource
 	reader   string // the owner of the calling key
 	batch    *state.Batch
+	retries  []*state.Batch // whose results replace those of batch
+	records  *batch.Records
 	query    resultsQuery
 	size     int     // the bytes of output in the page
 	reserved []int64 // the page's reservations in the node's memory budget for output
@@ -136,25 +162,55 @@ type resultsPage struct {
 // fill adds results until there are no more, or the page is full.
 func (p *resultsPage) fill(ctx context.Context) error {
 	p.BatchResults = api.BatchResults{Results: []api.BatchResult{}, Next: p.query.after, Counts: codec.RenderCounts(p.batch)}
+	if slices.ContainsFunc(p.retries, func(b *state.Batch) bool { return !b.Finished() }) {
+		return nil
+	}
 	began := time.Now()
-	for ; p.Next < len(p.batch.Ends); p.Next++ {
-		if p.query.unsuccessful && p.batch.Ends[p.Next].Succeeded() {
+	ends, next := p.candidates()
+	runs, err := p.from.Batches.BestRuns(ctx, p.batch, ends, p.retries)
+	if err != nil {
+		return err
+	}
+	for i, run := range runs {
+		if p.Next = ends[i]; p.query.unsuccessful && run.Succeeded() {
 			continue
 		}
-		if n := len(p.Results); n == p.query.limit || p.size > route.MaxPageBytes || n > 0 && time.Since(began) > resultsWithin {
-			break
+		if p.size > route.MaxPageBytes || len(p.Results) > 0 && time.Since(began) > resultsWithin {
+			return nil
 		}
-		if added, err := p.add(ctx, codec.RenderEnd(p.batch, p.Next+1)); !added {
+		if added, err := p.add(ctx, ends[i], run); !added {
 			return err
 		}
 	}
+	p.Next = next
 	return nil
 }
 
-// add completes a result and adds it to the page, unless this node has no memory left for its output. Lack of memory is an
+// candidates returns the indexes in Ends of the results that the page may have, and where the next page would then begin.
+func (p *resultsPage) candidates() (ends []int, next int) {
+	for next = p.query.after; next < len(p.batch.Ends); next++ {
+		if p.query.unsuccessful && p.batch.Ends[next].Succeeded() {
+			continue
+		}
+		if len(ends) == p.query.limit {
+			break
+		}
+		ends = append(ends, next)
+	}
+	return ends, next
+}
+
+// add adds the result of a run in the place of an index of Ends, unless this node has no memory left for its output. Lack of memory is an
 // error only if the page is still empty.
-func (p *resultsPage) add(ctx context.Context, v api.BatchResult) (added bool, err error) {
-	t := p.from.State.Snapshot().Task(task.ID(v.Task))
+func (p *resultsPage) add(ctx context.Context, end int, run batch.Run) (added bool, err error) {
+	v := codec.RenderEnd(run.Batch, run.End+1)
+	if run.Batch != p.batch {
+		v.Position, v.Index, v.RetriedIn = end+1, p.batch.Ends[end].Index(), string(run.Batch.ID())
+	}
+	t, err := p.records.Get(ctx, run.Batch, run.End)
+	if err != nil {
+		return false, err
+	}
 	if t == nil {
 		v.Forgotten = v.Task != ""
 		p.Results = append(p.Results, v)

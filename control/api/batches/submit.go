@@ -106,5 +106,7 @@ func (h *Resource) accept(w http.ResponseWriter, r *route.Request, work intake.S
 	}
 	r.Details = append(r.Details, slog.String("batch", string(got.Batch.ID())), slog.Int("items", got.Batch.Items))
 	w.Header().Set("Location", "/v2/batches/"+string(got.Batch.ID()))
-	return route.WriteJSON(w, http.StatusAccepted, codec.RenderBatch(got.Batch))
+	v := codec.RenderBatch(got.Batch)
+	v.Warning = h.Batches.Warning(got.Batch)
+	return route.WriteJSON(w, http.StatusAccepted, v)
 }

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"ecs/control/batch"
 	"ecs/control/codec"
 	"ecs/control/history"
 	"ecs/control/place"
@@ -36,6 +38,7 @@ type Explainer interface {
 type View struct {
 	Reader
 	Explainer Explainer
+	Batches   *batch.Service
 	CanGrow   func() bool     // reports whether a scaler can add a machine now
 	Stopping  <-chan struct{} // closed when the node shuts down
 	Log       *slog.Logger
@@ -56,8 +59,13 @@ func (v *View) Sync(ctx context.Context) error {
 // response time does not reveal whether the task exists.
 func (v *View) FindTask(r *Request, id string) (*task.Task, error) {
 	for synced := false; ; synced = true {
-		if t := v.Snapshot().Task(task.ID(id)); t != nil && (t.Owner == r.Caller.Owner || r.IsOperator()) {
+		sn := v.Snapshot()
+		if t := sn.Task(task.ID(id)); t != nil && r.MaySee(t) {
 			return t, nil
+		}
+		if b, _ := sn.MovedItem(task.ID(id)); b != nil && r.MaySee(b.Template) {
+			t, _, err := v.WatchTask(r.Context(), task.ID(id))
+			return t, err
 		}
 		if synced || !ValidID(id) {
 			return nil, codec.NoSuchTask()
@@ -66,6 +74,26 @@ func (v *View) FindTask(r *Request, id string) (*task.Task, error) {
 			return nil, err
 		}
 	}
+}
+
+// MaySee reports whether the caller owns a task, or the template of a batch, or is an operator.
+func (r *Request) MaySee(t *task.Task) bool { return t.Owner == r.Caller.Owner || r.IsOperator() }
+
+// WatchTask returns a task and a channel that closes when it changes. It also finds an item whose record has moved
+// to the object store, which takes requests to that store. The channel is nil then.
+// The error is codec.NoSuchTask, or that of batch.Records.Get.
+func (v *View) WatchTask(ctx context.Context, id task.ID) (t *task.Task, changed <-chan struct{}, err error) {
+	sn := v.Snapshot()
+	if t, changed = sn.WatchTask(id); t != nil {
+		return t, changed, nil
+	}
+	if b, end := sn.MovedItem(id); b != nil {
+		t, err = v.Batches.Records().Get(ctx, b, end)
+	}
+	if t == nil && err == nil {
+		err = codec.NoSuchTask()
+	}
+	return t, nil, err
 }
 
 // FindOwnTask finds a task of the caller. It does not find the tasks of others for
@@ -130,19 +158,17 @@ func (v *View) AwaitTask(ctx context.Context, t *task.Task, how Wait, wanted fun
 	if t.State == task.Finished {
 		return t, nil
 	}
+	var missing error
 	err := v.Await(ctx, how, func() (<-chan struct{}, bool) {
 		now, changed := v.Snapshot().WatchTask(t.ID)
 		if now != nil {
 			t = now
 		} else if v.CatchUp(ctx, state.AcceptedAt(t)) == nil { // the task may be committed but not yet applied on this node
-			t, changed = v.Snapshot().WatchTask(t.ID)
+			t, changed, missing = v.WatchTask(ctx, t.ID)
 		}
 		return changed, t == nil || t.State == task.Finished || wanted != nil && wanted(t)
 	})
-	if t == nil {
-		return nil, codec.NoSuchTask()
-	}
-	return t, err
+	return t, cmp.Or(missing, err)
 }
 
 // Outlook estimates whether capacity will become available for a pending task. It may scan all running tasks.

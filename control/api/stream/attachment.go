@@ -77,10 +77,12 @@ func (a *attachment) write(ctx context.Context, pieces <-chan piece, ended <-cha
 	live := len(a.from.Offsets)
 	a.next = a.from.Offsets
 	a.complete = true
-	for {
-		t, changed := a.tasks.Snapshot().WatchTask(a.t.ID)
-		if t == nil {
+	for watched := (&watch{tasks: a.tasks, id: a.t.ID}); ; {
+		t, changed, err := watched.next(ctx)
+		if errors.Is(err, codec.NoSuchTask()) {
 			return a.fail(ctx, &api.Problem{Code: api.CodeNotFound, Detail: "the task has been deleted"}, api.CloseProtocol)
+		} else if err != nil {
+			return 0, "", err
 		}
 		a.t = t
 		if t.State == task.Finished {
@@ -92,7 +94,6 @@ func (a *attachment) write(ctx context.Context, pieces <-chan piece, ended <-cha
 		if err := a.sendState(ctx); err != nil {
 			return 0, "", err
 		}
-		var err error
 		select {
 		case p := <-pieces:
 			err = a.output(ctx, p)

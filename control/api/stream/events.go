@@ -53,11 +53,11 @@ func (r *Reader) streamEvents(ctx context.Context, id task.ID, s *eventStream) e
 		return err
 	}
 	live, incomplete := len(s.at.streams), false
-	for {
-		t, changed := r.tasks.Snapshot().WatchTask(id)
+	for watched := (&watch{tasks: r.tasks, id: id}); ; {
+		t, changed, err := watched.next(ctx)
 		switch {
-		case t == nil:
-			return codec.NoSuchTask()
+		case err != nil:
+			return err
 		case t.State == task.Finished && live == 0:
 			v := codec.RenderWithTimes(t, r.tasks.Snapshot())
 			v.OutputIncomplete = incomplete
@@ -69,7 +69,6 @@ func (r *Reader) streamEvents(ctx context.Context, id task.ID, s *eventStream) e
 				return err
 			}
 		}
-		var err error
 		select {
 		case p := <-pieces:
 			err = s.output(p)

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"ecs/control/codec"
 	"ecs/control/relay"
 	"ecs/internal/task"
 	"ecs/internal/wait"
@@ -119,9 +118,9 @@ func (f *follower) run(ctx context.Context) error {
 
 func (f *follower) follow(ctx context.Context) error {
 	for {
-		t, changed := f.tasks.Snapshot().WatchTask(f.id)
-		if t == nil {
-			return codec.NoSuchTask()
+		t, changed, err := f.tasks.WatchTask(ctx, f.id)
+		if err != nil {
+			return err
 		}
 		if err := f.readEarlier(ctx, t); err != nil {
 			return err
@@ -304,8 +303,8 @@ func asOfAttempt(t *task.Task, attempt int) *task.Task {
 func (f *follower) watchAttempt(ctx context.Context) {
 	attempt := f.at.attempt
 	for {
-		t, changed := f.tasks.Snapshot().WatchTask(f.id)
-		if t == nil || len(t.Attempts) < attempt || t.Attempts[attempt-1].Outcome == task.NodeLost {
+		t, changed, err := f.tasks.WatchTask(ctx, f.id)
+		if err != nil || len(t.Attempts) < attempt || t.Attempts[attempt-1].Outcome == task.NodeLost {
 			return
 		}
 		if t.State == task.Finished || attemptOf(t) != attempt {

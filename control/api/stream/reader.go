@@ -24,6 +24,8 @@ import (
 // Tasks reads tasks from the replicated state as this node has it.
 type Tasks interface {
 	Snapshot() *state.Snapshot
+	// WatchTask also finds items whose records have moved to the object store; see route.View.
+	WatchTask(ctx context.Context, id task.ID) (*task.Task, <-chan struct{}, error)
 	// WhyPending returns why a task waits for a node, and its position in the queue. The
 	// reason is empty if the task is not pending or the leader does not answer.
 	WhyPending(ctx context.Context, t *task.Task) (because string, position int)
@@ -51,6 +53,25 @@ type Reader struct {
 // NewReader returns a Reader that gets the output from outputs.
 func NewReader(tasks Tasks, outputs Outputs, log *slog.Logger) *Reader {
 	return &Reader{tasks: tasks, outputs: outputs, log: log}
+}
+
+// watch follows the changes of one task. It reads a record that has moved to the object store only once.
+type watch struct {
+	tasks Tasks
+	id    task.ID
+	moved *task.Task
+}
+
+// next returns the results of Tasks.WatchTask.
+func (w *watch) next(ctx context.Context) (*task.Task, <-chan struct{}, error) {
+	if w.moved != nil {
+		return w.moved, nil, nil
+	}
+	t, changed, err := w.tasks.WatchTask(ctx, w.id)
+	if changed == nil {
+		w.moved = t
+	}
+	return t, changed, err
 }
 
 // fetchTimeout limits how long an answer waits for output that is stored on an agent.

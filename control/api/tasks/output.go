@@ -198,7 +198,7 @@ func (h *Resource) followOutput(w http.ResponseWriter, r *route.Request, t *task
 		sent, sentAttempt = sent+int64(len(data)), attempt
 		return control.Flush()
 	})
-	now := h.State.Snapshot().Task(t.ID)
+	now, _, _ := h.State.WatchTask(r.Context(), t.ID) // nil after an error
 	if err == nil && (now == nil || now.Result == nil || now.Result.Stream(name).Kept != sent) {
 		err = io.ErrUnexpectedEOF // the output that was sent is not that of the final attempt
 	}
@@ -259,8 +259,8 @@ func (h *Resource) archive(w http.ResponseWriter, r *route.Request) error {
 		if err := h.State.Sync(r.Context()); err != nil {
 			return err
 		}
-		if t = h.State.Snapshot().Task(t.ID); t == nil {
-			return codec.NoSuchTask()
+		if t, err = h.State.FindTask(r, string(t.ID)); err != nil {
+			return err
 		}
 	}
 	if err := hasOutputs(t); err != nil {

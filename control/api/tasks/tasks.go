@@ -4,6 +4,7 @@ package tasks
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -142,9 +143,10 @@ func (h *Resource) cancel(w http.ResponseWriter, r *route.Request) error {
 	if err != nil {
 		return err
 	}
-	t, err = h.Tasks.Stop(r.Context(), t.ID, t.Owner, task.Cancelled, r.CancelReason(t), grace)
-	if err != nil {
-		return err
+	if t.State != task.Finished {
+		if t, err = h.Tasks.Stop(r.Context(), t.ID, t.Owner, task.Cancelled, r.CancelReason(t), grace); err != nil {
+			return err
+		}
 	}
 	return h.write(w, r, t, opts, nil)
 }
@@ -196,6 +198,13 @@ func (h *Resource) remove(w http.ResponseWriter, r *route.Request) error {
 		return route.Refusal(api.CodeNotFinished, fmt.Sprintf("the task is %s, and only a finished one can be deleted: stop it first", t.State))
 	}
 	if err := h.Change(r.Context(), state.Forget{Tasks: []task.ID{t.ID}}, "delete task "+string(t.ID)); err != nil {
+		return err
+	}
+	// This is checked last, because the record of an item can move at any time.
+	if moved, _, err := h.State.WatchTask(r.Context(), t.ID); moved != nil {
+		return route.Refusal(api.CodeStale, fmt.Sprintf("the object store has this result together with others of its batch, so it can only be deleted "+
+			"with all of them: use `ecsctl batch rm %s`", t.Batch))
+	} else if !errors.Is(err, codec.NoSuchTask()) {
 		return err
 	}
 	removed := api.RemovedTask{ID: string(t.ID), FreedBytes: state.StoredBytes(t)}

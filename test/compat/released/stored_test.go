@@ -146,7 +146,7 @@ func serve(t *testing.T, sn *state.Snapshot, dir string) func(path string) any {
 	log := slog.New(slog.DiscardHandler)
 	noTries := func(context.Context, []string) map[string]*ecsv1.DeliveryTries { return nil }
 	handler := api.New(api.Config{Reader: still{sn}, Auth: auth.NewKeyring(file, access.Admin, nil), Sealer: box,
-		Batches: batch.New(nil, nil, box, log), Webhooks: api.Webhooks{Tries: noTries}, Log: log, Stats: telemetry.Discard()})
+		Batches: batch.New(stillLog{sn: sn}, nil, box, log, batch.Keeping{}), Webhooks: api.Webhooks{Tries: noTries}, Log: log, Stats: telemetry.Discard()})
 	t.Cleanup(handler.Close)
 	cluster := readCluster(t, dir)
 	return func(path string) (answer any) {
@@ -185,3 +185,11 @@ func readCluster(t *testing.T, dir string) (c devRecord) {
 	}
 	return c
 }
+
+// stillLog is a log that can only be read.
+type stillLog struct {
+	batch.Log
+	sn *state.Snapshot
+}
+
+func (l stillLog) Snapshot() *state.Snapshot { return l.sn }

@@ -254,7 +254,7 @@ func (b *Backend) newBatches(log *slog.Logger) *batch.Service {
 	if err != nil {
 		b.T.Fatal(err)
 	}
-	b.batches = batch.New(b, place.Possible, box, log)
+	b.batches = batch.New(b, place.Possible, box, log, batch.Keeping{MaxFinished: func() int { return 100_000 }})
 	return b.batches
 }
 

@@ -11,8 +11,8 @@ import (
 	"ecs/proto/ecs/v1/rpc"
 )
 
-// discardWithin is how long an agent may take to delete output.
-const discardWithin = 5 * time.Second
+// answerWithin is how long an agent may take to delete output, or to show that it has it.
+const answerWithin = 5 * time.Second
 
 // Discard deletes the output of a finished task from the agent that holds it, if one does.
 func (r *Relay) Discard(ctx context.Context, t *task.Task) error {
@@ -27,10 +27,26 @@ func (r *Relay) Discard(ctx context.Context, t *task.Task) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, discardWithin)
+	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
 	for i := range t.Attempts {
 		if _, err := rpc.NewOutputClient(conn).Discard(ctx, &ecsv1.DiscardRequest{Token: wire.FromAttemptID(t.Attempts[i].AttemptID(t.ID))}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Probe returns nil if the agent still has those streams of a finished task that are nowhere else. If it has
+// deleted one, or is gone, the error is a *task.Error with CodeOutputLost.
+func (r *Relay) Probe(ctx context.Context, t *task.Task) error {
+	if holder := r.peers.Snapshot().Node(t.Result.Holder()); holder == nil || holder.Status == task.Lost || holder.Status == task.Left {
+		return outputLost(t, "its node is gone")
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	defer cancel()
+	for _, stream := range t.Result.OnlyOnAgent() {
+		if err := r.Output(ctx, t, stream, t.Result.Stream(stream).Kept-1, 1, false, func(Chunk) error { return nil }); err != nil {
 			return err
 		}
 	}

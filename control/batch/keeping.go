@@ -1,0 +1,118 @@
+package batch
+
+import (
+	"context"
+	"fmt"
+
+	"ecs/control/objects"
+	"ecs/control/state"
+	"ecs/internal/task"
+)
+
+// leastHeadroom is how many records the state may have beyond those at which results begin to move, before
+// batches wait. With less, a small max_finished would slow batches down although the store works.
+const leastHeadroom = 1000
+
+// Keeping is what a Service needs to keep the results of batches.
+type Keeping struct {
+	Store *objects.Store // may be nil
+	// Problem returns why the store fails, or nil; see objects.Monitor.
+	Problem func() error
+	// MaxFinished returns the setting of that name.
+	MaxFinished func() int
+	Agents      Agents
+}
+
+// Agents reaches the output that agents hold for finished tasks; see relay.Relay.
+type Agents interface {
+	// Probe returns a *task.Error with CodeOutputLost if the agent no longer has all of it.
+	Probe(ctx context.Context, t *task.Task) error
+	Discard(ctx context.Context, t *task.Task) error
+}
+
+// KeepsAll reports whether the results of batches move to the object store instead of being deleted.
+func (s *Service) KeepsAll() bool {
+	return s.keeping.Store.Enabled() && s.log.Snapshot().LogVersion() >= state.LogVersionWholeBatches
+}
+
+// Warning says that the cluster cannot keep all results of a new batch. It is empty if it can, as far as
+// that is known before the items have run.
+func (s *Service) Warning(b *state.Batch) string {
+	if s.KeepsAll() {
+		return ""
+	}
+	// The owner's finished batches do not count, because their records are deleted first.
+	own, others := 0, make(map[string]int)
+	for other := range s.log.Snapshot().Batches() {
+		expected := other.Records.Count + other.Items - len(other.Ends)
+		if owner := other.Template.Owner; owner != b.Template.Owner {
+			others[owner] += expected
+		} else if !other.Finished() && other.ID() != b.ID() {
+			own += other.Items - len(other.Ends)
+		}
+	}
+	most := s.keeping.MaxFinished()
+	room := most
+	for _, expected := range others {
+		room -= min(expected, most/(len(others)+1))
+	}
+	room = int(min(int64(room), state.RecordBytes(room)/state.Size(b.Template)))
+	if b.Items+own <= room {
+		return ""
+	}
+	cause, remedy := "it has no object store", "ask an admin to run `ecsctl cluster set object_store=URL`"
+	if s.keeping.Store.Configured() {
+		cause, remedy = "its upgrade is not finalized", "ask an admin to run `ecsctl cluster upgrade finalize`"
+	}
+	return fmt.Sprintf("the cluster cannot keep all results of this batch, because %s: it has room for the output and files of only the last %d items of your batches. "+
+		"Read the results while the batch runs, or %s", cause, room, remedy)
+}
+
+// crowding says how much of the room for records the finished items of batches take. Large records count as several.
+type crowding struct {
+	all     int
+	byOwner map[string]int
+	// Results move while all is above moveAbove, and batches wait while it is above waitAbove.
+	moveAbove, waitAbove int
+	storeFails           bool
+}
+
+// crowding returns the zero value, with which nothing moves or waits, unless KeepsAll is true.
+func (s *Service) crowding(sn *state.Snapshot) crowding {
+	if !s.KeepsAll() {
+		return crowding{}
+	}
+	most := s.keeping.MaxFinished()
+	c := crowding{byOwner: make(map[string]int), moveAbove: most - most/10, storeFails: s.keeping.Problem() != nil}
+	c.waitAbove = c.moveAbove + max(most/10, leastHeadroom)
+	for b := range sn.Batches() {
+		if n := b.Records.Weight(); n > 0 {
+			c.all += n
+			c.byOwner[b.Template.Owner] += n
+		}
+	}
+	return c
+}
+
+// full reports whether there is no room for more records of a batch's owner. An owner with at most an equal
+// share always has room.
+func (c crowding) full(b *state.Batch) bool {
+	return c.all > c.waitAbove && c.byOwner[b.Template.Owner] > c.waitAbove/len(c.byOwner)
+}
+
+// holds reports whether a batch must start no further items. Their results would fill the memory of the
+// control nodes, or displace earlier ones on the agents.
+func (c crowding) holds(b *state.Batch) bool {
+	return c.full(b) || c.storeFails && b.Records.OnAgents > 0
+}
+
+// WhyHeld says why the object store keeps a batch from starting further items, or returns "".
+func (s *Service) WhyHeld(b *state.Batch) string {
+	switch c := s.crowding(s.log.Snapshot()); {
+	case b.Started == b.Items || b.StopAs != "" || !c.holds(b):
+		return ""
+	case c.storeFails:
+		return "the object store fails, so further items wait until it has taken the earlier results"
+	}
+	return "further items wait until earlier results have moved to the object store"
+}

@@ -1,0 +1,143 @@
+package batch
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"ecs/control/state"
+	"ecs/internal/task"
+	"ecs/internal/wait"
+)
+
+const (
+	// A bundle is complete when it has bundleEntries entries, or records with a state.Size of bundleBytes. One
+	// log entry deletes all of these records, and delays other commands meanwhile.
+	bundleEntries = 2048
+	bundleBytes   = 8 << 20
+	// leastBundle is how many results of a running batch are worth a bundle. It limits the bundles that the state lists.
+	leastBundle = 64
+	// moveEvery is the pause after the mover has found nothing to do.
+	moveEvery = 100 * time.Millisecond
+	// copiedWithin is how long the mover waits for a result that is only on an agent, while the store works. After that
+	// the record moves as it is, and the result can be read for as long as the agent has it.
+	copiedWithin = 10 * time.Minute
+)
+
+// mover moves the records of finished items to the object store when the state has too many.
+type mover struct {
+	*Service
+	awaited map[task.ID]awaitedCopy // by batch
+}
+
+// awaitedCopy is the item whose record should move next, but whose result is still on an agent.
+type awaitedCopy struct {
+	item  task.ID
+	end   int // its index in Ends
+	since time.Time
+	ended int // how many items had ended by then
+}
+
+// Move moves results to the object store until ctx ends. Only the leader runs it.
+func (s *Service) Move(ctx context.Context) error {
+	m := &mover{Service: s, awaited: make(map[task.ID]awaitedCopy)}
+	for ctx.Err() == nil { // which is also the error of the waits
+		sn := s.log.Snapshot()
+		moved, err := m.moveOne(ctx, sn)
+		if err != nil {
+			return err
+		}
+		if !moved {
+			_ = wait.Sleep(ctx, moveEvery)
+			_ = wait.Either(ctx, lookEvery, sn.WatchBatches(), nil)
+		}
+	}
+	return ctx.Err()
+}
+
+// moveOne moves a bundle of the batch with the most records, or of the next one if that is not possible.
+func (m *mover) moveOne(ctx context.Context, sn *state.Snapshot) (moved bool, err error) {
+	c := m.crowding(sn)
+	if c.all <= c.moveAbove || c.storeFails {
+		clear(m.awaited)
+		return false, nil
+	}
+	maps.DeleteFunc(m.awaited, func(id task.ID, _ awaitedCopy) bool { return sn.Batch(id) == nil })
+	for _, b := range slices.SortedStableFunc(sn.Batches(), func(a, b *state.Batch) int { return cmp.Compare(b.Records.Weight(), a.Records.Weight()) }) {
+		if b.Records.Count == 0 || b.Records.Weight() < leastBundle && !b.Finished() && !c.full(b) {
+			continue
+		}
+		first, records := m.next(sn, b)
+		if len(records) == 0 {
+			continue
+		}
+		cmd, err := m.write(ctx, b, first, records)
+		if err == nil {
+			_, err = m.log.Propose(ctx, cmd, "record that the object store has results of a batch")
+			return true, err
+		}
+		if ctx.Err() != nil {
+			break
+		}
+		m.logger.Warn("could not move results to the object store, retrying", "batch", b.ID(), "owner", b.Template.Owner, "err", err)
+		if m.keeping.Problem() != nil {
+			break
+		}
+	}
+	return false, nil
+}
+
+// next returns the records for a batch's next bundle, and the index in Ends of the first. Items without a record are nil.
+func (m *mover) next(sn *state.Snapshot, b *state.Batch) (first int, records []*task.Task) {
+	first = max(b.MovedEnd(), m.awaited[b.ID()].end)
+	for end, size := first, int64(0); end < len(b.Ends) && len(records) < bundleEntries && size < bundleBytes; end++ {
+		switch t := sn.Task(b.ItemID(b.Ends[end].Index())); {
+		case t == nil && len(records) == 0:
+			first++
+		case t == nil:
+			records = append(records, nil)
+		case m.waitsFor(sn, b, end, t):
+			if len(records) == 0 && m.awaited[b.ID()].item != t.ID {
+				m.awaited[b.ID()] = awaitedCopy{item: t.ID, end: end, since: time.Now(), ended: len(b.Ends)}
+			}
+			return first, records
+		default:
+			records, size = append(records, t), size+state.Size(t)
+		}
+	}
+	return first, records
+}
+
+// waitsFor reports whether a record must stay in the state, because objects.Copier finds it only there.
+func (m *mover) waitsFor(sn *state.Snapshot, b *state.Batch, end int, t *task.Task) bool {
+	if !state.AwaitsCopy(t) {
+		return false
+	}
+	if holder := sn.Node(t.Result.Holder()); holder == nil {
+		return false // any other agent may return with its spool
+	}
+	a := m.awaited[b.ID()]
+	return end >= a.ended || time.Since(a.since) < copiedWithin
+}
+
+// write stores records as a bundle, and returns the command that deletes them from the state.
+func (m *mover) write(ctx context.Context, b *state.Batch, first int, records []*task.Task) (state.MoveResults, error) {
+	cmd := state.MoveResults{Batch: b.ID()}
+	w, err := m.keeping.Store.WriteRecords(ctx, b, first)
+	if err != nil {
+		return cmd, err
+	}
+	defer w.Discard()
+	for _, t := range records {
+		if err := w.Add(t); err != nil {
+			return cmd, err
+		}
+		if t != nil {
+			cmd.Records++
+		}
+	}
+	cmd.Bundle, err = w.Close()
+	return cmd, err
+}

@@ -1,0 +1,200 @@
+package state
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"sort"
+
+	"ecs/control/state/tree"
+	"ecs/internal/task"
+	ecsv1 "ecs/proto/ecs/v1"
+)
+
+// MovedResults is a bundle in the object store with the records of finished items. The numbers of its
+// entries are indexes of Batch.Ends. The entry of an item without a record is empty.
+type MovedResults struct {
+	task.Bundle
+	Records   int   // how many entries are not empty
+	KeptBytes int64 // the sum of their StoredBytes
+	// HasObjects is true if one of the items may have a folder of its own in the store.
+	HasObjects bool
+	// Incomplete is true if one of the results has a part that is not in the store.
+	Incomplete bool
+}
+
+// ItemRecords are the totals of the records of a batch's finished items.
+type ItemRecords struct {
+	Count    int   // how many the state has
+	Bytes    int64 // their Size
+	OnAgents int   // for how many of them AwaitsCopy is true
+	Moved    int   // how many the object store has
+}
+
+// Weight returns as how many records those in the state count. Large ones count as several; see RecordBytes.
+func (r ItemRecords) Weight() int { return max(r.Count, int(r.Bytes/RecordBytes(1))) }
+
+// AwaitsCopy reports whether a part of a finished task's result is only on an agent.
+func AwaitsCopy(t *task.Task) bool {
+	return t.Result.OutputAddr != "" && len(t.Result.OnlyOnAgent()) > 0
+}
+
+// MoveResults deletes the records that the leader has written to a bundle, and notes where they are now.
+// It does nothing if one of them was deleted in the meantime, because that result must not come back.
+type MoveResults struct {
+	Batch   task.ID
+	Bundle  task.Bundle
+	Records int
+}
+
+func (cmd MoveResults) apply(c *change) Outcome {
+	b := c.batches.get(cmd.Batch)
+	if c.logVersion < LogVersionWholeBatches || b == nil || !b.canMove(cmd.Bundle) {
+		return Outcome{Existed: true}
+	}
+	var records []*task.Task
+	for _, e := range b.Ends[cmd.Bundle.First:cmd.Bundle.End()] {
+		if t := c.task(b.ItemID(e.Index())); t != nil {
+			records = append(records, t)
+		}
+	}
+	if len(records) != cmd.Records {
+		return Outcome{Existed: true}
+	}
+	moved := MovedResults{Bundle: cmd.Bundle, Records: cmd.Records}
+	for _, t := range records {
+		moved.KeptBytes += StoredBytes(t)
+		moved.HasObjects = moved.HasObjects || mayHaveObjects(t)
+		moved.Incomplete = moved.Incomplete || len(t.Result.OnlyOnAgent()) > 0 || t.Result.LostFiles()
+		c.removeRecord(t)
+	}
+	c.batches.change(cmd.Batch).addMoved(moved)
+	return Outcome{}
+}
+
+// canMove reports whether a bundle can follow those that the batch has.
+func (b *Batch) canMove(to task.Bundle) bool {
+	return to.Count > 0 && to.First >= b.MovedEnd() && to.End() <= len(b.Ends)
+}
+
+func (b *Batch) addMoved(m MovedResults) {
+	b.Moved = append(b.Moved, m)
+	b.Records.Moved += m.Records
+}
+
+// MovedEnd returns the index in Ends at which the last bundle of results ends.
+func (b *Batch) MovedEnd() int {
+	if len(b.Moved) == 0 {
+		return 0
+	}
+	return b.Moved[len(b.Moved)-1].End()
+}
+
+// MovedAt returns the bundle for an index of Ends, or nil. b may be nil.
+func (b *Batch) MovedAt(end int) *MovedResults {
+	if b == nil {
+		return nil
+	}
+	i := sort.Search(len(b.Moved), func(i int) bool { return b.Moved[i].End() > end })
+	if i == len(b.Moved) || b.Moved[i].First > end {
+		return nil
+	}
+	return &b.Moved[i]
+}
+
+// EndOf returns the index in Ends of the item with an index. ok is false if it has not ended.
+func (b *Batch) EndOf(index int) (end int, ok bool) {
+	// An item starts only when all earlier ones have ended, except for Parallel of them.
+	for end := max(0, index-b.Parallel); end < len(b.Ends); end++ {
+		if b.Ends[end].Index() == index {
+			return end, true
+		}
+	}
+	return 0, false
+}
+
+// MovedItem returns the batch of a task whose record has moved to the object store, and the task's
+// index in its Ends. For all other IDs the batch is nil.
+func (sn *Snapshot) MovedItem(id task.ID) (b *Batch, end int) {
+	if b = sn.Batch(id[:min(len(id), BatchIDLength)]); !b.hasStarted(id) || len(b.Moved) == 0 {
+		return nil, 0
+	}
+	index, _ := b.IndexOf(id)
+	if end, ok := b.EndOf(index); ok && b.MovedAt(end) != nil {
+		return b, end
+	}
+	return nil, 0
+}
+
+// ResultsGone returns how many items have ended as tasks whose records were deleted.
+func (b *Batch) ResultsGone() int {
+	ended := len(b.Ends)
+	if b.StopAs != "" {
+		ended -= b.Items - b.Started
+	}
+	return ended - b.Records.Count - b.Records.Moved
+}
+
+// ItemSpec returns the spec of a finished item with these arguments and variables.
+func (b *Batch) ItemSpec(args, env []string) task.Spec {
+	return b.taskOf(0, StartedItem{Args: args, Env: env}).Spec.Wiped()
+}
+
+// FinishedItems iterates over the records that the state has of a batch's finished items, by index.
+func (sn *Snapshot) FinishedItems(batch task.ID) iter.Seq[*task.Task] {
+	return finishedItems(sn.packed, batch)
+}
+
+func finishedItems(in tree.Sorted[packedTask], batch task.ID) iter.Seq[*task.Task] {
+	return func(yield func(*task.Task) bool) {
+		var first packedTask
+		prefix := string(ItemsOf(batch))
+		n := copy(first.id[:], prefix)
+		in.Ascend(first, func(p packedTask) bool { return string(p.id[:n]) == prefix && yield(p.unpack()) })
+	}
+}
+
+// ItemsOf returns the beginning of the IDs of a batch's items.
+func ItemsOf(batch task.ID) task.ID { return batch + "-" }
+
+// countItemRecord counts the record of a finished task in its batch, if that exists.
+func (c *change) countItemRecord(t *task.Task, sign int) {
+	if !c.livesWithBatch(t) {
+		return
+	}
+	r := &c.batches.change(t.Batch).Records
+	r.Count, r.Bytes = r.Count+sign, r.Bytes+int64(sign)*Size(t)
+	if AwaitsCopy(t) {
+		r.OnAgents += sign
+	}
+}
+
+// livesWithBatch reports whether a task is a finished item whose batch exists. Its own retention does not apply then.
+func (c *change) livesWithBatch(t *task.Task) bool {
+	return t.Batch != "" && t.State == task.Finished && c.batches.get(t.Batch) != nil
+}
+
+// releaseResults gives up the moved results of a batch that was removed. The records that the state still
+// has stay until their own retention ends.
+func (c *change) releaseResults(b *Batch) {
+	if slices.ContainsFunc(b.Moved, func(m MovedResults) bool { return m.HasObjects }) {
+		c.forgotten = append(c.forgotten, ItemsOf(b.ID()))
+	}
+	for t := range finishedItems(c.packed.Current(), b.ID()) {
+		c.addDeadline(t)
+	}
+}
+
+func fromMovedResults(m MovedResults) *ecsv1.MovedResults {
+	return &ecsv1.MovedResults{Bundle: fromBundle(m.Bundle), Records: uint32(m.Records), KeptBytes: m.KeptBytes, HasObjects: m.HasObjects, Incomplete: m.Incomplete}
+}
+
+// readMoved adds a record of a snapshot to a batch that has all its ends.
+func (b *Batch) readMoved(m *ecsv1.MovedResults) error {
+	bundle := toBundle(m.GetBundle())
+	if !b.canMove(bundle) {
+		return fmt.Errorf("batch %s has an impossible bundle of results", b.ID())
+	}
+	b.addMoved(MovedResults{Bundle: bundle, Records: int(m.GetRecords()), KeptBytes: m.GetKeptBytes(), HasObjects: m.GetHasObjects(), Incomplete: m.GetIncomplete()})
+	return nil
+}
