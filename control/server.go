@@ -102,7 +102,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.relay = relay.New(s.peers, s.agents, s.objects, cfg.Log)
 	s.monitor, s.cleaner = objects.NewMonitor(s.objects, s.peers, cfg.Log), objects.NewCleaner(s.objects, s.peers, cfg.Log)
-	s.copier = objects.NewCopier(s.objects, s.monitor, s.peers, s.relay.Fetch, cfg.Log)
+	s.copier = objects.NewCopier(s.objects, s.monitor, s.peers, s.relay, cfg.Log)
 
 	s.sessions = dispatch.New(dispatch.Config{Log: s.replica, Snapshot: s.store.Snapshot, LeaderAddr: s.directory.Leader,
 		Peer: cfg.Peer, OpenSecrets: s.openSecrets, Objects: s.objects, Now: cfg.Now, Logger: cfg.Log, Metrics: cfg.Metrics})

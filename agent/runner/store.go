@@ -31,32 +31,56 @@ func (r *Runner) beginUpload() {
 func (r *Runner) collectToStore(cut context.Context) (task.Outputs, error) {
 	uploading, cancel := afterGrace(r.life.attempt, cut, lastUpload)
 	defer cancel()
+	for {
+		waits := r.waitsForStore() && cut.Err() == nil
+		r.entry.SpareOthers(waits)
+		r.incomplete = false
+		kept, stalled, err := r.tryStore(cut, uploading)
+		if !waits || !stalled || r.life.abandoned() {
+			return kept, err
+		}
+	}
+}
+
+// waitsForStore reports whether the attempt rather waits for a store that fails than loses a part of its result, or
+// displaces other results in the spool. Items do, because a batch could fill any spool before it is read.
+func (r *Runner) waitsForStore() bool {
+	return r.assigned.ID.Task.IsItem() && r.upload.Usable() && r.life.work.Err() == nil && r.life.staying.Err() == nil
+}
+
+// tryStore is one try of collectToStore. stalled is true if files are missing because the store did not accept them in time.
+func (r *Runner) tryStore(cut, uploading context.Context) (kept task.Outputs, stalled bool, err error) {
 	job := upload.Files{From: r.container.handle, Paths: r.assigned.Spec.Outputs, Silence: collectTimeout,
 		Bytes: r.assigned.Spec.OutputsLimit(), Room: r.cfg.Spool.TarRoom()}
 	stored, final, err := r.upload.Files(uploading, job)
 	switch {
 	case err == nil || r.life.abandoned():
-		return stored, err
+		return stored, false, err
 	case !errors.Is(err, objectstore.ErrStalled) && !errors.Is(err, upload.ErrUnusable) && uploading.Err() == nil:
-		return r.collectLeast() // the container has failed, perhaps only for its many files
+		r.entry.SpareOthers(false)
+		kept, err = r.collectLeast() // the container has failed, perhaps only for its many files
+		return kept, false, err
 	}
 	limits := files.Limits{Bytes: min(job.Bytes, r.cfg.Spool.TarRoom()), Entries: task.MaxStoredEntries}
-	kept, err := r.collectToSpool(cut, limits)
+	kept, err = r.collectToSpool(cut, limits)
 	if err != nil {
 		limits = r.spoolLimits()
 		kept, err = r.collectLeast()
 	}
 	if err == nil && (!kept.Truncated || limits.Bytes == job.Bytes && kept.Entries < limits.Entries) {
-		return kept, nil // the store would have no more
+		return kept, false, nil // the store would have no more
 	}
+	stalled = true
 	if !final && cut.Err() == nil {
 		job.Room = 0
-		if stored, _, err := r.upload.Files(uploading, job); err == nil {
-			return stored, nil
+		stored, _, err := r.upload.Files(uploading, job)
+		if err == nil {
+			return stored, false, nil
 		}
+		stalled = errors.Is(err, objectstore.ErrStalled) || uploading.Err() != nil
 	}
 	r.incomplete = true
-	return kept, err
+	return kept, stalled, err
 }
 
 // collectLeast keeps the files that a cluster without an object store would keep. There they would be
@@ -73,7 +97,8 @@ func (r *Runner) finishUpload(result *task.Result) {
 	if r.upload == nil || r.life.abandoned() {
 		return
 	}
-	whole := r.upload.Finish(result) && !r.incomplete
+	persist := func(fitsSpool bool) bool { return r.waitsForStore() && (!fitsSpool || r.cfg.Spool.HalfFull()) }
+	whole := r.upload.Finish(result, persist) && !r.incomplete
 	r.times.addOutput()
 	switch {
 	case whole:

@@ -80,6 +80,8 @@ type record struct {
 	inMemory     bool
 	disk, memory int64     // its part of the spool's usage
 	at           time.Time // when it finished
+
+	sparing bool // see Entry.SpareOthers
 }
 
 func newRecord(s *Spool, tok task.AttemptID, name string, maxOutput int64) *record {

@@ -37,6 +37,13 @@ func (e *Entry) Tar() (*Tar, error) {
 // object store. Such tars use only the first half of the spool, so that they leave room for ordinary output.
 func (s *Spool) TarRoom() int64 { return max(task.MaxOutputsBytes, s.Free()-s.limit/2) }
 
+// SpareOthers says whether even a small tar of the entry uses only the first half of the spool, where it evicts
+// nothing. Only the goroutine that writes the tar may call it.
+func (e *Entry) SpareOthers(sparing bool) { e.record.sparing = sparing }
+
+// HalfFull reports whether more than half of the spool is in use.
+func (s *Spool) HalfFull() bool { return s.Free() < s.limit/2 }
+
 // reserveSpare is reserve within the first half of the spool, which evicts nothing.
 func (s *Spool) reserveSpare(r *record, n int64) bool {
 	s.mu.Lock()
@@ -53,7 +60,7 @@ func (s *Spool) reserveSpare(r *record, n int64) bool {
 func (t *Tar) Reserve(n int64) bool {
 	r := t.stream.record
 	reserve := r.spool.reserve
-	if t.reserved+n > task.MaxOutputsBytes {
+	if t.reserved+n > task.MaxOutputsBytes || r.sparing {
 		reserve = r.spool.reserveSpare
 	}
 	if !reserve(r, n) {

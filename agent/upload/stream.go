@@ -106,9 +106,10 @@ func (s *stream) send(ctx context.Context, end int64) error {
 		patient := wait.IsClosed(s.ended) && s.exceedsSpool(ctx)
 		err := s.sendOnce(ctx, end, patient)
 		switch {
-		case !errors.Is(err, objectstore.ErrStalled), patient:
+		case !errors.Is(err, objectstore.ErrStalled):
 			return err
-		case wait.IsClosed(s.ended) && !s.exceedsSpool(ctx):
+		case !wait.IsClosed(s.ended), s.of.persist(!s.exceedsSpool(ctx)):
+		case patient, !s.exceedsSpool(ctx):
 			return err
 		}
 		_ = wait.Either(ctx, retryPause, s.ended, nil) // the next try notices the end of ctx

@@ -84,6 +84,7 @@ type Attempt struct {
 	folder    objectstore.Folder
 	broken    error // why the store cannot be used at all
 	streams   []*stream
+	persist   func(fitsSpool bool) bool // see Finish; a stream may call it after its end
 	cancel    context.CancelFunc
 	running   sync.WaitGroup
 }
@@ -104,10 +105,16 @@ func (s *Service) Begin(ctx context.Context, place Place, entry *spool.Entry, ma
 	return a
 }
 
+// Usable reports whether the agent could open the store.
+func (a *Attempt) Usable() bool { return a.broken == nil }
+
 // Finish waits until the store has the streams of a result, whose entry has finished, or until the
 // store has failed or the context of Begin ends. It then changes the result to say what the store has, and why it lacks
 // the rest. whole is false if a stream is shorter than it would be with a store that works.
-func (a *Attempt) Finish(r *task.Result) (whole bool) {
+//
+// Before it gives up on a stream, it asks persist whether to try again, and tells it whether the spool has all of the stream.
+func (a *Attempt) Finish(r *task.Result, persist func(fitsSpool bool) bool) (whole bool) {
+	a.persist = persist
 	results := []*task.Stream{&r.Stdout, &r.Stderr}
 	for i, st := range a.streams {
 		st.end(results[i].Kept)

@@ -30,9 +30,12 @@ const (
 	longestRetry = 5 * time.Minute
 )
 
-// Fetch writes a whole stream of a finished task, which an agent has, to a writer. If the agent no
-// longer has it, the error is a *task.Error with CodeOutputLost.
-type Fetch func(ctx context.Context, t *task.Task, stream string, to io.Writer) error
+// Agents reaches the output that agents hold for finished tasks; see relay.Relay.
+type Agents interface {
+	// Fetch writes a whole stream to a writer. If the agent no longer has it, the error is a *task.Error with CodeOutputLost.
+	Fetch(ctx context.Context, t *task.Task, stream string, to io.Writer) error
+	Discard(ctx context.Context, t *task.Task) error
+}
 
 // ErrPartlyDamaged is the error of a Fetch that has met a damaged block.
 var ErrPartlyDamaged = errors.New("a part of the output is damaged on its agent")
@@ -43,7 +46,7 @@ type Copier struct {
 	store   *Store
 	monitor *Monitor
 	state   State
-	fetch   Fetch
+	agents  Agents
 	log     *slog.Logger
 
 	mu      sync.Mutex
@@ -58,8 +61,8 @@ type retry struct {
 }
 
 // NewCopier returns a Copier for store.
-func NewCopier(store *Store, monitor *Monitor, s State, fetch Fetch, log *slog.Logger) *Copier {
-	return &Copier{store: store, monitor: monitor, state: s, fetch: fetch, log: log}
+func NewCopier(store *Store, monitor *Monitor, s State, agents Agents, log *slog.Logger) *Copier {
+	return &Copier{store: store, monitor: monitor, state: s, agents: agents, log: log}
 }
 
 // Waiting returns how many results were only on an agent when this node last looked.
@@ -168,6 +171,12 @@ func (c *Copier) copyStreams(ctx context.Context, at *setting, t *task.Task, log
 		return err
 	}
 	_, err := c.state.Propose(ctx, cmd, "record that the object store has a result")
+	// The agent would keep its copy of an item for a week, and further items need the room.
+	if now := c.state.Snapshot().Task(t.ID); err == nil && t.Batch != "" && (now == nil || now.Result.OutputAddr == "") {
+		if err := c.agents.Discard(ctx, t); err != nil {
+			log.Debug("an agent keeps its copy of a stored result", "err", err)
+		}
+	}
 	return err
 }
 
@@ -190,7 +199,7 @@ func (c *Copier) copyStream(ctx context.Context, folder objectstore.Folder, t *t
 	got := &arrivals{left: want.Kept, silent: time.AfterFunc(2*copyPatience, cancel)}
 	defer got.silent.Stop()
 	sum := sha256.New()
-	if err := c.fetch(ctx, t, stream, io.MultiWriter(got, sum, to)); err != nil {
+	if err := c.agents.Fetch(ctx, t, stream, io.MultiWriter(got, sum, to)); err != nil {
 		return "", err
 	}
 	if [sha256.Size]byte(sum.Sum(nil)) != want.SHA256 {

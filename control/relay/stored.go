@@ -57,7 +57,7 @@ func (r *Relay) storeError(ctx context.Context, t *task.Task, stream string, err
 	return fmt.Errorf("the object store that has the %s of task %s fails at the moment; try again later", stream, t.ID)
 }
 
-// Fetch implements objects.Fetch.
+// Fetch implements objects.Agents.
 func (r *Relay) Fetch(ctx context.Context, t *task.Task, name string, to io.Writer) error {
 	err := r.Output(ctx, t, name, 0, 0, false, func(c Chunk) error {
 		_, err := to.Write(c.Data)

@@ -14,7 +14,7 @@ import (
 
 // BatchIDLength is the length of a batch's ID. The ID of an item's task is then as long as that
 // of any other task, so that the state can find all items of a batch by their prefix.
-const BatchIDLength = len(fixedID{}) - len("-000000")
+const BatchIDLength = task.BatchIDLength
 
 // maxItems is how many items the IDs can number.
 const maxItems = 1_000_000

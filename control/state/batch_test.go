@@ -38,6 +38,10 @@ func (m *model) batchCommand() state.Command {
 		return state.StopBatch{Batch: b.ID(), Outcome: pick(m, task.Cancelled, task.Cancelled, task.NodeLost), Reason: "drawn"}
 	case kind < 3:
 		return state.ForgetBatches{Batches: []task.ID{b.ID()}}
+	case kind > 34:
+		c := state.MoveResults{Batch: b.ID(), Bundle: task.Bundle{Name: "results", Bytes: 1, First: b.MovedEnd() * min(1, m.rng.IntN(6)), Count: 1 + m.rng.IntN(3)}}
+		c.Records = c.Bundle.Count - m.rng.IntN(4)/3
+		return c
 	case kind < 8:
 		return state.StoreBatch{ID: b.ID(), First: m.rng.IntN(3), Pieces: []state.Piece{{First: b.Items}}}
 	}
@@ -51,7 +55,7 @@ func (m *model) batchCommand() state.Command {
 // Mixes commands for batches with those for tasks and nodes. A second store is restored from a
 // snapshot now and then, and must stay the same.
 func TestEveryItemHasOneEndWhateverHappens(t *testing.T) {
-	finished := make(map[uint64]bool)
+	finished, moved := make(map[uint64]bool), false
 	for seed := range uint64(3) {
 		m := newModel(t, seed)
 		for range 400 {
@@ -72,6 +76,7 @@ func TestEveryItemHasOneEndWhateverHappens(t *testing.T) {
 			}
 			for b := range sn.Batches() {
 				checkBatch(t, sn, b)
+				moved = moved || len(b.Moved) > 1
 				if b.Finished() && b.StopAs == "" {
 					finished[b.Template.Seq] = true
 				}
@@ -88,8 +93,8 @@ func TestEveryItemHasOneEndWhateverHappens(t *testing.T) {
 			}
 		}
 	}
-	if len(finished) < 3 {
-		t.Errorf("only %d batches ran to their end", len(finished))
+	if len(finished) < 3 || !moved {
+		t.Errorf("%d batches ran to their end; results have moved: %v", len(finished), moved)
 	}
 }
 
@@ -97,8 +102,14 @@ func TestEveryItemHasOneEndWhateverHappens(t *testing.T) {
 func checkBatch(t *testing.T, sn *state.Snapshot, b *state.Batch) {
 	t.Helper()
 	seen, queued, running, succeeded := make([]int, b.Items), 0, 0, 0
-	for _, e := range b.Ends {
+	if kept := slices.Collect(sn.FinishedItems(b.ID())); len(kept) != b.Records.Count || b.ResultsGone() < 0 {
+		t.Errorf("%s has %d records, but counts %+v", b.ID(), len(kept), b.Records)
+	}
+	for end, e := range b.Ends {
 		seen[e.Index()]++
+		if found, _ := b.EndOf(e.Index()); found != end || b.MovedAt(end) != nil && sn.Task(b.ItemID(e.Index())) != nil {
+			t.Errorf("item %d of %s has the end %d and was found at %d, or it has moved and is still there", e.Index(), b.ID(), end, found)
+		}
 		code, known := e.ExitCode()
 		if e.Succeeded() {
 			succeeded++
@@ -135,7 +146,10 @@ func sameBatches(t *testing.T, got, want *state.Snapshot) {
 	same(t, got, want)
 	describe := func(sn *state.Snapshot) (lines []string) {
 		for b := range sn.Batches() {
-			lines = append(lines, fmt.Sprint(b.ID(), b.Queued, b.Running, b.Succeeded, b.Cancelled))
+			lines = append(lines, fmt.Sprint(b.ID(), b.Queued, b.Running, b.Succeeded, b.Cancelled, b.Records, b.Moved, sn.StoredBy(b.Template.Owner)))
+		}
+		for at, t := range sn.Deadlines() {
+			lines = append(lines, fmt.Sprint(at.UnixNano(), t.ID))
 		}
 		for r := range sn.Records() {
 			lines = append(lines, fmt.Sprint(r))
