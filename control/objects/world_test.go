@@ -19,6 +19,7 @@ import (
 	"ecs/control/state"
 	"ecs/internal/objectstore"
 	"ecs/internal/objectstore/connect"
+	"ecs/internal/pki/seal"
 	"ecs/internal/task"
 	ecsv1 "ecs/proto/ecs/v1"
 )
@@ -48,7 +49,9 @@ func newNode(t *testing.T, logVersion uint32) *node {
 // start forgets everything but the replicated state.
 func (n *node) start() {
 	log := slog.New(slog.DiscardHandler)
-	n.objects = objects.NewStore(objects.Config{Open: func(url string) (objectstore.Store, error) { return connect.Open(url, "") }}, n.Snapshot)
+	box, err := seal.NewBox(make([]byte, seal.KeySize))
+	n.must(err)
+	n.objects = objects.NewStore(objects.Config{Seal: box, Open: func(url string) (objectstore.Store, error) { return connect.Open(url, "") }}, n.Snapshot)
 	n.objects.Configure("file://"+n.dir, 0)
 	n.monitor, n.cleaner = objects.NewMonitor(n.objects, n, log), objects.NewCleaner(n.objects, n, log)
 }

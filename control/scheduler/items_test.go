@@ -56,3 +56,24 @@ func TestABatchDisplacesNoRecordOfAnotherKey(t *testing.T) {
 		}
 	})
 }
+
+func TestWithAStoreOnlyTheRecordsOfDeletedBatchesAreRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &record{T: t, store: state.NewStore(state.Limits{})}
+		kept, deleted := r.finishedBatch("ann", 200), r.finishedBatch("ann", 200)
+		r.apply(time.Now(), state.ForgetBatches{Batches: []task.ID{deleted.ID()}})
+
+		ctx, stop := context.WithCancel(t.Context())
+		var reaper sync.WaitGroup
+		defer reaper.Wait()
+		defer stop()
+		reaper.Go(func() { _ = (&Scheduler{state: r}).Reap(ctx, 100, func() bool { return true }) })
+		for _, others := range []int{10, 0} {
+			synctest.Wait()
+			if sn := r.Snapshot(); sn.Batch(kept.ID()).ResultsGone() > 0 || sn.Counts().Finished != kept.Items+others {
+				t.Errorf("got %d records, want all of the batch and %d others", sn.Counts().Finished, others)
+			}
+			time.Sleep(task.DefaultRetention + time.Minute) // on the simulated clock
+		}
+	})
+}
