@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -11,6 +12,18 @@ import (
 
 func TestReleasedCommandsAndFlagsStay(t *testing.T) {
 	flags.Check(t, "ecsctl", flagsOf(ecsctl.Root(invoke(nil).Env)))
+}
+
+func TestNoRepeatedFlagDropsAFileSilently(t *testing.T) {
+	for command, warns := range map[string]bool{
+		"ps --ca-cert a --ca-cert b": true, "ps --ca-cert a --ca-cert a": false, "load --tsv a --tsv b": true, "ca init --dir a --dir b": true,
+		"run --env-file a --env-file b": false, "batch run --input a --input b": false,
+	} {
+		i := invoke(nil)
+		if status := i.Run(strings.Fields(command + " --help")); status != 0 || strings.Contains(i.Err.String(), "only the last one is used") != warns {
+			t.Errorf("%s: got %q with status %d", command, i.Err.String(), status)
+		}
+	}
 }
 
 // flagsOf returns a command with its flags, and its subcommands. Flags that the

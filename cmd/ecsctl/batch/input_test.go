@@ -2,7 +2,6 @@ package batch
 
 import (
 	"bytes"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -33,7 +32,7 @@ func TestInputIsReadAsPeopleSaveIt(t *testing.T) {
 		"UTF-16 BE":        inUTF16(unicode.BigEndian, unicode.UseBOM, plain),
 	} {
 		// A pipe may split a line's end or a character.
-		if got, err := readLines(iotest.OneByteReader(strings.NewReader(file))); err != nil || !slices.Equal(got, want) {
+		if got, err := readLines(iotest.OneByteReader(strings.NewReader(file)), false); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: got %v, %v, want %v", name, got, err, want)
 		}
 	}
@@ -70,8 +69,10 @@ func TestLineIsAppendedOrReplacesThePlaceholder(t *testing.T) {
 		{"jq {} @", "@", []string{"jq", "{}"}, []string{"a {}"}},
 		{"jq {}", "", []string{"jq", "{}"}, []string{"a {}"}},
 	} {
-		common, all, err := expand(strings.Fields(c.command), c.placeholder, []line{{1, "a {}"}})
-		if err != nil || !slices.Equal(common, c.common) || !reflect.DeepEqual(all, []api.BatchItem{{Args: c.args}}) {
+		s := newService(t, 1)
+		s.run("a {}", append([]string{"run", "-d", "--placeholder", c.placeholder, "busybox:1"}, strings.Fields(c.command)...)...)
+		common, all := s.head.Task.Command, s.submitted
+		if !slices.Equal(common, c.common) || len(all) != 1 || !slices.Equal(all[0].Args, c.args) || (all[0].Name == "") != (len(c.args) == 1) {
 			t.Errorf("%s: got %q and %v, want %q and %q", c.command, common, all, c.common, c.args)
 		}
 	}
@@ -80,11 +81,12 @@ func TestLineIsAppendedOrReplacesThePlaceholder(t *testing.T) {
 // FuzzReadLines checks that every line can be an argument, and that pieces of any size give the same lines.
 func FuzzReadLines(f *testing.F) {
 	for _, seed := range []string{"a\r\n\nb", "\ufeffa\rb\r", "\xff\xfea\x00\n\x00", "\xfe\xff\x00a\xd8", "a\x00", "\xfc"} {
-		f.Add([]byte(seed))
+		f.Add([]byte(seed), false)
+		f.Add([]byte(seed), true)
 	}
-	f.Fuzz(func(t *testing.T, file []byte) {
-		lines, err := readLines(bytes.NewReader(file))
-		if again, errAgain := readLines(iotest.OneByteReader(bytes.NewReader(file))); !slices.Equal(lines, again) || (err == nil) != (errAgain == nil) {
+	f.Fuzz(func(t *testing.T, file []byte, null bool) {
+		lines, err := readLines(bytes.NewReader(file), null)
+		if again, errAgain := readLines(iotest.OneByteReader(bytes.NewReader(file)), null); !slices.Equal(lines, again) || (err == nil) != (errAgain == nil) {
 			t.Fatalf("at once: %v, %v; byte by byte: %v, %v", lines, err, again, errAgain)
 		}
 		if err != nil && !strings.HasPrefix(err.Error(), "line ") {
@@ -92,7 +94,8 @@ func FuzzReadLines(f *testing.F) {
 		}
 		last := 0
 		for _, l := range lines {
-			if l.number <= last || !utf8.ValidString(l.text) || strings.ContainsAny(l.text, "\x00\r\n") || strings.TrimSpace(l.text) == "" {
+			if l.number <= last || !utf8.ValidString(l.text) || strings.Contains(l.text, "\x00") || l.text == "" ||
+				!null && (strings.ContainsAny(l.text, "\r\n") || strings.TrimSpace(l.text) == "") {
 				t.Fatalf("after line %d comes line %d, %q", last, l.number, l.text)
 			}
 			last = l.number

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"syscall"
@@ -47,8 +46,7 @@ func (s *session) fetch(ctx context.Context, b *api.Batch, r *api.BatchResult) (
 		}
 		it.stdout, it.stderr, it.missing = stdout.Bytes(), stderr.Bytes(), append(it.missing, missing...)
 	}
-	// A retried item gets the directory that it had in the first batch.
-	err = s.how.outputs.CopyInto(ctx, s.client, task, fmt.Sprintf("%06d", r.OriginalIndex), show)
+	err = s.how.copier.copy(ctx, s.client, r, task, show)
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EROFS) {
 		return nil, err // all later items would fail too, and the command that continues begins with this one
 	} else if err != nil {

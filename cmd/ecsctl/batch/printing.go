@@ -21,6 +21,7 @@ type printing struct {
 	skip                              int
 	copies                            []string         // the values of --output
 	outputs                           *results.Outputs // parsed from copies
+	copier                            *copier
 	flags                             *pflag.FlagSet
 }
 
@@ -35,12 +36,13 @@ func declarePrinting(flags *pflag.FlagSet) *printing {
 
 // declareCopies declares --output for a command whose batch has its outputs already.
 func (p *printing) declareCopies(flags *pflag.FlagSet) {
-	flags.StringArrayVar(&p.copies, "output", nil, "copy what the batch keeps at a path, `PATH:LOCAL`, into LOCAL/000000 for the first item, and so on")
+	flags.StringArrayVar(&p.copies, "output", nil, "copy what the batch keeps at a path, `PATH:LOCAL`, into LOCAL/000000 for the first item, and so on, or to the item's name if LOCAL has {} or {column}")
 }
 
 // check refuses values that make no sense, and parses the outputs.
 func (p *printing) check(detach bool) (err error) {
 	p.outputs, err = results.ParseOutputs(p.copies)
+	p.copier = newCopier(p.outputs)
 	switch {
 	case err != nil:
 		return cli.Exit(cli.ExitUsage, err)

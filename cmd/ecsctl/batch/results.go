@@ -47,7 +47,13 @@ result, or else its newest one. You may name the first batch or any of its retri
 		if err := how.checkKept(b); err != nil {
 			return err
 		}
-		if err := how.outputs.MakeDirectories(); err != nil {
+		if err := how.copier.checkResults(ctx, client, b); err != nil {
+			return err
+		}
+		if how.skip == 0 && b.RetryOf == "" {
+			how.copier.warnOfEarlierResults(e.Console)
+		}
+		if err := how.copier.folders.Create(); err != nil {
 			return err
 		}
 		return s.follow(ctx, b)

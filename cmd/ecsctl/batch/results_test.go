@@ -1,9 +1,6 @@
 package batch
 
 import (
-	"archive/tar"
-	"bytes"
-	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -92,16 +89,9 @@ func TestTheReportIsShortAndSafeForATerminal(t *testing.T) {
 }
 
 func TestOutputsGoIntoADirectoryForEachOriginalItem(t *testing.T) {
-	var archive bytes.Buffer
-	w := tar.NewWriter(&archive)
-	w.WriteHeader(&tar.Header{Name: "out/", Typeflag: tar.TypeDir, Mode: 0o755})
-	w.WriteHeader(&tar.Header{Name: "out/page", Mode: 0o644, Size: 2})
-	w.Write([]byte("hi"))
-	w.Close()
 	r := exited(0, 0, "", "")
-	r.OriginalIndex, r.Outputs = 12, &api.Outputs{Bytes: int64(archive.Len()), Entries: 2, SHA256: fmt.Sprintf("%x", sha256.Sum256(archive.Bytes()))}
-	s := newService(t, 1, r)
-	s.tar = archive.Bytes()
+	r.OriginalIndex = 12
+	s := leavingAPage(t, r)
 	for _, path := range []string{"/out", "/out/page"} {
 		dir := t.TempDir()
 		_, stderr, status := s.run("", "retry", "--output", path+":"+dir, id)

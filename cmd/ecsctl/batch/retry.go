@@ -44,6 +44,9 @@ of all items once, in the order of the input.`,
 		if err := how.checkKept(old); err != nil {
 			return err
 		}
+		if err := how.copier.checkResults(ctx, client, old); err != nil {
+			return err
+		}
 		id := old.ID
 		if len(args) == 0 && *key != "" && old.IdempotencyKey == *key && old.RetryOf != "" {
 			id = old.RetryOf // the command is repeated, and --last is now the batch that it has made
@@ -56,7 +59,7 @@ of all items once, in the order of the input.`,
 		if c.Flags().Changed("halt") && pace.halt == nil {
 			request.Halt = &api.BatchHalt{Percent: 100} // without a rule the earlier one would stay, and this one cancels nothing
 		}
-		return start(ctx, e, client, how, *detach, *key, nil, func(ctx context.Context) (*api.Batch, error) {
+		return start(ctx, e, client, how, *detach, *key, uploads{}, func(ctx context.Context) (*api.Batch, error) {
 			b, err := client.RetryBatchWith(ctx, id, request, *key)
 			if err != nil {
 				return nil, run.ByFlags(err)

@@ -3,15 +3,12 @@ package batch
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
-	"io/fs"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"ecs/cmd/ecsctl/batch/pattern"
 	"ecs/cmd/ecsctl/cli"
 	"ecs/cmd/ecsctl/run"
 	"ecs/proto/api"
@@ -20,7 +17,7 @@ import (
 func runCommand(e *cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run [flags] IMAGE [COMMAND [ARGUMENT...]]",
-		Short: "Run a command once for each line of a file, and print the output in the order of the lines",
+		Short: "Run a command once for each line of a file or row of a table, and print the output in that order",
 		Long: `Run a command in a new container for each line of the input. The line becomes the last
 argument, or replaces {} wherever that stands in the command. No shell reads it. To use
 the line in a shell script, pass it as an argument: sh -c 'wget -O- "$1"' sh {}
@@ -28,6 +25,14 @@ the line in a shell script, pass it as an argument: sh -c 'wget -O- "$1"' sh {}
 The input may have up to a million lines, in UTF-8 or in UTF-16 with a byte-order mark.
 Lines may end with LF, CRLF or CR. Those with only white space are left out, and all
 others are used as they are. Nothing runs until the whole input was read.
+
+With --table, each row of a CSV, TSV or JSON Lines file is an item, and {column} stands for
+its cell in the command, --env, --file and --output. Other braces, as in ${HOME}, stay as
+they are. Write {{name}} to pass {name} to the program.
+
+--file {}:/in sends the file or directory that a line names only to its item, which needs
+an object store. The line is then not appended to the command. --output /out:results/{}
+names each item's results after its line.
 
 The items' stdout and stderr are printed in the order of the input. Output that has to wait
 for an earlier item is kept in temporary files. The command ends with a list of the
@@ -41,89 +46,98 @@ To follow it again, repeat a command that had --key, or use ecsctl batch results
 The flags for limits, retries and time apply to each item, as in ecsctl run.`,
 		Example: `  ecsctl batch run --input urls.txt --network egress --parallel 20 curlimages/curl:8.9.1 curl -fsS
   seq 1000 | ecsctl batch run --json --file ./job.py:/job.py python:3.13-slim python /job.py --seed {}
-  ecsctl batch run --input days.txt --key report-7 --output /out:./reports my/report:7`,
+  ecsctl batch run --input days.txt --key report-7 --output /out:./reports my/report:7
+  ecsctl batch run --table cities.csv --dry-run my/report:7 report --city {name} --year {year}
+  find scans -name '*.png' -print0 | ecsctl batch run -0 --file {}:/in.png --output /out:text/{} my/ocr:2`,
 		Args: cli.AtLeastOne("an image"),
 	}
 	flags := c.Flags()
-	template := run.NewTemplate(flags)
-	how := declarePrinting(flags)
-	pace := declarePace(flags)
-	input := flags.String("input", "", "`FILE` with a line for each item; - is stdin, which is the default if it is not a terminal")
-	parallel := flags.Int("parallel", 0, "run at most `N` items at once (default: as many as the cluster has room for, up to 10000)")
-	placeholder := flags.String("placeholder", "{}", "`TEXT` in the command that the line replaces; with \"\" the line is always the last argument")
+	r := &runner{Env: e, template: run.NewTemplate(flags), how: declarePrinting(flags), pace: declarePace(flags), source: declareSource(flags)}
+	flags.IntVar(&r.parallel, "parallel", 0, "run at most `N` items at once (default: as many as the cluster has room for, up to 10000)")
+	flags.BoolVar(&r.dryRun, "dry-run", false, "check the input and the files, and print each item's command instead of running it; needs no cluster")
 	c.PreRunE = func(*cobra.Command, []string) error {
-		switch {
-		case flags.Changed("parallel") && (*parallel < 1 || *parallel > api.MaxBatchParallel):
+		if flags.Changed("parallel") && (r.parallel < 1 || r.parallel > api.MaxBatchParallel) {
 			return cli.Usagef("--parallel must be from 1 to %d", api.MaxBatchParallel)
-		case *input == "" && flags.Changed("input"):
-			return cli.Usagef("--input is empty: name a file, or - for stdin")
-		case *input == "" && isDevice(e.Stdin):
-			return cli.Usagef("the items are missing: write --input FILE before the image, or send their lines through a pipe")
-		case *input == "":
-			*input = "-"
 		}
-		how.copies = template.Outputs()
-		return how.check(template.Detach())
+		if err := r.source.check(e.Stdin); err != nil {
+			return err
+		}
+		r.how.copies = r.template.Outputs()
+		return r.how.check(r.template.Detach())
 	}
-	return cli.Call(e, c, func(ctx context.Context, client *api.Client, args []string) error {
-		request, err := template.Request(ctx, e, client, args)
-		if err != nil {
+	withCluster := cli.Call(e, c, r.run).RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if r.dryRun {
+			return r.run(c.Context(), nil, args)
+		}
+		return withCluster(c, args)
+	}
+	return c
+}
+
+// runner is the flags of batch run.
+type runner struct {
+	*cli.Env
+	template *run.Template
+	how      *printing
+	pace     *pace
+	source   *source
+	parallel int
+	dryRun   bool
+}
+
+// run checks all that can be checked on this machine, and then starts the batch. client is nil for a dry run.
+func (r *runner) run(ctx context.Context, client *api.Client, args []string) error {
+	p, err := newPlan(ctx, r.Env, r.source, r.template, r.how, args[1:])
+	if err != nil {
+		return err
+	}
+	request, err := r.template.Request(ctx, r.Env, client, append([]string{args[0]}, p.commonCommand()...))
+	if err != nil {
+		return err
+	}
+	request.Parallel, request.Rate, request.Halt = r.parallel, r.pace.rate, r.pace.halt
+	if len(p.records) == 0 {
+		return r.runNothing(args)
+	}
+	if warning := p.misplaced(&request.Task); warning != "" {
+		r.Say("warning: %s", cli.Printable(warning))
+	}
+	all, err := p.items()
+	if err != nil {
+		return err
+	}
+	if err := r.how.copier.checkInput(p.records); err != nil {
+		return err
+	}
+	key := r.template.Key()
+	if p.files != nil {
+		if err := p.files.addTo(ctx, r.Env, &request, key != "" && !r.dryRun); err != nil {
 			return err
 		}
-		lines, err := readInput(ctx, *input, e.Stdin)
-		switch {
-		case err != nil:
-			return err
-		case len(lines) == 0 && slices.ContainsFunc(args, func(word string) bool { return strings.HasPrefix(word, "--input") }):
-			return cli.Usagef("the input has no items: write --input FILE before the image, because everything after it is the command")
-		case len(lines) == 0 && template.Detach():
-			return errors.New("the input has no items, so there is no batch whose id could be printed")
-		case len(lines) == 0:
-			e.Say("the input has no items, so nothing was run")
-			return nil
-		}
-		if at := slices.IndexFunc(lines, func(l line) bool { return l.text != strings.TrimSpace(l.text) }); at >= 0 {
-			e.Say("warning: line %d begins or ends with white space, which stays in the argument, as it does for all lines", lines[at].number)
-		}
-		if warning := misplaced(&request.Task, *placeholder); warning != "" {
-			e.Say("warning: %s", cli.Printable(warning))
-		}
-		var all []api.BatchItem
-		if request.Task.Command, all, err = expand(request.Task.Command, *placeholder, lines); err != nil {
-			return err
-		}
-		request.Parallel, request.Rate, request.Halt = *parallel, pace.rate, pace.halt
-		return start(ctx, e, client, how, template.Detach(), template.Key(), template.LaterFiles(), func(ctx context.Context) (*api.Batch, error) {
-			b, err := client.SubmitBatch(ctx, request, all, template.Key())
-			return b, byLines(err, lines)
-		})
+	}
+	r.how.copier.warnOfEarlierResults(r.Console)
+	if r.dryRun {
+		return p.printPreviews(r.Stdout, &request.Task, all, r.how)
+	}
+	return start(ctx, r.Env, client, r.how, r.template.Detach(), key, uploads{r.template.LaterFiles(), p.files}, func(ctx context.Context) (*api.Batch, error) {
+		return p.submit(ctx, client, request, all, key)
 	})
 }
 
-// isDevice reports whether stdin is a terminal or the null device, which is what cron and CI give a command.
-func isDevice(stdin io.Reader) bool {
-	file, ok := stdin.(*os.File)
-	if !ok {
-		return false
+// runNothing ends a command whose input has no items.
+func (r *runner) runNothing(args []string) error {
+	// A program may have a flag --table of its own, so that counts only beside a {column}.
+	hasColumn := strings.Join(pattern.Names(args...), "") != ""
+	namesAFile := func(word string) bool {
+		return strings.HasPrefix(word, "--input") || hasColumn && strings.HasPrefix(word, "--table")
 	}
-	info, err := file.Stat()
-	return err == nil && info.Mode()&fs.ModeCharDevice != 0
-}
-
-// byLines rewrites the cluster's refusal of a batch so that it names flags and lines of the input.
-func byLines(err error, lines []line) error {
-	refusal, ok := errors.AsType[*api.Problem](err)
-	if !ok {
-		return err
+	switch {
+	case len(r.source.tables) == 0 && slices.ContainsFunc(args, namesAFile):
+		return cli.Usagef("the input has no items: write --input FILE or --table FILE before the image, because everything after it is the command")
+	case r.template.Detach():
+		return errors.New("the input has no items, so there is no batch whose id could be printed")
 	}
-	if refusal.Code == api.CodeKeyConflict {
-		return fmt.Errorf("%w\n(--key continues a batch only with the same input, command, flags and files: use another key for a new batch)", err)
-	}
-	for _, f := range refusal.Errors {
-		var index int
-		if _, err := fmt.Sscanf(f.Pointer, "/items/%d", &index); err == nil && index >= 0 && index < len(lines) {
-			return fmt.Errorf("line %d of the input: %s", lines[index].number, f.Detail)
-		}
-	}
-	return run.ByFlags(err)
+	r.Say("the input has no items, so nothing was run")
+	return nil
 }

@@ -54,6 +54,7 @@ func (s *session) follow(ctx context.Context, b *api.Batch) error {
 	if err != nil {
 		return s.brokeOff(ctx, b, err)
 	}
+	s.warnOfStaleFiles(b)
 	if err := s.report.conclude(ctx, b); err != nil {
 		return err
 	}

@@ -9,17 +9,15 @@ import (
 	"time"
 
 	"ecs/cmd/ecsctl/cli"
-	"ecs/cmd/ecsctl/pack"
-	"ecs/cmd/ecsctl/progress"
 	"ecs/proto/api"
 )
 
-// start submits a batch, and sends it the files unless they are nil. Without detach it then prints the
+// start submits a batch, and sends it the files. Without detach it then prints the
 // results until the batch has finished. The first signal cancels the batch, and the second one ends
 // the command.
-func start(ctx context.Context, e *cli.Env, client *api.Client, how *printing, detach bool, key string, files *pack.Files,
+func start(ctx context.Context, e *cli.Env, client *api.Client, how *printing, detach bool, key string, files uploads,
 	submit func(context.Context) (*api.Batch, error)) error {
-	if err := how.outputs.MakeDirectories(); err != nil {
+	if err := how.copier.folders.Create(); err != nil {
 		return err
 	}
 	ctx, leave := context.WithCancel(ctx)
@@ -42,8 +40,8 @@ func start(ctx context.Context, e *cli.Env, client *api.Client, how *printing, d
 	if b.Warning != "" {
 		s.screen.say("warning: %s", cli.Printable(b.Warning))
 	}
-	if files != nil && b.State == api.BatchUploading { // a repeated command may find them stored
-		if err := s.sendFiles(ctx, b.ID, files); err != nil {
+	if files.shared != nil && !b.FilesStored && b.State == api.BatchUploading { // a repeated command may find them stored
+		if err := s.sendFiles(ctx, b.ID, files.shared); err != nil {
 			return err
 		}
 	}
@@ -53,7 +51,15 @@ func start(ctx context.Context, e *cli.Env, client *api.Client, how *printing, d
 		} else {
 			s.screen.say("batch %s has %s", b.ID, items(b.Counts.Items))
 		}
+		if files.own != nil {
+			return s.followAndSend(ctx, b, files.own)
+		}
 		return s.follow(ctx, b)
+	}
+	if files.own != nil {
+		if err := s.sendItemFiles(ctx, b, files.own); err != nil {
+			return err
+		}
 	}
 	if stopCancelling() {
 		s.cancel(ctx, b.ID) // the first request may have been given up
@@ -64,26 +70,6 @@ func start(ctx context.Context, e *cli.Env, client *api.Client, how *printing, d
 		return err
 	}
 	return nil
-}
-
-// sendFiles sends the files that a batch waits for. It is no error if the batch has ended meanwhile,
-// because its results say why.
-func (s *session) sendFiles(ctx context.Context, id string, files *pack.Files) error {
-	s.screen.say("sending %d files with %s to batch %s", files.Len(), cli.BytesText(files.Bytes), id)
-	err := s.client.SendBatchFiles(ctx, id, progress.Upload(s.transfers(), files.Bytes, files.Write))
-	if err == nil || errors.Is(err, &api.Problem{Code: api.CodeStale}) {
-		return nil
-	}
-	if s.abandons {
-		s.cancel(ctx, id)
-	}
-	switch {
-	case s.cancelled.Load():
-		return fmt.Errorf("the batch was cancelled, because its files can't be sent: %w", err)
-	case s.abandons:
-		return fmt.Errorf("the files of batch %s can't be sent, so it ends within an hour without running an item: %w", id, err)
-	}
-	return fmt.Errorf("the files of batch %s can't be sent; repeat this command within an hour to continue it: %w", id, err)
 }
 
 // cancelOnSignal handles signals until stop is called, which reports whether there was one. It is safe

@@ -124,6 +124,7 @@ func (p Program) Root(e *Env) *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
+	warnOfRepeatedFiles(e.Console, root)
 	addCompletions(e, root)
 	return root
 }

@@ -33,6 +33,8 @@ type Files struct {
 
 	followLinks bool
 	all         []entry
+	single      map[string]string // the source of each destination for which a single file was named
+	replaced    []string          // the single files whose destination a later one has too
 }
 
 // entry is a file, directory or link.
@@ -44,6 +46,31 @@ type entry struct {
 	name     string      // the file's name in case dst turns out to be a directory; empty: dst is its full path
 }
 
+// Source is a local file or directory, and where it goes in the container.
+type Source struct {
+	Src, Dst string
+	Mode     fs.FileMode // 0: that of Src
+}
+
+// Parse parses SRC:DST[:mode].
+func Parse(value string) (s Source, err error) {
+	s.Src, s.Dst, s.Mode, err = split(value, onWindows)
+	return s, err
+}
+
+// String is the opposite of Parse.
+func (s Source) String() string {
+	if s.Mode == 0 {
+		return s.Src + ":" + s.Dst
+	}
+	return fmt.Sprintf("%s:%s:%04o", s.Src, s.Dst, uint32(s.Mode))
+}
+
+// New returns no files yet. followLinks is as for Find.
+func New(followLinks bool) *Files {
+	return &Files{followLinks: followLinks, single: make(map[string]string)}
+}
+
 // Find looks up the files for values of the form SRC:DST[:mode].
 //
 // A directory's content goes into DST. A file becomes DST, or goes into it if DST ends with a slash
@@ -51,10 +78,14 @@ type entry struct {
 // that leads out of its directory to a regular file is sent as that file. A later value
 // replaces the files of an earlier one.
 func Find(values []string, followLinks bool) (*Files, error) {
-	found := &Files{followLinks: followLinks}
+	found := New(followLinks)
 	var err error
 	for _, value := range values {
-		if failed := found.add(value); failed != nil {
+		source, failed := Parse(value)
+		if failed == nil {
+			failed = found.Add(source)
+		}
+		if failed != nil {
 			err = errors.Join(err, fmt.Errorf("--file %s: %w", value, failed))
 		}
 	}
@@ -64,7 +95,7 @@ func Find(values []string, followLinks bool) (*Files, error) {
 // Named looks up one file or directory, for a tar in which it has the given name. With the name "."
 // the tar has only a directory's content. src is followed if it is a link.
 func Named(src, name string) (*Files, error) {
-	found := new(Files)
+	found := New(false)
 	info, err := os.Stat(src)
 	switch {
 	case err != nil:
@@ -100,11 +131,9 @@ func (f *Files) IsPlain(most int) bool {
 	return true
 }
 
-func (f *Files) add(value string) error {
-	src, dst, mode, err := split(value, onWindows)
-	if err != nil {
-		return err
-	}
+// Add looks up the files of one source, as Find does.
+func (f *Files) Add(s Source) error {
+	src, dst, mode := s.Src, s.Dst, s.Mode
 	info, err := os.Stat(src)
 	switch {
 	case err != nil:
@@ -112,12 +141,16 @@ func (f *Files) add(value string) error {
 	case info.IsDir():
 		return f.addDirectory(src, path.Clean(dst), mode)
 	case !info.Mode().IsRegular():
-		return errors.New("it is not a regular file")
+		return fmt.Errorf("%s is not a regular file", src)
 	}
 	e := entry{src: src, dst: path.Clean(dst), info: info, name: filepath.Base(src)}
 	if strings.HasSuffix(dst, "/") || strings.HasSuffix(dst, "/.") || e.dst == "/" {
 		e.dst, e.name = path.Join(dst, e.name), ""
 	}
+	if earlier, taken := f.single[e.dst]; taken && earlier != src {
+		f.replaced = append(f.replaced, earlier)
+	}
+	f.single[e.dst] = src
 	return f.addEntry(e, mode)
 }
 

@@ -28,6 +28,12 @@ const (
 // Write writes the files as a tar whose names are below the root directory of the container.
 func (f *Files) Write(to io.Writer) error { return f.write(to, true) }
 
+// TarBytes estimates the size of the tar.
+func (f *Files) TarBytes() int64 {
+	const headers, end = 2 << 10, 1 << 10
+	return f.Bytes + int64(f.Len())*headers + end
+}
+
 // Compressed returns the tar, compressed with gzip.
 func (f *Files) Compressed() ([]byte, error) { return f.CompressedWithin(math.MaxInt) }
 
@@ -68,7 +74,7 @@ func (f *Files) Digest() (string, error) {
 }
 
 func (f *Files) write(to io.Writer, withTimes bool) error {
-	buffer := bufio.NewWriterSize(to, 256<<10)
+	buffer := bufio.NewWriterSize(to, int(min(f.TarBytes(), 256<<10))) // a batch may have a million small tars
 	w := tar.NewWriter(buffer)
 	for _, e := range f.all {
 		if err := e.write(w, withTimes); err != nil {

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -106,34 +104,30 @@ func fetch(ctx context.Context, client *api.Client, id string, all []request, sh
 	return fetchFrom(ctx, client, task, all, show)
 }
 
-// MakeDirectories makes each LOCAL for CopyInto, and returns an error if nothing can be written there.
-func (o *Outputs) MakeDirectories() error {
+// Locals returns each LOCAL.
+func (o *Outputs) Locals() (locals []string) {
 	for _, f := range o.requests {
-		if !f.copies() {
-			continue
-		}
-		var probe string
-		err := os.MkdirAll(f.to, 0o777)
-		if err == nil {
-			probe, err = os.MkdirTemp(f.to, ".ecsctl")
-		}
-		if err == nil {
-			err = os.Remove(probe)
-		}
-		if err != nil {
-			return fmt.Errorf("--output needs a directory that you may write to: %w", err)
+		if f.copies() {
+			locals = append(locals, f.to)
 		}
 	}
-	return nil
+	return locals
 }
 
-// CopyInto copies the outputs of one of many finished tasks. Each goes into the directory of that
-// name below its LOCAL. It returns an error unless all outputs were kept and have arrived.
-func (o *Outputs) CopyInto(ctx context.Context, client *api.Client, task *api.Task, directory string, show progress.Display) error {
+// CopiesFrom reports whether anything at a path of the container is to be copied to this machine.
+func (o *Outputs) CopiesFrom(kept string) bool {
+	return slices.ContainsFunc(o.requests, func(f request) bool {
+		return f.copies() && (extract.Within(f.from, kept) || extract.Within(kept, f.from))
+	})
+}
+
+// CopyTo copies the outputs of one of many finished tasks to places, which replace those of Locals. It
+// returns an error unless all outputs were kept and have arrived.
+func (o *Outputs) CopyTo(ctx context.Context, client *api.Client, task *api.Task, places []string, show progress.Display) error {
 	all := slices.Clone(o.requests)
 	for i, f := range all {
 		if f.copies() {
-			all[i].to = filepath.Join(f.to, directory) + string(filepath.Separator)
+			all[i].to, places = places[0], places[1:]
 		}
 	}
 	_, err := fetchFrom(ctx, client, task, all, show)

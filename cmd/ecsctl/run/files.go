@@ -24,8 +24,6 @@ const (
 	laterMembers = 1 << 10
 	// maxFilesInRequest is how many files an agent of an earlier version accepts in a request.
 	maxFilesInRequest = 64
-	// maxNamed is how many files a message names.
-	maxNamed = 5
 	// slowAfter is how long sending files may take before run says that it is doing so, if it can't show the progress.
 	slowAfter = 3 * time.Second
 	// clusterWithin is how long a further attempt may wait for the files that the cluster has stored, before
@@ -60,11 +58,8 @@ func (f *fileFlags) find() (err error) {
 	if f.found, err = pack.Find(f.values, f.followLinks); err != nil {
 		return err
 	}
-	switch {
-	case f.found.Bytes > api.MaxSentFiles:
-		return fmt.Errorf("--file: the files have %s, but a task can get at most %s", cli.BytesText(f.found.Bytes), cli.BytesText(api.MaxSentFiles))
-	case f.found.Len() > api.MaxSentEntries:
-		return fmt.Errorf("--file: these are %d files and directories, but a task can get at most %d", f.found.Len(), api.MaxSentEntries)
+	if err := f.found.CheckLimits(); err != nil {
+		return fmt.Errorf("--file: %w", err)
 	}
 	return nil
 }
@@ -118,25 +113,9 @@ func (f *fileFlags) sendLater(r *api.TaskRequest, detach bool) error {
 
 // warn names the files that the program won't get as the user may expect.
 func (f *fileFlags) warn(console *cli.Console) {
-	if names := f.found.Skipped; len(names) > 0 {
-		console.Say("left out, because they are not files, directories or symbolic links: %s", someOf(names))
+	for _, warning := range f.found.Warnings() {
+		console.Say("%s", warning)
 	}
-	if links := f.found.LeadingOut; len(links) > 0 {
-		remedy := "--follow-links sends the files that they lead to instead, and a directory needs a --file of its own"
-		if f.followLinks {
-			remedy = "--follow-links follows links to files only, and a directory needs a --file of its own"
-		}
-		console.Say("these links lead out of their directory and are sent as links: %s (%s)", someOf(links), remedy)
-	}
-}
-
-// someOf lists the first names, and says how many more there are.
-func someOf(names []string) string {
-	list := strings.Join(names[:min(len(names), maxNamed)], ", ")
-	if more := len(names) - maxNamed; more > 0 {
-		list += fmt.Sprintf(" and %d more", more)
-	}
-	return cli.Printable(list)
 }
 
 // withFiles calls follow, and meanwhile sends the files to each attempt of the task. files may be nil.

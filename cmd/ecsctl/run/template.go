@@ -25,8 +25,8 @@ var inBatch = map[string]string{
 	"detach":        "print the batch's id and exit",
 	"key":           "idempotency `KEY`: a repeated command with it continues the same batch",
 	"label":         "`NAME=value` for finding the items' tasks",
-	"file":          "local file or directory for every item, `SRC:DST[:mode]`, sent once, up to 32MiB compressed, or 4GiB if the cluster has an object store; mode is octal, by default that of SRC",
-	"output":        "keep `PATH` when an item has ended; with PATH:LOCAL it is copied into LOCAL/000000 for the first item, and so on",
+	"file":          "local file or directory for every item, `SRC:DST[:mode]`, sent once, up to 32MiB compressed, or 4GiB if the cluster has an object store; with {} or {column} in SRC, each item gets its own; mode is octal, by default that of SRC",
+	"output":        "keep `PATH` when an item has ended; with PATH:LOCAL it is copied into LOCAL/000000 for the first item, and so on, or named after the item if LOCAL has {} or {column}",
 	"max-output":    "keep up to `SIZE` of each output stream of an item, and its end (default 64MiB; more needs an object store)",
 	"retention":     "`DURATION` for which the batch and its results are kept, counted from the batch's end (default 24h, at most 168h)",
 	"total-timeout": "`DURATION` that an item may take, from when it becomes a task (default: no limit)",
@@ -52,10 +52,28 @@ func (t *Template) Key() string { return t.options.key }
 // Outputs returns the values of --output.
 func (t *Template) Outputs() []string { return t.options.outputs }
 
-// Request returns the request for the parsed flags and for args, which are an image and a command.
+// Variables returns the values of --env.
+func (t *Template) Variables() []string { return t.options.request.Env }
+
+// Files returns the values of --file.
+func (t *Template) Files() []string { return t.options.files.values }
+
+// FollowsLinks returns the value of --follow-links.
+func (t *Template) FollowsLinks() bool { return t.options.files.followLinks }
+
+// Share replaces the values of --env and --file with those that all items have in common.
+func (t *Template) Share(variables, files []string) {
+	t.options.request.Env, t.options.files.values = variables, files
+}
+
+// Request returns the request for the parsed flags and for args, which are an image and a command. If
+// client is nil, it assumes a cluster with an object store.
 func (t *Template) Request(ctx context.Context, e *cli.Env, client *api.Client, args []string) (api.BatchRequest, error) {
 	o := t.options
-	o.files.hasStore = askForStore(ctx, client)
+	o.files.hasStore = func() (bool, error) { return true, nil }
+	if client != nil {
+		o.files.hasStore = askForStore(ctx, client)
+	}
 	o.detach = false // the request must not depend on it, so that a command with the same key can follow the batch
 	if err := errors.Join(t.unsupported(), o.complete(args, t.flags.Changed), o.addVariables(e.Vars)); err != nil {
 		return api.BatchRequest{}, cli.Exit(cli.ExitUsage, err)

@@ -1,0 +1,134 @@
+// Package pattern finds the places in a word of the command line that stand for an item's line or
+// cells, and fills them. What it has filled in is never searched again.
+package pattern
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/internal/text"
+)
+
+// Values are what an item was made from.
+type Values struct {
+	Line  string            // for a row of a table, a label
+	Cells map[string]string // nil for a line
+}
+
+// Pattern is a word with places for values.
+type Pattern struct {
+	texts []string // around the places, so there is one more of them
+	names []string // the column of each place, or "" for the line
+}
+
+// ForLine returns the pattern of a word in which a placeholder stands for the line. An empty placeholder stands nowhere.
+func ForLine(word, placeholder string) Pattern {
+	if placeholder == "" {
+		return Pattern{texts: []string{word}}
+	}
+	texts := strings.Split(word, placeholder)
+	return Pattern{texts, make([]string, len(texts)-1)}
+}
+
+var (
+	// braces matches a variable of a shell, a name in double braces, or one in single braces.
+	braces = regexp.MustCompile(`\$\{[^{}]*\}|\{\{[^{}]*\}\}|\{[^{}]*\}`)
+	// likeAName matches what is taken for a mistyped column, unless it is likeAwk.
+	likeAName = regexp.MustCompile(`^[\pL_][\pL\pM\pN_]*([ .-][\pL\pM\pN_]+)*( \([^()$]+\))?$`)
+	likeAwk   = regexp.MustCompile(`^\s*(print|printf|next|exit|getline)\b`)
+	// likeParallel matches a word with which GNU parallel means a column.
+	likeParallel = regexp.MustCompile(`^\{\d+\}$`)
+)
+
+// Names returns all that stands in single braces in the words, and so may be a column. {} gives "".
+func Names(words ...string) (names []string) {
+	for _, word := range words {
+		for _, found := range braces.FindAllString(word, -1) {
+			if name := found[1 : len(found)-1]; !strings.Contains(name, "{") && !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
+}
+
+// ForCells returns the pattern of a word in which {name} stands for a cell, if the name is one of known.
+// {{name}} is the text {name}. Other braces are text too, because scripts are full of them, unless
+// they seem to mean one of the columns. That is an error.
+func ForCells(word string, known, columns []string) (Pattern, error) {
+	p, from := Pattern{texts: []string{""}}, 0
+	write := func(text string) { p.texts[len(p.texts)-1] += text }
+	for _, at := range braces.FindAllStringIndex(word, -1) {
+		write(word[from:at[0]])
+		from = at[1]
+		found := word[at[0]:at[1]]
+		name := strings.Trim(found, "{}")
+		meant := slices.Contains(known, name) || seemsAColumn(name, word[:at[0]], columns) || likeParallel.MatchString(word)
+		switch {
+		case found[0] == '$':
+			write(found)
+		case found[1] == '{' && (meant || likeAName.MatchString(name) || likeParallel.MatchString(found[1:len(found)-1])):
+			write("{" + name + "}")
+		case !meant:
+			write(found)
+		case slices.Contains(known, name):
+			p.texts, p.names = append(p.texts, ""), append(p.names, name)
+		default:
+			return p, fmt.Errorf("there is no column %s: the columns are %s; if the braces are meant for the program, write {%[1]s}", found, List(columns))
+		}
+	}
+	write(word[from:])
+	return p, nil
+}
+
+// seemsAColumn reports whether a name in braces, which follow the text before, was probably meant as a column.
+func seemsAColumn(name, before string, columns []string) bool {
+	// These are the braces of curl's %{http_code}, Ruby's #{x}, git's @{u} and ^{tree}, and \p{L} in a regular expression.
+	foreign := slices.ContainsFunc([]string{"%", "#", "@", "^", `\p`}, func(sign string) bool { return strings.HasSuffix(before, sign) })
+	// A script such as jq's {id:.id} or awk's {sum++} has the names of columns on purpose.
+	similar := !strings.ContainsAny(name, `$"':;,=+`) && text.Similar(name, columns) != ""
+	return !likeAwk.MatchString(name) && (similar || !foreign && likeAName.MatchString(name))
+}
+
+// List lists columns for a message.
+func List(columns []string) string {
+	const most, longest = 40, 60
+	var all []string
+	for _, name := range columns[:min(len(columns), most)] {
+		all = append(all, "{"+cli.Shorten(strings.Join(strings.Fields(name), " "), longest)+"}")
+	}
+	if len(columns) > most {
+		all = append(all, fmt.Sprintf("and %d more", len(columns)-most))
+	}
+	return strings.Join(all, ", ")
+}
+
+// Varies reports whether the pattern has a place for a value.
+func (p Pattern) Varies() bool { return len(p.names) > 0 }
+
+// IsValue reports whether the pattern is one place and nothing else.
+func (p Pattern) IsValue() bool { return slices.Equal(p.texts, []string{"", ""}) }
+
+// Prefix returns the text before the first place, which is all of it unless the pattern varies.
+func (p Pattern) Prefix() string { return p.texts[0] }
+
+// Fill returns the word for an item.
+func (p Pattern) Fill(v Values) string {
+	return p.FillWith(v, func(value string) string { return value })
+}
+
+// FillWith is like Fill, but passes each value through convert.
+func (p Pattern) FillWith(v Values, convert func(string) string) string {
+	word := p.texts[0]
+	for i, name := range p.names {
+		value := v.Line
+		if name != "" {
+			value = v.Cells[name]
+		}
+		word += convert(value) + p.texts[i+1]
+	}
+	return word
+}

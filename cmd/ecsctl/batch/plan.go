@@ -1,0 +1,222 @@
+package batch
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"ecs/cmd/ecsctl/batch/pattern"
+	"ecs/cmd/ecsctl/batch/table"
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/run"
+	"ecs/internal/task"
+	"ecs/proto/api"
+)
+
+// plan is the command line of batch run, divided into what all items share and what each one fills in.
+type plan struct {
+	*input
+	placeholder string            // for the line, in the command
+	command     []pattern.Pattern // all its words
+	common      int               // how many of them come before the first that varies
+	appends     bool              // the line is the last word, although the command has no place for it
+	env         []pattern.Pattern // the NAME=value that vary
+	files       *itemFiles        // nil unless the items have files of their own
+}
+
+// newPlan reads the input, and leaves in the template only what all items share.
+func newPlan(ctx context.Context, e *cli.Env, from *source, template *run.Template, how *printing, command []string) (*plan, error) {
+	words := slices.Concat(command, template.Variables(), template.Files(), how.outputs.Locals())
+	in, err := from.read(ctx, e, pattern.Names(words...))
+	if err != nil {
+		return nil, err
+	}
+	p := &plan{input: in, placeholder: from.placeholder}
+	if in.isTable && in.columns == nil { // an empty file has no columns with which the names could be compared
+		in.used = pattern.Names(words...)
+	}
+	err = p.divide(template, command)
+	if err == nil && in.columns != nil {
+		err = p.checkColumns(from.flags, how)
+	}
+	if err != nil && in.isTable && len(in.used) == 0 {
+		err = fmt.Errorf("%w\n(a table needs a header with the columns' names: if it was not recognized, use --header-line or --separator)", err)
+	}
+	if err != nil {
+		return nil, cli.Exit(cli.ExitUsage, err)
+	}
+	return p, nil
+}
+
+// parse returns the pattern of a word. Unless the input is a table, the placeholder stands for the line.
+func (in *input) parse(word, placeholder string) (pattern.Pattern, error) {
+	if in.isTable {
+		return pattern.ForCells(word, in.used, in.columns)
+	}
+	return pattern.ForLine(word, placeholder), nil
+}
+
+func (p *plan) divide(template *run.Template, command []string) error {
+	for _, word := range command {
+		parsed, err := p.parse(word, p.placeholder)
+		if err != nil {
+			return err
+		}
+		p.command = append(p.command, parsed)
+	}
+	variables, err := p.divideVariables(template.Variables())
+	if err != nil {
+		return err
+	}
+	var files []string
+	if p.files, files, err = divideFiles(p.input, template.Files(), template.FollowsLinks()); err != nil {
+		return err
+	}
+	template.Share(variables, files)
+	if p.common = slices.IndexFunc(p.command, pattern.Pattern.Varies); p.common < 0 {
+		p.common, p.appends = len(command), !p.isTable && (p.files == nil || p.placeholder == "")
+	}
+	if p.appends {
+		p.command = append(p.command, pattern.ForLine("{}", "{}"))
+	}
+	return nil
+}
+
+// divideVariables returns those values of --env that all items share. The line has no place in them,
+// because -e OPTIONS={} means an empty object of JSON.
+func (p *plan) divideVariables(all []string) (shared []string, err error) {
+	for _, variable := range all {
+		name, _, _ := strings.Cut(variable, "=")
+		parsed, err := p.parse(variable, "")
+		if err != nil {
+			return nil, fmt.Errorf("--env %s: %w", name, err)
+		}
+		// The last value of a name wins, but the cluster would prefer an item's own.
+		p.env = slices.DeleteFunc(p.env, func(earlier pattern.Pattern) bool { return strings.HasPrefix(earlier.Prefix(), name+"=") })
+		switch {
+		case !parsed.Varies():
+			shared = append(shared, parsed.Prefix())
+		case !strings.Contains(parsed.Prefix(), "="):
+			return nil, fmt.Errorf("--env %s: a cell can be the value of a variable, but not its name: write NAME={column}", name)
+		default:
+			p.env = append(p.env, parsed)
+		}
+	}
+	return shared, nil
+}
+
+// checkColumns refuses a column where no cell replaces it, and a table of which no cell is used.
+func (p *plan) checkColumns(flags *pflag.FlagSet, how *printing) error {
+	for _, name := range how.copier.folders.Names() {
+		if !slices.Contains(p.used, name) {
+			return fmt.Errorf("--output: there is no column {%s}: the columns are %s", name, pattern.List(p.columns))
+		}
+	}
+	fixed := [][2]string{{"the image", flags.Arg(0)}, {"the PATH of --output", strings.Join(how.outputs.Paths, " ")}}
+	flags.Visit(func(f *pflag.Flag) {
+		if !slices.Contains([]string{"env", "file", "output", "table"}, f.Name) {
+			fixed = append(fixed, [2]string{"--" + f.Name, f.Value.String()})
+		}
+	})
+	for _, f := range fixed {
+		for _, name := range pattern.Names(f[1]) {
+			if table.Match(p.columns, name) != nil {
+				return fmt.Errorf("%s is the same for all items: {%s} can stand only in the command, --env, --file and the LOCAL of --output", f[0], name)
+			}
+		}
+	}
+	if len(p.used) == 0 {
+		return fmt.Errorf("nothing uses the table: write a column into the command, --env or --file; the columns are %s", pattern.List(p.columns))
+	}
+	return nil
+}
+
+func fill(words []pattern.Pattern, v pattern.Values) (filled []string) {
+	for _, word := range words {
+		filled = append(filled, word.Fill(v))
+	}
+	return filled
+}
+
+// commonCommand returns the beginning of the command, which all items share.
+func (p *plan) commonCommand() []string { return fill(p.command[:p.common], pattern.Values{}) }
+
+// items returns an item for each record. It checks the sizes, which the cluster would do only after the upload.
+func (p *plan) items() ([]api.BatchItem, error) {
+	all := make([]api.BatchItem, len(p.records))
+	total := 0
+	for i, r := range p.records {
+		all[i] = api.BatchItem{Args: fill(p.command[p.common:], r.Values), Env: fill(p.env, r.Values)}
+		size := encodedSize(all[i])
+		switch total += size; {
+		case size > api.MaxBodyV2:
+			return nil, fmt.Errorf("%s: its arguments are longer than the 256 KiB that an item can have in JSON: send large data with --file", r)
+		case slices.ContainsFunc(all[i].Args, func(word string) bool { return len(word) > task.MaxArgBytes }):
+			return nil, fmt.Errorf("%s makes an argument longer than the 128 KiB that it can have: send large data with --file", r)
+		case total > api.MaxBatchBody:
+			return nil, fmt.Errorf("%s is beyond the 1 GiB that a batch can have: split the input, or move the first placeholder towards the end of the command, because each item repeats the words after it", r)
+		}
+		labelled := all[i]
+		if labelled.Cells = r.Cells; !slices.Equal(labelled.Args, []string{r.Line}) {
+			labelled.Name = r.Line
+		}
+		if hasLabel(labelled) && encodedSize(labelled) <= api.MaxBodyV2 { // an item runs without them too
+			all[i] = labelled
+		}
+	}
+	return all, nil
+}
+
+// encodedSize returns the size of an item's line in a request, or a little more.
+func encodedSize(item api.BatchItem) int {
+	encoded, _ := json.Marshal(item) // it can't fail for this type
+	return len(encoded) + 1
+}
+
+func hasLabel(item api.BatchItem) bool { return item.Name != "" || len(item.Cells) > 0 }
+
+// submit submits the items. It leaves out their names and cells if the cluster takes them only that way.
+func (p *plan) submit(ctx context.Context, client *api.Client, request api.BatchRequest, all []api.BatchItem, key string) (*api.Batch, error) {
+	b, err := client.SubmitBatch(ctx, request, all, key)
+	if mayBeForLabels(err) && slices.ContainsFunc(all, hasLabel) {
+		for i := range all {
+			all[i].Name, all[i].Cells = "", nil
+		}
+		b, err = client.SubmitBatch(ctx, request, all, key)
+	}
+	return b, p.explain(err)
+}
+
+// mayBeForLabels reports whether a batch was refused by a release that knows no names and cells, or for its size.
+func mayBeForLabels(err error) bool {
+	refusal, ok := errors.AsType[*api.Problem](err)
+	return ok && (refusal.Code == api.CodeTooLarge || slices.ContainsFunc(refusal.Errors, func(f api.Fault) bool {
+		return strings.HasPrefix(f.Pointer, "/items/") && (strings.HasSuffix(f.Pointer, "/name") || strings.HasSuffix(f.Pointer, "/cells"))
+	}))
+}
+
+// explain rewrites the cluster's refusal of a batch so that it names flags and lines of the input.
+func (p *plan) explain(err error) error {
+	refusal, ok := errors.AsType[*api.Problem](err)
+	if !ok {
+		return err
+	}
+	if refusal.Code == api.CodeKeyConflict {
+		return fmt.Errorf("%w\n(--key continues a batch only with the same input, command, flags and files: use another key for a new batch)", err)
+	}
+	for _, f := range refusal.Errors {
+		var index int
+		if _, err := fmt.Sscanf(f.Pointer, "/items/%d", &index); err == nil && index >= 0 && index < len(p.records) {
+			return fmt.Errorf("%s: %s", p.records[index], f.Detail)
+		}
+		if f.Pointer == "/item_files" {
+			return errors.New("--file: files for each item need a cluster of this release that has an object store: ask an operator for that, or send the whole directory to all items")
+		}
+	}
+	return run.ByFlags(err)
+}

@@ -1,0 +1,201 @@
+package batch
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/pflag"
+
+	"ecs/cmd/ecsctl/batch/pattern"
+	"ecs/cmd/ecsctl/batch/table"
+	"ecs/cmd/ecsctl/cli"
+	"ecs/proto/api"
+)
+
+// source is the flags that say where the items come from.
+type source struct {
+	inputs, tables []string
+	null           bool
+	placeholder    string
+	format         table.Options
+	flags          *pflag.FlagSet
+}
+
+// input is all that the items are made from.
+type input struct {
+	records []record
+	isTable bool
+	columns []string // of the first table
+	used    []string // the columns that the command line names, in its spelling
+}
+
+// record is the line or row of one item.
+type record struct {
+	pattern.Values
+	file   string // for messages
+	number int    // of its line
+}
+
+func (r record) String() string { return fmt.Sprintf("line %d of %s", r.number, r.file) }
+
+func declareSource(flags *pflag.FlagSet) *source {
+	s := &source{flags: flags, format: table.Options{MaxRows: api.MaxBatchItems}}
+	flags.StringArrayVar(&s.inputs, "input", nil, "`FILE` with a line for each item; several are read in turn; - is stdin, which is the default if it is not a terminal")
+	flags.BoolVarP(&s.null, "null", "0", false, "the items of the input end with a NUL byte instead of a line break, as find -print0 writes them")
+	flags.StringVar(&s.placeholder, "placeholder", "{}", "`TEXT` in the command that the line replaces; with \"\" the line is always the last argument")
+	flags.StringArrayVar(&s.tables, "table", nil, "CSV, TSV or JSON Lines `FILE` with a row for each item, whose cells replace {column}; several are read in turn; - is stdin")
+	flags.StringVar(&s.format.Separator, "separator", "", "`CHARACTER` between the cells of --table, or the word tab (default: the comma, semicolon, tab or | that the header has)")
+	flags.IntVar(&s.format.HeaderLine, "header-line", 0, "`NUMBER` of the line of --table that has the columns' names (default: the first with the names that you use)")
+	return s
+}
+
+// check refuses flags that make no sense, and chooses stdin if no file is named.
+func (s *source) check(stdin io.Reader) error {
+	given, isTable := s.flags.Changed, len(s.tables) > 0
+	if s.format.Separator == "tab" || s.format.Separator == `\t` {
+		s.format.Separator = "\t"
+	}
+	switch {
+	case slices.Contains(s.inputs, ""):
+		return cli.Usagef("--input is empty: name a file, or - for stdin")
+	case slices.Contains(s.tables, ""):
+		return cli.Usagef("--table is empty: name a file, or - for stdin")
+	case isTable && (given("input") || s.null || given("placeholder")):
+		return cli.Usagef("--table can't be used with --input, --null or --placeholder, which are for lines")
+	case !isTable && (given("separator") || given("header-line")):
+		return cli.Usagef("--separator and --header-line describe a table: name it with --table FILE, or --table - for stdin")
+	case given("separator") && (utf8.RuneCountInString(s.format.Separator) != 1 || strings.ContainsAny(s.format.Separator, "\"\r\n")):
+		return cli.Usagef("--separator must be the word tab, or one character other than a quote or a line break")
+	case given("header-line") && s.format.HeaderLine < 1:
+		return cli.Usagef("--header-line counts from 1: if the table has no header, add a line with names for its columns")
+	case isTable || given("input"):
+		return nil
+	case isDevice(stdin):
+		return cli.Usagef("the items are missing: write --input FILE or --table FILE before the image, or send their lines through a pipe")
+	}
+	s.inputs = []string{"-"}
+	return nil
+}
+
+// isDevice reports whether stdin is a terminal or the null device, which is what cron and CI give a command.
+func isDevice(stdin io.Reader) bool {
+	file, ok := stdin.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := file.Stat()
+	return err == nil && info.Mode()&fs.ModeCharDevice != 0
+}
+
+// read reads all files. Of a table it keeps the columns that have one of the wanted names.
+func (s *source) read(ctx context.Context, e *cli.Env, wanted []string) (*input, error) {
+	in := &input{isTable: len(s.tables) > 0}
+	s.format.Wanted = wanted
+	for _, name := range slices.Concat(s.inputs, s.tables) {
+		if err := s.readFile(ctx, e, name, in); err != nil {
+			return nil, err
+		}
+		if len(in.records) > api.MaxBatchItems {
+			return nil, fmt.Errorf("%s is one too many, because a batch can have at most %d items: split the input", in.records[api.MaxBatchItems], api.MaxBatchItems)
+		}
+	}
+	return in, nil
+}
+
+func (s *source) readFile(ctx context.Context, e *cli.Env, name string, in *input) error {
+	flag, add := "--input", s.addLines
+	if in.isTable {
+		flag, add = "--table", s.addRows
+	}
+	from, what, within := e.Stdin, "stdin", "the input"
+	if name != "-" {
+		file, err := os.Open(name)
+		if err != nil {
+			return fmt.Errorf("%s: %w", flag, err)
+		}
+		defer file.Close()
+		from, what, within = file, name, name
+	}
+	warnings, err := add(in, within, bufio.NewReaderSize(interruptible{ctx, from}, 256<<10))
+	if err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	for _, warning := range warnings {
+		if len(s.inputs)+len(s.tables) > 1 {
+			warning = what + ": " + warning
+		}
+		e.Say("warning: %s", cli.Printable(warning))
+	}
+	return nil
+}
+
+func (s *source) addLines(in *input, file string, from io.Reader) (warnings []string, err error) {
+	lines, err := readLines(from, s.null)
+	if err != nil {
+		return nil, err
+	}
+	in.records = slices.Grow(in.records, len(lines))
+	for _, l := range lines {
+		in.records = append(in.records, record{pattern.Values{Line: l.text}, file, l.number})
+	}
+	if s.null {
+		if len(lines) == 1 && strings.HasSuffix(lines[0].text, "\n") {
+			warnings = append(warnings, "the whole input is one item, because --null does not split it at line breaks")
+		}
+		return warnings, nil
+	}
+	if at := slices.IndexFunc(lines, func(l line) bool { return isPadded(l.text) }); at >= 0 {
+		warnings = append(warnings, fmt.Sprintf("line %d begins or ends with white space, which stays in the argument, as it does for all lines", lines[at].number))
+	}
+	var beginning strings.Builder
+	for _, l := range lines[:min(len(lines), 20)] {
+		beginning.WriteString(l.text + "\n")
+	}
+	if slices.Contains([]string{".csv", ".tsv"}, strings.ToLower(filepath.Ext(file))) || table.Resembles(beginning.String()) {
+		warnings = append(warnings, "the input looks like a table, but each whole line becomes an item; with --table, {column} stands for a cell of each row")
+	}
+	return warnings, nil
+}
+
+func isPadded(value string) bool { return value != strings.TrimSpace(value) }
+
+func (s *source) addRows(in *input, file string, from io.Reader) (warnings []string, err error) {
+	content, err := io.ReadAll(io.LimitReader(from, api.MaxBatchBody+1))
+	if err != nil {
+		return nil, err
+	} else if len(content) > api.MaxBatchBody {
+		return nil, errors.New("it is larger than the 1 GiB that a batch can have: split the table")
+	}
+	t, err := table.Read(content, s.format)
+	switch {
+	case err != nil || len(t.Columns) == 0:
+		return nil, err
+	case in.columns == nil:
+		in.columns, in.used = t.Columns, t.Found
+	case !slices.Equal(t.Found, in.used):
+		return nil, fmt.Errorf("every table needs all columns that you use, but this one has %s, and the first one has %s", pattern.List(t.Columns), pattern.List(in.columns))
+	}
+	const longestLabel = 200
+	warnings, padded := t.Notes, false
+	in.records = slices.Grow(in.records, len(t.Rows))
+	for _, row := range t.Rows {
+		cells := make([]string, len(t.Found))
+		for i, name := range t.Found {
+			if cells[i] = row.Cells[name]; !padded && isPadded(cells[i]) {
+				padded, warnings = true, append(warnings, fmt.Sprintf("{%s} in line %d begins or ends with white space, which stays, as it does in all cells", name, row.Line))
+			}
+		}
+		label := cli.Shorten(strings.Join(strings.Fields(strings.Join(cells, " ")), " "), longestLabel)
+		in.records = append(in.records, record{pattern.Values{Line: label, Cells: row.Cells}, file, row.Line})
+	}
+	return warnings, nil
+}

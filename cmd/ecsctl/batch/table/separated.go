@@ -1,0 +1,124 @@
+package table
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// These match rows that are probably no data, after their cells were joined with line breaks.
+var (
+	sumsRow  = regexp.MustCompile(`^(?i)\s*((grand )?totals?|sum|summe|gesamt):? *\n`)
+	unitsRow = regexp.MustCompile(`^(\s*(\([^\d\n]+\)|\[[^\d\n"]+\]|:?---+:?))+\s*$`)
+)
+
+// separated reads the rows below the header of a CSV or TSV file.
+type separated struct {
+	Table
+	header  record
+	indexes []int // of the columns in Found
+	// These are the first lines that have fewer cells than the header, as many, and more.
+	short, exact, long int
+}
+
+func readSeparated(content string, o Options) (*Table, error) {
+	if isBlank(content) {
+		return new(Table), nil
+	}
+	header, err := findHeader(content, o)
+	if err != nil {
+		return nil, err
+	}
+	t := &separated{header: header.record}
+	if err := t.findColumns(o.Wanted); err != nil || len(t.Found) == 0 {
+		return &t.Table, err
+	}
+	if header.before > 0 {
+		t.note("the header is line %d, and the lines above it are left out", header.line)
+	}
+	header.body.trims = isAligned(header.cells)
+	return &t.Table, t.readRows(header.body, o.MaxRows)
+}
+
+func (t *separated) findColumns(wanted []string) error {
+	names := make([]string, len(t.header.cells))
+	for i, cell := range t.header.cells {
+		names[i] = strings.TrimSpace(cell)
+	}
+	for _, name := range wanted {
+		switch at := Match(names, name); {
+		case len(at) > 1:
+			return fmt.Errorf("columns %d and %d in line %d both have the name %q: rename one of them", at[0]+1, at[1]+1, t.header.line, name)
+		case len(at) == 1:
+			t.Found, t.indexes = append(t.Found, name), append(t.indexes, at[0])
+		}
+	}
+	t.Columns = slices.DeleteFunc(names, isBlank)
+	return nil
+}
+
+func (t *separated) readRows(body scanner, most int) error {
+	var last record
+	repeated := 0
+	for body.rest != "" {
+		r, err := body.next()
+		switch {
+		case err != nil:
+			return err
+		case r.filled() == 0:
+			continue
+		case slices.EqualFunc(r.cells, t.header.cells, func(a, b string) bool { return strings.TrimSpace(a) == strings.TrimSpace(b) }):
+			if repeated = cmp.Or(repeated, r.line); len(t.Columns) > 1 { // a single word may well be data
+				continue
+			}
+		case len(t.Rows) == 0 && unitsRow.MatchString(strings.Join(r.cells, "\n")):
+			t.note("line %d looks like units or a rule below the header, but is an item like every row", r.line)
+		}
+		if err := t.addRow(r, most); err != nil {
+			return err
+		}
+		last = r
+	}
+	switch {
+	case repeated > 0 && len(t.Columns) > 1:
+		t.note("the rows that repeat the header are left out, beginning with line %d", repeated)
+	case repeated > 0:
+		t.note("line %d repeats the header, but is an item like every row", repeated)
+	}
+	if t.short > 0 {
+		t.note("line %d has fewer cells than the header, but is an item like every row", t.short)
+	}
+	if sumsRow.MatchString(strings.Join(last.cells, "\n")) {
+		t.note("line %d looks like a row of totals, but is an item like every row", last.line)
+	}
+	return nil
+}
+
+func (t *separated) addRow(r record, most int) error {
+	const tooMany = "line %d has more cells than the %d of the header in line %d: put quotes around a cell that has the separator in it, or name the further column"
+	width := len(t.header.cells)
+	switch {
+	case len(r.cells) == width:
+		t.exact = cmp.Or(t.exact, r.line)
+	case len(r.cells) < width:
+		t.short = cmp.Or(t.short, r.line)
+	case !isBlank(strings.Join(r.cells[width:], "")):
+		return fmt.Errorf(tooMany, r.line, width, t.header.line)
+	default:
+		t.long = cmp.Or(t.long, r.line)
+	}
+	// Some programs end every row with a separator. If only some rows have one more, their cells may have moved.
+	if t.long > 0 && t.exact > 0 {
+		return fmt.Errorf(tooMany, t.long, width, t.header.line)
+	}
+	row := Row{r.line, make(map[string]string, len(t.Found))}
+	for i, name := range t.Found {
+		if t.indexes[i] >= len(r.cells) {
+			return fmt.Errorf("line %d ends before the column %q: add separators for its empty cells, or remove the line", r.line, name)
+		}
+		row.Cells[name] = r.cells[t.indexes[i]]
+	}
+	return t.add(row, most)
+}

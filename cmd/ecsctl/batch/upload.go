@@ -1,0 +1,87 @@
+package batch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"ecs/cmd/ecsctl/cli"
+	"ecs/cmd/ecsctl/pack"
+	"ecs/cmd/ecsctl/progress"
+	"ecs/proto/api"
+)
+
+// uploads are the files that follow the submission of a batch. Each may be nil.
+type uploads struct {
+	shared *pack.Files
+	own    *itemFiles
+}
+
+// sendFiles sends the files for all items. It is no error if the batch has ended meanwhile,
+// because its results say why.
+func (s *session) sendFiles(ctx context.Context, id string, files *pack.Files) error {
+	s.screen.say("sending %d files with %s to batch %s", files.Len(), cli.BytesText(files.Bytes), id)
+	err := s.client.SendBatchFiles(ctx, id, progress.Upload(s.transfers(), files.Bytes, files.Write))
+	if err == nil || errors.Is(err, &api.Problem{Code: api.CodeStale}) {
+		return nil
+	}
+	return s.notSent(ctx, id, err)
+}
+
+// sendItemFiles sends the files of each item to a batch that this command does not follow.
+func (s *session) sendItemFiles(ctx context.Context, b *api.Batch, files *itemFiles) error {
+	show := s.transfers()
+	defer show("")
+	err := files.send(ctx, s.client, b, func(sent int) { show(fmt.Sprintf("sending files: %d of %s", sent, items(b.Counts.Items))) })
+	if err != nil {
+		return s.notSent(ctx, b.ID, err)
+	}
+	return nil
+}
+
+// followAndSend is follow for a batch whose items wait for their files.
+func (s *session) followAndSend(ctx context.Context, b *api.Batch, files *itemFiles) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	sent := make(chan error, 1)
+	go func() {
+		err := files.send(ctx, s.client, b, func(int) {})
+		if err == nil || s.cancelled.Load() || errors.Is(err, errAllPrinted) {
+			sent <- nil
+			return
+		}
+		sent <- s.notSent(ctx, b.ID, err)
+		if !s.cancelled.Load() { // the remaining results would not come
+			stop(nil)
+		}
+	}()
+	err := s.follow(ctx, b)
+	if s.printed == b.Counts.Items {
+		stop(errAllPrinted)
+	} else {
+		stop(errors.New("this command has ended early"))
+	}
+	if failed := <-sent; failed != nil {
+		s.screen.say("%s", cli.Printable(failed.Error()))
+		if err == nil {
+			return cli.Exit(cli.ExitFailed, nil)
+		}
+	}
+	return err
+}
+
+// errAllPrinted ends an upload that no item waits for any more, as after --halt.
+var errAllPrinted = errors.New("all items have ended")
+
+// notSent gives up a batch whose files can't be sent, unless a repeated command can continue it.
+func (s *session) notSent(ctx context.Context, id string, cause error) error {
+	if s.abandons {
+		s.cancel(ctx, id)
+	}
+	switch {
+	case s.cancelled.Load():
+		return fmt.Errorf("the batch was cancelled, because its files can't be sent: %w", cause)
+	case s.abandons:
+		return fmt.Errorf("the files of batch %s can't be sent, so the items that lack them end within an hour without running: %w", id, cause)
+	}
+	return fmt.Errorf("the files of batch %s can't be sent; repeat this command within an hour to continue it: %w", id, cause)
+}
