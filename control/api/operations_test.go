@@ -47,6 +47,7 @@ func callsOf(w *apitest.World) map[string]func() int {
 		"POST /v2/batches":             call(post, "/v2/batches", apitest.BatchOf(2)),
 		"GET /v2/batches":              call(get, "/v2/batches", ""),
 		"GET /v2/batches/{id}":         onBatch(get, ""),
+		"DELETE /v2/batches/{id}":      onBatch(del, ""),
 		"GET /v2/batches/{id}/results": onBatch(get, "/results"),
 		"POST /v2/batches/{id}/cancel": onBatch(post, "/cancel"),
 		"POST /v2/batches/{id}/retry":  onBatch(post, "/retry"),

@@ -49,7 +49,7 @@ func allowedCallers() map[string]string {
 		"PUT /v2/tasks/:id/archive": runners, "GET /v2/tasks/:id/ports/:port": runners,
 
 		"POST /v2/batches": runners, "GET /v2/batches": runners, "GET /v2/batches/:id": runners, "GET /v2/batches/:id/results": runners,
-		"POST /v2/batches/:id/cancel": runners, "POST /v2/batches/:id/retry": runners, "PUT /v2/batches/:id/files": runners,
+		"DELETE /v2/batches/:id": runners, "POST /v2/batches/:id/cancel": runners, "POST /v2/batches/:id/retry": runners, "PUT /v2/batches/:id/files": runners,
 		"PUT /v2/batches/:id/item-files": runners,
 
 		"GET /metrics": operators, "GET /v2/nodes": operators, "GET /v2/nodes/:id": operators, "POST /v2/nodes/:id/drain": operators,

@@ -52,7 +52,7 @@ func (n *node) start() {
 	box, err := seal.NewBox(make([]byte, seal.KeySize))
 	n.must(err)
 	n.objects = objects.NewStore(objects.Config{Seal: box, Open: func(url string) (objectstore.Store, error) { return connect.Open(url, "") }}, n.Snapshot)
-	n.objects.Configure("file://"+n.dir, 0)
+	n.objects.Configure("file://"+strings.ReplaceAll(n.dir, "#", "%23"), 0)
 	n.monitor, n.cleaner = objects.NewMonitor(n.objects, n, log), objects.NewCleaner(n.objects, n, log)
 }
 

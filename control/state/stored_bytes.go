@@ -81,7 +81,12 @@ func withStoredReached(c *access.Ceilings, stored tree.Sorted[Stored], owner str
 
 // StoredTooMuch explains why the tasks of an owner at its ceiling on stored bytes do not start.
 func StoredTooMuch(owner string, stored, ceiling int64) string {
-	return fmt.Sprintf("%s keeps %d MiB of results and files, and may keep %d MiB: delete finished tasks with `ecsctl tasks rm` and batches with `ecsctl batch rm`, or wait until their retention ends "+
+	return keepsTooMuch(owner, stored, ceiling) + "; `ecsctl batch rm` deletes a whole batch"
+}
+
+// keepsTooMuch is also stored as the reason of a batch's end, so another text needs another log version.
+func keepsTooMuch(owner string, stored, ceiling int64) string {
+	return fmt.Sprintf("%s keeps %d MiB of results and files, and may keep %d MiB: delete finished tasks with `ecsctl tasks rm`, or wait until their retention ends "+
 		"(an admin can change the ceiling with `ecsctl keys update %s --max-stored`)", access.OwnerText(owner), stored>>20, ceiling>>20, owner)
 }
 
@@ -93,5 +98,5 @@ func (c *change) refuseFiles(owner string, size int64) *task.Error {
 	if limits == nil || limits.Stored <= 0 || size < limits.Stored-stored {
 		return nil
 	}
-	return &task.Error{Code: task.CodeForbidden, Message: fmt.Sprintf("the files of %d MiB do not fit, because %s", size>>20, StoredTooMuch(owner, stored, limits.Stored))}
+	return &task.Error{Code: task.CodeForbidden, Message: fmt.Sprintf("the files of %d MiB do not fit, because %s", size>>20, keepsTooMuch(owner, stored, limits.Stored))}
 }

@@ -109,7 +109,7 @@ func TestAllReadersFindAResultThatHasMoved(t *testing.T) {
 			t.Errorf("got the events %.200s", text)
 		}
 		for i, r := range b.results() {
-			if r.Forgotten != (i == 1) || i != 1 && r.Stdout.Data != string(simulation.Spewed(20_000)) {
+			if r.Forgotten != (i == 1) || i != 1 && r.Stdout.Data != api.NewContent(simulation.Spewed(20_000)).Data {
 				t.Errorf("item %d has the wrong output; forgotten: %v", i, r.Forgotten)
 			}
 		}

@@ -316,3 +316,18 @@ func TestTheRetryOfABatchKeepsTheNewCeiling(t *testing.T) {
 	}
 	w.Problem(retry("1GiB"), http.StatusForbidden, api.CodeForbidden)
 }
+
+// This cluster has no store from which to read the bundle, so whoever may see the item gets 503.
+func TestAnotherKeyCanNeitherFindAMovedItemNorDeleteItsBatch(t *testing.T) {
+	w := apitest.BatchWorld(t)
+	b := w.Batch(w.Do(http.MethodPost, "/v2/batches", apitest.BatchOf(1)))
+	w.Problem(w.Do(http.MethodDelete, "/v2/batches/"+b.ID, ""), http.StatusConflict, api.CodeNotFinished)
+	endItem(w, b, 0, 0)
+	w.Apply(state.MoveResults{Batch: task.ID(b.ID), Bundle: task.Bundle{Name: "results", Bytes: 100, Count: 1}, Records: 1})
+	item, bob := "/v2/tasks/"+b.ID+"-000000", apitest.Basic(apitest.Bob, "b-secret")
+	w.Problem(w.Do(http.MethodGet, item, ""), http.StatusServiceUnavailable, api.CodeBusy)
+	w.Problem(w.Do(http.MethodGet, item, "", "Authorization", bob), http.StatusNotFound, api.CodeNotFound)
+	w.Problem(w.Do(http.MethodDelete, "/v2/batches/"+b.ID, "", "Authorization", bob), http.StatusNotFound, api.CodeNotFound)
+	w.Do(http.MethodDelete, "/v2/batches/"+b.ID, "")
+	w.Problem(w.Do(http.MethodGet, item, ""), http.StatusNotFound, api.CodeNotFound)
+}

@@ -79,6 +79,8 @@ func (s *stage) variables(t *testing.T, e example) []string {
 		return append(env, "BATCH_ID="+ask[api.Batch](t, s, "POST /v2/batches", lines).ID)
 	case "POST /v2/batches/{id}/cancel":
 		return append(env, "BATCH_ID="+s.batch(t, "exec sleep 300"))
+	case "DELETE /v2/batches/{id}":
+		return append(env, "BATCH_ID="+ask[api.Batch](t, s, "GET /v2/batches/"+s.batch(t, "true")+"?wait=1m", nil).ID)
 	case "PATCH /v2/keys/{id}", "DELETE /v2/keys/{id}":
 		return append(env, "KEY_ID="+s.key(t))
 	case "DELETE /v2/join/tokens/{id}":

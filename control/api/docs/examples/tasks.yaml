@@ -376,6 +376,15 @@ sendBatchFiles:
       submitted_at: *submitted
       spec: *spec
 
+removeBatch:
+  - path: /v2/batches/$BATCH_ID
+    python: |
+      client.batch(os.environ["BATCH_ID"]).delete()
+    go: |
+      err = client.DeleteBatch(ctx, os.Getenv("BATCH_ID"))
+      CHECK
+    status: 204
+
 cancelBatch:
   - path: /v2/batches/$BATCH_ID/cancel
     python: |
