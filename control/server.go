@@ -104,12 +104,12 @@ func New(cfg Config) (*Server, error) {
 	s.monitor, s.cleaner = objects.NewMonitor(s.objects, s.peers, cfg.Log), objects.NewCleaner(s.objects, s.peers, cfg.Log)
 	s.copier = objects.NewCopier(s.objects, s.monitor, s.peers, s.relay, cfg.Log)
 
-	s.sessions = dispatch.New(dispatch.Config{Log: s.replica, Snapshot: s.store.Snapshot, LeaderAddr: s.directory.Leader,
+	s.batches = batch.New(s.peers, place.Possible, cfg.Seal, cfg.Log, batch.Keeping{Store: s.objects, Problem: s.monitor.Problem,
+		MaxFinished: func() int { return s.settings.Current().MaxFinished }, Agents: s.relay})
+	s.sessions = dispatch.New(dispatch.Config{Log: s.replica, Snapshot: s.store.Snapshot, Batches: s.batches, LeaderAddr: s.directory.Leader,
 		Peer: cfg.Peer, OpenSecrets: s.openSecrets, Objects: s.objects, Now: cfg.Now, Logger: cfg.Log, Metrics: cfg.Metrics})
 	s.intake = intake.New(s.peers, s.replica, s.store, cfg.Log)
 	s.scheduler = scheduler.New(s.peers, s.sessions, cfg.Log, cfg.Metrics)
-	s.batches = batch.New(s.peers, place.Possible, cfg.Seal, cfg.Log, batch.Keeping{Store: s.objects, Problem: s.monitor.Problem,
-		MaxFinished: func() int { return s.settings.Current().MaxFinished }, Agents: s.relay})
 	s.files = inputs.NewKeeper(s.objects, s.peers, cfg.Log)
 	s.tasklog = tasklog.New(cfg.Log, cfg.Audit, cfg.Traces)
 	s.webhooks = webhook.New(webhook.Config{State: s.peers, Seal: cfg.Seal, Dial: cfg.DialWebhook, Log: cfg.Log, Metrics: cfg.Metrics})

@@ -73,6 +73,9 @@ func (l *launcher) prepareContainer() error {
 	if err := l.awaitFiles(); err != nil {
 		return err
 	}
+	if err := l.keepPace(); err != nil {
+		return err
+	}
 	taken, err := l.takeWarm()
 	if err != nil {
 		return fmt.Errorf("create the container: %w", err)
@@ -81,6 +84,19 @@ func (l *launcher) prepareContainer() error {
 		return nil
 	}
 	return l.create()
+}
+
+// keepPace waits for the attempt's turn, if its batch has a rate. That can take longer than a lease, so it comes
+// before the container, whose lease is only renewed from its start on.
+func (l *launcher) keepPace() error {
+	if l.AwaitTurn == nil {
+		return nil
+	}
+	l.endPreemption()
+	if err := l.AwaitTurn(l.life.work, l.ID); err != nil {
+		return err
+	}
+	return l.life.check()
 }
 
 // fetch gets the image.

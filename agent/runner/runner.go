@@ -45,6 +45,8 @@ type Assignment struct {
 	CID, Owner string
 	Trace      string // W3C traceparent, or empty
 	Store      upload.Place
+	// AwaitTurn returns when the rate of the task's batch lets the program start. It is nil if there is no rate.
+	AwaitTurn func(context.Context, task.AttemptID) error
 }
 
 // Reporter sends the statuses of attempts to the leader. It is implemented by *session.Reporter.

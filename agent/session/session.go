@@ -266,7 +266,7 @@ func (s *Session) visit(ctx context.Context, addr string) error {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	l := &leaderStream{cfg: &s.cfg, targets: &s.targets, farewell: s.farewell, term: s.newest, addr: addr, void: void, cancel: cancel}
+	l := &leaderStream{cfg: &s.cfg, targets: &s.targets, farewell: s.farewell, term: s.newest, addr: addr, void: void, cancel: cancel, awaitTurn: s.awaitTurn}
 	err = l.open(ctx, conn, epoch, running)
 	s.newest = l.term
 	if err == nil {

@@ -37,6 +37,8 @@ type leaderStream struct {
 	addr       string
 	void       <-chan struct{} // closed when the Hello is no longer correct
 	cancel     context.CancelCauseFunc
+	awaitTurn  func(context.Context, task.AttemptID) error
+	client     rpc.SessionsClient
 	stream     rpc.Sessions_SessionClient
 	epoch      uint64
 	term       uint64 // the highest known term, which is that of the leader after its Welcome
@@ -50,7 +52,8 @@ type leaderStream struct {
 func (l *leaderStream) open(ctx context.Context, conn *connection, epoch uint64, running []task.AttemptID) error {
 	timeout := time.AfterFunc(openTimeout, func() { l.cancel(errUnreachable) })
 	defer timeout.Stop()
-	stream, err := rpc.NewSessionsClient(conn).Session(ctx)
+	l.client = rpc.NewSessionsClient(conn)
+	stream, err := l.client.Session(ctx)
 	if err != nil {
 		return fmt.Errorf("open a session: %w", err)
 	}
@@ -242,6 +245,9 @@ func (l *leaderStream) assign(a *ecsv1.Assignment) error {
 		Store: upload.Place{URL: a.GetObjectStore(), Folder: a.GetObjectFolder()}}
 	if secrets := wire.ToSecrets(a.GetSecrets()); secrets != nil {
 		o.Secrets = *secrets
+	}
+	if a.GetPaced() {
+		o.AwaitTurn = l.awaitTurn
 	}
 	l.cfg.Warm.Assigned() // the leader has counted it already
 	return l.cfg.Attempts.Assign(o)

@@ -8,6 +8,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
+
+	lru "github.com/hashicorp/golang-lru/v2"
 
 	"ecs/control/state"
 	"ecs/internal/pki/seal"
@@ -37,12 +40,15 @@ type Service struct {
 	box      *seal.Box
 	logger   *slog.Logger
 	uploads  *shares.Pool
+	turns    atomic.Pointer[turns]          // nil unless Feed runs
+	skipped  *lru.Cache[pieceKey, []uint32] // see originalIndex
 	keeping  Keeping
 }
 
 // New returns a Service.
 func New(log Log, possible Possible, box *seal.Box, logger *slog.Logger, keeping Keeping) *Service {
-	return &Service{log: log, possible: possible, box: box, logger: logger, keeping: keeping, uploads: shares.NewPool(allUploads)}
+	skipped, _ := lru.New[pieceKey, []uint32](cachedPieces) // fails only for a size below 1
+	return &Service{log: log, possible: possible, box: box, logger: logger, keeping: keeping, uploads: shares.NewPool(allUploads), skipped: skipped}
 }
 
 // ID makes the ID of a batch from that of a new task. It keeps the time at the beginning, by which
@@ -71,6 +77,9 @@ func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.B
 		return nil, &task.Error{Code: task.CodeUnschedulable, Message: because}
 	}
 	b.Items, b.PieceCount, b.PieceBytes = d.items, len(d.pieces), d.bytes
+	if sn := s.log.Snapshot(); sn.LogVersion() >= state.LogVersionWholeBatches {
+		b.OriginalItems = originalItems(sn, &b)
+	}
 	// The template may be large, so it shares a command only with the pieces of a small batch.
 	cmd, size := state.StoreBatch{ID: t.ID, Begin: &b}, int(state.Size(t))
 	for next := 0; ; {

@@ -3,6 +3,7 @@ package batch
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"log/slog"
 	"math/rand/v2"
@@ -72,7 +73,7 @@ func TestItemsAndFilesComeBackAsTheyWent(t *testing.T) {
 			case 0:
 				items[i].Stdin = noise(api.MaxBodyV2)
 			case 1, 2:
-				items[i] = Item{Env: []string{"A=1"}, Stdin: []byte{}, Original: 3 * i}
+				items[i] = Item{Env: []string{"A=1"}, Stdin: []byte{}, Original: 3 * i, Name: "a", Cells: map[string]string{"b": "c"}}
 			}
 			if err := d.Add(items[i]); err != nil {
 				t.Fatal(err)
@@ -96,6 +97,40 @@ func TestItemsAndFilesComeBackAsTheyWent(t *testing.T) {
 		if got, err := s.tarsOf(b); err != nil || len(got) != 1 || !bytes.Equal(got[0], tar) {
 			t.Errorf("seed %d: got %d bytes of files, %v; want %d", seed, len(got), err, len(tar))
 		}
+	}
+}
+
+// draftOf returns a complete draft without files.
+func draftOf(t *testing.T, s *Service, items []Item) *Draft {
+	t.Helper()
+	d := s.NewDraft("ann")
+	for _, item := range items {
+		if err := d.Add(item); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := d.Complete(nil); err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+// Earlier releases hashed their pieces, which had no names and were therefore cut at other places.
+func TestNamesAndCellsDoNotChangeTheSum(t *testing.T) {
+	var items []Item
+	released := sha256.New()
+	for range 3 {
+		var piece ecsv1.BatchItems
+		for i := range pieceItems {
+			args := []string{strings.Repeat("a", i%7)}
+			piece.Items = append(piece.Items, &ecsv1.BatchItem{Args: args})
+			items = append(items, Item{Args: args, Original: len(items), Name: strings.Repeat("n", i), Cells: map[string]string{"b": "c"}})
+		}
+		plain, _ := proto.Marshal(&piece)
+		released.Write(plain)
+	}
+	if got, want := draftOf(t, newService(t), items).Sum(), released.Sum(nil); !bytes.Equal(got, want) {
+		t.Errorf("got %x, want %x", got, want)
 	}
 }
 

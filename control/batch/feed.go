@@ -37,6 +37,8 @@ const (
 
 // Feed turns the items of batches into tasks, until ctx ends.
 func (s *Service) Feed(ctx context.Context) error {
+	s.turns.Store(newTurns(s.log))
+	defer s.turns.Store(nil)
 	f := &feeder{Service: s, began: time.Now()}
 	for {
 		sn, looked := s.log.Snapshot(), time.Now()
@@ -60,7 +62,7 @@ func (s *Service) Feed(ctx context.Context) error {
 			_ = wait.Sleep(ctx, rest) // ctx is checked next
 			fallthrough
 		default:
-			err = wait.Either(ctx, lookEvery, changed, nil)
+			err = wait.Either(ctx, f.pause, changed, nil)
 		}
 		if err != nil {
 			return err
@@ -73,10 +75,12 @@ type feeder struct {
 	*Service
 	began   time.Time          // when this node began to lead
 	readers map[task.ID]*Items // of the batches that have items to start
+	pause   time.Duration      // after which the last plan is outdated, even if no batch changes
 }
 
 // plan returns the commands that are due, and whether there is any batch.
 func (f *feeder) plan(sn *state.Snapshot, now time.Time) (commands []state.Command, some bool) {
+	f.pause = lookEvery
 	room := f.crowding(sn)
 	readers, planned := make(map[task.ID]*Items), make(map[string]state.Waiting)
 	for b := range sn.Batches() {
@@ -107,8 +111,11 @@ func (f *feeder) plan(sn *state.Snapshot, now time.Time) (commands []state.Comma
 		}
 		more := planned[t.Owner]
 		if n := wanted(sn, b, more); n > 0 {
-			planned[t.Owner] = state.Waiting{Tasks: more.Tasks + n, Bytes: more.Bytes + int64(n)*state.Size(t)}
-			commands = append(commands, f.start(b, readers[t.ID], n))
+			if cmd := f.startPaced(b, readers[t.ID], n, now); cmd != nil {
+				n = startedBy(cmd)
+				planned[t.Owner] = state.Waiting{Tasks: more.Tasks + n, Bytes: more.Bytes + int64(n)*state.Size(t)}
+				commands = append(commands, cmd)
+			}
 		}
 	}
 	f.readers = readers

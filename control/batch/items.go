@@ -51,8 +51,13 @@ func (r *Items) Get(index int) (Item, error) {
 	return item, nil
 }
 
+// pieceOf returns the number of the piece that has an item, or -1.
+func (r *Items) pieceOf(index int) int {
+	return sort.Search(len(r.pieces), func(i int) bool { return r.pieces[i].First > index }) - 1
+}
+
 func (r *Items) openPieceOf(index int) error {
-	number := sort.Search(len(r.pieces), func(i int) bool { return r.pieces[i].First > index }) - 1
+	number := r.pieceOf(index)
 	if number < 0 {
 		return io.ErrUnexpectedEOF
 	}

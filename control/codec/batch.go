@@ -140,9 +140,9 @@ func parseCells(item *strictjson.Fields) map[string]string {
 func RenderBatch(b *state.Batch) api.Batch {
 	t := b.Template
 	v := api.Batch{ID: string(t.ID), Owner: t.Owner, SubmittedBy: t.SubmittedBy, CID: t.CID, IdempotencyKey: t.Key,
-		State: api.BatchRunning, Cancelled: b.StopAs == task.Cancelled, Counts: RenderCounts(b), ResultsGone: b.ResultsGone(), Parallel: b.Parallel,
+		State: api.BatchRunning, Cancelled: b.WasCancelled(), Counts: RenderCounts(b), ResultsGone: b.ResultsGone(), Parallel: b.Parallel,
 		RetryOf: string(b.RetryOf), SubmittedAt: t.SubmittedAt, FinishedAt: b.FinishedAt, FilesStored: t.StoredFiles != nil, Spec: renderSpec(&t.Spec)}
-	v.Rate, v.Halt = b.Rate, renderHalt(b.Halt)
+	v.Rate, v.Halt, v.Halted = b.Rate, renderHalt(b.Halt), b.Halted
 	switch {
 	case b.Finished():
 		v.State = api.BatchFinished
@@ -165,7 +165,7 @@ func RenderBatch(b *state.Batch) api.Batch {
 func RenderCounts(b *state.Batch) api.BatchCounts {
 	ended := len(b.Ends)
 	return api.BatchCounts{Items: b.Items, Waiting: b.Items - ended - b.Running, Running: b.Running,
-		Succeeded: b.Succeeded, Failed: ended - b.Succeeded - b.Cancelled, Cancelled: b.Cancelled}
+		Succeeded: b.Succeeded, Failed: b.Failed(), Cancelled: b.Cancelled}
 }
 
 // RenderEnd returns the part of a result that the batch itself has. position counts from 1.

@@ -17,6 +17,11 @@ func (s *session) assignment(sn *state.Snapshot, t *task.Task, attempt task.Atte
 	sent := *t
 	a := &ecsv1.Assignment{Token: wire.FromAttemptID(attempt), Cid: t.CID, Owner: t.Owner, Trace: t.Trace}
 	secrets, err := s.secretsOf(sn, t)
+	if b := sn.Batch(t.Batch); b != nil && err == nil {
+		var variables []string
+		variables, err = s.cfg.Batches.Variables(sn, b, t.ID)
+		sent.Spec.Env, a.Paced = withVariables(t.Spec.Env, secrets, variables), b.Rate > 0
+	}
 	if err != nil {
 		s.cfg.Logger.Error("can't decrypt a task's secrets: check that all control nodes have the same seal key",
 			"task", t.ID, "attempt", attempt.Attempt, "cid", t.CID, "owner", t.Owner, "err", err)

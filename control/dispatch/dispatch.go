@@ -41,6 +41,7 @@ type Log interface {
 type Config struct {
 	Log      Log
 	Snapshot func() *state.Snapshot
+	Batches  Batches
 	// LeaderAddr returns the ID and gRPC address of the leader, or "".
 	LeaderAddr func() (id, addr string)
 	// Peer returns the identity in the certificate of a call's client.

@@ -124,7 +124,7 @@ func (s *Sender) keep(ctx context.Context, id task.AttemptID, job func(context.C
 // sourceOf returns the files of a batch, or nil if none of its items needs any now.
 func (s *Sender) sourceOf(ctx context.Context, b *state.Batch) (*batchFiles, error) {
 	switch {
-	case b.Started == 0 || b.Finished() || b.StopAs == task.Cancelled:
+	case b.Started == 0 || b.Finished() || b.WasCancelled():
 	case s.sources[b.ID()] != nil:
 		return s.sources[b.ID()], nil
 	case b.Template.StoredFiles != nil || b.Template.Spec.FilesTarSize > 0 || b.ItemFilesOf != "":

@@ -56,8 +56,9 @@ type ForgetBatches struct {
 
 // batchChange collects the changes of batches in one log entry.
 type batchChange struct {
-	byID   tree.Txn[*Batch]
-	copies map[task.ID]*Batch // the batches that no snapshot shares yet
+	byID    tree.Txn[*Batch]
+	copies  map[task.ID]*Batch // the batches that no snapshot shares yet
+	halting []*Batch           // see haltBatches
 }
 
 func (x *batchChange) get(id task.ID) *Batch {
@@ -150,7 +151,7 @@ func (c *change) beginBatch(id task.ID, asked *Batch) Outcome {
 	}
 	t.Seq, t.SubmittedAt, t.Repository, t.StoredFiles = c.nextSeq(), c.now, "", nil
 	b := &Batch{Template: &t, Items: asked.Items, Parallel: asked.Parallel, Quota: asked.Quota, RetryOf: asked.RetryOf,
-		Rate: asked.Rate, Halt: asked.Halt,
+		Rate: asked.Rate, Halt: asked.Halt, OriginalItems: asked.OriginalItems,
 		PieceCount: asked.PieceCount, PieceBytes: asked.PieceBytes, ItemFilesOf: asked.ItemFilesOf, StoredAt: c.now}
 	if err := c.makeRoomForBatch(b); err != nil {
 		return Outcome{Err: err}
@@ -216,18 +217,24 @@ func (cmd StopBatch) apply(c *change) Outcome {
 		return Outcome{Existed: true}
 	}
 	if b = c.batches.change(cmd.Batch); b.StopAs == "" {
-		b.StopAs, b.StopReason = cmd.Outcome, cmd.Reason
-		unstarted := newEnd(0, &task.Result{Outcome: cmd.Outcome})
-		for index := b.Started; index < b.Items; index++ {
-			c.addEnd(b, unstarted|End(index))
-		}
+		c.endUnstarted(b, cmd.Outcome, cmd.Reason)
 	}
 	if cmd.Outcome == task.Cancelled {
+		b.CancelledAfterHalt = b.Halted
 		for _, t := range slices.Collect(openItems(c.tasks, b)) {
 			Stop{Task: t.ID, Outcome: task.Cancelled, Reason: cmd.Reason}.apply(c)
 		}
 	}
 	return Outcome{}
+}
+
+// endUnstarted stops a batch, and ends the items that have not become tasks.
+func (c *change) endUnstarted(b *Batch, outcome task.Outcome, reason string) {
+	b.StopAs, b.StopReason = outcome, reason
+	unstarted := newEnd(0, &task.Result{Outcome: outcome})
+	for index := b.Started; index < b.Items; index++ {
+		c.addEnd(b, unstarted|End(index))
+	}
 }
 
 // endItem records the end of a task in its batch, if it has one.
@@ -238,6 +245,9 @@ func (c *change) endItem(t *task.Task) {
 	b := c.batches.change(t.Batch)
 	index, _ := b.IndexOf(t.ID)
 	c.addEnd(b, newEnd(index, t.Result))
+	if b.mustHalt() {
+		c.batches.halting = append(c.batches.halting, b)
+	}
 }
 
 // addEnd records the end of an item, and finishes the batch with its last.

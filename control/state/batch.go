@@ -32,6 +32,9 @@ type Batch struct {
 	Rate     float64 // how many attempts may start per second; 0: any number
 	Halt     Halt
 
+	// OriginalItems is how many items the first of a series of retried batches had. It is 0 before LogVersionWholeBatches.
+	OriginalItems int
+
 	// PieceCount and PieceBytes announce the number and the total size of Pieces.
 	PieceCount int
 	PieceBytes int64
@@ -50,6 +53,9 @@ type Batch struct {
 	// StopAs, if set, is the outcome that the other items have ended with.
 	StopAs     task.Outcome
 	StopReason string
+	// Halted means that the batch has stopped itself as Halt says. StopAs is task.Cancelled then, although running
+	// items may go on until somebody cancels the batch.
+	Halted, CancelledAfterHalt bool
 	// Ends has one entry for each item that has ended, in that order. Snapshots share the array behind
 	// it, like that behind Pieces: only the newest one appends, beyond the length that the others see.
 	Ends       []End

@@ -33,6 +33,9 @@ func (m *model) batchCommand() state.Command {
 		}
 		c := aBatch(n, 1+m.rng.IntN(12), owned(pick(m, "ann", "bob")), keyed(pick(m, "", "", "k")), body(pick(m, "x", "y")))
 		c.Begin.Template.Spec.ProgramRetries, c.Begin.PieceCount, c.Begin.Quota = m.rng.IntN(2), 1+m.rng.IntN(2), 10*m.rng.IntN(2)
+		if n > 3 {
+			c.Begin.Rate, c.Begin.Halt, c.Begin.OriginalItems = 0.5, pick(m, state.Halt{Failures: 1}, state.Halt{Percent: 20, Now: true}), 20
+		}
 		return c
 	case kind == 0:
 		return state.StopBatch{Batch: b.ID(), Outcome: pick(m, task.Cancelled, task.Cancelled, task.NodeLost), Reason: "drawn"}
@@ -233,4 +236,17 @@ func TestNewBatchesDisplaceOnlyFinishedOnesOfTheLargestOwners(t *testing.T) {
 	wantCode(t, store("ed", 127, false), task.CodeNoRoom)
 	wantCode(t, store("ed", 100, false), "")
 	want(2, 4, 6, 8, 9, 11)
+}
+
+func aPacedBatch() state.StoreBatch {
+	c := aBatch(1, 5)
+	c.Begin.Rate, c.Begin.Halt, c.Begin.OriginalItems = 0.5, state.Halt{Failures: 2, Percent: 2.5, Now: true}, 9
+	return c
+}
+
+func TestRateAndHaltWaitForTheirLogVersion(t *testing.T) {
+	b := aPacedBatch().Begin
+	if before, with := b.RefusePace(state.LogVersionWholeBatches-1), b.RefusePace(state.LogVersionWholeBatches); before == nil || with != nil {
+		t.Errorf("got %v and %v, want only the first refused", before, with)
+	}
 }

@@ -39,7 +39,7 @@ func (c *change) loseAttempt(t *task.Task, reason string) *task.Task {
 // node is avoided. After further lost attempts, and after a failed program, it backs off.
 // Attempts that ended because their agent left the cluster don't count against the limits.
 func (c *change) retry(t *task.Task, r *task.Result) bool {
-	if t.StopAs != "" || t.Spec.Delivery == task.AtMostOnce {
+	if t.StopAs != "" || t.Spec.Delivery == task.AtMostOnce || c.inHaltedBatch(t) {
 		return false
 	}
 	lost, failed := t.Failures()

@@ -85,6 +85,7 @@ func (s *Store) Apply(index uint64, entry []byte) ([]Outcome, error) {
 	for i, cmd := range commands {
 		c.now, c.logVersion = cmd.now, cmd.logVersion
 		outcomes[i] = cmd.Command.apply(c)
+		c.haltBatches()
 		outcomes[i].Index = index
 		c.ordinal++
 	}

@@ -41,6 +41,7 @@ func everyCommand() []state.Command {
 		state.Prewarm{Spec: task.Spec{Image: "busybox:1"}.WithDefaults(task.V2, true), Count: 3, Owner: "ann"},
 		state.Resume{Tasks: []task.ID{"t1", "t2"}, Waited: []state.Waited{{Task: "t3", Attempt: 2}}},
 		aBatch(1, 5),
+		aPacedBatch(),
 		state.StartItems{Batch: batchID(1), First: 3, Items: []state.StartedItem{{Args: []string{"a"}, Env: []string{"A=1"}, Secrets: []byte("sealed"), StdinSize: 2}}},
 		state.StopBatch{Batch: batchID(1), Outcome: task.Cancelled, Reason: "why"},
 		state.ForgetBatches{Batches: []task.ID{batchID(1), batchID(2)}},

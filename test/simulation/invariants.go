@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -259,6 +260,19 @@ func (c *Cluster) Starts() map[task.ID]int {
 		}
 	}
 	return starts
+}
+
+// StartTimes returns when the engines have started the programs of a batch, in order.
+func (c *Cluster) StartTimes(batch string) (times []time.Time) {
+	for _, a := range slices.Concat(c.Agents, c.former) {
+		for _, h := range a.engine.History() {
+			if strings.HasPrefix(string(h.AttemptID.Task), batch) {
+				times = append(times, h.StartedAt)
+			}
+		}
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	return times
 }
 
 // keyOf returns the idempotency key, which the client also stores in a label. The check

@@ -3822,26 +3822,29 @@ func (x *Wish) GetOwner() string {
 
 // Batches exist since rules 7. Package state describes their fields.
 type Batch struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Template      *Task                  `protobuf:"bytes,1,opt,name=template,proto3" json:"template,omitempty"`
-	Items         uint32                 `protobuf:"varint,2,opt,name=items,proto3" json:"items,omitempty"`
-	Parallel      uint32                 `protobuf:"varint,3,opt,name=parallel,proto3" json:"parallel,omitempty"`
-	Quota         int64                  `protobuf:"varint,4,opt,name=quota,proto3" json:"quota,omitempty"`
-	RetryOf       string                 `protobuf:"bytes,5,opt,name=retry_of,json=retryOf,proto3" json:"retry_of,omitempty"`
-	PieceCount    uint32                 `protobuf:"varint,6,opt,name=piece_count,json=pieceCount,proto3" json:"piece_count,omitempty"`
-	PieceBytes    int64                  `protobuf:"varint,7,opt,name=piece_bytes,json=pieceBytes,proto3" json:"piece_bytes,omitempty"`
-	Started       uint32                 `protobuf:"varint,8,opt,name=started,proto3" json:"started,omitempty"`
-	StopAs        string                 `protobuf:"bytes,9,opt,name=stop_as,json=stopAs,proto3" json:"stop_as,omitempty"`
-	StopReason    string                 `protobuf:"bytes,10,opt,name=stop_reason,json=stopReason,proto3" json:"stop_reason,omitempty"`
-	StoredAt      int64                  `protobuf:"varint,11,opt,name=stored_at,json=storedAt,proto3" json:"stored_at,omitempty"`
-	FinishedAt    int64                  `protobuf:"varint,12,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	Rate          float64                `protobuf:"fixed64,13,opt,name=rate,proto3" json:"rate,omitempty"`
-	HaltFailures  uint32                 `protobuf:"varint,14,opt,name=halt_failures,json=haltFailures,proto3" json:"halt_failures,omitempty"`
-	HaltPercent   float64                `protobuf:"fixed64,15,opt,name=halt_percent,json=haltPercent,proto3" json:"halt_percent,omitempty"`
-	HaltNow       bool                   `protobuf:"varint,16,opt,name=halt_now,json=haltNow,proto3" json:"halt_now,omitempty"`
-	ItemFilesOf   string                 `protobuf:"bytes,17,opt,name=item_files_of,json=itemFilesOf,proto3" json:"item_files_of,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Template           *Task                  `protobuf:"bytes,1,opt,name=template,proto3" json:"template,omitempty"`
+	Items              uint32                 `protobuf:"varint,2,opt,name=items,proto3" json:"items,omitempty"`
+	Parallel           uint32                 `protobuf:"varint,3,opt,name=parallel,proto3" json:"parallel,omitempty"`
+	Quota              int64                  `protobuf:"varint,4,opt,name=quota,proto3" json:"quota,omitempty"`
+	RetryOf            string                 `protobuf:"bytes,5,opt,name=retry_of,json=retryOf,proto3" json:"retry_of,omitempty"`
+	PieceCount         uint32                 `protobuf:"varint,6,opt,name=piece_count,json=pieceCount,proto3" json:"piece_count,omitempty"`
+	PieceBytes         int64                  `protobuf:"varint,7,opt,name=piece_bytes,json=pieceBytes,proto3" json:"piece_bytes,omitempty"`
+	Started            uint32                 `protobuf:"varint,8,opt,name=started,proto3" json:"started,omitempty"`
+	StopAs             string                 `protobuf:"bytes,9,opt,name=stop_as,json=stopAs,proto3" json:"stop_as,omitempty"`
+	StopReason         string                 `protobuf:"bytes,10,opt,name=stop_reason,json=stopReason,proto3" json:"stop_reason,omitempty"`
+	StoredAt           int64                  `protobuf:"varint,11,opt,name=stored_at,json=storedAt,proto3" json:"stored_at,omitempty"`
+	FinishedAt         int64                  `protobuf:"varint,12,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	Rate               float64                `protobuf:"fixed64,13,opt,name=rate,proto3" json:"rate,omitempty"`
+	HaltFailures       uint32                 `protobuf:"varint,14,opt,name=halt_failures,json=haltFailures,proto3" json:"halt_failures,omitempty"`
+	HaltPercent        float64                `protobuf:"fixed64,15,opt,name=halt_percent,json=haltPercent,proto3" json:"halt_percent,omitempty"`
+	HaltNow            bool                   `protobuf:"varint,16,opt,name=halt_now,json=haltNow,proto3" json:"halt_now,omitempty"`
+	Halted             bool                   `protobuf:"varint,30,opt,name=halted,proto3" json:"halted,omitempty"`
+	CancelledAfterHalt bool                   `protobuf:"varint,31,opt,name=cancelled_after_halt,json=cancelledAfterHalt,proto3" json:"cancelled_after_halt,omitempty"`
+	OriginalItems      uint32                 `protobuf:"varint,32,opt,name=original_items,json=originalItems,proto3" json:"original_items,omitempty"`
+	ItemFilesOf        string                 `protobuf:"bytes,17,opt,name=item_files_of,json=itemFilesOf,proto3" json:"item_files_of,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Batch) Reset() {
@@ -3984,6 +3987,27 @@ func (x *Batch) GetHaltNow() bool {
 		return x.HaltNow
 	}
 	return false
+}
+
+func (x *Batch) GetHalted() bool {
+	if x != nil {
+		return x.Halted
+	}
+	return false
+}
+
+func (x *Batch) GetCancelledAfterHalt() bool {
+	if x != nil {
+		return x.CancelledAfterHalt
+	}
+	return false
+}
+
+func (x *Batch) GetOriginalItems() uint32 {
+	if x != nil {
+		return x.OriginalItems
+	}
+	return 0
 }
 
 func (x *Batch) GetItemFilesOf() string {
@@ -9539,6 +9563,7 @@ type Assignment struct {
 	Trace         string                 `protobuf:"bytes,6,opt,name=trace,proto3" json:"trace,omitempty"`                                   // W3C traceparent
 	ObjectStore   string                 `protobuf:"bytes,7,opt,name=object_store,json=objectStore,proto3" json:"object_store,omitempty"`    // the URL of the store for the result; empty: the agent keeps the result itself
 	ObjectFolder  string                 `protobuf:"bytes,8,opt,name=object_folder,json=objectFolder,proto3" json:"object_folder,omitempty"` // the task's folder in that store
+	Paced         bool                   `protobuf:"varint,9,opt,name=paced,proto3" json:"paced,omitempty"`                                  // its batch has a rate, so the agent calls AwaitTurn before it starts the program
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9629,6 +9654,93 @@ func (x *Assignment) GetObjectFolder() string {
 	return ""
 }
 
+func (x *Assignment) GetPaced() bool {
+	if x != nil {
+		return x.Paced
+	}
+	return false
+}
+
+type TurnRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TurnRequest) Reset() {
+	*x = TurnRequest{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TurnRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TurnRequest) ProtoMessage() {}
+
+func (x *TurnRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TurnRequest.ProtoReflect.Descriptor instead.
+func (*TurnRequest) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+}
+
+func (x *TurnRequest) GetToken() *Token {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+type TurnAnswer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TurnAnswer) Reset() {
+	*x = TurnAnswer{}
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TurnAnswer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TurnAnswer) ProtoMessage() {}
+
+func (x *TurnAnswer) ProtoReflect() protoreflect.Message {
+	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TurnAnswer.ProtoReflect.Descriptor instead.
+func (*TurnAnswer) Descriptor() ([]byte, []int) {
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+}
+
 // StopAttempt asks for a running attempt to end as `outcome`.
 type StopAttempt struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9642,7 +9754,7 @@ type StopAttempt struct {
 
 func (x *StopAttempt) Reset() {
 	*x = StopAttempt{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9654,7 +9766,7 @@ func (x *StopAttempt) String() string {
 func (*StopAttempt) ProtoMessage() {}
 
 func (x *StopAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[109]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9667,7 +9779,7 @@ func (x *StopAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopAttempt.ProtoReflect.Descriptor instead.
 func (*StopAttempt) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{109}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *StopAttempt) GetToken() *Token {
@@ -9711,7 +9823,7 @@ type StatusAnswer struct {
 
 func (x *StatusAnswer) Reset() {
 	*x = StatusAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9723,7 +9835,7 @@ func (x *StatusAnswer) String() string {
 func (*StatusAnswer) ProtoMessage() {}
 
 func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[110]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9736,7 +9848,7 @@ func (x *StatusAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusAnswer.ProtoReflect.Descriptor instead.
 func (*StatusAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{110}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *StatusAnswer) GetToken() *Token {
@@ -9771,7 +9883,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9783,7 +9895,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[111]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9796,7 +9908,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{111}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Redirect) GetId() string {
@@ -9825,7 +9937,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9837,7 +9949,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[112]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9850,7 +9962,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{112}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Refused) GetExpired() bool {
@@ -9881,7 +9993,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9893,7 +10005,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[113]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9906,7 +10018,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{113}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *OutputRequest) GetToken() *Token {
@@ -9964,7 +10076,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9976,7 +10088,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[114]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9989,7 +10101,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{114}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *OutputChunk) GetOffset() int64 {
@@ -10039,7 +10151,7 @@ type FilesPiece struct {
 
 func (x *FilesPiece) Reset() {
 	*x = FilesPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10051,7 +10163,7 @@ func (x *FilesPiece) String() string {
 func (*FilesPiece) ProtoMessage() {}
 
 func (x *FilesPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[115]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10064,7 +10176,7 @@ func (x *FilesPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesPiece.ProtoReflect.Descriptor instead.
 func (*FilesPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{115}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *FilesPiece) GetToken() *Token {
@@ -10096,7 +10208,7 @@ type FilesStored struct {
 
 func (x *FilesStored) Reset() {
 	*x = FilesStored{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10108,7 +10220,7 @@ func (x *FilesStored) String() string {
 func (*FilesStored) ProtoMessage() {}
 
 func (x *FilesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[116]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10121,7 +10233,7 @@ func (x *FilesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilesStored.ProtoReflect.Descriptor instead.
 func (*FilesStored) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{116}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
 }
 
 // TunnelPiece is a part of a call into a container (package internal/sandbox), in either direction.
@@ -10135,7 +10247,7 @@ type TunnelPiece struct {
 
 func (x *TunnelPiece) Reset() {
 	*x = TunnelPiece{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10147,7 +10259,7 @@ func (x *TunnelPiece) String() string {
 func (*TunnelPiece) ProtoMessage() {}
 
 func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[117]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10160,7 +10272,7 @@ func (x *TunnelPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelPiece.ProtoReflect.Descriptor instead.
 func (*TunnelPiece) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{117}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *TunnelPiece) GetToken() *Token {
@@ -10198,7 +10310,7 @@ type AttachInput struct {
 
 func (x *AttachInput) Reset() {
 	*x = AttachInput{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10210,7 +10322,7 @@ func (x *AttachInput) String() string {
 func (*AttachInput) ProtoMessage() {}
 
 func (x *AttachInput) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[118]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10223,7 +10335,7 @@ func (x *AttachInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachInput.ProtoReflect.Descriptor instead.
 func (*AttachInput) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{118}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *AttachInput) GetToken() *Token {
@@ -10309,7 +10421,7 @@ type InputData struct {
 
 func (x *InputData) Reset() {
 	*x = InputData{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10321,7 +10433,7 @@ func (x *InputData) String() string {
 func (*InputData) ProtoMessage() {}
 
 func (x *InputData) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[119]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10334,7 +10446,7 @@ func (x *InputData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputData.ProtoReflect.Descriptor instead.
 func (*InputData) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{119}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *InputData) GetOffset() int64 {
@@ -10368,7 +10480,7 @@ type WindowSize struct {
 
 func (x *WindowSize) Reset() {
 	*x = WindowSize{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10380,7 +10492,7 @@ func (x *WindowSize) String() string {
 func (*WindowSize) ProtoMessage() {}
 
 func (x *WindowSize) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[120]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10393,7 +10505,7 @@ func (x *WindowSize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowSize.ProtoReflect.Descriptor instead.
 func (*WindowSize) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{120}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *WindowSize) GetRows() uint32 {
@@ -10422,7 +10534,7 @@ type AttachAck struct {
 
 func (x *AttachAck) Reset() {
 	*x = AttachAck{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10434,7 +10546,7 @@ func (x *AttachAck) String() string {
 func (*AttachAck) ProtoMessage() {}
 
 func (x *AttachAck) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[121]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10447,7 +10559,7 @@ func (x *AttachAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachAck.ProtoReflect.Descriptor instead.
 func (*AttachAck) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{121}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *AttachAck) GetTaken() int64 {
@@ -10475,7 +10587,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10487,7 +10599,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[122]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10500,7 +10612,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{122}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ForwardRequest) GetCommands() []*Command {
@@ -10519,7 +10631,7 @@ type ForwardAnswer struct {
 
 func (x *ForwardAnswer) Reset() {
 	*x = ForwardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10531,7 +10643,7 @@ func (x *ForwardAnswer) String() string {
 func (*ForwardAnswer) ProtoMessage() {}
 
 func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[123]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10544,7 +10656,7 @@ func (x *ForwardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardAnswer.ProtoReflect.Descriptor instead.
 func (*ForwardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{123}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ForwardAnswer) GetForwarded() []*Forwarded {
@@ -10569,7 +10681,7 @@ type Forwarded struct {
 
 func (x *Forwarded) Reset() {
 	*x = Forwarded{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10581,7 +10693,7 @@ func (x *Forwarded) String() string {
 func (*Forwarded) ProtoMessage() {}
 
 func (x *Forwarded) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[124]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10594,7 +10706,7 @@ func (x *Forwarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forwarded.ProtoReflect.Descriptor instead.
 func (*Forwarded) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{124}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Forwarded) GetIndex() uint64 {
@@ -10656,7 +10768,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10668,7 +10780,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[125]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10681,7 +10793,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{125}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ProposeRequest) GetCommand() *Command {
@@ -10705,7 +10817,7 @@ type ProposeAnswer struct {
 
 func (x *ProposeAnswer) Reset() {
 	*x = ProposeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10717,7 +10829,7 @@ func (x *ProposeAnswer) String() string {
 func (*ProposeAnswer) ProtoMessage() {}
 
 func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[126]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10730,7 +10842,7 @@ func (x *ProposeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeAnswer.ProtoReflect.Descriptor instead.
 func (*ProposeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{126}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ProposeAnswer) GetIndex() uint64 {
@@ -10787,7 +10899,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10799,7 +10911,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[127]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10812,7 +10924,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{127}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Refusal) GetCode() string {
@@ -10844,7 +10956,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10856,7 +10968,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[128]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10869,7 +10981,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{128}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
 }
 
 type ReadIndexAnswer struct {
@@ -10882,7 +10994,7 @@ type ReadIndexAnswer struct {
 
 func (x *ReadIndexAnswer) Reset() {
 	*x = ReadIndexAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10894,7 +11006,7 @@ func (x *ReadIndexAnswer) String() string {
 func (*ReadIndexAnswer) ProtoMessage() {}
 
 func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[129]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10907,7 +11019,7 @@ func (x *ReadIndexAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexAnswer.ProtoReflect.Descriptor instead.
 func (*ReadIndexAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{129}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ReadIndexAnswer) GetIndex() uint64 {
@@ -10934,7 +11046,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10946,7 +11058,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[130]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10959,7 +11071,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{130}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ExplainRequest) GetTask() string {
@@ -10980,7 +11092,7 @@ type ExplainAnswer struct {
 
 func (x *ExplainAnswer) Reset() {
 	*x = ExplainAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10992,7 +11104,7 @@ func (x *ExplainAnswer) String() string {
 func (*ExplainAnswer) ProtoMessage() {}
 
 func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[131]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11005,7 +11117,7 @@ func (x *ExplainAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainAnswer.ProtoReflect.Descriptor instead.
 func (*ExplainAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{131}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ExplainAnswer) GetBecause() string {
@@ -11039,7 +11151,7 @@ type ImagesRequest struct {
 
 func (x *ImagesRequest) Reset() {
 	*x = ImagesRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11051,7 +11163,7 @@ func (x *ImagesRequest) String() string {
 func (*ImagesRequest) ProtoMessage() {}
 
 func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[132]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11064,7 +11176,7 @@ func (x *ImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesRequest.ProtoReflect.Descriptor instead.
 func (*ImagesRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{132}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ImagesRequest) GetNode() string {
@@ -11085,7 +11197,7 @@ type ImagesAnswer struct {
 
 func (x *ImagesAnswer) Reset() {
 	*x = ImagesAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11097,7 +11209,7 @@ func (x *ImagesAnswer) String() string {
 func (*ImagesAnswer) ProtoMessage() {}
 
 func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[133]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11110,7 +11222,7 @@ func (x *ImagesAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagesAnswer.ProtoReflect.Descriptor instead.
 func (*ImagesAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{133}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ImagesAnswer) GetImages() []*ImageCount {
@@ -11147,7 +11259,7 @@ type ImageCount struct {
 
 func (x *ImageCount) Reset() {
 	*x = ImageCount{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11159,7 +11271,7 @@ func (x *ImageCount) String() string {
 func (*ImageCount) ProtoMessage() {}
 
 func (x *ImageCount) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[134]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11172,7 +11284,7 @@ func (x *ImageCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageCount.ProtoReflect.Descriptor instead.
 func (*ImageCount) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{134}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ImageCount) GetImage() string {
@@ -11213,7 +11325,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11225,7 +11337,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[135]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11238,7 +11350,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{135}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *JoinRequest) GetRaftAddr() string {
@@ -11302,7 +11414,7 @@ type JoinAnswer struct {
 
 func (x *JoinAnswer) Reset() {
 	*x = JoinAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11314,7 +11426,7 @@ func (x *JoinAnswer) String() string {
 func (*JoinAnswer) ProtoMessage() {}
 
 func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[136]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11327,7 +11439,7 @@ func (x *JoinAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinAnswer.ProtoReflect.Descriptor instead.
 func (*JoinAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{136}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *JoinAnswer) GetRefusal() *Refusal {
@@ -11374,7 +11486,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11386,7 +11498,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[137]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11399,7 +11511,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{137}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *LeaveRequest) GetNode() string {
@@ -11440,7 +11552,7 @@ type LeaveAnswer struct {
 
 func (x *LeaveAnswer) Reset() {
 	*x = LeaveAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11452,7 +11564,7 @@ func (x *LeaveAnswer) String() string {
 func (*LeaveAnswer) ProtoMessage() {}
 
 func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[138]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11465,7 +11577,7 @@ func (x *LeaveAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveAnswer.ProtoReflect.Descriptor instead.
 func (*LeaveAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{138}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *LeaveAnswer) GetRefusal() *Refusal {
@@ -11492,7 +11604,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11504,7 +11616,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[139]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11517,7 +11629,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{139}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
 }
 
 type UpgradeAnswer struct {
@@ -11530,7 +11642,7 @@ type UpgradeAnswer struct {
 
 func (x *UpgradeAnswer) Reset() {
 	*x = UpgradeAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11542,7 +11654,7 @@ func (x *UpgradeAnswer) String() string {
 func (*UpgradeAnswer) ProtoMessage() {}
 
 func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[140]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11555,7 +11667,7 @@ func (x *UpgradeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeAnswer.ProtoReflect.Descriptor instead.
 func (*UpgradeAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{140}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *UpgradeAnswer) GetRefusal() *Refusal {
@@ -11581,7 +11693,7 @@ type GoRequest struct {
 
 func (x *GoRequest) Reset() {
 	*x = GoRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11593,7 +11705,7 @@ func (x *GoRequest) String() string {
 func (*GoRequest) ProtoMessage() {}
 
 func (x *GoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[141]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11606,7 +11718,7 @@ func (x *GoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoRequest.ProtoReflect.Descriptor instead.
 func (*GoRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{141}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
 }
 
 type GoAnswer struct {
@@ -11618,7 +11730,7 @@ type GoAnswer struct {
 
 func (x *GoAnswer) Reset() {
 	*x = GoAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11630,7 +11742,7 @@ func (x *GoAnswer) String() string {
 func (*GoAnswer) ProtoMessage() {}
 
 func (x *GoAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[142]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11643,7 +11755,7 @@ func (x *GoAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GoAnswer.ProtoReflect.Descriptor instead.
 func (*GoAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{142}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *GoAnswer) GetRefusal() *Refusal {
@@ -11664,7 +11776,7 @@ type HashRequest struct {
 
 func (x *HashRequest) Reset() {
 	*x = HashRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11676,7 +11788,7 @@ func (x *HashRequest) String() string {
 func (*HashRequest) ProtoMessage() {}
 
 func (x *HashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[143]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11689,7 +11801,7 @@ func (x *HashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRequest.ProtoReflect.Descriptor instead.
 func (*HashRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{143}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *HashRequest) GetIndex() uint64 {
@@ -11715,7 +11827,7 @@ type HashAnswer struct {
 
 func (x *HashAnswer) Reset() {
 	*x = HashAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11727,7 +11839,7 @@ func (x *HashAnswer) String() string {
 func (*HashAnswer) ProtoMessage() {}
 
 func (x *HashAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[144]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11740,7 +11852,7 @@ func (x *HashAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashAnswer.ProtoReflect.Descriptor instead.
 func (*HashAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{144}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *HashAnswer) GetHash() []byte {
@@ -11765,7 +11877,7 @@ type Comparison struct {
 
 func (x *Comparison) Reset() {
 	*x = Comparison{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11777,7 +11889,7 @@ func (x *Comparison) String() string {
 func (*Comparison) ProtoMessage() {}
 
 func (x *Comparison) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[145]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11790,7 +11902,7 @@ func (x *Comparison) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Comparison.ProtoReflect.Descriptor instead.
 func (*Comparison) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{145}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Comparison) GetIndex() uint64 {
@@ -11843,7 +11955,7 @@ type ComparedAnswer struct {
 
 func (x *ComparedAnswer) Reset() {
 	*x = ComparedAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11855,7 +11967,7 @@ func (x *ComparedAnswer) String() string {
 func (*ComparedAnswer) ProtoMessage() {}
 
 func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[146]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11868,7 +11980,7 @@ func (x *ComparedAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ComparedAnswer.ProtoReflect.Descriptor instead.
 func (*ComparedAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{146}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
 }
 
 // ContainersRequest asks an agent for the containers in which programs run.
@@ -11880,7 +11992,7 @@ type ContainersRequest struct {
 
 func (x *ContainersRequest) Reset() {
 	*x = ContainersRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11892,7 +12004,7 @@ func (x *ContainersRequest) String() string {
 func (*ContainersRequest) ProtoMessage() {}
 
 func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[147]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11905,7 +12017,7 @@ func (x *ContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersRequest.ProtoReflect.Descriptor instead.
 func (*ContainersRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{147}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
 }
 
 type ContainersAnswer struct {
@@ -11917,7 +12029,7 @@ type ContainersAnswer struct {
 
 func (x *ContainersAnswer) Reset() {
 	*x = ContainersAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11929,7 +12041,7 @@ func (x *ContainersAnswer) String() string {
 func (*ContainersAnswer) ProtoMessage() {}
 
 func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[148]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11942,7 +12054,7 @@ func (x *ContainersAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainersAnswer.ProtoReflect.Descriptor instead.
 func (*ContainersAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{148}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ContainersAnswer) GetContainers() []*RunningContainer {
@@ -11970,7 +12082,7 @@ type RunningContainer struct {
 
 func (x *RunningContainer) Reset() {
 	*x = RunningContainer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11982,7 +12094,7 @@ func (x *RunningContainer) String() string {
 func (*RunningContainer) ProtoMessage() {}
 
 func (x *RunningContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[149]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11995,7 +12107,7 @@ func (x *RunningContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningContainer.ProtoReflect.Descriptor instead.
 func (*RunningContainer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{149}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *RunningContainer) GetToken() *Token {
@@ -12067,7 +12179,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12079,7 +12191,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[150]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12092,7 +12204,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{150}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *LogRequest) GetCid() string {
@@ -12134,7 +12246,7 @@ type LogAnswer struct {
 
 func (x *LogAnswer) Reset() {
 	*x = LogAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12146,7 +12258,7 @@ func (x *LogAnswer) String() string {
 func (*LogAnswer) ProtoMessage() {}
 
 func (x *LogAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[151]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12159,7 +12271,7 @@ func (x *LogAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogAnswer.ProtoReflect.Descriptor instead.
 func (*LogAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{151}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *LogAnswer) GetLines() [][]byte {
@@ -12193,7 +12305,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12205,7 +12317,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[152]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12218,7 +12330,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{152}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *RenewRequest) GetRequest() []byte {
@@ -12238,7 +12350,7 @@ type RenewAnswer struct {
 
 func (x *RenewAnswer) Reset() {
 	*x = RenewAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12250,7 +12362,7 @@ func (x *RenewAnswer) String() string {
 func (*RenewAnswer) ProtoMessage() {}
 
 func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[153]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12263,7 +12375,7 @@ func (x *RenewAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewAnswer.ProtoReflect.Descriptor instead.
 func (*RenewAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{153}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *RenewAnswer) GetCertificate() []byte {
@@ -12289,7 +12401,7 @@ type WatchRevoked struct {
 
 func (x *WatchRevoked) Reset() {
 	*x = WatchRevoked{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12301,7 +12413,7 @@ func (x *WatchRevoked) String() string {
 func (*WatchRevoked) ProtoMessage() {}
 
 func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[154]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12314,7 +12426,7 @@ func (x *WatchRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRevoked.ProtoReflect.Descriptor instead.
 func (*WatchRevoked) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{154}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
 }
 
 // RevokedCertificates is the complete list as of a log entry. A list that is older than
@@ -12330,7 +12442,7 @@ type RevokedCertificates struct {
 
 func (x *RevokedCertificates) Reset() {
 	*x = RevokedCertificates{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12342,7 +12454,7 @@ func (x *RevokedCertificates) String() string {
 func (*RevokedCertificates) ProtoMessage() {}
 
 func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[155]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12355,7 +12467,7 @@ func (x *RevokedCertificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificates.ProtoReflect.Descriptor instead.
 func (*RevokedCertificates) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{155}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *RevokedCertificates) GetCertificates() []*RevokedCertificate {
@@ -12390,7 +12502,7 @@ type GossipHeld struct {
 
 func (x *GossipHeld) Reset() {
 	*x = GossipHeld{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12402,7 +12514,7 @@ func (x *GossipHeld) String() string {
 func (*GossipHeld) ProtoMessage() {}
 
 func (x *GossipHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[156]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12415,7 +12527,7 @@ func (x *GossipHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipHeld.ProtoReflect.Descriptor instead.
 func (*GossipHeld) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{156}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *GossipHeld) GetVersion() uint64 {
@@ -12438,7 +12550,7 @@ type GossipRing struct {
 
 func (x *GossipRing) Reset() {
 	*x = GossipRing{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12450,7 +12562,7 @@ func (x *GossipRing) String() string {
 func (*GossipRing) ProtoMessage() {}
 
 func (x *GossipRing) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[157]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12463,7 +12575,7 @@ func (x *GossipRing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipRing.ProtoReflect.Descriptor instead.
 func (*GossipRing) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{157}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *GossipRing) GetVersion() uint64 {
@@ -12497,7 +12609,7 @@ type DiscardRequest struct {
 
 func (x *DiscardRequest) Reset() {
 	*x = DiscardRequest{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12509,7 +12621,7 @@ func (x *DiscardRequest) String() string {
 func (*DiscardRequest) ProtoMessage() {}
 
 func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[158]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12522,7 +12634,7 @@ func (x *DiscardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardRequest.ProtoReflect.Descriptor instead.
 func (*DiscardRequest) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{158}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *DiscardRequest) GetToken() *Token {
@@ -12540,7 +12652,7 @@ type DiscardAnswer struct {
 
 func (x *DiscardAnswer) Reset() {
 	*x = DiscardAnswer{}
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12552,7 +12664,7 @@ func (x *DiscardAnswer) String() string {
 func (*DiscardAnswer) ProtoMessage() {}
 
 func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_ecs_v1_ecs_proto_msgTypes[159]
+	mi := &file_ecs_v1_ecs_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12565,7 +12677,7 @@ func (x *DiscardAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardAnswer.ProtoReflect.Descriptor instead.
 func (*DiscardAnswer) Descriptor() ([]byte, []int) {
-	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{159}
+	return file_ecs_v1_ecs_proto_rawDescGZIP(), []int{161}
 }
 
 var File_ecs_v1_ecs_proto protoreflect.FileDescriptor
@@ -12937,7 +13049,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04Wish\x12 \n" +
 	"\x04spec\x18\x01 \x01(\v2\f.ecs.v1.SpecR\x04spec\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
-	"\x05owner\x18\x03 \x01(\tR\x05owner\"\x83\x04\n" +
+	"\x05owner\x18\x03 \x01(\tR\x05owner\"\xf4\x04\n" +
 	"\x05Batch\x12(\n" +
 	"\btemplate\x18\x01 \x01(\v2\f.ecs.v1.TaskR\btemplate\x12\x14\n" +
 	"\x05items\x18\x02 \x01(\rR\x05items\x12\x1a\n" +
@@ -12959,7 +13071,10 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x04rate\x18\r \x01(\x01R\x04rate\x12#\n" +
 	"\rhalt_failures\x18\x0e \x01(\rR\fhaltFailures\x12!\n" +
 	"\fhalt_percent\x18\x0f \x01(\x01R\vhaltPercent\x12\x19\n" +
-	"\bhalt_now\x18\x10 \x01(\bR\ahaltNow\x12\"\n" +
+	"\bhalt_now\x18\x10 \x01(\bR\ahaltNow\x12\x16\n" +
+	"\x06halted\x18\x1e \x01(\bR\x06halted\x120\n" +
+	"\x14cancelled_after_halt\x18\x1f \x01(\bR\x12cancelledAfterHalt\x12%\n" +
+	"\x0eoriginal_items\x18  \x01(\rR\roriginalItems\x12\"\n" +
 	"\ritem_files_of\x18\x11 \x01(\tR\vitemFilesOf\"^\n" +
 	"\x06Bundle\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -13425,7 +13540,7 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x0fHeartbeatAnswer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05drain\x18\x02 \x01(\bR\x05drain\x12$\n" +
-	"\x06wishes\x18\x03 \x03(\v2\f.ecs.v1.WishR\x06wishes\"\x84\x02\n" +
+	"\x06wishes\x18\x03 \x03(\v2\f.ecs.v1.WishR\x06wishes\"\x9a\x02\n" +
 	"\n" +
 	"Assignment\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12 \n" +
@@ -13435,7 +13550,12 @@ const file_ecs_v1_ecs_proto_rawDesc = "" +
 	"\x05owner\x18\x05 \x01(\tR\x05owner\x12\x14\n" +
 	"\x05trace\x18\x06 \x01(\tR\x05trace\x12!\n" +
 	"\fobject_store\x18\a \x01(\tR\vobjectStore\x12#\n" +
-	"\robject_folder\x18\b \x01(\tR\fobjectFolder\"z\n" +
+	"\robject_folder\x18\b \x01(\tR\fobjectFolder\x12\x14\n" +
+	"\x05paced\x18\t \x01(\bR\x05paced\"2\n" +
+	"\vTurnRequest\x12#\n" +
+	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\"\f\n" +
+	"\n" +
+	"TurnAnswer\"z\n" +
 	"\vStopAttempt\x12#\n" +
 	"\x05token\x18\x01 \x01(\v2\r.ecs.v1.TokenR\x05token\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x16\n" +
@@ -13640,7 +13760,7 @@ func file_ecs_v1_ecs_proto_rawDescGZIP() []byte {
 	return file_ecs_v1_ecs_proto_rawDescData
 }
 
-var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 169)
+var file_ecs_v1_ecs_proto_msgTypes = make([]protoimpl.MessageInfo, 171)
 var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Task)(nil),                // 0: ecs.v1.Task
 	(*Spec)(nil),                // 1: ecs.v1.Spec
@@ -13751,66 +13871,68 @@ var file_ecs_v1_ecs_proto_goTypes = []any{
 	(*Welcome)(nil),             // 106: ecs.v1.Welcome
 	(*HeartbeatAnswer)(nil),     // 107: ecs.v1.HeartbeatAnswer
 	(*Assignment)(nil),          // 108: ecs.v1.Assignment
-	(*StopAttempt)(nil),         // 109: ecs.v1.StopAttempt
-	(*StatusAnswer)(nil),        // 110: ecs.v1.StatusAnswer
-	(*Redirect)(nil),            // 111: ecs.v1.Redirect
-	(*Refused)(nil),             // 112: ecs.v1.Refused
-	(*OutputRequest)(nil),       // 113: ecs.v1.OutputRequest
-	(*OutputChunk)(nil),         // 114: ecs.v1.OutputChunk
-	(*FilesPiece)(nil),          // 115: ecs.v1.FilesPiece
-	(*FilesStored)(nil),         // 116: ecs.v1.FilesStored
-	(*TunnelPiece)(nil),         // 117: ecs.v1.TunnelPiece
-	(*AttachInput)(nil),         // 118: ecs.v1.AttachInput
-	(*InputData)(nil),           // 119: ecs.v1.InputData
-	(*WindowSize)(nil),          // 120: ecs.v1.WindowSize
-	(*AttachAck)(nil),           // 121: ecs.v1.AttachAck
-	(*ForwardRequest)(nil),      // 122: ecs.v1.ForwardRequest
-	(*ForwardAnswer)(nil),       // 123: ecs.v1.ForwardAnswer
-	(*Forwarded)(nil),           // 124: ecs.v1.Forwarded
-	(*ProposeRequest)(nil),      // 125: ecs.v1.ProposeRequest
-	(*ProposeAnswer)(nil),       // 126: ecs.v1.ProposeAnswer
-	(*Refusal)(nil),             // 127: ecs.v1.Refusal
-	(*ReadIndexRequest)(nil),    // 128: ecs.v1.ReadIndexRequest
-	(*ReadIndexAnswer)(nil),     // 129: ecs.v1.ReadIndexAnswer
-	(*ExplainRequest)(nil),      // 130: ecs.v1.ExplainRequest
-	(*ExplainAnswer)(nil),       // 131: ecs.v1.ExplainAnswer
-	(*ImagesRequest)(nil),       // 132: ecs.v1.ImagesRequest
-	(*ImagesAnswer)(nil),        // 133: ecs.v1.ImagesAnswer
-	(*ImageCount)(nil),          // 134: ecs.v1.ImageCount
-	(*JoinRequest)(nil),         // 135: ecs.v1.JoinRequest
-	(*JoinAnswer)(nil),          // 136: ecs.v1.JoinAnswer
-	(*LeaveRequest)(nil),        // 137: ecs.v1.LeaveRequest
-	(*LeaveAnswer)(nil),         // 138: ecs.v1.LeaveAnswer
-	(*UpgradeRequest)(nil),      // 139: ecs.v1.UpgradeRequest
-	(*UpgradeAnswer)(nil),       // 140: ecs.v1.UpgradeAnswer
-	(*GoRequest)(nil),           // 141: ecs.v1.GoRequest
-	(*GoAnswer)(nil),            // 142: ecs.v1.GoAnswer
-	(*HashRequest)(nil),         // 143: ecs.v1.HashRequest
-	(*HashAnswer)(nil),          // 144: ecs.v1.HashAnswer
-	(*Comparison)(nil),          // 145: ecs.v1.Comparison
-	(*ComparedAnswer)(nil),      // 146: ecs.v1.ComparedAnswer
-	(*ContainersRequest)(nil),   // 147: ecs.v1.ContainersRequest
-	(*ContainersAnswer)(nil),    // 148: ecs.v1.ContainersAnswer
-	(*RunningContainer)(nil),    // 149: ecs.v1.RunningContainer
-	(*LogRequest)(nil),          // 150: ecs.v1.LogRequest
-	(*LogAnswer)(nil),           // 151: ecs.v1.LogAnswer
-	(*RenewRequest)(nil),        // 152: ecs.v1.RenewRequest
-	(*RenewAnswer)(nil),         // 153: ecs.v1.RenewAnswer
-	(*WatchRevoked)(nil),        // 154: ecs.v1.WatchRevoked
-	(*RevokedCertificates)(nil), // 155: ecs.v1.RevokedCertificates
-	(*GossipHeld)(nil),          // 156: ecs.v1.GossipHeld
-	(*GossipRing)(nil),          // 157: ecs.v1.GossipRing
-	(*DiscardRequest)(nil),      // 158: ecs.v1.DiscardRequest
-	(*DiscardAnswer)(nil),       // 159: ecs.v1.DiscardAnswer
-	nil,                         // 160: ecs.v1.Spec.LabelsEntry
-	nil,                         // 161: ecs.v1.Node.AttributesEntry
-	nil,                         // 162: ecs.v1.BatchItem.CellsEntry
-	nil,                         // 163: ecs.v1.NoteStoredOutput.NamesEntry
-	nil,                         // 164: ecs.v1.ChangeSettings.SetEntry
-	nil,                         // 165: ecs.v1.LocalSettings.ValuesEntry
-	nil,                         // 166: ecs.v1.SnapshotHeader.SettingsEntry
-	nil,                         // 167: ecs.v1.SnapshotHeader.LocalSettingsEntry
-	nil,                         // 168: ecs.v1.TriesAnswer.TriesEntry
+	(*TurnRequest)(nil),         // 109: ecs.v1.TurnRequest
+	(*TurnAnswer)(nil),          // 110: ecs.v1.TurnAnswer
+	(*StopAttempt)(nil),         // 111: ecs.v1.StopAttempt
+	(*StatusAnswer)(nil),        // 112: ecs.v1.StatusAnswer
+	(*Redirect)(nil),            // 113: ecs.v1.Redirect
+	(*Refused)(nil),             // 114: ecs.v1.Refused
+	(*OutputRequest)(nil),       // 115: ecs.v1.OutputRequest
+	(*OutputChunk)(nil),         // 116: ecs.v1.OutputChunk
+	(*FilesPiece)(nil),          // 117: ecs.v1.FilesPiece
+	(*FilesStored)(nil),         // 118: ecs.v1.FilesStored
+	(*TunnelPiece)(nil),         // 119: ecs.v1.TunnelPiece
+	(*AttachInput)(nil),         // 120: ecs.v1.AttachInput
+	(*InputData)(nil),           // 121: ecs.v1.InputData
+	(*WindowSize)(nil),          // 122: ecs.v1.WindowSize
+	(*AttachAck)(nil),           // 123: ecs.v1.AttachAck
+	(*ForwardRequest)(nil),      // 124: ecs.v1.ForwardRequest
+	(*ForwardAnswer)(nil),       // 125: ecs.v1.ForwardAnswer
+	(*Forwarded)(nil),           // 126: ecs.v1.Forwarded
+	(*ProposeRequest)(nil),      // 127: ecs.v1.ProposeRequest
+	(*ProposeAnswer)(nil),       // 128: ecs.v1.ProposeAnswer
+	(*Refusal)(nil),             // 129: ecs.v1.Refusal
+	(*ReadIndexRequest)(nil),    // 130: ecs.v1.ReadIndexRequest
+	(*ReadIndexAnswer)(nil),     // 131: ecs.v1.ReadIndexAnswer
+	(*ExplainRequest)(nil),      // 132: ecs.v1.ExplainRequest
+	(*ExplainAnswer)(nil),       // 133: ecs.v1.ExplainAnswer
+	(*ImagesRequest)(nil),       // 134: ecs.v1.ImagesRequest
+	(*ImagesAnswer)(nil),        // 135: ecs.v1.ImagesAnswer
+	(*ImageCount)(nil),          // 136: ecs.v1.ImageCount
+	(*JoinRequest)(nil),         // 137: ecs.v1.JoinRequest
+	(*JoinAnswer)(nil),          // 138: ecs.v1.JoinAnswer
+	(*LeaveRequest)(nil),        // 139: ecs.v1.LeaveRequest
+	(*LeaveAnswer)(nil),         // 140: ecs.v1.LeaveAnswer
+	(*UpgradeRequest)(nil),      // 141: ecs.v1.UpgradeRequest
+	(*UpgradeAnswer)(nil),       // 142: ecs.v1.UpgradeAnswer
+	(*GoRequest)(nil),           // 143: ecs.v1.GoRequest
+	(*GoAnswer)(nil),            // 144: ecs.v1.GoAnswer
+	(*HashRequest)(nil),         // 145: ecs.v1.HashRequest
+	(*HashAnswer)(nil),          // 146: ecs.v1.HashAnswer
+	(*Comparison)(nil),          // 147: ecs.v1.Comparison
+	(*ComparedAnswer)(nil),      // 148: ecs.v1.ComparedAnswer
+	(*ContainersRequest)(nil),   // 149: ecs.v1.ContainersRequest
+	(*ContainersAnswer)(nil),    // 150: ecs.v1.ContainersAnswer
+	(*RunningContainer)(nil),    // 151: ecs.v1.RunningContainer
+	(*LogRequest)(nil),          // 152: ecs.v1.LogRequest
+	(*LogAnswer)(nil),           // 153: ecs.v1.LogAnswer
+	(*RenewRequest)(nil),        // 154: ecs.v1.RenewRequest
+	(*RenewAnswer)(nil),         // 155: ecs.v1.RenewAnswer
+	(*WatchRevoked)(nil),        // 156: ecs.v1.WatchRevoked
+	(*RevokedCertificates)(nil), // 157: ecs.v1.RevokedCertificates
+	(*GossipHeld)(nil),          // 158: ecs.v1.GossipHeld
+	(*GossipRing)(nil),          // 159: ecs.v1.GossipRing
+	(*DiscardRequest)(nil),      // 160: ecs.v1.DiscardRequest
+	(*DiscardAnswer)(nil),       // 161: ecs.v1.DiscardAnswer
+	nil,                         // 162: ecs.v1.Spec.LabelsEntry
+	nil,                         // 163: ecs.v1.Node.AttributesEntry
+	nil,                         // 164: ecs.v1.BatchItem.CellsEntry
+	nil,                         // 165: ecs.v1.NoteStoredOutput.NamesEntry
+	nil,                         // 166: ecs.v1.ChangeSettings.SetEntry
+	nil,                         // 167: ecs.v1.LocalSettings.ValuesEntry
+	nil,                         // 168: ecs.v1.SnapshotHeader.SettingsEntry
+	nil,                         // 169: ecs.v1.SnapshotHeader.LocalSettingsEntry
+	nil,                         // 170: ecs.v1.TriesAnswer.TriesEntry
 }
 var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	1,   // 0: ecs.v1.Task.spec:type_name -> ecs.v1.Spec
@@ -13818,17 +13940,17 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	8,   // 2: ecs.v1.Task.result:type_name -> ecs.v1.Result
 	13,  // 3: ecs.v1.Task.bill:type_name -> ecs.v1.Bill
 	2,   // 4: ecs.v1.Task.stored_files:type_name -> ecs.v1.StoredFiles
-	160, // 5: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
+	162, // 5: ecs.v1.Spec.labels:type_name -> ecs.v1.Spec.LabelsEntry
 	5,   // 6: ecs.v1.Spec.files:type_name -> ecs.v1.File
 	4,   // 7: ecs.v1.Spec.ulimits:type_name -> ecs.v1.Ulimit
-	120, // 8: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
+	122, // 8: ecs.v1.Spec.tty_size:type_name -> ecs.v1.WindowSize
 	3,   // 9: ecs.v1.Spec.constraints:type_name -> ecs.v1.Constraint
 	12,  // 10: ecs.v1.Result.stdout:type_name -> ecs.v1.Stream
 	12,  // 11: ecs.v1.Result.stderr:type_name -> ecs.v1.Stream
 	10,  // 12: ecs.v1.Result.outputs:type_name -> ecs.v1.Outputs
 	9,   // 13: ecs.v1.Result.usage:type_name -> ecs.v1.Usage
 	11,  // 14: ecs.v1.Outputs.left_out:type_name -> ecs.v1.LeftOut
-	161, // 15: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
+	163, // 15: ecs.v1.Node.attributes:type_name -> ecs.v1.Node.AttributesEntry
 	16,  // 16: ecs.v1.Entry.commands:type_name -> ecs.v1.Command
 	18,  // 17: ecs.v1.Command.submit:type_name -> ecs.v1.Submit
 	19,  // 18: ecs.v1.Command.register:type_name -> ecs.v1.Register
@@ -13885,18 +14007,18 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	34,  // 69: ecs.v1.MoveResults.bundle:type_name -> ecs.v1.Bundle
 	34,  // 70: ecs.v1.NoteItemFiles.bundle:type_name -> ecs.v1.Bundle
 	40,  // 71: ecs.v1.BatchItems.items:type_name -> ecs.v1.BatchItem
-	162, // 72: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
+	164, // 72: ecs.v1.BatchItem.cells:type_name -> ecs.v1.BatchItem.CellsEntry
 	33,  // 73: ecs.v1.StoreBatch.begin:type_name -> ecs.v1.Batch
 	38,  // 74: ecs.v1.StoreBatch.pieces:type_name -> ecs.v1.BatchPiece
 	44,  // 75: ecs.v1.StartItems.items:type_name -> ecs.v1.StartedItem
 	48,  // 76: ecs.v1.Resume.waited:type_name -> ecs.v1.Waited
 	51,  // 77: ecs.v1.ForgetNodes.nodes:type_name -> ecs.v1.GoneNode
 	53,  // 78: ecs.v1.MoveOutputs.moves:type_name -> ecs.v1.MovedOutput
-	163, // 79: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
+	165, // 79: ecs.v1.NoteStoredOutput.names:type_name -> ecs.v1.NoteStoredOutput.NamesEntry
 	2,   // 80: ecs.v1.NoteStoredFiles.files:type_name -> ecs.v1.StoredFiles
-	164, // 81: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
+	166, // 81: ecs.v1.ChangeSettings.set:type_name -> ecs.v1.ChangeSettings.SetEntry
 	60,  // 82: ecs.v1.NoteLocalSettings.settings:type_name -> ecs.v1.LocalSettings
-	165, // 83: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
+	167, // 83: ecs.v1.LocalSettings.values:type_name -> ecs.v1.LocalSettings.ValuesEntry
 	74,  // 84: ecs.v1.PutKey.key:type_name -> ecs.v1.APIKey
 	74,  // 85: ecs.v1.UpdateKey.key:type_name -> ecs.v1.APIKey
 	77,  // 86: ecs.v1.PutToken.token:type_name -> ecs.v1.JoinToken
@@ -13926,13 +14048,13 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	35,  // 110: ecs.v1.SnapshotRecord.moved_results:type_name -> ecs.v1.MovedResults
 	34,  // 111: ecs.v1.SnapshotRecord.item_files:type_name -> ecs.v1.Bundle
 	56,  // 112: ecs.v1.SnapshotHeader.store_notes:type_name -> ecs.v1.NoteStore
-	166, // 113: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
-	167, // 114: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
+	168, // 113: ecs.v1.SnapshotHeader.settings:type_name -> ecs.v1.SnapshotHeader.SettingsEntry
+	169, // 114: ecs.v1.SnapshotHeader.local_settings:type_name -> ecs.v1.SnapshotHeader.LocalSettingsEntry
 	84,  // 115: ecs.v1.Delivery.id:type_name -> ecs.v1.DeliveryID
 	85,  // 116: ecs.v1.Delivery.batch:type_name -> ecs.v1.ItemEnds
 	84,  // 117: ecs.v1.RemoveDeliveries.ids:type_name -> ecs.v1.DeliveryID
-	168, // 118: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
-	127, // 119: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
+	170, // 118: ecs.v1.TriesAnswer.tries:type_name -> ecs.v1.TriesAnswer.TriesEntry
+	129, // 119: ecs.v1.TriesAnswer.refusal:type_name -> ecs.v1.Refusal
 	92,  // 120: ecs.v1.AgentMessage.hello:type_name -> ecs.v1.Hello
 	93,  // 121: ecs.v1.AgentMessage.heartbeat:type_name -> ecs.v1.Heartbeat
 	95,  // 122: ecs.v1.AgentMessage.status:type_name -> ecs.v1.AttemptStatus
@@ -13949,10 +14071,10 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	106, // 133: ecs.v1.ControlMessage.welcome:type_name -> ecs.v1.Welcome
 	107, // 134: ecs.v1.ControlMessage.heartbeat:type_name -> ecs.v1.HeartbeatAnswer
 	108, // 135: ecs.v1.ControlMessage.assignment:type_name -> ecs.v1.Assignment
-	109, // 136: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
-	110, // 137: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
-	111, // 138: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
-	112, // 139: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
+	111, // 136: ecs.v1.ControlMessage.stop:type_name -> ecs.v1.StopAttempt
+	112, // 137: ecs.v1.ControlMessage.status:type_name -> ecs.v1.StatusAnswer
+	113, // 138: ecs.v1.ControlMessage.redirect:type_name -> ecs.v1.Redirect
+	114, // 139: ecs.v1.ControlMessage.refused:type_name -> ecs.v1.Refused
 	105, // 140: ecs.v1.ControlMessage.leave:type_name -> ecs.v1.Leave
 	100, // 141: ecs.v1.ControlMessage.grant:type_name -> ecs.v1.Grant
 	101, // 142: ecs.v1.ControlMessage.take:type_name -> ecs.v1.Take
@@ -13969,45 +14091,46 @@ var file_ecs_v1_ecs_proto_depIdxs = []int32{
 	20,  // 153: ecs.v1.Assignment.token:type_name -> ecs.v1.Token
 	1,   // 154: ecs.v1.Assignment.spec:type_name -> ecs.v1.Spec
 	6,   // 155: ecs.v1.Assignment.secrets:type_name -> ecs.v1.Secrets
-	20,  // 156: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
-	20,  // 157: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
-	20,  // 158: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
-	20,  // 159: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
-	20,  // 160: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
-	20,  // 161: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
-	119, // 162: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
-	120, // 163: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
-	16,  // 164: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
-	124, // 165: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
-	0,   // 166: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
-	14,  // 167: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
-	127, // 168: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
-	16,  // 169: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
-	0,   // 170: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
-	14,  // 171: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
-	127, // 172: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
-	127, // 173: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
-	127, // 174: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
-	134, // 175: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
-	127, // 176: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
-	127, // 177: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
-	127, // 178: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
-	127, // 179: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
-	127, // 180: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
-	149, // 181: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
-	20,  // 182: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
-	127, // 183: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
-	79,  // 184: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
-	127, // 185: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
-	20,  // 186: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
-	58,  // 187: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
-	60,  // 188: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
-	89,  // 189: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
-	190, // [190:190] is the sub-list for method output_type
-	190, // [190:190] is the sub-list for method input_type
-	190, // [190:190] is the sub-list for extension type_name
-	190, // [190:190] is the sub-list for extension extendee
-	0,   // [0:190] is the sub-list for field type_name
+	20,  // 156: ecs.v1.TurnRequest.token:type_name -> ecs.v1.Token
+	20,  // 157: ecs.v1.StopAttempt.token:type_name -> ecs.v1.Token
+	20,  // 158: ecs.v1.StatusAnswer.token:type_name -> ecs.v1.Token
+	20,  // 159: ecs.v1.OutputRequest.token:type_name -> ecs.v1.Token
+	20,  // 160: ecs.v1.FilesPiece.token:type_name -> ecs.v1.Token
+	20,  // 161: ecs.v1.TunnelPiece.token:type_name -> ecs.v1.Token
+	20,  // 162: ecs.v1.AttachInput.token:type_name -> ecs.v1.Token
+	121, // 163: ecs.v1.AttachInput.data:type_name -> ecs.v1.InputData
+	122, // 164: ecs.v1.AttachInput.resize:type_name -> ecs.v1.WindowSize
+	16,  // 165: ecs.v1.ForwardRequest.commands:type_name -> ecs.v1.Command
+	126, // 166: ecs.v1.ForwardAnswer.forwarded:type_name -> ecs.v1.Forwarded
+	0,   // 167: ecs.v1.Forwarded.made:type_name -> ecs.v1.Task
+	14,  // 168: ecs.v1.Forwarded.node:type_name -> ecs.v1.Node
+	129, // 169: ecs.v1.Forwarded.refusal:type_name -> ecs.v1.Refusal
+	16,  // 170: ecs.v1.ProposeRequest.command:type_name -> ecs.v1.Command
+	0,   // 171: ecs.v1.ProposeAnswer.task:type_name -> ecs.v1.Task
+	14,  // 172: ecs.v1.ProposeAnswer.node:type_name -> ecs.v1.Node
+	129, // 173: ecs.v1.ProposeAnswer.refusal:type_name -> ecs.v1.Refusal
+	129, // 174: ecs.v1.ReadIndexAnswer.refusal:type_name -> ecs.v1.Refusal
+	129, // 175: ecs.v1.ExplainAnswer.refusal:type_name -> ecs.v1.Refusal
+	136, // 176: ecs.v1.ImagesAnswer.images:type_name -> ecs.v1.ImageCount
+	129, // 177: ecs.v1.ImagesAnswer.refusal:type_name -> ecs.v1.Refusal
+	129, // 178: ecs.v1.JoinAnswer.refusal:type_name -> ecs.v1.Refusal
+	129, // 179: ecs.v1.LeaveAnswer.refusal:type_name -> ecs.v1.Refusal
+	129, // 180: ecs.v1.UpgradeAnswer.refusal:type_name -> ecs.v1.Refusal
+	129, // 181: ecs.v1.GoAnswer.refusal:type_name -> ecs.v1.Refusal
+	151, // 182: ecs.v1.ContainersAnswer.containers:type_name -> ecs.v1.RunningContainer
+	20,  // 183: ecs.v1.RunningContainer.token:type_name -> ecs.v1.Token
+	129, // 184: ecs.v1.RenewAnswer.refusal:type_name -> ecs.v1.Refusal
+	79,  // 185: ecs.v1.RevokedCertificates.certificates:type_name -> ecs.v1.RevokedCertificate
+	129, // 186: ecs.v1.GossipRing.refusal:type_name -> ecs.v1.Refusal
+	20,  // 187: ecs.v1.DiscardRequest.token:type_name -> ecs.v1.Token
+	58,  // 188: ecs.v1.SnapshotHeader.SettingsEntry.value:type_name -> ecs.v1.Setting
+	60,  // 189: ecs.v1.SnapshotHeader.LocalSettingsEntry.value:type_name -> ecs.v1.LocalSettings
+	89,  // 190: ecs.v1.TriesAnswer.TriesEntry.value:type_name -> ecs.v1.DeliveryTries
+	191, // [191:191] is the sub-list for method output_type
+	191, // [191:191] is the sub-list for method input_type
+	191, // [191:191] is the sub-list for extension type_name
+	191, // [191:191] is the sub-list for extension extendee
+	0,   // [0:191] is the sub-list for field type_name
 }
 
 func init() { file_ecs_v1_ecs_proto_init() }
@@ -14098,7 +14221,7 @@ func file_ecs_v1_ecs_proto_init() {
 		(*ControlMessage_HandedOn)(nil),
 		(*ControlMessage_CallOff)(nil),
 	}
-	file_ecs_v1_ecs_proto_msgTypes[118].OneofWrappers = []any{
+	file_ecs_v1_ecs_proto_msgTypes[120].OneofWrappers = []any{
 		(*AttachInput_Data)(nil),
 		(*AttachInput_Resize)(nil),
 		(*AttachInput_Signal)(nil),
@@ -14109,7 +14232,7 @@ func file_ecs_v1_ecs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ecs_v1_ecs_proto_rawDesc), len(file_ecs_v1_ecs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   169,
+			NumMessages:   171,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -29,9 +29,10 @@ var File_ecs_v1_rpc_rpc_proto protoreflect.FileDescriptor
 const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 	"\n" +
 	"\x14ecs/v1/rpc/rpc.proto\x12\n" +
-	"ecs.v1.rpc\x1a\x10ecs/v1/ecs.proto2G\n" +
+	"ecs.v1.rpc\x1a\x10ecs/v1/ecs.proto2}\n" +
 	"\bSessions\x12;\n" +
-	"\aSession\x12\x14.ecs.v1.AgentMessage\x1a\x16.ecs.v1.ControlMessage(\x010\x012\xd9\x04\n" +
+	"\aSession\x12\x14.ecs.v1.AgentMessage\x1a\x16.ecs.v1.ControlMessage(\x010\x01\x124\n" +
+	"\tAwaitTurn\x12\x13.ecs.v1.TurnRequest\x1a\x12.ecs.v1.TurnAnswer2\xd9\x04\n" +
 	"\x05Peers\x128\n" +
 	"\aForward\x12\x16.ecs.v1.ForwardRequest\x1a\x15.ecs.v1.ForwardAnswer\x12>\n" +
 	"\tReadIndex\x12\x18.ecs.v1.ReadIndexRequest\x1a\x17.ecs.v1.ReadIndexAnswer\x128\n" +
@@ -65,96 +66,100 @@ const file_ecs_v1_rpc_rpc_proto_rawDesc = "" +
 
 var file_ecs_v1_rpc_rpc_proto_goTypes = []any{
 	(*v1.AgentMessage)(nil),        // 0: ecs.v1.AgentMessage
-	(*v1.ForwardRequest)(nil),      // 1: ecs.v1.ForwardRequest
-	(*v1.ReadIndexRequest)(nil),    // 2: ecs.v1.ReadIndexRequest
-	(*v1.ExplainRequest)(nil),      // 3: ecs.v1.ExplainRequest
-	(*v1.ImagesRequest)(nil),       // 4: ecs.v1.ImagesRequest
-	(*v1.TriesRequest)(nil),        // 5: ecs.v1.TriesRequest
-	(*v1.JoinRequest)(nil),         // 6: ecs.v1.JoinRequest
-	(*v1.LeaveRequest)(nil),        // 7: ecs.v1.LeaveRequest
-	(*v1.UpgradeRequest)(nil),      // 8: ecs.v1.UpgradeRequest
-	(*v1.GoRequest)(nil),           // 9: ecs.v1.GoRequest
-	(*v1.HashRequest)(nil),         // 10: ecs.v1.HashRequest
-	(*v1.Comparison)(nil),          // 11: ecs.v1.Comparison
-	(*v1.OutputRequest)(nil),       // 12: ecs.v1.OutputRequest
-	(*v1.DiscardRequest)(nil),      // 13: ecs.v1.DiscardRequest
-	(*v1.AttachInput)(nil),         // 14: ecs.v1.AttachInput
-	(*v1.FilesPiece)(nil),          // 15: ecs.v1.FilesPiece
-	(*v1.TunnelPiece)(nil),         // 16: ecs.v1.TunnelPiece
-	(*v1.LogRequest)(nil),          // 17: ecs.v1.LogRequest
-	(*v1.ContainersRequest)(nil),   // 18: ecs.v1.ContainersRequest
-	(*v1.RenewRequest)(nil),        // 19: ecs.v1.RenewRequest
-	(*v1.WatchRevoked)(nil),        // 20: ecs.v1.WatchRevoked
-	(*v1.GossipHeld)(nil),          // 21: ecs.v1.GossipHeld
-	(*v1.ControlMessage)(nil),      // 22: ecs.v1.ControlMessage
-	(*v1.ForwardAnswer)(nil),       // 23: ecs.v1.ForwardAnswer
-	(*v1.ReadIndexAnswer)(nil),     // 24: ecs.v1.ReadIndexAnswer
-	(*v1.ExplainAnswer)(nil),       // 25: ecs.v1.ExplainAnswer
-	(*v1.ImagesAnswer)(nil),        // 26: ecs.v1.ImagesAnswer
-	(*v1.TriesAnswer)(nil),         // 27: ecs.v1.TriesAnswer
-	(*v1.JoinAnswer)(nil),          // 28: ecs.v1.JoinAnswer
-	(*v1.LeaveAnswer)(nil),         // 29: ecs.v1.LeaveAnswer
-	(*v1.UpgradeAnswer)(nil),       // 30: ecs.v1.UpgradeAnswer
-	(*v1.GoAnswer)(nil),            // 31: ecs.v1.GoAnswer
-	(*v1.HashAnswer)(nil),          // 32: ecs.v1.HashAnswer
-	(*v1.ComparedAnswer)(nil),      // 33: ecs.v1.ComparedAnswer
-	(*v1.OutputChunk)(nil),         // 34: ecs.v1.OutputChunk
-	(*v1.DiscardAnswer)(nil),       // 35: ecs.v1.DiscardAnswer
-	(*v1.AttachAck)(nil),           // 36: ecs.v1.AttachAck
-	(*v1.FilesStored)(nil),         // 37: ecs.v1.FilesStored
-	(*v1.LogAnswer)(nil),           // 38: ecs.v1.LogAnswer
-	(*v1.ContainersAnswer)(nil),    // 39: ecs.v1.ContainersAnswer
-	(*v1.RenewAnswer)(nil),         // 40: ecs.v1.RenewAnswer
-	(*v1.RevokedCertificates)(nil), // 41: ecs.v1.RevokedCertificates
-	(*v1.GossipRing)(nil),          // 42: ecs.v1.GossipRing
+	(*v1.TurnRequest)(nil),         // 1: ecs.v1.TurnRequest
+	(*v1.ForwardRequest)(nil),      // 2: ecs.v1.ForwardRequest
+	(*v1.ReadIndexRequest)(nil),    // 3: ecs.v1.ReadIndexRequest
+	(*v1.ExplainRequest)(nil),      // 4: ecs.v1.ExplainRequest
+	(*v1.ImagesRequest)(nil),       // 5: ecs.v1.ImagesRequest
+	(*v1.TriesRequest)(nil),        // 6: ecs.v1.TriesRequest
+	(*v1.JoinRequest)(nil),         // 7: ecs.v1.JoinRequest
+	(*v1.LeaveRequest)(nil),        // 8: ecs.v1.LeaveRequest
+	(*v1.UpgradeRequest)(nil),      // 9: ecs.v1.UpgradeRequest
+	(*v1.GoRequest)(nil),           // 10: ecs.v1.GoRequest
+	(*v1.HashRequest)(nil),         // 11: ecs.v1.HashRequest
+	(*v1.Comparison)(nil),          // 12: ecs.v1.Comparison
+	(*v1.OutputRequest)(nil),       // 13: ecs.v1.OutputRequest
+	(*v1.DiscardRequest)(nil),      // 14: ecs.v1.DiscardRequest
+	(*v1.AttachInput)(nil),         // 15: ecs.v1.AttachInput
+	(*v1.FilesPiece)(nil),          // 16: ecs.v1.FilesPiece
+	(*v1.TunnelPiece)(nil),         // 17: ecs.v1.TunnelPiece
+	(*v1.LogRequest)(nil),          // 18: ecs.v1.LogRequest
+	(*v1.ContainersRequest)(nil),   // 19: ecs.v1.ContainersRequest
+	(*v1.RenewRequest)(nil),        // 20: ecs.v1.RenewRequest
+	(*v1.WatchRevoked)(nil),        // 21: ecs.v1.WatchRevoked
+	(*v1.GossipHeld)(nil),          // 22: ecs.v1.GossipHeld
+	(*v1.ControlMessage)(nil),      // 23: ecs.v1.ControlMessage
+	(*v1.TurnAnswer)(nil),          // 24: ecs.v1.TurnAnswer
+	(*v1.ForwardAnswer)(nil),       // 25: ecs.v1.ForwardAnswer
+	(*v1.ReadIndexAnswer)(nil),     // 26: ecs.v1.ReadIndexAnswer
+	(*v1.ExplainAnswer)(nil),       // 27: ecs.v1.ExplainAnswer
+	(*v1.ImagesAnswer)(nil),        // 28: ecs.v1.ImagesAnswer
+	(*v1.TriesAnswer)(nil),         // 29: ecs.v1.TriesAnswer
+	(*v1.JoinAnswer)(nil),          // 30: ecs.v1.JoinAnswer
+	(*v1.LeaveAnswer)(nil),         // 31: ecs.v1.LeaveAnswer
+	(*v1.UpgradeAnswer)(nil),       // 32: ecs.v1.UpgradeAnswer
+	(*v1.GoAnswer)(nil),            // 33: ecs.v1.GoAnswer
+	(*v1.HashAnswer)(nil),          // 34: ecs.v1.HashAnswer
+	(*v1.ComparedAnswer)(nil),      // 35: ecs.v1.ComparedAnswer
+	(*v1.OutputChunk)(nil),         // 36: ecs.v1.OutputChunk
+	(*v1.DiscardAnswer)(nil),       // 37: ecs.v1.DiscardAnswer
+	(*v1.AttachAck)(nil),           // 38: ecs.v1.AttachAck
+	(*v1.FilesStored)(nil),         // 39: ecs.v1.FilesStored
+	(*v1.LogAnswer)(nil),           // 40: ecs.v1.LogAnswer
+	(*v1.ContainersAnswer)(nil),    // 41: ecs.v1.ContainersAnswer
+	(*v1.RenewAnswer)(nil),         // 42: ecs.v1.RenewAnswer
+	(*v1.RevokedCertificates)(nil), // 43: ecs.v1.RevokedCertificates
+	(*v1.GossipRing)(nil),          // 44: ecs.v1.GossipRing
 }
 var file_ecs_v1_rpc_rpc_proto_depIdxs = []int32{
 	0,  // 0: ecs.v1.rpc.Sessions.Session:input_type -> ecs.v1.AgentMessage
-	1,  // 1: ecs.v1.rpc.Peers.Forward:input_type -> ecs.v1.ForwardRequest
-	2,  // 2: ecs.v1.rpc.Peers.ReadIndex:input_type -> ecs.v1.ReadIndexRequest
-	3,  // 3: ecs.v1.rpc.Peers.Explain:input_type -> ecs.v1.ExplainRequest
-	4,  // 4: ecs.v1.rpc.Peers.Images:input_type -> ecs.v1.ImagesRequest
-	5,  // 5: ecs.v1.rpc.Peers.Tries:input_type -> ecs.v1.TriesRequest
-	6,  // 6: ecs.v1.rpc.Peers.Join:input_type -> ecs.v1.JoinRequest
-	7,  // 7: ecs.v1.rpc.Peers.Leave:input_type -> ecs.v1.LeaveRequest
-	8,  // 8: ecs.v1.rpc.Peers.Upgrade:input_type -> ecs.v1.UpgradeRequest
-	9,  // 9: ecs.v1.rpc.Peers.Go:input_type -> ecs.v1.GoRequest
-	10, // 10: ecs.v1.rpc.Peers.Hash:input_type -> ecs.v1.HashRequest
-	11, // 11: ecs.v1.rpc.Peers.Compared:input_type -> ecs.v1.Comparison
-	12, // 12: ecs.v1.rpc.Output.Read:input_type -> ecs.v1.OutputRequest
-	13, // 13: ecs.v1.rpc.Output.Discard:input_type -> ecs.v1.DiscardRequest
-	14, // 14: ecs.v1.rpc.Attach.Attach:input_type -> ecs.v1.AttachInput
-	15, // 15: ecs.v1.rpc.Attach.SendFiles:input_type -> ecs.v1.FilesPiece
-	16, // 16: ecs.v1.rpc.Attach.Tunnel:input_type -> ecs.v1.TunnelPiece
-	17, // 17: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
-	18, // 18: ecs.v1.rpc.Containers.List:input_type -> ecs.v1.ContainersRequest
-	19, // 19: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
-	20, // 20: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
-	21, // 21: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
-	22, // 22: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
-	23, // 23: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
-	24, // 24: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
-	25, // 25: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
-	26, // 26: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
-	27, // 27: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
-	28, // 28: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
-	29, // 29: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
-	30, // 30: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
-	31, // 31: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
-	32, // 32: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
-	33, // 33: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
-	34, // 34: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
-	35, // 35: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
-	36, // 36: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
-	37, // 37: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
-	16, // 38: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
-	38, // 39: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
-	39, // 40: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
-	40, // 41: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
-	41, // 42: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
-	42, // 43: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
-	22, // [22:44] is the sub-list for method output_type
-	0,  // [0:22] is the sub-list for method input_type
+	1,  // 1: ecs.v1.rpc.Sessions.AwaitTurn:input_type -> ecs.v1.TurnRequest
+	2,  // 2: ecs.v1.rpc.Peers.Forward:input_type -> ecs.v1.ForwardRequest
+	3,  // 3: ecs.v1.rpc.Peers.ReadIndex:input_type -> ecs.v1.ReadIndexRequest
+	4,  // 4: ecs.v1.rpc.Peers.Explain:input_type -> ecs.v1.ExplainRequest
+	5,  // 5: ecs.v1.rpc.Peers.Images:input_type -> ecs.v1.ImagesRequest
+	6,  // 6: ecs.v1.rpc.Peers.Tries:input_type -> ecs.v1.TriesRequest
+	7,  // 7: ecs.v1.rpc.Peers.Join:input_type -> ecs.v1.JoinRequest
+	8,  // 8: ecs.v1.rpc.Peers.Leave:input_type -> ecs.v1.LeaveRequest
+	9,  // 9: ecs.v1.rpc.Peers.Upgrade:input_type -> ecs.v1.UpgradeRequest
+	10, // 10: ecs.v1.rpc.Peers.Go:input_type -> ecs.v1.GoRequest
+	11, // 11: ecs.v1.rpc.Peers.Hash:input_type -> ecs.v1.HashRequest
+	12, // 12: ecs.v1.rpc.Peers.Compared:input_type -> ecs.v1.Comparison
+	13, // 13: ecs.v1.rpc.Output.Read:input_type -> ecs.v1.OutputRequest
+	14, // 14: ecs.v1.rpc.Output.Discard:input_type -> ecs.v1.DiscardRequest
+	15, // 15: ecs.v1.rpc.Attach.Attach:input_type -> ecs.v1.AttachInput
+	16, // 16: ecs.v1.rpc.Attach.SendFiles:input_type -> ecs.v1.FilesPiece
+	17, // 17: ecs.v1.rpc.Attach.Tunnel:input_type -> ecs.v1.TunnelPiece
+	18, // 18: ecs.v1.rpc.Logs.Find:input_type -> ecs.v1.LogRequest
+	19, // 19: ecs.v1.rpc.Containers.List:input_type -> ecs.v1.ContainersRequest
+	20, // 20: ecs.v1.rpc.Certificates.Renew:input_type -> ecs.v1.RenewRequest
+	21, // 21: ecs.v1.rpc.Certificates.Revoked:input_type -> ecs.v1.WatchRevoked
+	22, // 22: ecs.v1.rpc.GossipKeys.Ring:input_type -> ecs.v1.GossipHeld
+	23, // 23: ecs.v1.rpc.Sessions.Session:output_type -> ecs.v1.ControlMessage
+	24, // 24: ecs.v1.rpc.Sessions.AwaitTurn:output_type -> ecs.v1.TurnAnswer
+	25, // 25: ecs.v1.rpc.Peers.Forward:output_type -> ecs.v1.ForwardAnswer
+	26, // 26: ecs.v1.rpc.Peers.ReadIndex:output_type -> ecs.v1.ReadIndexAnswer
+	27, // 27: ecs.v1.rpc.Peers.Explain:output_type -> ecs.v1.ExplainAnswer
+	28, // 28: ecs.v1.rpc.Peers.Images:output_type -> ecs.v1.ImagesAnswer
+	29, // 29: ecs.v1.rpc.Peers.Tries:output_type -> ecs.v1.TriesAnswer
+	30, // 30: ecs.v1.rpc.Peers.Join:output_type -> ecs.v1.JoinAnswer
+	31, // 31: ecs.v1.rpc.Peers.Leave:output_type -> ecs.v1.LeaveAnswer
+	32, // 32: ecs.v1.rpc.Peers.Upgrade:output_type -> ecs.v1.UpgradeAnswer
+	33, // 33: ecs.v1.rpc.Peers.Go:output_type -> ecs.v1.GoAnswer
+	34, // 34: ecs.v1.rpc.Peers.Hash:output_type -> ecs.v1.HashAnswer
+	35, // 35: ecs.v1.rpc.Peers.Compared:output_type -> ecs.v1.ComparedAnswer
+	36, // 36: ecs.v1.rpc.Output.Read:output_type -> ecs.v1.OutputChunk
+	37, // 37: ecs.v1.rpc.Output.Discard:output_type -> ecs.v1.DiscardAnswer
+	38, // 38: ecs.v1.rpc.Attach.Attach:output_type -> ecs.v1.AttachAck
+	39, // 39: ecs.v1.rpc.Attach.SendFiles:output_type -> ecs.v1.FilesStored
+	17, // 40: ecs.v1.rpc.Attach.Tunnel:output_type -> ecs.v1.TunnelPiece
+	40, // 41: ecs.v1.rpc.Logs.Find:output_type -> ecs.v1.LogAnswer
+	41, // 42: ecs.v1.rpc.Containers.List:output_type -> ecs.v1.ContainersAnswer
+	42, // 43: ecs.v1.rpc.Certificates.Renew:output_type -> ecs.v1.RenewAnswer
+	43, // 44: ecs.v1.rpc.Certificates.Revoked:output_type -> ecs.v1.RevokedCertificates
+	44, // 45: ecs.v1.rpc.GossipKeys.Ring:output_type -> ecs.v1.GossipRing
+	23, // [23:46] is the sub-list for method output_type
+	0,  // [0:23] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

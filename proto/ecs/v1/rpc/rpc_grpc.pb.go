@@ -23,7 +23,8 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Sessions_Session_FullMethodName = "/ecs.v1.rpc.Sessions/Session"
+	Sessions_Session_FullMethodName   = "/ecs.v1.rpc.Sessions/Session"
+	Sessions_AwaitTurn_FullMethodName = "/ecs.v1.rpc.Sessions/AwaitTurn"
 )
 
 // SessionsClient is the client API for Sessions service.
@@ -33,6 +34,8 @@ const (
 // Sessions is served by every control node. All but the leader redirect.
 type SessionsClient interface {
 	Session(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[v1.AgentMessage, v1.ControlMessage], error)
+	// AwaitTurn returns when the program of an assignment with `paced` may start.
+	AwaitTurn(ctx context.Context, in *v1.TurnRequest, opts ...grpc.CallOption) (*v1.TurnAnswer, error)
 }
 
 type sessionsClient struct {
@@ -56,6 +59,16 @@ func (c *sessionsClient) Session(ctx context.Context, opts ...grpc.CallOption) (
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Sessions_SessionClient = grpc.BidiStreamingClient[v1.AgentMessage, v1.ControlMessage]
 
+func (c *sessionsClient) AwaitTurn(ctx context.Context, in *v1.TurnRequest, opts ...grpc.CallOption) (*v1.TurnAnswer, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.TurnAnswer)
+	err := c.cc.Invoke(ctx, Sessions_AwaitTurn_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SessionsServer is the server API for Sessions service.
 // All implementations must embed UnimplementedSessionsServer
 // for forward compatibility.
@@ -63,6 +76,8 @@ type Sessions_SessionClient = grpc.BidiStreamingClient[v1.AgentMessage, v1.Contr
 // Sessions is served by every control node. All but the leader redirect.
 type SessionsServer interface {
 	Session(grpc.BidiStreamingServer[v1.AgentMessage, v1.ControlMessage]) error
+	// AwaitTurn returns when the program of an assignment with `paced` may start.
+	AwaitTurn(context.Context, *v1.TurnRequest) (*v1.TurnAnswer, error)
 	mustEmbedUnimplementedSessionsServer()
 }
 
@@ -75,6 +90,9 @@ type UnimplementedSessionsServer struct{}
 
 func (UnimplementedSessionsServer) Session(grpc.BidiStreamingServer[v1.AgentMessage, v1.ControlMessage]) error {
 	return status.Error(codes.Unimplemented, "method Session not implemented")
+}
+func (UnimplementedSessionsServer) AwaitTurn(context.Context, *v1.TurnRequest) (*v1.TurnAnswer, error) {
+	return nil, status.Error(codes.Unimplemented, "method AwaitTurn not implemented")
 }
 func (UnimplementedSessionsServer) mustEmbedUnimplementedSessionsServer() {}
 func (UnimplementedSessionsServer) testEmbeddedByValue()                  {}
@@ -104,13 +122,36 @@ func _Sessions_Session_Handler(srv interface{}, stream grpc.ServerStream) error 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Sessions_SessionServer = grpc.BidiStreamingServer[v1.AgentMessage, v1.ControlMessage]
 
+func _Sessions_AwaitTurn_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.TurnRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SessionsServer).AwaitTurn(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Sessions_AwaitTurn_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SessionsServer).AwaitTurn(ctx, req.(*v1.TurnRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Sessions_ServiceDesc is the grpc.ServiceDesc for Sessions service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
 var Sessions_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "ecs.v1.rpc.Sessions",
 	HandlerType: (*SessionsServer)(nil),
-	Methods:     []grpc.MethodDesc{},
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "AwaitTurn",
+			Handler:    _Sessions_AwaitTurn_Handler,
+		},
+	},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Session",

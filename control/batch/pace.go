@@ -1,0 +1,66 @@
+package batch
+
+import (
+	"math"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"ecs/control/state"
+)
+
+const (
+	// feedAhead is how long before its turn an item may become a task, so that its node has time to prepare it.
+	feedAhead = time.Second
+	// feedAtOnce is the time whose items may become tasks together, which makes up for the feeder's own delays.
+	feedAtOnce = 250 * time.Millisecond
+	// shortestPause keeps a high rate from waking the feeder for each item.
+	shortestPause = 20 * time.Millisecond
+)
+
+// pace makes the items of a batch with a rate become tasks only as fast as they can start. They would otherwise
+// occupy nodes and use up their time limits while they wait for their turns.
+type pace struct {
+	*line
+	fed *rate.Limiter
+}
+
+func newPace(b *state.Batch) pace {
+	return pace{
+		line: &line{interval: time.Duration(float64(time.Second) / b.Rate), front: make(chan struct{}, 1)},
+		fed:  rate.NewLimiter(rate.Limit(b.Rate), itemsWithin(b, feedAtOnce)),
+	}
+}
+
+// itemsWithin returns how many items of a batch may start within a time. It is at least 1.
+func itemsWithin(b *state.Batch, d time.Duration) int { return int(math.Ceil(b.Rate * d.Seconds())) }
+
+// allows returns how many items may become tasks now. If there are none, it also returns when to ask again.
+func (p pace) allows(b *state.Batch, now time.Time) (n int, pause time.Duration) {
+	tokens, early := p.fed.TokensAt(now), p.delay(now)-feedAhead
+	if tokens < 1 || early > 0 {
+		return 0, max(shortestPause, early, time.Duration(math.Ceil((1-tokens)*float64(p.interval))))
+	}
+	return min(int(tokens), itemsWithin(b, feedAhead)-b.Queued), lookEvery
+}
+
+// startPaced is like start, but starts no more items than the batch's rate allows. It returns nil if that is none.
+func (f *feeder) startPaced(b *state.Batch, items *Items, n int, now time.Time) state.Command {
+	if b.Rate == 0 {
+		return f.start(b, items, n)
+	}
+	p := f.turns.Load().of(b)
+	allowed, pause := p.allows(b, now)
+	if f.pause = min(f.pause, pause); allowed <= 0 {
+		return nil
+	}
+	cmd := f.start(b, items, min(n, allowed))
+	p.fed.AllowN(now, startedBy(cmd))
+	return cmd
+}
+
+// startedBy returns how many items a command starts.
+func startedBy(cmd state.Command) int {
+	start, _ := cmd.(state.StartItems)
+	return len(start.Items)
+}
