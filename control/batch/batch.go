@@ -4,7 +4,6 @@
 package batch
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -112,80 +111,4 @@ func (s *Service) Submit(ctx context.Context, b state.Batch, d *Draft) (*state.B
 // Cancel cancels the unfinished items of a batch. reason is for people.
 func (s *Service) Cancel(ctx context.Context, id task.ID, reason string) error {
 	return s.log.Change(ctx, state.StopBatch{Batch: id, Outcome: task.Cancelled, Reason: reason}, "cancel batch "+string(id))
-}
-
-// Retry submits the unsuccessful items of a finished batch as a new one, like Submit. t is the new
-// template, with the spec of the old one.
-func (s *Service) Retry(ctx context.Context, old *state.Batch, t *task.Task, quota int) (*state.Batch, error) {
-	nothing := func(why string) (*state.Batch, error) {
-		return nil, &task.Error{Code: task.CodeNothingToRetry, Message: why}
-	}
-	switch {
-	case !old.Finished():
-		return nothing("the batch has not finished: wait for it, or cancel it first")
-	case !old.Stored():
-		return nothing("the batch was cancelled before all its items had arrived: submit it again")
-	case old.Template.Spec.AwaitFiles && old.Template.StoredFiles == nil:
-		return nothing("the batch ended before its files had arrived: submit it again" + orRetry(old))
-	}
-	d := s.NewDraft(t.Owner)
-	defer d.Close()
-	err := s.copyUnsuccessful(ctx, old, d)
-	if err == nil {
-		t.Spec.Secrets, err = s.reseal(t.Spec.Secrets, old.ID(), t.ID)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return s.Submit(ctx, state.Batch{Template: t, Parallel: old.Parallel, Rate: old.Rate, Halt: old.Halt, Quota: quota, RetryOf: old.ID(), ItemFilesOf: old.ItemFilesOf}, d)
-}
-
-// orRetry names the other remedy if a batch was a retry itself.
-func orRetry(b *state.Batch) string {
-	if b.RetryOf == "" {
-		return ""
-	}
-	return ", or retry batch " + string(b.RetryOf)
-}
-
-// copyUnsuccessful fills a draft with the items of a batch that did not succeed, and with its files.
-// Files that are in the object store are copied later, by the leader.
-func (s *Service) copyUnsuccessful(ctx context.Context, old *state.Batch, d *Draft) error {
-	if err := d.Reserve(retryBytes); err != nil {
-		return err
-	}
-	again, err := s.again(ctx, old, false)
-	if err != nil {
-		return err
-	}
-	if len(again) == 0 {
-		return &task.Error{Code: task.CodeNothingToRetry, Message: "all items of the batch have succeeded"}
-	}
-	items := s.Items(old)
-	for _, index := range again {
-		item, err := items.Get(index)
-		if err == nil {
-			err = d.Add(item)
-		}
-		if err = cmp.Or(err, ctx.Err()); err != nil {
-			return err
-		}
-	}
-	tars, err := s.tarsOf(old)
-	if err != nil {
-		return err
-	}
-	return d.Complete(tars...)
-}
-
-// reseal encrypts the secrets of one batch for another.
-func (s *Service) reseal(sealed []byte, from, to task.ID) ([]byte, error) {
-	if len(sealed) == 0 {
-		return nil, nil
-	}
-	plain, err := s.box.Open(sealed, []byte(from))
-	if err != nil {
-		return nil, fmt.Errorf("open the secrets of batch %s: %w", from, err)
-	}
-	return s.box.Seal(plain, []byte(to))
 }

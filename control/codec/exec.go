@@ -14,6 +14,11 @@ func parseExec(o *strictjson.Fields, s *task.Spec) {
 		checkIdle(o, s)
 		s.Exec = true
 	}
+	checkExecResources(o, s)
+}
+
+// checkExecResources refuses limits that are too low for a task with exec.
+func checkExecResources(o *strictjson.Fields, s *task.Spec) {
 	if !s.Exec {
 		return
 	}

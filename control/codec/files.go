@@ -38,6 +38,10 @@ func parseInput(o *strictjson.Fields, s *task.Spec) {
 	}
 	s.Files = parseFiles(o)
 	s.AwaitFiles = o.Bool("await_files")
+	parseFilesTar(o, s)
+}
+
+func parseFilesTar(o *strictjson.Fields, s *task.Spec) {
 	if v := o.Take("files_tar"); v != nil {
 		var valid bool
 		s.FilesTar, valid = content(*v, o.Faults)

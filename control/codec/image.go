@@ -162,3 +162,12 @@ func (r Registries) RepositoryOf(image string) string {
 	}
 	return r.Default + "/" + path
 }
+
+// SameRegistry reports whether two valid references name the same registry, whichever default one the agents have.
+func SameRegistry(a, b string) bool {
+	host := func(image string) string {
+		first, _, _ := strings.Cut(Registries{Default: "the default"}.RepositoryOf(image), "/")
+		return first
+	}
+	return host(a) == host(b)
+}

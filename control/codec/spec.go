@@ -69,9 +69,6 @@ func parseSpec(o *strictjson.Fields, r *Request) {
 		o.Faults.Add(o.At("create_outputs"), "", "has nothing to create; name the directories in outputs (--output)")
 	}
 	parseResources(o, s)
-	if m := s.Resources.Memory; s.Isolation == task.IsolationGVisor && m != 0 && m < minGVisorMemory {
-		o.Faults.Add(o.At("resources")+"/memory", "", "must be at least %s with gVisor, which needs some of it", api.Size(minGVisorMemory))
-	}
 	if nested := o.Object("timeouts"); nested != nil {
 		s.Timeouts = parseTimeouts(nested)
 	}
@@ -172,6 +169,7 @@ func CapabilitySet(s *task.Spec) string {
 	return ""
 }
 
+// parseResources reads the limits of a task. s.Isolation must be set already.
 func parseResources(o *strictjson.Fields, s *task.Spec) {
 	n := o.Object("resources")
 	if n == nil {
@@ -192,6 +190,9 @@ func parseResources(o *strictjson.Fields, s *task.Spec) {
 	r.Shm = n.Size("shm", minShm, maxMemory)
 	r.Disk = n.Size("disk", minDisk, maxMemory)
 	n.Done()
+	if m := s.Resources.Memory; s.Isolation == task.IsolationGVisor && m != 0 && m < minGVisorMemory {
+		o.Faults.Add(o.At("resources")+"/memory", "", "must be at least %s with gVisor, which needs some of it", api.Size(minGVisorMemory))
+	}
 }
 
 func renderResources(r task.Resources) api.Resources {

@@ -40,16 +40,16 @@ type Submission struct {
 	// max_outputs defaults to that size.
 	SmallFiles bool
 
-	// A new batch has Items and Parallel. One that repeats the unsuccessful items of another has RetryOf.
+	// These are for a batch. It has Items, or Retry if it repeats items of another batch.
 	Items     *batch.Draft
 	ItemFiles bool
 	Parallel  int
 	Rate      float64
 	Halt      state.Halt
-	RetryOf   *state.Batch
+	Retry     batch.Retry
 }
 
-func (s *Submission) isBatch() bool { return s.Items != nil || s.RetryOf != nil }
+func (s *Submission) isBatch() bool { return s.Items != nil || s.Retry.Of != nil }
 
 // Receipt is the result of a submission. It has either a task or a batch.
 type Receipt struct {
@@ -183,14 +183,8 @@ func (a *Admission) commit(ctx context.Context, t task.Task, s Submission) (got 
 		return got, err
 	}
 	switch quota := a.Policy().Limits.Quota(s.Caller); {
-	case s.RetryOf != nil:
-		got.Batch, err = a.Batches.Retry(ctx, s.RetryOf, &t, quota)
-	case s.Items != nil:
-		b := state.Batch{Template: &t, Parallel: s.Parallel, Rate: s.Rate, Halt: s.Halt, Quota: quota}
-		if s.ItemFiles {
-			b.ItemFilesOf = t.ID
-		}
-		got.Batch, err = a.Batches.Submit(ctx, b, s.Items)
+	case s.isBatch():
+		got.Batch, err = a.commitBatch(ctx, state.Batch{Template: &t, Parallel: s.Parallel, Rate: s.Rate, Halt: s.Halt, Quota: quota}, &s)
 	default:
 		proposed, existed := a.Now(), false
 		t.Timings.Accepted = proposed.Sub(s.Arrived)
@@ -201,15 +195,28 @@ func (a *Admission) commit(ctx context.Context, t task.Task, s Submission) (got 
 	return got, err
 }
 
+func (a *Admission) commitBatch(ctx context.Context, b state.Batch, s *Submission) (*state.Batch, error) {
+	if s.Retry.Of != nil {
+		return a.Batches.Retry(ctx, b, s.Retry)
+	}
+	if s.ItemFiles {
+		b.ItemFilesOf = b.ID()
+	}
+	return a.Batches.Submit(ctx, b, s.Items)
+}
+
 // specify gives t its spec and its secrets, unless the cluster's limits, its log version or the owner's ceilings forbid them.
 func (a *Admission) specify(t *task.Task, s *Submission) error {
 	sn, policy := a.State.Snapshot(), a.Policy()
 	ceilings := sn.CeilingsOf(t.Owner)
-	if s.RetryOf == nil {
+	if s.Retry.Of == nil {
 		fitDefaults(&s.Spec, s.Preset, *cmp.Or(ceilings, &access.Ceilings{}))
 		t.Spec = s.Spec.WithDefaults(s.API, s.Waiting)
 	} else {
-		t.Spec, t.Webhook = s.Spec, s.RetryOf.Template.Webhook
+		if err := a.inherit(s); err != nil {
+			return err
+		}
+		t.Spec, t.Webhook = s.Spec, s.Retry.Of.Template.Webhook
 		if t.Spec.MaxOutputs > MaxResult(a.Objects, ceilings) {
 			t.Spec.MaxOutputs = 0 // reapply the default: the old value may have been a default that has since been lowered
 		}
@@ -224,7 +231,7 @@ func (a *Admission) specify(t *task.Task, s *Submission) error {
 	if err := permit(policy.Registries, ceilings, t); err != nil {
 		return err
 	}
-	if s.RetryOf == nil && sn.LogVersion() >= state.LogVersionSealedInput { // the input of a retry is sealed already
+	if sn.LogVersion() >= state.LogVersionSealedInput {
 		t.Spec.HideInput(&s.Secrets)
 	}
 	if err := sn.FitTask(t); err != nil {

@@ -1162,7 +1162,7 @@ paths:
         '404': {$ref: '#/components/responses/NoBatch'}
         '409': {$ref: '#/components/responses/Problem', description: 'The batch has ended without these files (`stale`).'}
         '413': {$ref: '#/components/responses/TooLarge'}
-        '415': {$ref: '#/components/responses/Encoded', description: 'The body is not `multipart/form-data`, or has a `Content-Encoding`.'}
+        '415': {$ref: '#/components/responses/Encoded', description: 'The body is not `multipart/form-data`, or has a `Content-Encoding` (`unsupported_encoding`).'}
         '429': {$ref: '#/components/responses/Limited'}
         '503': {$ref: '#/components/responses/Later', description: 'The object store does not accept the files now (`not_ready`). There is no leader (`no_leader`), the node is busy (`busy`), or the request was not completed in time (`outcome_unknown`).'}
 
@@ -1190,17 +1190,29 @@ paths:
       tags: [batches]
       operationId: retryBatch
       summary: Retry a batch
-      description: 'Submits the items that failed or were cancelled as a new batch. The answer is 409 `nothing_to_retry` if the batch has not finished, or all its items have succeeded. Only the owner of a batch may retry it.'
+      description: |
+        Submits the items that failed or were cancelled, and those whose result is gone, as a new batch. Only the
+        owner of a batch may retry it.
+
+        The body is optional, and says what differs from the earlier batch. The changed task is checked like a
+        new one. If its image is in another registry, the earlier `registry_auth` is dropped. If the new `cpu` is
+        above the earlier `cpu_limit`, the limit rises to it, and a lower limit also lowers what the task reserves.
       parameters:
         - $ref: '#/components/parameters/idempotencyKey'
         - $ref: '#/components/parameters/cid'
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/BatchRetry'}
       responses:
         '202': {$ref: '#/components/responses/Batch'}
-        '400': {$ref: '#/components/responses/BadAction'}
+        '400': {$ref: '#/components/responses/Problem', description: 'The body is not valid JSON, or a header or parameter is not valid (`bad_request`). A member is unknown or has a wrong value (`invalid_task`, `image_ref`).'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/NeedsRun', description: 'The batch belongs to another key, or the key''s role or ceilings forbid its task (`forbidden`).'}
         '404': {$ref: '#/components/responses/NoBatch'}
-        '409': {$ref: '#/components/responses/Problem', description: 'The batch has not finished, or all its items have succeeded (`nothing_to_retry`). The `Idempotency-Key` was used with another request (`key_conflict`).'}
+        '409': {$ref: '#/components/responses/Problem', description: 'The batch has not finished, all its items have succeeded, or its files never arrived or are gone (`nothing_to_retry`). The `Idempotency-Key` was used with another request (`key_conflict`). Other files need a finished upgrade (`upgrade_pending`).'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        '415': {$ref: '#/components/responses/Encoded'}
         '422': {$ref: '#/components/responses/Unschedulable'}
         '429': {$ref: '#/components/responses/Limited', description: 'The key or address sends too many requests (`rate_limited`), or too many unfinished batches or calls of webhooks are stored (`no_room`).'}
         '503': {$ref: '#/components/responses/Later'}

@@ -70,13 +70,54 @@ func TestEachItemGetsItsOwnFiles(t *testing.T) {
 		time.Sleep(80 * time.Second) // longer than an attempt waits in silence
 		store.Fail(nil)
 		check(len(items))
-		for range 2 {
-			again, err := b.client.RetryBatch(c.T.Context(), b.id, "")
+		for _, changes := range []api.BatchRetry{{FilesTar: new(api.NewContent(tarWith("mended ", "job")))}, {}} {
+			want[1], want[3], want[5] = "mended shared ", "mended b", "mended d"
+			again, err := b.client.RetryBatchWith(c.T.Context(), b.id, changes, "")
 			if err != nil {
 				c.T.Fatal(err)
 			}
 			b.id = again.ID
 			check(5)
+		}
+	})
+}
+
+func TestARetryReplacesFilesHoweverTheyWereSent(t *testing.T) {
+	simulation.Bubble(t, simulation.Options{Store: new(storetest.Memory), Controls: 1, Agents: 1}, func(c *simulation.Cluster) {
+		old := tarWith("0", "a", "b", "c")
+		write := func(to io.Writer) error {
+			_, err := to.Write(old)
+			return err
+		}
+		for _, how := range []string{"files", "files_tar", "await_files", "item_files"} {
+			r := api.BatchRequest{Task: simulation.Script("cat", "/a", ";", "cat", "/b", ";", "cat", "/c", ";", "exit", "1")}
+			r.ItemFiles, r.Task.AwaitFiles = how == "item_files", how == "await_files"
+			if zero := (api.Content{Data: "0"}); how == "files" {
+				r.Task.Files = []api.File{{Path: "/a", Content: zero}, {Path: "/b", Content: zero}, {Path: "/c", Content: zero}}
+			} else if how == "files_tar" {
+				r.Task.FilesTar = new(api.NewContent(old))
+			}
+			b := startBatch(c, r, []api.BatchItem{{}})
+			var err error
+			if r.Task.AwaitFiles {
+				err = b.client.SendBatchFiles(c.T.Context(), b.id, write)
+			} else if r.ItemFiles {
+				err = b.client.SendItemFiles(c.T.Context(), b.id, 0, 1, func(_ int, to io.Writer) error { return write(to) })
+			}
+			if err != nil {
+				c.T.Fatal(err)
+			}
+			for _, files := range [][]byte{tarWith("1", "b", "c"), tarWith("2", "c")} {
+				b.results()
+				again, err := b.client.RetryBatchWith(c.T.Context(), b.id, api.BatchRetry{FilesTar: new(api.NewContent(files))}, "")
+				if err != nil {
+					c.T.Fatal(err)
+				}
+				b.id = again.ID
+			}
+			if got := b.results()[0]; got.Stdout.Data != "012" {
+				c.T.Errorf("%s: got %s (%s) with %+v, want 012", how, got.Outcome, got.Reason, got.Stdout)
+			}
 		}
 	})
 }

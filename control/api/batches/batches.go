@@ -39,7 +39,7 @@ func (h *Resource) Routes() []route.Route {
 		{Method: "PUT", Path: "/v2/batches/:id/files", Role: access.Run, Handle: h.sendFiles, Body: route.Tar},
 		{Method: "PUT", Path: "/v2/batches/:id/item-files", Role: access.Run, Handle: h.sendItemFiles, Body: itemTars, Query: "first"},
 		{Method: "POST", Path: "/v2/batches/:id/cancel", Role: access.Run, Handle: h.cancel},
-		{Method: "POST", Path: "/v2/batches/:id/retry", Role: access.Run, Handle: h.retry},
+		{Method: "POST", Path: "/v2/batches/:id/retry", Role: access.Run, Handle: h.retry, Body: retryBody},
 	}
 }
 

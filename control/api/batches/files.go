@@ -83,7 +83,7 @@ func (h *Resource) notKept(r *route.Request, b *state.Batch, err error) error {
 		return route.Refusal(api.CodeBadRequest, err.Error())
 	case errors.Is(err, inputs.ErrBusy):
 		return &api.Problem{Code: api.CodeBusy, Detail: err.Error() + "; try again, or use another node", RetryAfter: storeRetry}
-	case errors.As(err, new(*task.Error)):
+	case errors.As(err, new(*task.Error)), errors.As(err, new(*api.Problem)):
 		return err
 	}
 	// The store's error may name its address, which only operators may know.

@@ -82,19 +82,6 @@ func (h *Resource) read(lines *batchLines, draft *batch.Draft) (*codec.BatchHead
 	}
 }
 
-// retry serves POST /v2/batches/{id}/retry.
-func (h *Resource) retry(w http.ResponseWriter, r *route.Request) error {
-	old, err := h.findCurrent(r)
-	if err != nil {
-		return err
-	}
-	if old.Template.Owner != r.Caller.Owner {
-		return route.Refusal(api.CodeForbidden, "only its owner may retry a batch, because it has that owner's secrets")
-	}
-	req := codec.Request{API: old.Template.API, Spec: old.Template.Spec, Canonical: func() []byte { return []byte("retry " + old.ID()) }}
-	return h.accept(w, r, intake.Submission{Request: req, RetryOf: old})
-}
-
 // accept submits a batch, and answers with it.
 func (h *Resource) accept(w http.ResponseWriter, r *route.Request, work intake.Submission) error {
 	got, err := h.Submitter.Submit(r, work)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"ecs/proto/api"
 )
@@ -100,25 +101,56 @@ func (s *batchChecks) cancel(ctx context.Context) error {
 
 // sendFiles sends a script to a new batch that runs it.
 func (s *batchChecks) sendFiles(ctx context.Context) error {
-	if s.batch == "" {
-		return fmt.Errorf("%w: no batch was accepted", ErrSkipped)
-	}
-	body := fmt.Sprintf(`{"task":{"image":%q,"command":["sh"],"await_files":true,"retention":"10m"}}
-{"args":["/tmp/dir/script"]}`, s.Image)
-	var got api.Batch
-	a, err := s.want(ctx, http.StatusAccepted, &got, http.MethodPost, "/v2/batches", body, "Content-Type", api.BatchType)
-	var refused api.Problem
-	if json.Unmarshal(a.body, &refused) == nil && len(refused.Errors) == 1 && refused.Errors[0].Pointer == "/task/await_files" {
-		return fmt.Errorf("%w: the cluster has no object store", ErrSkipped)
-	} else if err != nil {
-		return err
-	}
 	tarball, err := scriptTar()
+	if err == nil {
+		err = s.submitAwaiting(ctx, `{"task":{"image":%q,"command":["sh"],"await_files":true,"retention":"10m"}}`, "/task/await_files")
+	}
 	if err != nil {
 		return err
 	}
+	return s.runScript(ctx, "/files", tarball, "application/x-tar")
+}
+
+func (s *batchChecks) sendItemFiles(ctx context.Context) error {
+	tarball, err := scriptTar()
+	if err == nil {
+		err = s.submitAwaiting(ctx, `{"task":{"image":%q,"command":["sh"],"retention":"10m"},"item_files":true}`, "/item_files")
+	}
+	if err != nil {
+		return err
+	}
+	form := "--part\r\nContent-Disposition: form-data; name=tar\r\n\r\n" + tarball + "\r\n--part--\r\n"
+	return s.runScript(ctx, "/item-files?first=0", form, "multipart/form-data; boundary=part")
+}
+
+// submitAwaiting submits a batch whose item waits for the files of scriptTar. head is its first line, with a verb for
+// the image, and pointer is the member that needs an object store.
+func (s *batchChecks) submitAwaiting(ctx context.Context, head, pointer string) error {
+	if s.batch == "" {
+		return fmt.Errorf("%w: no batch was accepted", ErrSkipped)
+	}
+	body := fmt.Sprintf(head, s.Image) + "\n" + `{"args":["/tmp/dir/script"]}`
+	var got api.Batch
+	a, err := s.want(ctx, http.StatusAccepted, &got, http.MethodPost, "/v2/batches", body, "Content-Type", api.BatchType)
+	var refused api.Problem
+	if json.Unmarshal(a.body, &refused) == nil && len(refused.Errors) == 1 && refused.Errors[0].Pointer == pointer {
+		if !strings.Contains(refused.Errors[0].Detail, "object store") {
+			return errEarlierRelease
+		}
+		return fmt.Errorf("%w: the cluster has no object store", ErrSkipped)
+	} else if refused.Code == api.CodeUpgrade {
+		return fmt.Errorf("%w: the upgrade of the cluster is not finished", ErrSkipped)
+	} else if err != nil {
+		return err
+	}
 	s.batch = got.ID
-	if _, err := s.want(ctx, http.StatusOK, nil, http.MethodPut, "/v2/batches/"+s.batch+"/files", tarball); err != nil {
+	return nil
+}
+
+// runScript sends the files to a path below the batch, and waits for its item.
+func (s *batchChecks) runScript(ctx context.Context, path, body, mediaType string) (err error) {
+	var got api.Batch
+	if _, err := s.want(ctx, http.StatusOK, nil, http.MethodPut, "/v2/batches/"+s.batch+path, body, "Content-Type", mediaType); err != nil {
 		return err
 	}
 	if err = s.call(ctx, http.StatusOK, &got, http.MethodGet, "?wait=60s"); err == nil && got.Counts.Succeeded != 1 {

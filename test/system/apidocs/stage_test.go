@@ -74,6 +74,9 @@ func (s *stage) variables(t *testing.T, e example) []string {
 		id := s.Start(t, 0, api.TaskRequest{Image: images.Demo, Command: []string{"true"}, AwaitFiles: true}).ID
 		t.Cleanup(func() { ask[api.Task](t, s, "POST /v2/tasks/"+id+"/cancel?grace=0s", nil) })
 		return append(env, "TASK_ID="+id)
+	case "PUT /v2/batches/{id}/item-files":
+		lines := fmt.Sprintf(`{"task":{"image":%q,"command":["true"]},"item_files":true}`+"\n{}\n{}", images.Demo)
+		return append(env, "BATCH_ID="+ask[api.Batch](t, s, "POST /v2/batches", lines).ID)
 	case "PUT /v2/batches/{id}/files":
 		lines := fmt.Sprintf(`{"task":{"image":%q,"command":["true"],"await_files":true}}`+"\n{}", images.Demo)
 		return append(env, "BATCH_ID="+ask[api.Batch](t, s, "POST /v2/batches", lines).ID)

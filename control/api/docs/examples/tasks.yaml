@@ -385,6 +385,45 @@ removeBatch:
       CHECK
     status: 204
 
+sendItemFiles:
+  - note: The batch has two items, and was submitted with `item_files` to a cluster with an object store. The Python client does both steps by itself.
+    curl: |
+      echo first >in && tar cf 0.tar in
+      echo second >in && tar cf 1.tar in
+      curl -X PUT -F tar=@0.tar -F tar=@1.tar \
+        -u "$ECS_KEY:$ECS_SECRET" \
+        "${ECS_ENDPOINT%%,*}/v2/batches/$BATCH_ID/item-files?first=0"
+    python: |
+      batch = client.submit_batch(
+          "ecs-demo/busybox:1",
+          ["cat", "/in"],
+          [ecs.Item(files={"/in": text}) for text in (b"a", b"b")],
+      )
+      print(batch.id)
+    go: |
+      pack := func(index int, w io.Writer) error {
+          archive := tar.NewWriter(w)
+          file := tar.Header{Name: fmt.Sprint("in/", index)}
+          if err := archive.WriteHeader(&file); err != nil {
+              return err
+          }
+          return archive.Close()
+      }
+      id := os.Getenv("BATCH_ID")
+      err = client.SendItemFiles(ctx, id, 0, 2, pack)
+      CHECK
+    answer:
+      id: *batch
+      state: running
+      item_files: true
+      item_files_stored: 2
+      counts: {items: 2, waiting: 2, running: 0, succeeded: 0, failed: 0, cancelled: 0}
+      parallel: 10000
+      owner: *owner
+      cid: *cid
+      submitted_at: *submitted
+      spec: *spec
+
 cancelBatch:
   - path: /v2/batches/$BATCH_ID/cancel
     python: |

@@ -1,0 +1,64 @@
+package batches
+
+import (
+	"cmp"
+	"io"
+	"net/http"
+	"time"
+
+	"ecs/control/api/route"
+	"ecs/control/batch"
+	"ecs/control/codec"
+	"ecs/control/intake"
+	"ecs/control/state"
+	"ecs/proto/api"
+)
+
+// retryBody is the limit for the changes of a retry, which may include a tar.
+var retryBody = route.BodyLimit{Bytes: int64(codec.MaxBatchHead), Within: 10 * time.Minute, Drained: true}
+
+// retry serves POST /v2/batches/{id}/retry.
+func (h *Resource) retry(w http.ResponseWriter, r *route.Request) error {
+	old, err := h.findCurrent(r)
+	if err != nil {
+		return err
+	}
+	if old.Template.Owner != r.Caller.Owner {
+		return route.Refusal(api.CodeForbidden, "only its owner may retry a batch, because it has that owner's secrets")
+	}
+	work, err := h.readRetry(r, old)
+	if err != nil {
+		return err
+	}
+	return h.accept(w, r, work)
+}
+
+// readRetry parses the body of a retry within the memory that its owner has for submitting batches.
+func (h *Resource) readRetry(r *route.Request, old *state.Batch) (work intake.Submission, err error) {
+	from, err := r.OpenBody()
+	if err != nil {
+		return work, err
+	}
+	memory := h.Batches.NewDraft(r.Caller.Owner)
+	defer memory.Close()
+	body, err := io.ReadAll(chargedReader{from: from, to: memory})
+	if err == nil {
+		body, err = route.InUTF8(body)
+	}
+	if err != nil {
+		return work, err
+	}
+	head, retry, err := codec.ParseBatchRetry(body, old)
+	return intake.Submission{Request: head.Request, Retry: retry, Parallel: head.Parallel, Rate: head.Rate, Halt: head.Halt}, err
+}
+
+// chargedReader charges a draft with the memory for parsing what it reads.
+type chargedReader struct {
+	from io.Reader
+	to   *batch.Draft
+}
+
+func (c chargedReader) Read(p []byte) (int, error) {
+	n, err := c.from.Read(p)
+	return n, cmp.Or(c.to.Reserve(headCopies*n), err)
+}

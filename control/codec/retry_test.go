@@ -1,0 +1,27 @@
+package codec_test
+
+import (
+	"reflect"
+	"testing"
+
+	"ecs/control/codec"
+	"ecs/control/state"
+	"ecs/internal/task"
+)
+
+func FuzzARetryHasAConsistentTask(f *testing.F) {
+	for _, seed := range []string{"", `{"resources":{"cpu":3,"memory":"64MiB"}}`, `{"resources":{"cpu_limit":0.01},"timeouts":{"grace":"0s"}}`,
+		`{"image":"x","files_tar":"tar","files_digest":"d","rate":1,"halt":{"failures":1},"failed_only":true}`} {
+		f.Add([]byte(seed))
+	}
+	spec := task.Spec{Image: "i:1", Resources: task.Resources{MemoryReservation: 100 << 20}}.WithDefaults(task.V2, false)
+	f.Fuzz(func(t *testing.T, body []byte) {
+		h, _, err := codec.ParseBatchRetry(body, &state.Batch{Template: &task.Task{Spec: spec}, Parallel: 1})
+		if err != nil {
+			return
+		}
+		if s := h.Spec; s.Image == "" || h.Parallel < 1 || s.Resources.MilliCPU > s.Resources.MilliCPULimit || !reflect.DeepEqual(s, s.WithDefaults(task.V2, false)) {
+			t.Errorf("got %+v, which no new batch could have", h)
+		}
+	})
+}
