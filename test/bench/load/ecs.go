@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/client"
@@ -108,4 +109,23 @@ func (c *cluster) removed(ctx context.Context, wantWarm int) func() {
 			warn("wait for the removal of containers: %v", err)
 		}
 	}
+}
+
+// callerEnv returns the environment in which ecsctl uses the cluster.
+func (c *cluster) callerEnv(home string) []string {
+	return []string{"HOME=" + home, "ECS_ENDPOINT=" + strings.Join(c.Endpoints, ","), "ECS_KEY=" + c.Key, "ECS_SECRET=" + c.Secret}
+}
+
+// peakMiB returns the most resident memory that a node with the role has had.
+func (c *cluster) peakMiB(role string) (peak float64) {
+	for _, n := range c.Nodes {
+		if n.Role == role {
+			peak = max(peak, peakResidentMiB(n.PID))
+		}
+	}
+	return peak
+}
+
+func peakResidentMiB(pid int) float64 {
+	return field(fmt.Sprintf("/proc/%d/status", pid), "VmHWM: %f kB") / 1024
 }

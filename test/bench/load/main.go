@@ -59,12 +59,14 @@ type options struct {
 	resultSizes  []api.Size // of the files in that part
 	resultRounds int
 
+	itemFiles int // of the smaller batch in the part itemfiles
+
 	attackRounds, attackRequests int            // of each attack, with and without it
 	attacks                      *regexp.Regexp // selects the attacks
 }
 
 // parts are the parts in the order in which they run.
-var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "density", "store", "burst", "controlplane", "batches", "hashing", "overload", "needs", "unauthenticated"}
+var parts = []string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "density", "store", "itemfiles", "burst", "controlplane", "batches", "hashing", "overload", "needs", "unauthenticated"}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -111,6 +113,7 @@ func parse(args []string) (options, error) {
 	f.StringVar(&o.objectStore, "object-store", "", "`URL` of the S3 server for the part store, such as s3://BUCKET?endpoint=http://127.0.0.1:8333; gofakes3 on disk by default")
 	results := f.String("result-sizes", "", "`SIZES` of the result file in the part store; 500MiB,5GiB by default, and 100MiB,500MiB with -quick")
 	f.IntVar(&o.resultRounds, "result-rounds", 3, "`NUMBER` of transfers of each size in each way")
+	f.IntVar(&o.itemFiles, "item-files", 200, "`NUMBER` of files in the part itemfiles, which also runs ten times as many")
 	attacks := f.String("attacks", "", "regular `EXPRESSION` that selects the attacks; all by default")
 	_ = f.Parse(args) // it exits on errors
 	if *quick {
@@ -137,8 +140,8 @@ func parse(args []string) (options, error) {
 	if o.resultSizes, err = parseResultSizes(cmp.Or(*results, "500MiB,5GiB")); err != nil {
 		return o, err
 	}
-	if o.resultRounds < 1 {
-		return o, errors.New("-result-rounds must be at least 1")
+	if o.resultRounds < 1 || o.itemFiles < 1 {
+		return o, errors.New("-result-rounds and -item-files must be at least 1")
 	}
 	if *only != "" {
 		o.only = strings.Split(*only, ",")

@@ -46,6 +46,8 @@ type report struct {
 	Density          []density     `json:"density,omitempty"`
 	Store            *storeResults `json:"store,omitempty"`
 	Bursts           []burst       `json:"bursts,omitempty"`
+
+	ItemFiles *itemFilesResults `json:"item_files,omitempty"`
 	// Parts has the origin of parts that were measured in a separate run, by name.
 	Parts map[string]origin `json:"parts,omitempty"`
 	// Notes contains the reasons for missing rows.
@@ -135,6 +137,8 @@ func (r *report) replace(part string, by *report) {
 		r.Density = by.Density
 	case "store":
 		r.Store = by.Store
+	case "itemfiles":
+		r.ItemFiles = by.ItemFiles
 	case "burst":
 		r.Bursts = by.Bursts
 	case "controlplane":
@@ -180,6 +184,9 @@ func (r *report) text() string {
 	}
 	if r.Store != nil {
 		r.Store.print(w)
+	}
+	if r.ItemFiles != nil {
+		r.ItemFiles.print(w)
 	}
 	if len(r.Bursts) > 0 {
 		printBursts(w, r.Bursts)

@@ -66,7 +66,7 @@ func run(ctx context.Context, o options) error {
 		}
 		rep.Unauthenticated = found
 	}
-	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "density", "store", "burst"}, o.wants) {
+	if slices.ContainsFunc([]string{"single", "warmcost", "throughput", "operations", "idle", "swarm", "nomad", "direct", "sandbox", "density", "store", "itemfiles", "burst"}, o.wants) {
 		if err := withEngine(ctx, o, rep); err != nil {
 			return err
 		}
@@ -125,6 +125,11 @@ func withEngine(ctx context.Context, o options, rep *report) error {
 	if o.wants("density") {
 		if rep.Density, err = measureDensity(ctx, o, engine); err != nil {
 			return fmt.Errorf("idle sandboxes: %w", err)
+		}
+	}
+	if o.wants("itemfiles") {
+		if rep.ItemFiles, err = measureItemFiles(ctx, o, engine); err != nil {
+			return fmt.Errorf("files for each item: %w", err)
 		}
 	}
 	if o.wants("store") {

@@ -161,13 +161,7 @@ func (b *resultBench) measure(ctx context.Context, rounds int) (resultRow, error
 	}
 	median := func(times []float64) float64 { return at(slices.Sorted(slices.Values(times)), 0.5) }
 	r.Stored, r.ECS, r.Plain, r.PlainHashed = median(stored), median(ecs), median(plain), median(hashed)
-	for _, n := range b.Nodes {
-		peak := &r.ControlMiB
-		if n.Role == "agent" {
-			peak = &r.AgentMiB
-		}
-		*peak = max(*peak, field(fmt.Sprintf("/proc/%d/status", n.PID), "VmHWM: %f kB")/1024)
-	}
+	r.AgentMiB, r.ControlMiB = b.peakMiB("agent"), b.peakMiB("control")
 	return r, nil
 }
 
@@ -211,7 +205,7 @@ func (b *resultBench) fetch(ctx context.Context, to string) (finished, copied fl
 	sinceEnd := func() float64 { return field("/proc/uptime", "%f") - ended }
 	finished = sinceEnd()
 	cp := exec.CommandContext(ctx, b.ecsctl, "cp", task.ID+":/out/file", to)
-	cp.Env = []string{"HOME=" + b.dir, "ECS_ENDPOINT=" + strings.Join(b.Endpoints, ","), "ECS_KEY=" + b.Key, "ECS_SECRET=" + b.Secret}
+	cp.Env = b.callerEnv(b.dir)
 	if said, err := cp.CombinedOutput(); err != nil {
 		return 0, 0, fmt.Errorf("ecsctl cp: %w: %s", err, said)
 	}
