@@ -85,8 +85,8 @@ func (c *Client) CancelBatch(ctx context.Context, id string) (*Batch, error) {
 	return c.batch(ctx, call{method: http.MethodPost, path: batchPath(id) + "/cancel"})
 }
 
-// RetryBatch submits the items of a finished batch that did not succeed as a new batch. key is as for
-// SubmitBatch. If the batch has not finished, or all its items succeeded, the error is a *Problem
+// RetryBatch submits the items of a finished batch that did not succeed, or whose result is gone, as a new batch.
+// key is as for SubmitBatch. If the batch has not finished, or has no such item, the error is a *Problem
 // with the code CodeNothingToRetry.
 func (c *Client) RetryBatch(ctx context.Context, id, key string) (*Batch, error) {
 	header := http.Header{HeaderIdempotencyKey: {cmp.Or(key, newKey())}}
