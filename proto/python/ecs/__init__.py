@@ -13,6 +13,7 @@
 The manual is docs/python.md in the repository of ECS.
 """
 
+from ._async import AsyncBatch, AsyncClient, AsyncCommand, AsyncResult, AsyncSandbox, AsyncTask
 from ._batch import Batch, BatchStatus
 from ._client import Client
 from ._command import Command, CommandOptions, CommandResult
@@ -45,6 +46,12 @@ from ._task import Chunk, Task
 
 __all__ = [
     "APIError",
+    "AsyncBatch",
+    "AsyncClient",
+    "AsyncCommand",
+    "AsyncResult",
+    "AsyncSandbox",
+    "AsyncTask",
     "Batch",
     "BatchStatus",
     "Chunk",

@@ -9,7 +9,7 @@ import pickle
 import tempfile
 import time
 from collections.abc import Generator, Iterator
-from typing import Any
+from typing import IO, Any
 
 from ._endpoint import Request
 from ._errors import Conflict, WaitTimeout
@@ -40,6 +40,8 @@ class BatchStatus:
 
 class Batch:
     """A batch, which goes on without this program. `Client.submit_batch` and `Client.batch` return one."""
+
+    _kind = "batch"
 
     def __init__(self, transport: Transport, id: str) -> None:
         self.id = id
@@ -136,7 +138,7 @@ class _Waiting:
 
     def __init__(self) -> None:
         self.places: dict[int, tuple[int, int]] = {}  # the offset and the size for each index
-        self._file = tempfile.SpooledTemporaryFile(IN_MEMORY)
+        self._file = _unbuffered_file()
         self._size = 0  # of the results that are still waiting
 
     def close(self) -> None:
@@ -144,7 +146,9 @@ class _Waiting:
 
     def put(self, index: int, data: bytes) -> None:
         self.places[index] = self._file.seek(0, os.SEEK_END), len(data)
-        self._size += self._file.write(data)
+        self._size += len(data)
+        while data:
+            data = data[self._file.write(data):]
 
     def take(self, index: int) -> bytes:
         offset, size = self.places.pop(index)
@@ -158,10 +162,15 @@ class _Waiting:
     def _compact(self) -> None:
         """Move to a new file. This copies fewer bytes than were taken since the last time."""
         with self._file as old:
-            self._file, self._size = tempfile.SpooledTemporaryFile(IN_MEMORY), 0
+            self._file, self._size = _unbuffered_file(), 0
             for index, (offset, size) in self.places.items():
                 old.seek(offset)
                 self.put(index, old.read(size))
+
+
+def _unbuffered_file() -> IO[bytes]:
+    """A forked child shares the file, and would write or rewind its copy of a buffer when it exits."""
+    return tempfile.SpooledTemporaryFile(IN_MEMORY, "w+b", 0)
 
 
 def _status(record: dict[str, Any]) -> BatchStatus:

@@ -6,16 +6,16 @@ import contextlib
 import logging
 import os
 import tempfile
-import warnings
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ._batch import IN_MEMORY, STORE_WITHIN, Batch
 from ._config import resolve
 from ._endpoint import Request
-from ._errors import Error, OutputIncomplete, advise, is_outage
+from ._errors import Error, OutputIncomplete, advise
 from ._items import Input, write_batch
-from ._options import MOST_REQUEST_BYTES, Duration, LocalPath, TaskOptions, content, encode, task_request
+from ._options import MOST_REQUEST_BYTES, Argument, Duration, LocalPath, TaskOptions, content, encode, task_request
+from ._owning import owning
 from ._pack import Archive
 from ._result import Result
 from ._sandbox import Sandbox
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from typing_extensions import Unpack  # type checkers bring it with them
 
 _MOST_BATCH_FILES = 32 << 20
-_CANCEL_WITHIN = 5.0
 
 
 class Client:
@@ -63,13 +62,12 @@ class Client:
 
     def close(self) -> None:
         """Close the idle connections. Tasks and batches go on."""
-        for endpoint in self._transport.endpoints:
-            endpoint.close()
+        self._transport.close()
 
     def run(
         self,
         image: str,
-        command: Sequence[str] = (),
+        command: Sequence[Argument] = (),
         *,
         on_output: Callable[[Chunk], object] | None = None,
         idempotency_key: str | None = None,
@@ -82,7 +80,7 @@ class Client:
         is cancelled, unless it has an `idempotency_key` with which it can be found again.
         """
         task, record = self._submit(image, command, options, idempotency_key, attach=on_output is not None)
-        with self._owning(task, keep=idempotency_key is not None):
+        with owning(task, keep=idempotency_key is not None):
             task._supply(record)
             missed = None if on_output is None else _pass_output(task, on_output)
             result = task.wait()
@@ -94,7 +92,7 @@ class Client:
     def submit(
         self,
         image: str,
-        command: Sequence[str] = (),
+        command: Sequence[Argument] = (),
         *,
         idempotency_key: str | None = None,
         **options: Unpack[TaskOptions],
@@ -105,7 +103,7 @@ class Client:
         `idempotency_key` with which the call can be repeated.
         """
         task, record = self._submit(image, command, options, idempotency_key, attach=False)
-        with self._owning(task, keep=idempotency_key is not None):
+        with owning(task, keep=idempotency_key is not None):
             task._supply(record)
         return task
 
@@ -134,7 +132,7 @@ class Client:
                 raise ValueError("deadline and total_timeout are the same limit, so pass only one of them")
             options["total_timeout"] = deadline
         task, record = self._submit(image, (), options, idempotency_key, attach=False)
-        with self._owning(task, keep=idempotency_key is not None):
+        with owning(task, keep=idempotency_key is not None):
             because = record.get("waiting_because")
             if because and not because.endswith("about to be placed"):
                 # Unlike warnings.warn, this can't become an exception in a program that means to wait.
@@ -150,7 +148,7 @@ class Client:
     def map(
         self,
         image: str,
-        command: Sequence[str],
+        command: Sequence[Argument],
         inputs: Iterable[Input],
         *,
         ordered: bool = True,
@@ -175,7 +173,7 @@ class Client:
     def submit_batch(
         self,
         image: str,
-        command: Sequence[str],
+        command: Sequence[Argument],
         inputs: Iterable[Input],
         *,
         parallel: int | None = None,
@@ -194,7 +192,7 @@ class Client:
         return Batch(self._transport, id)
 
     def _submit(
-        self, image: str, command: Sequence[str], options: TaskOptions, key: str | None, attach: bool
+        self, image: str, command: Sequence[Argument], options: TaskOptions, key: str | None, attach: bool
     ) -> tuple[Task, dict[str, Any]]:
         headers = {"Content-Type": "application/json", **key_header(key)}
         if attach:
@@ -219,7 +217,7 @@ class Client:
         return Task(self._transport, record["id"], files, headers["Idempotency-Key"]), record
 
     def _submit_batch(
-        self, image: str, command: Sequence[str], inputs: Iterable[Input], placeholder: str, parallel: int | None,
+        self, image: str, command: Sequence[Argument], inputs: Iterable[Input], placeholder: str, parallel: int | None,
         key: str | None, options: TaskOptions,
     ) -> dict[str, Any] | None:
         """Return the batch as the cluster has accepted it, or None if there are no inputs."""
@@ -246,7 +244,7 @@ class Client:
         if files and "await_files" in task and record["state"] == "uploading":
             batch = self.batch(record["id"])
             batch._missing_files_key = headers["Idempotency-Key"]
-            with self._owning(batch, keep=key is not None):
+            with owning(batch, keep=key is not None):
                 batch._send_files(files)
         return record
 
@@ -261,7 +259,7 @@ class Client:
             outage = True
             advise(error, f"this does not cancel the batch, and client.batch({batch.id!r}) finds it again")
 
-        with self._owning(batch, keep), contextlib.closing(batch.results(ordered=ordered)) as results:
+        with owning(batch, keep), contextlib.closing(batch.results(ordered=ordered)) as results:
             for count, result in enumerate(results, 1):
                 if count == record["counts"]["items"]:
                     last = result
@@ -276,22 +274,6 @@ class Client:
         if last is not None:  # zip never asks for more after the last one, which is no reason to cancel
             yield last
 
-    @contextlib.contextmanager
-    def _owning(self, work: Task | Batch, keep: bool) -> Iterator[None]:
-        """Cancel a task or batch if its caller stops waiting, but not because of an outage of the cluster."""
-        try:
-            yield
-        except BaseException as error:
-            if isinstance(error, Error) and is_outage(error):
-                _goes_on(work, error)
-            elif not keep:
-                request = Request("POST", work._path + "/cancel", timeout=_CANCEL_WITHIN)
-                try:
-                    self._transport.call(request, patience=_CANCEL_WITHIN)
-                except Error as why:
-                    warnings.warn(f"the {_kind(work)} {work.id} may go on, because it could not be cancelled: {why}")
-            raise
-
 
 def _pass_output(task: Task, to: Callable[[Chunk], object]) -> OutputIncomplete | None:
     """Pass on the output until the task has finished, and return the error if a part was missed."""
@@ -304,21 +286,3 @@ def _pass_output(task: Task, to: Callable[[Chunk], object]) -> OutputIncomplete 
                 raise
             return error
     return None
-
-
-def _goes_on(work: Task | Batch, error: Error) -> None:
-    """Make an error say how to return to the work that it has interrupted."""
-    kind = _kind(work)
-    setattr(error, kind, work.id)
-    # Only a repeated call has the files, and not a task or batch that is found by its id.
-    key = work._missing_files_key if isinstance(work, Batch) else work._key if work._files else None
-    if key:
-        error.idempotency_key = key
-        advise(error, f"the {kind} {work.id} was not cancelled, but may still need its files, "
-                      f"so repeat the call with idempotency_key={key!r}")
-    else:
-        advise(error, f"the {kind} was not cancelled, and client.{kind}({work.id!r}) finds it again")
-
-
-def _kind(work: Task | Batch) -> str:
-    return "task" if isinstance(work, Task) else "batch"

@@ -12,14 +12,16 @@ import uuid
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from typing import Any, TypedDict
 
+from . import _interrupt
 from ._endpoint import BROKEN, Request
-from ._errors import CommandFailed, NotFound, OutputLost, OutputTruncated, Unreachable, from_answer
-from ._options import Duration, content, decode, duration, strings, variables
+from ._errors import CommandFailed, Error, NotFound, OutputLost, OutputTruncated, Unreachable, from_answer
+from ._options import Argument, Duration, content, decode, duration, strings, variables
 from ._result import STREAMS, last_lines, printable
 from ._task import Chunk
 from ._transport import Transport, backoff, deadline_in, pace, path
 
 _SILENCE = 45.0  # a control node sends an empty line of JSON more often
+_STOP_WITHIN = 5.0
 _MOST_LINE_BYTES = 1 << 20
 _INPUT_BYTES = 64 << 10  # of one request
 
@@ -35,7 +37,7 @@ class CommandOptions(TypedDict, total=False):
     timeout: Duration
 
 
-def command_request(command: str | Sequence[str], options: CommandOptions) -> dict[str, Any]:
+def command_request(command: str | Sequence[Argument], options: CommandOptions) -> dict[str, Any]:
     """Return the request for a command, without its name. The cluster checks the values."""
     request: dict[str, Any] = {"command": ["/bin/sh", "-c", command] if isinstance(command, str) else strings(command)}
     conversions: dict[str, Any] = {"env": variables, "stdin": content, "timeout": duration}
@@ -193,6 +195,13 @@ class Command:
         """Set the size of the terminal of a command that was started with `tty`."""
         self._post("/resize", {"rows": rows, "cols": cols})
 
+    def _abandon(self) -> None:
+        """Kill the command quickly, because its caller has stopped waiting."""
+        headers = {"Content-Type": "application/json"}
+        kill = Request("POST", self._path + "/signal", {}, headers, b'{"signal":"KILL"}', _STOP_WITHIN)
+        with contextlib.suppress(Error), _interrupt.within(None):  # it may have ended
+            self._transport.send(kill, patience=0)
+
     def _post(self, rest: str, body: dict[str, Any]) -> None:
         headers = {"Content-Type": "application/json"}
         self._transport.send(Request("POST", self._path + rest, headers=headers, body=json.dumps(body).encode()))
@@ -230,7 +239,7 @@ class Command:
                 raise Unreachable(f"the output of the command {self.name} can't be followed: {why}")
             broken += 1
             pace(began)
-            time.sleep(backoff(broken))
+            _interrupt.sleep(backoff(broken))
 
 
 def _read(response: http.client.HTTPResponse) -> Iterator[dict[str, Any]]:

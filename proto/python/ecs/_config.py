@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
+import difflib
 import os
 import re
 import urllib.parse
+import warnings
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -14,6 +17,8 @@ from . import _yaml
 from ._errors import ConfigError
 
 DEFAULT_ENDPOINT = "http://127.0.0.1:8448"
+
+_CONTEXT_MEMBERS = ("endpoints", "key", "secret", "credentials", "ca_cert", "dir", "before")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -24,6 +29,11 @@ class Access:
     key: str
     secret: str = dataclasses.field(repr=False)
     ca_cert: str = ""
+    context: str = dataclasses.field(default="", compare=False)  # the one that the program has named
+
+    def serves(self, other: Access) -> bool:
+        """Report whether this is the same key for the same cluster."""
+        return self.key == other.key and not set(self.endpoints).isdisjoint(other.endpoints)
 
 
 def resolve(
@@ -46,6 +56,7 @@ def resolve(
         saved = _read_context(variables, name)
     if endpoints and not context and endpoints != _split(saved.get("endpoints", "")):
         saved = {}  # the secret of a context is never sent to another cluster
+    _check_context(saved, needs_endpoints=not endpoints)
     if not key and not secret:
         key, secret = _credentials(saved)
     if not key or not secret:
@@ -58,7 +69,19 @@ def resolve(
         if not _is_valid(url):
             raise ConfigError(f'endpoint {number} is not a valid URL: write it like "{DEFAULT_ENDPOINT}"')
     ca_cert = ca_cert or given.get("ECS_CA_CERT", "") or saved.get("ca_cert", "")
-    return Access([url.rstrip("/") for url in endpoints], key, secret, ca_cert)
+    return Access([url.rstrip("/") for url in endpoints], key, secret, ca_cert, context)
+
+
+def find_again(variables: Mapping[str, str], wanted: Access) -> Access:
+    """Return this process's own access to a cluster, so that no secret goes to an address that only a pickle names."""
+    for context in wanted.context, "":
+        with contextlib.suppress(ConfigError):
+            if (own := resolve(variables, context=context)).serves(wanted):
+                return dataclasses.replace(own, ca_cert=own.ca_cert or wanted.ca_cert)
+    raise ConfigError(
+        f"this object comes from a pickle, which has no secret for {','.join(wanted.endpoints)}: create and keep an "
+        "ecs.Client with the same key in this process, or set ECS_ENDPOINT, ECS_KEY and ECS_SECRET"
+    )
 
 
 def _split(endpoints: str | Sequence[str]) -> list[str]:
@@ -92,6 +115,8 @@ def _read_context(variables: Mapping[str, str], name: str) -> dict[str, Any]:
         file = _mapping(_yaml.parse(path.read_text("utf-8-sig")) if path else None)
         name = name or str(file.get("current", ""))
         contexts = _mapping(file.get("contexts"))
+        for typed, meant in _misspelt(file, ("current", "contexts")):
+            warnings.warn(f"{path} has the unknown setting {typed!r}; did you mean {meant!r}?")
         context = _mapping(contexts.get(name))
     except FileNotFoundError:
         contexts, context = {}, {}
@@ -102,6 +127,29 @@ def _read_context(variables: Mapping[str, str], name: str) -> dict[str, Any]:
             f"there is no context {name}: `ecsctl context ls` lists them, and `ecsctl context use NAME` chooses one"
         )
     return context
+
+
+def _check_context(context: dict[str, Any], needs_endpoints: bool) -> None:
+    """Refuse a context whose mistake would send its key to the wrong address, or would surface as another error."""
+    for typed, meant in _misspelt(context, _CONTEXT_MEMBERS):
+        raise ConfigError(f"the context in contexts.yaml has the unknown setting {typed!r}; did you mean {meant!r}?")
+    unknown = [name for name in context if name not in _CONTEXT_MEMBERS]
+    if unknown and needs_endpoints and not context.get("endpoints"):
+        raise ConfigError(f"the context in contexts.yaml has no 'endpoints', but the unknown setting {unknown[0]!r}")
+    for name in _CONTEXT_MEMBERS:
+        value = context.get(name, "")
+        values = value if name == "endpoints" and isinstance(value, list) else [value]
+        if not all(isinstance(each, str) for each in values):
+            raise ConfigError(f"the setting {name!r} of the context in contexts.yaml must consist of text")
+
+
+def _misspelt(settings: dict[str, Any], known: Sequence[str]) -> list[tuple[str, str]]:
+    """Return the unknown settings that resemble a missing one. Others may come from a newer ecsctl."""
+    missing = [name for name in known if name not in settings]
+    return [
+        (name, meant) for name in settings if name not in known
+        for meant in difflib.get_close_matches(name.lower(), missing, 1, 0.65)
+    ]
 
 
 def _mapping(value: object) -> dict[str, Any]:

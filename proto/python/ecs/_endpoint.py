@@ -19,7 +19,7 @@ import weakref
 from collections.abc import Iterator, Mapping
 from typing import IO, Any
 
-from . import _errors
+from . import _errors, _interrupt
 
 BROKEN = (OSError, http.client.HTTPException)
 """The errors of a connection that can't be made, or that breaks."""
@@ -80,41 +80,56 @@ class Endpoint:
 
     def close(self) -> None:
         """Close the idle connections."""
+        self._notice_fork()
         with self._lock:
             _close_all(self._idle)
 
     @contextlib.contextmanager
     def open(self, request: Request) -> Iterator[http.client.HTTPResponse]:
         """Send a request and provide its successful answer. Raise an APIError or one of BROKEN otherwise."""
-        connection, response = self._send(request)
+        _interrupt.check()
+        watch = contextlib.ExitStack()
+        connection, response = self._send(request, watch)
         reusable = False
         try:
             if response.status >= 300:
                 retry_after = response.getheader("Retry-After", "")
                 raise _errors.from_answer(response.status, response.reason, retry_after, response.read(1 << 20))
             yield response
+            _interrupt.check()  # the end of the answer may be only that of its connection
             reusable = response.isclosed() and not response.will_close and not response.length
         finally:
+            watch.close()
             response.close()
+            self._notice_fork()
             with self._lock:
                 if reusable and len(self._idle) < _MOST_IDLE:
                     self._idle.append(connection)
                 else:
                     connection.close()
 
-    def _send(self, request: Request) -> tuple[http.client.HTTPConnection, http.client.HTTPResponse]:
-        with self._lock:
-            if self._process != os.getpid():  # after a fork, the connections are those of the parent
-                self._process = os.getpid()
+    def _notice_fork(self) -> None:
+        """After a fork, the connections are those of the parent, and one of its threads may have held the lock."""
+        if self._process != os.getpid():
+            self._lock = threading.Lock()
+            with contextlib.suppress(IndexError):  # another thread is doing the same
                 _close_all(self._idle)
+            self._process = os.getpid()
+
+    def _send(
+        self, request: Request, watch: contextlib.ExitStack
+    ) -> tuple[http.client.HTTPConnection, http.client.HTTPResponse]:
+        """Return the beginning of the answer. An interruption breaks its connection until `watch` is closed."""
+        self._notice_fork()
+        with self._lock:
             idle = self._idle.pop() if self._idle else None
         if idle:
             try:
-                return idle, self._exchange(idle, request)
+                return idle, self._exchange(idle, request, watch)
             except (ConnectionError, ssl.SSLError):
-                pass  # The node has closed the connection while it was idle.
+                _interrupt.check()  # Otherwise the node has closed the connection while it was idle.
         connection = self._connect(request.limit(_CONNECT_WITHIN))
-        return connection, self._exchange(connection, request)
+        return connection, self._exchange(connection, request, watch)
 
     def _connect(self, timeout: float) -> http.client.HTTPConnection:
         host, port = self._parts.hostname or "", self._parts.port or (443 if self._tls else 80)
@@ -134,18 +149,23 @@ class Endpoint:
             raise
         return connection
 
-    def _exchange(self, connection: http.client.HTTPConnection, request: Request) -> http.client.HTTPResponse:
+    def _exchange(
+        self, connection: http.client.HTTPConnection, request: Request, watch: contextlib.ExitStack
+    ) -> http.client.HTTPResponse:
         target = self._prefix + request.path + ("?" + urllib.parse.urlencode(request.query) if request.query else "")
         headers = {**self._headers, **request.headers}
         try:
+            watch.enter_context(_interrupt.watching(connection.sock))
             connection.sock.settimeout(request.limit(request.timeout))
             if request.body is None or isinstance(request.body, bytes):
+                _interrupt.completing_request()
                 connection.request(request.method, target, request.body, headers)
                 return connection.getresponse()
             headers.update({"Content-Length": str(request.body.seek(0, os.SEEK_END)), "Expect": "100-continue"})
             connection.request(request.method, target, None, headers)
             return _upload(connection.sock, request.body, request)
         except BaseException:
+            watch.close()
             connection.close()
             raise
 
@@ -164,9 +184,12 @@ def _upload(sock: socket.socket, body: IO[bytes], request: Request) -> http.clie
         raise socket.timeout("timed out")
     sock.settimeout(request.timeout)  # ignores the deadline, or short waits would begin the upload again and again
     if not start or start[9:12] == b"100":
+        size = body.seek(0, os.SEEK_END)
         body.seek(0)
         with contextlib.suppress(ConnectionError, ssl.SSLError):  # an early answer may say why the node stopped reading
             while block := body.read(_BLOCK):
+                if body.tell() == size:
+                    _interrupt.completing_request()
                 sock.sendall(block)
     answer: Any = _Answer(start, sock)
     response = http.client.HTTPResponse(answer)

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from ._command import CommandResult
-    from ._result import Result
 
 
 class Error(Exception):
@@ -37,7 +36,8 @@ class WaitTimeout(Error, TimeoutError):
 class TaskFailed(Error):
     """`Result.check` has found that a task did not succeed."""
 
-    result: Result
+    result: Any
+    """The `Result`, or the `AsyncResult` if the task belongs to an `AsyncClient`."""
 
 
 class CommandFailed(Error):
@@ -49,7 +49,7 @@ class CommandFailed(Error):
 class OutputIncomplete(Error):
     """A part of a task's output is missing. `data` has its beginning, and `tail` its end, if they are known."""
 
-    result: Result | None = None
+    result: Any = None
     """The result that `Client.run` would have returned, if its `on_output` has missed something."""
 
     def __init__(self, message: str, data: bytes = b"", tail: bytes = b"") -> None:

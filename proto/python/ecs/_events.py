@@ -9,6 +9,7 @@ import time
 from collections.abc import Generator, Iterator
 from typing import Any
 
+from . import _interrupt
 from ._endpoint import BROKEN, Request
 from ._errors import Unreachable
 from ._transport import Transport, backoff, pace, path
@@ -39,7 +40,7 @@ def events(transport: Transport, task: str, attached: bool) -> Generator[tuple[s
             raise Unreachable(f"the output of task {task} can't be followed, because every connection breaks off")
         if not brought:
             pace(began)
-        time.sleep(backoff(broken))
+        _interrupt.sleep(backoff(broken))
 
 
 def _read(response: http.client.HTTPResponse) -> Iterator[tuple[str, str, dict[str, Any]]]:

@@ -6,6 +6,7 @@ import dataclasses
 from collections.abc import Iterable, Mapping, Sequence
 from typing import IO, Any, Union
 
+from . import _interrupt
 from ._options import content, encode, strings, variables
 
 _MOST_ITEMS = 1_000_000
@@ -40,6 +41,7 @@ def write_batch(to: IO[bytes], head: dict[str, Any], inputs: Iterable[Input], pl
     size = to.write(encode({**head, "task": task}) + b"\n")
     count = 0
     for count, value in enumerate(inputs, 1):
+        _interrupt.check()
         try:
             size += to.write(encode(_item(command[shared:], placeholder, value)) + b"\n")
         except (TypeError, ValueError) as error:

@@ -6,6 +6,7 @@ import base64
 import contextlib
 import difflib
 import json
+import numbers
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
@@ -14,6 +15,7 @@ from typing import Any, Literal, TypedDict, Union
 Duration = Union[float, str, timedelta]
 Size = Union[int, str]
 LocalPath = Union[str, "os.PathLike[str]"]
+Argument = Union[str, float, "os.PathLike[str]"]
 Files = Mapping[str, Union[bytes, LocalPath]]
 
 MOST_REQUEST_BYTES = 256 << 10
@@ -56,6 +58,7 @@ class TaskOptions(TypedDict, total=False):
     idle: bool
     files: Files
     outputs: Sequence[str]
+    create_outputs: bool
     entrypoint: Sequence[str]
     workdir: str
     user: str
@@ -79,7 +82,7 @@ class TaskOptions(TypedDict, total=False):
     total_timeout: Duration
     grace: Duration
     stop_signal: str
-    retry: Retry
+    retry: Retry | int
     delivery: Literal["at_least_once", "at_most_once"]
     lease: Duration
     zones: Sequence[str]
@@ -93,15 +96,23 @@ class TaskOptions(TypedDict, total=False):
     webhook: Webhook
 
 
-def strings(values: Iterable[str]) -> list[str]:
+def argument(value: object) -> str:
+    """Return a string, a number or a path as text. Other values, such as None, are more likely to be mistakes."""
+    if isinstance(value, str):
+        return value
+    if isinstance(value, os.PathLike):
+        return os.fsdecode(value)
+    if isinstance(value, numbers.Number) and not isinstance(value, bool):
+        return str(value)
+    remedy = "decode it" if isinstance(value, bytes) else "convert it with str()"
+    raise TypeError(f"expected a string, a number or a path, not {type(value).__name__}: {remedy}")
+
+
+def strings(values: Iterable[Argument]) -> list[str]:
     """Return a list of strings. A single string is refused, because it would become a list of its characters."""
     if isinstance(values, (str, bytes, Mapping)) or not isinstance(values, Iterable):
         raise TypeError(f"expected a list of strings, not {type(values).__name__}")
-    items = list(values)
-    for item in items:
-        if not isinstance(item, str):
-            raise TypeError(f"expected a list of strings, but it contains {type(item).__name__}: convert it with str()")
-    return items
+    return [argument(value) for value in values]
 
 
 def variables(values: Mapping[str, str]) -> list[str]:
@@ -120,7 +131,12 @@ def content(data: str | bytes) -> dict[str, str]:
     """Return text or bytes in the form of a request."""
     if isinstance(data, str):
         return {"data": data}
-    return {"encoding": "base64", "data": base64.b64encode(data).decode()}
+    try:
+        return {"encoding": "base64", "data": base64.b64encode(data).decode()}
+    except TypeError:
+        raise TypeError(
+            f"expected a string or bytes, not {type(data).__name__}: read a file first, and use json.dumps for data"
+        ) from None
 
 
 def decode(encoding: str | None, data: str | None) -> bytes:
@@ -132,6 +148,8 @@ def duration(value: Duration) -> str:
     """Return a duration in the form of a request."""
     if isinstance(value, timedelta):
         value = value.total_seconds()
+    if not isinstance(value, (str, numbers.Number)):
+        raise TypeError(f'expected seconds, a timedelta or a text such as "5m", not {type(value).__name__}')
     return value if isinstance(value, str) else f"{value:.6f}".rstrip("0").rstrip(".") + "s"
 
 
@@ -143,10 +161,23 @@ def encode(value: object) -> bytes:
 
 
 def _size(value: Size) -> str:
-    return value if isinstance(value, str) else f"{value}B"
+    if not isinstance(value, (str, numbers.Number)):
+        raise TypeError(f'expected a number of bytes or a text such as "64MiB", not {type(value).__name__}')
+    return value if isinstance(value, str) else f"{int(value)}B"
 
 
-def _retry(value: Retry) -> dict[str, object]:
+def _dictionary(value: Any) -> dict[str, object]:
+    try:
+        return dict(value)
+    except (TypeError, ValueError):
+        raise TypeError(f"expected a dictionary, not {type(value).__name__}") from None
+
+
+def _retry(value: Retry | int) -> dict[str, object]:
+    if isinstance(value, bool) or not isinstance(value, (int, Mapping)):
+        raise TypeError(f'expected a number or a dictionary such as {{"program": 2}}, not {type(value).__name__}')
+    if isinstance(value, int):
+        return {"program": value}
     retry: dict[str, object] = dict(value)
     if "backoff" in value:
         retry["backoff"] = duration(value["backoff"])
@@ -160,7 +191,8 @@ _CONVERSIONS: dict[str, Callable[[Any], object]] = {
     **dict.fromkeys(("memory", "memory_reservation", "shm", "disk", "max_output", "max_outputs"), _size),
     **dict.fromkeys(("timeout", "queue_timeout", "pull_timeout", "total_timeout"), duration),
     **dict.fromkeys(("grace", "lease", "retention"), duration),
-    **dict.fromkeys(("labels", "registry_auth", "webhook"), dict),
+    **dict.fromkeys(("labels", "registry_auth", "webhook"), _dictionary),
+    **dict.fromkeys(("workdir", "user"), argument),
     "stdin": content,
     "retry": _retry,
 }
@@ -176,7 +208,7 @@ _PLACES = {
 }
 
 
-def task_request(image: str, command: Sequence[str], options: Mapping[str, object]) -> dict[str, Any]:
+def task_request(image: str, command: Sequence[Argument], options: Mapping[str, object]) -> dict[str, Any]:
     """Return the request for a task, without its files. The cluster checks the values."""
     request: dict[str, Any] = {"image": image}
     for name, value in [("command", command), *sorted(options.items())]:

@@ -15,6 +15,7 @@ import weakref
 from collections.abc import Iterator, Mapping
 from typing import IO, Any
 
+from . import _interrupt
 from ._options import Files, LocalPath
 
 _MOST_BYTES = 4 << 30

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import abc
 import contextlib
 import io
 import os
@@ -9,7 +10,7 @@ import posixpath
 import tarfile
 import threading
 from collections.abc import Callable, Generator, Iterator
-from typing import IO, Any
+from typing import IO, Any, TypeVar
 
 from ._download import STORE_PATIENCE, Damaged, download, replacing
 from ._endpoint import NEVER, Request
@@ -23,14 +24,13 @@ STREAMS = ("stdout", "stderr")
 
 _MOST_ON_AGENT = 64 << 20  # a longer stream is in an object store, and is fetched only when it is used
 
+E = TypeVar("E", bound="_Ending")
 
-class Result:
-    """A finished task, or a finished item of a batch. A program that has failed is no error; see `ok` and `check`."""
 
-    def __init__(
-        self, transport: Transport, record: dict[str, Any], task: str | None, batch: str | None,
-        fetched: dict[str, bytes] | None = None,
-    ) -> None:
+class _Ending(abc.ABC):
+    """What `Result` and `AsyncResult` have in common: all that takes no request."""
+
+    def __init__(self, record: dict[str, Any], task: str | None, batch: str | None, fetched: dict[str, bytes]) -> None:
         self.task = task
         """The id of the task. It is None for an item whose batch was cancelled before its turn."""
         self.batch = batch
@@ -49,13 +49,10 @@ class Result:
         """The item's arguments. With a placeholder, they are the command from there on; `index` finds the input."""
         self.record = record
         """All that the HTTP API has said about the task or item, except for the data of its streams."""
-        self._transport = transport
-        self._on_outage: Callable[[Error], None] | None = None  # tells `map` why its loop may end
-        self._lock = threading.Lock()
-        self._fetched = _take_inline(record) if fetched is None else fetched
+        self._fetched = fetched
 
     def __repr__(self) -> str:
-        return f"<ecs.Result task={self.task} outcome={self.outcome} exit_code={self.exit_code}>"
+        return f"<ecs.{type(self).__name__} task={self.task} outcome={self.outcome} exit_code={self.exit_code}>"
 
     @property
     def ok(self) -> bool:
@@ -92,13 +89,68 @@ class Result:
         lines += [self.record["hint"]] if self.record.get("hint") else []
         return printable(lines)
 
-    def check(self) -> Result:
+    def check(self: E) -> E:
         """Return this result if it is `ok`, and raise TaskFailed otherwise."""
         if self.ok:
             return self
         error = TaskFailed(f"{self._name()} {self.failure}")
         error.result = self
         raise self._about(error)
+
+    @abc.abstractmethod
+    def _fetch(self, name: str) -> None:
+        """Make sure that all that the cluster has kept of a stream is in memory."""
+
+    def _stream(self, name: str) -> bytes:
+        self._check_remembered()
+        self._fetch(name)
+        self._check_whole(name)
+        return self._fetched[name]
+
+    def _is_fetched(self, name: str) -> bool:
+        return len(self._fetched[name]) >= int(self._described(name).get("kept", 0))
+
+    def _described(self, name: str) -> dict[str, Any]:
+        return self.record.get(name) or {}
+
+    def _check_whole(self, name: str) -> None:
+        stream = self._described(name)
+        if stream.get("truncated"):
+            raise self._about(OutputTruncated(
+                f"{self._name()} wrote {stream['bytes']} bytes to {name}, of which only {stream.get('kept', 0)} were "
+                "kept: raise the option max_output, or use the attributes data and tail of this error",
+                self._fetched[name], _tail(stream),
+            ))
+
+    def _check_remembered(self) -> None:
+        if self.record.get("forgotten"):
+            raise self._about(OutputLost(f"the cluster has deleted the record of {self._name()}, and its output too"))
+
+    def _about(self, error: Error) -> Error:
+        error.task, error.batch = self.task, self.batch
+        return error
+
+    def _name(self) -> str:
+        return f"task {self.task}" if self.task else f"item {self.index} of batch {self.batch}"
+
+
+class Result(_Ending):
+    """A finished task, or a finished item of a batch. A program that has failed is no error; see `ok` and `check`."""
+
+    def __init__(
+        self, transport: Transport, record: dict[str, Any], task: str | None, batch: str | None,
+        fetched: dict[str, bytes] | None = None,
+    ) -> None:
+        super().__init__(record, task, batch, _take_inline(record) if fetched is None else fetched)
+        self._transport = transport
+        self._on_outage: Callable[[Error], None] | None = None  # tells `map` why its loop may end
+        self._lock = threading.Lock()
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {**vars(self), "_lock": None, "_on_outage": None}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state, _lock=threading.Lock())
 
     def save_stdout(self, to: LocalPath | IO[bytes]) -> None:
         """Write stdout of any size to a path or to a binary file, without holding it in memory.
@@ -133,19 +185,23 @@ class Result:
 
     def _prefetch(self, deadline: float = NEVER) -> Result:
         """Fetch the output while its node still has it. A failure shows when the output is used."""
-        for name in STREAMS:
-            if self._described(name).get("kept", 0) <= _MOST_ON_AGENT:
-                with contextlib.suppress(Error):
-                    self._stream(name, patience=0, deadline=deadline)
+        self._fetch_short_streams(0, deadline)
         return self
 
-    def _described(self, name: str) -> dict[str, Any]:
-        return self.record.get(name) or {}
+    def _fetch_short_streams(self, patience: float, deadline: float = NEVER) -> dict[str, Error]:
+        """Fetch the streams that a node may have, and return the error of each that has failed."""
+        failures = {}
+        for name in STREAMS:
+            if self._described(name).get("kept", 0) <= _MOST_ON_AGENT:
+                try:
+                    self._fetch(name, patience, deadline)
+                except Error as error:
+                    failures[name] = error
+        return failures
 
-    def _stream(self, name: str, patience: float | None = None, deadline: float = NEVER) -> bytes:
-        self._check_remembered()
+    def _fetch(self, name: str, patience: float | None = None, deadline: float = NEVER) -> None:
         with self._lock:
-            if len(self._fetched[name]) < self._described(name).get("kept", 0):
+            if not self._is_fetched(name):
                 buffer = io.BytesIO()
                 try:
                     self._copy(name, buffer, patience, deadline)
@@ -156,8 +212,6 @@ class Result:
                     raise
                 finally:
                     self._fetched[name] = buffer.getvalue()
-        self._check_whole(name)
-        return self._fetched[name]
 
     def _save(self, name: str, to: LocalPath | IO[bytes]) -> None:
         self._check_remembered()
@@ -185,15 +239,6 @@ class Result:
                 raise
             message = f"the {name} of {self._name()} is lost: {error}"
             raise self._about(OutputLost(message, head, _tail(stream))) from None
-
-    def _check_whole(self, name: str) -> None:
-        stream = self._described(name)
-        if stream.get("truncated"):
-            raise self._about(OutputTruncated(
-                f"{self._name()} wrote {stream['bytes']} bytes to {name}, of which only {stream.get('kept', 0)} were "
-                "kept: raise the option max_output, or use the attributes data and tail of this error",
-                self._fetched[name], _tail(stream),
-            ))
 
     @contextlib.contextmanager
     def _outputs(self) -> Iterator[Source]:
@@ -239,21 +284,10 @@ class Result:
             lines.append("some files did not fit into the limits for outputs")
         return lines
 
-    def _check_remembered(self) -> None:
-        if self.record.get("forgotten"):
-            raise self._about(OutputLost(f"the cluster has deleted the record of {self._name()}, and its output too"))
-
     def _incomplete(self, problems: list[str]) -> Error:
         more = f"; and {len(problems) - 5} more" if len(problems) > 5 else ""
         message = f"files of {self._name()} are missing: {'; '.join(problems[:5])}{more}"
         return self._about(FilesIncomplete(message, problems))
-
-    def _about(self, error: Error) -> Error:
-        error.task, error.batch = self.task, self.batch
-        return error
-
-    def _name(self) -> str:
-        return f"task {self.task}" if self.task else f"item {self.index} of batch {self.batch}"
 
 
 def last_lines(output: bytes) -> list[str]:

@@ -16,12 +16,13 @@ import warnings
 from collections.abc import Generator, Callable, Sequence
 from typing import IO, TYPE_CHECKING, Any, Literal
 
+from . import _interrupt
 from ._command import Command, CommandOptions, CommandResult, command_request
 from ._download import BLOCK
 from ._endpoint import Endpoint, Request
 from ._errors import APIError, Error, FilesIncomplete, advise, is_outage
 from ._extract import beside, extract
-from ._options import MOST_REQUEST_BYTES, Duration, LocalPath, duration, encode
+from ._options import MOST_REQUEST_BYTES, Argument, Duration, LocalPath, duration, encode
 from ._pack import Archive
 from ._task import Chunk, Task
 from ._transport import HOLD, Transport, store
@@ -29,7 +30,6 @@ from ._transport import HOLD, Transport, store
 if TYPE_CHECKING:
     from typing_extensions import Unpack  # type checkers bring it with them
 
-_STOP_WITHIN = 5.0
 _SILENCE = 90.0  # a control node holds a call while the task has yet to start
 
 
@@ -79,14 +79,18 @@ class Sandbox:
         self.task = task
         """The task, for its `status`, and for its result once the sandbox has ended."""
         self._transport = transport
+        self._owner = os.getpid()
 
     def __repr__(self) -> str:
         return f"<ecs.Sandbox {self.id}>"
 
     def __enter__(self) -> Sandbox:
+        self._owner = os.getpid()
         return self
 
     def __exit__(self, *exception: object) -> None:
+        if os.getpid() != self._owner:  # a forked child leaves the block too when it exits
+            return
         try:
             self.close()
         except Error as why:  # must not hide what the block has done or raised
@@ -102,7 +106,7 @@ class Sandbox:
 
     def run(
         self,
-        command: str | Sequence[str],
+        command: str | Sequence[Argument],
         *,
         on_output: Callable[[Chunk], object] | None = None,
         name: str | None = None,
@@ -114,9 +118,10 @@ class Sandbox:
         by Ctrl-C, the command is killed, unless it has a `name` with which it can be found again.
         """
         running, request = self._prepare(command, name, options, await_reader=on_output is not None)
-        record = None
+        record, owner = None, os.getpid()
         try:
-            record = self._transport.call(request, hold=0.0 if on_output else HOLD)
+            with _interrupt.creating():  # an interruption waits for this answer, so the node must not delay it
+                record = self._transport.call(request, hold=0.0 if on_output or _interrupt.current() else HOLD)
             if on_output:
                 with contextlib.closing(running.follow()) as chunks:
                     for chunk in chunks:
@@ -126,14 +131,13 @@ class Sandbox:
             if isinstance(error, Error) and is_outage(error):
                 self._may_run(running, error)
             elif name is None and (record or not isinstance(error, APIError)):  # a refused command has not started
-                kill = self._json(f"/exec/{running.name}/signal", {"signal": "KILL"})
-                with contextlib.suppress(Error):  # it may have ended
-                    self._transport.send(dataclasses.replace(kill, timeout=_STOP_WITHIN), patience=0)
+                if os.getpid() == owner:
+                    running._abandon()
             raise
 
     def start(
         self,
-        command: str | Sequence[str],
+        command: str | Sequence[Argument],
         *,
         open_stdin: bool = False,
         name: str | None = None,
@@ -145,7 +149,8 @@ class Sandbox:
         """
         running, request = self._prepare(command, name, options, open_stdin=open_stdin or options.get("tty", False))
         try:
-            self._transport.call(request)
+            with _interrupt.creating():
+                self._transport.call(request)
         except Error as error:
             if is_outage(error):
                 self._may_run(running, error)
@@ -239,7 +244,7 @@ class Sandbox:
             raise self._incomplete(problems)
 
     def _prepare(
-        self, command: str | Sequence[str], name: str | None, options: CommandOptions, **flags: bool
+        self, command: str | Sequence[Argument], name: str | None, options: CommandOptions, **flags: bool
     ) -> tuple[Command, Request]:
         """Return a command and the request that starts it. Its name makes that request safe to repeat."""
         running = Command(self._transport, self.id, uuid.uuid4().hex) if name is None else self.command(name)

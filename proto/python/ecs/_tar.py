@@ -8,6 +8,8 @@ import tarfile
 from collections.abc import Callable, Generator, Iterator
 from typing import Any
 
+from . import _interrupt
+
 Source = Callable[[], Generator[bytes, None, None]]
 """Yields the blocks of a tar, the same ones each time, and raises an error unless it was whole and undamaged."""
 
@@ -87,5 +89,6 @@ class _Forward:
             yield piece
 
     def _fill(self) -> bool:
+        _interrupt.check()
         self._block = self._block or memoryview(next(self._blocks, b""))
         return bool(self._block)

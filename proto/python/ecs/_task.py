@@ -8,6 +8,7 @@ import time
 from collections.abc import Generator
 from typing import Any, Literal
 
+from . import _interrupt
 from ._endpoint import NEVER, Endpoint, Request
 from ._errors import Conflict, OutputLost, OutputTruncated, Unavailable, WaitTimeout
 from ._events import events
@@ -31,17 +32,22 @@ class Chunk:
 class Task:
     """A task, which goes on without this program. `Client.submit` and `Client.task` return one."""
 
+    _kind = "task"
+
     def __init__(self, transport: Transport, id: str, files: Archive | None = None, key: str | None = None) -> None:
         self.id = id
         """The id, with which `Client.task` and ecsctl find the task."""
         self._transport = transport
         self._path = path("tasks", id)
         self._files = files  # those that each attempt has to be sent
-        self._key = key  # the idempotency key of its submission
+        self._missing_files_key = key if files else None
         self._supplied = 0  # the last attempt that has been sent them
 
     def __repr__(self) -> str:
         return f"<ecs.Task {self.id}>"
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {**vars(self), "_files": None}  # they are in a temporary file of this process
 
     def status(self) -> dict[str, Any]:
         """Return the task as the HTTP API describes it now, with members such as `state` and `waiting_because`."""
@@ -111,7 +117,7 @@ class Task:
             return
         if task["state"] == "finished":
             self._files.close()
-            self._files = None
+            self._files = self._missing_files_key = None
             return
         attempt = max(1, len(task.get("attempts") or ()))
         # An attempt that still waits is sent even stored files, because the object store may be down.
@@ -138,7 +144,7 @@ class Task:
 
         while (pause := self._transport.repeat(send, deadline=deadline)) is not None:
             self._transport.elsewhere()
-            time.sleep(max(0.0, min(pause, deadline - time.monotonic())))
+            _interrupt.sleep(max(0.0, min(pause, deadline - time.monotonic())))
             if time.monotonic() >= deadline:
                 return
         self._supplied = attempt

@@ -5,16 +5,19 @@ from __future__ import annotations
 import dataclasses
 import http.client
 import json
+import os
 import random
 import socket
 import ssl
 import time
 import urllib.parse
 import uuid
+import weakref
 from collections.abc import Callable
 from typing import IO, Any, TypeVar
 
-from ._config import Access
+from . import _interrupt
+from ._config import Access, find_again
 from ._endpoint import BROKEN, NEVER, Endpoint, Request, basic
 from ._errors import APIError, ConfigError, Error, RateLimited, Unavailable, Unreachable, WaitTimeout, advise, is_outage
 
@@ -24,6 +27,7 @@ HOLD = 20.0
 """How many seconds a control node is asked to delay an answer. It is short enough for common proxies."""
 
 _jitter = random.SystemRandom()  # leaves the sequence of a program that has seeded `random` alone
+_with_secret: weakref.WeakValueDictionary[int, Transport] = weakref.WeakValueDictionary()
 
 
 def path(kind: str, id: str, rest: str = "") -> str:
@@ -47,18 +51,35 @@ def backoff(failures: int) -> float:
 
 
 class Transport:
-    """The control nodes of one cluster. Threads may share it."""
+    """The control nodes of one cluster. Threads may share it.
+
+    A pickle of it has no secret. The process that loads it looks for its own when it makes the first request.
+    """
 
     def __init__(self, access: Access, patience: float) -> None:
-        tls = None
-        if any(url.lower().startswith("https:") for url in access.endpoints):
-            try:
-                tls = ssl.create_default_context(cafile=access.ca_cert or None)
-            except OSError as error:
-                raise ConfigError(f"the certificate authority in {access.ca_cert} can't be read: {error}") from None
-        self.endpoints = [Endpoint(url, basic(access.key, access.secret), tls) for url in access.endpoints]
         self.patience = patience
+        self._access = access
+        self._endpoints = _endpoints(access) if access.secret else []
         self._last = 0  # the endpoint that has answered last
+        if access.secret:
+            _with_secret[id(self)] = self
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Transport, (dataclasses.replace(self._access, secret=""), self.patience)
+
+    @property
+    def endpoints(self) -> list[Endpoint]:
+        """The control nodes. Raises ConfigError if this came from a pickle, and the process lacks the secret."""
+        if not self._endpoints:
+            others = (reference() for reference in _with_secret.valuerefs())
+            same = next((other for other in others if other and other._access.serves(self._access)), None)
+            self._endpoints = same.endpoints if same else _endpoints(find_again(os.environ, self._access))
+        return self._endpoints
+
+    def close(self) -> None:
+        """Close the idle connections."""
+        for endpoint in self._endpoints:
+            endpoint.close()
 
     def elsewhere(self) -> None:
         """Make the next call begin with another control node."""
@@ -82,6 +103,7 @@ class Transport:
                 except (RateLimited, Unavailable) as error:
                     refusal, pause = error, max(pause, error.retry_after)
                     if isinstance(error, RateLimited) or error.code == "queue_full":
+                        _interrupt.request_refused()
                         break  # the limit applies at every node
                 except BROKEN as error:
                     broken[self.endpoints[number].url] = error
@@ -91,6 +113,7 @@ class Transport:
                 else:
                     self._last = number
                     return answer
+            _interrupt.check()
             now = time.monotonic()
             if give_up is None:
                 give_up = now + (self.patience if patience is None else patience)
@@ -98,7 +121,7 @@ class Transport:
             failure = refusal or _unreachable(broken, untrusted)
             if untrusted or (now < deadline and now + pause > give_up):
                 raise failure
-            time.sleep(max(0.0, min(pause, deadline - now)))
+            _interrupt.sleep(max(0.0, min(pause, deadline - now)))
             if now + pause >= deadline:
                 raise WaitTimeout(str(failure))
             rounds += 1
@@ -135,7 +158,8 @@ class Transport:
     def submit(self, request: Request) -> dict[str, Any]:
         """Return the task or batch that a request creates. If its fate is unknown, the error names its key."""
         try:
-            return self.call(request)
+            with _interrupt.creating():
+                return self.call(request)
         except Error as error:
             # Also a refusal may follow an attempt whose answer was lost. Only no_room is definite,
             # because the cluster looks up the key before it checks for room.
@@ -165,6 +189,16 @@ class Transport:
             pace(began, request.deadline)
 
 
+def _endpoints(access: Access) -> list[Endpoint]:
+    tls = None
+    if any(url.lower().startswith("https:") for url in access.endpoints):
+        try:
+            tls = ssl.create_default_context(cafile=access.ca_cert or None)
+        except OSError as error:
+            raise ConfigError(f"the certificate authority in {access.ca_cert} can't be read: {error}") from None
+    return [Endpoint(url, basic(access.key, access.secret), tls) for url in access.endpoints]
+
+
 def deadline_in(timeout: float | None) -> float:
     """Return the deadline for a timeout that begins now."""
     return NEVER if timeout is None else time.monotonic() + max(0.0, timeout)
@@ -172,7 +206,7 @@ def deadline_in(timeout: float | None) -> float:
 
 def pace(began: float, deadline: float = NEVER) -> None:
     """Pause after a request that should have waited, but has come back at once with nothing new."""
-    time.sleep(max(0.0, min(began + 0.5, deadline) - time.monotonic()))
+    _interrupt.sleep(max(0.0, min(began + 0.5, deadline) - time.monotonic()))
 
 
 def store(to: IO[bytes], block: bytes) -> None:

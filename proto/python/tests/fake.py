@@ -6,7 +6,10 @@ import hashlib
 import http.server
 import json
 import os
+import subprocess
+import sys
 import tempfile
+import textwrap
 import threading
 import unittest
 import urllib.parse
@@ -15,6 +18,7 @@ from unittest import mock
 
 import ecs
 
+PACKAGES = str(Path(ecs.__file__).parent.parent)
 Seen = collections.namedtuple("Seen", "method path query headers body")
 
 
@@ -42,6 +46,16 @@ def finished(**members):
 
 ACCEPTED = answer({"id": "t1", "state": "pending", "attempts": []}, 202)
 CUT = None  # the connection is closed without an answer
+STORED = answer({"id": "b1", "counts": {"items": 4}})
+
+
+def page(next, *indexes, **members):
+    results = [
+        {"index": i, "original_index": i, "task": f"t{i}", "outcome": "exited", "exit_code": 0,
+         "stdout": stream(b"%d" % i), **members}
+        for i in indexes
+    ]
+    return answer({"results": results, "next": next, "counts": {"items": 4}})
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -88,6 +102,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
 
+class Server(http.server.ThreadingHTTPServer):
+    request_queue_size = 1024
+
+
 class Case(unittest.TestCase):
     """Has a directory `dir`, and a clock on which pauses take no time. `pauses` lists them."""
 
@@ -105,7 +123,7 @@ class Case(unittest.TestCase):
             self.addCleanup(patch.stop)
 
     def node(self, *answers, tls=None):
-        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        server = Server(("127.0.0.1", 0), Handler)
         if tls:
             server.socket = tls.wrap_socket(server.socket, server_side=True)
         server.answers, server.seen = list(answers), []
@@ -114,6 +132,12 @@ class Case(unittest.TestCase):
         self.addCleanup(server.server_close)
         self.addCleanup(server.shutdown)
         return server
+
+    def python(self, node, program):
+        """Run a program that finds the node in its environment, and return how it has ended."""
+        env = {"ECS_ENDPOINT": node.url, "ECS_KEY": "key", "ECS_SECRET": "secret", "PYTHONPATH": PACKAGES}
+        command = [sys.executable, "-Bc", textwrap.dedent(program)]
+        return subprocess.run(command, env=env, capture_output=True, text=True)
 
     def client(self, *nodes, **options):
         client = ecs.Client([node.url for node in nodes], key="key", secret="secret", **options)

@@ -6,18 +6,7 @@ import tempfile
 from unittest import mock
 
 import ecs
-from fake import CUT, Case, answer, problem, stream
-
-STORED = answer({"id": "b1", "counts": {"items": 4}})
-
-
-def page(next, *indexes, **members):
-    results = [
-        {"index": i, "original_index": i, "task": f"t{i}", "outcome": "exited", "exit_code": 0,
-         "stdout": stream(b"%d" % i), **members}
-        for i in indexes
-    ]
-    return answer({"results": results, "next": next, "counts": {"items": 4}})
+from fake import CUT, STORED, Case, answer, page, problem, stream
 
 
 class Requests(Case):

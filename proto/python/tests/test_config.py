@@ -61,6 +61,25 @@ class Precedence(Case):
             with self.assertRaisesRegex(ecs.ConfigError, "endpoint 1"):
                 self.resolve(KEY, endpoint=endpoint)
 
+    def test_a_typing_error_is_named(self):
+        for context, message in {
+            "endpoint: [a:1], key: k, secret: s": "'endpoint'; did you mean 'endpoints'",
+            "url: a:1, key: k, secret: s": "no 'endpoints', but the unknown setting 'url'",
+            "endpoints: [a:1], key: k, Secret: s": "'Secret'",
+            "endpoints: [a:1], key: k, secret: s, ca-cert: c": "'ca-cert'",
+            "endpoints: {a: 1}, key: k, secret: s": "'endpoints' .* must consist of text",
+        }.items():
+            self.file.write_text(f"current: dev\ncontexts:\n  dev: {{{context}}}\n")
+            self.assertRaisesRegex(ecs.ConfigError, message, self.resolve, {})
+            self.assertEqual(self.resolve(KEY, endpoint="b:1").endpoints, ["http://b:1"])
+        self.file.write_text("curent: dev\n")
+        with self.assertWarnsRegex(UserWarning, "'curent'"), self.assertRaises(ecs.ConfigError):
+            self.resolve({})
+
+    def test_a_setting_of_a_newer_ecsctl_does_no_harm(self):
+        self.file.write_text("current: dev\ncontexts:\n  dev: {endpoints: [a:1], key: k, secret: s, colour: red}\n")
+        self.assertEqual(self.resolve({}), Access(["http://a:1"], "k", "s"))
+
     def test_a_damaged_file_is_not_quoted(self):
         for line in "secret: 'hunter2", "hunter2", "secret: [hunter2", "  secret: hunter2":
             self.file.write_text(f"current: dev\n{line}\n")

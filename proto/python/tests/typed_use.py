@@ -28,3 +28,16 @@ def wrong(client: ecs.Client) -> None:
     client.run("image", memroy="1GiB")  # type: ignore[call-arg]
     client.run("image", network="host")  # type: ignore[arg-type]
     client.map("image", ["echo"], [1, 2])  # type: ignore[list-item]
+
+
+async def with_asyncio(client: ecs.AsyncClient) -> bytes:
+    async for result in client.map("image", ["echo"], ["a"], memory="1GiB"):
+        await result.check().download("/out", "results")
+    batch = await (await client.submit_batch("image", [], ["a"])).retry()
+    await batch.wait(timeout="soon")  # type: ignore[arg-type]
+    await client.submit("image", memroy="1GiB")  # type: ignore[call-arg]
+    client.map("image", [], [], network="host")  # type: ignore[arg-type]
+    batch.cancel()  # type: ignore[unused-coroutine]
+    async with await client.sandbox("image") as box:
+        await (await box.start("cat", open_stdin=True, user="app")).write("a")
+        return await box.read_file("/a") + (await client.run("image", cpu=1)).stdout

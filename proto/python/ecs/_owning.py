@@ -1,0 +1,63 @@
+"""Cancels a task or a batch whose caller has stopped waiting for it."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import warnings
+from collections.abc import Iterator
+from typing import Protocol
+
+from . import _interrupt
+from ._endpoint import Request
+from ._errors import Error, advise, is_outage
+from ._transport import Transport
+
+_CANCEL_WITHIN = 5.0
+
+
+class Work(Protocol):
+    """A task or a batch."""
+
+    id: str
+    _kind: str
+    _path: str
+    _transport: Transport
+    _missing_files_key: str | None  # the idempotency key of its submission, while that may have to send files
+
+
+@contextlib.contextmanager
+def owning(work: Work, keep: bool) -> Iterator[None]:
+    """Cancel the work if the block is left by an error, but not because of an outage of the cluster."""
+    owner = os.getpid()  # a forked child leaves the block too when it exits
+    try:
+        yield
+    except BaseException as error:
+        if isinstance(error, Error) and is_outage(error):
+            _goes_on(work, error)
+        elif not keep and os.getpid() == owner:
+            abandon(work)
+        raise
+
+
+def abandon(work: Work) -> None:
+    """Cancel the work quickly, or warn that it may go on."""
+    request = Request("POST", work._path + "/cancel", timeout=_CANCEL_WITHIN)
+    try:
+        with _interrupt.within(None):
+            work._transport.call(request, patience=_CANCEL_WITHIN)
+    except Error as why:
+        warnings.warn(f"the {work._kind} {work.id} may go on, because it could not be cancelled: {why}")
+
+
+def _goes_on(work: Work, error: Error) -> None:
+    """Make an error say how to return to the work that it has interrupted."""
+    kind = work._kind
+    setattr(error, kind, work.id)
+    # Only a repeated call has the files, and not a task or batch that is found by its id.
+    if key := work._missing_files_key:
+        error.idempotency_key = key
+        advise(error, f"the {kind} {work.id} was not cancelled, but may still need its files, "
+                      f"so repeat the call with idempotency_key={key!r}")
+    else:
+        advise(error, f"the {kind} was not cancelled, and client.{kind}({work.id!r}) finds it again")
